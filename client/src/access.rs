@@ -6,7 +6,7 @@
 use crate::blocking_client::BlockingClient;
 use quorate_properties::text_of;
 use quorate_raft::{ErrorCode, NodeId};
-use quorate_security::{ClientSecurity, Hash, SecurityError, rule_line};
+use quorate_security::{ClientSecurity, Hash, SecurityError, format_acl_line};
 use quorate_wire::create_acls::AclCreation;
 use quorate_wire::delete_acls::DeleteAclsFilter;
 use quorate_wire::describe_acls::DescribeAclsRequest;
@@ -19,37 +19,37 @@ use std::time::Duration;
 use std::{io, thread};
 
 /// Timeout for each response.
-const TIMEOUT: Duration = Duration::from_secs(15);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Maximum number of polls while waiting for a node to write a change.
-const POLLS_MAX: usize = 40;
+const CHANGE_POLLS_MAX: usize = 40;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The wildcard value in Kafka's ACL filters.
-const ANY: i8 = 1;
+const ACL_FILTER_ANY: i8 = 1;
 
 /// The users or ACL rules that a node reported.
 pub struct Listed {
     /// One human-readable line per entry.
     pub lines: Vec<String>,
     /// The rules or user names that `contains` searches.
-    keys: Vec<String>,
+    searchable_names: Vec<String>,
     /// The user name and SCRAM iteration count of each credential.
-    iterations: Vec<(String, i32)>,
+    scram_iterations: Vec<(String, i32)>,
 }
 
 impl Listed {
     /// Returns whether the list contains this rule or user name.
     #[must_use]
     pub fn contains(&self, key: &String) -> bool {
-        self.keys.contains(key)
+        self.searchable_names.contains(key)
     }
 
     /// Returns whether `user` has a credential with this SCRAM iteration count. The count
     /// distinguishes a new password from the old one.
     #[must_use]
     pub fn has_hashed(&self, user: &str, iterations: i32) -> bool {
-        let mut all = self.iterations.iter();
+        let mut all = self.scram_iterations.iter();
         all.any(|(name, times)| name == user && *times == iterations)
     }
 }
@@ -71,10 +71,10 @@ pub fn list_users() -> ApiRequest {
 #[must_use]
 pub fn list_rules() -> ApiRequest {
     DescribeAclsRequest {
-        resource_type_filter: ANY,
-        pattern_type_filter: ANY,
-        operation: ANY,
-        permission_type: ANY,
+        resource_type_filter: ACL_FILTER_ANY,
+        pattern_type_filter: ACL_FILTER_ANY,
+        operation: ACL_FILTER_ANY,
+        permission_type: ACL_FILTER_ANY,
         ..Default::default()
     }
     .into()
@@ -125,8 +125,8 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
             });
             Ok(Listed {
                 lines: response.results.iter().map(line).collect(),
-                iterations: iterations.collect(),
-                keys: response.results.into_iter().map(|user| user.user).collect(),
+                scram_iterations: iterations.collect(),
+                searchable_names: response.results.into_iter().map(|user| user.user).collect(),
             })
         }
         ApiResponse::DescribeAcls(response) => {
@@ -134,7 +134,7 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
             let mut lines = Vec::new();
             for resource in &response.resources {
                 for acl in &resource.acls {
-                    let rule = rule_line(&AclCreation {
+                    let rule = format_acl_line(&AclCreation {
                         resource_type: resource.resource_type,
                         resource_name: resource.resource_name.clone(),
                         resource_pattern_type: resource.pattern_type,
@@ -150,11 +150,11 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
                     })?);
                 }
             }
-            let keys = lines.clone();
+            let searchable_names = lines.clone();
             Ok(Listed {
                 lines,
-                keys,
-                iterations: Vec::new(),
+                searchable_names,
+                scram_iterations: Vec::new(),
             })
         }
         _ => Err(SecurityError::new(
@@ -168,22 +168,22 @@ fn first_error(response: &ApiResponse) -> Option<SecurityError> {
     let first = match response {
         ApiResponse::AlterUserScramCredentials(response) => {
             let mut results = response.results.iter();
-            results.find_map(|one| failure(one.error_code, &one.error_message))
+            results.find_map(|one| error_message(one.error_code, &one.error_message))
         }
         ApiResponse::CreateAcls(response) => {
             let mut results = response.results.iter();
-            results.find_map(|one| failure(one.error_code, &one.error_message))
+            results.find_map(|one| error_message(one.error_code, &one.error_message))
         }
         ApiResponse::DeleteAcls(response) => {
             let mut results = response.filter_results.iter();
-            results.find_map(|one| failure(one.error_code, &one.error_message))
+            results.find_map(|one| error_message(one.error_code, &one.error_message))
         }
         _ => Some("the response does not match the request".to_owned()),
     };
     first.map(SecurityError::new)
 }
 
-fn failure(error: ErrorCode, message: &Option<String>) -> Option<String> {
+fn error_message(error: ErrorCode, message: &Option<String>) -> Option<String> {
     let words = || message.clone().unwrap_or_else(|| error.to_string());
     (!error.is_none()).then(words)
 }
@@ -197,7 +197,9 @@ pub fn ask(
     request: &ApiRequest,
     security: &ClientSecurity,
 ) -> Result<ApiResponse, SecurityError> {
-    open(address, security)?.ask(request).map_err(no_response)
+    connect_to_node(address, security)?
+        .ask(request)
+        .map_err(no_response_error)
 }
 
 /// Checks that the node at `address` has the expected node id, cluster id and log history. Release
@@ -206,7 +208,7 @@ pub fn ask(
 /// # Errors
 /// Fails if the node does not respond or is a different node.
 #[doc(hidden)]
-pub fn check_node(
+pub fn check_node_identity(
     address: &(String, u16),
     cluster: &DescribeClusterResponse,
     id: NodeId,
@@ -218,7 +220,7 @@ pub fn check_node(
             "the response does not match the request",
         ));
     };
-    let other = match failure(found.error_code, &found.error_message) {
+    let other = match error_message(found.error_code, &found.error_message) {
         Some(failure) => return Err(SecurityError::new(failure)),
         None if found.cluster_id != cluster.cluster_id => {
             format!("a node of cluster {}", found.cluster_id)
@@ -235,16 +237,19 @@ pub fn check_node(
     )))
 }
 
-fn open(
+fn connect_to_node(
     (host, port): &(String, u16),
     security: &ClientSecurity,
 ) -> Result<BlockingClient, SecurityError> {
-    BlockingClient::connect(host, *port, "quorate", TIMEOUT, security).map_err(no_response)
+    BlockingClient::connect(host, *port, "quorate", RESPONSE_TIMEOUT, security)
+        .map_err(no_response_error)
 }
 
-fn no_response(error: io::Error) -> SecurityError {
+fn no_response_error(error: io::Error) -> SecurityError {
     SecurityError::new(match error.kind() {
-        io::ErrorKind::WouldBlock => format!("it does not respond in {} s", TIMEOUT.as_secs()),
+        io::ErrorKind::WouldBlock => {
+            format!("it does not respond in {} s", RESPONSE_TIMEOUT.as_secs())
+        }
         io::ErrorKind::UnexpectedEof => {
             format!("{error}. The node may be locked, or this port needs other settings")
         }
@@ -257,7 +262,7 @@ fn no_response(error: io::Error) -> SecurityError {
 /// # Errors
 /// Fails if the node does not respond or rejects the request.
 #[doc(hidden)]
-pub fn fetch_files(
+pub fn fetch_user_and_acl_files(
     address: &(String, u16),
     security: &ClientSecurity,
 ) -> Result<[Option<String>; 2], SecurityError> {
@@ -272,7 +277,7 @@ pub fn fetch_files(
             "the response does not match the request",
         ));
     };
-    if let Some(failure) = failure(response.error_code, &response.error_message) {
+    if let Some(failure) = error_message(response.error_code, &response.error_message) {
         return Err(SecurityError::new(failure));
     }
     let files = response.files.pop().ok_or_else(|| {
@@ -295,13 +300,13 @@ pub fn change_node(
     is_done: impl Fn(&Listed) -> bool,
 ) -> Result<(), SecurityError> {
     // The change may revoke this user's password or permissions, so all requests share one login.
-    let mut client = open(address, security)?;
-    if let Some(refusal) = first_error(&client.ask(request).map_err(no_response)?) {
+    let mut client = connect_to_node(address, security)?;
+    if let Some(refusal) = first_error(&client.ask(request).map_err(no_response_error)?) {
         return Err(refusal);
     }
     #[allow(clippy::disallowed_methods)] // the caller may block
-    for _ in 0..POLLS_MAX {
-        let known = listed(client.ask(list).map_err(no_response)?);
+    for _ in 0..CHANGE_POLLS_MAX {
+        let known = listed(client.ask(list).map_err(no_response_error)?);
         if known.ok().is_none_or(|known| is_done(&known)) {
             return Ok(());
         }
@@ -318,7 +323,7 @@ mod tests {
 
     #[test]
     fn access_errors_explain_a_silent_node_and_a_closed_connection() {
-        let said = |kind: io::ErrorKind| no_response(kind.into()).to_string();
+        let said = |kind: io::ErrorKind| no_response_error(kind.into()).to_string();
         assert_eq!(
             said(io::ErrorKind::WouldBlock),
             "it does not respond in 15 s"

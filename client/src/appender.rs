@@ -7,8 +7,10 @@
 
 use crate::append_results::{AppendError, Committed};
 use crate::key_error::KeyError;
-use crate::pipeline::{Append, Chunk, ChunkWriter, Class, Ledger, Pipelines, WriteQueue};
-use crate::records::unix_ms;
+use crate::pipeline::{
+    Append, Chunk, ChunkWriter, CommitTracker, Pipelines, WriteClass, WriteQueue,
+};
+use crate::records::now_unix_ms;
 use quorate_format::{BATCH_BYTES_MAX, Codec, Header, NewRecord};
 use std::collections::VecDeque;
 use std::fmt;
@@ -63,26 +65,26 @@ pub struct Appender {
     pipelines: Arc<Pipelines>,
     /// The queue that has received the uncommitted chunks.
     queue: Option<Arc<WriteQueue>>,
-    ledger: Arc<Ledger>,
+    commit_tracker: Arc<CommitTracker>,
     codec: Codec,
     open_chunk: Option<ChunkWriter>,
     /// The closed chunks that may be uncommitted, oldest first.
     closed_chunks: VecDeque<ClosedChunk>,
     /// The total memory of `closed_chunks`.
-    closed_bytes: usize,
+    closed_chunk_bytes: usize,
     last_chunk_bytes: usize,
 }
 
 struct ClosedChunk {
     /// The number of the first record after the chunk.
-    end: u64,
-    bytes: usize,
+    end_record_number: u64,
+    memory_bytes: usize,
 }
 
 impl fmt::Debug for Appender {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Appender")
-            .field("pushed", &self.ledger.pushed())
+            .field("pushed", &self.commit_tracker.pushed_record_count())
             .field("codec", &self.codec)
             .finish_non_exhaustive()
     }
@@ -91,13 +93,13 @@ impl fmt::Debug for Appender {
 impl Appender {
     pub(crate) fn new(pipelines: Arc<Pipelines>) -> Self {
         Self {
-            ledger: Ledger::new(pipelines.clone()),
+            commit_tracker: CommitTracker::new(pipelines.clone()),
             pipelines,
             queue: None,
             codec: Codec::None,
             open_chunk: None,
             closed_chunks: VecDeque::new(),
-            closed_bytes: 0,
+            closed_chunk_bytes: 0,
             last_chunk_bytes: 0,
         }
     }
@@ -149,16 +151,16 @@ impl Appender {
         headers: &[Header<'_>],
     ) -> Result<u64, AppendError> {
         let record = NewRecord {
-            timestamp: unix_ms(),
+            timestamp: now_unix_ms(),
             key,
             value,
             headers,
         };
         let chunk = self.open_chunk.as_mut();
-        if self.ledger.is_stopped() || !chunk.is_some_and(|chunk| chunk.try_push(record)) {
+        if self.commit_tracker.is_stopped() || !chunk.is_some_and(|chunk| chunk.try_push(record)) {
             self.push_to_new_chunk(record).await?;
         }
-        Ok(self.ledger.count_record())
+        Ok(self.commit_tracker.assign_record_number())
     }
 
     /// Waits for the offsets of the next records, in the order of their pushes. Returns `None` at
@@ -170,7 +172,7 @@ impl Appender {
     /// # Errors
     /// Fails if the appender has stopped, after returning the offsets of the stored records.
     pub async fn committed(&mut self) -> Result<Option<Committed>, AppendError> {
-        poll_fn(|cx| self.ledger.poll_committed(cx)).await
+        poll_fn(|cx| self.commit_tracker.poll_committed(cx)).await
     }
 
     /// Waits until all pushed records are committed. Their offsets remain available from
@@ -179,37 +181,42 @@ impl Appender {
     /// # Errors
     /// Fails if the appender has stopped.
     pub async fn flush(&mut self) -> Result<(), AppendError> {
-        self.wait_until_stored(self.ledger.pushed()).await
+        self.wait_until_stored(self.commit_tracker.pushed_record_count())
+            .await
     }
 
     async fn push_to_new_chunk(&mut self, record: NewRecord<'_>) -> Result<(), AppendError> {
         if let Some(chunk) = self.open_chunk.take() {
-            let end = self.ledger.pushed();
-            let bytes = chunk.bytes + CHUNK_OVERHEAD_BYTES;
-            self.closed_chunks.push_back(ClosedChunk { end, bytes });
-            self.closed_bytes += bytes;
-            self.last_chunk_bytes = chunk.bytes;
+            let end_record_number = self.commit_tracker.pushed_record_count();
+            let memory_bytes = chunk.encoded_bytes + CHUNK_OVERHEAD_BYTES;
+            self.closed_chunks.push_back(ClosedChunk {
+                end_record_number,
+                memory_bytes,
+            });
+            self.closed_chunk_bytes += memory_bytes;
+            self.last_chunk_bytes = chunk.encoded_bytes;
             if chunk.is_full {
                 // The background task may need this thread to send the chunk.
                 yield_now().await;
             }
         }
         self.wait_until_stored(0).await?;
-        while self.closed_bytes >= UNCOMMITTED_BYTES_MAX {
-            self.wait_until_stored(self.closed_chunks[0].end).await?;
+        while self.closed_chunk_bytes >= UNCOMMITTED_BYTES_MAX {
+            self.wait_until_stored(self.closed_chunks[0].end_record_number)
+                .await?;
         }
         let Err(cause) = self.queue_chunk(record) else {
             return Ok(());
         };
         // The earlier records are still stored.
         self.flush().await?;
-        self.ledger.stop(cause);
+        self.commit_tracker.stop(cause);
         self.flush().await
     }
 
     /// Opens a chunk with `record`, and hands the chunk to the lane.
     fn queue_chunk(&mut self, record: NewRecord) -> Result<(), KeyError> {
-        if record.batch_bytes() > BATCH_BYTES_MAX {
+        if record.single_record_batch_bytes() > BATCH_BYTES_MAX {
             return Err(KeyError::Invalid(
                 "the next record does not fit into a batch of 8 MiB. Split it into smaller records",
             ));
@@ -217,19 +224,27 @@ impl Appender {
         // Each runtime has its own queue, and order holds only within a queue.
         let queue = match &mut self.queue {
             Some(queue) if !self.closed_chunks.is_empty() => queue,
-            unused => unused.insert(self.pipelines.write_queue(Class::Ordered)?),
+            unused => unused.insert(self.pipelines.write_queue(WriteClass::Ordered)?),
         };
-        let (chunk, writer) = Chunk::open(&self.ledger, self.codec, record, self.last_chunk_bytes);
-        queue.call_detached(Append::of_chunk(chunk))?;
+        let (chunk, writer) = Chunk::open(
+            &self.commit_tracker,
+            self.codec,
+            record,
+            self.last_chunk_bytes,
+        );
+        queue.submit_detached_call(Append::from_chunk(chunk))?;
         self.open_chunk = Some(writer);
         Ok(())
     }
 
     /// Waits until at least `count` records are stored, and forgets the committed chunks.
     async fn wait_until_stored(&mut self, count: u64) -> Result<(), AppendError> {
-        let stored = poll_fn(|cx| self.ledger.poll_stored(cx, count)).await?;
-        while let Some(chunk) = self.closed_chunks.pop_front_if(|chunk| chunk.end <= stored) {
-            self.closed_bytes -= chunk.bytes;
+        let stored = poll_fn(|cx| self.commit_tracker.poll_stored_count(cx, count)).await?;
+        while let Some(chunk) = self
+            .closed_chunks
+            .pop_front_if(|chunk| chunk.end_record_number <= stored)
+        {
+            self.closed_chunk_bytes -= chunk.memory_bytes;
         }
         Ok(())
     }

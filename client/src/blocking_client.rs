@@ -28,9 +28,9 @@ pub struct BlockingClient {
     stream: TcpStream,
     host: String,
     security: ClientSecurity,
-    channel: Channel,
-    outbound: Outbound,
-    asked: i32,
+    tls_channel: Channel,
+    protocol: Outbound,
+    last_correlation_id: i32,
 }
 
 impl BlockingClient {
@@ -46,21 +46,21 @@ impl BlockingClient {
         patience: Duration,
         security: &ClientSecurity,
     ) -> io::Result<Self> {
-        let opened = Self::open_as(host, port, name, patience, security);
+        let opened = Self::connect_once(host, port, name, patience, security);
         match (opened, security.plain()) {
-            (Err(_), Some(plain)) => Self::open_as(host, port, name, patience, &plain),
+            (Err(_), Some(plain)) => Self::connect_once(host, port, name, patience, &plain),
             (opened, _) => opened,
         }
     }
 
-    fn open_as(
+    fn connect_once(
         host: &str,
         port: u16,
         name: &str,
         patience: Duration,
         security: &ClientSecurity,
     ) -> io::Result<Self> {
-        let channel = security.channel(host).map_err(io::Error::other)?;
+        let tls_channel = security.channel(host).map_err(io::Error::other)?;
         let stream = connect(host, port, patience)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(patience))?;
@@ -69,13 +69,13 @@ impl BlockingClient {
             stream,
             host: host.to_owned(),
             security: security.clone(),
-            channel,
-            outbound: Outbound::new(name).with_login(security.login()),
-            asked: 0,
+            tls_channel,
+            protocol: Outbound::new(name).with_login(security.login()),
+            last_correlation_id: 0,
         };
-        while !client.outbound.is_ready() {
+        while !client.protocol.is_ready() {
             // Only negotiation responses can arrive at this point.
-            client.exchange()?;
+            client.send_and_receive_once()?;
         }
         Ok(client)
     }
@@ -85,11 +85,11 @@ impl BlockingClient {
     /// # Errors
     /// Fails if the node does not respond or violates the protocol.
     pub fn ask(&mut self, request: &ApiRequest) -> io::Result<ApiResponse> {
-        self.asked = self.asked.wrapping_add(1);
-        let enqueued = self.outbound.enqueue(request, self.asked);
+        self.last_correlation_id = self.last_correlation_id.wrapping_add(1);
+        let enqueued = self.protocol.enqueue(request, self.last_correlation_id);
         enqueued.map_err(io::Error::other)?;
         loop {
-            if let Some(response) = self.exchange()? {
+            if let Some(response) = self.send_and_receive_once()? {
                 return Ok(response);
             }
         }
@@ -103,31 +103,36 @@ impl BlockingClient {
         &mut self,
         topic: &str,
     ) -> io::Result<Option<DescribeQuorumPartitionResponse>> {
-        Ok(match self.ask(&DescribeQuorumRequest::of(topic).into())? {
-            ApiResponse::DescribeQuorum(response) => response.leaders_view().cloned(),
-            _ => None,
-        })
+        Ok(
+            match self.ask(&DescribeQuorumRequest::for_topic(topic).into())? {
+                ApiResponse::DescribeQuorum(response) => response.partition_with_leader().cloned(),
+                _ => None,
+            },
+        )
     }
 
     /// Writes pending output, reads once, and returns a response if one is complete.
-    fn exchange(&mut self) -> io::Result<Option<ApiResponse>> {
-        self.check_trust()?;
+    fn send_and_receive_once(&mut self) -> io::Result<Option<ApiResponse>> {
+        self.check_server_trusted()?;
         self.write()?;
         self.read()?;
-        self.check_trust()?;
-        let response = self.outbound.next_response().map_err(io::Error::other)?;
+        self.check_server_trusted()?;
+        let response = self.protocol.next_response().map_err(io::Error::other)?;
         Ok(response.map(|(_, response)| response))
     }
 
     /// Checks that the server is still trusted, since a node can reload its trust store.
-    fn check_trust(&mut self) -> io::Result<()> {
-        (self.security.review(&mut self.channel, &self.host)).map_err(io::Error::other)
+    fn check_server_trusted(&mut self) -> io::Result<()> {
+        (self
+            .security
+            .revalidate_server(&mut self.tls_channel, &self.host))
+        .map_err(io::Error::other)
     }
 
     fn write(&mut self) -> io::Result<()> {
-        if let Some(output) = self.channel.take_output(&mut self.outbound) {
+        if let Some(output) = self.tls_channel.take_output(&mut self.protocol) {
             self.stream.write_all(&output)?;
-            self.channel.recycle(output, &mut self.outbound);
+            self.tls_channel.recycle(output, &mut self.protocol);
         }
         Ok(())
     }
@@ -144,7 +149,9 @@ impl BlockingClient {
         match count {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             count => {
-                let taken = self.channel.received(&bytes[..count], &mut self.outbound);
+                let taken = self
+                    .tls_channel
+                    .received(&bytes[..count], &mut self.protocol);
                 taken.map_err(io::Error::other)
             }
         }

@@ -5,17 +5,17 @@ use std::io;
 use std::net::Ipv6Addr;
 
 /// Parses addresses such as `a:9092, [::1]:9092`, separated by commas or white space.
-pub(crate) fn parse(servers: &str) -> Result<Vec<Address>, ClientError> {
+pub(crate) fn parse_address_list(servers: &str) -> Result<Vec<Address>, ClientError> {
     let is_separator = |letter: char| matches!(letter, ',' | '\u{feff}') || letter.is_whitespace();
     let entries = servers
         .split(is_separator)
         .filter(|entry| !entry.is_empty());
     entries
-        .map(|entry| parse_one(entry).ok_or_else(|| invalid(entry)))
+        .map(|entry| parse_address(entry).ok_or_else(|| invalid_address_error(entry)))
         .collect()
 }
 
-fn parse_one(entry: &str) -> Option<Address> {
+fn parse_address(entry: &str) -> Option<Address> {
     let (host, port) = entry.rsplit_once(':')?;
     let is_in_name = |letter: char| letter.is_alphanumeric() || "-._".contains(letter);
     let host = match host.strip_prefix('[') {
@@ -30,7 +30,7 @@ fn parse_one(entry: &str) -> Option<Address> {
     })
 }
 
-fn invalid(entry: &str) -> ClientError {
+fn invalid_address_error(entry: &str) -> ClientError {
     let advice = "this is not an address. Write the servers as in \"a:9092,b:9092,[::1]:9092\"";
     ClientError::Connect {
         address: Address {
@@ -47,7 +47,7 @@ mod tests {
 
     #[test]
     fn address_lists_parse_in_their_common_spellings() {
-        let parsed = parse("\u{feff} a:1, b.example:2 ,[::1]:3,\r\n").unwrap();
+        let parsed = parse_address_list("\u{feff} a:1, b.example:2 ,[::1]:3,\r\n").unwrap();
         let shown: Vec<_> = parsed.iter().map(Address::to_string).collect();
         assert_eq!(shown, ["a:1", "b.example:2", "[::1]:3"]);
     }
@@ -64,7 +64,7 @@ mod tests {
             "http://a:1",
             "a:1;b:2",
         ] {
-            let error = parse(&format!("good:1,{entry}")).unwrap_err();
+            let error = parse_address_list(&format!("good:1,{entry}")).unwrap_err();
             assert!(!error.is_retriable());
             assert!(
                 error

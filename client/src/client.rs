@@ -7,12 +7,12 @@
 
 use crate::bootstrap;
 use crate::connector::Connector;
-use crate::discovery::{Discovery, Settings};
+use crate::discovery::{LeaderDiscovery, Settings};
 use crate::error::{Address, ClientError};
 use crate::fetcher::Fetcher;
-use crate::lease::Lender;
+use crate::lease::SessionLender;
 use crate::lock::Locks;
-use crate::lookup::Lookups;
+use crate::lookup::DnsLookups;
 use crate::options::ClientOptions;
 use crate::outcomes::{FetchResult, OffsetSpec};
 use crate::pipeline::Pipelines;
@@ -39,7 +39,7 @@ pub struct Client {
     connector: Arc<Connector>,
     pipelines: Arc<Pipelines>,
     locks: Arc<Locks>,
-    lender: Lender,
+    session_lender: SessionLender,
     fetcher: Fetcher,
     /// The producers of [`Self::produce_many`].
     producers: Vec<Producer>,
@@ -47,7 +47,7 @@ pub struct Client {
 
 impl Clone for Client {
     fn clone(&self) -> Self {
-        Self::sharing(
+        Self::from_shared_state(
             Arc::clone(&self.connector),
             Arc::clone(&self.pipelines),
             Arc::clone(&self.locks),
@@ -58,7 +58,10 @@ impl Clone for Client {
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client")
-            .field("bootstrap", &self.connector.discovery.settings.bootstrap)
+            .field(
+                "bootstrap",
+                &self.connector.discovery.settings.bootstrap_addresses,
+            )
             .field("topic", &self.topic())
             .finish_non_exhaustive()
     }
@@ -89,7 +92,7 @@ impl ClientBuilder {
     /// quorum for the name of its topic, unless [`Self::options`] names one.
     pub fn new(servers: impl AsRef<str>) -> Self {
         let mut builder = Client::builder(&[], ListenerKind::Client);
-        builder.bootstrap = bootstrap::parse(servers.as_ref());
+        builder.bootstrap = bootstrap::parse_address_list(servers.as_ref());
         builder.options.topic.clear();
         builder
     }
@@ -124,7 +127,7 @@ impl ClientBuilder {
     /// # Errors
     /// Fails if no leader is found before the deadline, or the servers refuse the client.
     pub async fn connect(self) -> Result<Client, ClientError> {
-        Client::open(self).await
+        Client::from_builder(self).await
     }
 }
 
@@ -138,12 +141,16 @@ macro_rules! at_leader {
         let options = client.connector.options();
         let mut tries = Retry::new(options.deadline);
         loop {
-            let limit = tries.limit(options.answer_timeout);
-            let done = match client.lender.lend(&client.connector, limit).await {
+            let limit = tries.attempt_timeout(options.answer_timeout);
+            let done = match client
+                .session_lender
+                .lend_session(&client.connector, limit)
+                .await
+            {
                 Ok(mut lease) => {
                     let $session = lease.session();
                     let done = $work.await;
-                    lease.finish(done.as_ref().err());
+                    lease.return_session(done.as_ref().err());
                     done
                 }
                 Err(error) => Err(error),
@@ -202,7 +209,7 @@ impl Client {
         }
     }
 
-    async fn open(settings: ClientBuilder) -> Result<Self, ClientError> {
+    async fn from_builder(settings: ClientBuilder) -> Result<Self, ClientError> {
         let ClientBuilder {
             bootstrap,
             kind,
@@ -210,38 +217,42 @@ impl Client {
             search,
             security,
         } = settings;
-        let bootstrap = bootstrap?;
-        if bootstrap.is_empty() {
+        let bootstrap_addresses = bootstrap?;
+        if bootstrap_addresses.is_empty() {
             return Err(ClientError::NoBootstrap);
         }
-        let mut client = Self::new(Discovery::new(Settings {
+        let mut client = Self::new(LeaderDiscovery::new(Settings {
             dialer: Dialer {
-                lookups: Lookups::default(),
+                dns_lookups: DnsLookups::default(),
                 client_id: options.client_id.clone(),
                 security,
             },
-            kind,
+            listener_kind: kind,
             options: options.clamp_timeouts(),
-            bootstrap,
-            search,
+            bootstrap_addresses,
+            leader_search: search,
         }));
         at_leader!(&mut client, |_session| ready(Ok(())))?;
         Ok(client)
     }
 
-    fn new(discovery: Discovery) -> Self {
+    fn new(discovery: LeaderDiscovery) -> Self {
         let connector = Arc::new(Connector::new(discovery));
         let pipelines = Arc::new(Pipelines::new(&connector));
         let locks = Arc::new(Locks::new(&connector, &pipelines));
-        Self::sharing(connector, pipelines, locks)
+        Self::from_shared_state(connector, pipelines, locks)
     }
 
-    fn sharing(connector: Arc<Connector>, pipelines: Arc<Pipelines>, locks: Arc<Locks>) -> Self {
+    fn from_shared_state(
+        connector: Arc<Connector>,
+        pipelines: Arc<Pipelines>,
+        locks: Arc<Locks>,
+    ) -> Self {
         Self {
             connector,
             pipelines,
             locks,
-            lender: Lender::default(),
+            session_lender: SessionLender::default(),
             fetcher: Fetcher::default(),
             producers: Vec::new(),
         }
@@ -257,14 +268,14 @@ impl Client {
     #[doc(hidden)]
     #[must_use]
     pub fn restored_at(&self) -> Option<tokio::time::Instant> {
-        self.connector.discovery.restored_at()
+        self.connector.discovery.restore_detected_at()
     }
 
     /// Returns the leader's address as of connecting or the last call that takes `&mut self`.
     /// Returns `None` if that call failed, and for a clone that has made no such call.
     #[must_use]
     pub fn leader_address(&self) -> Option<&Address> {
-        self.lender.leader.as_ref()
+        self.session_lender.leader.as_ref()
     }
 
     /// Reads committed records starting at offset `from`, waiting up to `max_wait_ms` for the first
@@ -282,9 +293,9 @@ impl Client {
     ) -> Result<FetchResult, ClientError> {
         self.connector.require_client_listener(ApiKey::Fetch)?;
         let spec = FetchSpec::new(from, max_wait_ms, max_bytes);
-        self.lender.leader = None;
+        self.session_lender.leader = None;
         let (fetched, leader) = self.fetcher.fetch(&self.connector, &spec).await?;
-        self.lender.leader = Some(leader);
+        self.session_lender.leader = Some(leader);
         Ok(fetched.result)
     }
 
@@ -311,7 +322,7 @@ impl Client {
     /// # Errors
     /// Fails if no leader responds before the deadline.
     pub async fn describe_cluster(&mut self) -> Result<DescribeClusterResponse, ClientError> {
-        let kind = self.connector.discovery.settings.kind;
+        let kind = self.connector.discovery.settings.listener_kind;
         at_leader!(self, |session| session.describe_cluster(kind))
     }
 
@@ -332,7 +343,7 @@ impl Client {
     /// Fails if no leader responds before the deadline.
     #[doc(hidden)]
     pub async fn switch_to_controllers(&mut self) -> Result<(), ClientError> {
-        if self.connector.discovery.settings.kind == ListenerKind::Client {
+        if self.connector.discovery.settings.listener_kind == ListenerKind::Client {
             let nodes = self.describe_quorum().await?.nodes.into_iter();
             let listeners = nodes.flat_map(|node| node.listeners);
             let controllers = listeners

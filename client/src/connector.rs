@@ -1,32 +1,32 @@
 //! Provides connections to the leader for a client, its clones and their background tasks.
 
-use crate::discovery::Discovery;
+use crate::discovery::LeaderDiscovery;
 use crate::error::ClientError;
 use crate::options::ClientOptions;
-use crate::pool::Pool;
+use crate::pool::SessionPool;
 use crate::session::Session;
-use crate::task::lock;
+use crate::task::lock_ignoring_poison;
 use quorate_wire::{ApiKey, ListenerKind};
 use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long the client avoids optional connections after a node has closed a new connection.
-const SCARCITY_PERIOD: Duration = Duration::from_secs(10);
+const CONNECTION_LIMIT_BACKOFF: Duration = Duration::from_secs(10);
 
 pub(crate) struct Connector {
-    pub(crate) discovery: Discovery,
-    pub(crate) pool: Pool,
+    pub(crate) discovery: LeaderDiscovery,
+    pub(crate) pool: SessionPool,
     /// When a node last closed a new connection, as it does at its limit of connections.
-    turned_away_at: Mutex<Option<Instant>>,
+    connection_rejected_at: Mutex<Option<Instant>>,
 }
 
 impl Connector {
-    pub(crate) fn new(discovery: Discovery) -> Self {
+    pub(crate) fn new(discovery: LeaderDiscovery) -> Self {
         Self {
             discovery,
-            pool: Pool::default(),
-            turned_away_at: Mutex::default(),
+            pool: SessionPool::default(),
+            connection_rejected_at: Mutex::default(),
         }
     }
 
@@ -36,43 +36,47 @@ impl Connector {
 
     /// Fails if the client uses controller listeners, which do not serve `api`.
     pub(crate) fn require_client_listener(&self, api: ApiKey) -> Result<(), ClientError> {
-        match self.discovery.settings.kind {
+        match self.discovery.settings.listener_kind {
             ListenerKind::Client => Ok(()),
             ListenerKind::Controller => Err(ClientError::NotOnController { api }),
         }
     }
 
     /// Returns an unused session with the response timeout `limit`, or connects to the leader.
-    pub(crate) async fn session(&self, limit: Duration) -> Result<Box<Session>, ClientError> {
+    pub(crate) async fn acquire_session(
+        &self,
+        limit: Duration,
+    ) -> Result<Box<Session>, ClientError> {
         let mut session = match self.pool.take() {
             Some(session) => session,
             // The search is a large future, which would otherwise be part of every caller's.
             None => Box::new(Box::pin(self.connect(limit)).await?),
         };
-        session.limit = limit;
+        session.response_timeout = limit;
         Ok(session)
     }
 
     async fn connect(&self, limit: Duration) -> Result<Session, ClientError> {
         let result = self.discovery.find_leader(limit).await;
         if let Err(ClientError::Disconnected { .. }) = result {
-            *lock(&self.turned_away_at) = Some(Instant::now());
+            *lock_ignoring_poison(&self.connection_rejected_at) = Some(Instant::now());
         }
         result
     }
 
     /// Returns whether the client should do without optional connections.
-    pub(crate) fn are_connections_scarce(&self) -> bool {
-        lock(&self.turned_away_at).is_some_and(|at| at.elapsed() < SCARCITY_PERIOD)
+    pub(crate) fn is_at_connection_limit(&self) -> bool {
+        lock_ignoring_poison(&self.connection_rejected_at)
+            .is_some_and(|at| at.elapsed() < CONNECTION_LIMIT_BACKOFF)
     }
 
     /// Takes a session back. After a failure it is closed, and the others are closed too if the
     /// leader may have changed.
-    pub(crate) fn release(&self, session: Box<Session>, failure: Option<&ClientError>) {
-        let search = &self.discovery.settings.search;
+    pub(crate) fn release_session(&self, session: Box<Session>, failure: Option<&ClientError>) {
+        let search = &self.discovery.settings.leader_search;
         let Some(error) = failure else {
             search.end();
-            session.successor.close_unused();
+            session.new_leader_detector.close_idle_connections();
             return self.pool.put(session);
         };
         search.on_failure(error);

@@ -5,11 +5,11 @@ use crate::entries::Change;
 use crate::error::ClientError;
 use crate::fetcher::Fetcher;
 use crate::key_error::KeyError;
-use crate::session::{FetchSpec, Fetched};
+use crate::session::{FetchSpec, FetchedRecords};
 use bytes::{Buf, Bytes};
 use quorate_format::{BatchError, Decompressor, Record, batches};
 use quorate_raft::{ErrorCode, Offset};
-use quorate_wire::fetch::{KeyFilter, PREFIX_BYTES_MAX};
+use quorate_wire::fetch::{KEY_PREFIX_BYTES_MAX, KeyFilter};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
@@ -24,45 +24,45 @@ const FETCH_BYTES_MAX: i32 = 4 << 20;
 const DECODED_BYTES_MAX: usize = 4 << 20;
 
 /// The estimated memory of a decoded record or header, in addition to its key and value.
-const OVERHEAD_BYTES: usize = 100;
+const RECORD_OVERHEAD_BYTES: usize = 100;
 
-pub(crate) struct Cursor {
+pub(crate) struct LogCursor {
     /// The next Fetch. Its offset is that of the first record that is not decoded yet.
-    pub(crate) next: FetchSpec,
-    prefix: Vec<u8>,
-    undecoded: Bytes,
+    pub(crate) next_fetch: FetchSpec,
+    key_prefix: Vec<u8>,
+    undecoded_batches: Bytes,
     /// The offset up to which the leader has filtered the last response.
-    filtered_end: Offset,
+    filter_end_offset: Offset,
     /// The log start offset in the first response. Only `cleanup.policy=delete` advances the log
     /// start.
-    earliest: Option<Offset>,
+    initial_log_start: Option<Offset>,
     /// The history id of the log that the cursor has read from, or 0.
-    history: i64,
+    log_history_id: i64,
     fetcher: Fetcher,
 }
 
-impl Cursor {
+impl LogCursor {
     /// Creates a cursor over all records.
     pub(crate) fn new(from: Offset) -> Self {
         Self {
-            next: FetchSpec::new(from, LONG_POLL_MS, FETCH_BYTES_MAX),
-            prefix: Vec::new(),
-            undecoded: Bytes::new(),
-            filtered_end: from,
-            earliest: None,
-            history: 0,
+            next_fetch: FetchSpec::new(from, LONG_POLL_MS, FETCH_BYTES_MAX),
+            key_prefix: Vec::new(),
+            undecoded_batches: Bytes::new(),
+            filter_end_offset: from,
+            initial_log_start: None,
+            log_history_id: 0,
             fetcher: Fetcher::default(),
         }
     }
 
     /// Creates a cursor over the keys with `prefix`. It fails if it could miss a deletion at or
     /// after `tombstones_from`.
-    pub(crate) fn of_keys(prefix: &[u8], from: Offset, tombstones_from: Offset) -> Self {
-        let sent = &prefix[..prefix.len().min(PREFIX_BYTES_MAX)];
+    pub(crate) fn for_key_prefix(prefix: &[u8], from: Offset, tombstones_from: Offset) -> Self {
+        let sent = &prefix[..prefix.len().min(KEY_PREFIX_BYTES_MAX)];
         let mut cursor = Self::new(from);
-        cursor.prefix = prefix.to_vec();
-        cursor.next.tombstones_from = Some(tombstones_from);
-        cursor.next.filter = KeyFilter {
+        cursor.key_prefix = prefix.to_vec();
+        cursor.next_fetch.tombstones_needed_from = Some(tombstones_from);
+        cursor.next_fetch.filter = KeyFilter {
             prefix: Some(Bytes::copy_from_slice(sent)),
             ..KeyFilter::default()
         };
@@ -70,15 +70,15 @@ impl Cursor {
     }
 
     pub(crate) fn position(&self) -> Offset {
-        self.next.from
+        self.next_fetch.from_offset
     }
 
     pub(crate) fn needs_fetch(&self) -> bool {
-        self.undecoded.is_empty()
+        self.undecoded_batches.is_empty()
     }
 
     /// Waits for a Fetch in the background, unless there are still batches to decode.
-    pub(crate) fn poll_fill(
+    pub(crate) fn poll_fetch(
         &mut self,
         cx: &mut Context,
         connector: &Arc<Connector>,
@@ -86,8 +86,10 @@ impl Cursor {
         if !self.needs_fetch() {
             return Poll::Ready(Ok(()));
         }
-        let outcome = ready!(self.fetcher.poll(cx, connector, &self.next));
-        Poll::Ready(self.fill(outcome.map(|(fetched, _)| fetched).map_err(KeyError::from)))
+        let outcome = ready!(self.fetcher.poll(cx, connector, &self.next_fetch));
+        Poll::Ready(
+            self.on_fetch_result(outcome.map(|(fetched, _)| fetched).map_err(KeyError::from)),
+        )
     }
 
     /// Waits for the next changes of the keys with the cursor's prefix.
@@ -97,7 +99,7 @@ impl Cursor {
         connector: &Arc<Connector>,
     ) -> Poll<Result<Vec<Change>, KeyError>> {
         loop {
-            ready!(self.poll_fill(cx, connector))?;
+            ready!(self.poll_fetch(cx, connector))?;
             let changes = self.decode_changes()?;
             if !changes.is_empty() {
                 return Poll::Ready(Ok(changes));
@@ -105,13 +107,16 @@ impl Cursor {
         }
     }
 
-    /// Takes the result of the Fetch [`Self::next`].
-    pub(crate) fn fill(&mut self, result: Result<Fetched, KeyError>) -> Result<(), KeyError> {
-        let follows_keys = self.next.tombstones_from.is_some();
-        let Fetched {
+    /// Takes the result of the Fetch [`Self::next_fetch`].
+    pub(crate) fn on_fetch_result(
+        &mut self,
+        result: Result<FetchedRecords, KeyError>,
+    ) -> Result<(), KeyError> {
+        let follows_keys = self.next_fetch.tombstones_needed_from.is_some();
+        let FetchedRecords {
             result,
-            filtered_end,
-            history,
+            filter_end_offset,
+            log_history_id,
             ..
         } = match result {
             Err(KeyError::Failed(error)) if follows_keys && is_out_of_range(&error) => {
@@ -121,22 +126,24 @@ impl Cursor {
         };
         // `cleanup.policy=delete` removes keys without a tombstone, and may have been on only
         // briefly.
-        if follows_keys && *self.earliest.get_or_insert(result.log_start) < result.log_start {
+        if follows_keys
+            && *self.initial_log_start.get_or_insert(result.log_start) < result.log_start
+        {
             return Err(KeyError::ListAgain(self.position()));
         }
         // For keys, the leader itself reports a restore that may have lost a change.
-        if !follows_keys && ![0, history].contains(&self.history) {
+        if !follows_keys && ![0, log_history_id].contains(&self.log_history_id) {
             return Err(KeyError::Restored(self.position()));
         }
-        self.history = history;
-        (self.undecoded, self.filtered_end) = (result.records, filtered_end);
+        self.log_history_id = log_history_id;
+        (self.undecoded_batches, self.filter_end_offset) = (result.records, filter_end_offset);
         Ok(())
     }
 
     /// Decodes the next changes. It filters by the prefix again, because a node may return extra
     /// records and older releases ignore the prefix.
     pub(crate) fn decode_changes(&mut self) -> Result<Vec<Change>, BatchError> {
-        let prefix = std::mem::take(&mut self.prefix);
+        let prefix = std::mem::take(&mut self.key_prefix);
         let changes = self.decode(|record| {
             let key = record.key.filter(|key| key.starts_with(&prefix))?;
             Some(Change {
@@ -145,7 +152,7 @@ impl Cursor {
                 offset: record.offset,
             })
         });
-        self.prefix = prefix;
+        self.key_prefix = prefix;
         changes
     }
 
@@ -155,14 +162,14 @@ impl Cursor {
         &mut self,
         convert: impl Fn(&Record) -> Option<T>,
     ) -> Result<Vec<T>, BatchError> {
-        let mut rest = std::mem::take(&mut self.undecoded);
+        let mut rest = std::mem::take(&mut self.undecoded_batches);
         let mut position = self.position();
         let mut decompressor = Decompressor::new();
         let mut decoded = Vec::new();
         let mut bytes = 0;
         while bytes < DECODED_BYTES_MAX {
             let Some((header, range)) = batches(&rest).next().transpose()? else {
-                (rest, position) = (Bytes::new(), position.max(self.filtered_end));
+                (rest, position) = (Bytes::new(), position.max(self.filter_end_offset));
                 break;
             };
             // Control batches are internal to the quorum.
@@ -170,7 +177,7 @@ impl Cursor {
                 for record in decompressor.records(&rest[range])? {
                     let record = record?;
                     if record.offset >= position {
-                        bytes += memory_of(&record);
+                        bytes += record_memory_bytes(&record);
                         decoded.extend(convert(&record));
                     }
                 }
@@ -178,7 +185,7 @@ impl Cursor {
             position = position.max(header.end_offset());
             rest.advance(header.size);
         }
-        (self.undecoded, self.next.from) = (rest, position);
+        (self.undecoded_batches, self.next_fetch.from_offset) = (rest, position);
         Ok(decoded)
     }
 }
@@ -187,10 +194,10 @@ fn is_out_of_range(error: &ClientError) -> bool {
     error.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE)
 }
 
-fn memory_of(record: &Record) -> usize {
+fn record_memory_bytes(record: &Record) -> usize {
     let own = (record.key.unwrap_or_default(), record.value);
     let pairs = record.headers.iter().chain([&own]);
     pairs
-        .map(|(key, value)| OVERHEAD_BYTES + key.len() + value.map_or(0, <[u8]>::len))
+        .map(|(key, value)| RECORD_OVERHEAD_BYTES + key.len() + value.map_or(0, <[u8]>::len))
         .sum()
 }

@@ -8,8 +8,8 @@ use crate::leader;
 use crate::options::ClientOptions;
 use crate::search::Search;
 use crate::session::Session;
-use crate::successor::{PROBE_DELAY, Successor, poll_any};
-use crate::task::lock;
+use crate::successor::{NEW_LEADER_PROBE_DELAY, NewLeaderDetector, poll_any};
+use crate::task::lock_ignoring_poison;
 use crate::transport::{Dialer, Transport};
 use quorate_raft::ErrorCode;
 use quorate_wire::{ApiKey, ListenerKind};
@@ -23,61 +23,65 @@ const REQUERY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The length of a search after which nodes are asked why they have no leader. An ordinary election
 /// is shorter.
-const EXPLAIN_AFTER: Duration = Duration::from_millis(800);
+const NO_LEADER_DIAGNOSIS_DELAY: Duration = Duration::from_millis(800);
 
 /// The fixed settings of a client.
 #[derive(Clone)]
 pub(crate) struct Settings {
-    pub(crate) kind: ListenerKind,
+    pub(crate) listener_kind: ListenerKind,
     pub(crate) options: ClientOptions,
-    pub(crate) bootstrap: Vec<Address>,
+    pub(crate) bootstrap_addresses: Vec<Address>,
     pub(crate) dialer: Dialer,
-    pub(crate) search: Search,
+    pub(crate) leader_search: Search,
 }
 
 /// What nodes have reported about their quorum.
 #[derive(Default)]
-struct View {
+struct QuorumView {
     nodes: Vec<Address>,
     /// Identity of the first log found, used to reject nodes of other quorums.
-    log: leader::LogId,
+    log_id: leader::LogId,
 }
 
 /// What all searches of a client and its clones have learned.
 #[derive(Default)]
-struct Route {
-    view: View,
+struct RoutingState {
+    quorum_view: QuorumView,
     /// The leader, until a connection to it fails. A search asks it first.
     leader: Option<Address>,
     /// Index of the address to ask first while no leader is known.
-    next_candidate: usize,
-    restored_at: Option<Instant>,
+    next_candidate_index: usize,
+    restore_detected_at: Option<Instant>,
 }
 
-pub(crate) struct Discovery {
+pub(crate) struct LeaderDiscovery {
     pub(crate) settings: Settings,
     /// The topic's name, once the first leader is found.
     topic: OnceLock<String>,
-    route: Mutex<Route>,
+    routing_state: Mutex<RoutingState>,
 }
 
-impl Discovery {
+impl LeaderDiscovery {
     pub(crate) fn new(settings: Settings) -> Self {
         Self {
             settings,
             topic: OnceLock::new(),
-            route: Mutex::default(),
+            routing_state: Mutex::default(),
         }
     }
 
     /// Returns the discovery for the controller listeners `nodes` of the same log.
     pub(crate) fn for_controllers(&self, nodes: Vec<Address>) -> Self {
         let mut settings = self.settings.clone();
-        (settings.kind, settings.bootstrap) = (ListenerKind::Controller, Vec::new());
+        (settings.listener_kind, settings.bootstrap_addresses) =
+            (ListenerKind::Controller, Vec::new());
         self.topic().clone_into(&mut settings.options.topic);
         let discovery = Self::new(settings);
-        let log = lock(&self.route).view.log.clone();
-        lock(&discovery.route).view = View { nodes, log };
+        let log_id = lock_ignoring_poison(&self.routing_state)
+            .quorum_view
+            .log_id
+            .clone();
+        lock_ignoring_poison(&discovery.routing_state).quorum_view = QuorumView { nodes, log_id };
         discovery
     }
 
@@ -86,21 +90,24 @@ impl Discovery {
     }
 
     /// Returns when the client last followed the quorum into a restored or recovered log.
-    pub(crate) fn restored_at(&self) -> Option<Instant> {
-        lock(&self.route).restored_at
+    pub(crate) fn restore_detected_at(&self) -> Option<Instant> {
+        lock_ignoring_poison(&self.routing_state).restore_detected_at
     }
 
     /// Returns the address to name in an error that no particular connection has caused.
     pub(crate) fn likely_leader(&self) -> Address {
-        let (mut candidates, first) = self.candidates();
+        let (mut candidates, first) = self.candidate_addresses();
         candidates.swap_remove(first % candidates.len())
     }
 
     /// Returns the addresses to ask, and the index at which to begin.
-    fn candidates(&self) -> (Vec<Address>, usize) {
-        let (route, bootstrap) = (lock(&self.route), &self.settings.bootstrap);
+    fn candidate_addresses(&self) -> (Vec<Address>, usize) {
+        let (route, bootstrap) = (
+            lock_ignoring_poison(&self.routing_state),
+            &self.settings.bootstrap_addresses,
+        );
         let others = route
-            .view
+            .quorum_view
             .nodes
             .iter()
             .filter(|node| !bootstrap.contains(node));
@@ -108,28 +115,37 @@ impl Discovery {
         let leader = all
             .iter()
             .position(|node| Some(node) == route.leader.as_ref());
-        (all, leader.unwrap_or(route.next_candidate))
+        (all, leader.unwrap_or(route.next_candidate_index))
     }
 
     /// Makes the next search begin with a different node, because the last one may keep reporting
     /// a stale leader.
     pub(crate) fn on_leader_failed(&self, session: &Session, error: &ClientError) {
-        let (named_by, (candidates, _)) = (session.successor.named_by(), self.candidates());
+        let (named_by, (candidates, _)) = (
+            session.new_leader_detector.reporting_node(),
+            self.candidate_addresses(),
+        );
         let informed = candidates
             .iter()
             .position(|node| Some(node) == named_by.as_ref());
-        let (mut route, leader) = (lock(&self.route), session.transport.address());
+        let (mut route, leader) = (
+            lock_ignoring_poison(&self.routing_state),
+            session.transport.address(),
+        );
         if route.leader.take_if(|known| known == leader).is_some() {
-            route.next_candidate = informed.unwrap_or(route.next_candidate + 1);
+            route.next_candidate_index = informed.unwrap_or(route.next_candidate_index + 1);
             drop(route);
             tracing::info!(%leader, %error, "lost the connection to the leader");
         }
     }
 
-    fn on_found(&self, session: &Session, informant: usize) {
+    fn on_leader_found(&self, session: &Session, informant: usize) {
         let is_first = self.topic.set(session.topic.clone()).is_ok();
-        let (mut route, leader) = (lock(&self.route), session.transport.address());
-        route.next_candidate = informant;
+        let (mut route, leader) = (
+            lock_ignoring_poison(&self.routing_state),
+            session.transport.address(),
+        );
+        route.next_candidate_index = informant;
         let was_known = route.leader.replace(leader.clone()).as_ref() == Some(leader);
         drop(route);
         if is_first || was_known {
@@ -142,8 +158,8 @@ impl Discovery {
     /// Queries the known nodes until the leader is found or each has failed once. A wrong port, bad
     /// certificate or rejected login is fatal only if no other node responds.
     pub(crate) async fn find_leader(&self, limit: Duration) -> Result<Session, ClientError> {
-        self.settings.search.begin();
-        let (candidates, first) = self.candidates();
+        self.settings.leader_search.begin();
+        let (candidates, first) = self.candidate_addresses();
         let began = Instant::now();
         let ask = |index: usize, pause: Option<Duration>| {
             let address = candidates[index].clone();
@@ -151,12 +167,15 @@ impl Discovery {
                 if let Some(pause) = pause {
                     sleep(pause).await;
                 }
-                let log = lock(&self.route).view.log.clone();
-                let mut view = View {
+                let log_id = lock_ignoring_poison(&self.routing_state)
+                    .quorum_view
+                    .log_id
+                    .clone();
+                let mut view = QuorumView {
                     nodes: Vec::new(),
-                    log,
+                    log_id,
                 };
-                let found = self.find_leader_from(&address, &mut view, limit).await;
+                let found = self.find_leader_via_node(&address, &mut view, limit).await;
                 (view, index, pause.is_none(), found)
             })
         };
@@ -172,7 +191,7 @@ impl Discovery {
         while open > 0 {
             if next_at <= Instant::now() {
                 attempts.extend(unasked.next().map(|index| ask(index, None)));
-                next_at = Instant::now() + PROBE_DELAY;
+                next_at = Instant::now() + NEW_LEADER_PROBE_DELAY;
             }
             let ended = timeout_at(next_at, poll_fn(|cx| poll_any(&mut attempts, cx))).await;
             let Ok((view, index, is_first, found)) = ended else {
@@ -182,15 +201,15 @@ impl Discovery {
             if is_first {
                 (open, next_at) = (open - 1, began);
             }
-            match self.apply_report(view, candidate).and(found) {
+            match self.apply_reported_view(view, candidate).and(found) {
                 Ok(session) => {
-                    self.on_found(&session, index);
+                    self.on_leader_found(&session, index);
                     return Ok(session);
                 }
                 Err(error) if error.is_retriable() => {
                     tracing::debug!(%error, "no leader found yet");
-                    self.settings.search.on_failure(&error);
-                    if error.is_other_log() && error.address() == Some(candidate) {
+                    self.settings.leader_search.on_failure(&error);
+                    if error.is_wrong_cluster() && error.address() == Some(candidate) {
                         strangers.push(candidate);
                     }
                     if matches!(
@@ -202,23 +221,23 @@ impl Discovery {
                         attempts.push(ask(index, Some(REQUERY_BACKOFF + began.elapsed() / 10)));
                     }
                     // A node's explanation says more than the silence of another node.
-                    if error.has_explanation() || !last.has_explanation() {
+                    if error.has_server_message() || !last.has_server_message() {
                         last = error;
                     }
                 }
-                Err(error) if concerns_one_node(&error) => refusal = refusal.or(Some(error)),
+                Err(error) if is_node_specific_error(&error) => refusal = refusal.or(Some(error)),
                 Err(error) => return Err(error),
             }
         }
         // One reused address proves nothing, while the client's own nodes may only be down.
-        let bootstrap = &self.settings.bootstrap;
+        let bootstrap = &self.settings.bootstrap_addresses;
         let is_replaced = 2 * strangers.len() > candidates.len()
             || !bootstrap.is_empty() && bootstrap.iter().all(|one| strangers.contains(&one));
-        if is_replaced && !has_response && last.is_other_log() {
+        if is_replaced && !has_response && last.is_wrong_cluster() {
             last = last.into_non_retriable();
         }
         let error = refusal.filter(|_| !has_response).unwrap_or(last);
-        let former = lock(&self.route).leader.take();
+        let former = lock_ignoring_poison(&self.routing_state).leader.take();
         if let Some(leader) = former {
             tracing::info!(%leader, %error, "cannot connect to the leader");
         }
@@ -226,52 +245,57 @@ impl Discovery {
     }
 
     /// Adopts what `address` has reported. Fails if that node belongs to a different log.
-    fn apply_report(&self, reported: View, address: &Address) -> Result<(), ClientError> {
+    fn apply_reported_view(
+        &self,
+        reported: QuorumView,
+        address: &Address,
+    ) -> Result<(), ClientError> {
         if !reported.nodes.is_empty() {
-            let mut route = lock(&self.route);
-            let view = &mut route.view;
-            let history = view.log.history;
-            view.log.check_and_merge(
-                &reported.log,
+            let mut route = lock_ignoring_poison(&self.routing_state);
+            let view = &mut route.quorum_view;
+            let history = view.log_id.history_id;
+            view.log_id.check_and_merge(
+                &reported.log_id,
                 address,
-                self.settings.bootstrap.contains(address),
+                self.settings.bootstrap_addresses.contains(address),
             )?;
             view.nodes = reported.nodes;
-            if history != 0 && history != view.log.history {
-                route.restored_at = Some(Instant::now());
+            if history != 0 && history != view.log_id.history_id {
+                route.restore_detected_at = Some(Instant::now());
             }
         }
         Ok(())
     }
 
-    async fn find_leader_from(
+    async fn find_leader_via_node(
         &self,
         address: &Address,
-        view: &mut View,
-        limit: Duration,
+        view: &mut QuorumView,
+        response_timeout: Duration,
     ) -> Result<Session, ClientError> {
         let dialer = &self.settings.dialer;
-        let kind = self.settings.kind;
-        let mut transport = Transport::connect(address, dialer, limit).await?;
+        let kind = self.settings.listener_kind;
+        let mut transport = Transport::connect(address, dialer, response_timeout).await?;
         let named = match self.topic() {
-            "" => leader::only_topic(&mut transport, kind, limit).await?,
+            "" => leader::discover_topic_name(&mut transport, kind, response_timeout).await?,
             given => Some(given.to_owned()),
         };
         let is_guessed = named.is_none();
         let mut topic = named.unwrap_or(ClientOptions::default().topic);
-        let cluster = leader::fetch_cluster_view(&mut transport, kind, &topic, limit).await?;
+        let cluster =
+            leader::fetch_cluster_view(&mut transport, kind, &topic, response_timeout).await?;
         // A node that is cut off knows no leader, but it may be the only way to the others.
-        if view.log.cluster.is_empty() {
+        if view.log_id.cluster_id.is_empty() {
             view.nodes = cluster.addresses();
         }
-        if let Err(mut failure) = cluster.check(address) {
+        if let Err(mut failure) = cluster.check_partition_error(address) {
             if let ClientError::Server {
                 error: ErrorCode::LEADER_NOT_AVAILABLE,
                 message,
                 ..
             } = &mut failure
-                && self.is_search_long()
-                && let Some(causes) = leader::ask_for_causes(&mut transport, &topic).await
+                && self.is_diagnosis_due()
+                && let Some(causes) = leader::query_no_leader_causes(&mut transport, &topic).await
             {
                 *message = Some(format!(
                     "the server knows no leader: {causes}. Check that a majority of the voters is \
@@ -280,75 +304,80 @@ impl Discovery {
             }
             return Err(failure);
         }
-        view.log.check_and_merge(
-            &cluster.log,
+        view.log_id.check_and_merge(
+            &cluster.log_id,
             address,
-            self.settings.bootstrap.contains(address),
+            self.settings.bootstrap_addresses.contains(address),
         )?;
         view.nodes = cluster.addresses();
         let Some(leader) = cluster.leader().cloned() else {
-            let causes = self.ask_for_causes(address, &topic).await;
+            let causes = self.query_no_leader_causes(address, &topic).await;
             return Err(causes.unwrap_or_else(|| ClientError::NoLeader {
                 address: address.clone(),
             }));
         };
         let mut topic_id = cluster.topic_id;
-        let requires_id = cluster.requires_id;
-        let mut leaders_log = cluster.log.clone();
+        let requires_id = cluster.requires_cluster_id;
+        let mut leaders_log = cluster.log_id.clone();
         let mut successor =
-            Successor::of(leader.clone(), cluster, dialer.clone(), kind, topic.clone());
+            NewLeaderDetector::new(leader.clone(), cluster, dialer.clone(), kind, topic.clone());
         if leader != *address {
             drop(transport);
             let connect = async {
-                let mut transport = Transport::connect(&leader, dialer, limit).await?;
+                let mut transport = Transport::connect(&leader, dialer, response_timeout).await?;
                 // The rules of the first node may hide the topic's name and id.
                 if is_guessed
-                    && let Some(name) = leader::only_topic(&mut transport, kind, limit).await?
+                    && let Some(name) =
+                        leader::discover_topic_name(&mut transport, kind, response_timeout).await?
                 {
                     topic = name;
                 }
                 // The address may be old.
                 if requires_id {
                     let found =
-                        leader::fetch_cluster_view(&mut transport, kind, &topic, limit).await?;
-                    found.check(&leader)?;
-                    view.log.check_and_merge(&found.log, &leader, false)?;
+                        leader::fetch_cluster_view(&mut transport, kind, &topic, response_timeout)
+                            .await?;
+                    found.check_partition_error(&leader)?;
+                    view.log_id.check_and_merge(&found.log_id, &leader, false)?;
                     topic_id = found.topic_id;
-                    leaders_log = found.log;
+                    leaders_log = found.log_id;
                 }
                 Ok(transport)
             };
             transport = {
                 let connect =
                     std::pin::pin!(successor.run_until_new_leader(Duration::ZERO, connect));
-                self.connect_or_explain(address, &leader, &successor.topic, connect)
+                self.connect_or_diagnose(address, &leader, &successor.topic, connect)
                     .await?
             };
             successor.topic.clone_from(&topic);
         }
         // Until its first commit, a new quorum cannot be told from any other.
-        let lacks_history =
-            leaders_log.history != view.log.history && transport.serves(ApiKey::GetKey);
-        if requires_id && (leaders_log.cluster.is_empty() || lacks_history) {
-            return Err(leader::unidentified(&leader));
+        let lacks_history = leaders_log.history_id != view.log_id.history_id
+            && transport.supports_api(ApiKey::GetKey);
+        if requires_id && (leaders_log.cluster_id.is_empty() || lacks_history) {
+            return Err(leader::unknown_log_id_error(&leader));
         }
-        transport.complete_hints(limit).await?;
+        transport.fetch_hints_after_login(response_timeout).await?;
         Ok(Session {
-            committed: transport.hints().committed.unwrap_or_default(),
-            history: view.log.history,
-            has_wide_window: false,
-            busy: None,
+            committed_offset: transport
+                .server_hints()
+                .committed_offset
+                .unwrap_or_default(),
+            log_history_id: view.log_id.history_id,
+            has_large_in_flight_window: false,
+            last_busy_error: None,
             transport,
-            successor: Arc::new(successor),
+            new_leader_detector: Arc::new(successor),
             topic,
             topic_id,
-            limit,
+            response_timeout,
         })
     }
 }
 
 /// Returns whether a non-retriable error is specific to one node, so that another address may work.
-fn concerns_one_node(error: &ClientError) -> bool {
+fn is_node_specific_error(error: &ClientError) -> bool {
     use ClientError::{Connect, Protocol, Unsupported};
     matches!(error, Connect { .. } | Protocol { .. } | Unsupported { .. })
         || error.error_code() == Some(ErrorCode::MISMATCHED_ENDPOINT_TYPE)

@@ -1,7 +1,7 @@
 //! Argument and result types of the key-value API.
 
 use crate::key_error::KeyError;
-use crate::records::unix_ms;
+use crate::records::now_unix_ms;
 use bytes::Bytes;
 use quorate_format::{
     BATCH_BYTES_MAX, BatchBuilder, BatchError, BatchHeader, Decompressor, Header, NewRecord,
@@ -13,9 +13,9 @@ use quorate_wire::get_key::GetKeyResponse;
 const KEY_BYTES_MAX: usize = 32 << 10;
 
 /// The size of a batch header, a record's own fields and the names of two conditions, rounded up.
-const USUAL_OVERHEAD_BYTES: usize = 128;
+const TYPICAL_WRITE_OVERHEAD_BYTES: usize = 128;
 
-pub(crate) const TOO_LARGE: KeyError =
+pub(crate) const WRITE_TOO_LARGE_ERROR: KeyError =
     KeyError::Invalid("the write has more than 8 MiB. Write less at once");
 
 /// A precondition that must hold for a [`Write`] to be stored.
@@ -107,7 +107,7 @@ impl Lookup {
     pub(crate) fn from_response(key: Bytes, found: GetKeyResponse) -> Result<Self, BatchError> {
         let offset = found.offset;
         let value = match found.value {
-            Some(batch) if found.is_batch => Some(value_at(&batch, offset)?),
+            Some(batch) if found.is_batch => Some(record_value_at_offset(&batch, offset)?),
             // A copy, so that the caller does not keep the buffer of the connection.
             value => value.as_deref().map(Bytes::copy_from_slice),
         };
@@ -158,10 +158,11 @@ pub(crate) fn check_key(key: &[u8]) -> Result<(), KeyError> {
     }
 }
 
-pub(crate) fn batch_of(writes: &[Write]) -> Result<BatchBuilder, KeyError> {
-    let timestamp = unix_ms();
+pub(crate) fn build_write_batch(writes: &[Write]) -> Result<BatchBuilder, KeyError> {
+    let timestamp = now_unix_ms();
     let size: usize = writes.iter().map(Write::size).sum();
-    let mut builder = BatchBuilder::with_capacity(size.min(BATCH_BYTES_MAX) + USUAL_OVERHEAD_BYTES);
+    let mut builder =
+        BatchBuilder::with_capacity(size.min(BATCH_BYTES_MAX) + TYPICAL_WRITE_OVERHEAD_BYTES);
     for write in writes {
         let Write {
             key,
@@ -171,7 +172,7 @@ pub(crate) fn batch_of(writes: &[Write]) -> Result<BatchBuilder, KeyError> {
         // Other clients may have written a longer key.
         value.as_ref().map_or(Ok(()), |_| check_key(key))?;
         if builder.size() + write.size() > BATCH_BYTES_MAX {
-            return Err(TOO_LARGE);
+            return Err(WRITE_TOO_LARGE_ERROR);
         }
         let headers: Vec<Header> = conditions
             .iter()
@@ -186,12 +187,12 @@ pub(crate) fn batch_of(writes: &[Write]) -> Result<BatchBuilder, KeyError> {
     }
     match builder.count() {
         0 => Err(KeyError::Invalid("the write has no key. Give at least one")),
-        _ if builder.size() > BATCH_BYTES_MAX => Err(TOO_LARGE),
+        _ if builder.size() > BATCH_BYTES_MAX => Err(WRITE_TOO_LARGE_ERROR),
         _ => Ok(builder),
     }
 }
 
-fn value_at(batch: &[u8], offset: Offset) -> Result<Bytes, BatchError> {
+fn record_value_at_offset(batch: &[u8], offset: Offset) -> Result<Bytes, BatchError> {
     BatchHeader::parse_whole(batch)?;
     for record in Decompressor::new().records(batch)? {
         let record = record?;

@@ -37,7 +37,7 @@ pub enum ClientError {
     #[error("cannot start the client's I/O loop: {0}")]
     Runtime(io::Error),
     /// A connection could not be established.
-    #[error("cannot connect to {}: {error}", target(address))]
+    #[error("cannot connect to {}: {error}", format_connect_target(address))]
     Connect {
         /// The server's address.
         address: Address,
@@ -53,7 +53,7 @@ pub enum ClientError {
         error: io::Error,
     },
     /// The server did not respond in time.
-    #[error("{address} did not respond within {:?}", in_ms(limit))]
+    #[error("{address} did not respond within {:?}", truncate_to_millis(limit))]
     Timeout {
         /// The server's address.
         address: Address,
@@ -61,7 +61,7 @@ pub enum ClientError {
         limit: Duration,
     },
     /// The server violated the Kafka protocol or rejected the handshake.
-    #[error("{}", protocol_fault(address, error))]
+    #[error("{}", describe_protocol_error(address, error))]
     Protocol {
         /// The server's address.
         address: Address,
@@ -77,7 +77,7 @@ pub enum ClientError {
         error: UnsupportedVersion,
     },
     /// The server responded with an error.
-    #[error("{address} responded to {api} with {error}{}", detail(.error, .message))]
+    #[error("{address} responded to {api} with {error}{}", format_error_detail(.error, .message))]
     Server {
         /// The server's address.
         address: Address,
@@ -109,7 +109,7 @@ pub enum ClientError {
         api: ApiKey,
     },
     /// The client stopped retrying, usually because the deadline passed.
-    #[error("gave up after {:?}: {last}", in_ms(after))]
+    #[error("gave up after {:?}: {last}", truncate_to_millis(after))]
     GaveUp {
         /// The time spent on all attempts.
         after: Duration,
@@ -121,10 +121,10 @@ pub enum ClientError {
 /// The cause of a [`ClientError::Connect`] to a node whose log will never be the client's.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}. Check the addresses, or start a new client")]
-pub(crate) struct OtherLog(pub(crate) String);
+pub(crate) struct WrongClusterError(pub(crate) String);
 
 /// Transient error codes, which are worth retrying because another node leads or soon will.
-const TRANSIENT: [ErrorCode; 9] = [
+const TRANSIENT_ERROR_CODES: [ErrorCode; 9] = [
     ErrorCode::NOT_ENOUGH_REPLICAS,
     ErrorCode::LEADER_NOT_AVAILABLE,
     ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -145,15 +145,15 @@ impl ClientError {
             // Retrying cannot fix a rejected certificate, or a quorum that was replaced.
             Self::Connect { error, .. } => error.kind() != io::ErrorKind::InvalidData,
             Self::Disconnected { .. } | Self::Timeout { .. } | Self::NoLeader { .. } => true,
-            Self::Server { error, .. } => TRANSIENT.contains(error),
+            Self::Server { error, .. } => TRANSIENT_ERROR_CODES.contains(error),
             _ => false,
         }
     }
 
     /// Returns whether the node belongs to another quorum.
-    pub(crate) fn is_other_log(&self) -> bool {
+    pub(crate) fn is_wrong_cluster(&self) -> bool {
         matches!(self, Self::Connect { error, .. }
-            if error.get_ref().is_some_and(|cause| cause.is::<OtherLog>()))
+            if error.get_ref().is_some_and(|cause| cause.is::<WrongClusterError>()))
     }
 
     /// Turns a failure to connect into one that is not retriable.
@@ -168,7 +168,7 @@ impl ClientError {
     }
 
     /// Returns whether the leader has done nothing, and asks for the request again later.
-    pub(crate) fn is_busy(&self) -> bool {
+    pub(crate) fn is_leader_busy(&self) -> bool {
         matches!(
             self.error_code(),
             Some(ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::OFFSET_NOT_AVAILABLE)
@@ -178,11 +178,11 @@ impl ClientError {
     /// Returns whether the leader has refused one request, so that the request had no effect and
     /// the connection remains usable.
     pub(crate) fn is_definite_refusal(&self) -> bool {
-        matches!(self, Self::Server { .. }) && (self.is_busy() || !self.is_retriable())
+        matches!(self, Self::Server { .. }) && (self.is_leader_busy() || !self.is_retriable())
     }
 
     /// Returns whether the leader cannot tell if it has stored the batch before.
-    pub(crate) fn is_forgotten_producer(&self) -> bool {
+    pub(crate) fn is_unknown_producer(&self) -> bool {
         self.error_code() == Some(UNKNOWN_PRODUCER_ID)
     }
 
@@ -198,16 +198,16 @@ impl ClientError {
     }
 
     /// Returns whether a node has given its reason in words.
-    pub(crate) fn has_explanation(&self) -> bool {
+    pub(crate) fn has_server_message(&self) -> bool {
         match self {
             Self::Server { message, .. } => message.is_some(),
             Self::Disconnected { error, .. } => error.kind() == io::ErrorKind::ConnectionRefused,
-            other => other.is_other_log(),
+            other => other.is_wrong_cluster(),
         }
     }
 
     /// Returns whether the client was rejected before a leader examined its batches.
-    pub(crate) fn is_denial(&self) -> bool {
+    pub(crate) fn is_rejected_before_append(&self) -> bool {
         match self {
             Self::Server { error, .. } => matches!(
                 *error,
@@ -246,18 +246,18 @@ impl ClientError {
 }
 
 /// Formats the target of a connection. An address that could not be parsed has port 0.
-fn target(address: &Address) -> String {
+fn format_connect_target(address: &Address) -> String {
     match address.port {
         0 => format!("{:?}", address.host),
         _ => address.to_string(),
     }
 }
 
-fn in_ms(time: &Duration) -> Duration {
+fn truncate_to_millis(time: &Duration) -> Duration {
     Duration::new(time.as_secs(), time.subsec_millis() * 1_000_000)
 }
 
-fn protocol_fault(address: &Address, error: &OutboundError) -> String {
+fn describe_protocol_error(address: &Address, error: &OutboundError) -> String {
     match error {
         OutboundError::Negotiation { .. } => format!("{address}: {error}"),
         _ if error.to_string().contains("belong to TLS") => format!(
@@ -270,7 +270,7 @@ fn protocol_fault(address: &Address, error: &OutboundError) -> String {
     }
 }
 
-fn detail(error: &ErrorCode, message: &Option<String>) -> String {
+fn format_error_detail(error: &ErrorCode, message: &Option<String>) -> String {
     if *error == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
         return ": the server has no such topic. Check the topic name (--topic)".to_owned();
     }

@@ -6,7 +6,7 @@
 use crate::connector::Connector;
 use crate::error::{Address, ClientError};
 use crate::retry::Retry;
-use crate::session::{FetchSpec, Fetched};
+use crate::session::{FetchSpec, FetchedRecords};
 use crate::task::Task;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -14,15 +14,19 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 /// The result of a Fetch, with the address of the leader that served it.
-type Outcome = Result<(Fetched, Address), ClientError>;
+type FetchOutcome = Result<(FetchedRecords, Address), ClientError>;
 
 #[derive(Default)]
-pub(crate) struct Fetcher(Option<(FetchSpec, Task<Outcome>)>);
+pub(crate) struct Fetcher(Option<(FetchSpec, Task<FetchOutcome>)>);
 
 impl Fetcher {
     /// Waits for the Fetch that `spec` describes. An outcome from before this call is used only if
     /// it has records, because an empty one could hide a write that was acknowledged since.
-    pub(crate) async fn fetch(&mut self, connector: &Arc<Connector>, spec: &FetchSpec) -> Outcome {
+    pub(crate) async fn fetch(
+        &mut self,
+        connector: &Arc<Connector>,
+        spec: &FetchSpec,
+    ) -> FetchOutcome {
         let earlier = self
             .0
             .take_if(|(running, task)| running == spec && task.is_finished());
@@ -41,9 +45,9 @@ impl Fetcher {
         cx: &mut Context,
         connector: &Arc<Connector>,
         spec: &FetchSpec,
-    ) -> Poll<Outcome> {
+    ) -> Poll<FetchOutcome> {
         self.0
-            .take_if(|(running, task)| running != spec || !task.is_local());
+            .take_if(|(running, task)| running != spec || !task.is_on_current_runtime());
         let (_, task) = self.0.get_or_insert_with(|| {
             (
                 spec.clone(),
@@ -56,17 +60,17 @@ impl Fetcher {
     }
 }
 
-async fn fetch(connector: Arc<Connector>, spec: FetchSpec) -> Outcome {
+async fn fetch(connector: Arc<Connector>, spec: FetchSpec) -> FetchOutcome {
     let options = connector.options();
     let mut tries = Retry::new(options.deadline);
     loop {
         let attempt = async {
             let mut session = connector
-                .session(tries.limit(options.answer_timeout))
+                .acquire_session(tries.attempt_timeout(options.answer_timeout))
                 .await?;
             let fetched = session.fetch(&spec).await;
             let leader = session.transport.address().clone();
-            connector.release(session, fetched.as_ref().err());
+            connector.release_session(session, fetched.as_ref().err());
             Ok((fetched?, leader))
         };
         let outcome = attempt.await;

@@ -1,7 +1,7 @@
 //! Asks one node for the leader, using Metadata on client listeners and DescribeCluster (KIP-919)
 //! on controller listeners. The response also lists the nodes to try after a failover.
 
-use crate::error::{Address, ClientError, OtherLog};
+use crate::error::{Address, ClientError, WrongClusterError};
 use crate::transport::Transport;
 use quorate_raft::{Epoch, ErrorCode, NodeId};
 use quorate_wire::describe_cluster::{
@@ -14,14 +14,14 @@ use std::io;
 use std::time::Duration;
 
 /// One node's view of the cluster.
-pub(crate) struct Cluster {
-    pub(crate) log: LogId,
+pub(crate) struct ClusterView {
+    pub(crate) log_id: LogId,
     /// Whether the leader must prove its identity. A server need not have a cluster id, and an
     /// administrator may have to inspect a quorum that cannot agree on one.
-    pub(crate) requires_id: bool,
+    pub(crate) requires_cluster_id: bool,
     pub(crate) leader_id: NodeId,
     /// The partition's Metadata error, which explains a missing leader.
-    error: ErrorCode,
+    partition_error: ErrorCode,
     /// The leader epoch, which controller listeners do not report.
     pub(crate) epoch: Option<Epoch>,
     pub(crate) nodes: Vec<(NodeId, Address)>,
@@ -32,16 +32,16 @@ pub(crate) struct Cluster {
 /// The identity of a quorum's log. An unknown cluster id is empty, and an unknown history id is 0.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogId {
-    pub(crate) cluster: String,
-    pub(crate) history: i64,
+    pub(crate) cluster_id: String,
+    pub(crate) history_id: i64,
     is_restored: bool,
 }
 
 impl LogId {
-    fn of(response: &DescribeClusterResponse) -> Self {
+    fn from_response(response: &DescribeClusterResponse) -> Self {
         Self {
-            cluster: response.cluster_id.clone(),
-            history: response.history_id,
+            cluster_id: response.cluster_id.clone(),
+            history_id: response.history_id,
             is_restored: response.is_restored,
         }
     }
@@ -54,13 +54,13 @@ impl LogId {
         address: &Address,
         is_named: bool,
     ) -> Result<(), ClientError> {
-        if is_named && found.is_restored && found.history != 0 {
+        if is_named && found.is_restored && found.history_id != 0 {
             self.clone_from(found);
         }
         let refuse = |text: String| {
-            let cause = OtherLog(text);
+            let cause = WrongClusterError(text);
             // A restore may be in progress, which the client follows once it is complete.
-            let error = if found.is_restored || found.history == 0 {
+            let error = if found.is_restored || found.history_id == 0 {
                 io::Error::other(cause.to_string())
             } else {
                 io::Error::other(cause)
@@ -68,38 +68,38 @@ impl LogId {
             let address = address.clone();
             ClientError::Connect { address, error }
         };
-        let own = &self.cluster;
-        let its = &found.cluster;
+        let own = &self.cluster_id;
+        let its = &found.cluster_id;
         if its.is_empty() && !own.is_empty() {
-            return Err(unidentified(address));
+            return Err(unknown_log_id_error(address));
         }
         if own != its && !own.is_empty() {
             return Err(refuse(format!("it belongs to cluster {its}, not {own}")));
         }
-        if found.history != 0 && ![0, found.history].contains(&self.history) {
+        if found.history_id != 0 && ![0, found.history_id].contains(&self.history_id) {
             return Err(refuse("its log has another history".to_owned()));
         }
         if own.is_empty() {
-            self.cluster.clone_from(its);
+            self.cluster_id.clone_from(its);
         }
-        if found.history != 0 {
-            self.history = found.history;
+        if found.history_id != 0 {
+            self.history_id = found.history_id;
         }
         Ok(())
     }
 }
 
 /// Returns the error for a node of a new quorum that cannot prove yet which log it has.
-pub(crate) fn unidentified(address: &Address) -> ClientError {
+pub(crate) fn unknown_log_id_error(address: &Address) -> ClientError {
     ClientError::Connect {
         address: address.clone(),
         error: io::Error::other("the node does not know the id of its cluster or its log yet"),
     }
 }
 
-impl Cluster {
-    pub(crate) fn check(&self, address: &Address) -> Result<(), ClientError> {
-        check(address, ApiKey::Metadata, self.error, None)
+impl ClusterView {
+    pub(crate) fn check_partition_error(&self, address: &Address) -> Result<(), ClientError> {
+        check_error_code(address, ApiKey::Metadata, self.partition_error, None)
     }
 
     pub(crate) fn addresses(&self) -> Vec<Address> {
@@ -121,33 +121,42 @@ pub(crate) async fn fetch_cluster_view(
     kind: ListenerKind,
     topic: &str,
     limit: Duration,
-) -> Result<Cluster, ClientError> {
+) -> Result<ClusterView, ClientError> {
     match kind {
         ListenerKind::Client => {
             let response = transport.call(metadata_request(topic), limit).await?;
-            let mut cluster = from_metadata(transport.address(), response)?;
+            let mut cluster = view_from_metadata(transport.address(), response)?;
             // Nodes with this API also name their history.
-            if cluster.error.is_none()
-                && transport.serves(ApiKey::GetKey)
-                && !cluster.log.cluster.is_empty()
+            if cluster.partition_error.is_none()
+                && transport.supports_api(ApiKey::GetKey)
+                && !cluster.log_id.cluster_id.is_empty()
             {
-                cluster.log = LogId::of(&transport.call(cluster_request(kind), limit).await?);
+                cluster.log_id = LogId::from_response(
+                    &transport
+                        .call(describe_cluster_request(kind), limit)
+                        .await?,
+                );
             }
             Ok(cluster)
         }
         ListenerKind::Controller => {
-            let response = transport.call(cluster_request(kind), limit).await?;
-            from_cluster(transport.address(), response)
+            let response = transport
+                .call(describe_cluster_request(kind), limit)
+                .await?;
+            view_from_describe_cluster(transport.address(), response)
         }
     }
 }
 
 /// Asks a node that knows no leader for the causes. Returns `None` if it names none in time, or if
 /// the user may not describe the quorum.
-pub(crate) async fn ask_for_causes(transport: &mut Transport, topic: &str) -> Option<String> {
+pub(crate) async fn query_no_leader_causes(
+    transport: &mut Transport,
+    topic: &str,
+) -> Option<String> {
     const LIMIT: Duration = Duration::from_millis(200);
     let response: DescribeQuorumResponse = transport
-        .call(DescribeQuorumRequest::of(topic), LIMIT)
+        .call(DescribeQuorumRequest::for_topic(topic), LIMIT)
         .await
         .ok()?;
     let partition = response.topics.first()?.partitions.first()?;
@@ -157,7 +166,7 @@ pub(crate) async fn ask_for_causes(transport: &mut Transport, topic: &str) -> Op
 
 /// Returns the topic name if the node reports exactly one. Returns `None` on controller listeners,
 /// or if ACLs hide the topic.
-pub(crate) async fn only_topic(
+pub(crate) async fn discover_topic_name(
     transport: &mut Transport,
     kind: ListenerKind,
     limit: Duration,
@@ -175,7 +184,7 @@ pub(crate) async fn only_topic(
 }
 
 /// Builds a DescribeCluster request for endpoints of the given listener kind.
-pub(crate) fn cluster_request(kind: ListenerKind) -> DescribeClusterRequest {
+pub(crate) fn describe_cluster_request(kind: ListenerKind) -> DescribeClusterRequest {
     let endpoint_type = match kind {
         ListenerKind::Client => ENDPOINT_TYPE_BROKER,
         ListenerKind::Controller => ENDPOINT_TYPE_CONTROLLER,
@@ -198,19 +207,23 @@ fn metadata_request(topic: &str) -> MetadataRequest {
     }
 }
 
-fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluster, ClientError> {
+fn view_from_metadata(
+    address: &Address,
+    response: MetadataResponse,
+) -> Result<ClusterView, ClientError> {
     let api = ApiKey::Metadata;
     let incomplete = || ClientError::Incomplete {
         address: address.clone(),
         api,
     };
-    check(address, api, response.error_code, None)?;
+    check_error_code(address, api, response.error_code, None)?;
     let topic = response.topics.first().ok_or_else(incomplete)?;
-    let (leader_id, error) = if topic.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
+    let (leader_id, partition_error) = if topic.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED
+    {
         // Administrators need no topic permission, because the leader is also the controller.
         (response.controller_id, ErrorCode::NONE)
     } else {
-        check(address, api, topic.error_code, None)?;
+        check_error_code(address, api, topic.error_code, None)?;
         let mut partitions = topic.partitions.iter();
         let partition = partitions
             .find(|p| p.partition_index == 0)
@@ -218,14 +231,14 @@ fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluste
         (partition.leader_id, partition.error_code)
     };
     let nodes = response.brokers.into_iter();
-    Ok(Cluster {
-        requires_id: response.cluster_id.is_some(),
-        log: LogId {
-            cluster: response.cluster_id.unwrap_or_default(),
+    Ok(ClusterView {
+        requires_cluster_id: response.cluster_id.is_some(),
+        log_id: LogId {
+            cluster_id: response.cluster_id.unwrap_or_default(),
             ..LogId::default()
         },
         leader_id,
-        error,
+        partition_error,
         epoch: topic.partitions.first().map(|one| one.leader_epoch),
         nodes: nodes
             .filter_map(|node| node_address(node.node_id, node.host, node.port))
@@ -234,24 +247,24 @@ fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluste
     })
 }
 
-fn from_cluster(
+fn view_from_describe_cluster(
     address: &Address,
     response: DescribeClusterResponse,
-) -> Result<Cluster, ClientError> {
-    let log = LogId::of(&response);
+) -> Result<ClusterView, ClientError> {
+    let log_id = LogId::from_response(&response);
     let message = response.error_message;
-    check(
+    check_error_code(
         address,
         ApiKey::DescribeCluster,
         response.error_code,
         message,
     )?;
     let nodes = response.brokers.into_iter();
-    Ok(Cluster {
-        requires_id: !log.cluster.is_empty(),
-        log,
+    Ok(ClusterView {
+        requires_cluster_id: !log_id.cluster_id.is_empty(),
+        log_id,
         leader_id: response.controller_id,
-        error: ErrorCode::NONE,
+        partition_error: ErrorCode::NONE,
         epoch: None,
         nodes: nodes
             .filter_map(|node| node_address(node.broker_id, node.host, node.port))
@@ -266,7 +279,7 @@ fn node_address(id: NodeId, host: String, port: i32) -> Option<(NodeId, Address)
 }
 
 /// Turns an error code of a response into an error.
-pub(crate) fn check(
+pub(crate) fn check_error_code(
     address: &Address,
     api: ApiKey,
     error: ErrorCode,

@@ -7,7 +7,7 @@
 use crate::connector::Connector;
 use crate::error::{Address, ClientError};
 use crate::session::Session;
-use crate::task::{Task, task_ended};
+use crate::task::{Task, task_dropped_error};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -15,29 +15,29 @@ use tokio::sync::oneshot;
 
 /// The state that one client keeps between its sequential calls.
 #[derive(Default)]
-pub(crate) struct Lender {
-    unfinished: Option<Task<Result<(), ClientError>>>,
+pub(crate) struct SessionLender {
+    unfinished_task: Option<Task<Result<(), ClientError>>>,
     /// The address of the leader that served the last call.
     pub(crate) leader: Option<Address>,
 }
 
-impl Lender {
-    pub(crate) async fn lend<'a>(
+impl SessionLender {
+    pub(crate) async fn lend_session<'a>(
         &'a mut self,
         connector: &'a Arc<Connector>,
         limit: Duration,
-    ) -> Result<Lease<'a>, ClientError> {
+    ) -> Result<SessionLease<'a>, ClientError> {
         self.leader = None;
         // The error of a task that has already ended is out of date.
-        self.unfinished
-            .take_if(|task| task.is_finished() || !task.is_local());
-        self.finish_task().await?;
+        self.unfinished_task
+            .take_if(|task| task.is_finished() || !task.is_on_current_runtime());
+        self.await_unfinished_task().await?;
         let mut session = match connector.pool.take() {
             Some(session) => session,
             None => self.connect(Arc::clone(connector), limit).await?,
         };
-        session.limit = limit;
-        Ok(Lease {
+        session.response_timeout = limit;
+        Ok(SessionLease {
             lender: self,
             connector,
             session: Some(session),
@@ -50,59 +50,59 @@ impl Lender {
         limit: Duration,
     ) -> Result<Box<Session>, ClientError> {
         let (sender, found) = oneshot::channel();
-        self.unfinished = Some(Task::spawn(async move {
-            if let Err(unwanted) = sender.send(connector.session(limit).await?) {
-                connector.release(unwanted, None);
+        self.unfinished_task = Some(Task::spawn(async move {
+            if let Err(unwanted) = sender.send(connector.acquire_session(limit).await?) {
+                connector.release_session(unwanted, None);
             }
             Ok(())
         }));
-        self.finish_task().await?;
-        found.await.map_err(|_| task_ended())
+        self.await_unfinished_task().await?;
+        found.await.map_err(|_| task_dropped_error())
     }
 
-    async fn finish_task(&mut self) -> Result<(), ClientError> {
-        let Some(task) = &mut self.unfinished else {
+    async fn await_unfinished_task(&mut self) -> Result<(), ClientError> {
+        let Some(task) = &mut self.unfinished_task else {
             return Ok(());
         };
         let result = task.await;
-        self.unfinished = None;
+        self.unfinished_task = None;
         result?
     }
 }
 
 /// A session that one attempt of a call is using.
-pub(crate) struct Lease<'a> {
-    lender: &'a mut Lender,
+pub(crate) struct SessionLease<'a> {
+    lender: &'a mut SessionLender,
     connector: &'a Arc<Connector>,
     session: Option<Box<Session>>,
 }
 
-impl Lease<'_> {
+impl SessionLease<'_> {
     pub(crate) fn session(&mut self) -> &mut Session {
         self.session
             .as_mut()
             .expect("only the end of a lease takes its session")
     }
 
-    pub(crate) fn finish(mut self, failure: Option<&ClientError>) {
+    pub(crate) fn return_session(mut self, failure: Option<&ClientError>) {
         if let Some(session) = self.session.take() {
             self.lender.leader = failure
                 .is_none()
                 .then(|| session.transport.address().clone());
-            self.connector.release(session, failure);
+            self.connector.release_session(session, failure);
         }
     }
 }
 
-impl Drop for Lease<'_> {
+impl Drop for SessionLease<'_> {
     fn drop(&mut self) {
         if let Some(mut session) = self.session.take()
             && Handle::try_current().is_ok()
         {
             let connector = Arc::clone(self.connector);
-            self.lender.unfinished = Some(Task::spawn(async move {
+            self.lender.unfinished_task = Some(Task::spawn(async move {
                 let drained = session.discard_responses().await;
-                connector.release(session, drained.as_ref().err());
+                connector.release_session(session, drained.as_ref().err());
                 Ok(())
             }));
         }

@@ -78,10 +78,10 @@ pub use append_results::{AppendError, Committed};
 pub use appender::{Appender, Compression};
 pub use bytes::Bytes;
 #[doc(hidden)]
-pub use client::access::status_request;
+pub use client::access::access_storage_request;
 pub use client::follow::FollowedKeys;
 #[doc(hidden)]
-pub use client::reassignment::{ReassignmentWatch, listed};
+pub use client::reassignment::{ReassignmentTracker, format_node_ids};
 pub use client::records::{LogRecord, Records, Start};
 pub use client::watch::{Changes, Watch};
 pub use client::{Client, ClientBuilder, connect};
@@ -121,4 +121,4 @@ pub mod security {
 /// Compiles the README's examples as doc tests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
-struct Readme;
+struct ReadmeDoctests;

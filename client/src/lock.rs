@@ -30,28 +30,28 @@ use crate::pipeline::Pipelines;
 use attempt::{CancelledAttempts, PendingCall};
 use contender::LockRequest;
 use keys::{LockKeys, TTL_RANGE};
-use registry::Registry;
+use registry::LockRegistry;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-const INVALID_TTL: KeyError =
+const INVALID_TTL_ERROR: KeyError =
     KeyError::Invalid("the TTL of a lock must be between 100 ms and one day");
 
-const TOO_SLOW: KeyError =
+const TTL_TOO_SHORT_ERROR: KeyError =
     KeyError::Invalid("no heartbeat was committed within the TTL of the lock. Use a longer TTL");
 
 /// The locks of a client and its clones.
 pub(crate) struct Locks {
-    registry: Arc<Registry>,
-    cancelled: CancelledAttempts,
+    registry: Arc<LockRegistry>,
+    cancelled_attempts: CancelledAttempts,
 }
 
 impl Locks {
     pub(crate) fn new(connector: &Arc<Connector>, pipelines: &Arc<Pipelines>) -> Self {
         Self {
-            registry: Arc::new(Registry::new(connector, pipelines)),
-            cancelled: CancelledAttempts::default(),
+            registry: Arc::new(LockRegistry::new(connector, pipelines)),
+            cancelled_attempts: CancelledAttempts::default(),
         }
     }
 
@@ -64,7 +64,7 @@ impl Locks {
         may_wait: bool,
     ) -> Result<Option<Lock>, KeyError> {
         if !TTL_RANGE.contains(&ttl) {
-            return Err(INVALID_TTL);
+            return Err(INVALID_TTL_ERROR);
         }
         let keys = LockKeys::new(&self.registry, name);
         let request = LockRequest {
@@ -73,19 +73,19 @@ impl Locks {
             may_wait,
         };
         loop {
-            let call = PendingCall::resume_or_start(&self.cancelled, &keys, &request);
-            let Some(lock) = call.finish().await? else {
+            let call = PendingCall::resume_or_start(&self.cancelled_attempts, &keys, &request);
+            let Some(lock) = call.await_result().await? else {
                 return Ok(None);
             };
             // The claim may have taken longer than the TTL.
-            let confirmed = timeout(self.registry.deadline(), lock.regained()).await;
-            if confirmed.map_err(|_| TOO_SLOW)? {
+            let confirmed = timeout(self.registry.call_timeout(), lock.regained()).await;
+            if confirmed.map_err(|_| TTL_TOO_SHORT_ERROR)? {
                 return Ok(Some(lock));
             }
         }
     }
 
-    pub(crate) fn owners(&self, name: &[u8]) -> LockOwners {
+    pub(crate) fn follow_owners(&self, name: &[u8]) -> LockOwners {
         LockOwners::new(LockKeys::new(&self.registry, name))
     }
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{io, thread};
 use tokio::sync::watch;
 
-type LookupResult = io::Result<Vec<SocketAddr>>;
+type DnsResult = io::Result<Vec<SocketAddr>>;
 
 /// A client's pending DNS lookups.
 ///
@@ -14,30 +14,30 @@ type LookupResult = io::Result<Vec<SocketAddr>>;
 /// next call for that address. Each lookup has a dedicated thread, because a tokio runtime would
 /// wait for a blocking task at shutdown.
 #[derive(Clone, Default)]
-pub(crate) struct Lookups(Arc<Mutex<Vec<(Address, Lookup)>>>);
+pub(crate) struct DnsLookups(Arc<Mutex<Vec<(Address, PendingDnsLookup)>>>);
 
-type Lookup = watch::Receiver<Option<LookupResult>>;
+type PendingDnsLookup = watch::Receiver<Option<DnsResult>>;
 
-impl Lookups {
+impl DnsLookups {
     /// Returns all addresses of a host, in the resolver's order.
-    pub(crate) async fn resolve(&self, address: &Address) -> LookupResult {
+    pub(crate) async fn resolve(&self, address: &Address) -> DnsResult {
         if let Ok(ip) = address.host.parse::<IpAddr>() {
             return Ok(vec![SocketAddr::new(ip, address.port)]);
         }
-        self.resolve_by(address, system_resolver).await
+        self.resolve_with_resolver(address, system_resolver).await
     }
 
-    async fn resolve_by(
+    async fn resolve_with_resolver(
         &self,
         address: &Address,
-        resolver: fn(&Address) -> LookupResult,
-    ) -> LookupResult {
+        resolver: fn(&Address) -> DnsResult,
+    ) -> DnsResult {
         let mut lookup = {
-            let mut all = self.all();
+            let mut all = self.lock_pending_lookups();
             match all.iter().find(|(asked, _)| asked == address) {
                 Some((_, under_way)) => under_way.clone(),
                 None => {
-                    let lookup = start(address, resolver)?;
+                    let lookup = spawn_dns_lookup(address, resolver)?;
                     all.push((address.clone(), lookup.clone()));
                     lookup
                 }
@@ -48,16 +48,20 @@ impl Lookups {
             Ok(Some(Err(error))) => Err(io::Error::new(error.kind(), error.to_string())),
             _ => Err(io::Error::other("the name lookup ended without a result")),
         };
-        self.all().retain(|(_, other)| !other.same_channel(&lookup));
+        self.lock_pending_lookups()
+            .retain(|(_, other)| !other.same_channel(&lookup));
         found
     }
 
-    fn all(&self) -> MutexGuard<'_, Vec<(Address, Lookup)>> {
+    fn lock_pending_lookups(&self) -> MutexGuard<'_, Vec<(Address, PendingDnsLookup)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn start(address: &Address, resolver: fn(&Address) -> LookupResult) -> io::Result<Lookup> {
+fn spawn_dns_lookup(
+    address: &Address,
+    resolver: fn(&Address) -> DnsResult,
+) -> io::Result<PendingDnsLookup> {
     let (result, found) = watch::channel(None);
     let address = address.clone();
     thread::Builder::new()
@@ -69,7 +73,7 @@ fn start(address: &Address, resolver: fn(&Address) -> LookupResult) -> io::Resul
     Ok(found)
 }
 
-fn system_resolver(address: &Address) -> LookupResult {
+fn system_resolver(address: &Address) -> DnsResult {
     let found = (address.host.as_str(), address.port).to_socket_addrs()?;
     Ok(found.collect())
 }
@@ -85,7 +89,7 @@ mod tests {
     static RELEASED: Mutex<bool> = Mutex::new(false);
     static CHANGED: Condvar = Condvar::new();
 
-    fn slow_resolver(address: &Address) -> LookupResult {
+    fn slow_resolver(address: &Address) -> DnsResult {
         STARTED.fetch_add(1, Ordering::Relaxed);
         drop(CHANGED.wait_while(RELEASED.lock().unwrap(), |released| !*released));
         Ok(vec![SocketAddr::from(([127, 0, 0, 1], address.port))])
@@ -100,18 +104,21 @@ mod tests {
         runtime.block_on(async {
             let host = "a.slow.host".to_owned();
             let address = Address { host, port: 9 };
-            let lookups = Lookups::default();
+            let lookups = DnsLookups::default();
             for _ in 0..3 {
-                let lookup = lookups.resolve_by(&address, slow_resolver);
+                let lookup = lookups.resolve_with_resolver(&address, slow_resolver);
                 let limited = tokio::time::timeout(Duration::from_millis(10), lookup).await;
                 assert!(limited.is_err(), "the resolver is held");
             }
             *RELEASED.lock().unwrap() = true;
             CHANGED.notify_all();
-            let found = lookups.resolve_by(&address, slow_resolver).await.unwrap();
+            let found = lookups
+                .resolve_with_resolver(&address, slow_resolver)
+                .await
+                .unwrap();
             assert_eq!(found, [SocketAddr::from(([127, 0, 0, 1], 9))]);
             assert_eq!(STARTED.load(Ordering::Relaxed), 1);
-            assert!(lookups.all().is_empty());
+            assert!(lookups.lock_pending_lookups().is_empty());
         });
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// A timeout that never expires in practice, yet can be added to any point in time.
-const FOREVER: Duration = Duration::from_hours(24 * 365 * 30);
+const UNLIMITED_TIMEOUT: Duration = Duration::from_hours(24 * 365 * 30);
 
 /// The topic, timeouts and other settings of a [`Client`](crate::Client).
 #[derive(Clone, Debug)]
@@ -40,8 +40,8 @@ impl ClientOptions {
     /// Shortens timeouts such as [`Duration::MAX`], which would overflow.
     pub(crate) fn clamp_timeouts(self) -> Self {
         Self {
-            deadline: self.deadline.min(FOREVER),
-            answer_timeout: self.answer_timeout.min(FOREVER),
+            deadline: self.deadline.min(UNLIMITED_TIMEOUT),
+            answer_timeout: self.answer_timeout.min(UNLIMITED_TIMEOUT),
             ..self
         }
     }

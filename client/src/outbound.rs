@@ -12,7 +12,7 @@ use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, PeerPr
 use quorate_wire::frame::{FRAME_BYTES_MAX, FrameError, FrameReader, write_frame};
 use quorate_wire::sasl_authenticate::SaslAuthenticateRequest;
 use quorate_wire::sasl_handshake::SaslHandshakeRequest;
-use quorate_wire::template::Template;
+use quorate_wire::template::MessageTemplate;
 use quorate_wire::{
     ApiKey, ApiRequest, ApiResponse, DecodeError, EncodeError, ListenerKind, Name, Reader,
     RequestHeader, ResponseHeader, Writer,
@@ -26,16 +26,16 @@ pub const SOFTWARE_NAME: &str = quorate_wire::hints::SOFTWARE_NAME;
 pub const SOFTWARE_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Highest version of the ApiVersions request that the client sends.
-const API_VERSIONS_MAX: i16 = 5;
+const API_VERSIONS_VERSION_MAX: i16 = 5;
 
 /// Correlation id of handshake requests. It need not be unique, because responses arrive in order.
-const NEGOTIATION_ID: i32 = 0;
+const HANDSHAKE_CORRELATION_ID: i32 = 0;
 
 /// Maximum capacity of an output buffer that is kept for reuse, in bytes.
-const BUFFER_KEPT_MAX: usize = 2 << 20;
+const REUSED_BUFFER_BYTES_MAX: usize = 2 << 20;
 
 /// Frame size limit for responses that may list all users and ACL rules.
-const ACCESS_FRAME_BYTES_MAX: usize = 64 << 20;
+const ACL_LIST_FRAME_BYTES_MAX: usize = 64 << 20;
 
 /// The error returned when a request cannot be encoded in an API version that the server supports.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -123,7 +123,7 @@ fn handshake_error(error: ErrorCode) -> String {
 }
 
 #[derive(Debug)]
-struct InFlight {
+struct InFlightRequest {
     correlation_id: i32,
     api: ApiKey,
     version: i16,
@@ -134,16 +134,16 @@ struct InFlight {
 pub struct Outbound {
     client_id: Name,
     /// The identity that a Quorate node announces to its peer. Holds at most one element.
-    process: Vec<PeerProcess>,
+    process_identity: Vec<PeerProcess>,
     input: FrameReader,
-    in_flight: VecDeque<InFlight>,
-    peer: Option<ApiVersionsResponse>,
+    in_flight: VecDeque<InFlightRequest>,
+    peer_versions: Option<ApiVersionsResponse>,
     /// The SASL login in progress, if any.
     login: Option<ClientLogin>,
     /// The SASL session lifetime in milliseconds, or 0 if unlimited.
     login_lifetime_ms: u64,
     output: Writer,
-    spare: Vec<u8>,
+    spare_buffer: Vec<u8>,
 }
 
 /// The most recently decoded response, kept to speed up decoding the next one.
@@ -156,7 +156,7 @@ pub struct LastResponse {
     /// The decoded response. Callers may take its records or the whole value, but must not modify
     /// anything else.
     pub response: ApiResponse,
-    template: Template,
+    decode_template: MessageTemplate,
     version: i16,
 }
 
@@ -164,7 +164,7 @@ impl Default for LastResponse {
     fn default() -> Self {
         Self {
             response: ApiResponse::empty(ApiKey::Heartbeat),
-            template: Template::default(),
+            decode_template: MessageTemplate::default(),
             version: -1,
         }
     }
@@ -180,7 +180,7 @@ impl Outbound {
     /// Panics if `client_id` is longer than 32,767 bytes.
     #[must_use]
     pub fn new(client_id: &str) -> Self {
-        Self::with_process(client_id, Vec::new())
+        Self::with_process_identity(client_id, Vec::new())
     }
 
     /// Creates the connection state for a node that announces its `process` identity to the peer.
@@ -189,22 +189,22 @@ impl Outbound {
     /// See [`Outbound::new`].
     #[must_use]
     pub fn introducing(client_id: &str, process: PeerProcess) -> Self {
-        Self::with_process(client_id, vec![process])
+        Self::with_process_identity(client_id, vec![process])
     }
 
-    fn with_process(client_id: &str, process: Vec<PeerProcess>) -> Self {
+    fn with_process_identity(client_id: &str, process_identity: Vec<PeerProcess>) -> Self {
         let mut outbound = Self {
             client_id: client_id.into(),
-            process,
+            process_identity,
             input: FrameReader::new(FRAME_BYTES_MAX),
             in_flight: VecDeque::new(),
-            peer: None,
+            peer_versions: None,
             login: None,
             login_lifetime_ms: 0,
             output: Writer::new(),
-            spare: Vec::new(),
+            spare_buffer: Vec::new(),
         };
-        outbound.ask_versions(API_VERSIONS_MAX);
+        outbound.enqueue_api_versions(API_VERSIONS_VERSION_MAX);
         outbound
     }
 
@@ -215,15 +215,17 @@ impl Outbound {
             self.login = login;
             self.output = Writer::new();
             self.in_flight.clear();
-            self.ask_versions(API_VERSIONS_MAX);
+            self.enqueue_api_versions(API_VERSIONS_VERSION_MAX);
         }
         self
     }
 
-    /// See [`ClientLogin::lacks_hash`].
+    /// See [`ClientLogin::is_password_hash_pending`].
     #[doc(hidden)]
-    pub fn lacks_hash(&self) -> bool {
-        self.login.as_ref().is_some_and(ClientLogin::lacks_hash)
+    pub fn is_password_hash_pending(&self) -> bool {
+        self.login
+            .as_ref()
+            .is_some_and(ClientLogin::is_password_hash_pending)
     }
 
     /// Returns the SASL session lifetime in milliseconds, counted from the login, or 0 if
@@ -236,7 +238,7 @@ impl Outbound {
     /// Returns whether version negotiation and login are complete.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        self.peer.is_some() && self.login.is_none()
+        self.peer_versions.is_some() && self.login.is_none()
     }
 
     /// Returns the number of unanswered requests, including handshake requests.
@@ -255,12 +257,12 @@ impl Outbound {
     /// common version.
     #[must_use]
     pub fn version_of(&self, api: ApiKey) -> Option<i16> {
-        let peer = self.peer.as_ref()?;
+        let peer = self.peer_versions.as_ref()?;
         let served = peer
             .api_keys
             .iter()
             .find(|served| served.api_key == api.code())?;
-        let own = own_versions(api);
+        let own = supported_versions(api);
         let version = served.max_version.min(*own.end());
         (version >= served.min_version && version >= *own.start()).then_some(version)
     }
@@ -268,14 +270,17 @@ impl Outbound {
     /// Returns whether the peer advertises the named feature.
     #[must_use]
     pub fn peer_has_feature(&self, name: &str) -> bool {
-        let features = self.peer.iter().flat_map(|peer| &peer.supported_features);
+        let features = self
+            .peer_versions
+            .iter()
+            .flat_map(|peer| &peer.supported_features);
         features.into_iter().any(|feature| feature.name == name)
     }
 
     /// Returns the peer's ApiVersions response, once received.
     #[must_use]
     pub fn peer_versions(&self) -> Option<&ApiVersionsResponse> {
-        self.peer.as_ref()
+        self.peer_versions.as_ref()
     }
 
     /// Queues a request. [`Outbound::next_response`] later returns its response with
@@ -296,7 +301,7 @@ impl Outbound {
             .version_of(api)
             .ok_or(UnsupportedVersion::Api { api })?;
         let placed = adapt_fetch_to_version(request, version);
-        self.send_in(version, placed.as_ref().unwrap_or(request), correlation_id)
+        self.enqueue_with_version(version, placed.as_ref().unwrap_or(request), correlation_id)
             .map_err(|error| UnsupportedVersion::Content { api, error })
     }
 
@@ -324,9 +329,11 @@ impl Outbound {
     #[doc(hidden)]
     pub fn read_response(&mut self, last: &mut LastResponse) -> Result<Option<i32>, OutboundError> {
         while let Some(frame) = self.input.next_frame()? {
-            let is_like = |asked: &mut InFlight| {
+            let is_like = |asked: &mut InFlightRequest| {
                 (asked.api, asked.version) == (ApiKey::Fetch, last.version)
-                    && last.template.read_response(&frame, &mut last.response)
+                    && last
+                        .decode_template
+                        .try_decode_response(&frame, &mut last.response)
                         == Some(asked.correlation_id)
             };
             if let Some(asked) = self.in_flight.pop_front_if(is_like) {
@@ -335,9 +342,9 @@ impl Outbound {
             if self.is_ready() {
                 return self.on_response(&frame, last).map(Some);
             }
-            match self.peer {
-                Some(_) => self.on_login(&frame)?,
-                None => self.on_versions(&frame)?,
+            match self.peer_versions {
+                Some(_) => self.on_sasl_response(&frame)?,
+                None => self.on_api_versions_response(&frame)?,
             }
         }
         Ok(None)
@@ -349,63 +356,65 @@ impl Outbound {
         if self.output.is_empty() {
             return None;
         }
-        let next = Writer::appending_to(std::mem::take(&mut self.spare));
+        let next = Writer::appending_to(std::mem::take(&mut self.spare_buffer));
         Some(std::mem::replace(&mut self.output, next).into_bytes())
     }
 
     /// Keeps a buffer from [`Outbound::take_output`] for reuse.
     pub fn recycle(&mut self, mut buffer: Vec<u8>) {
-        if buffer.capacity() <= BUFFER_KEPT_MAX && buffer.capacity() > self.spare.capacity() {
+        if buffer.capacity() <= REUSED_BUFFER_BYTES_MAX
+            && buffer.capacity() > self.spare_buffer.capacity()
+        {
             buffer.clear();
-            self.spare = buffer;
+            self.spare_buffer = buffer;
         }
     }
 
-    fn ask_versions(&mut self, version: i16) {
+    fn enqueue_api_versions(&mut self, version: i16) {
         let request = ApiVersionsRequest {
             client_software_name: SOFTWARE_NAME.to_owned(),
             client_software_version: SOFTWARE_VERSION.to_owned(),
             // The peer trusts the process identity only after the login.
             process: match self.login {
                 Some(_) => Vec::new(),
-                None => self.process.clone(),
+                None => self.process_identity.clone(),
             },
             ..ApiVersionsRequest::default()
         };
-        let sent = self.send_in(version, &request.into(), NEGOTIATION_ID);
+        let sent = self.enqueue_with_version(version, &request.into(), HANDSHAKE_CORRELATION_ID);
         sent.expect("every version can ask this");
     }
 
-    fn send_in(
+    fn enqueue_with_version(
         &mut self,
         version: i16,
         request: &ApiRequest,
         correlation_id: i32,
     ) -> Result<(), EncodeError> {
-        if request.api().is_about_access() {
-            self.input.raise_limit(ACCESS_FRAME_BYTES_MAX);
+        if request.api().is_user_or_acl_api() {
+            self.input.raise_frame_size_limit(ACL_LIST_FRAME_BYTES_MAX);
         }
-        self.send_body(request.api(), version, correlation_id, |out| {
+        self.enqueue_frame(request.api(), version, correlation_id, |out| {
             request.encode(version, out)
         })
     }
 
     /// Queues a Fetch request from a template that was encoded in `version`.
     #[doc(hidden)]
-    pub fn enqueue_like(
+    pub fn enqueue_from_template(
         &mut self,
-        template: &Template,
+        template: &MessageTemplate,
         version: i16,
         correlation_id: i32,
     ) -> Result<(), EncodeError> {
-        self.send_body(ApiKey::Fetch, version, correlation_id, |out| {
+        self.enqueue_frame(ApiKey::Fetch, version, correlation_id, |out| {
             template.write(&[], out);
             Ok(())
         })
     }
 
     #[inline]
-    fn send_body(
+    fn enqueue_frame(
         &mut self,
         api: ApiKey,
         version: i16,
@@ -424,7 +433,7 @@ impl Outbound {
         });
         self.client_id = header.client_id.unwrap_or_default();
         written?;
-        self.in_flight.push_back(InFlight {
+        self.in_flight.push_back(InFlightRequest {
             correlation_id,
             api,
             version,
@@ -438,13 +447,13 @@ impl Outbound {
         frame: &Bytes,
         last: &mut LastResponse,
     ) -> Result<i32, OutboundError> {
-        last.template.clear();
+        last.decode_template.clear();
         let (asked, mut reader) = self.match_response(frame)?;
         last.response
             .decode_into(asked.api, asked.version, &mut reader)
-            .map_err(|error| asked.malformed(error))?;
-        last.template
-            .keep_response(frame, &reader, &last.response, asked.version);
+            .map_err(|error| asked.malformed_response_error(error))?;
+        last.decode_template
+            .cache_response(frame, &reader, &last.response, asked.version);
         last.version = asked.version;
         Ok(asked.correlation_id)
     }
@@ -453,22 +462,22 @@ impl Outbound {
     /// version 0 with its supported range (KIP-511), and the request is retried with a lower
     /// version.
     #[inline(never)]
-    fn on_versions(&mut self, frame: &Bytes) -> Result<(), OutboundError> {
+    fn on_api_versions_response(&mut self, frame: &Bytes) -> Result<(), OutboundError> {
         let (asked, mut reader) = self.match_response(frame)?;
         let error = peek_error(frame, reader.position());
         let unsupported = error == Some(ErrorCode::UNSUPPORTED_VERSION);
         let version = if unsupported { 0 } else { asked.version };
         let response = ApiVersionsResponse::decode(version, &mut reader);
-        let response = response.map_err(|error| asked.malformed(error))?;
+        let response = response.map_err(|error| asked.malformed_response_error(error))?;
         if unsupported && asked.version > 0 {
-            self.ask_versions(retry_version(&response, asked.version));
+            self.enqueue_api_versions(fallback_handshake_version(&response, asked.version));
             return Ok(());
         }
         if !response.error_code.is_none() {
             let error = response.error_code;
             return Err(OutboundError::Negotiation { error });
         }
-        self.peer = Some(response);
+        self.peer_versions = Some(response);
         match &self.login {
             Some(login) => {
                 let mechanism = login.mechanism().to_owned();
@@ -480,7 +489,7 @@ impl Outbound {
 
     /// Handles a SASL response and queues the next step of the login.
     #[inline(never)]
-    fn on_login(&mut self, frame: &Bytes) -> Result<(), OutboundError> {
+    fn on_sasl_response(&mut self, frame: &Bytes) -> Result<(), OutboundError> {
         let mut last = LastResponse::default();
         self.on_response(frame, &mut last)?;
         let refuse = |error| Err(OutboundError::Negotiation { error });
@@ -507,9 +516,9 @@ impl Outbound {
             return self.send_sasl(2, &SaslAuthenticateRequest { auth_bytes }.into());
         }
         self.login = None;
-        if !self.process.is_empty() {
-            self.peer = None;
-            self.ask_versions(API_VERSIONS_MAX);
+        if !self.process_identity.is_empty() {
+            self.peer_versions = None;
+            self.enqueue_api_versions(API_VERSIONS_VERSION_MAX);
         }
         Ok(())
     }
@@ -520,7 +529,8 @@ impl Outbound {
         let version = version.ok_or(OutboundError::Negotiation {
             error: ErrorCode::ILLEGAL_SASL_STATE,
         })?;
-        let sent = self.send_in(version.min(version_max), request, NEGOTIATION_ID);
+        let sent =
+            self.enqueue_with_version(version.min(version_max), request, HANDSHAKE_CORRELATION_ID);
         sent.expect("every version can say this");
         Ok(())
     }
@@ -530,7 +540,7 @@ impl Outbound {
     fn match_response<'a>(
         &mut self,
         frame: &'a Bytes,
-    ) -> Result<(InFlight, Reader<'a>), OutboundError> {
+    ) -> Result<(InFlightRequest, Reader<'a>), OutboundError> {
         let mut reader = Reader::new(frame);
         let Some(asked) = self.in_flight.pop_front() else {
             let correlation_id = frame.first_chunk().map_or(-1, |id| i32::from_be_bytes(*id));
@@ -538,7 +548,7 @@ impl Outbound {
         };
         let header = ResponseHeader::decode(asked.api, asked.version, &mut reader);
         let got = header
-            .map_err(|error| asked.malformed(error))?
+            .map_err(|error| asked.malformed_response_error(error))?
             .correlation_id;
         if got != asked.correlation_id {
             return Err(OutboundError::WrongCorrelation {
@@ -565,8 +575,8 @@ impl Speaker for Outbound {
     }
 }
 
-impl InFlight {
-    fn malformed(&self, error: DecodeError) -> OutboundError {
+impl InFlightRequest {
+    fn malformed_response_error(&self, error: DecodeError) -> OutboundError {
         OutboundError::Decode {
             api: self.api,
             version: self.version,
@@ -595,7 +605,7 @@ fn peek_error(frame: &Bytes, position: usize) -> Option<ErrorCode> {
 }
 
 /// Returns the peer's highest ApiVersions version below `refused`, or 0 if it reports none.
-fn retry_version(response: &ApiVersionsResponse, refused: i16) -> i16 {
+fn fallback_handshake_version(response: &ApiVersionsResponse, refused: i16) -> i16 {
     let code = ApiKey::ApiVersions.code();
     let served = response
         .api_keys
@@ -607,7 +617,7 @@ fn retry_version(response: &ApiVersionsResponse, refused: i16) -> i16 {
 }
 
 /// Returns the versions of `api` that this build supports.
-fn own_versions(api: ApiKey) -> std::ops::RangeInclusive<i16> {
+fn supported_versions(api: ApiKey) -> std::ops::RangeInclusive<i16> {
     let kinds = [ListenerKind::Client, ListenerKind::Controller];
     let versions = kinds.into_iter().find_map(|kind| kind.versions(api));
     versions.expect("every API is served by some listener")

@@ -25,37 +25,37 @@ mod writes;
 
 pub(crate) use append::Append;
 pub(crate) use chunk::{Chunk, ChunkWriter};
-pub(crate) use lane::Class;
-pub(crate) use ledger::Ledger;
+pub(crate) use lane::WriteClass;
+pub(crate) use ledger::CommitTracker;
 
 use crate::connector::Connector;
 use crate::entries::{Lookup, check_key};
 use crate::key_error::KeyError;
 use crate::outcomes::OffsetSpec;
-use crate::session::{FetchSpec, Fetched};
-use crate::task::{Task, lock};
+use crate::session::{FetchSpec, FetchedRecords};
+use crate::task::{Task, lock_ignoring_poison};
 use bytes::Bytes;
-use queue::{Caller, Queue};
+use queue::{CallFuture, Queue};
 use quorate_raft::{Epoch, Offset};
 use quorate_wire::ApiKey;
 use quorate_wire::get_key::GetKeyResponse;
-use reads::{Read, ReadResult, Reads};
+use reads::{ReadRequest, ReadResult, ReadWorkload};
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
-use writes::Writes;
+use writes::WriteWorkload;
 
 /// The memory for the batches that the client encodes for writes by key.
-const ENCODED_BYTES_MAX: u32 = 16 << 20;
+const ENCODING_MEMORY_BYTES_MAX: u32 = 16 << 20;
 
 pub(crate) type WriteQueue = Queue<Append, Offset>;
 
 /// The kinds of reads. Each has its own queue and connection.
 #[derive(Clone, Copy)]
-pub(crate) enum ReadClass {
+pub(crate) enum ReadPriority {
     Ordinary,
     /// The small reads that an overload must not shed: those of locks and followers, and the last
     /// one of a list.
@@ -65,28 +65,32 @@ pub(crate) enum ReadClass {
 pub(crate) struct Pipelines {
     connector: Arc<Connector>,
     by_runtime: Mutex<Vec<Pipeline>>,
-    encoded_bytes: Arc<Semaphore>,
+    encoding_memory_permits: Arc<Semaphore>,
     /// The number of calls that have got their memory after a wait.
-    admitted: AtomicU64,
+    completed_memory_waits: AtomicU64,
 }
 
 /// The queues and tasks of one runtime.
 struct Pipeline {
-    writes: [Arc<WriteQueue>; Class::ALL.len()],
-    reads: [Arc<Queue<Read, ReadResult>>; 2],
+    write_queues: [Arc<WriteQueue>; WriteClass::ALL.len()],
+    read_queues: [Arc<Queue<ReadRequest, ReadResult>>; 2],
     tasks: Vec<Task<()>>,
 }
 
 impl Pipeline {
     fn start(connector: &Arc<Connector>) -> Self {
         let arrival = Arc::new(Notify::new());
-        let writes = Class::ALL.map(|_| Queue::new(&arrival));
-        let writer = driver::run(Arc::clone(connector), arrival, Writes::new(&writes));
+        let write_queues = WriteClass::ALL.map(|_| Queue::new(&arrival));
+        let writer = driver::run(
+            Arc::clone(connector),
+            arrival,
+            WriteWorkload::new(&write_queues),
+        );
         let mut tasks = vec![Task::spawn(writer)];
-        let reads = std::array::from_fn(|_| {
+        let read_queues = std::array::from_fn(|_| {
             let arrival = Arc::new(Notify::new());
             let queue = Queue::new(&arrival);
-            let work = Reads::new(&queue, connector.options().deadline);
+            let work = ReadWorkload::new(&queue, connector.options().deadline);
             tasks.push(Task::spawn(driver::run(
                 Arc::clone(connector),
                 arrival,
@@ -95,8 +99,8 @@ impl Pipeline {
             queue
         });
         Self {
-            writes,
-            reads,
+            write_queues,
+            read_queues,
             tasks,
         }
     }
@@ -107,48 +111,52 @@ impl Pipelines {
         Self {
             connector: Arc::clone(connector),
             by_runtime: Mutex::default(),
-            admitted: AtomicU64::new(0),
-            encoded_bytes: Arc::new(Semaphore::new(ENCODED_BYTES_MAX as usize)),
+            completed_memory_waits: AtomicU64::new(0),
+            encoding_memory_permits: Arc::new(Semaphore::new(ENCODING_MEMORY_BYTES_MAX as usize)),
         }
     }
 
     /// Queues `append`, whose deadline counts from `began`. The future returns its offset.
     pub(crate) fn write(
         &self,
-        class: Class,
+        class: WriteClass,
         append: Append,
         began: Instant,
-    ) -> Result<Caller<Append, Offset>, KeyError> {
-        self.write_queue(class)?.call(append, began)
+    ) -> Result<CallFuture<Append, Offset>, KeyError> {
+        self.write_queue(class)?.submit_call(append, began)
     }
 
     /// Returns the current runtime's queue for writes of `class`.
-    pub(crate) fn write_queue(&self, class: Class) -> Result<Arc<WriteQueue>, KeyError> {
+    pub(crate) fn write_queue(&self, class: WriteClass) -> Result<Arc<WriteQueue>, KeyError> {
         self.connector.require_client_listener(ApiKey::Produce)?;
-        Ok(self.local(|pipeline| Arc::clone(&pipeline.writes[class as usize])))
+        Ok(self
+            .with_runtime_pipeline(|pipeline| Arc::clone(&pipeline.write_queues[class as usize])))
     }
 
     /// Reads a key, and also returns the epoch of the leader that responded.
-    pub(crate) async fn lookup(
+    pub(crate) async fn lookup_key(
         &self,
-        class: ReadClass,
+        class: ReadPriority,
         key: &[u8],
     ) -> Result<(Lookup, Epoch), KeyError> {
         check_key(key)?;
         let key = Bytes::copy_from_slice(key);
-        let found = self.get(class, Some(key.clone())).await?;
+        let found = self.send_get_key(class, Some(key.clone())).await?;
         let epoch = found.leader_epoch;
         Ok((Lookup::from_response(key, found)?, epoch))
     }
 
     /// Reads the offsets with which a list or a watch begins.
-    pub(crate) async fn log_offsets(&self, class: ReadClass) -> Result<GetKeyResponse, KeyError> {
-        self.get(class, None).await
+    pub(crate) async fn log_offsets(
+        &self,
+        class: ReadPriority,
+    ) -> Result<GetKeyResponse, KeyError> {
+        self.send_get_key(class, None).await
     }
 
     /// Returns a lower bound of the age of a lock's record at `offset`, if the leader reports ages.
     /// The question travels in a minimal Fetch for `key` at the committed offset `end`.
-    pub(crate) async fn age(
+    pub(crate) async fn lock_record_age(
         &self,
         key: &Bytes,
         offset: Offset,
@@ -157,45 +165,63 @@ impl Pipelines {
         let mut spec = FetchSpec::new(end, 0, 1);
         spec.filter.age_of = offset;
         spec.filter.prefix = Some(key.clone());
-        match self.read(ReadClass::Urgent, Read::Records(spec)).await? {
-            ReadResult::Records(fetched) => Ok(fetched.age),
+        match self
+            .read(ReadPriority::Urgent, ReadRequest::Records(spec))
+            .await?
+        {
+            ReadResult::Records(fetched) => Ok(fetched.queried_record_age),
             _ => unreachable!("a result has the kind of its read"),
         }
     }
 
-    async fn get(&self, class: ReadClass, key: Option<Bytes>) -> Result<GetKeyResponse, KeyError> {
-        match self.read(class, Read::Key(key)).await? {
+    async fn send_get_key(
+        &self,
+        class: ReadPriority,
+        key: Option<Bytes>,
+    ) -> Result<GetKeyResponse, KeyError> {
+        match self.read(class, ReadRequest::Key(key)).await? {
             ReadResult::Key(found) => Ok(found),
             _ => unreachable!("a result has the kind of its read"),
         }
     }
 
     /// Fetches records that are known to exist. Other reads wait behind the Fetch.
-    pub(crate) async fn fetch(&self, spec: FetchSpec) -> Result<Fetched, KeyError> {
-        match self.read(ReadClass::Ordinary, Read::Records(spec)).await? {
+    pub(crate) async fn fetch(&self, spec: FetchSpec) -> Result<FetchedRecords, KeyError> {
+        match self
+            .read(ReadPriority::Ordinary, ReadRequest::Records(spec))
+            .await?
+        {
             ReadResult::Records(fetched) => Ok(fetched),
             _ => unreachable!("a result has the kind of its read"),
         }
     }
 
-    pub(crate) async fn offset(&self, spec: OffsetSpec) -> Result<Offset, KeyError> {
-        match self.read(ReadClass::Ordinary, Read::Offset(spec)).await? {
+    pub(crate) async fn list_offset(&self, spec: OffsetSpec) -> Result<Offset, KeyError> {
+        match self
+            .read(ReadPriority::Ordinary, ReadRequest::Offset(spec))
+            .await?
+        {
             ReadResult::Offset(offset) => Ok(offset),
             _ => unreachable!("a result has the kind of its read"),
         }
     }
 
-    async fn read(&self, class: ReadClass, read: Read) -> Result<ReadResult, KeyError> {
+    async fn read(&self, class: ReadPriority, read: ReadRequest) -> Result<ReadResult, KeyError> {
         self.connector.require_client_listener(ApiKey::GetKey)?;
-        let queue = self.local(|pipeline| Arc::clone(&pipeline.reads[class as usize]));
-        queue.call(read, Instant::now())?.await
+        let queue = self
+            .with_runtime_pipeline(|pipeline| Arc::clone(&pipeline.read_queues[class as usize]));
+        queue.submit_call(read, Instant::now())?.await
     }
 
     /// Waits until there is memory for encoding a batch of `bytes`. Fails if no call gets any for a
     /// whole deadline.
-    pub(crate) async fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, KeyError> {
-        let bytes = bytes.min(ENCODED_BYTES_MAX as usize) as u32;
-        if let Ok(permit) = Arc::clone(&self.encoded_bytes).try_acquire_many_owned(bytes) {
+    pub(crate) async fn reserve_encoding_memory(
+        &self,
+        bytes: usize,
+    ) -> Result<OwnedSemaphorePermit, KeyError> {
+        let bytes = bytes.min(ENCODING_MEMORY_BYTES_MAX as usize) as u32;
+        if let Ok(permit) = Arc::clone(&self.encoding_memory_permits).try_acquire_many_owned(bytes)
+        {
             return Ok(permit);
         }
         // The timer of this rare wait would otherwise enlarge the future of every call.
@@ -203,14 +229,14 @@ impl Pipelines {
     }
 
     async fn wait_for_memory(&self, bytes: u32) -> Result<OwnedSemaphorePermit, KeyError> {
-        let mut permit = pin!(Arc::clone(&self.encoded_bytes).acquire_many_owned(bytes));
+        let mut permit = pin!(Arc::clone(&self.encoding_memory_permits).acquire_many_owned(bytes));
         loop {
-            let before = self.admitted.load(Ordering::Relaxed);
+            let before = self.completed_memory_waits.load(Ordering::Relaxed);
             if let Ok(permit) = timeout(self.connector.options().deadline, &mut permit).await {
-                self.admitted.fetch_add(1, Ordering::Relaxed);
+                self.completed_memory_waits.fetch_add(1, Ordering::Relaxed);
                 return Ok(permit.expect("the semaphore is never closed"));
             }
-            if self.admitted.load(Ordering::Relaxed) == before {
+            if self.completed_memory_waits.load(Ordering::Relaxed) == before {
                 return Err(KeyError::Failed(driver::deadline_error(
                     &self.connector,
                     None,
@@ -220,10 +246,12 @@ impl Pipelines {
     }
 
     /// Selects a queue of the current runtime, starting its tasks if necessary.
-    fn local<T>(&self, select: impl FnOnce(&Pipeline) -> T) -> T {
-        let mut all = lock(&self.by_runtime);
+    fn with_runtime_pipeline<T>(&self, select: impl FnOnce(&Pipeline) -> T) -> T {
+        let mut all = lock_ignoring_poison(&self.by_runtime);
         all.retain(|pipeline| !pipeline.tasks.iter().any(Task::is_finished));
-        let index = all.iter().position(|pipeline| pipeline.tasks[0].is_local());
+        let index = all
+            .iter()
+            .position(|pipeline| pipeline.tasks[0].is_on_current_runtime());
         let index = index.unwrap_or_else(|| {
             all.push(Pipeline::start(&self.connector));
             all.len() - 1

@@ -4,14 +4,16 @@
 //! outcome, and delayed batches of that sequence are fenced.
 
 use bytes::Bytes;
-use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, BatchHeader, set_floor, with_producer};
+use quorate_format::{
+    BATCH_BYTES_MAX, BatchBuilder, BatchHeader, copy_with_producer_fields, set_dedup_floor_offset,
+};
 use quorate_raft::Offset;
 
 /// Number of recent batches per producer that the log remembers for deduplication.
-pub(crate) const BATCHES_KEPT: usize = 5;
+pub(crate) const DEDUP_WINDOW_BATCHES: usize = 5;
 
 /// The epoch from which a producer is replaced at the next safe moment.
-const RENEWAL_EPOCH: i16 = 1 << 14;
+const ID_RENEWAL_EPOCH_THRESHOLD: i16 = 1 << 14;
 
 /// An idempotent producer's id, epoch and next sequence number.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +35,7 @@ impl Producer {
         }
     }
 
-    pub(crate) fn in_next_epoch(self) -> Self {
+    pub(crate) fn with_next_epoch(self) -> Self {
         let next = |epoch| Self {
             epoch,
             sequence: 0,
@@ -44,26 +46,29 @@ impl Producer {
 
     /// Takes a new id if the epochs are running out. A new id does not fence the batches of the old
     /// one, so call this only if the last batch was stored.
-    pub(crate) fn renew_if_epochs_run_out(&mut self) {
-        if self.epoch >= RENEWAL_EPOCH {
+    pub(crate) fn renew_id_near_epoch_limit(&mut self) {
+        if self.epoch >= ID_RENEWAL_EPOCH_THRESHOLD {
             *self = Self::new();
         }
     }
 
     /// Returns the numbers for a batch of `count` records, and moves past them.
-    pub(crate) fn advance(&mut self, count: i32) -> Self {
+    pub(crate) fn advance_sequence(&mut self, count: i32) -> Self {
         let first = *self;
         self.sequence = self.sequence.wrapping_add(count) & i32::MAX;
         first
     }
 
     /// Returns a copy of a valid batch with this producer's id, epoch and sequence number.
-    pub(crate) fn stamp(self, batch: &[u8]) -> Vec<u8> {
-        with_producer(batch, self.id, self.epoch, self.sequence)
+    pub(crate) fn stamp_batch(self, batch: &[u8]) -> Vec<u8> {
+        copy_with_producer_fields(batch, self.id, self.epoch, self.sequence)
     }
 
     /// Returns one stamped batch with the records of several valid, uncompressed batches.
-    pub(crate) fn merge<'a>(self, batches: impl Iterator<Item = &'a [u8]> + Clone) -> Vec<u8> {
+    pub(crate) fn merge_and_stamp_batches<'a>(
+        self,
+        batches: impl Iterator<Item = &'a [u8]> + Clone,
+    ) -> Vec<u8> {
         let capacity = batches.clone().map(<[u8]>::len).sum();
         let mut builder =
             BatchBuilder::with_capacity(capacity).idempotent(self.id, self.epoch, self.sequence);
@@ -78,29 +83,31 @@ impl Producer {
         if batch.len() > BATCH_BYTES_MAX || !BatchHeader::parse_whole(batch).is_ok_and(is_whole) {
             return batch.clone();
         }
-        let mut stamped = self.stamp(batch);
-        set_floor(&mut stamped, floor);
+        let mut stamped = self.stamp_batch(batch);
+        set_dedup_floor_offset(&mut stamped, floor);
         stamped.into()
     }
 }
 
 /// Assigns a producer and sequence number to each batch. Uses enough producers that the log can
 /// deduplicate `in_flight_max` consecutive batches.
-pub(crate) fn numbers_for<'a>(
+pub(crate) fn assign_producer_sequences<'a>(
     producers: &mut Vec<Producer>,
     batches: impl ExactSizeIterator<Item = &'a Bytes>,
     in_flight_max: usize,
 ) -> Vec<Producer> {
-    let count = in_flight_max.min(batches.len()).div_ceil(BATCHES_KEPT);
+    let count = in_flight_max
+        .min(batches.len())
+        .div_ceil(DEDUP_WINDOW_BATCHES);
     producers.resize_with(count.max(producers.len()), Producer::new);
     for producer in &mut producers[..count] {
-        *producer = producer.in_next_epoch();
+        *producer = producer.with_next_epoch();
     }
     let number = |(index, batch): (usize, &Bytes)| {
         let header = BatchHeader::parse(batch)
             .ok()
             .filter(|header| header.producer_id < 0);
-        producers[index % count].advance(header.map_or(0, |header| header.count))
+        producers[index % count].advance_sequence(header.map_or(0, |header| header.count))
     };
     batches.enumerate().map(number).collect()
 }

@@ -70,14 +70,18 @@ pub enum TargetWait {
 }
 
 impl QuorumInfo {
-    pub(crate) fn of(partition: &DescribeQuorumPartitionResponse) -> Self {
+    pub(crate) fn from_response(partition: &DescribeQuorumPartitionResponse) -> Self {
         Self {
             leader_id: partition.leader_id,
             leader_epoch: partition.leader_epoch,
             high_watermark: offset_if_known(partition.high_watermark),
-            voters: partition.current_voters.iter().map(replica).collect(),
-            target_voters: TargetInfo::all_of(partition),
-            observers: partition.observers.iter().map(replica).collect(),
+            voters: partition
+                .current_voters
+                .iter()
+                .map(to_replica_info)
+                .collect(),
+            target_voters: TargetInfo::all_from_response(partition),
+            observers: partition.observers.iter().map(to_replica_info).collect(),
         }
     }
 }
@@ -86,12 +90,12 @@ impl TargetInfo {
     /// Returns the target voters in a response, each with its replication progress.
     #[doc(hidden)]
     #[must_use]
-    pub fn all_of(partition: &DescribeQuorumPartitionResponse) -> Vec<Self> {
+    pub fn all_from_response(partition: &DescribeQuorumPartitionResponse) -> Vec<Self> {
         let with_progress = |target: Self| {
             let replicas = partition.current_voters.iter().chain(&partition.observers);
             let key = (target.id, target.directory_id);
             let found = replicas
-                .map(replica)
+                .map(to_replica_info)
                 .find(|one| (one.id, one.directory_id) == key);
             found.map_or(target, |found| Self {
                 log_end_offset: found.log_end_offset,
@@ -113,7 +117,7 @@ fn offset_if_known(offset: Offset) -> Option<Offset> {
     (offset >= Offset(0)).then_some(offset)
 }
 
-fn replica(replica: &DescribedReplica) -> ReplicaInfo {
+fn to_replica_info(replica: &DescribedReplica) -> ReplicaInfo {
     let known_ms = |ms: i64| (ms >= 0).then_some(ms);
     ReplicaInfo {
         id: replica.replica_id,

@@ -12,12 +12,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// Without values the result is empty, and appending it is an error.
 #[must_use]
 pub fn batch<V: AsRef<[u8]>>(values: impl IntoIterator<Item = V>) -> Bytes {
-    let now_ms = unix_ms();
+    let now_ms = now_unix_ms();
     let mut values = values.into_iter();
     let Some(first) = values.next() else {
         return Bytes::new();
     };
-    let mut builder = builder_with(NewRecord::value(now_ms, first.as_ref()));
+    let mut builder = builder_with_record(NewRecord::value(now_ms, first.as_ref()));
     for value in values {
         builder.push(NewRecord::value(now_ms, value.as_ref()));
     }
@@ -26,8 +26,8 @@ pub fn batch<V: AsRef<[u8]>>(values: impl IntoIterator<Item = V>) -> Bytes {
 
 /// Starts a batch with `record`. The buffer has no spare capacity, so it becomes a [`Bytes`]
 /// without another allocation.
-pub(crate) fn builder_with(record: NewRecord) -> BatchBuilder {
-    let mut builder = BatchBuilder::with_capacity(record.batch_bytes());
+pub(crate) fn builder_with_record(record: NewRecord) -> BatchBuilder {
+    let mut builder = BatchBuilder::with_capacity(record.single_record_batch_bytes());
     builder.push(record);
     builder
 }
@@ -61,7 +61,7 @@ pub fn read_records(
 }
 
 #[allow(clippy::disallowed_methods)] // runs in the application, not on an event loop
-pub(crate) fn unix_ms() -> i64 {
+pub(crate) fn now_unix_ms() -> i64 {
     let elapsed = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();

@@ -8,18 +8,18 @@ use tokio::time::{Instant, sleep};
 
 /// A state `S` whose steps yield a `T`. A cancelled step stays here and is continued by the next
 /// call, so that a step with several requests ends however often its caller is cancelled.
-pub(crate) struct Resumable<S, T> {
-    idle: Option<S>,
-    running: Option<Step<S, T>>,
+pub(crate) struct CancelSafeStepper<S, T> {
+    idle_state: Option<S>,
+    running_step: Option<StepFuture<S, T>>,
 }
 
-type Step<S, T> = Pin<Box<dyn Future<Output = (S, T)> + Send + Sync>>;
+type StepFuture<S, T> = Pin<Box<dyn Future<Output = (S, T)> + Send + Sync>>;
 
-impl<S, T> Resumable<S, T> {
+impl<S, T> CancelSafeStepper<S, T> {
     pub(crate) fn new(state: S) -> Self {
         Self {
-            idle: Some(state),
-            running: None,
+            idle_state: Some(state),
+            running_step: None,
         }
     }
 
@@ -27,10 +27,14 @@ impl<S, T> Resumable<S, T> {
     where
         F: Future<Output = (S, T)> + Send + Sync + 'static,
     {
-        if let Some(state) = self.idle.take() {
-            self.running = Some(Box::pin(step(state)));
+        if let Some(state) = self.idle_state.take() {
+            self.running_step = Some(Box::pin(step(state)));
         }
-        let (state, output) = self.running.as_mut().expect("a step has the state").await;
+        let (state, output) = self
+            .running_step
+            .as_mut()
+            .expect("a step has the state")
+            .await;
         *self = Self::new(state);
         output
     }
@@ -38,19 +42,19 @@ impl<S, T> Resumable<S, T> {
 
 /// Decides which errors a follower outlasts: any outage, and a refusal that passes.
 #[derive(Default)]
-pub(crate) struct Retries {
+pub(crate) struct FollowRetryState {
     has_succeeded: bool,
-    refused_since: Option<Instant>,
+    first_rejected_at: Option<Instant>,
 }
 
-impl Retries {
+impl FollowRetryState {
     pub(crate) fn on_success(&mut self) {
         self.has_succeeded = true;
-        self.refused_since = None;
+        self.first_rejected_at = None;
     }
 
-    pub(crate) fn is_refused(&self) -> bool {
-        self.refused_since.is_some()
+    pub(crate) fn is_being_rejected(&self) -> bool {
+        self.first_rejected_at.is_some()
     }
 
     /// Pauses before a retry, or returns `error`. A refusal of the first read is a mistake that the
@@ -60,9 +64,9 @@ impl Retries {
         error: KeyError,
         deadline: Duration,
     ) -> Result<(), KeyError> {
-        let is_repeated_refusal = self.refused_since.is_some() && !error.is_retriable();
+        let is_repeated_refusal = self.first_rejected_at.is_some() && !error.is_retriable();
         if !error.is_retriable() {
-            let since = self.refused_since.get_or_insert_with(Instant::now);
+            let since = self.first_rejected_at.get_or_insert_with(Instant::now);
             if !self.has_succeeded || since.elapsed() >= deadline {
                 return Err(error);
             }

@@ -12,28 +12,28 @@ pub(crate) const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
 /// The retry state of one call.
 pub(crate) struct Retry {
-    start: Instant,
+    started_at: Instant,
     deadline: Duration,
     /// The backoff before the next attempt.
-    pause: Duration,
+    next_backoff: Duration,
     /// The last failure for which a node gave a reason, unless a different one has followed.
-    last_explained_error: Option<ClientError>,
+    last_error_with_message: Option<ClientError>,
 }
 
 impl Retry {
     pub(crate) fn new(deadline: Duration) -> Self {
         Self {
-            start: Instant::now(),
+            started_at: Instant::now(),
             deadline,
-            pause: BACKOFF_MIN,
-            last_explained_error: None,
+            next_backoff: BACKOFF_MIN,
+            last_error_with_message: None,
         }
     }
 
     /// Returns the timeout for this attempt: `answer_timeout`, or less if the deadline is near.
-    pub(crate) fn limit(&self, answer_timeout: Duration) -> Duration {
-        let left = self.deadline.saturating_sub(self.start.elapsed());
-        answer_timeout.min(left.max(self.pause))
+    pub(crate) fn attempt_timeout(&self, answer_timeout: Duration) -> Duration {
+        let left = self.deadline.saturating_sub(self.started_at.elapsed());
+        answer_timeout.min(left.max(self.next_backoff))
     }
 
     /// Returns the call's final result, or sleeps for the backoff and returns `None` if the call
@@ -48,21 +48,21 @@ impl Retry {
         };
         // A node that is flooded with connections cannot give its reason to each of them.
         let is_bare_close =
-            matches!(error, ClientError::Disconnected { .. }) && !error.has_explanation();
+            matches!(error, ClientError::Disconnected { .. }) && !error.has_server_message();
         let error = self
-            .last_explained_error
+            .last_error_with_message
             .take()
             .filter(|_| is_bare_close)
             .unwrap_or(error);
-        if self.start.elapsed() + self.pause >= self.deadline {
+        if self.started_at.elapsed() + self.next_backoff >= self.deadline {
             return Some(Err(ClientError::GaveUp {
-                after: self.start.elapsed(),
+                after: self.started_at.elapsed(),
                 last: Box::new(error),
             }));
         }
-        self.last_explained_error = Some(error).filter(ClientError::has_explanation);
-        tokio::time::sleep(self.pause).await;
-        self.pause = (2 * self.pause).min(BACKOFF_MAX);
+        self.last_error_with_message = Some(error).filter(ClientError::has_server_message);
+        tokio::time::sleep(self.next_backoff).await;
+        self.next_backoff = (2 * self.next_backoff).min(BACKOFF_MAX);
         None
     }
 }

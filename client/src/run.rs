@@ -14,11 +14,11 @@ use std::future::Future;
 pub fn run<F: Future>(future: F) -> Result<F::Output, ClientError> {
     match tokio_uring::Runtime::new(&tokio_uring::builder()) {
         Ok(runtime) => Ok(runtime.block_on(future)),
-        Err(_) => run_without(future),
+        Err(_) => run_without_io_uring(future),
     }
 }
 
-fn run_without<F: Future>(future: F) -> Result<F::Output, ClientError> {
+fn run_without_io_uring<F: Future>(future: F) -> Result<F::Output, ClientError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();

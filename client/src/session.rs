@@ -2,7 +2,7 @@
 //! the caller.
 
 use crate::error::ClientError;
-use crate::successor::Successor;
+use crate::successor::NewLeaderDetector;
 use crate::transport::Transport;
 use crate::{FetchResult, OffsetSpec, ProduceAck, leader};
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use quorate_wire::end_quorum_epoch::{
 };
 use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, KeyFilter};
 use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
-use quorate_wire::hints::WIDE_WINDOW;
+use quorate_wire::hints::EXTENDED_DEDUP_WINDOW_MARKER;
 use quorate_wire::list_offsets::{
     EARLIEST_TIMESTAMP, FIRST_SEGMENT_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition,
     ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
@@ -31,87 +31,89 @@ use std::time::Duration;
 /// The arguments of a Fetch.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct FetchSpec {
-    pub(crate) from: Offset,
+    pub(crate) from_offset: Offset,
     pub(crate) max_wait_ms: i32,
     pub(crate) max_bytes: i32,
-    /// The offset from which a list or watch needs every tombstone. It can be above `from`,
+    /// The offset from which a list or watch needs every tombstone. It can be above `from_offset`,
     /// because a list never receives the values that earlier tombstones have deleted.
-    pub(crate) tombstones_from: Option<Offset>,
+    pub(crate) tombstones_needed_from: Option<Offset>,
     pub(crate) filter: KeyFilter,
 }
 
 impl FetchSpec {
-    pub(crate) fn new(from: Offset, max_wait_ms: i32, max_bytes: i32) -> Self {
+    pub(crate) fn new(from_offset: Offset, max_wait_ms: i32, max_bytes: i32) -> Self {
         Self {
-            from,
+            from_offset,
             max_wait_ms,
             max_bytes,
-            tombstones_from: None,
+            tombstones_needed_from: None,
             filter: KeyFilter::default(),
         }
     }
 }
 
-pub(crate) struct Fetched {
+pub(crate) struct FetchedRecords {
     pub(crate) result: FetchResult,
     /// The offset up to which the server has filtered the records, or -1.
-    pub(crate) filtered_end: Offset,
-    pub(crate) history: i64,
+    pub(crate) filter_end_offset: Offset,
+    pub(crate) log_history_id: i64,
     /// The age of the record that the filter has asked about, if the leader reports it.
-    pub(crate) age: Option<Duration>,
+    pub(crate) queried_record_age: Option<Duration>,
 }
 
 /// A connection to the leader.
 pub(crate) struct Session {
     pub(crate) transport: Transport,
-    pub(crate) successor: Arc<Successor>,
+    pub(crate) new_leader_detector: Arc<NewLeaderDetector>,
     pub(crate) topic: String,
     pub(crate) topic_id: Uuid,
     /// The response timeout.
-    pub(crate) limit: Duration,
+    pub(crate) response_timeout: Duration,
     /// The history id of the leader's log, or 0 if it is unknown.
-    pub(crate) history: i64,
+    pub(crate) log_history_id: i64,
     /// The highest offset that this leader has reported as committed. It is the floor of new
     /// batches.
-    pub(crate) committed: Offset,
+    pub(crate) committed_offset: Offset,
     /// Whether the last acknowledgement has allowed more than five ordered batches in flight.
-    pub(crate) has_wide_window: bool,
+    pub(crate) has_large_in_flight_window: bool,
     /// The leader's last request to try again later, which explains a call that expires.
-    pub(crate) busy: Option<ClientError>,
+    pub(crate) last_busy_error: Option<ClientError>,
 }
 
 impl Session {
     /// Sends a read-only request, and aborts it if a newer leader is discovered. `wait` is the
     /// long-poll time to add to the timeout.
-    pub(crate) async fn read<R: TryFrom<ApiResponse>>(
+    pub(crate) async fn send_read_request<R: TryFrom<ApiResponse>>(
         &mut self,
         request: impl Into<ApiRequest>,
         wait: Duration,
     ) -> Result<R, ClientError> {
-        self.transport.queue(&request.into())?;
-        self.response(wait).await
+        self.transport.queue_request(&request.into())?;
+        self.await_response(wait).await
     }
 
     /// Waits for the response to the oldest queued request, unless a newer leader is discovered.
-    pub(crate) async fn response<R: TryFrom<ApiResponse>>(
+    pub(crate) async fn await_response<R: TryFrom<ApiResponse>>(
         &mut self,
         wait: Duration,
     ) -> Result<R, ClientError> {
-        let response = self.transport.answer(self.limit + wait);
-        self.successor.run_until_new_leader(wait, response).await
+        let response = self.transport.await_response(self.response_timeout + wait);
+        self.new_leader_detector
+            .run_until_new_leader(wait, response)
+            .await
     }
 
     /// Reads the responses that a cancelled call has left behind.
     pub(crate) async fn discard_responses(&mut self) -> Result<(), ClientError> {
         while self.transport.awaits_response() {
-            self.response::<ApiResponse>(Duration::ZERO).await?;
+            self.await_response::<ApiResponse>(Duration::ZERO).await?;
         }
         Ok(())
     }
 
-    /// Returns whether the leader understands [`quorate_format::set_floor`].
-    pub(crate) fn checks_floors(&self) -> bool {
-        self.transport.hints().committed.is_some()
+    /// Returns whether the leader understands [`quorate_format::set_dedup_floor_offset`].
+    pub(crate) fn supports_dedup_floor(&self) -> bool {
+        self.transport.server_hints().committed_offset.is_some()
     }
 
     /// Keeps a copy of `failure` if it says that the leader is busy.
@@ -121,44 +123,45 @@ impl Session {
             error,
             message,
             ..
-        }) = failure.filter(|one| one.is_busy())
+        }) = failure.filter(|one| one.is_leader_busy())
         {
-            self.busy = self.check(*api, *error, message.clone()).err();
+            self.last_busy_error = self.check_error_code(*api, *error, message.clone()).err();
         }
     }
 
     pub(crate) fn queue_append(&mut self, batch: Bytes) -> Result<(), ClientError> {
         // A leader of an older release would store the batch without a check.
-        self.must_serve_keys(|| {
+        self.require_key_api_support(|| {
             Decompressor::new()
-                .inspect(&batch, u64::MAX)
-                .is_ok_and(|found| found.has_conditions)
+                .validate_and_summarize(&batch, u64::MAX)
+                .is_ok_and(|found| found.has_condition_headers)
         })?;
-        self.transport.queue(&self.produce_request(batch))
+        self.transport.queue_request(&self.produce_request(batch))
     }
 
-    pub(crate) fn queue_get(&mut self, key: Option<Bytes>) -> Result<(), ClientError> {
-        self.must_serve_keys(|| true)?;
+    pub(crate) fn queue_get_key(&mut self, key: Option<Bytes>) -> Result<(), ClientError> {
+        self.require_key_api_support(|| true)?;
         let topic = self.topic.clone();
-        self.transport.queue(&GetKeyRequest { topic, key }.into())
+        self.transport
+            .queue_request(&GetKeyRequest { topic, key }.into())
     }
 
-    pub(crate) fn get_result(
+    pub(crate) fn parse_get_key_response(
         &mut self,
         mut found: GetKeyResponse,
     ) -> Result<GetKeyResponse, ClientError> {
-        self.check(ApiKey::GetKey, found.error_code, found.error_message.take())?;
-        self.committed = self.committed.max(found.latest);
+        self.check_error_code(ApiKey::GetKey, found.error_code, found.error_message.take())?;
+        self.committed_offset = self.committed_offset.max(found.latest);
         Ok(found)
     }
 
-    fn must_serve_keys(&self, is_needed: impl FnOnce() -> bool) -> Result<(), ClientError> {
-        if self.transport.serves(ApiKey::GetKey) || !is_needed() {
+    fn require_key_api_support(&self, is_needed: impl FnOnce() -> bool) -> Result<(), ClientError> {
+        if self.transport.supports_api(ApiKey::GetKey) || !is_needed() {
             return Ok(());
         }
         let text = "this leader has no conditions and no reads by key. Upgrade all nodes to \
                     release 0.3.0 or later";
-        self.check(
+        self.check_error_code(
             ApiKey::ApiVersions,
             ErrorCode::UNSUPPORTED_VERSION,
             Some(text.to_owned()),
@@ -178,49 +181,51 @@ impl Session {
         ProduceRequest {
             transactional_id: None,
             acks: -1,
-            timeout_ms: i32::try_from(self.limit.as_millis()).unwrap_or(i32::MAX),
+            timeout_ms: i32::try_from(self.response_timeout.as_millis()).unwrap_or(i32::MAX),
             topic_data: [topic].into(),
         }
         .into()
     }
 
-    pub(crate) fn produce_ack(
+    pub(crate) fn parse_produce_response(
         &mut self,
         response: ProduceResponse,
     ) -> Result<ProduceAck, ClientError> {
         let api = ApiKey::Produce;
         let topic = response.responses.into_iter().next();
         let partition = topic.and_then(|topic| topic.partition_responses.into_iter().next());
-        let partition = partition.ok_or_else(|| self.incomplete(api))?;
+        let partition = partition.ok_or_else(|| self.incomplete_response_error(api))?;
         // A refusal has the base offset -1, or a committed one (`quorate_wire::hints`).
-        self.committed = self.committed.max(partition.base_offset);
-        self.check(api, partition.error_code, partition.error_message)?;
-        self.has_wide_window = partition.log_append_time_ms == WIDE_WINDOW;
+        self.committed_offset = self.committed_offset.max(partition.base_offset);
+        self.check_error_code(api, partition.error_code, partition.error_message)?;
+        self.has_large_in_flight_window =
+            partition.log_append_time_ms == EXTENDED_DEDUP_WINDOW_MARKER;
         Ok(ProduceAck {
             base_offset: partition.base_offset,
         })
     }
 
-    pub(crate) async fn fetch(&mut self, spec: &FetchSpec) -> Result<Fetched, ClientError> {
+    pub(crate) async fn fetch(&mut self, spec: &FetchSpec) -> Result<FetchedRecords, ClientError> {
         self.queue_fetch(spec)?;
         let wait = Duration::from_millis(spec.max_wait_ms.max(0).unsigned_abs().into());
-        let response = self.response(wait).await?;
-        self.fetch_result(response)
+        let response = self.await_response(wait).await?;
+        self.parse_fetch_response(response)
     }
 
     pub(crate) fn queue_fetch(&mut self, spec: &FetchSpec) -> Result<(), ClientError> {
         let FetchSpec {
-            from,
+            from_offset,
             max_wait_ms,
             max_bytes,
-            tombstones_from,
+            tombstones_needed_from,
             filter,
         } = spec.clone();
-        self.must_serve_keys(|| tombstones_from.is_some())?;
+        self.require_key_api_support(|| tombstones_needed_from.is_some())?;
         let partition = FetchPartition {
-            fetch_offset: from,
+            fetch_offset: from_offset,
             partition_max_bytes: max_bytes,
-            tombstones_from: tombstones_from.map_or(Offset(-1), |needed| needed.max(from)),
+            tombstones_from: tombstones_needed_from
+                .map_or(Offset(-1), |needed| needed.max(from_offset)),
             key_filter: filter,
             ..Default::default()
         };
@@ -236,37 +241,40 @@ impl Session {
             topics: vec![topic],
             ..Default::default()
         };
-        self.transport.queue(&request.into())
+        self.transport.queue_request(&request.into())
     }
 
-    pub(crate) fn fetch_result(&mut self, response: FetchResponse) -> Result<Fetched, ClientError> {
+    pub(crate) fn parse_fetch_response(
+        &mut self,
+        response: FetchResponse,
+    ) -> Result<FetchedRecords, ClientError> {
         let api = ApiKey::Fetch;
-        self.check(api, response.error_code, None)?;
+        self.check_error_code(api, response.error_code, None)?;
         let topic = response.responses.into_iter().next();
         let partition = topic.and_then(|topic| topic.partitions.into_iter().next());
-        let partition = partition.ok_or_else(|| self.incomplete(api))?;
+        let partition = partition.ok_or_else(|| self.incomplete_response_error(api))?;
         let advice = (partition.error_code == ErrorCode::OFFSET_OUT_OF_RANGE)
             .then(|| "retention has removed this offset, or the log has not reached it".to_owned());
-        self.check(api, partition.error_code, advice)?;
-        self.committed = self.committed.max(partition.high_watermark);
+        self.check_error_code(api, partition.error_code, advice)?;
+        self.committed_offset = self.committed_offset.max(partition.high_watermark);
         let result = FetchResult {
             records: partition.records.into_iter().next().unwrap_or_default(),
             high_watermark: partition.high_watermark,
             log_start: partition.log_start_offset,
         };
         let age_ms = u64::try_from(partition.caught_up_ms_ago).ok();
-        Ok(Fetched {
-            age: age_ms.map(Duration::from_millis),
+        Ok(FetchedRecords {
+            queried_record_age: age_ms.map(Duration::from_millis),
             result,
-            filtered_end: partition.next_offset,
-            history: self.history,
+            filter_end_offset: partition.next_offset,
+            log_history_id: self.log_history_id,
         })
     }
 
     pub(crate) async fn list_offsets(&mut self, spec: OffsetSpec) -> Result<Offset, ClientError> {
         self.queue_list_offsets(spec)?;
-        let response = self.response(Duration::ZERO).await?;
-        self.listed_offset(response)
+        let response = self.await_response(Duration::ZERO).await?;
+        self.parse_list_offsets_response(response)
     }
 
     pub(crate) fn queue_list_offsets(&mut self, spec: OffsetSpec) -> Result<(), ClientError> {
@@ -287,18 +295,18 @@ impl Session {
             topics: vec![topic],
             ..Default::default()
         };
-        self.transport.queue(&request.into())
+        self.transport.queue_request(&request.into())
     }
 
-    pub(crate) fn listed_offset(
+    pub(crate) fn parse_list_offsets_response(
         &self,
         response: ListOffsetsResponse,
     ) -> Result<Offset, ClientError> {
         let api = ApiKey::ListOffsets;
         let topic = response.topics.into_iter().next();
         let partition = topic.and_then(|topic| topic.partitions.into_iter().next());
-        let partition = partition.ok_or_else(|| self.incomplete(api))?;
-        self.check(api, partition.error_code, None)?;
+        let partition = partition.ok_or_else(|| self.incomplete_response_error(api))?;
+        self.check_error_code(api, partition.error_code, None)?;
         Ok(partition.offset)
     }
 
@@ -311,14 +319,15 @@ impl Session {
         let request = DescribeQuorumRequest {
             topics: vec![topic],
         };
-        let response: DescribeQuorumResponse = self.read(request, Duration::ZERO).await?;
-        self.check(api, response.error_code, response.error_message.clone())?;
+        let response: DescribeQuorumResponse =
+            self.send_read_request(request, Duration::ZERO).await?;
+        self.check_error_code(api, response.error_code, response.error_message.clone())?;
         let partition = response
             .topics
             .first()
             .and_then(|topic| topic.partitions.first());
-        let partition = partition.ok_or_else(|| self.incomplete(api))?;
-        self.check(api, partition.error_code, partition.error_message.clone())?;
+        let partition = partition.ok_or_else(|| self.incomplete_response_error(api))?;
+        self.check_error_code(api, partition.error_code, partition.error_message.clone())?;
         Ok(response)
     }
 
@@ -326,10 +335,11 @@ impl Session {
         &mut self,
         kind: ListenerKind,
     ) -> Result<DescribeClusterResponse, ClientError> {
-        let request = leader::cluster_request(kind);
-        let response: DescribeClusterResponse = self.read(request, Duration::ZERO).await?;
+        let request = leader::describe_cluster_request(kind);
+        let response: DescribeClusterResponse =
+            self.send_read_request(request, Duration::ZERO).await?;
         let message = response.error_message.clone();
-        self.check(ApiKey::DescribeCluster, response.error_code, message)?;
+        self.check_error_code(ApiKey::DescribeCluster, response.error_code, message)?;
         Ok(response)
     }
 
@@ -340,7 +350,7 @@ impl Session {
         let quorum = self.describe_quorum().await?;
         let topic = quorum.topics.first();
         let quorum = topic.and_then(|topic| topic.partitions.first());
-        let quorum = quorum.ok_or_else(|| self.incomplete(api))?;
+        let quorum = quorum.ok_or_else(|| self.incomplete_response_error(api))?;
         let partition = EndQuorumEpochPartition {
             partition_index: 0,
             leader_id: quorum.leader_id,
@@ -360,24 +370,25 @@ impl Session {
             }],
             ..Default::default()
         };
-        let response: EndQuorumEpochResponse = self.transport.call(request, self.limit).await?;
-        self.check(api, response.error_code, None)?;
+        let response: EndQuorumEpochResponse =
+            self.transport.call(request, self.response_timeout).await?;
+        self.check_error_code(api, response.error_code, None)?;
         let topic = response.topics.first();
         let partition = topic.and_then(|topic| topic.partitions.first());
-        let partition = partition.ok_or_else(|| self.incomplete(api))?;
-        self.check(api, partition.error_code, None)
+        let partition = partition.ok_or_else(|| self.incomplete_response_error(api))?;
+        self.check_error_code(api, partition.error_code, None)
     }
 
-    pub(crate) fn check(
+    pub(crate) fn check_error_code(
         &self,
         api: ApiKey,
         error: ErrorCode,
         message: Option<String>,
     ) -> Result<(), ClientError> {
-        leader::check(self.transport.address(), api, error, message)
+        leader::check_error_code(self.transport.address(), api, error, message)
     }
 
-    pub(crate) fn incomplete(&self, api: ApiKey) -> ClientError {
+    pub(crate) fn incomplete_response_error(&self, api: ApiKey) -> ClientError {
         ClientError::Incomplete {
             address: self.transport.address().clone(),
             api,

@@ -23,7 +23,7 @@ const UNSENT_BYTES_MAX: u32 = 128 << 10;
 pub(crate) struct Stream {
     socket: TcpStream,
     /// The runtime that the socket is registered with, which may have shut down.
-    home: Id,
+    runtime_id: Id,
 }
 
 impl Stream {
@@ -33,8 +33,8 @@ impl Stream {
         socket.set_nodelay(true)?;
         // Some sandboxes lack this option, which only refines timeouts.
         let _ = SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
-        let home = Handle::current().id();
-        Ok(Self { socket, home })
+        let runtime_id = Handle::current().id();
+        Ok(Self { socket, runtime_id })
     }
 
     pub(crate) fn poll_write(&mut self, cx: &mut Context, bytes: &[u8]) -> Poll<io::Result<usize>> {
@@ -60,17 +60,17 @@ impl Stream {
         }
     }
 
-    pub(crate) fn is_local(&self) -> bool {
-        self.home == Handle::current().id()
+    pub(crate) fn is_on_current_runtime(&self) -> bool {
+        self.runtime_id == Handle::current().id()
     }
 
     /// Re-registers the socket with the current runtime if the runtime has changed.
     fn move_to_current_runtime(&mut self) -> io::Result<()> {
         let here = Handle::current().id();
-        if self.home != here {
+        if self.runtime_id != here {
             let socket = self.socket.as_fd().try_clone_to_owned()?;
             self.socket = TcpStream::from_std(socket.into())?;
-            self.home = here;
+            self.runtime_id = here;
         }
         Ok(())
     }

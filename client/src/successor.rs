@@ -6,8 +6,8 @@
 //! a leader that is merely busy.
 
 use crate::error::{Address, ClientError};
-use crate::leader::{self, Cluster};
-use crate::task::lock;
+use crate::leader::{self, ClusterView};
+use crate::task::lock_ignoring_poison;
 use crate::transport::{Dialer, Transport};
 use quorate_wire::ListenerKind;
 use std::future::poll_fn;
@@ -19,18 +19,18 @@ use tokio::time::{Instant, sleep};
 
 /// Time to wait for a response before querying other nodes. Voters never replace a silent leader
 /// sooner.
-pub(crate) const PROBE_DELAY: Duration = Duration::from_millis(250);
+pub(crate) const NEW_LEADER_PROBE_DELAY: Duration = Duration::from_millis(250);
 
 /// Initial interval between polls of one node. The interval grows during the search.
 const INITIAL_POLL_INTERVAL: Duration = Duration::from_millis(15);
 
 /// Timeout for polling a node, and the backoff after a failed connect.
-const LIMIT: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The time after which an unused connection to another node is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-const NODES_MAX: usize = 8;
+const PROBED_NODES_MAX: usize = 8;
 
 /// Polls the futures in `work`, removes the first that is ready and returns its output.
 pub(crate) fn poll_any<F: Future>(
@@ -47,62 +47,62 @@ pub(crate) fn poll_any<F: Future>(
 }
 
 /// A connection to another node, with the time of its last use.
-type Cached = Mutex<Option<(Instant, Transport)>>;
+type CachedConnection = Mutex<Option<(Instant, Transport)>>;
 
 /// The state needed to ask other nodes whether the current leader has been replaced.
-pub(crate) struct Successor {
+pub(crate) struct NewLeaderDetector {
     dialer: Dialer,
-    kind: ListenerKind,
+    listener_kind: ListenerKind,
     pub(crate) topic: String,
     /// The cluster view from which the current leader was learned.
-    cluster: Cluster,
+    cluster_view: ClusterView,
     leader: Address,
     /// The other nodes. Their connections are cached so that a busy leader does not cause a flood
     /// of logins.
-    others: Vec<(Address, Cached)>,
+    other_nodes: Vec<(Address, CachedConnection)>,
     /// The node that reported a newer leader.
-    named_by: Mutex<Option<Address>>,
+    reporting_node: Mutex<Option<Address>>,
 }
 
-impl Successor {
+impl NewLeaderDetector {
     /// Returns the id of the leader that the client currently uses.
     pub(crate) fn leader_id(&self) -> quorate_raft::NodeId {
-        self.cluster.leader_id
+        self.cluster_view.leader_id
     }
 
-    pub(crate) fn of(
+    pub(crate) fn new(
         leader: Address,
-        cluster: Cluster,
+        cluster_view: ClusterView,
         dialer: Dialer,
-        kind: ListenerKind,
+        listener_kind: ListenerKind,
         topic: String,
     ) -> Self {
-        let others = cluster
+        let others = cluster_view
             .nodes
             .iter()
-            .filter(|(id, _)| *id != cluster.leader_id)
-            .take(NODES_MAX);
-        let others = others
-            .map(|(_, address)| (address.clone(), Cached::default()))
+            .filter(|(id, _)| *id != cluster_view.leader_id)
+            .take(PROBED_NODES_MAX);
+        let other_nodes = others
+            .map(|(_, address)| (address.clone(), CachedConnection::default()))
             .collect();
         Self {
             dialer,
-            kind,
+            listener_kind,
             topic,
-            cluster,
+            cluster_view,
             leader,
-            others,
-            named_by: Mutex::default(),
+            other_nodes,
+            reporting_node: Mutex::default(),
         }
     }
 
-    pub(crate) fn named_by(&self) -> Option<Address> {
-        lock(&self.named_by).clone()
+    pub(crate) fn reporting_node(&self) -> Option<Address> {
+        lock_ignoring_poison(&self.reporting_node).clone()
     }
 
-    pub(crate) fn close_unused(&self) {
-        for (_, cached) in &self.others {
-            lock(cached).take_if(|(used, _)| used.elapsed() >= IDLE_TIMEOUT);
+    pub(crate) fn close_idle_connections(&self) {
+        for (_, cached) in &self.other_nodes {
+            lock_ignoring_poison(cached).take_if(|(used, _)| used.elapsed() >= IDLE_TIMEOUT);
         }
     }
 
@@ -114,7 +114,7 @@ impl Successor {
         work: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<T, ClientError> {
         let mut work = pin!(work);
-        let mut found = pin!(self.find(wait + PROBE_DELAY));
+        let mut found = pin!(self.wait_for_new_leader(wait + NEW_LEADER_PROBE_DELAY));
         poll_fn(|cx| match work.as_mut().poll(cx) {
             Poll::Pending => found.as_mut().poll(cx).map(Err),
             done => done,
@@ -124,43 +124,48 @@ impl Successor {
 
     /// Waits for `delay`, then polls the other nodes until one reports a newer leader. Returns the
     /// timeout error with which pending calls should fail.
-    pub(crate) async fn find(&self, delay: Duration) -> ClientError {
+    pub(crate) async fn wait_for_new_leader(&self, delay: Duration) -> ClientError {
         sleep(delay).await;
         let began = Instant::now();
         let dialer = &self.dialer;
-        let kind = self.kind;
+        let kind = self.listener_kind;
         let topic = &self.topic;
-        let old = &self.cluster;
+        let old = &self.cluster_view;
         let mut questions = Vec::new();
-        for (address, kept) in &self.others {
+        for (address, kept) in &self.other_nodes {
             questions.push(Box::pin(async move {
                 loop {
-                    let mut pause = LIMIT.min(INITIAL_POLL_INTERVAL + began.elapsed() / 10);
-                    let open = lock(kept).take();
+                    let mut pause = PROBE_TIMEOUT.min(INITIAL_POLL_INTERVAL + began.elapsed() / 10);
+                    let open = lock_ignoring_poison(kept).take();
                     let transport = match open {
                         Some((_, open)) => Ok(open),
-                        None => Transport::connect(address, dialer, LIMIT).await,
+                        None => Transport::connect(address, dialer, PROBE_TIMEOUT).await,
                     };
                     match transport {
                         Ok(mut transport) => {
-                            match leader::fetch_cluster_view(&mut transport, kind, topic, LIMIT)
-                                .await
+                            match leader::fetch_cluster_view(
+                                &mut transport,
+                                kind,
+                                topic,
+                                PROBE_TIMEOUT,
+                            )
+                            .await
                             {
-                                Ok(new) if succeeds(&new, old) => return address.clone(),
+                                Ok(new) if has_newer_leader(&new, old) => return address.clone(),
                                 Ok(_) | Err(ClientError::Server { .. }) => {
-                                    *lock(kept) = Some((Instant::now(), transport))
+                                    *lock_ignoring_poison(kept) = Some((Instant::now(), transport))
                                 }
                                 Err(_) => {}
                             }
                         }
-                        Err(_) => pause = LIMIT,
+                        Err(_) => pause = PROBE_TIMEOUT,
                     }
                     sleep(pause).await;
                 }
             }));
         }
         let informant = poll_fn(|cx| poll_any(&mut questions, cx)).await;
-        *lock(&self.named_by) = Some(informant);
+        *lock_ignoring_poison(&self.reporting_node) = Some(informant);
         let waited_ms = (delay + began.elapsed()).as_millis();
         ClientError::Timeout {
             address: self.leader.clone(),
@@ -169,8 +174,8 @@ impl Successor {
     }
 }
 
-fn succeeds(new: &Cluster, old: &Cluster) -> bool {
-    new.log.cluster == old.log.cluster
+fn has_newer_leader(new: &ClusterView, old: &ClusterView) -> bool {
+    new.log_id.cluster_id == old.log_id.cluster_id
         && new.leader().is_some()
         && new.leader_id != old.leader_id
         && (old.epoch.is_none() || new.epoch > old.epoch)

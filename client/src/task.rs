@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 /// A tokio task that is aborted when this handle is dropped.
 pub(crate) struct Task<T> {
     handle: JoinHandle<T>,
-    runtime: Id,
+    runtime_id: Id,
 }
 
 impl<T: Send + 'static> Task<T> {
@@ -19,14 +19,14 @@ impl<T: Send + 'static> Task<T> {
         let runtime = Handle::current();
         Self {
             handle: runtime.spawn(work),
-            runtime: runtime.id(),
+            runtime_id: runtime.id(),
         }
     }
 
     /// Returns whether the task belongs to the current runtime. Waiting for any other task could
     /// take forever, because nobody may be driving its runtime.
-    pub(crate) fn is_local(&self) -> bool {
-        self.runtime == Handle::current().id()
+    pub(crate) fn is_on_current_runtime(&self) -> bool {
+        self.runtime_id == Handle::current().id()
     }
 
     pub(crate) fn is_finished(&self) -> bool {
@@ -40,7 +40,7 @@ impl<T> Future for Task<T> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context) -> Poll<Self::Output> {
         Pin::new(&mut self.handle)
             .poll(cx)
-            .map_err(|_| task_ended())
+            .map_err(|_| task_dropped_error())
     }
 }
 
@@ -51,11 +51,11 @@ impl<T> Drop for Task<T> {
 }
 
 /// Returns the error of a call whose background task was dropped by its runtime.
-pub(crate) fn task_ended() -> ClientError {
+pub(crate) fn task_dropped_error() -> ClientError {
     ClientError::Runtime(io::Error::other("the runtime of this call has shut down"))
 }
 
 /// Locks state that tasks share, even if one of them has panicked.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,7 +4,7 @@
 //! must be read before the connection is used again.
 
 use crate::error::{Address, ClientError};
-use crate::lookup::Lookups;
+use crate::lookup::DnsLookups;
 use crate::outbound::{Outbound, SOFTWARE_NAME, SOFTWARE_VERSION};
 use crate::stream::Stream;
 use quorate_raft::Offset;
@@ -19,12 +19,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Size of the receive buffer.
-const RECEIVE_BYTES: usize = 64 << 10;
+const RECEIVE_BUFFER_BYTES: usize = 64 << 10;
 
 /// The resolver and settings shared by all of a client's connections.
 #[derive(Clone)]
 pub(crate) struct Dialer {
-    pub lookups: Lookups,
+    pub dns_lookups: DnsLookups,
     pub client_id: String,
     pub security: ClientSecurity,
 }
@@ -33,13 +33,13 @@ pub(crate) struct Transport {
     stream: Stream,
     address: Address,
     security: ClientSecurity,
-    channel: Channel,
+    tls_channel: Channel,
     protocol: Outbound,
     /// The time at which to reconnect because the SASL session is about to expire.
-    ends: Option<Instant>,
-    hints: ClientHints,
+    login_renewal_at: Option<Instant>,
+    server_hints: ClientHints,
     /// The buffer that the socket has not taken completely, and the number of bytes that it has.
-    blocked: Option<(Vec<u8>, usize)>,
+    partial_write: Option<(Vec<u8>, usize)>,
     receive_buffer: Vec<u8>,
     next_correlation_id: i32,
 }
@@ -52,12 +52,12 @@ impl Transport {
         limit: Duration,
     ) -> Result<Self, ClientError> {
         let Dialer {
-            lookups,
+            dns_lookups,
             client_id,
             security,
         } = dialer;
         let connecting = async {
-            let stream = connect_any(address, lookups, limit).await;
+            let stream = connect_first_reachable(address, dns_lookups, limit).await;
             let stream = stream.map_err(|error| ClientError::Connect {
                 address: address.clone(),
                 error,
@@ -67,43 +67,47 @@ impl Transport {
                 stream,
                 address: address.clone(),
                 security: security.clone(),
-                channel: channel.map_err(|error| tls_connect_error(address, error))?,
+                tls_channel: channel.map_err(|error| tls_connect_error(address, error))?,
                 protocol: Outbound::new(client_id).with_login(security.login()),
-                ends: None,
-                hints: ClientHints::default(),
-                blocked: None,
-                receive_buffer: Vec::with_capacity(RECEIVE_BYTES),
+                login_renewal_at: None,
+                server_hints: ClientHints::default(),
+                partial_write: None,
+                receive_buffer: Vec::with_capacity(RECEIVE_BUFFER_BYTES),
                 next_correlation_id: 1,
             };
-            transport.negotiate().await?;
+            transport.negotiate_versions().await?;
             let lifetime_ms = transport.protocol.login_lifetime_ms();
             if lifetime_ms > 0 {
                 let lifetime = Duration::from_millis(lifetime_ms);
-                transport.ends = Some(Instant::now() + lifetime * 4 / 5);
+                transport.login_renewal_at = Some(Instant::now() + lifetime * 4 / 5);
             }
             Ok(transport)
         };
-        within(limit, address, connecting).await
+        with_timeout(limit, address, connecting).await
     }
 
     /// Returns whether the SASL session is about to expire, so that a new connection is needed.
     pub(crate) fn is_login_expiring(&self) -> bool {
-        self.ends.is_some_and(|end| Instant::now() >= end)
+        self.login_renewal_at
+            .is_some_and(|end| Instant::now() >= end)
     }
 
-    pub(crate) fn hints(&self) -> &ClientHints {
-        &self.hints
+    pub(crate) fn server_hints(&self) -> &ClientHints {
+        &self.server_hints
     }
 
     /// Asks for the hints that the server has withheld before the login.
-    pub(crate) async fn complete_hints(&mut self, limit: Duration) -> Result<(), ClientError> {
-        if self.security.user().is_some() && self.hints.committed == Some(Offset(0)) {
+    pub(crate) async fn fetch_hints_after_login(
+        &mut self,
+        limit: Duration,
+    ) -> Result<(), ClientError> {
+        if self.security.user().is_some() && self.server_hints.committed_offset == Some(Offset(0)) {
             let request = ApiVersionsRequest {
                 client_software_name: SOFTWARE_NAME.to_owned(),
                 client_software_version: SOFTWARE_VERSION.to_owned(),
                 ..ApiVersionsRequest::default()
             };
-            self.hints = ClientHints::of(&self.call(request, limit).await?);
+            self.server_hints = ClientHints::from_response(&self.call(request, limit).await?);
         }
         Ok(())
     }
@@ -113,8 +117,8 @@ impl Transport {
     }
 
     /// Returns whether the socket is registered with the current runtime.
-    pub(crate) fn is_local(&self) -> bool {
-        self.stream.is_local()
+    pub(crate) fn is_on_current_runtime(&self) -> bool {
+        self.stream.is_on_current_runtime()
     }
 
     pub(crate) fn awaits_response(&self) -> bool {
@@ -122,7 +126,7 @@ impl Transport {
     }
 
     /// Returns whether a response has been partly received.
-    pub(crate) fn is_receiving(&self) -> bool {
+    pub(crate) fn has_partial_response(&self) -> bool {
         self.protocol.is_receiving()
     }
 
@@ -137,12 +141,12 @@ impl Transport {
         request: impl Into<ApiRequest>,
         limit: Duration,
     ) -> Result<R, ClientError> {
-        self.queue(&request.into())?;
-        self.answer(limit).await
+        self.queue_request(&request.into())?;
+        self.await_response(limit).await
     }
 
-    /// Queues a request for [`Transport::poll_progress`] to send.
-    pub(crate) fn queue(&mut self, request: &ApiRequest) -> Result<(), ClientError> {
+    /// Queues a request for [`Transport::poll_send_and_receive`] to send.
+    pub(crate) fn queue_request(&mut self, request: &ApiRequest) -> Result<(), ClientError> {
         let id = self.next_correlation_id;
         self.next_correlation_id = id.wrapping_add(1);
         self.protocol
@@ -158,7 +162,7 @@ impl Transport {
     ///
     /// # Panics
     /// Panics if `R` is not that request's response type.
-    pub(crate) async fn answer<R: TryFrom<ApiResponse>>(
+    pub(crate) async fn await_response<R: TryFrom<ApiResponse>>(
         &mut self,
         limit: Duration,
     ) -> Result<R, ClientError> {
@@ -166,8 +170,9 @@ impl Transport {
             if let Some(response) = self.next_response()? {
                 break response;
             }
-            let progress = tokio::time::timeout(limit, poll_fn(|cx| self.poll_progress(cx))).await;
-            progress.map_err(|_| self.timeout(limit))??;
+            let progress =
+                tokio::time::timeout(limit, poll_fn(|cx| self.poll_send_and_receive(cx))).await;
+            progress.map_err(|_| self.timeout_error(limit))??;
         };
         match R::try_from(response) {
             Ok(response) => Ok(response),
@@ -175,7 +180,7 @@ impl Transport {
         }
     }
 
-    pub(crate) fn serves(&self, api: ApiKey) -> bool {
+    pub(crate) fn supports_api(&self, api: ApiKey) -> bool {
         self.protocol.version_of(api).is_some()
     }
 
@@ -184,23 +189,23 @@ impl Transport {
         let next = self
             .protocol
             .next_response()
-            .map_err(|error| self.protocol_fault(error))?;
+            .map_err(|error| self.protocol_error(error))?;
         Ok(next.map(|(_, response)| {
             // The server has admitted this client after all.
-            self.hints.notice = None;
+            self.server_hints.close_reason = None;
             response
         }))
     }
 
-    async fn negotiate(&mut self) -> Result<(), ClientError> {
+    async fn negotiate_versions(&mut self) -> Result<(), ClientError> {
         while !self.protocol.is_ready() {
-            poll_fn(|cx| self.poll_progress(cx)).await?;
+            poll_fn(|cx| self.poll_send_and_receive(cx)).await?;
             let early = self.next_response()?;
             assert!(early.is_none(), "nothing was asked yet");
-            self.hints = self
+            self.server_hints = self
                 .protocol
                 .peer_versions()
-                .map(ClientHints::of)
+                .map(ClientHints::from_response)
                 .unwrap_or_default();
         }
         Ok(())
@@ -208,14 +213,19 @@ impl Transport {
 
     /// Checks that the server is still trusted, since a node can reload its trust store. A failure
     /// is reported as a disconnect, because a request may be in flight.
-    fn check_trust(&mut self) -> Result<(), ClientError> {
-        let trusted = self.security.review(&mut self.channel, &self.address.host);
-        trusted.map_err(|error| self.disconnected(io::Error::other(error)))
+    fn check_server_trusted(&mut self) -> Result<(), ClientError> {
+        let trusted = self
+            .security
+            .revalidate_server(&mut self.tls_channel, &self.address.host);
+        trusted.map_err(|error| self.disconnect_error(io::Error::other(error)))
     }
 
     /// Sends queued requests and receives, until the server shows a sign of life: it sends some
     /// bytes, or it accepts some after the socket was full.
-    pub(crate) fn poll_progress(&mut self, cx: &mut Context) -> Poll<Result<(), ClientError>> {
+    pub(crate) fn poll_send_and_receive(
+        &mut self,
+        cx: &mut Context,
+    ) -> Poll<Result<(), ClientError>> {
         let is_unblocked = self.send(cx)?;
         match self.poll_receive(cx) {
             Poll::Pending if is_unblocked => Poll::Ready(Ok(())),
@@ -225,27 +235,27 @@ impl Transport {
 
     /// Writes as much as the socket takes. Returns whether a blocked write has made progress.
     fn send(&mut self, cx: &mut Context) -> Result<bool, ClientError> {
-        self.check_trust()?;
-        let was_blocked = self.blocked.is_some();
+        self.check_server_trusted()?;
+        let was_blocked = self.partial_write.is_some();
         let mut has_written = false;
         while let Some((output, mut sent)) = self.next_output() {
             while sent < output.len() {
                 let Poll::Ready(written) = self.stream.poll_write(cx, &output[sent..]) else {
-                    self.blocked = Some((output, sent));
+                    self.partial_write = Some((output, sent));
                     return Ok(was_blocked && has_written);
                 };
-                sent += written.map_err(|error| self.disconnected(error))?;
+                sent += written.map_err(|error| self.disconnect_error(error))?;
                 has_written = true;
             }
-            self.channel.recycle(output, &mut self.protocol);
+            self.tls_channel.recycle(output, &mut self.protocol);
         }
         Ok(was_blocked)
     }
 
     fn next_output(&mut self) -> Option<(Vec<u8>, usize)> {
-        self.blocked
+        self.partial_write
             .take()
-            .or_else(|| Some((self.channel.take_output(&mut self.protocol)?, 0)))
+            .or_else(|| Some((self.tls_channel.take_output(&mut self.protocol)?, 0)))
     }
 
     fn poll_receive(&mut self, cx: &mut Context) -> Poll<Result<(), ClientError>> {
@@ -256,32 +266,32 @@ impl Transport {
 
     fn on_received(&mut self, result: io::Result<usize>) -> Result<(), ClientError> {
         match result {
-            Ok(0) if !self.channel.is_open() => {
+            Ok(0) if !self.tls_channel.is_open() => {
                 let words = "it ended the TLS handshake. Check that its listener is \
                              encrypted, and that the node is not locked";
-                Err(self.disconnected(io::Error::new(io::ErrorKind::UnexpectedEof, words)))
+                Err(self.disconnect_error(io::Error::new(io::ErrorKind::UnexpectedEof, words)))
             }
-            Ok(0) => Err(self.disconnected(io::ErrorKind::UnexpectedEof.into())),
+            Ok(0) => Err(self.disconnect_error(io::ErrorKind::UnexpectedEof.into())),
             Ok(_) => {
-                self.check_trust()?;
+                self.check_server_trusted()?;
                 let taken = self
-                    .channel
+                    .tls_channel
                     .received(&self.receive_buffer, &mut self.protocol);
                 taken.map_err(|error| tls_connect_error(&self.address, error))
             }
-            Err(error) => Err(self.disconnected(error)),
+            Err(error) => Err(self.disconnect_error(error)),
         }
     }
 
-    pub(crate) fn timeout(&self, limit: Duration) -> ClientError {
+    pub(crate) fn timeout_error(&self, limit: Duration) -> ClientError {
         ClientError::Timeout {
             address: self.address.clone(),
             limit,
         }
     }
 
-    fn disconnected(&self, error: io::Error) -> ClientError {
-        let error = match &self.hints.notice {
+    fn disconnect_error(&self, error: io::Error) -> ClientError {
+        let error = match &self.server_hints.close_reason {
             Some(reason) => io::Error::new(io::ErrorKind::ConnectionRefused, reason.clone()),
             None if self.protocol.peer_versions().is_none() => {
                 let advice = "The node may be stopping, or may have reached \
@@ -296,7 +306,7 @@ impl Transport {
         }
     }
 
-    fn protocol_fault(&self, error: crate::outbound::OutboundError) -> ClientError {
+    fn protocol_error(&self, error: crate::outbound::OutboundError) -> ClientError {
         ClientError::Protocol {
             address: self.address.clone(),
             error,
@@ -312,7 +322,7 @@ fn tls_connect_error(address: &Address, error: SecurityError) -> ClientError {
     }
 }
 
-async fn within<T>(
+async fn with_timeout<T>(
     limit: Duration,
     address: &Address,
     work: impl Future<Output = Result<T, ClientError>>,
@@ -328,7 +338,11 @@ async fn within<T>(
 
 /// Tries the host's addresses in order. Each gets a share of `limit`, so that an unresponsive
 /// address cannot use up the whole timeout.
-async fn connect_any(address: &Address, lookups: &Lookups, limit: Duration) -> io::Result<Stream> {
+async fn connect_first_reachable(
+    address: &Address,
+    lookups: &DnsLookups,
+    limit: Duration,
+) -> io::Result<Stream> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     let candidates = lookups.resolve(address).await?;
     let parts = u32::try_from(candidates.len() + 1).unwrap_or(u32::MAX);

@@ -7,13 +7,19 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-const DIGITS: usize = 7;
+const COMMIT_HASH_DIGITS: usize = 7;
 
 fn main() {
     println!("cargo::rerun-if-env-changed=QUORATE_COMMIT");
     let found = env::var("QUORATE_COMMIT").ok();
-    let found = found.or_else(from_package).or_else(from_repository);
-    let commit: String = found.unwrap_or_default().chars().take(DIGITS).collect();
+    let found = found
+        .or_else(commit_from_package)
+        .or_else(commit_from_repository);
+    let commit: String = found
+        .unwrap_or_default()
+        .chars()
+        .take(COMMIT_HASH_DIGITS)
+        .collect();
     assert!(
         commit.chars().all(|digit| digit.is_ascii_hexdigit()),
         "QUORATE_COMMIT is {commit:?}. Set it to the hash of a commit, or leave it empty"
@@ -23,26 +29,26 @@ fn main() {
     println!("cargo::rustc-env=QUORATE_VERSION_SUFFIX={separator}{commit}");
 }
 
-fn from_package() -> Option<String> {
+fn commit_from_package() -> Option<String> {
     let info = fs::read_to_string(".cargo_vcs_info.json").ok()?;
     let (_, rest) = info.split_once("\"sha1\"")?;
     rest.split('"').nth(1).map(str::to_owned)
 }
 
-fn from_repository() -> Option<String> {
+fn commit_from_repository() -> Option<String> {
     // A copy vendored into another repository must not report that repository's commit.
     if !Path::new("../../.git").exists() {
         return None;
     }
     // This file changes with each commit and checkout.
-    let moves = git(&["rev-parse", "--git-path", "logs/HEAD"])?;
+    let moves = run_git(&["rev-parse", "--git-path", "logs/HEAD"])?;
     if Path::new(&moves).exists() {
         println!("cargo::rerun-if-changed={moves}");
     }
-    git(&["rev-parse", "HEAD"])
+    run_git(&["rev-parse", "HEAD"])
 }
 
-fn git(arguments: &[&str]) -> Option<String> {
+fn run_git(arguments: &[&str]) -> Option<String> {
     let output = Command::new("git").args(arguments).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     output.status.success().then(|| text.trim().to_owned())

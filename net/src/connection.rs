@@ -16,31 +16,31 @@ mod streaming;
 mod too_large;
 
 use bytes::Bytes;
-use login::{is_allowed_before_login, not_logged_in};
-use quorate_security::{Access, Login, SecurityError, Speaker};
+use login::{is_allowed_before_login, not_logged_in_error};
+use quorate_security::{ConnectionAccess, Login, SecurityError, Speaker};
 use quorate_wire::apis::RequestError;
 use quorate_wire::frame::{
     FRAME_BYTES_MAX, FrameError, FrameReader, FrameStart, LENGTH_SIZE, write_frame,
 };
-use quorate_wire::template::Template;
+use quorate_wire::template::MessageTemplate;
 use quorate_wire::{
     ApiKey, ApiRequest, ApiResponse, EncodeError, ListenerKind, Reader, RequestHeader,
     ResponseHeader, Writer, apis,
 };
+use slot::RequestState;
 pub use slot::Slot;
-use slot::Stage;
-use software::Software;
+use software::ClientSoftware;
 use std::collections::VecDeque;
 
 /// How many output buffers are kept for reuse.
-const BUFFERS_KEPT_MAX: usize = 4;
+const SPARE_BUFFERS_MAX: usize = 4;
 
 /// The maximum input to buffer while a connection is at its limit of outstanding Fetch requests.
 /// Reading continues up to this amount in order to detect a disconnect.
-const WAITING_BYTES_MAX: usize = 64 << 10;
+const BLOCKED_INPUT_BYTES_MAX: usize = 64 << 10;
 
 /// The frame size limit for changes to users or ACL rules, which may have thousands of entries.
-const ACCESS_CHANGE_BYTES_MAX: usize = 2 << 20;
+const USER_ACL_REQUEST_BYTES_MAX: usize = 2 << 20;
 
 /// The resource limits of one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,18 +94,18 @@ pub struct Inbound {
 /// offsets. Only those fields are then overwritten.
 #[doc(hidden)]
 #[derive(Debug, Default)]
-pub struct LastRequest {
+pub struct RequestDecodeCache {
     /// The last decoded request. The caller may take its records or the whole request, but must not
     /// modify it otherwise.
-    pub inbound: Inbound,
-    pub(crate) template: Template,
+    pub last_request: Inbound,
+    pub(crate) cached_encoding: MessageTemplate,
     /// Whether only one request will be decoded into this value. If so, its byte layout is not
     /// cached for decoding a later request.
     is_single_use: bool,
 }
 
-impl LastRequest {
-    pub(crate) fn single() -> Self {
+impl RequestDecodeCache {
+    pub(crate) fn single_use() -> Self {
         Self {
             is_single_use: true,
             ..Self::default()
@@ -115,7 +115,7 @@ impl LastRequest {
 
 impl Inbound {
     /// Returns whether the request has the client id of the `quorate` command.
-    pub(crate) fn is_from_command(&self) -> bool {
+    pub(crate) fn is_from_cli(&self) -> bool {
         self.header.client_id.as_deref() == Some(software::CLI_CLIENT_ID)
     }
 }
@@ -161,53 +161,53 @@ enum ResponseState {
 /// The server-side protocol state of one connection.
 #[derive(Debug)]
 pub struct Connection {
-    kind: ListenerKind,
+    listener_kind: ListenerKind,
     limits: Limits,
     pub(crate) input: FrameReader,
-    /// The response state of each outstanding request, starting at `first_sequence`.
-    responses: VecDeque<ResponseState>,
-    first_sequence: u64,
+    /// The response state of each outstanding request, starting at `oldest_request_sequence`.
+    response_queue: VecDeque<ResponseState>,
+    oldest_request_sequence: u64,
     /// The total size of encoded responses that are waiting for earlier ones.
-    ready_bytes: usize,
+    out_of_order_response_bytes: usize,
     /// The number of Fetch requests that have no response yet.
-    fetches: usize,
+    fetches_in_flight: usize,
     /// Encoded responses that are ready to send, in order.
     output: Vec<u8>,
-    stream: streaming::Stream,
-    buffers: Vec<Vec<u8>>,
-    unencodable: Option<EncodeError>,
+    streamed_output: streaming::StreamedOutput,
+    spare_buffers: Vec<Vec<u8>>,
+    encode_error: Option<EncodeError>,
     /// The SASL state, if the listener requires authentication.
     login: Option<Box<Login>>,
-    hashes_elsewhere: bool,
+    uses_hashing_thread: bool,
     /// The handle for responding to the SASL request whose password is being verified in the
     /// background.
-    login_slot: Option<Slot>,
+    pending_login_slot: Option<Slot>,
     /// The oversized Produce request that is being discarded.
-    too_large: Option<Box<too_large::OversizedRequest>>,
-    software: Software,
+    oversized_request: Option<Box<too_large::OversizedRequest>>,
+    client_software: ClientSoftware,
 }
 
 impl Connection {
     /// Creates a connection for a listener of the given kind.
     #[must_use]
-    pub fn new(kind: ListenerKind, limits: Limits) -> Self {
+    pub fn new(listener_kind: ListenerKind, limits: Limits) -> Self {
         Self {
-            kind,
+            listener_kind,
             limits,
             input: FrameReader::new(limits.frame_bytes_max),
-            responses: VecDeque::new(),
-            first_sequence: 0,
-            ready_bytes: 0,
-            fetches: 0,
+            response_queue: VecDeque::new(),
+            oldest_request_sequence: 0,
+            out_of_order_response_bytes: 0,
+            fetches_in_flight: 0,
             output: Vec::new(),
-            stream: streaming::Stream::default(),
-            buffers: Vec::new(),
-            unencodable: None,
+            streamed_output: streaming::StreamedOutput::default(),
+            spare_buffers: Vec::new(),
+            encode_error: None,
             login: None,
-            hashes_elsewhere: false,
-            login_slot: None,
-            too_large: None,
-            software: Software::Other,
+            uses_hashing_thread: false,
+            pending_login_slot: None,
+            oversized_request: None,
+            client_software: ClientSoftware::Other,
         }
     }
 
@@ -237,8 +237,8 @@ impl Connection {
     }
 
     /// Returns whether [`Self::next_request`] may have work to do.
-    pub(crate) fn may_have_request(&self) -> bool {
-        self.buffered() > 0 || self.unencodable.is_some() || self.too_large.is_some()
+    pub(crate) fn may_have_buffered_request(&self) -> bool {
+        self.buffered() > 0 || self.encode_error.is_some() || self.oversized_request.is_some()
     }
 
     /// Buffers bytes received from the socket.
@@ -255,52 +255,60 @@ impl Connection {
     /// On an error the connection must be closed. Responses that are already queued may still be
     /// sent.
     pub fn next_request(&mut self) -> Result<Option<Inbound>, ConnectionError> {
-        let mut last = LastRequest::single();
-        Ok(self.read_request(&mut last)?.then_some(last.inbound))
+        let mut last = RequestDecodeCache::single_use();
+        Ok(self.read_request(&mut last)?.then_some(last.last_request))
     }
 
     /// Decodes the next request into `last`, reusing its allocations. Returns whether there was
     /// one.
-    pub(crate) fn read_request(&mut self, last: &mut LastRequest) -> Result<bool, ConnectionError> {
-        if let Some(error) = &self.unencodable {
+    pub(crate) fn read_request(
+        &mut self,
+        last: &mut RequestDecodeCache,
+    ) -> Result<bool, ConnectionError> {
+        if let Some(error) = &self.encode_error {
             return Err(ConnectionError::AnswerLost(error.clone()));
         }
-        self.finish_check()?;
-        while self.may_take_request() {
-            if self.too_large.is_some()
-                && let Some(discarded) = self.finish_discarded()?
+        self.poll_password_check()?;
+        while self.can_accept_request() {
+            if self.oversized_request.is_some()
+                && let Some(discarded) = self.finish_oversized_produce()?
             {
-                last.inbound = discarded;
-                last.template.clear();
+                last.last_request = discarded;
+                last.cached_encoding.clear();
                 return Ok(true);
             }
             match self.input.peek() {
                 Ok(Some(start)) => {
-                    self.check_start(start)?;
-                    if self.has_fetches_enough() && start.first_int16 == ApiKey::Fetch.code() {
+                    self.check_frame_prefix(start)?;
+                    if self.is_at_fetch_limit() && start.first_int16 == ApiKey::Fetch.code() {
                         break;
                     }
                 }
                 // A frame too short for an API key is refused once it is whole.
                 Ok(None) => {}
-                Err(error) if self.discard_produce(error)? => continue,
+                Err(error) if self.discard_oversized_produce(error)? => continue,
                 Err(_) => break,
             }
             let Some(frame) = self.input.next_frame()? else {
                 break;
             };
-            let LastRequest {
-                inbound, template, ..
+            let RequestDecodeCache {
+                last_request,
+                cached_encoding,
+                ..
             } = last;
-            let header = &mut inbound.header;
+            let header = &mut last_request.header;
             if !self.login().is_some_and(Login::is_bare)
-                && template
-                    .read_request(&frame, header, &mut inbound.request)
+                && cached_encoding
+                    .try_decode_request(&frame, header, &mut last_request.request)
                     .is_some()
             {
-                inbound.slot =
-                    self.open_slot(inbound.slot.api, header.api_version, header.correlation_id);
-                inbound.frame_bytes = LENGTH_SIZE + frame.len();
+                last_request.slot = self.reserve_response_slot(
+                    last_request.slot.api,
+                    header.api_version,
+                    header.correlation_id,
+                );
+                last_request.frame_bytes = LENGTH_SIZE + frame.len();
                 return Ok(true);
             }
             if self.on_frame(&frame, last)? {
@@ -312,17 +320,17 @@ impl Connection {
 
     /// Checks a frame's size and the login state as soon as its API is known, to avoid buffering a
     /// frame that will be rejected.
-    fn check_start(&self, start: FrameStart) -> Result<(), ConnectionError> {
+    fn check_frame_prefix(&self, start: FrameStart) -> Result<(), ConnectionError> {
         let is_bare = self.login().is_some_and(Login::is_bare);
         let api = ApiKey::from_code(start.first_int16).filter(|_| !is_bare);
         if let Some(api) =
             api.filter(|api| self.waits_for_login() && !is_allowed_before_login(*api))
         {
-            return Err(not_logged_in(api));
+            return Err(not_logged_in_error(api));
         }
         let bytes_max = match api {
-            Some(api) if api.changes_access() => {
-                ACCESS_CHANGE_BYTES_MAX.max(self.limits.question_bytes_max)
+            Some(api) if api.changes_users_or_acls() => {
+                USER_ACL_REQUEST_BYTES_MAX.max(self.limits.question_bytes_max)
             }
             _ => self.limits.question_bytes_max,
         };
@@ -337,32 +345,38 @@ impl Connection {
     }
 
     #[inline(never)]
-    fn on_frame(&mut self, frame: &Bytes, last: &mut LastRequest) -> Result<bool, ConnectionError> {
-        let LastRequest {
-            inbound, template, ..
+    fn on_frame(
+        &mut self,
+        frame: &Bytes,
+        last: &mut RequestDecodeCache,
+    ) -> Result<bool, ConnectionError> {
+        let RequestDecodeCache {
+            last_request,
+            cached_encoding,
+            ..
         } = last;
-        template.clear();
+        cached_encoding.clear();
         if self.login().is_some_and(Login::is_bare) {
             return self.on_login_message(None, frame).map(|()| false);
         }
         let mut reader = Reader::new(frame);
         let Inbound {
             header, request, ..
-        } = inbound;
+        } = last_request;
         let start = RequestHeader::decode_start(&mut reader).map_err(RequestError::Header)?;
         let version = start.api_version;
         (header.api_key, header.api_version, header.correlation_id) =
             (start.api_key, version, start.correlation_id);
-        let api = match apis::check_served(self.kind, header) {
+        let api = match apis::check_served(self.listener_kind, header) {
             Ok(api) => api,
             Err(RequestError::UnsupportedVersion {
                 api: ApiKey::ApiVersions,
                 ..
             }) => {
-                self.refuse_api_versions(header);
+                self.reject_unsupported_api_versions(header);
                 return Ok(false);
             }
-            Err(_) if self.respond_if_quotas(header) => return Ok(false),
+            Err(_) if self.try_serve_describe_quotas(header) => return Ok(false),
             Err(error) => return Err(error.into()),
         };
         header
@@ -375,11 +389,12 @@ impl Connection {
                 version,
                 error,
             })?;
-        self.software.learn(request, header.client_id.as_deref());
-        let slot = self.open_slot(api, header.api_version, header.correlation_id);
+        self.client_software
+            .update_from_request(request, header.client_id.as_deref());
+        let slot = self.reserve_response_slot(api, header.api_version, header.correlation_id);
         match request {
             ApiRequest::SaslHandshake(request) => {
-                return self.on_handshake(slot, request).map(|()| false);
+                return self.on_sasl_handshake(slot, request).map(|()| false);
             }
             ApiRequest::SaslAuthenticate(request) => {
                 let message = request.auth_bytes.as_deref().unwrap_or_default();
@@ -388,41 +403,41 @@ impl Connection {
             _ => {}
         }
         if !last.is_single_use {
-            template.keep_request(frame, &reader, request, version);
+            cached_encoding.cache_request(frame, &reader, request, version);
         }
-        (inbound.slot, inbound.frame_bytes) = (slot, LENGTH_SIZE + frame.len());
+        (last_request.slot, last_request.frame_bytes) = (slot, LENGTH_SIZE + frame.len());
         Ok(true)
     }
 
     /// Returns whether the client is librdkafka and has neither produced nor consumed on this
     /// connection.
     pub(crate) fn is_librdkafka_admin(&self) -> bool {
-        self.software == Software::LibrdkafkaAdmin
+        self.client_software == ClientSoftware::LibrdkafkaAdmin
     }
 
     /// Responds to an unsupported ApiVersions request in version 0, which every client understands
     /// (KIP-511).
-    fn refuse_api_versions(&mut self, header: &RequestHeader) {
-        let response = apis::api_versions_unsupported(self.kind);
-        let slot = self.open_slot(ApiKey::ApiVersions, 0, header.correlation_id);
+    fn reject_unsupported_api_versions(&mut self, header: &RequestHeader) {
+        let response = apis::api_versions_unsupported(self.listener_kind);
+        let slot = self.reserve_response_slot(ApiKey::ApiVersions, 0, header.correlation_id);
         let answered = self.respond(slot, |out| response.encode(0, out));
         assert_eq!(answered, Ok(()), "version 0 can say this");
     }
 
-    fn open_slot(&mut self, api: ApiKey, version: i16, correlation_id: i32) -> Slot {
-        let sequence = self.first_sequence + self.responses.len() as u64;
-        self.responses.push_back(ResponseState::Pending);
+    fn reserve_response_slot(&mut self, api: ApiKey, version: i16, correlation_id: i32) -> Slot {
+        let request_sequence = self.oldest_request_sequence + self.response_queue.len() as u64;
+        self.response_queue.push_back(ResponseState::Pending);
         if api == ApiKey::Fetch {
-            self.fetches += 1;
+            self.fetches_in_flight += 1;
         }
         Slot {
-            sequence,
+            request_sequence,
             api,
             version,
             correlation_id,
-            software: self.software,
-            stage: Stage::Read,
-            access: Access::default(),
+            client_software: self.client_software,
+            request_state: RequestState::Read,
+            connection_access: ConnectionAccess::default(),
         }
     }
 
@@ -442,13 +457,13 @@ impl Connection {
         slot: Slot,
         encode: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
     ) -> Result<(), EncodeError> {
-        let index = self.index_of(&slot);
-        self.fetches -= usize::from(slot.api == ApiKey::Fetch);
+        let index = self.response_queue_index(&slot);
+        self.fetches_in_flight -= usize::from(slot.api == ApiKey::Fetch);
         // The oldest request's response can be encoded directly into the output buffer.
         let buffer = if index == 0 {
             std::mem::take(&mut self.output)
         } else {
-            self.buffers.pop().unwrap_or_default()
+            self.spare_buffers.pop().unwrap_or_default()
         };
         let mut out = Writer::appending_to(buffer);
         let written = write_frame(&mut out, |out| {
@@ -460,16 +475,16 @@ impl Connection {
         if index == 0 {
             self.output = buffer;
         } else {
-            self.ready_bytes += buffer.len();
-            self.responses[index] = ResponseState::Ready(buffer);
+            self.out_of_order_response_bytes += buffer.len();
+            self.response_queue[index] = ResponseState::Ready(buffer);
         }
         match &written {
             Ok(()) if index == 0 => self.complete_oldest_request(),
             Ok(()) => {}
             // Keep the slot pending forever, so that no later response is sent.
             Err(error) => {
-                self.responses[index] = ResponseState::Pending;
-                self.unencodable = Some(error.clone());
+                self.response_queue[index] = ResponseState::Pending;
+                self.encode_error = Some(error.clone());
             }
         }
         written
@@ -484,7 +499,7 @@ impl Connection {
     /// Panics if the response is for another API, or the slot is not pending on this connection.
     pub fn respond_with(&mut self, slot: Slot, response: &ApiResponse) -> Result<(), EncodeError> {
         assert_eq!(response.api(), slot.api, "answer of another API");
-        if self.stream(slot, response).is_some() {
+        if self.try_stream_response(slot, response).is_some() {
             return Ok(());
         }
         let version = slot.version;
@@ -496,42 +511,48 @@ impl Connection {
     /// # Panics
     /// Panics if the slot is not pending on this connection.
     pub fn skip(&mut self, slot: Slot) {
-        let index = self.index_of(&slot);
-        self.fetches -= usize::from(slot.api == ApiKey::Fetch);
-        self.responses[index] = ResponseState::Skipped;
+        let index = self.response_queue_index(&slot);
+        self.fetches_in_flight -= usize::from(slot.api == ApiKey::Fetch);
+        self.response_queue[index] = ResponseState::Skipped;
         if index == 0 {
             self.complete_oldest_request();
         }
     }
 
-    fn index_of(&self, slot: &Slot) -> usize {
-        let index = slot.sequence.checked_sub(self.first_sequence);
+    fn response_queue_index(&self, slot: &Slot) -> usize {
+        let index = slot
+            .request_sequence
+            .checked_sub(self.oldest_request_sequence);
         let index = index.and_then(|index| usize::try_from(index).ok());
-        let pending = index
-            .filter(|index| matches!(self.responses.get(*index), Some(ResponseState::Pending)));
+        let pending = index.filter(|index| {
+            matches!(
+                self.response_queue.get(*index),
+                Some(ResponseState::Pending)
+            )
+        });
         pending.expect("the slot is one of this connection and open")
     }
 
     /// Marks the oldest outstanding request as complete, and moves the responses that were waiting
     /// only for it to the output buffer.
     fn complete_oldest_request(&mut self) {
-        self.responses.pop_front();
-        self.first_sequence += 1;
-        while let Some(first) = self.responses.front_mut() {
+        self.response_queue.pop_front();
+        self.oldest_request_sequence += 1;
+        while let Some(first) = self.response_queue.front_mut() {
             match std::mem::replace(first, ResponseState::Skipped) {
                 ResponseState::Pending => {
                     *first = ResponseState::Pending;
                     return;
                 }
                 ResponseState::Ready(response) => {
-                    self.ready_bytes -= response.len();
+                    self.out_of_order_response_bytes -= response.len();
                     self.output.extend_from_slice(&response);
                     self.recycle(response);
                 }
                 ResponseState::Skipped => {}
             }
-            self.responses.pop_front();
-            self.first_sequence += 1;
+            self.response_queue.pop_front();
+            self.oldest_request_sequence += 1;
         }
     }
 
@@ -544,21 +565,22 @@ impl Connection {
     /// [`Connection::recycle`].
     pub fn take_output(&mut self) -> Option<Vec<u8>> {
         if self.is_streaming() {
-            return Some(self.next_chunk());
+            return Some(self.copy_next_chunk());
         }
         if self.output.is_empty() {
             return None;
         }
-        let next = self.buffers.pop().unwrap_or_default();
+        let next = self.spare_buffers.pop().unwrap_or_default();
         Some(std::mem::replace(&mut self.output, next))
     }
 
     /// Accepts a buffer from [`Connection::take_output`] for reuse.
     pub fn recycle(&mut self, mut buffer: Vec<u8>) {
-        if buffer.capacity() <= self.limits.kept_bytes_max && self.buffers.len() < BUFFERS_KEPT_MAX
+        if buffer.capacity() <= self.limits.kept_bytes_max
+            && self.spare_buffers.len() < SPARE_BUFFERS_MAX
         {
             buffer.clear();
-            self.buffers.push(buffer);
+            self.spare_buffers.push(buffer);
         }
     }
 
@@ -574,8 +596,8 @@ impl Connection {
     /// outstanding Fetch requests, a small amount is still read in order to detect a disconnect.
     #[must_use]
     pub fn wants_input(&self) -> bool {
-        let waits = self.has_fetches_enough() && self.buffered() >= WAITING_BYTES_MAX;
-        self.unencodable.is_none() && self.may_take_request() && !waits
+        let waits = self.is_at_fetch_limit() && self.buffered() >= BLOCKED_INPUT_BYTES_MAX;
+        self.encode_error.is_none() && self.can_accept_request() && !waits
     }
 
     /// Returns the number of received bytes that have not been decoded yet.
@@ -587,7 +609,7 @@ impl Connection {
     /// Returns the number of response bytes not yet taken by [`Connection::take_output`].
     #[must_use]
     pub fn unsent(&self) -> usize {
-        self.stream.bytes + self.output.len() + self.ready_bytes
+        self.streamed_output.unsent_bytes + self.output.len() + self.out_of_order_response_bytes
     }
 
     /// Returns whether a request has been partially received.
@@ -604,7 +626,7 @@ impl Connection {
     /// Returns the number of outstanding requests.
     #[must_use]
     pub fn requests_in_flight(&self) -> usize {
-        self.responses.len()
+        self.response_queue.len()
     }
 
     /// Returns whether no input is buffered, so that end of stream would be a clean close.
@@ -613,12 +635,12 @@ impl Connection {
         self.input.is_empty()
     }
 
-    fn has_fetches_enough(&self) -> bool {
-        self.fetches >= self.limits.fetches_in_flight_max
+    fn is_at_fetch_limit(&self) -> bool {
+        self.fetches_in_flight >= self.limits.fetches_in_flight_max
     }
 
-    fn may_take_request(&self) -> bool {
-        self.responses.len() < self.limits.requests_in_flight_max
+    fn can_accept_request(&self) -> bool {
+        self.response_queue.len() < self.limits.requests_in_flight_max
             && self.unsent() < self.limits.output_bytes_max
             && !self.is_checking_password()
     }

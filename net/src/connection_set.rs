@@ -33,12 +33,12 @@ mod warnings;
 
 pub use budget::{AnswerBudget, AnswerRoom, ConnectionCount, RequestBudget};
 pub use http_pages::HttpPages;
-use open::{Admission, Entry, Open, RewriteHooks};
+use open::{ConnectionEntry, ConnectionLimitStatus, OpenConnection, RewriteHooks};
 pub use origin::{ConnectionId, Origin};
 
-use crate::{Connection, ConnectionError, LastRequest, Limits};
+use crate::{Connection, ConnectionError, Limits, RequestDecodeCache};
 use delivery::DeliveryTracker;
-use pauses::Pauses;
+use pauses::ResponsePacer;
 use quorate_raft::Instant;
 use quorate_ring::{CompletionKind, Ring};
 use quorate_security::{ConnectionSecurity, Gate, Verdict};
@@ -46,10 +46,10 @@ use quorate_wire::{ApiRequest, ListenerKind};
 use std::collections::VecDeque;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use warnings::Warnings;
+use warnings::WarningThrottles;
 
 /// The initial receive buffer size, which fits small requests and keeps idle connections cheap.
-const RECEIVE_BYTES_MIN: usize = 4 * 1024;
+const RECEIVE_BUFFER_BYTES_MIN: usize = 4 * 1024;
 
 /// The memory guaranteed to each connection, even when the budget shared by all connections is used
 /// up. A connection gets this many bytes for requests, and as many again for responses.
@@ -59,10 +59,10 @@ pub const SHARE_BYTES: usize = 64 * 1024;
 const ACCEPT_RETRY_MS: u64 = 100;
 
 /// The interval between scans for idle, slow or stalled connections.
-const SWEEP_MS: u64 = 1_000;
+const TIMEOUT_SCAN_INTERVAL_MS: u64 = 1_000;
 
 /// The retry interval for connections waiting for memory that another loop may free.
-const EXHAUSTED_RETRY_MS: u64 = 20;
+const MEMORY_WAIT_RETRY_MS: u64 = 20;
 
 /// The resource limits of a connection set.
 #[derive(Clone, Debug)]
@@ -98,56 +98,57 @@ pub struct SetStats {
     pub shed: u64,
 }
 
-const ACCEPT: u64 = 0;
-const RECEIVE: u64 = 1;
-const SEND: u64 = 2;
-const OP_SHIFT: u32 = 48;
-const INDEX_MASK: u64 = (1 << OP_SHIFT) - 1;
+const OP_ACCEPT: u64 = 0;
+const OP_RECEIVE: u64 = 1;
+const OP_SEND: u64 = 2;
+const USER_DATA_OP_SHIFT: u32 = 48;
+const USER_DATA_INDEX_MASK: u64 = (1 << USER_DATA_OP_SHIFT) - 1;
 
 /// The connections that one event loop has accepted, either on client listeners or on controller
 /// listeners.
 pub struct ConnectionSet {
-    kind: ListenerKind,
-    tag: u64,
+    listener_kind: ListenerKind,
+    completion_tag: u64,
     limits: SetLimits,
     listeners: Vec<Arc<OwnedFd>>,
     /// The security configuration of each listener, or empty if security is disabled.
     pub(crate) gates: Vec<Gate>,
     pub(crate) editor: Option<RewriteHooks>,
     paused_listeners: Vec<(usize, Instant)>,
-    slots: Vec<Entry>,
-    free: Vec<u32>,
-    open: usize,
+    connections: Vec<ConnectionEntry>,
+    free_indices: Vec<u32>,
+    open_count: usize,
     /// The total size of partial and outstanding requests on all connections.
-    request_bytes: usize,
+    buffered_request_bytes: usize,
     /// Connections whose reads are paused for lack of memory, oldest first.
     waiting_for_memory: VecDeque<u32>,
     /// The one connection that may finish receiving its request although the memory budget for
     /// requests is exhausted. This exception prevents a deadlock.
-    budget_exempt: Option<u32>,
+    budget_exempt_connection: Option<u32>,
     /// Connections that were closed with requests still outstanding.
-    abandoned: Vec<ConnectionId>,
-    /// Whether `abandoned` also lists connections that were closed between two requests.
-    reports_every_close: bool,
+    abandoned_connections: Vec<ConnectionId>,
+    /// Whether `abandoned_connections` also lists connections that were closed between two
+    /// requests.
+    should_report_every_close: bool,
     /// Connections whose input may hold a whole request.
-    ready: VecDeque<u32>,
+    ready_connections: VecDeque<u32>,
     /// Connections whose I/O must be updated at the end of the iteration.
-    dirty: Vec<u32>,
+    connections_to_flush: Vec<u32>,
     /// A reusable buffer for a response body that is sent to many connections.
-    shared_body: Vec<u8>,
-    delivery: DeliveryTracker,
-    pauses: Pauses,
-    next_sweep: Instant,
+    shared_response_buffer: Vec<u8>,
+    delivery_tracker: DeliveryTracker,
+    response_pacer: ResponsePacer,
+    next_timeout_scan_at: Instant,
     /// The index of the next connection to revalidate after certificates, users or ACL rules
     /// changed. Resuming here ensures that every connection is reached even if changes are
     /// frequent.
-    next_to_revalidate: usize,
+    revalidation_cursor: usize,
     now: Instant,
     stats: SetStats,
     received_bytes: u64,
     sent_bytes: u64,
-    warnings: Warnings,
-    waits: waits::Waits,
+    warning_throttles: WarningThrottles,
+    deferred_responses: waits::DeferredResponses,
     http_pages: HttpPages,
 }
 
@@ -158,42 +159,42 @@ impl ConnectionSet {
     #[must_use]
     #[doc(hidden)]
     pub fn listen(
-        kind: ListenerKind,
+        listener_kind: ListenerKind,
         tag: u8,
         listeners: Vec<Arc<OwnedFd>>,
         gates: Vec<Gate>,
         limits: SetLimits,
     ) -> Self {
         Self {
-            kind,
-            tag: u64::from(tag) << 56,
+            listener_kind,
+            completion_tag: u64::from(tag) << 56,
             limits,
             paused_listeners: (0..listeners.len()).map(|i| (i, Instant(0))).collect(),
             listeners,
             gates,
             editor: None,
             http_pages: HttpPages::default(),
-            slots: Vec::new(),
-            free: Vec::new(),
-            open: 0,
-            request_bytes: 0,
+            connections: Vec::new(),
+            free_indices: Vec::new(),
+            open_count: 0,
+            buffered_request_bytes: 0,
             waiting_for_memory: VecDeque::new(),
-            budget_exempt: None,
-            abandoned: Vec::new(),
-            reports_every_close: false,
-            ready: VecDeque::new(),
-            dirty: Vec::new(),
-            shared_body: Vec::new(),
-            delivery: DeliveryTracker::default(),
-            pauses: Pauses::default(),
-            next_sweep: Instant(0),
-            next_to_revalidate: 0,
+            budget_exempt_connection: None,
+            abandoned_connections: Vec::new(),
+            should_report_every_close: false,
+            ready_connections: VecDeque::new(),
+            connections_to_flush: Vec::new(),
+            shared_response_buffer: Vec::new(),
+            delivery_tracker: DeliveryTracker::default(),
+            response_pacer: ResponsePacer::default(),
+            next_timeout_scan_at: Instant(0),
+            revalidation_cursor: 0,
             now: Instant(0),
             stats: SetStats::default(),
             received_bytes: 0,
             sent_bytes: 0,
-            warnings: Warnings::default(),
-            waits: waits::Waits::default(),
+            warning_throttles: WarningThrottles::default(),
+            deferred_responses: waits::DeferredResponses::default(),
         }
     }
 
@@ -206,13 +207,13 @@ impl ConnectionSet {
     /// Returns the number of open connections.
     #[must_use]
     pub fn open(&self) -> usize {
-        self.open
+        self.open_count
     }
 
     /// Returns the total size of partially received and outstanding requests.
     #[must_use]
     pub fn request_bytes(&self) -> usize {
-        self.request_bytes
+        self.buffered_request_bytes
     }
 
     /// Returns the total size of unsent responses, across all event loops that share the memory
@@ -226,11 +227,11 @@ impl ConnectionSet {
     #[must_use]
     #[inline(always)]
     pub fn next_deadline(&self) -> Option<Instant> {
-        let sweep = (self.open > 0).then_some(self.next_sweep);
+        let sweep = (self.open_count > 0).then_some(self.next_timeout_scan_at);
         let timers = [
-            self.pauses.end,
-            self.waits.due,
-            self.delivery.next_deadline(),
+            self.response_pacer.resume_at,
+            self.deferred_responses.next_poll_at,
+            self.delivery_tracker.next_deadline(),
         ];
         // Another loop may free the memory that these connections are waiting for.
         let waits = self.waits_for_answers() || !self.waiting_for_memory.is_empty();
@@ -238,7 +239,7 @@ impl ConnectionSet {
             return sweep;
         }
         let accept = self.paused_listeners.iter().map(|(_, at)| *at).min();
-        let retry = waits.then(|| self.now.plus_ms(EXHAUSTED_RETRY_MS));
+        let retry = waits.then(|| self.now.plus_ms(MEMORY_WAIT_RETRY_MS));
         Instant::earliest([accept, sweep, retry, Instant::earliest(timers)])
     }
 
@@ -247,15 +248,19 @@ impl ConnectionSet {
     #[inline]
     pub fn on_tick(&mut self, ring: &mut Ring, now: Instant) {
         self.now = now;
-        if self.pauses.end.is_some_and(|end| end <= now) {
-            self.end_pause();
+        if self.response_pacer.resume_at.is_some_and(|end| end <= now) {
+            self.resume_paused_sends();
         }
-        if self.waits.due.is_some_and(|due| due <= now) {
-            self.end_waits();
+        if self
+            .deferred_responses
+            .next_poll_at
+            .is_some_and(|due| due <= now)
+        {
+            self.poll_deferred_responses();
         }
         let is_waiting =
-            !self.paused_listeners.is_empty() || self.delivery.next_deadline().is_some();
-        if is_waiting || now >= self.next_sweep {
+            !self.paused_listeners.is_empty() || self.delivery_tracker.next_deadline().is_some();
+        if is_waiting || now >= self.next_timeout_scan_at {
             self.fire_timers(ring, now);
         }
     }
@@ -263,22 +268,25 @@ impl ConnectionSet {
     #[cold]
     fn fire_timers(&mut self, ring: &mut Ring, now: Instant) {
         let listeners = &self.listeners;
-        let tag = self.tag;
+        let tag = self.completion_tag;
         self.paused_listeners.retain(|(index, at)| {
             let due = *at <= now;
             if due {
-                ring.accept(&listeners[*index], tag | ACCEPT << OP_SHIFT | *index as u64);
+                ring.accept(
+                    &listeners[*index],
+                    tag | OP_ACCEPT << USER_DATA_OP_SHIFT | *index as u64,
+                );
             }
             !due
         });
-        self.poll_delivery(now);
-        if now >= self.next_sweep {
-            self.next_sweep = now.plus_ms(SWEEP_MS);
+        self.poll_delivery_progress(now);
+        if now >= self.next_timeout_scan_at {
+            self.next_timeout_scan_at = now.plus_ms(TIMEOUT_SCAN_INTERVAL_MS);
             self.close_idle(now);
             self.close_slow_senders(now);
-            self.close_overflow(now);
-            self.shed_stalled(now);
-            self.review(now);
+            self.close_expired_over_limit(now);
+            self.close_stalled_to_free_memory(now);
+            self.revalidate_connections(now);
         }
     }
 
@@ -292,7 +300,7 @@ impl ConnectionSet {
     ) {
         // The last tick was before the wait. A login may have expired since.
         self.now = now;
-        let index = (user & INDEX_MASK & !self.tag) as u32;
+        let index = (user & USER_DATA_INDEX_MASK & !self.completion_tag) as u32;
         match kind {
             CompletionKind::Accepted { socket } => self.on_accepted(now, index as usize, socket),
             CompletionKind::AcceptEnded { .. } => {
@@ -308,51 +316,54 @@ impl ConnectionSet {
     #[cold]
     #[inline(never)]
     fn on_accepted(&mut self, now: Instant, listener: usize, socket: OwnedFd) {
-        let Some(admission) = self.admit() else {
+        let Some(admission) = self.try_admit_connection() else {
             self.stats.refused += 1;
-            self.warnings.log_connection_limit(now, &socket, self.open);
+            self.warning_throttles
+                .log_connection_limit(now, &socket, self.open_count);
             return;
         };
         // Responses are small and latency-sensitive, so disable Nagle's algorithm.
         let _ = rustix::net::sockopt::set_tcp_nodelay(&socket, true);
-        let index = self.free.pop().unwrap_or_else(|| {
-            self.slots.push(Entry::default());
-            (self.slots.len() - 1) as u32
+        let index = self.free_indices.pop().unwrap_or_else(|| {
+            self.connections.push(ConnectionEntry::default());
+            (self.connections.len() - 1) as u32
         });
         self.stats.accepted += 1;
-        self.open += 1;
-        let protocol = Connection::new(self.kind, self.limits.connection).with_hashing_thread();
+        self.open_count += 1;
+        let protocol =
+            Connection::new(self.listener_kind, self.limits.connection).with_hashing_thread();
         let gate = self.gates.get(listener);
-        let entered = gate.map(|gate| ConnectionSecurity::enter(gate, warnings::host_of(&socket)));
+        let entered = gate.map(|gate| ConnectionSecurity::enter(gate, warnings::peer_ip(&socket)));
         let (security, login, fault) = match entered {
             None => (ConnectionSecurity::default(), None, None),
             Some(Ok((security, login))) => (security, login, None),
             Some(Err(error)) => (ConnectionSecurity::default(), None, Some(error)),
         };
-        let open = Open::new(socket, admission, security, protocol.with_login(login), now);
-        self.slots[index as usize].open = Some(open);
+        let open =
+            OpenConnection::new(socket, admission, security, protocol.with_login(login), now);
+        self.connections[index as usize].connection = Some(open);
         self.mark_dirty(index);
         if let Some(error) = fault {
-            self.refuse(index, &error);
+            self.close_unauthorized(index, &error);
         }
     }
 
     /// Returns whether [`Self::next_request`] may return a request.
     #[must_use]
     pub fn has_ready(&self) -> bool {
-        !self.ready.is_empty() && !self.limits.answers.is_exhausted()
+        !self.ready_connections.is_empty() && !self.limits.answers.is_exhausted()
     }
 
     /// Returns whether requests are blocked because the response budget is exhausted.
     #[must_use]
     pub fn waits_for_answers(&self) -> bool {
-        !self.ready.is_empty() && self.limits.answers.is_exhausted()
+        !self.ready_connections.is_empty() && self.limits.answers.is_exhausted()
     }
 
     /// Returns the next complete request, visiting connections round-robin. Returns `None` while
     /// the memory budget for responses is exhausted.
     pub fn next_request(&mut self) -> Option<(Origin, ApiRequest)> {
-        self.read_request(&mut [LastRequest::single()])
+        self.read_request(&mut [RequestDecodeCache::single_use()])
             .map(|(origin, request)| (origin, request.take()))
     }
 
@@ -361,43 +372,45 @@ impl ConnectionSet {
     #[doc(hidden)]
     pub fn read_request<'a, const N: usize>(
         &mut self,
-        places: &'a mut [LastRequest; N],
+        places: &'a mut [RequestDecodeCache; N],
     ) -> Option<(Origin, &'a mut ApiRequest)> {
         while !self.limits.answers.is_exhausted() {
-            let index = self.ready.pop_front()?;
-            let is_tight = self.limits.answers.is_tight();
-            let entry = &mut self.slots[index as usize];
-            let Some(open) = entry.open.as_mut() else {
+            let index = self.ready_connections.pop_front()?;
+            let is_tight = self.limits.answers.is_at_soft_limit();
+            let entry = &mut self.connections[index as usize];
+            let Some(open) = entry.connection.as_mut() else {
                 continue;
             };
-            open.is_ready = false;
+            open.is_in_ready_queue = false;
             // A completed send marks the connection as ready again.
-            if open.closing
-                || open.is_rejection_delayed
-                || (is_tight && open.charged_memory.answers >= SHARE_BYTES)
+            if open.is_closing
+                || open.is_login_rejection_delayed
+                || (is_tight && open.charged_memory.response_bytes >= SHARE_BYTES)
             {
                 continue;
             }
             let last = &mut places[index as usize % N];
-            match open.protocol.read_request(last) {
+            match open.protocol_state.read_request(last) {
                 Ok(true) => {
-                    let inbound = &mut last.inbound;
-                    if open.admission != Admission::WithinLimit
-                        && !open.may_exceed_limit(inbound, &self.limits.connections)
+                    let inbound = &mut last.last_request;
+                    if open.limit_status != ConnectionLimitStatus::WithinLimit
+                        && !open.may_exceed_connection_limit(inbound, &self.limits.connections)
                     {
                         self.reject_over_limit(index, Some(inbound));
-                        *last = LastRequest::default();
+                        *last = RequestDecodeCache::default();
                         continue;
                     }
-                    open.frame_wait_ns = 0;
-                    let login = open.protocol.login();
+                    open.partial_request_wait_ns = 0;
+                    let login = open.protocol_state.login();
                     let version = inbound.header.api_version;
                     match open
                         .security
                         .authorize(self.now, login, &inbound.request, version)
                     {
-                        Verdict::Pass if inbound.slot.is_older_backup() => {
-                            let refusal = open.security.refuse_backup(self.now, &inbound.request);
+                        Verdict::Pass if inbound.slot.is_legacy_backup_request() => {
+                            let refusal = open
+                                .security
+                                .reject_legacy_backup(self.now, &inbound.request);
                             if let Some(refusal) = refusal {
                                 self.send_security_response(
                                     index,
@@ -421,34 +434,35 @@ impl ConnectionSet {
                                 );
                                 continue;
                             };
-                            inbound.slot.access = open.security.access();
-                            open.denied_groups.push((inbound.slot, refusal));
-                            last.template.clear();
+                            inbound.slot.connection_access = open.security.access();
+                            open.denied_group_responses.push((inbound.slot, refusal));
+                            last.cached_encoding.clear();
                         }
                         Verdict::HangUp(error) => {
-                            if self.kind == ListenerKind::Client
-                                && let Some(notice) = open.security.client_notice()
+                            if self.listener_kind == ListenerKind::Client
+                                && let Some(notice) = open.security.client_rejection_notice()
                             {
-                                open.announce_close(inbound, notice);
+                                open.send_close_reason(inbound, notice);
                             }
-                            *last = LastRequest::default();
+                            *last = RequestDecodeCache::default();
                             match error {
-                                Some(error) => self.refuse(index, &error),
+                                Some(error) => self.close_unauthorized(index, &error),
                                 None => self.close(index),
                             }
                             continue;
                         }
                     }
-                    open.set_verified_sender(inbound);
+                    open.attach_verified_identity(inbound);
                     if let Some((edit, _)) = self.editor {
                         edit(&open.security, &mut inbound.request, version);
-                        last.template.clear();
+                        last.cached_encoding.clear();
                     }
                     if let ApiRequest::Produce(_) = inbound.request {
-                        self.pauses.on_produce(open.received, inbound.frame_bytes);
+                        self.response_pacer
+                            .on_produce(open.last_received_at, inbound.frame_bytes);
                     }
-                    open.requests_open += 1;
-                    open.in_flight_bytes += inbound.frame_bytes;
+                    open.requests_in_flight += 1;
+                    open.in_flight_request_bytes += inbound.frame_bytes;
                     let origin = Origin {
                         connection: ConnectionId {
                             index,
@@ -457,26 +471,31 @@ impl ConnectionSet {
                         slot: inbound.slot,
                         version: inbound.header.api_version,
                         frame_bytes: inbound.frame_bytes,
-                        received: open.received,
+                        received: open.last_received_at,
                     };
-                    if open.protocol.may_have_request() || open.protocol.login().is_some() {
+                    if open.protocol_state.may_have_buffered_request()
+                        || open.protocol_state.login().is_some()
+                    {
                         self.mark_ready(index);
                     }
-                    self.account_and_mark_dirty(index);
-                    return Some((origin, &mut places[index as usize % N].inbound.request));
+                    self.charge_memory_and_mark_dirty(index);
+                    return Some((origin, &mut places[index as usize % N].last_request.request));
                 }
-                Ok(false) if open.protocol.is_checking_password() => self.wait_for_password(index),
+                Ok(false) if open.protocol_state.is_checking_password() => {
+                    self.defer_until_password_checked(index)
+                }
                 Ok(false) => {
-                    open.security.note_login(self.now, open.protocol.login());
-                    self.account_and_mark_dirty(index);
+                    open.security
+                        .note_login(self.now, open.protocol_state.login());
+                    self.charge_memory_and_mark_dirty(index);
                 }
-                Err(ConnectionError::Login(error)) => self.refuse_login(index, error),
+                Err(ConnectionError::Login(error)) => self.reject_login_after_delay(index, error),
                 Err(error) => {
-                    *last = LastRequest::default();
+                    *last = RequestDecodeCache::default();
                     let socket = Arc::clone(&open.socket);
                     if !self.serve_http(index, &error) {
                         let reason = self.refuse_http(index, &error);
-                        self.warnings
+                        self.warning_throttles
                             .log_invalid_request(self.now, &*socket, reason);
                         self.stats.broken += 1;
                         self.close(index);
@@ -490,48 +509,54 @@ impl ConnectionSet {
     /// Sets whether [`Self::take_abandoned`] also returns connections that had no request
     /// outstanding when they were closed.
     #[doc(hidden)]
-    pub fn report_every_close(&mut self, is_on: bool) {
-        self.reports_every_close = is_on;
+    pub fn set_report_every_close(&mut self, is_on: bool) {
+        self.should_report_every_close = is_on;
     }
 
     /// Returns whether [`Self::take_abandoned`] would return any connections.
     #[doc(hidden)]
     #[must_use]
-    pub fn has_abandoned(&self) -> bool {
-        !self.abandoned.is_empty()
+    pub fn has_abandoned_connections(&self) -> bool {
+        !self.abandoned_connections.is_empty()
     }
 
     /// Takes the connections that were closed with requests outstanding, so that the caller can
     /// cancel that work.
     pub fn take_abandoned(&mut self) -> Vec<ConnectionId> {
-        std::mem::take(&mut self.abandoned)
+        std::mem::take(&mut self.abandoned_connections)
     }
 
     /// Updates the memory accounting of a connection and schedules it for the next flush.
-    fn account_and_mark_dirty(&mut self, index: u32) {
+    fn charge_memory_and_mark_dirty(&mut self, index: u32) {
         if self
-            .count(index)
-            .is_some_and(|open| !std::mem::replace(&mut open.is_dirty, true))
+            .update_memory_accounting(index)
+            .is_some_and(|open| !std::mem::replace(&mut open.needs_flush, true))
         {
-            self.dirty.push(index);
+            self.connections_to_flush.push(index);
         }
     }
 
     #[inline(always)]
-    fn count(&mut self, index: u32) -> Option<&mut Open> {
-        let open = self.slots[index as usize].open.as_mut()?;
-        let now = open.account();
+    fn update_memory_accounting(&mut self, index: u32) -> Option<&mut OpenConnection> {
+        let open = self.connections[index as usize].connection.as_mut()?;
+        let now = open.memory_usage();
         let before = std::mem::replace(&mut open.charged_memory, now);
-        self.request_bytes = self.request_bytes - before.requests + now.requests;
-        if before.requests.max(now.requests) > SHARE_BYTES {
-            self.limits
-                .requests
-                .change(before.request_excess(), now.request_excess());
+        self.buffered_request_bytes =
+            self.buffered_request_bytes - before.request_bytes + now.request_bytes;
+        if before.request_bytes.max(now.request_bytes) > SHARE_BYTES {
+            self.limits.requests.update_usage(
+                before.request_bytes_over_allowance(),
+                now.request_bytes_over_allowance(),
+            );
         }
-        if now.answers > before.answers {
-            self.limits.answers.add(now.answers - before.answers);
-        } else if now.answers < before.answers {
-            self.limits.answers.sub(before.answers - now.answers);
+        if now.response_bytes > before.response_bytes {
+            self.limits
+                .answers
+                .charge_bytes(now.response_bytes - before.response_bytes);
+        } else if now.response_bytes < before.response_bytes {
+            self.limits
+                .answers
+                .release_bytes(before.response_bytes - now.response_bytes);
         }
         Some(open)
     }
@@ -539,66 +564,67 @@ impl ConnectionSet {
     /// Marks a request as done without a response (acks=0).
     pub fn skip(&mut self, origin: Origin) {
         let index = origin.connection.index;
-        if let Some(open) = self.finish(origin) {
-            open.protocol.skip(origin.slot);
+        if let Some(open) = self.finish_request(origin) {
+            open.protocol_state.skip(origin.slot);
             // No send will follow, so whole requests that wait behind it are looked for now.
             self.mark_ready(index);
-            self.account_and_mark_dirty(index);
+            self.charge_memory_and_mark_dirty(index);
         }
     }
 
     /// Closes a request's connection instead of responding.
     pub fn hang_up(&mut self, origin: Origin) {
         if origin.slot.is_answered() {
-            self.close_idle_admin(origin.connection);
-        } else if self.finish(origin).is_some() {
+            self.close_idle_admin_client(origin.connection);
+        } else if self.finish_request(origin).is_some() {
             self.close(origin.connection.index);
         }
     }
 
-    fn finish(&mut self, origin: Origin) -> Option<&mut Open> {
+    fn finish_request(&mut self, origin: Origin) -> Option<&mut OpenConnection> {
         let ConnectionId { index, generation } = origin.connection;
-        let entry = &mut self.slots[index as usize];
+        let entry = &mut self.connections[index as usize];
         let open = entry
-            .open
+            .connection
             .as_mut()
             .filter(|_| entry.generation == generation)?;
-        open.requests_open -= 1;
-        open.in_flight_bytes -= origin.frame_bytes;
+        open.requests_in_flight -= 1;
+        open.in_flight_request_bytes -= origin.frame_bytes;
         Some(open)
     }
 
     /// Queues a connection to be checked for a complete request.
     fn mark_ready(&mut self, index: u32) {
-        if let Some(open) = self.slots[index as usize].open.as_mut()
-            && !open.is_ready
+        if let Some(open) = self.connections[index as usize].connection.as_mut()
+            && !open.is_in_ready_queue
         {
-            open.is_ready = true;
-            self.ready.push_back(index);
+            open.is_in_ready_queue = true;
+            self.ready_connections.push_back(index);
         }
     }
 
     fn mark_dirty(&mut self, index: u32) {
-        if let Some(open) = self.slots[index as usize].open.as_mut()
-            && !open.is_dirty
+        if let Some(open) = self.connections[index as usize].connection.as_mut()
+            && !open.needs_flush
         {
-            open.is_dirty = true;
-            self.dirty.push(index);
+            open.needs_flush = true;
+            self.connections_to_flush.push(index);
         }
     }
 
     fn close(&mut self, index: u32) {
-        let entry = &mut self.slots[index as usize];
-        let Some(open) = entry.open.as_mut() else {
+        let entry = &mut self.connections[index as usize];
+        let Some(open) = entry.connection.as_mut() else {
             return;
         };
-        if !open.closing {
-            open.closing = true;
+        if !open.is_closing {
+            open.is_closing = true;
             // Whatever is in flight on the socket ends now.
             let _ = rustix::net::shutdown(&open.socket, rustix::net::Shutdown::Both);
-            if open.requests_open > 0 || self.reports_every_close {
+            if open.requests_in_flight > 0 || self.should_report_every_close {
                 let generation = entry.generation;
-                self.abandoned.push(ConnectionId { index, generation });
+                self.abandoned_connections
+                    .push(ConnectionId { index, generation });
             }
         }
         self.mark_dirty(index);
@@ -608,9 +634,9 @@ impl ConnectionSet {
     /// iteration.
     #[inline]
     pub fn flush(&mut self, ring: &mut Ring) {
-        if !self.dirty.is_empty()
+        if !self.connections_to_flush.is_empty()
             || !self.waiting_for_memory.is_empty()
-            || self.budget_exempt.is_some()
+            || self.budget_exempt_connection.is_some()
         {
             self.start_io(ring);
         }
@@ -618,30 +644,34 @@ impl ConnectionSet {
 
     /// Frees a closing connection once it has no I/O in flight.
     #[inline(never)]
-    fn release(&mut self, index: u32) {
-        let entry = &mut self.slots[index as usize];
-        let Some(open) = &entry.open else { return };
-        if open.receiving || open.sending {
+    fn free_closed_connection(&mut self, index: u32) {
+        let entry = &mut self.connections[index as usize];
+        let Some(open) = &entry.connection else {
+            return;
+        };
+        if open.is_receiving || open.is_sending {
             return;
         }
         let counted = open.charged_memory;
-        let admission = open.admission;
-        if open.is_starved {
+        let admission = open.limit_status;
+        if open.is_waiting_for_memory {
             self.resume_reading(index);
         }
-        self.request_bytes -= counted.requests;
-        self.limits.requests.change(counted.request_excess(), 0);
-        self.limits.answers.sub(counted.answers);
+        self.buffered_request_bytes -= counted.request_bytes;
+        self.limits
+            .requests
+            .update_usage(counted.request_bytes_over_allowance(), 0);
+        self.limits.answers.release_bytes(counted.response_bytes);
         match admission {
-            Admission::WithinLimit => self.limits.connections.leave(),
-            Admission::Unidentified | Admission::Command => {
-                self.limits.connections.leave_overflow()
+            ConnectionLimitStatus::WithinLimit => self.limits.connections.remove_connection(),
+            ConnectionLimitStatus::Unidentified | ConnectionLimitStatus::Command => {
+                self.limits.connections.remove_over_limit_connection()
             }
         }
-        let entry = &mut self.slots[index as usize];
-        entry.open = None;
+        let entry = &mut self.connections[index as usize];
+        entry.connection = None;
         entry.generation = entry.generation.wrapping_add(1);
-        self.free.push(index);
-        self.open -= 1;
+        self.free_indices.push(index);
+        self.open_count -= 1;
     }
 }

@@ -19,6 +19,6 @@ pub mod raft_wire;
 mod released;
 
 #[doc(hidden)]
-pub use connection::LastRequest;
+pub use connection::RequestDecodeCache;
 pub use connection::{Connection, ConnectionError, Inbound, Limits, Slot};
 pub use released::*;

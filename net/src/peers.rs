@@ -28,64 +28,64 @@ pub use event::PeerEvent;
 pub use traffic::{Total, Traffic};
 
 use crate::raft_wire::{self, FetchTemplate, Identity};
-use announcement::Announcement;
+use announcement::PendingVoterUpdate;
 use link::{Link, LinkState};
 use quorate_client::outbound::LastResponse;
 use quorate_problems::Problems;
 use quorate_raft::{
     Endpoint, FetchRequest, Instant, Introduction, NodeId, Peer, Request, RequestFailure,
-    RequestId, Stamp,
+    RequestId, SenderMetadata,
 };
 use quorate_ring::{CompletionKind, Ring};
-use quorate_security::{FileSet, Guard};
+use quorate_security::{Guard, SecurityFileSet};
 use quorate_wire::api_versions::PeerProcess;
 use quorate_wire::describe_cluster::DescribeClusterRequest;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
 use reachability::Reachability;
-use round_trip::RoundTrip;
+use round_trip::RoundTripEstimator;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-const CONNECT: u64 = 0;
-const RECEIVE: u64 = 1;
-const SEND: u64 = 2;
-const OP_SHIFT: u32 = 48;
-const INDEX_MASK: u64 = 0xffff_ffff;
+const OP_CONNECT: u64 = 0;
+const OP_RECEIVE: u64 = 1;
+const OP_SEND: u64 = 2;
+const USER_DATA_OP_SHIFT: u32 = 48;
+const USER_DATA_INDEX_MASK: u64 = 0xffff_ffff;
 
 /// The size of a peer connection's receive buffer. Without TLS, the rest of a larger frame is
 /// received directly into a buffer for that frame.
-const RECEIVE_BYTES: usize = 32 * 1024;
+const RECEIVE_BUFFER_BYTES: usize = 32 * 1024;
 
 /// The size of the buffers that hold responses received from a peer. Fetched records point into
 /// these buffers, which therefore stay allocated while the records are cached in memory.
-const INPUT_BYTES: usize = 256 * 1024;
+const RESPONSE_BUFFER_BYTES: usize = 256 * 1024;
 
 /// How long a connection to a peer may take to become ready. After that, the next request opens a
 /// new connection instead of waiting out the kernel's growing SYN backoff.
-const OPEN_TIMEOUT_MS: u64 = 1_000;
+const CONNECT_TIMEOUT_MS: u64 = 1_000;
 
 /// The DescribeCluster polling interval while some client endpoints are unknown.
-const DIRECTORY_RETRY_MS: u64 = 500;
+const ENDPOINT_DISCOVERY_RETRY_MS: u64 = 500;
 
 /// The DescribeCluster polling interval once all client endpoints are known.
-const DIRECTORY_REFRESH_MS: u64 = 2_000;
+const ENDPOINT_REFRESH_INTERVAL_MS: u64 = 2_000;
 
 /// The settings of the links to peers.
 #[derive(Default)]
 #[doc(hidden)]
 pub struct PeerOptions {
     /// The node's security state, which supplies the TLS and SASL settings for connecting to peers.
-    pub guard: Option<Arc<Guard>>,
+    pub node_security: Option<Arc<Guard>>,
     /// The registry to which unreachable peers are reported.
-    pub problems: Problems,
+    pub problem_registry: Problems,
     /// The byte and message counters to update.
-    pub traffic: Arc<Traffic>,
+    pub traffic_counters: Arc<Traffic>,
     /// The identity that this process announces to its peers.
-    pub introduction: Option<Introduction>,
+    pub local_process_identity: Option<Introduction>,
     /// Whether [`Peers::take_round_trip_us`] gives measurements.
-    pub measures_round_trips: bool,
+    pub should_measure_round_trips: bool,
 }
 
 pub(crate) fn own_process(own: &Introduction, guard: Option<&Guard>) -> PeerProcess {
@@ -96,47 +96,47 @@ pub(crate) fn own_process(own: &Introduction, guard: Option<&Guard>) -> PeerProc
 
 /// A node's outgoing connections to other nodes.
 pub struct Peers {
-    tag: u64,
+    completion_tag: u64,
     identity: Arc<Identity>,
     client_id: String,
     links: Vec<Option<Link>>,
-    by_peer: BTreeMap<NodeId, usize>,
-    names: names::Names,
+    link_index_by_peer: BTreeMap<NodeId, usize>,
+    dns_cache: names::DnsCache,
     /// The number of consecutive connection attempts that timed out, per peer. The next attempt
     /// skips that many of the peer's resolved addresses.
-    connect_timeouts: HashMap<NodeId, usize>,
-    dirty: Vec<usize>,
-    events: Vec<PeerEvent>,
-    directory_complete: bool,
+    connect_timeout_counts: HashMap<NodeId, usize>,
+    links_to_flush: Vec<usize>,
+    pending_events: Vec<PeerEvent>,
+    has_all_client_endpoints: bool,
     pub(crate) reachability: Reachability,
-    pub(crate) round_trip: Option<RoundTrip>,
+    pub(crate) round_trip: Option<RoundTripEstimator>,
     pub(crate) traffic: Arc<Traffic>,
     now: Instant,
-    next_review: Instant,
+    next_certificate_check_at: Instant,
     /// The identity that this process announces in ApiVersions.
     pub(crate) own: Option<PeerProcess>,
-    announcement: Option<Announcement>,
+    pending_voter_update: Option<PendingVoterUpdate>,
     /// The node's security state, which supplies credentials and records what peers report.
     pub(crate) guard: Option<Arc<Guard>>,
     /// The peers to try in plaintext next, during a migration to TLS.
-    plain_peers: HashSet<NodeId>,
+    plaintext_peers: HashSet<NodeId>,
     /// The identities that peers have announced and the caller has not taken yet.
     peer_identities: Vec<(NodeId, Introduction)>,
     /// The metadata attached to this node's Raft requests, which lets peers check that its log and
     /// supported format versions are compatible with theirs.
-    stamp: Option<Stamp>,
-    stamps: BTreeMap<NodeId, Option<Stamp>>,
+    local_compatibility_stamp: Option<SenderMetadata>,
+    peer_compatibility_stamps: BTreeMap<NodeId, Option<SenderMetadata>>,
     /// The voter addresses that peers have reported and the caller has not taken yet.
-    address_hints: Vec<(NodeId, Endpoint)>,
+    voter_address_hints: Vec<(NodeId, Endpoint)>,
     /// The cluster ID reported by each peer. Tracked only until this node has a cluster ID of its
     /// own.
-    clusters: BTreeMap<NodeId, String>,
+    peer_cluster_ids: BTreeMap<NodeId, String>,
     /// The results of requests forwarded to the leader.
-    forwarded: Vec<(u64, Option<ApiResponse>)>,
+    forwarded_responses: Vec<(u64, Option<ApiResponse>)>,
     /// The encoded form of the last Fetch request, reused for the next one.
-    last_request: FetchTemplate<FetchRequest>,
-    last_response: Option<Box<LastResponse>>,
-    last_named: Option<Endpoint>,
+    fetch_request_template: FetchTemplate<FetchRequest>,
+    response_decode_cache: Option<Box<LastResponse>>,
+    cached_leader_endpoint: Option<Endpoint>,
 }
 
 impl Peers {
@@ -146,45 +146,51 @@ impl Peers {
     #[must_use]
     pub fn start(tag: u8, identity: Arc<Identity>, options: PeerOptions) -> Self {
         let own = options
-            .introduction
-            .map(|own| own_process(&own, options.guard.as_deref()));
+            .local_process_identity
+            .map(|own| own_process(&own, options.node_security.as_deref()));
         Self {
-            tag: u64::from(tag) << 56,
+            completion_tag: u64::from(tag) << 56,
             client_id: format!("raft-client-{}", identity.node_id),
             identity,
             links: Vec::new(),
-            by_peer: BTreeMap::new(),
-            names: names::Names::default(),
-            connect_timeouts: HashMap::new(),
-            dirty: Vec::new(),
-            events: Vec::new(),
-            directory_complete: false,
-            reachability: Reachability::new(options.problems),
-            round_trip: options.measures_round_trips.then(RoundTrip::default),
-            traffic: options.traffic,
+            link_index_by_peer: BTreeMap::new(),
+            dns_cache: names::DnsCache::default(),
+            connect_timeout_counts: HashMap::new(),
+            links_to_flush: Vec::new(),
+            pending_events: Vec::new(),
+            has_all_client_endpoints: false,
+            reachability: Reachability::new(options.problem_registry),
+            round_trip: options
+                .should_measure_round_trips
+                .then(RoundTripEstimator::default),
+            traffic: options.traffic_counters,
             now: Instant(0),
-            next_review: Instant(0),
+            next_certificate_check_at: Instant(0),
             own,
-            announcement: None,
-            guard: options.guard,
-            plain_peers: HashSet::new(),
+            pending_voter_update: None,
+            guard: options.node_security,
+            plaintext_peers: HashSet::new(),
             peer_identities: Vec::new(),
-            stamp: None,
-            stamps: BTreeMap::new(),
-            address_hints: Vec::new(),
-            clusters: BTreeMap::new(),
-            forwarded: Vec::new(),
-            last_request: FetchTemplate::default(),
-            last_response: None,
-            last_named: None,
+            local_compatibility_stamp: None,
+            peer_compatibility_stamps: BTreeMap::new(),
+            voter_address_hints: Vec::new(),
+            peer_cluster_ids: BTreeMap::new(),
+            forwarded_responses: Vec::new(),
+            fetch_request_template: FetchTemplate::default(),
+            response_decode_cache: None,
+            cached_leader_endpoint: None,
         }
     }
 
     /// Records the client listeners that a node of this quorum reported for itself.
     #[doc(hidden)]
-    pub fn know_listeners(&self, node: NodeId, listeners: &[quorate_wire::LeaderEndpoint]) {
+    pub fn record_client_listeners(
+        &self,
+        node: NodeId,
+        listeners: &[quorate_wire::LeaderEndpoint],
+    ) {
         if let Some(guard) = &self.guard {
-            guard.replace_listeners(node, listeners);
+            guard.replace_client_listeners(node, listeners);
         }
     }
 
@@ -204,28 +210,28 @@ impl Peers {
     /// Sets the metadata to attach to Raft requests sent to Quorate nodes. It lets them check that
     /// this node's log and supported format versions are compatible with theirs.
     #[doc(hidden)]
-    pub fn set_stamp(&mut self, stamp: Option<Stamp>) {
-        self.stamp = stamp;
+    pub fn set_compatibility_stamp(&mut self, stamp: Option<SenderMetadata>) {
+        self.local_compatibility_stamp = stamp;
     }
 
     /// Returns the metadata attached to a peer's last Raft response, which identifies the peer's
     /// log and its supported format versions.
     #[doc(hidden)]
     #[must_use]
-    pub fn stamp_of(&self, peer: NodeId) -> Option<Stamp> {
-        self.stamps.get(&peer).copied().flatten()
+    pub fn peer_compatibility_stamp(&self, peer: NodeId) -> Option<SenderMetadata> {
+        self.peer_compatibility_stamps.get(&peer).copied().flatten()
     }
 
     /// Sets whether the client endpoints of all voters are known. Peers are polled more often until
     /// they are.
     pub fn set_directory_complete(&mut self, complete: bool) {
-        self.directory_complete = complete;
+        self.has_all_client_endpoints = complete;
     }
 
     /// Moves the pending events into `into`, replacing its contents.
     pub fn take_events(&mut self, into: &mut Vec<PeerEvent>) {
         into.clear();
-        std::mem::swap(&mut self.events, into);
+        std::mem::swap(&mut self.pending_events, into);
     }
 
     /// Sends a Raft request to a peer, connecting first if needed.
@@ -243,16 +249,16 @@ impl Peers {
     ) {
         self.now = now;
         if request.continues_session() {
-            match self.by_peer.get(&to.id) {
+            match self.link_index_by_peer.get(&to.id) {
                 Some(&index) => {
                     let link = self.links[index].as_mut().expect("a peer's link exists");
-                    link.requests.push_back((id, request));
+                    link.queued_requests.push_back((id, request));
                     if link.is_login_expiring(now) {
-                        self.fail(index, RequestFailure::Disconnected);
+                        self.fail_link(index, RequestFailure::Disconnected);
                     }
                     self.mark_dirty(index);
                 }
-                None => self.events.push(PeerEvent::Failed {
+                None => self.pending_events.push(PeerEvent::Failed {
                     from: to.id,
                     id,
                     failure: RequestFailure::Disconnected,
@@ -260,39 +266,42 @@ impl Peers {
             }
             return;
         }
-        if let Some(&index) = self.by_peer.get(&to.id) {
+        if let Some(&index) = self.link_index_by_peer.get(&to.id) {
             let link = self.links[index].as_mut().expect("a peer's link exists");
-            let is_stuck =
-                !link.outbound.is_ready() && now.ms_since(link.opened_at) >= OPEN_TIMEOUT_MS;
-            let idle = link.in_flight.is_empty() && !is_stuck && !link.is_login_expiring(now);
+            let is_stuck = !link.protocol_state.is_ready()
+                && now.ms_since(link.opened_at) >= CONNECT_TIMEOUT_MS;
+            let idle =
+                link.in_flight_requests.is_empty() && !is_stuck && !link.is_login_expiring(now);
             if idle && link.peer.endpoint == to.endpoint {
-                link.requests.clear();
-                link.requests.push_back((id, request));
+                link.queued_requests.clear();
+                link.queued_requests.push_back((id, request));
                 self.mark_dirty(index);
                 return;
             }
             if is_stuck && link.state == LinkState::Connecting {
-                *self.connect_timeouts.entry(to.id).or_default() += 1;
+                *self.connect_timeout_counts.entry(to.id).or_default() += 1;
             }
             self.reachability.on_connection_abandoned(now, link);
             self.drop_link(index);
         }
         let from = to.id;
-        let Some(index) = self.open(now, to, None) else {
+        let Some(index) = self.create_link(now, to, None) else {
             let failure = RequestFailure::Disconnected;
-            return self.events.push(PeerEvent::Failed { from, id, failure });
+            return self
+                .pending_events
+                .push(PeerEvent::Failed { from, id, failure });
         };
         let link = self.links[index].as_mut().expect("it was just opened");
-        link.requests.push_back((id, request));
-        self.by_peer.insert(from, index);
-        self.resolve(ring, index);
+        link.queued_requests.push_back((id, request));
+        self.link_index_by_peer.insert(from, index);
+        self.resolve_and_connect(ring, index);
     }
 
     /// Returns whether any events, peer identities, voter addresses or forwarded results are
     /// waiting to be taken.
     #[must_use]
     pub fn has_events(&self) -> bool {
-        !self.events.is_empty() || self.has_peer_updates()
+        !self.pending_events.is_empty() || self.has_peer_updates()
     }
 
     /// Returns whether any peer identities, voter addresses or forwarded results are waiting to be
@@ -300,7 +309,8 @@ impl Peers {
     #[doc(hidden)]
     #[must_use]
     pub fn has_peer_updates(&self) -> bool {
-        self.forwarded.len() + self.peer_identities.len() + self.address_hints.len() > 0
+        self.forwarded_responses.len() + self.peer_identities.len() + self.voter_address_hints.len()
+            > 0
     }
 
     /// Handles the completion of a connect, receive or send on a peer connection.
@@ -312,39 +322,39 @@ impl Peers {
         kind: CompletionKind,
     ) {
         self.now = now;
-        let index = (user & INDEX_MASK) as usize;
+        let index = (user & USER_DATA_INDEX_MASK) as usize;
         let link = self.links[index]
             .as_mut()
             .expect("links outlive what they have in flight");
-        link.busy -= 1;
-        if link.closing {
+        link.io_ops_in_flight -= 1;
+        if link.is_closing {
             self.mark_dirty(index);
             return;
         }
         match kind {
             CompletionKind::Connected(Ok(())) => {
                 link.state = LinkState::Up;
-                self.connect_timeouts.remove(&link.peer.id);
+                self.connect_timeout_counts.remove(&link.peer.id);
                 self.mark_dirty(index);
             }
             CompletionKind::Connected(Err(error)) => {
                 if error.kind() == io::ErrorKind::ConnectionRefused {
-                    link.failure.get_or_insert(RequestFailure::Refused);
+                    link.connect_failure.get_or_insert(RequestFailure::Refused);
                 } else {
-                    link.failure = Some(RequestFailure::Disconnected);
+                    link.connect_failure = Some(RequestFailure::Disconnected);
                 }
                 if link.addresses.is_empty() {
                     let why = format!("cannot connect: {error}");
                     self.reachability.on_unreachable(now, &link.peer, why);
                 }
-                self.connect_next(ring, index);
+                self.connect_to_next_address(ring, index);
             }
             CompletionKind::Received { buf, result } => {
-                link.receiving = false;
+                link.is_receiving = false;
                 self.on_received(now, index, buf, result);
             }
             CompletionKind::Sent { buf, result } => {
-                link.sending = false;
+                link.is_sending = false;
                 self.on_sent(ring, index, buf, result);
             }
             other => panic!("not a completion of a link: {other:?}"),
@@ -361,34 +371,37 @@ impl Peers {
     ) -> bool {
         if self.links[index]
             .as_ref()
-            .is_some_and(|link| link.forwards.is_some())
+            .is_some_and(|link| link.forward_queue.is_some())
         {
             return self.on_forward_response(index, response.take());
         }
-        if self.handle_hint_response(index, correlation, response) {
+        if self.handle_voter_address_response(index, correlation, response) {
             return true;
         }
         let link = self.links[index].as_mut().expect("checked by the caller");
-        if link.directory_request == Some(correlation) {
-            link.directory_request = None;
-            link.directory_asked = Some(now);
+        if link.describe_cluster_correlation_id == Some(correlation) {
+            link.describe_cluster_correlation_id = None;
+            link.describe_cluster_sent_at = Some(now);
             link.has_reported_endpoints = true;
             // Clients must never be sent to the nodes of another cluster or history.
-            let stamps = self
-                .stamp
-                .zip(self.stamps.get(&link.peer.id).copied().flatten());
+            let stamps = self.local_compatibility_stamp.zip(
+                self.peer_compatibility_stamps
+                    .get(&link.peer.id)
+                    .copied()
+                    .flatten(),
+            );
             if let ApiResponse::DescribeCluster(response) = response.take()
-                && !discovery::is_of_other_cluster(&self.identity, &response)
-                && !stamps.is_some_and(|(own, its)| own.contradicts(&its))
+                && !discovery::is_from_other_cluster(&self.identity, &response)
+                && !stamps.is_some_and(|(own, its)| own.proves_different_quorum(&its))
             {
                 let endpoints = raft_wire::client_endpoints(&response);
                 let from = link.peer.id;
                 if let Some(guard) = &self.guard {
-                    guard.on_described(now, &link.peer, &response);
+                    guard.on_describe_cluster_response(now, &link.peer, &response);
                 }
-                self.note_cluster(from, response.cluster_id);
+                self.record_peer_cluster_id(from, response.cluster_id);
                 if response.error_code.is_none() {
-                    self.events
+                    self.pending_events
                         .push(PeerEvent::ClientEndpoints { from, endpoints });
                 }
             }
@@ -396,79 +409,83 @@ impl Peers {
         }
         let from = link.peer.id;
         self.reachability.on_response(now, &link.peer, response);
-        if self.handle_announcement_response(from, correlation, response) {
+        if self.handle_voter_update_response(from, correlation, response) {
             return true;
         }
-        *self.stamps.entry(from).or_default() = raft_wire::response_stamp(response);
+        *self.peer_compatibility_stamps.entry(from).or_default() =
+            raft_wire::response_compatibility_stamp(response);
         let link = self.links[index].as_mut().expect("checked by the caller");
         let is_it = |request: &mut (i32, _, _)| request.0 == correlation;
-        let request = link.in_flight.pop_front_if(is_it);
+        let request = link.in_flight_requests.pop_front_if(is_it);
         if let (Some(round_trip), Some((_, _, sent))) = (&mut self.round_trip, request) {
             round_trip.on_response(sent, now, response);
         }
         match request {
-            Some((_, id, _)) => match raft_wire::raft_response(response, &mut self.last_named) {
-                Some((response, records)) => {
-                    link.records_at = (!records.is_empty()).then_some(now);
-                    self.events.push(PeerEvent::Response {
-                        from,
-                        id,
-                        response,
-                        records,
-                    });
-                    // A bootstrap address may lead to many nodes. Reconnect for each request, to
-                    // avoid repeatedly asking a node that does not know the leader.
-                    let is_bootstrap_server = from < 0;
-                    if is_bootstrap_server {
-                        self.drop_link(index);
+            Some((_, id, _)) => {
+                match raft_wire::take_raft_response(response, &mut self.cached_leader_endpoint) {
+                    Some((response, records)) => {
+                        link.records_received_at = (!records.is_empty()).then_some(now);
+                        self.pending_events.push(PeerEvent::Response {
+                            from,
+                            id,
+                            response,
+                            records,
+                        });
+                        // A bootstrap address may lead to many nodes. Reconnect for each request,
+                        // to avoid repeatedly asking a node that does not know the leader.
+                        let is_bootstrap_server = from < 0;
+                        if is_bootstrap_server {
+                            self.drop_link(index);
+                        }
+                        !is_bootstrap_server
                     }
-                    !is_bootstrap_server
+                    None => {
+                        self.fail_link(index, RequestFailure::Disconnected);
+                        false
+                    }
                 }
-                None => {
-                    self.fail(index, RequestFailure::Disconnected);
-                    false
-                }
-            },
+            }
             None => {
                 tracing::warn!(
                     peer = from,
                     correlation,
                     "a peer sent a response without a request, so the connection is closed"
                 );
-                self.fail(index, RequestFailure::Disconnected);
+                self.fail_link(index, RequestFailure::Disconnected);
                 false
             }
         }
     }
 
     /// Closes a link and reports its requests as failed.
-    fn fail(&mut self, index: usize, failure: RequestFailure) {
+    fn fail_link(&mut self, index: usize, failure: RequestFailure) {
         let link = self.links[index].as_mut().expect("checked by the caller");
         let from = link.peer.id;
-        if let Some(forwards) = &mut link.forwards {
-            self.forwarded
+        if let Some(forwards) = &mut link.forward_queue {
+            self.forwarded_responses
                 .extend(forwards.requests.drain(..).map(|(id, ..)| (id, None)));
-        } else if link.state == LinkState::Up && !link.outbound.is_ready() {
+        } else if link.state == LinkState::Up && !link.protocol_state.is_ready() {
             // The handshake failed, so alternate between TLS and plaintext if that is allowed.
-            if !self.plain_peers.remove(&from) {
-                self.plain_peers.insert(from);
+            if !self.plaintext_peers.remove(&from) {
+                self.plaintext_peers.insert(from);
             }
         }
-        let sent = link.in_flight.drain(..).map(|(_, id, _)| id);
-        let queued = link.requests.drain(..).map(|(id, _)| id);
+        let sent = link.in_flight_requests.drain(..).map(|(_, id, _)| id);
+        let queued = link.queued_requests.drain(..).map(|(id, _)| id);
         for id in sent.chain(queued) {
-            self.events.push(PeerEvent::Failed { from, id, failure });
+            self.pending_events
+                .push(PeerEvent::Failed { from, id, failure });
         }
         self.drop_link(index);
     }
 
     fn drop_link(&mut self, index: usize) {
         let link = self.links[index].as_mut().expect("checked by the caller");
-        if self.by_peer.get(&link.peer.id) == Some(&index) {
-            self.by_peer.remove(&link.peer.id);
+        if self.link_index_by_peer.get(&link.peer.id) == Some(&index) {
+            self.link_index_by_peer.remove(&link.peer.id);
         }
-        if !link.closing {
-            link.closing = true;
+        if !link.is_closing {
+            link.is_closing = true;
             if let Some(socket) = &link.socket {
                 let _ = rustix::net::shutdown(socket, rustix::net::Shutdown::Both);
             }
@@ -477,8 +494,8 @@ impl Peers {
     }
 
     fn mark_dirty(&mut self, index: usize) {
-        if !self.dirty.contains(&index) {
-            self.dirty.push(index);
+        if !self.links_to_flush.contains(&index) {
+            self.links_to_flush.push(index);
         }
     }
 
@@ -486,19 +503,19 @@ impl Peers {
     #[doc(hidden)]
     #[must_use]
     pub fn needs_flush(&self) -> bool {
-        !self.dirty.is_empty()
+        !self.links_to_flush.is_empty()
     }
 
     /// Starts pending sends and receives. Call at the end of each iteration.
     pub fn flush(&mut self, ring: &mut Ring, now: Instant) {
         self.now = now;
-        let mut dirty = std::mem::take(&mut self.dirty);
+        let mut dirty = std::mem::take(&mut self.links_to_flush);
         for index in dirty.drain(..) {
             let Some(link) = self.links[index].as_mut() else {
                 continue;
             };
-            if link.closing {
-                if link.busy == 0 {
+            if link.is_closing {
+                if link.io_ops_in_flight == 0 {
                     self.links[index] = None;
                 }
                 continue;
@@ -506,43 +523,46 @@ impl Peers {
             if link.state != LinkState::Up {
                 continue;
             }
-            self.enqueue(now, index);
-            if self.links[index].as_ref().is_some_and(|link| !link.closing) {
+            self.encode_queued_requests(now, index);
+            if self.links[index]
+                .as_ref()
+                .is_some_and(|link| !link.is_closing)
+            {
                 self.start_io(ring, index);
             }
         }
-        if self.dirty.is_empty() {
-            self.dirty = dirty;
+        if self.links_to_flush.is_empty() {
+            self.links_to_flush = dirty;
         }
     }
 
     /// Encodes a link's queued requests once API versions are negotiated.
-    fn enqueue(&mut self, now: Instant, index: usize) {
+    fn encode_queued_requests(&mut self, now: Instant, index: usize) {
         let Some(link) = self.links[index]
             .as_mut()
-            .filter(|link| link.outbound.is_ready())
+            .filter(|link| link.protocol_state.is_ready())
         else {
             return;
         };
-        if link.forwards.is_some() {
-            return self.enqueue_forwards(now, index);
+        if link.forward_queue.is_some() {
+            return self.encode_forwarded_requests(now, index);
         }
-        let is_quorate =
-            link.fetch_version.is_some() || link.outbound.peer_has_feature(QUORATE_PEER_FEATURE);
-        if !std::mem::replace(&mut link.is_handshake_handled, true) {
+        let is_quorate = link.fetch_version.is_some()
+            || link.protocol_state.peer_has_feature(QUORATE_PEER_FEATURE);
+        if !std::mem::replace(&mut link.is_handshake_processed, true) {
             let id = link.peer.id;
-            link.note_login(now);
+            link.schedule_login_expiry(now);
             link.fetch_version = link
-                .outbound
+                .protocol_state
                 .version_of(ApiKey::Fetch)
                 .filter(|_| is_quorate);
-            let versions = link.outbound.peer_versions();
+            let versions = link.protocol_state.peer_versions();
             if let (Some(guard), Some(peer)) = (&self.guard, versions) {
                 for process in &peer.process {
-                    guard.on_files_reported(now, process.node_id, process.security_files);
+                    guard.on_peer_security_flags(now, process.node_id, process.security_files);
                 }
                 if !is_quorate {
-                    guard.on_files_reported(now, id, FileSet::default().to_wire());
+                    guard.on_peer_security_flags(now, id, SecurityFileSet::default().to_wire());
                 }
             }
             let process = versions.and_then(|peer| raft_wire::process_from_wire(&peer.process));
@@ -554,68 +574,74 @@ impl Peers {
             self.reachability
                 .on_handshake_complete(now, &link.peer, other);
             if other.is_some() {
-                return self.fail(index, RequestFailure::Disconnected);
+                return self.fail_link(index, RequestFailure::Disconnected);
             }
             self.peer_identities
                 .extend(process.map(|process| (id, process)));
             if !self.on_api_versions(now, index) {
                 return;
             }
-            self.events.push(PeerEvent::Met { id, is_quorate });
+            self.pending_events.push(PeerEvent::Met { id, is_quorate });
         }
         if !is_quorate {
-            self.announce(now, index);
+            self.send_voter_update_if_due(now, index);
         }
         let link = self.links[index].as_mut().expect("still there");
-        while let Some((id, request)) = link.requests.pop_front() {
-            let correlation = link.next_correlation();
+        while let Some((id, request)) = link.queued_requests.pop_front() {
+            let correlation = link.next_correlation_id();
             let worked_us = link
-                .records_at
+                .records_received_at
                 .take()
                 .map(|at| now.0.saturating_sub(at.0) / 1000);
             let is_sent = if let (Request::Fetch(fetch), Some(version)) =
                 (&request, link.fetch_version)
-                && let Some(template) = self.last_request.of(
+                && let Some(template) = self.fetch_request_template.encode(
                     &self.identity,
                     (&link.peer, version),
                     fetch,
-                    &self.stamp,
+                    &self.local_compatibility_stamp,
                     worked_us,
                 ) {
-                link.outbound
-                    .enqueue_like(template, version, correlation)
+                link.protocol_state
+                    .enqueue_from_template(template, version, correlation)
                     .is_ok()
             } else {
-                link.encode(
+                link.encode_request(
                     &self.identity,
                     request,
                     correlation,
-                    is_quorate.then_some((self.stamp, worked_us)),
+                    is_quorate.then_some((self.local_compatibility_stamp, worked_us)),
                 )
             };
             if is_sent {
-                if link.in_flight.is_empty() {
-                    link.waiting_since = now;
+                if link.in_flight_requests.is_empty() {
+                    link.awaiting_data_since = now;
                 }
-                link.in_flight.push_back((correlation, id, now));
+                link.in_flight_requests.push_back((correlation, id, now));
                 self.traffic.requests.add(1);
             } else {
                 let from = link.peer.id;
                 let failure = RequestFailure::UnsupportedVersion;
-                self.events.push(PeerEvent::Failed { from, id, failure });
+                self.pending_events
+                    .push(PeerEvent::Failed { from, id, failure });
             }
         }
         let link = self.links[index].as_mut().expect("still there");
-        let is_complete = self.directory_complete && self.identity.known_cluster_id().is_some();
+        let is_complete =
+            self.has_all_client_endpoints && self.identity.known_cluster_id().is_some();
         let pause_ms = if is_complete && link.has_reported_endpoints {
-            DIRECTORY_REFRESH_MS
+            ENDPOINT_REFRESH_INTERVAL_MS
         } else {
-            DIRECTORY_RETRY_MS
+            ENDPOINT_DISCOVERY_RETRY_MS
         };
         // Send DescribeCluster along with the first request, since a leader may never send another.
-        let is_due = (link.directory_asked).is_none_or(|at| now.ms_since(at) >= pause_ms);
-        if is_due && link.directory_request.is_none() && is_quorate && link.peer.id >= 0 {
-            let correlation = link.next_correlation();
+        let is_due = (link.describe_cluster_sent_at).is_none_or(|at| now.ms_since(at) >= pause_ms);
+        if is_due
+            && link.describe_cluster_correlation_id.is_none()
+            && is_quorate
+            && link.peer.id >= 0
+        {
+            let correlation = link.next_correlation_id();
             let wire = ApiRequest::DescribeCluster(DescribeClusterRequest {
                 endpoint_type: raft_wire::ENDPOINT_TYPE_BROKER,
                 security_checksum: self.guard.as_ref().map_or(0, |guard| guard.checksum()),
@@ -627,8 +653,8 @@ impl Peers {
                     .map_or(0, |guard| guard.authorizer_checksum),
                 ..Default::default()
             });
-            if link.outbound.enqueue(&wire, correlation).is_ok() {
-                link.directory_request = Some(correlation);
+            if link.protocol_state.enqueue(&wire, correlation).is_ok() {
+                link.describe_cluster_correlation_id = Some(correlation);
                 self.traffic.requests.add(1);
             }
         }

@@ -12,15 +12,18 @@ mod tests;
 
 pub use quorate_wire::describe_cluster::{ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER};
 #[doc(hidden)]
-pub use requests::raft_request;
+pub use requests::to_raft_request;
 pub use requests::{
     FromWire, repair_request, repairs, request_from_wire, request_to_wire, say_worked, worked_us,
 };
 #[doc(hidden)]
-pub use responses::raft_response;
+pub use responses::take_raft_response;
 pub use responses::{response_from_wire, response_to_wire};
 #[doc(hidden)]
-pub use stamps::{implied_stamp, request_stamp, response_stamp, stamp_request, stamp_response};
+pub use stamps::{
+    infer_compatibility_stamp, request_compatibility_stamp, response_compatibility_stamp,
+    set_request_compatibility_stamp, set_response_compatibility_stamp,
+};
 #[doc(hidden)]
 pub use templates::FetchTemplate;
 
@@ -104,7 +107,7 @@ impl Identity {
 
     #[doc(hidden)]
     #[must_use]
-    pub fn refuses_cluster(&self, cluster_id: Option<&str>) -> bool {
+    pub fn rejects_cluster_id(&self, cluster_id: Option<&str>) -> bool {
         match cluster_id {
             Some(id) => self.is_other_cluster(id),
             None => self.cluster_id_strict,
@@ -113,13 +116,13 @@ impl Identity {
 
     /// Checks that a request addresses exactly this cluster's log, and returns its single partition
     /// entry.
-    fn single_partition<'a, P>(
+    fn validate_single_partition<'a, P>(
         &self,
         cluster_id: Option<&str>,
         mut topics: impl ExactSizeIterator<Item = (&'a str, &'a [P])>,
         index: impl Fn(&P) -> i32,
     ) -> Result<&'a P, ErrorCode> {
-        if self.refuses_cluster(cluster_id) {
+        if self.rejects_cluster_id(cluster_id) {
             return Err(ErrorCode::INCONSISTENT_CLUSTER_ID);
         }
         match (topics.len(), topics.next()) {

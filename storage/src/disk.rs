@@ -163,7 +163,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
     /// Memory-maps part of an immutable file. On `None`, the caller falls back to reads, which also
     /// report bad blocks.
     #[doc(hidden)]
-    fn map(&self, _start: u64, _bytes: usize) -> Option<quorate_ring::Mapped> {
+    fn map(&self, _start: u64, _bytes: usize) -> Option<quorate_ring::ReadOnlyMmap> {
         None
     }
 
@@ -178,7 +178,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
 
     /// Returns the position of the first never-written byte, if known.
     #[doc(hidden)]
-    fn first_unwritten(&self) -> Option<u64> {
+    fn first_unwritten_position(&self) -> Option<u64> {
         None
     }
 
@@ -197,7 +197,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
 
 /// The retry limit for interrupted or short I/O. It only prevents endless loops, as one or two
 /// retries normally suffice.
-const ATTEMPTS_MAX: usize = 64;
+const IO_ATTEMPTS_MAX: usize = 64;
 
 /// Returns whether a failed read or write (never a flush) may simply be done again.
 pub(crate) fn is_retriable(error: &io::Error) -> bool {
@@ -214,7 +214,7 @@ pub(crate) fn is_retriable(error: &io::Error) -> bool {
 /// The first error that is not an interruption; `WriteZero` if the file takes only a part each
 /// time.
 pub(crate) fn write_blocks(file: &impl DiskFile, buf: &[u8], pos: u64) -> io::Result<()> {
-    for _ in 0..ATTEMPTS_MAX {
+    for _ in 0..IO_ATTEMPTS_MAX {
         match file.write_at(buf, pos) {
             Ok(written) if written == buf.len() => return Ok(()),
             Ok(_) => {}
@@ -238,7 +238,7 @@ pub(crate) fn write_all(file: &impl DiskFile, mut buf: &[u8], mut pos: u64) -> i
             Err(error) => return Err(error),
         };
         idle = if written == 0 { idle + 1 } else { 0 };
-        if idle == ATTEMPTS_MAX {
+        if idle == IO_ATTEMPTS_MAX {
             return Err(io::Error::from(io::ErrorKind::WriteZero));
         }
         buf = &buf[written..];
@@ -261,7 +261,7 @@ pub(crate) fn read_full(file: &impl DiskFile, buf: &mut [u8], pos: u64) -> io::R
                 filled += count;
                 idle = 0;
             }
-            Err(error) if is_retriable(&error) && idle < ATTEMPTS_MAX => idle += 1,
+            Err(error) if is_retriable(&error) && idle < IO_ATTEMPTS_MAX => idle += 1,
             Err(error) => return Err(error),
         }
     }

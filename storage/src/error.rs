@@ -66,7 +66,10 @@ impl fmt::Display for Operation {
 /// flush. The exception is running out of space for a file that nothing depends on yet, which is
 /// reported as [`LogEvent::DiskFull`](crate::LogEvent::DiskFull).
 #[derive(Debug, thiserror::Error)]
-#[error("cannot {operation} {} at byte {position}: {source}{}", path.display(), advice(.source))]
+#[error(
+    "cannot {operation} {} at byte {position}: {source}{}",
+    path.display(), resource_limit_advice(.source)
+)]
 pub struct StorageError {
     /// The operation that failed.
     pub operation: Operation,
@@ -79,7 +82,7 @@ pub struct StorageError {
 }
 
 /// Returns advice for errors caused by a process resource limit.
-fn advice(error: &io::Error) -> &'static str {
+fn resource_limit_advice(error: &io::Error) -> &'static str {
     match error.kind() {
         _ if error.raw_os_error() == Some(rustix::io::Errno::MFILE.raw_os_error()) => {
             ". Raise the limit of this process: `ulimit -n`, or systemd's LimitNOFILE="
@@ -104,7 +107,7 @@ impl StorageError {
     /// Returns whether a read failed because of corruption, so that retrying would not help.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_damage(&self) -> bool {
+    pub fn is_corruption(&self) -> bool {
         /// The Linux error number for an unreadable sector.
         const EIO: i32 = 5;
         let kinds = [io::ErrorKind::InvalidData, io::ErrorKind::UnexpectedEof];
@@ -137,8 +140,8 @@ impl<T> Context<T> for io::Result<T> {
 }
 
 /// The repair advice appended to corruption errors.
-const ADVICE: &str = "Restore the undamaged file, or format this voter again if all other voters \
-                      run and are in sync (see \"Damage\" in docs/repair.md)";
+const CORRUPTION_REPAIR_ADVICE: &str = "Restore the undamaged file, or format this voter again if \
+                      all other voters run and are in sync (see \"Damage\" in docs/repair.md)";
 
 /// An error from opening the log. A log that fails validation is left unchanged.
 #[derive(Debug, thiserror::Error)]
@@ -147,7 +150,7 @@ pub enum RecoveryError {
     /// from another voter, or reformat it if that is safe.
     #[error(
         "{} is corrupt at byte {position}: expected {expected}, found {found}. {}",
-        segment.display(), ADVICE
+        segment.display(), CORRUPTION_REPAIR_ADVICE
     )]
     Corrupt {
         /// The segment file.
@@ -163,7 +166,9 @@ pub enum RecoveryError {
     #[error(
         "no segment holds offsets {from} to {to}: {} is missing, or the segment before it is \
          truncated. The next segment is {}. {}",
-        next.with_file_name(format!("{:020}.log", from.0)).display(), next.display(), ADVICE
+        next.with_file_name(format!("{:020}.log", from.0)).display(),
+        next.display(),
+        CORRUPTION_REPAIR_ADVICE
     )]
     MissingSegment {
         /// End of the log before the gap (exclusive).
@@ -176,7 +181,7 @@ pub enum RecoveryError {
     /// The log does not begin at 0 and no snapshot covers what is before it.
     #[error(
         "{} begins at offset {log_start}, but no snapshot contains the records before it. {}",
-        dir.display(), ADVICE
+        dir.display(), CORRUPTION_REPAIR_ADVICE
     )]
     MissingSnapshot {
         /// Directory of the log.
@@ -188,7 +193,7 @@ pub enum RecoveryError {
     #[error(
         "{} has no segment, but its other files show that the log contained records. Check that \
          the right volume is mounted. {}",
-        dir.display(), ADVICE
+        dir.display(), CORRUPTION_REPAIR_ADVICE
     )]
     NoSegments {
         /// Directory of the log.
@@ -198,7 +203,7 @@ pub enum RecoveryError {
     /// acknowledged.
     #[error(
         "{} {fault}. The newest records of this node are lost, so it does not start. {}",
-        file.display(), ADVICE
+        file.display(), CORRUPTION_REPAIR_ADVICE
     )]
     EndLost {
         /// The segment file.
@@ -210,7 +215,7 @@ pub enum RecoveryError {
     #[error(
         "{} was closed cleanly at offset {closed_end}, but its segments end at {found_end}. \
          {}",
-        dir.display(), ADVICE
+        dir.display(), CORRUPTION_REPAIR_ADVICE
     )]
     EndMismatch {
         /// Directory of the log.
@@ -286,7 +291,7 @@ pub enum RecoveryError {
 #[derive(Debug, thiserror::Error)]
 pub enum StateFileError {
     /// The file's content is invalid.
-    #[error("{} is malformed: {reason}{}", path.display(), restore_advice(path))]
+    #[error("{} is malformed: {reason}{}", path.display(), state_file_repair_advice(path))]
     Malformed {
         /// The file.
         path: PathBuf,
@@ -321,7 +326,7 @@ pub enum StateFileError {
     #[error(
         "{} stores voter ids {stored:?}, but controller.quorum.voters {}. Voter ids cannot change: \
          restore the stored ids in the configuration",
-        path.display(), has_voters(configured)
+        path.display(), describe_configured_voters(configured)
     )]
     OtherVoters {
         /// The file.
@@ -338,7 +343,7 @@ pub enum StateFileError {
 
 /// Returns repair advice for a corrupt state file. `quorate-voters` needs none, because the node
 /// replaces it.
-fn restore_advice(path: &Path) -> String {
+fn state_file_repair_advice(path: &Path) -> String {
     match path.file_name().and_then(|name| name.to_str()) {
         Some("quorate-voters") => String::new(),
         Some("quorate-history") => ". Remove the file only if you are sure that this directory \
@@ -348,11 +353,13 @@ fn restore_advice(path: &Path) -> String {
         Some("quorate-name") => {
             ". Remove the file: the node then adopts the name of its quorum".into()
         }
-        _ => format!(". {ADVICE}. If this is the only voter, run `quorate recover`"),
+        _ => format!(
+            ". {CORRUPTION_REPAIR_ADVICE}. If this is the only voter, run `quorate recover`"
+        ),
     }
 }
 
-fn has_voters(configured: &[NodeId]) -> String {
+fn describe_configured_voters(configured: &[NodeId]) -> String {
     match configured {
         [] => "is not set".into(),
         _ => format!("lists {configured:?}"),
@@ -411,14 +418,14 @@ pub enum ReadFault {
 
 /// The position and description of corruption found in a segment or snapshot file.
 #[derive(Clone, Debug)]
-pub(crate) struct Fault {
+pub(crate) struct FileCorruption {
     pub position: u64,
     pub expected: String,
     pub found: String,
 }
 
-impl Fault {
-    pub(crate) fn corrupt(self, segment: &Path) -> RecoveryError {
+impl FileCorruption {
+    pub(crate) fn into_recovery_error(self, segment: &Path) -> RecoveryError {
         RecoveryError::Corrupt {
             segment: segment.to_path_buf(),
             position: self.position,

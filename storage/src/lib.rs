@@ -33,14 +33,14 @@ pub use disk::data_dir::{
 #[doc(hidden)]
 pub use disk::deleted_files::DeletedFiles;
 pub use disk::file_disk::{FileDisk, LogFile};
-pub use disk::replace::{is_no_room, replace_file, write_synced};
+pub use disk::replace::{is_no_room, replace_file, write_and_fsync};
 pub use disk::sim_disk;
 pub use disk::trial_dir::{OnlyForTrials, check_trial_dir, switch_copy_on_write_off};
 pub use disk::{Disk, DiskFile, OpenMode};
 pub use error::{Operation, ReadError, ReadFault, RecoveryError, StateFileError, StorageError};
 #[doc(hidden)]
 pub use log::access_tables::{AccessRow, AccessTables};
-pub use log::ages::{Ages, Timeline};
+pub use log::ages::{OffsetTimeline, RecordAges};
 pub use log::command::{LogCommand, StampedBatch};
 pub use log::config::LogConfig;
 pub use log::consumer_groups::members::GroupMembers;
@@ -49,31 +49,35 @@ pub use log::derived::{DerivedState, StateAt};
 pub use log::dir_watch::{DirGone, DirWatch};
 pub use log::disk_io;
 pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterStats};
-pub use log::history_file::{begin_history, read_first_batch, read_history, write_history};
+pub use log::history_file::{
+    read_first_batch_header, read_history, reset_history_id, write_history,
+};
 pub use log::idle_reads::IdleReads;
 pub use log::job::{Job, JobDone};
-pub use log::log_writer::{Io, LogWriter, ZeroFill};
-pub use log::outline::Outline;
+pub use log::log_writer::{Io, LogWriter, ZeroFillPolicy};
+pub use log::outline::DerivedStateCheckpoints;
 pub use log::producers::{
     BATCHES_KEPT, ProducerBatch, ProducerLimits, Producers, SequenceCheck, SequenceError,
     sequence_after,
 };
-pub use log::read::{LARGE_READ_BYTES, ReadPlan, ReadState, Reader};
+pub use log::read::{LARGE_READ_BYTES, ReadPlan, ReadRequester, ReadState};
 pub use log::segment_index::SegmentIndex;
 pub use log::segment_repair::{FetchRecords, Repaired, SegmentRepair};
 pub use log::state_file::{
-    open_quorum_state, read_disk_id, read_log_version, read_quorum_state, read_voter_holders,
-    write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
+    open_quorum_state, read_log_identity_hash, read_log_version, read_quorum_state,
+    read_voter_holders, write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
 };
 pub use log::tail;
 pub use log::voter_sets::{LoggedSet, voters_in};
 pub use log::write_group::{GroupIo, GroupLocation};
 pub use recovery::found::Torn;
-pub use recovery::next_start::NextStart;
+pub use recovery::next_start::RestartabilityCheck;
 pub use recovery::open::open_log;
-pub use recovery::peer_repair::{Mended, OtherCopies, mend_log, voters_of_damaged_log};
+pub use recovery::peer_repair::{
+    PeerRepairOutcome, PeerRepairSource, repair_log_from_peers, voters_of_damaged_log,
+};
 pub use recovery::resume::{OpenedLog, RecoveryReport};
-pub use recovery::strays::{history_of_snapshots, is_log_folder, refuse_stray_snapshots};
+pub use recovery::strays::{is_log_dir, newest_snapshot_history_id, reject_foreign_snapshots};
 pub use released::*;
 pub use segment::BLOCK_BYTES;
 pub use snapshot::download::{Download, DownloadError};
@@ -82,25 +86,25 @@ pub use snapshot::make::{Pace, SnapshotError, SnapshotPlan, snapshot_producers};
 #[cfg(feature = "mutants")]
 pub use snapshot::mutant::SnapshotMutant;
 pub use snapshot::read::SnapshotRead;
-pub use snapshot::room::keep_snapshot_room;
+pub use snapshot::room::reserve_snapshot_space;
 pub use snapshot::times::{TimeIndex, TimeQuery, TimeSearch, TimedRecord};
 pub use snapshot::write::{remove_older_snapshots, remove_snapshot};
 pub use snapshot::{
     digest::StateDigest,
-    state::{StateReader, StateSave, read_state},
+    state::{PendingStateSave, StateReader, read_state_machine_image},
 };
 pub use tools::backup::{
-    Backup, BackupError, NewVoters, SnapshotContents, inspect_snapshot, protection_of_backup,
-    state_in_snapshot,
+    Backup, BackupError, NewVoters, SnapshotContents, derived_state_in_snapshot, inspect_snapshot,
+    read_backup_access_flags,
 };
 pub use tools::checkpoint::CheckpointWriter;
 pub use tools::dump::{BatchDump, Dump, DumpError, Listed, RecordDump, dump};
 pub use tools::fresh_start::{GapRule, OFFSET_GAP};
-pub use tools::live_copy::{end_of_live_copy, trim_live_copy};
+pub use tools::live_copy::{live_copy_recoverable_end, trim_live_copy};
 pub use tools::recover::Survivor;
-pub use tools::remains::Remains;
-pub use tools::restore::{Restore, copy_over_gap, is_left_by_restore};
+pub use tools::remains::SurvivingLog;
+pub use tools::restore::{Restore, copy_snapshot_with_new_end, is_left_by_restore};
 pub use tools::rollback::DurablePosition;
-pub use tools::successor::Successor;
-pub use tools::swap::{ENFORCED_NAME, finish_swap, is_swap_interrupted};
+pub use tools::successor::ReplacementLog;
+pub use tools::swap::{ENFORCED_ACCESS_FILE_NAME, finish_swap, is_swap_interrupted};
 pub use tools::verify::{VerifyFault, VerifyReport, verify_dir};

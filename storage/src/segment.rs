@@ -5,7 +5,7 @@
 //! and is what Kafka would have written.
 
 pub use quorate_format::BLOCK_BYTES;
-pub(crate) use quorate_format::{BLOCK, MARK_SLOTS};
+pub(crate) use quorate_format::{BLOCK_BYTES_U64, RECOVERY_MARKS_PER_SEGMENT};
 use quorate_raft::{Epoch, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
@@ -13,16 +13,16 @@ const _: () = assert!(BLOCK_BYTES == quorate_ring::BUFFER_ALIGNMENT);
 
 /// The number of trailing segments that a running node may modify: the active one and the one being
 /// sealed.
-pub(crate) const UNFINISHED_SEGMENTS: usize = 2;
+pub(crate) const UNSEALED_SEGMENTS_MAX: usize = 2;
 
 /// The file name of a preallocated segment.
-pub(crate) const SPARE_NAME: &str = "segment.spare";
+pub(crate) const SPARE_SEGMENT_FILE_NAME: &str = "segment.spare";
 /// The file name of a segment during preallocation. Recovery deletes it.
-pub(crate) const SPARE_UNFINISHED_NAME: &str = "segment.spare.tmp";
+pub(crate) const SPARE_SEGMENT_TEMP_FILE_NAME: &str = "segment.spare.tmp";
 /// The suffix of temporary files, which are safe to delete.
 pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
 /// The suffix of incomplete snapshots.
-pub(crate) const PART_SUFFIX: &str = ".part";
+pub(crate) const PARTIAL_SNAPSHOT_SUFFIX: &str = ".part";
 
 /// The files that belong to a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,14 +51,14 @@ pub(crate) fn segment_path(dir: &Path, base: Offset, file: SegmentFile) -> PathB
 
 /// Returns the base offset in a segment's file name, and which of its files it is.
 pub(crate) fn parse_segment_name(name: &str) -> Option<(Offset, SegmentFile)> {
-    let (base, extension) = parse_offset_name(name)?;
+    let (base, extension) = parse_offset_and_extension(name)?;
     let mut files = SegmentFile::ALL.into_iter();
     let file = files.find(|file| file.extension() == extension)?;
     Some((base, file))
 }
 
 /// Returns the offset and the extension of a file that is named by an offset.
-fn parse_offset_name(name: &str) -> Option<(Offset, &str)> {
+fn parse_offset_and_extension(name: &str) -> Option<(Offset, &str)> {
     let (digits, extension) = name.split_once('.')?;
     if digits.len() != 20 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
@@ -68,8 +68,8 @@ fn parse_offset_name(name: &str) -> Option<(Offset, &str)> {
 
 /// Returns whether `name` is a Kafka producer snapshot. Kafka writes one whenever it opens a log,
 /// and rebuilds missing ones.
-pub(crate) fn is_kafkas_producers(name: &str) -> bool {
-    parse_offset_name(name).is_some_and(|(_, extension)| extension == "snapshot")
+pub(crate) fn is_kafka_producer_snapshot(name: &str) -> bool {
+    parse_offset_and_extension(name).is_some_and(|(_, extension)| extension == "snapshot")
 }
 
 /// Returns the file name of the snapshot with end offset `end` and last epoch `epoch`.
@@ -107,33 +107,35 @@ pub(crate) fn is_bootstrap_snapshot(name: &str) -> bool {
 }
 
 /// Rounds `position` down to a block boundary.
-pub(crate) fn block_floor(position: u64) -> u64 {
-    position / BLOCK * BLOCK
+pub(crate) fn round_down_to_block(position: u64) -> u64 {
+    position / BLOCK_BYTES_U64 * BLOCK_BYTES_U64
 }
 
 /// Rounds `position` up to a block boundary.
-pub(crate) fn block_ceil(position: u64) -> u64 {
-    position.div_ceil(BLOCK) * BLOCK
+pub(crate) fn round_up_to_block(position: u64) -> u64 {
+    position.div_ceil(BLOCK_BYTES_U64) * BLOCK_BYTES_U64
 }
 
 /// Layout of an active segment's file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Layout {
+pub(crate) struct SegmentLayout {
     file_bytes: u64,
 }
 
-impl Layout {
+impl SegmentLayout {
     /// Returns the layout with room for `data_bytes` of batches (rounded down to blocks, at least
     /// one).
-    pub(crate) fn for_data(data_bytes: u64) -> Self {
+    pub(crate) fn with_data_capacity(data_bytes: u64) -> Self {
         Self {
-            file_bytes: block_floor(data_bytes).max(BLOCK) + MARK_SLOTS * BLOCK,
+            file_bytes: round_down_to_block(data_bytes).max(BLOCK_BYTES_U64)
+                + RECOVERY_MARKS_PER_SEGMENT * BLOCK_BYTES_U64,
         }
     }
 
     /// Returns the layout of a file of this length, if an active segment can be that long.
-    pub(crate) fn of_file(file_bytes: u64) -> Option<Self> {
-        let fits = file_bytes.is_multiple_of(BLOCK) && file_bytes > MARK_SLOTS * BLOCK;
+    pub(crate) fn from_file_length(file_bytes: u64) -> Option<Self> {
+        let fits = file_bytes.is_multiple_of(BLOCK_BYTES_U64)
+            && file_bytes > RECOVERY_MARKS_PER_SEGMENT * BLOCK_BYTES_U64;
         fits.then_some(Self { file_bytes })
     }
 
@@ -144,20 +146,20 @@ impl Layout {
 
     /// Returns the segment's capacity for batches in bytes. The recovery metadata starts at this
     /// position.
-    pub(crate) fn data_bytes(self) -> u64 {
-        self.data_bytes_before(MARK_SLOTS)
+    pub(crate) fn data_capacity_bytes(self) -> u64 {
+        self.capacity_excluding_blocks(RECOVERY_MARKS_PER_SEGMENT)
     }
 
     /// Returns the segment's capacity for batches if its last `slots` blocks hold recovery
     /// metadata.
-    pub(crate) fn data_bytes_before(self, slots: u64) -> u64 {
-        self.file_bytes - slots * BLOCK
+    pub(crate) fn capacity_excluding_blocks(self, slots: u64) -> u64 {
+        self.file_bytes - slots * BLOCK_BYTES_U64
     }
 
     /// Returns the file position of the recovery metadata for write number `sequence`. Writes use
     /// the segment's last blocks in rotation.
-    pub(crate) fn mark_position(self, sequence: u64) -> u64 {
-        self.data_bytes() + sequence % MARK_SLOTS * BLOCK
+    pub(crate) fn recovery_mark_position(self, sequence: u64) -> u64 {
+        self.data_capacity_bytes() + sequence % RECOVERY_MARKS_PER_SEGMENT * BLOCK_BYTES_U64
     }
 }
 
@@ -194,12 +196,15 @@ mod tests {
 
     #[test]
     fn recovery_marks_rotate_through_the_last_four_blocks() {
-        let layout = Layout::for_data(10_000);
-        assert_eq!((layout.data_bytes(), layout.file_bytes()), (8192, 24576));
-        assert_eq!(layout.mark_position(4), 8192);
-        assert_eq!(layout.mark_position(7), 20480);
-        assert_eq!(Layout::of_file(24576), Some(layout));
-        assert_eq!(Layout::of_file(16384), None);
-        assert_eq!(Layout::of_file(24000), None);
+        let layout = SegmentLayout::with_data_capacity(10_000);
+        assert_eq!(
+            (layout.data_capacity_bytes(), layout.file_bytes()),
+            (8192, 24576)
+        );
+        assert_eq!(layout.recovery_mark_position(4), 8192);
+        assert_eq!(layout.recovery_mark_position(7), 20480);
+        assert_eq!(SegmentLayout::from_file_length(24576), Some(layout));
+        assert_eq!(SegmentLayout::from_file_length(16384), None);
+        assert_eq!(SegmentLayout::from_file_length(24000), None);
     }
 }

@@ -15,7 +15,7 @@ use quorate_wire::describe_user_scram_credentials::{
     UserName,
 };
 use quorate_wire::update_features::{
-    ACCESS_FEATURE, FeatureUpdate, UpdateFeaturesRequest, UpdateFeaturesResponse,
+    ACLS_IN_LOG_FEATURE, FeatureUpdate, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 use std::cell::Cell;
 
@@ -23,7 +23,7 @@ use std::cell::Cell;
 /// one unknown user instead.
 #[doc(hidden)]
 #[must_use]
-pub fn status_request() -> DescribeUserScramCredentialsRequest {
+pub fn access_storage_request() -> DescribeUserScramCredentialsRequest {
     DescribeUserScramCredentialsRequest {
         users: Some(vec![UserName::default()]),
         wants_status: true,
@@ -35,11 +35,11 @@ pub fn status_request() -> DescribeUserScramCredentialsRequest {
 impl Client {
     /// Returns the leader's access control status, or the default if the leader is too old or has
     /// security disabled.
-    pub async fn access_status(
+    pub async fn access_storage_status(
         &mut self,
         request: DescribeUserScramCredentialsRequest,
     ) -> Result<AccessStatus, ClientError> {
-        let status = at_leader!(self, |session| session.access_status(&request));
+        let status = at_leader!(self, |session| session.access_storage_status(&request));
         match status {
             Err(ClientError::Unsupported { .. }) => Ok(AccessStatus::default()),
             status => status,
@@ -55,44 +55,54 @@ impl Client {
         let tries = Cell::new(0);
         at_leader!(self, |session| async {
             tries.set(tries.get() + 1);
-            let call = session.transport.call(request.clone(), session.limit);
+            let call = session
+                .transport
+                .call(request.clone(), session.response_timeout);
             let response: AlterUserScramCredentialsResponse = call.await?;
             for user in response.results {
                 if user.error_code == ErrorCode::RESOURCE_NOT_FOUND {
                     return Ok(tries.get() > 1);
                 }
                 let api = ApiKey::AlterUserScramCredentials;
-                session.check(api, user.error_code, user.error_message)?;
+                session.check_error_code(api, user.error_code, user.error_message)?;
             }
             Ok(true)
         })
     }
 
-    pub async fn add_rules(&mut self, request: CreateAclsRequest) -> Result<(), ClientError> {
+    pub async fn create_acls(&mut self, request: CreateAclsRequest) -> Result<(), ClientError> {
         at_leader!(self, |session| async {
-            let call = session.transport.call(request.clone(), session.limit);
+            let call = session
+                .transport
+                .call(request.clone(), session.response_timeout);
             let response: CreateAclsResponse = call.await?;
             (response.results.into_iter()).try_for_each(|rule| {
-                session.check(ApiKey::CreateAcls, rule.error_code, rule.error_message)
+                session.check_error_code(ApiKey::CreateAcls, rule.error_code, rule.error_message)
             })
         })
     }
 
     /// Deletes ACL rules and returns the index of the first filter that matched nothing. Returns
     /// `None` after a retry, because an earlier attempt may have deleted the rules.
-    pub async fn remove_rules(
+    pub async fn delete_acls(
         &mut self,
         request: DeleteAclsRequest,
     ) -> Result<Option<usize>, ClientError> {
         let tries = Cell::new(0);
         at_leader!(self, |session| async {
             tries.set(tries.get() + 1);
-            let call = session.transport.call(request.clone(), session.limit);
+            let call = session
+                .transport
+                .call(request.clone(), session.response_timeout);
             let response: DeleteAclsResponse = call.await?;
             let results = response.filter_results;
             let unknown = results.iter().position(|it| it.matching_acls.is_empty());
             for filter in results {
-                session.check(ApiKey::DeleteAcls, filter.error_code, filter.error_message)?;
+                session.check_error_code(
+                    ApiKey::DeleteAcls,
+                    filter.error_code,
+                    filter.error_message,
+                )?;
             }
             Ok(unknown.filter(|_| tries.get() == 1))
         })
@@ -100,36 +110,38 @@ impl Client {
 
     /// Asks the leader to import its user and ACL files into the log. The files must match
     /// `checksum`.
-    pub async fn switch_access(&mut self, checksum: i64) -> Result<(), ClientError> {
+    pub async fn import_access_files(&mut self, checksum: i64) -> Result<(), ClientError> {
         let request = UpdateFeaturesRequest {
             feature_updates: vec![FeatureUpdate {
-                feature: format!("{ACCESS_FEATURE}@{checksum}"),
+                feature: format!("{ACLS_IN_LOG_FEATURE}@{checksum}"),
                 max_version_level: 1,
                 ..Default::default()
             }],
             ..Default::default()
         };
         at_leader!(self, |session| async {
-            let call = session.transport.call(request.clone(), session.limit);
+            let call = session
+                .transport
+                .call(request.clone(), session.response_timeout);
             let response: UpdateFeaturesResponse = call.await?;
             let (error, message) = (response.error_code, response.error_message);
-            session.check(ApiKey::UpdateFeatures, error, message)
+            session.check_error_code(ApiKey::UpdateFeatures, error, message)
         })
     }
 }
 
 impl Session {
-    async fn access_status(
+    async fn access_storage_status(
         &mut self,
         request: &DescribeUserScramCredentialsRequest,
     ) -> Result<AccessStatus, ClientError> {
-        let call = self.transport.call(request.clone(), self.limit);
+        let call = self.transport.call(request.clone(), self.response_timeout);
         let mut response: DescribeUserScramCredentialsResponse = call.await?;
         // A node without authentication returns these errors.
         let lacks_users = [ErrorCode::SECURITY_DISABLED, ErrorCode::INVALID_REQUEST];
         if !lacks_users.contains(&response.error_code) {
             let api = ApiKey::DescribeUserScramCredentials;
-            self.check(api, response.error_code, response.error_message)?;
+            self.check_error_code(api, response.error_code, response.error_message)?;
         }
         Ok(response.status.pop().unwrap_or_default())
     }

@@ -1,11 +1,11 @@
 //! Keeps a local copy of the keys with a prefix, by listing and then watching them.
 
 use super::Client;
-use crate::cursor::Cursor;
+use crate::cursor::LogCursor;
 use crate::entries::{Change, Entry, Listing};
 use crate::key_error::KeyError;
-use crate::pipeline::ReadClass;
-use crate::resumable::{Resumable, Retries};
+use crate::pipeline::ReadPriority;
+use crate::resumable::{CancelSafeStepper, FollowRetryState};
 use crate::retry::BACKOFF_MIN;
 use bytes::Bytes;
 use quorate_raft::Offset;
@@ -19,23 +19,23 @@ use tokio::time::sleep;
 #[must_use]
 pub struct FollowedKeys {
     entries: BTreeMap<Bytes, Entry>,
-    has_listed: bool,
-    source: Resumable<Source, Result<Update, KeyError>>,
+    has_initial_listing: bool,
+    update_source: CancelSafeStepper<UpdateSource, Result<KeyUpdate, KeyError>>,
 }
 
 impl Client {
     /// Follows the keys with `prefix`: their current values, and then their changes.
     pub fn follow(&self, prefix: impl AsRef<[u8]>) -> FollowedKeys {
-        let source = Source {
+        let source = UpdateSource {
             client: self.clone(),
             prefix: prefix.as_ref().to_vec(),
-            cursor: None,
-            retries: Retries::default(),
+            watch_cursor: None,
+            retry_state: FollowRetryState::default(),
         };
         FollowedKeys {
             entries: BTreeMap::new(),
-            has_listed: false,
-            source: Resumable::new(source),
+            has_initial_listing: false,
+            update_source: CancelSafeStepper::new(source),
         }
     }
 }
@@ -52,16 +52,16 @@ impl FollowedKeys {
     /// call continues without a gap. An outage is not an error, however long it lasts.
     pub async fn next(&mut self) -> Result<Vec<Change>, KeyError> {
         loop {
-            let step = |mut source: Source| async move {
+            let step = |mut source: UpdateSource| async move {
                 let update = source.next().await;
                 (source, update)
             };
-            let changes = match self.source.resume_or_start(step).await? {
-                Update::Listed(listing) => self.differences(listing),
-                Update::Changed(changes) => changes,
+            let changes = match self.update_source.resume_or_start(step).await? {
+                KeyUpdate::Listed(listing) => self.diff_against_listing(listing),
+                KeyUpdate::Changed(changes) => changes,
             };
-            if !changes.is_empty() || !self.has_listed {
-                self.has_listed = true;
+            if !changes.is_empty() || !self.has_initial_listing {
+                self.has_initial_listing = true;
                 self.apply(&changes);
                 return Ok(changes);
             }
@@ -80,7 +80,7 @@ impl FollowedKeys {
     }
 
     /// Returns the changes that turn the copy into `listing`, in the order of their offsets.
-    fn differences(&self, listing: Listing) -> Vec<Change> {
+    fn diff_against_listing(&self, listing: Listing) -> Vec<Change> {
         let mut changes = Vec::new();
         for key in self.entries.keys() {
             let listed = listing.entries.binary_search_by(|entry| entry.key.cmp(key));
@@ -124,53 +124,57 @@ impl fmt::Debug for FollowedKeys {
     }
 }
 
-enum Update {
+enum KeyUpdate {
     Listed(Listing),
     Changed(Vec<Change>),
 }
 
-struct Source {
+struct UpdateSource {
     client: Client,
     prefix: Vec<u8>,
     /// The position of the watch, or `None` if the keys must be listed.
-    cursor: Option<Cursor>,
-    retries: Retries,
+    watch_cursor: Option<LogCursor>,
+    retry_state: FollowRetryState,
 }
 
-impl Source {
-    async fn next(&mut self) -> Result<Update, KeyError> {
+impl UpdateSource {
+    async fn next(&mut self) -> Result<KeyUpdate, KeyError> {
         loop {
             match self.list_or_watch().await {
                 Ok(update) => {
-                    self.retries.on_success();
+                    self.retry_state.on_success();
                     return Ok(update);
                 }
                 Err(KeyError::ListAgain(_)) => {
-                    self.cursor = None;
+                    self.watch_cursor = None;
                     sleep(BACKOFF_MIN).await;
                 }
                 Err(error) => {
                     let deadline = self.client.connector.options().deadline;
-                    self.retries.back_off(error, deadline).await?;
+                    self.retry_state.back_off(error, deadline).await?;
                     // A quiet watch would not show that a refusal has passed.
-                    if self.retries.is_refused() {
-                        self.cursor = None;
+                    if self.retry_state.is_being_rejected() {
+                        self.watch_cursor = None;
                     }
                 }
             }
         }
     }
 
-    async fn list_or_watch(&mut self) -> Result<Update, KeyError> {
-        if let Some(cursor) = &mut self.cursor {
+    async fn list_or_watch(&mut self) -> Result<KeyUpdate, KeyError> {
+        if let Some(cursor) = &mut self.watch_cursor {
             let changes = poll_fn(|cx| cursor.poll_changes(cx, &self.client.connector)).await?;
-            return Ok(Update::Changed(changes));
+            return Ok(KeyUpdate::Changed(changes));
         }
         let listing = self
             .client
-            .list_once(&self.prefix, ReadClass::Urgent)
+            .list_once(&self.prefix, ReadPriority::Urgent)
             .await?;
-        self.cursor = Some(Cursor::of_keys(&self.prefix, listing.end, Offset(0)));
-        Ok(Update::Listed(listing))
+        self.watch_cursor = Some(LogCursor::for_key_prefix(
+            &self.prefix,
+            listing.end,
+            Offset(0),
+        ));
+        Ok(KeyUpdate::Listed(listing))
     }
 }

@@ -66,8 +66,9 @@ impl Session {
     /// Returns all group names, plus an empty name that serves to detect a non-leader.
     async fn group_names(&mut self) -> Result<Vec<String>, ClientError> {
         let request = ListGroupsRequest::default();
-        let listed: ListGroupsResponse = self.transport.call(request, self.limit).await?;
-        self.check_coordinator(ApiKey::ListGroups, listed.error_code)?;
+        let listed: ListGroupsResponse =
+            self.transport.call(request, self.response_timeout).await?;
+        self.check_coordinator_error(ApiKey::ListGroups, listed.error_code)?;
         // A follower returns an empty list. Querying the empty name forces it to return an error.
         let names = listed.groups.into_iter().map(|group| group.group_id);
         Ok(names.chain([String::new()]).collect())
@@ -87,10 +88,11 @@ impl Session {
                 groups: names.to_vec(),
                 ..Default::default()
             };
-            let response: DescribeGroupsResponse = self.transport.call(request, self.limit).await?;
+            let response: DescribeGroupsResponse =
+                self.transport.call(request, self.response_timeout).await?;
             for group in response.groups {
                 if group.group_state != "Dead" {
-                    self.check_coordinator(ApiKey::DescribeGroups, group.error_code)?;
+                    self.check_coordinator_error(ApiKey::DescribeGroups, group.error_code)?;
                     groups.push(group);
                 }
             }
@@ -111,22 +113,24 @@ impl Session {
             }],
             ..Default::default()
         };
-        let response: OffsetCommitResponse = self.transport.call(request, self.limit).await?;
+        let response: OffsetCommitResponse =
+            self.transport.call(request, self.response_timeout).await?;
         let result = response
             .topics
             .first()
             .and_then(|topic| topic.partitions.first());
-        let result = result.ok_or_else(|| self.incomplete(ApiKey::OffsetCommit))?;
-        self.check_coordinator(ApiKey::OffsetCommit, result.error_code)
+        let result = result.ok_or_else(|| self.incomplete_response_error(ApiKey::OffsetCommit))?;
+        self.check_coordinator_error(ApiKey::OffsetCommit, result.error_code)
     }
 
     async fn delete_group(&mut self, group: &str) -> Result<(), ClientError> {
         let groups_names = vec![group.to_owned()];
         let request = DeleteGroupsRequest { groups_names };
-        let response: DeleteGroupsResponse = self.transport.call(request, self.limit).await?;
+        let response: DeleteGroupsResponse =
+            self.transport.call(request, self.response_timeout).await?;
         let result = response.results.first();
-        let result = result.ok_or_else(|| self.incomplete(ApiKey::DeleteGroups))?;
-        self.check_coordinator(ApiKey::DeleteGroups, result.error_code)
+        let result = result.ok_or_else(|| self.incomplete_response_error(ApiKey::DeleteGroups))?;
+        self.check_coordinator_error(ApiKey::DeleteGroups, result.error_code)
     }
 
     async fn committed_offsets(
@@ -144,9 +148,10 @@ impl Session {
                 groups: groups.collect(),
                 ..Default::default()
             };
-            let fetched: OffsetFetchResponse = self.transport.call(request, self.limit).await?;
+            let fetched: OffsetFetchResponse =
+                self.transport.call(request, self.response_timeout).await?;
             for group in fetched.groups {
-                self.check_coordinator(ApiKey::OffsetFetch, group.error_code)?;
+                self.check_coordinator_error(ApiKey::OffsetFetch, group.error_code)?;
                 let partitions = group.topics.into_iter().flat_map(|topic| topic.partitions);
                 committed.extend(partitions.map(|one| (group.group_id.clone(), one)));
             }
@@ -156,13 +161,13 @@ impl Session {
 
     /// Checks an error code. The leader is the group coordinator, so coordinator errors trigger
     /// leader discovery.
-    fn check_coordinator(&self, api: ApiKey, error: ErrorCode) -> Result<(), ClientError> {
+    fn check_coordinator_error(&self, api: ApiKey, error: ErrorCode) -> Result<(), ClientError> {
         let error = match error {
             ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {
                 ErrorCode::NOT_LEADER_OR_FOLLOWER
             }
             other => other,
         };
-        self.check(api, error, None)
+        self.check_error_code(api, error, None)
     }
 }

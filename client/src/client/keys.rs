@@ -2,9 +2,9 @@
 
 use super::Client;
 use crate::appender::Appender;
-use crate::entries::{Lookup, TOO_LARGE, Write};
+use crate::entries::{Lookup, WRITE_TOO_LARGE_ERROR, Write};
 use crate::key_error::KeyError;
-use crate::pipeline::{Append, Class, ReadClass};
+use crate::pipeline::{Append, ReadPriority, WriteClass};
 use bytes::Bytes;
 use quorate_format::BATCH_BYTES_MAX;
 use quorate_raft::Offset;
@@ -22,11 +22,11 @@ impl Client {
     /// # Errors
     /// Only [`KeyError::Unknown`] leaves open whether the batch is stored.
     pub async fn append(&self, batch: Bytes) -> Result<Offset, KeyError> {
-        let (append, has_conditions) = Append::of_batch(batch)?;
+        let (append, has_conditions) = Append::from_batch(batch)?;
         let class = if has_conditions {
-            Class::Keyed
+            WriteClass::Keyed
         } else {
-            Class::Ordered
+            WriteClass::Ordered
         };
         self.pipelines.write(class, append, Instant::now())?.await
     }
@@ -43,26 +43,28 @@ impl Client {
     /// [`KeyError::ConditionFailed`] identifies the failed write and the key's actual offset. See
     /// also [`Self::append`].
     pub async fn write(&self, writes: &[Write]) -> Result<Offset, KeyError> {
-        self.write_with(writes.iter().map(Write::size).sum(), || {
-            Append::of_writes(writes)
+        self.encode_and_write(writes.iter().map(Write::size).sum(), || {
+            Append::from_writes(writes)
         })
         .await
     }
 
     /// Stores the batch that `encode` returns, once there is memory for its `size` bytes.
-    async fn write_with(
+    async fn encode_and_write(
         &self,
         size: usize,
         encode: impl FnOnce() -> Result<Append, KeyError>,
     ) -> Result<Offset, KeyError> {
         if size > BATCH_BYTES_MAX {
-            return Err(TOO_LARGE);
+            return Err(WRITE_TOO_LARGE_ERROR);
         }
         let began = Instant::now();
-        let reserved = self.pipelines.reserve(size).await?;
+        let reserved = self.pipelines.reserve_encoding_memory(size).await?;
         let mut append = encode()?;
-        append.reserved = Some(reserved);
-        self.pipelines.write(Class::Keyed, append, began)?.await
+        append.memory_permit = Some(reserved);
+        self.pipelines
+            .write(WriteClass::Keyed, append, began)?
+            .await
     }
 
     /// Sets the value of a key, without a condition.
@@ -77,7 +79,8 @@ impl Client {
         let key = key.as_ref();
         let value = value.as_ref();
         let size = key.len() + value.len();
-        self.write_with(size, || Append::of_put(key, value)).await
+        self.encode_and_write(size, || Append::from_put(key, value))
+            .await
     }
 
     /// Deletes a key unconditionally. Succeeds even if the key does not exist.
@@ -94,6 +97,10 @@ impl Client {
     /// Fails if the quorum lacks `conditions=on`, or no leader responds before the deadline.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Lookup, KeyError> {
         let key = key.as_ref();
-        Ok(self.pipelines.lookup(ReadClass::Ordinary, key).await?.0)
+        Ok(self
+            .pipelines
+            .lookup_key(ReadPriority::Ordinary, key)
+            .await?
+            .0)
     }
 }

@@ -4,20 +4,20 @@
 //! prioritize commits.
 
 use super::Client;
-use crate::cursor::Cursor;
+use crate::cursor::LogCursor;
 use crate::entries::{Change, Entry, Listing};
 use crate::key_error::KeyError;
-use crate::pipeline::ReadClass;
+use crate::pipeline::ReadPriority;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 
 /// The time for which the leader may filter records for one Fetch, while other reads wait behind
 /// it.
-const SCAN_MS: i32 = 100;
+const FILTER_SCAN_MS_MAX: i32 = 100;
 
 /// Maximum number of attempts at a listing, which restarts if the leader changes or tombstones
 /// expire.
-const LISTS_MAX: usize = 10;
+const LIST_ATTEMPTS_MAX: usize = 10;
 
 impl Client {
     /// Returns all entries whose key starts with `prefix`. The result reflects all writes
@@ -26,33 +26,38 @@ impl Client {
     /// # Errors
     /// See [`Self::get`].
     pub async fn list(&self, prefix: impl AsRef<[u8]>) -> Result<Listing, KeyError> {
-        for _ in 1..LISTS_MAX {
-            match self.list_once(prefix.as_ref(), ReadClass::Ordinary).await {
+        for _ in 1..LIST_ATTEMPTS_MAX {
+            match self
+                .list_once(prefix.as_ref(), ReadPriority::Ordinary)
+                .await
+            {
                 Err(KeyError::ListAgain(_)) => {}
                 listed => return listed,
             }
         }
-        self.list_once(prefix.as_ref(), ReadClass::Ordinary).await
+        self.list_once(prefix.as_ref(), ReadPriority::Ordinary)
+            .await
     }
 
     /// Lists without starting again. An urgent list fetches on a connection of its own.
     pub(super) async fn list_once(
         &self,
         prefix: &[u8],
-        class: ReadClass,
+        class: ReadPriority,
     ) -> Result<Listing, KeyError> {
         let mut log = self.pipelines.log_offsets(class).await?;
-        let mut cursor = Cursor::of_keys(prefix, log.earliest, log.tombstones_from);
-        cursor.next.max_wait_ms = SCAN_MS;
+        let mut cursor = LogCursor::for_key_prefix(prefix, log.earliest, log.tombstones_from);
+        cursor.next_fetch.max_wait_ms = FILTER_SCAN_MS_MAX;
         let mut entries = BTreeMap::new();
-        cursor.next.filter.skips_replaced = true;
+        cursor.next_fetch.filter.skips_replaced = true;
         loop {
-            cursor.next.filter.wanted_end = log.latest;
+            cursor.next_fetch.filter.wanted_end = log.latest;
             while !cursor.needs_fetch() || cursor.position() < log.latest {
-                if let ReadClass::Urgent = class {
-                    poll_fn(|cx| cursor.poll_fill(cx, &self.connector)).await?;
+                if let ReadPriority::Urgent = class {
+                    poll_fn(|cx| cursor.poll_fetch(cx, &self.connector)).await?;
                 } else if cursor.needs_fetch() {
-                    cursor.fill(self.pipelines.fetch(cursor.next.clone()).await)?;
+                    cursor
+                        .on_fetch_result(self.pipelines.fetch(cursor.next_fetch.clone()).await)?;
                 }
                 for Change { key, value, offset } in cursor.decode_changes()? {
                     match value {
@@ -63,7 +68,7 @@ impl Client {
             }
             let end = cursor.position().max(log.end);
             let epoch = log.leader_epoch;
-            log = self.pipelines.log_offsets(ReadClass::Urgent).await?;
+            log = self.pipelines.log_offsets(ReadPriority::Urgent).await?;
             // Another leader may have served another snapshot.
             if log.leader_epoch != epoch {
                 return Err(KeyError::ListAgain(end));
@@ -71,7 +76,7 @@ impl Client {
             // Values overwritten after `end` may be missing, because the first round skips them and
             // a newer snapshot drops them. Later rounds skip nothing, so steady writes cannot
             // prolong them.
-            let has_skipped = std::mem::take(&mut cursor.next.filter.skips_replaced);
+            let has_skipped = std::mem::take(&mut cursor.next_fetch.filter.skips_replaced);
             if log.snapshot_end <= end && (!has_skipped || log.latest <= end) {
                 return Ok(Listing {
                     entries: entries.into_values().collect(),

@@ -53,11 +53,11 @@ impl Client {
     /// # Errors
     /// See [`Self::get`].
     pub async fn lock_owner(&self, name: impl AsRef<[u8]>) -> Result<Option<LockOwner>, KeyError> {
-        self.follow_lock_owner(name).current().await
+        self.follow_lock_owner(name).current_owner().await
     }
 
     /// Follows the owner of the lock `name`, without contending for it.
     pub fn follow_lock_owner(&self, name: impl AsRef<[u8]>) -> LockOwners {
-        self.locks.owners(name.as_ref())
+        self.locks.follow_owners(name.as_ref())
     }
 }

@@ -43,10 +43,12 @@ impl Session {
             }],
             ..Default::default()
         };
-        let response: DescribeConfigsResponse = self.transport.call(request, self.limit).await?;
+        let response: DescribeConfigsResponse =
+            self.transport.call(request, self.response_timeout).await?;
         let result = response.results.into_iter().next();
-        let result = result.ok_or_else(|| self.incomplete(ApiKey::DescribeConfigs))?;
-        self.check(
+        let result =
+            result.ok_or_else(|| self.incomplete_response_error(ApiKey::DescribeConfigs))?;
+        self.check_error_code(
             ApiKey::DescribeConfigs,
             result.error_code,
             result.error_message,
@@ -78,10 +80,10 @@ impl Session {
             validate_only: false,
         };
         let response: IncrementalAlterConfigsResponse =
-            self.transport.call(request, self.limit).await?;
+            self.transport.call(request, self.response_timeout).await?;
         let api = ApiKey::IncrementalAlterConfigs;
         let result = response.responses.into_iter().next();
-        let result = result.ok_or_else(|| self.incomplete(api))?;
-        self.check(api, result.error_code, result.error_message)
+        let result = result.ok_or_else(|| self.incomplete_response_error(api))?;
+        self.check_error_code(api, result.error_code, result.error_message)
     }
 }

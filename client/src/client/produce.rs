@@ -3,7 +3,7 @@
 use super::Client;
 use crate::error::ClientError;
 use crate::outcomes::ProduceAck;
-use crate::producer::{Producer, numbers_for};
+use crate::producer::{Producer, assign_producer_sequences};
 use crate::retry::Retry;
 use crate::session::Session;
 use bytes::Bytes;
@@ -43,26 +43,32 @@ impl Client {
     ) -> Result<(), ClientError> {
         self.connector.require_client_listener(ApiKey::Produce)?;
         let in_flight_max = self.connector.options().batches_in_flight_max.max(1);
-        let mut production = Production {
+        let mut production = ProduceManyCall {
             batches,
-            open: VecDeque::new(),
+            unacked_batches: VecDeque::new(),
             in_flight_max,
         };
         production.assign_sequences(&mut self.producers, (0..batches.len()).collect());
         let began = Instant::now();
-        while !production.open.is_empty() {
-            let open_before = production.open.len();
-            let outcome = at_leader!(self, |session| production.send(session, &mut on_ack));
+        while !production.unacked_batches.is_empty() {
+            let open_before = production.unacked_batches.len();
+            let outcome = at_leader!(self, |session| production
+                .send_unacked_batches(session, &mut on_ack));
             match outcome {
                 Ok(()) => {
-                    let refused = production.open.iter().map(|batch| batch.index).collect();
+                    let refused = production
+                        .unacked_batches
+                        .iter()
+                        .map(|batch| batch.index)
+                        .collect();
                     production.assign_sequences(&mut self.producers, refused);
                 }
                 // The deadline limits time without progress, so progress restarts it.
-                Err(ClientError::GaveUp { .. }) if production.open.len() < open_before => {}
+                Err(ClientError::GaveUp { .. })
+                    if production.unacked_batches.len() < open_before => {}
                 Err(error)
-                    if production.is_in_doubt()
-                        && (error.is_denial() || error.is_forgotten_producer()) =>
+                    if production.has_unknown_outcome()
+                        && (error.is_rejected_before_append() || error.is_unknown_producer()) =>
                 {
                     let after = began.elapsed();
                     let last = Box::new(error);
@@ -76,60 +82,62 @@ impl Client {
 }
 
 /// A batch that is not acknowledged yet.
-struct OpenBatch {
+struct UnackedBatch {
     index: usize,
     producer: Producer,
     /// An offset that was committed before the first attempt, or `None` before that attempt.
-    committed_before_send: Option<Offset>,
+    commit_offset_before_send: Option<Offset>,
     /// Whether an attempt has ended without a result.
-    is_in_doubt: bool,
+    is_outcome_unknown: bool,
 }
 
 /// The state of one call of [`Client::produce_many`].
-struct Production<'a> {
+struct ProduceManyCall<'a> {
     batches: &'a [Bytes],
-    open: VecDeque<OpenBatch>,
+    unacked_batches: VecDeque<UnackedBatch>,
     in_flight_max: usize,
 }
 
-impl Production<'_> {
+impl ProduceManyCall<'_> {
     /// Starts new sequences for the batches with these indexes, none of which may be in doubt.
     fn assign_sequences(&mut self, producers: &mut Vec<Producer>, indexes: Vec<usize>) {
         let batches = indexes.iter().map(|index| &self.batches[*index]);
-        let numbers = numbers_for(producers, batches, self.in_flight_max);
+        let numbers = assign_producer_sequences(producers, batches, self.in_flight_max);
         let open = indexes
             .into_iter()
             .zip(numbers)
-            .map(|(index, producer)| OpenBatch {
+            .map(|(index, producer)| UnackedBatch {
                 index,
                 producer,
-                committed_before_send: None,
-                is_in_doubt: false,
+                commit_offset_before_send: None,
+                is_outcome_unknown: false,
             });
-        self.open = open.collect();
+        self.unacked_batches = open.collect();
     }
 
-    fn is_in_doubt(&self) -> bool {
-        self.open.iter().any(|batch| batch.is_in_doubt)
+    fn has_unknown_outcome(&self) -> bool {
+        self.unacked_batches
+            .iter()
+            .any(|batch| batch.is_outcome_unknown)
     }
 
     /// Sends the open batches. Any that remain open after a success need new sequences, because the
     /// leader has forgotten their producers.
-    async fn send(
+    async fn send_unacked_batches(
         &mut self,
         session: &mut Session,
         on_ack: &mut impl FnMut(usize, ProduceAck),
     ) -> Result<(), ClientError> {
-        let result = self.exchange(session, on_ack).await;
+        let result = self.send_and_await_acks(session, on_ack).await;
         if result.as_ref().is_err_and(ClientError::is_retriable) {
-            for batch in &mut self.open {
-                batch.is_in_doubt = batch.committed_before_send.is_some();
+            for batch in &mut self.unacked_batches {
+                batch.is_outcome_unknown = batch.commit_offset_before_send.is_some();
             }
         }
         result
     }
 
-    async fn exchange(
+    async fn send_and_await_acks(
         &mut self,
         session: &mut Session,
         on_ack: &mut impl FnMut(usize, ProduceAck),
@@ -138,10 +146,12 @@ impl Production<'_> {
         let mut sent = 0;
         let mut refused = 0;
         loop {
-            while refused == 0 && sent < self.open.len().min(self.in_flight_max) {
-                let batch = &mut self.open[sent];
-                let floor = *batch.committed_before_send.get_or_insert(session.committed);
-                let floor = session.checks_floors().then_some(floor);
+            while refused == 0 && sent < self.unacked_batches.len().min(self.in_flight_max) {
+                let batch = &mut self.unacked_batches[sent];
+                let floor = *batch
+                    .commit_offset_before_send
+                    .get_or_insert(session.committed_offset);
+                let floor = session.supports_dedup_floor().then_some(floor);
                 session.queue_append(
                     batch
                         .producer
@@ -152,14 +162,16 @@ impl Production<'_> {
             if sent == refused {
                 return Ok(());
             }
-            let response = session.response(Duration::ZERO).await?;
-            match session.produce_ack(response) {
+            let response = session.await_response(Duration::ZERO).await?;
+            match session.parse_produce_response(response) {
                 Ok(ack) => {
-                    on_ack(self.open[refused].index, ack);
-                    self.open.remove(refused);
+                    on_ack(self.unacked_batches[refused].index, ack);
+                    self.unacked_batches.remove(refused);
                     sent -= 1;
                 }
-                Err(error) if error.is_forgotten_producer() && !self.is_in_doubt() => refused += 1,
+                Err(error) if error.is_unknown_producer() && !self.has_unknown_outcome() => {
+                    refused += 1
+                }
                 Err(error) if refused > 0 && error.is_definite_refusal() => refused += 1,
                 Err(error) => return Err(error),
             }

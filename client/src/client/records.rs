@@ -3,7 +3,7 @@
 use super::Client;
 use super::buffered::Buffered;
 use crate::connector::Connector;
-use crate::cursor::Cursor;
+use crate::cursor::LogCursor;
 use crate::key_error::KeyError;
 use crate::outcomes::OffsetSpec;
 use bytes::Bytes;
@@ -52,7 +52,7 @@ pub struct LogRecord {
 }
 
 impl LogRecord {
-    fn of(record: &Record) -> Self {
+    fn from_record(record: &Record) -> Self {
         let copy = Bytes::copy_from_slice;
         let headers = record
             .headers
@@ -75,8 +75,8 @@ impl LogRecord {
 /// example if retention has removed the next record.
 pub struct Records {
     connector: Arc<Connector>,
-    cursor: Cursor,
-    decoded: Buffered<LogRecord>,
+    cursor: LogCursor,
+    decoded_records: Buffered<LogRecord>,
 }
 
 impl Client {
@@ -87,14 +87,14 @@ impl Client {
     pub async fn records(&self, start: impl Into<Start>) -> Result<Records, KeyError> {
         self.connector.require_client_listener(ApiKey::Fetch)?;
         let from = match start.into() {
-            Start::Earliest => self.pipelines.offset(OffsetSpec::Earliest).await?,
-            Start::Latest => self.pipelines.offset(OffsetSpec::Latest).await?,
+            Start::Earliest => self.pipelines.list_offset(OffsetSpec::Earliest).await?,
+            Start::Latest => self.pipelines.list_offset(OffsetSpec::Latest).await?,
             Start::At(offset) => offset,
         };
         Ok(Records {
             connector: Arc::clone(&self.connector),
-            cursor: Cursor::new(from),
-            decoded: Buffered::new(),
+            cursor: LogCursor::new(from),
+            decoded_records: Buffered::new(),
         })
     }
 }
@@ -103,7 +103,7 @@ impl Records {
     /// Returns the offset from which a new stream can resume without missing or repeating a record.
     #[must_use]
     pub fn position(&self) -> Offset {
-        let next = self.decoded.peek();
+        let next = self.decoded_records.peek();
         next.map_or(self.cursor.position(), |record| record.offset)
     }
 
@@ -120,18 +120,20 @@ impl Stream for Records {
         let Self {
             connector,
             cursor,
-            decoded,
+            decoded_records,
         } = &mut *self;
-        decoded.poll_next(|| {
-            ready!(cursor.poll_fill(cx, connector))?;
-            Poll::Ready(Ok(cursor.decode(|record| Some(LogRecord::of(record)))?))
+        decoded_records.poll_next(|| {
+            ready!(cursor.poll_fetch(cx, connector))?;
+            Poll::Ready(Ok(
+                cursor.decode(|record| Some(LogRecord::from_record(record)))?
+            ))
         })
     }
 }
 
 impl FusedStream for Records {
     fn is_terminated(&self) -> bool {
-        self.decoded.has_ended()
+        self.decoded_records.has_ended()
     }
 }
 

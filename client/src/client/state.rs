@@ -5,7 +5,9 @@ use crate::session::Session;
 use crate::{Client, ClientError};
 use bytes::Bytes;
 use quorate_wire::ApiKey;
-use quorate_wire::ask_state::{AskStateRequest, AskStateResponse, NO_NODE, UNKNOWN_SENDER};
+use quorate_wire::ask_state::{
+    AskStateRequest, AskStateResponse, NO_NODE_ID, UNKNOWN_SENDER_MESSAGE,
+};
 use std::time::Duration;
 
 impl Client {
@@ -15,24 +17,27 @@ impl Client {
     /// # Errors
     /// Fails if no leader responds before the deadline.
     #[doc(hidden)]
-    pub async fn ask_state(&mut self, request: &[u8]) -> Result<Option<Bytes>, ClientError> {
-        at_leader!(self, |session| session.ask_state(request))
+    pub async fn query_state_machine(
+        &mut self,
+        request: &[u8],
+    ) -> Result<Option<Bytes>, ClientError> {
+        at_leader!(self, |session| session.query_state_machine(request))
     }
 }
 
 impl Session {
-    async fn ask_state(&mut self, request: &[u8]) -> Result<Option<Bytes>, ClientError> {
+    async fn query_state_machine(&mut self, request: &[u8]) -> Result<Option<Bytes>, ClientError> {
         let request = AskStateRequest {
             epoch: self.quorum_info().await?.leader_epoch,
-            node_id: NO_NODE,
+            node_id: NO_NODE_ID,
             start: 0,
             request: Some(Bytes::copy_from_slice(request)),
         };
-        let response: AskStateResponse = self.read(request, Duration::ZERO).await?;
-        if response.error_message.as_deref() == Some(UNKNOWN_SENDER) {
+        let response: AskStateResponse = self.send_read_request(request, Duration::ZERO).await?;
+        if response.error_message.as_deref() == Some(UNKNOWN_SENDER_MESSAGE) {
             return Ok(None);
         }
-        self.check(
+        self.check_error_code(
             ApiKey::AskState,
             response.error_code,
             response.error_message,

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// Margin by which the server-side timeout is shorter than the client's, so that the response
 /// arrives in time.
-const MARGIN: Duration = Duration::from_millis(500);
+const SERVER_TIMEOUT_MARGIN: Duration = Duration::from_millis(500);
 
 impl Client {
     /// Returns the leader's view of the quorum.
@@ -40,9 +40,13 @@ impl Client {
         if info.voters.iter().any(|voter| voter.id == id) {
             let message = "cannot add the node, because it is a voter already. To replace its data \
                            directory, remove it first";
-            return Err(self.refuse(ApiKey::AddRaftVoter, ErrorCode::DUPLICATE_VOTER, message));
+            return Err(self.rejection_error(
+                ApiKey::AddRaftVoter,
+                ErrorCode::DUPLICATE_VOTER,
+                message,
+            ));
         }
-        let added = at_leader!(self, |session| session.add_observer(id));
+        let added = at_leader!(self, |session| session.promote_observer(id));
         // The leader may have another reason for its refusal.
         if let Err(error) = &added
             && error.error_code() == Some(ErrorCode::INVALID_REQUEST)
@@ -50,10 +54,14 @@ impl Client {
         {
             let message = "the node does not fetch from the leader. Start it first, with the \
                            cluster id of this quorum";
-            return Err(self.refuse(ApiKey::AddRaftVoter, ErrorCode::VOTER_NOT_FOUND, message));
+            return Err(self.rejection_error(
+                ApiKey::AddRaftVoter,
+                ErrorCode::VOTER_NOT_FOUND,
+                message,
+            ));
         }
         // An earlier attempt may have succeeded although its response was lost.
-        done_before(added, ErrorCode::DUPLICATE_VOTER)
+        ignore_error_code(added, ErrorCode::DUPLICATE_VOTER)
     }
 
     /// Demotes a voter to observer and waits for the commit.
@@ -64,11 +72,15 @@ impl Client {
         let info = self.quorum_info().await?;
         let Some(voter) = info.voters.iter().find(|voter| voter.id == id) else {
             let message = "the node is not a voter";
-            return Err(self.refuse(ApiKey::RemoveRaftVoter, ErrorCode::VOTER_NOT_FOUND, message));
+            return Err(self.rejection_error(
+                ApiKey::RemoveRaftVoter,
+                ErrorCode::VOTER_NOT_FOUND,
+                message,
+            ));
         };
         let directory_id = voter.directory_id;
         let removed = at_leader!(self, |session| session.remove_voter(id, directory_id));
-        done_before(removed, ErrorCode::VOTER_NOT_FOUND)
+        ignore_error_code(removed, ErrorCode::VOTER_NOT_FOUND)
     }
 
     /// Moves the voters from the configuration into the log (kraft.version 1), so that they can
@@ -101,7 +113,7 @@ impl Client {
         at_leader!(self, |session| session.confirm_leader())
     }
 
-    fn refuse(&self, api: ApiKey, error: ErrorCode, message: &str) -> ClientError {
+    fn rejection_error(&self, api: ApiKey, error: ErrorCode, message: &str) -> ClientError {
         ClientError::Server {
             address: self.connector.discovery.likely_leader(),
             api,
@@ -111,7 +123,7 @@ impl Client {
     }
 }
 
-fn done_before(done: Result<(), ClientError>, code: ErrorCode) -> Result<(), ClientError> {
+fn ignore_error_code(done: Result<(), ClientError>, code: ErrorCode) -> Result<(), ClientError> {
     match done {
         Err(error) if error.error_code() == Some(code) => Ok(()),
         other => other,
@@ -119,8 +131,8 @@ fn done_before(done: Result<(), ClientError>, code: ErrorCode) -> Result<(), Cli
 }
 
 impl Session {
-    fn patience_ms(&self) -> i32 {
-        let patience = self.limit.saturating_sub(MARGIN);
+    fn server_timeout_ms(&self) -> i32 {
+        let patience = self.response_timeout.saturating_sub(SERVER_TIMEOUT_MARGIN);
         i32::try_from(patience.as_millis()).unwrap_or(i32::MAX)
     }
 
@@ -128,30 +140,31 @@ impl Session {
         let response = self.describe_quorum().await?;
         let topic = response.topics.first();
         let partition = topic.and_then(|topic| topic.partitions.first());
-        let partition = partition.ok_or_else(|| self.incomplete(ApiKey::DescribeQuorum))?;
-        Ok(QuorumInfo::of(partition))
+        let partition =
+            partition.ok_or_else(|| self.incomplete_response_error(ApiKey::DescribeQuorum))?;
+        Ok(QuorumInfo::from_response(partition))
     }
 
     async fn confirm_leader(&mut self) -> Result<(), ClientError> {
         let api = ApiKey::ListPartitionReassignments;
-        if !self.transport.serves(api) {
+        if !self.transport.supports_api(api) {
             return Ok(());
         }
         let request = ListPartitionReassignmentsRequest::default();
         let response: ListPartitionReassignmentsResponse =
-            self.read(request, Duration::ZERO).await?;
-        self.check(api, response.error_code, response.error_message)?;
+            self.send_read_request(request, Duration::ZERO).await?;
+        self.check_error_code(api, response.error_code, response.error_message)?;
         // A node that has stopped leading responds without asking a majority.
-        if self.quorum_info().await?.leader_id == self.successor.leader_id() {
+        if self.quorum_info().await?.leader_id == self.new_leader_detector.leader_id() {
             Ok(())
         } else {
-            self.check(api, ErrorCode::NOT_CONTROLLER, None)
+            self.check_error_code(api, ErrorCode::NOT_CONTROLLER, None)
         }
     }
 
     /// Promotes observer `id` to voter. If the leader knows several data directories for that id,
     /// uses the one that fetched most recently.
-    async fn add_observer(&mut self, id: NodeId) -> Result<(), ClientError> {
+    async fn promote_observer(&mut self, id: NodeId) -> Result<(), ClientError> {
         let info = self.quorum_info().await?;
         let known = info.observers.iter().filter(|observer| observer.id == id);
         let newest = known.max_by_key(|observer| observer.last_fetch_ms);
@@ -167,17 +180,18 @@ impl Session {
         let request = AddRaftVoterRequest {
             sender: Vec::new(),
             cluster_id: None,
-            timeout_ms: self.patience_ms(),
+            timeout_ms: self.server_timeout_ms(),
             voter_id,
             voter_directory_id,
             // The leader knows them from the node itself.
             listeners: Vec::new(),
             ack_when_committed: true,
         };
-        let response: AddRaftVoterResponse = self.transport.call(request, self.limit).await?;
+        let response: AddRaftVoterResponse =
+            self.transport.call(request, self.response_timeout).await?;
         let error = response.error_code;
         let message = response.error_message;
-        self.check(ApiKey::AddRaftVoter, error, message)
+        self.check_error_code(ApiKey::AddRaftVoter, error, message)
     }
 
     async fn remove_voter(
@@ -192,11 +206,11 @@ impl Session {
             voter_directory_id,
         };
         // The leader may transfer leadership first, which requires an election.
-        let limit = self.limit.max(Duration::from_secs(12));
+        let limit = self.response_timeout.max(Duration::from_secs(12));
         let response: RemoveRaftVoterResponse = self.transport.call(request, limit).await?;
         let error = response.error_code;
         let message = response.error_message;
-        self.check(ApiKey::RemoveRaftVoter, error, message)
+        self.check_error_code(ApiKey::RemoveRaftVoter, error, message)
     }
 
     async fn upgrade_voters(&mut self) -> Result<(), ClientError> {
@@ -206,14 +220,15 @@ impl Session {
             ..Default::default()
         };
         let request = UpdateFeaturesRequest {
-            timeout_ms: self.patience_ms(),
+            timeout_ms: self.server_timeout_ms(),
             feature_updates: vec![update],
             validate_only: false,
         };
-        let response: UpdateFeaturesResponse = self.transport.call(request, self.limit).await?;
+        let response: UpdateFeaturesResponse =
+            self.transport.call(request, self.response_timeout).await?;
         let error = response.error_code;
         let message = response.error_message;
-        self.check(ApiKey::UpdateFeatures, error, message)
+        self.check_error_code(ApiKey::UpdateFeatures, error, message)
     }
 
     async fn reassign_voters(&mut self, target: Option<&[NodeId]>) -> Result<(), ClientError> {
@@ -227,16 +242,16 @@ impl Session {
             partitions: vec![partition],
         };
         let request = AlterPartitionReassignmentsRequest {
-            timeout_ms: self.patience_ms(),
+            timeout_ms: self.server_timeout_ms(),
             topics: vec![topic],
             ..Default::default()
         };
         let response: AlterPartitionReassignmentsResponse =
-            self.transport.call(request, self.limit).await?;
-        self.check(api, response.error_code, response.error_message)?;
+            self.transport.call(request, self.response_timeout).await?;
+        self.check_error_code(api, response.error_code, response.error_message)?;
         let topic = response.responses.into_iter().next();
         let partition = topic.and_then(|topic| topic.partitions.into_iter().next());
-        let partition = partition.ok_or_else(|| self.incomplete(api))?;
-        self.check(api, partition.error_code, partition.error_message)
+        let partition = partition.ok_or_else(|| self.incomplete_response_error(api))?;
+        self.check_error_code(api, partition.error_code, partition.error_message)
     }
 }

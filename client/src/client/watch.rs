@@ -3,10 +3,10 @@
 use super::Client;
 use super::buffered::Buffered;
 use crate::connector::Connector;
-use crate::cursor::Cursor;
+use crate::cursor::LogCursor;
 use crate::entries::Change;
 use crate::key_error::KeyError;
-use crate::pipeline::ReadClass;
+use crate::pipeline::ReadPriority;
 use futures_core::{FusedStream, Stream};
 use quorate_raft::Offset;
 use std::fmt;
@@ -19,7 +19,7 @@ use std::task::{Context, Poll};
 /// connection while it waits.
 pub struct Watch {
     connector: Arc<Connector>,
-    cursor: Cursor,
+    cursor: LogCursor,
 }
 
 impl Watch {
@@ -114,10 +114,14 @@ impl Client {
         prefix: impl AsRef<[u8]>,
         from: Option<Offset>,
     ) -> Result<Watch, KeyError> {
-        let end = self.pipelines.log_offsets(ReadClass::Ordinary).await?.end;
+        let end = self
+            .pipelines
+            .log_offsets(ReadPriority::Ordinary)
+            .await?
+            .end;
         Ok(Watch {
             connector: Arc::clone(&self.connector),
-            cursor: Cursor::of_keys(prefix.as_ref(), from.unwrap_or(end), Offset(0)),
+            cursor: LogCursor::for_key_prefix(prefix.as_ref(), from.unwrap_or(end), Offset(0)),
         })
     }
 }

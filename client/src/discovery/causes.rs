@@ -3,7 +3,7 @@
 //! A node names its last leader until another one is elected, which never happens without a
 //! majority. The node is asked only once a search has outlasted an ordinary election.
 
-use super::{Discovery, EXPLAIN_AFTER};
+use super::{LeaderDiscovery, NO_LEADER_DIAGNOSIS_DELAY};
 use crate::error::{Address, ClientError};
 use crate::leader;
 use crate::transport::Transport;
@@ -13,19 +13,23 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use tokio::time::sleep;
 
-impl Discovery {
-    pub(super) fn is_search_long(&self) -> bool {
-        self.settings.search.lasts() >= Some(EXPLAIN_AFTER)
+impl LeaderDiscovery {
+    pub(super) fn is_diagnosis_due(&self) -> bool {
+        self.settings.leader_search.lasts() >= Some(NO_LEADER_DIAGNOSIS_DELAY)
     }
 
     /// Returns an error with the reasons why `node` has no working leader, if it gives any.
-    pub(super) async fn ask_for_causes(&self, node: &Address, topic: &str) -> Option<ClientError> {
-        if !self.is_search_long() {
+    pub(super) async fn query_no_leader_causes(
+        &self,
+        node: &Address,
+        topic: &str,
+    ) -> Option<ClientError> {
+        if !self.is_diagnosis_due() {
             return None;
         }
-        let connect = Transport::connect(node, &self.settings.dialer, EXPLAIN_AFTER);
+        let connect = Transport::connect(node, &self.settings.dialer, NO_LEADER_DIAGNOSIS_DELAY);
         let mut transport = Box::pin(connect).await.ok()?;
-        let causes = Box::pin(leader::ask_for_causes(&mut transport, topic)).await?;
+        let causes = Box::pin(leader::query_no_leader_causes(&mut transport, topic)).await?;
         Some(ClientError::Server {
             address: node.clone(),
             api: ApiKey::DescribeQuorum,
@@ -36,28 +40,28 @@ impl Discovery {
 
     /// Waits for `connect`, which dials the `leader` that `node` has named. If that hangs or is
     /// refused, the search records the node's explanation.
-    pub(super) async fn connect_or_explain(
+    pub(super) async fn connect_or_diagnose(
         &self,
         node: &Address,
         leader: &Address,
         topic: &str,
         mut connect: Pin<&mut impl Future<Output = Result<Transport, ClientError>>>,
     ) -> Result<Transport, ClientError> {
-        let search = &self.settings.search;
+        let search = &self.settings.leader_search;
         let explain = || async move {
-            let causes = self.ask_for_causes(node, topic).await;
+            let causes = self.query_no_leader_causes(node, topic).await;
             match &causes {
                 Some(causes) => search.on_failure(causes),
                 None => search.on_leader_reported(node, leader),
             }
             causes
         };
-        if !self.is_search_long() {
+        if !self.is_diagnosis_due() {
             search.on_leader_reported(node, leader);
         }
         let mut keep_asking = pin!(async {
             loop {
-                sleep(EXPLAIN_AFTER).await;
+                sleep(NO_LEADER_DIAGNOSIS_DELAY).await;
                 explain().await;
             }
         });

@@ -9,10 +9,10 @@
 //! waiter may be dead, and impatient processes that exit while they wait would otherwise replace
 //! the dead waiters as fast as those expire.
 
-use super::expiry::Expiry;
+use super::expiry::HeartbeatExpiry;
 use super::held::Lock;
 use super::keys::{Heartbeat, LockKeys, LockState, TTL_RANGE};
-use super::wakeup::{POLL_INTERVAL, Wait, Wakeup};
+use super::wakeup::{KeyChangeWait, KeyChangeWatcher, POLL_INTERVAL};
 use crate::entries::{Condition, Write};
 use crate::key_error::KeyError;
 use crate::task::Task;
@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep};
 const WAITERS_MAX: usize = 1024;
 
 /// The number of a waiter's heartbeats in one TTL.
-const WAITER_HEARTBEATS: u32 = 3;
+const WAITER_HEARTBEATS_PER_TTL: u32 = 3;
 
 /// The arguments of a call, apart from the name of the lock.
 #[derive(Clone, PartialEq, Eq)]
@@ -35,10 +35,10 @@ pub(super) struct LockRequest {
     pub(super) may_wait: bool,
 }
 
-enum Step {
+enum AcquireStepOutcome {
     /// The lock is claimed with this token, by a write that was sent at this time.
     Acquired(Offset, Instant),
-    Blocked(Wait),
+    Blocked(KeyChangeWait),
     /// The lock is free, but no call wants it at the moment.
     Unwanted,
     ReadAgain,
@@ -47,84 +47,85 @@ enum Step {
 pub(super) struct Contender {
     keys: LockKeys,
     request: LockRequest,
-    id: String,
+    claim_id: String,
     /// Whether a call waits for the result. The channel closes when none will again.
     has_waiting_call: watch::Receiver<bool>,
-    wakeup: Wakeup,
-    owner_expiry: Expiry,
-    waiter_expiry: Expiry,
+    change_watcher: KeyChangeWatcher,
+    owner_heartbeat_expiry: HeartbeatExpiry,
+    waiter_heartbeat_expiry: HeartbeatExpiry,
     /// The task that sends the waiter's heartbeats, while this contender may be in the queue.
-    heartbeats: Option<Task<()>>,
+    heartbeat_task: Option<Task<()>>,
     /// The first waiter for whose claim this contender has waited outside the queue.
-    awaited_first: Option<String>,
+    awaited_queue_head: Option<String>,
     /// When the oldest claim was sent that may have been stored.
     claim_sent_at: Option<Instant>,
     /// When this contender first saw an owner, and the longest TTL of the owners since then.
-    seen_owner: Option<(Instant, Duration)>,
+    owner_seen_at_and_ttl: Option<(Instant, Duration)>,
     /// The number of failed conditions since the last wait.
-    conflicts: u32,
+    write_conflicts: u32,
 }
 
 impl Contender {
     pub(super) fn new(
         keys: LockKeys,
         request: LockRequest,
-        id: String,
+        claim_id: String,
         has_waiting_call: watch::Receiver<bool>,
     ) -> Self {
         Self {
-            wakeup: Wakeup::new(&keys.registry),
+            change_watcher: KeyChangeWatcher::new(&keys.registry),
             keys,
             request,
-            id,
+            claim_id,
             has_waiting_call,
-            owner_expiry: Expiry::default(),
-            waiter_expiry: Expiry::default(),
-            heartbeats: None,
-            awaited_first: None,
+            owner_heartbeat_expiry: HeartbeatExpiry::default(),
+            waiter_heartbeat_expiry: HeartbeatExpiry::default(),
+            heartbeat_task: None,
+            awaited_queue_head: None,
             claim_sent_at: None,
-            seen_owner: None,
-            conflicts: 0,
+            owner_seen_at_and_ttl: None,
+            write_conflicts: 0,
         }
     }
 
     pub(super) async fn run(mut self) -> Result<Option<Lock>, KeyError> {
-        let result = self.contend().await;
-        let has_written = self.heartbeats.take().is_some() || self.claim_sent_at.is_some();
+        let result = self.run_acquire_loop().await;
+        let has_written = self.heartbeat_task.take().is_some() || self.claim_sent_at.is_some();
         if has_written && !matches!(result, Ok(Some(_))) {
-            tokio::spawn(withdraw(self.keys, self.id));
+            tokio::spawn(delete_contender_keys(self.keys, self.claim_id));
         }
         result
     }
 
-    async fn contend(&mut self) -> Result<Option<Lock>, KeyError> {
+    async fn run_acquire_loop(&mut self) -> Result<Option<Lock>, KeyError> {
         // A refusal of a new call is a mistake that the caller should see at once. A later one is
         // usually an operator's change, which has one deadline to pass.
         let mut tolerates_refusals_until = None;
         while self.has_waiting_call.has_changed().is_ok() {
-            match self.step().await {
-                Ok(Step::Acquired(token, sent_at)) => {
-                    return Ok(Some(Lock::start(
+            match self.try_acquire_once().await {
+                Ok(AcquireStepOutcome::Acquired(token, sent_at)) => {
+                    return Ok(Some(Lock::start_heartbeats(
                         &self.keys,
-                        &self.heartbeat(),
+                        &self.heartbeat_value(),
                         token,
                         sent_at,
                     )));
                 }
-                Ok(Step::Blocked(_)) if !self.request.may_wait => break,
-                Ok(Step::Blocked(wait)) => {
+                Ok(AcquireStepOutcome::Blocked(_)) if !self.request.may_wait => break,
+                Ok(AcquireStepOutcome::Blocked(wait)) => {
                     tokio::select! {
-                        () = self.wakeup.wait(&wait) => {}
+                        () = self.change_watcher.wait_for_change(&wait) => {}
                         _ = self.has_waiting_call.wait_for(|_| false) => {}
                     }
-                    self.conflicts = 0;
-                    tolerates_refusals_until = Some(Instant::now() + self.keys.registry.deadline());
+                    self.write_conflicts = 0;
+                    tolerates_refusals_until =
+                        Some(Instant::now() + self.keys.registry.call_timeout());
                 }
-                Ok(Step::Unwanted) => {
+                Ok(AcquireStepOutcome::Unwanted) => {
                     drop(self.has_waiting_call.wait_for(|is_wanted| *is_wanted).await)
                 }
-                Ok(Step::ReadAgain) => {}
-                Err(KeyError::ConditionFailed(_)) => back_off(&mut self.conflicts).await,
+                Ok(AcquireStepOutcome::ReadAgain) => {}
+                Err(KeyError::ConditionFailed(_)) => back_off(&mut self.write_conflicts).await,
                 // The next read shows the result. The caller does not own the lock in either case.
                 Err(KeyError::Unknown(_)) if self.request.may_wait => {}
                 Err(KeyError::Unknown(cause)) => return Err(KeyError::Failed(cause)),
@@ -137,85 +138,98 @@ impl Contender {
         Ok(None)
     }
 
-    async fn step(&mut self) -> Result<Step, KeyError> {
+    async fn try_acquire_once(&mut self) -> Result<AcquireStepOutcome, KeyError> {
         let mut _edit_permit = None;
-        if self.heartbeats.is_none() {
-            _edit_permit = self.keys.registry.edit_permit(&self.keys.queue).await;
+        if self.heartbeat_task.is_none() {
+            _edit_permit = self
+                .keys
+                .registry
+                .acquire_queue_edit_permit(&self.keys.queue_key)
+                .await;
         }
-        let state = self.keys.read().await?;
-        if let Some((token, sent_at)) = state.token_of(&self.id).zip(self.claim_sent_at) {
-            return Ok(Step::Acquired(token, sent_at));
+        let state = self.keys.read_lock_state().await?;
+        if let Some((token, sent_at)) = state
+            .token_for_claim(&self.claim_id)
+            .zip(self.claim_sent_at)
+        {
+            return Ok(AcquireStepOutcome::Acquired(token, sent_at));
         }
         if let Some(heartbeat) = state.owners_heartbeat() {
             let (_, ttl) = self
-                .seen_owner
+                .owner_seen_at_and_ttl
                 .get_or_insert((Instant::now(), heartbeat.ttl));
             *ttl = heartbeat.ttl.max(*ttl);
         }
-        let place = state.place_of(&self.id);
+        let place = state.queue_position(&self.claim_id);
         if let Some(predecessor) = place.and_then(|own| state.waiters().nth(own.checked_sub(1)?)) {
-            return self.wait_for_waiter(&state, predecessor).await;
+            return self.await_or_evict_predecessor(&state, predecessor).await;
         }
         // A busy queue changes with every commit, so a further read would make the join fail.
-        if place.is_none() && self.has_queue_moved(&state) && self.try_join(&state).await? {
-            return Ok(Step::ReadAgain);
+        if place.is_none() && self.has_queue_changed(&state) && self.try_join_queue(&state).await? {
+            return Ok(AcquireStepOutcome::ReadAgain);
         }
-        if state.lock.entry.is_some() && state.heartbeat.entry.is_none() {
-            let ttl = self.seen_owner.map_or(self.request.ttl, |(_, ttl)| ttl);
-            return self.replace_heartbeat(&state, ttl).await;
+        if state.lock_lookup.entry.is_some() && state.heartbeat_lookup.entry.is_none() {
+            let ttl = self
+                .owner_seen_at_and_ttl
+                .map_or(self.request.ttl, |(_, ttl)| ttl);
+            return self.recreate_owner_heartbeat(&state, ttl).await;
         }
         let for_owner = self
-            .owner_expiry
-            .check_owner(&self.keys, &state, self.request.ttl)
+            .owner_heartbeat_expiry
+            .check_owner_heartbeat(&self.keys, &state, self.request.ttl)
             .await?;
         if place.is_none() {
-            return self.step_outside_queue(&state, for_owner).await;
+            return self.try_acquire_unqueued(&state, for_owner).await;
         }
         match for_owner {
-            Some(wait) => Ok(Step::Blocked(wait)),
-            None => self.claim(&state).await,
+            Some(wait) => Ok(AcquireStepOutcome::Blocked(wait)),
+            None => self.claim_lock(&state).await,
         }
     }
 
-    async fn step_outside_queue(
+    async fn try_acquire_unqueued(
         &mut self,
         state: &LockState,
-        for_owner: Option<Wait>,
-    ) -> Result<Step, KeyError> {
-        if for_owner.is_some() && self.try_join(state).await? {
-            return Ok(Step::ReadAgain);
+        for_owner: Option<KeyChangeWait>,
+    ) -> Result<AcquireStepOutcome, KeyError> {
+        if for_owner.is_some() && self.try_join_queue(state).await? {
+            return Ok(AcquireStepOutcome::ReadAgain);
         }
         match (for_owner, state.waiters().next()) {
-            (Some(wait), _) => Ok(Step::Blocked(wait)),
+            (Some(wait), _) => Ok(AcquireStepOutcome::Blocked(wait)),
             (None, Some(first)) => {
-                self.awaited_first = Some(first.to_owned());
-                self.wait_for_waiter(state, first).await
+                self.awaited_queue_head = Some(first.to_owned());
+                self.await_or_evict_predecessor(state, first).await
             }
-            (None, None) => self.claim(state).await,
+            (None, None) => self.claim_lock(state).await,
         }
     }
 
     /// Returns whether there are waiters, and another contender has changed their queue.
-    fn has_queue_moved(&self, state: &LockState) -> bool {
+    fn has_queue_changed(&self, state: &LockState) -> bool {
         let Some(first) = state.waiters().next() else {
             return false;
         };
-        self.conflicts > 0 || self.awaited_first.as_ref().is_some_and(|id| id != first)
+        self.write_conflicts > 0
+            || self
+                .awaited_queue_head
+                .as_ref()
+                .is_some_and(|id| id != first)
     }
 
     /// Joins the queue. Returns `false` if the call may not wait, or the queue or the log is full.
-    async fn try_join(&mut self, state: &LockState) -> Result<bool, KeyError> {
+    async fn try_join_queue(&mut self, state: &LockState) -> Result<bool, KeyError> {
         if !self.request.may_wait || state.waiters().count() >= WAITERS_MAX {
             return Ok(false);
         }
-        let writes = self.keys.enqueue(state, &self.heartbeat());
+        let writes = self.keys.enqueue_writes(state, &self.heartbeat_value());
         let result = self.keys.write(&writes).await;
         if matches!(result, Ok(_) | Err(KeyError::Unknown(_))) {
             let [heartbeat, _] = writes;
             let offset = result.as_ref().copied().unwrap_or_default();
-            let interval = self.request.ttl / WAITER_HEARTBEATS;
+            let interval = self.request.ttl / WAITER_HEARTBEATS_PER_TTL;
             let sender = send_waiter_heartbeats(self.keys.clone(), heartbeat, offset, interval);
-            self.heartbeats = Some(Task::spawn(sender));
+            self.heartbeat_task = Some(Task::spawn(sender));
         }
         match result {
             Err(error) if error.is_policy_violation() => Ok(false),
@@ -224,76 +238,98 @@ impl Contender {
     }
 
     /// Waits for the waiter `id`, or removes it if it has expired.
-    async fn wait_for_waiter(&mut self, state: &LockState, id: &str) -> Result<Step, KeyError> {
+    async fn await_or_evict_predecessor(
+        &mut self,
+        state: &LockState,
+        id: &str,
+    ) -> Result<AcquireStepOutcome, KeyError> {
         let keys = &self.keys;
-        let (found, epoch) = keys.get(&keys.waiter(id)).await?;
-        let check = self
-            .waiter_expiry
-            .check(keys, &found, Offset(0), epoch, self.request.ttl);
+        let (found, epoch) = keys.get(&keys.waiter_key(id)).await?;
+        let check = self.waiter_heartbeat_expiry.check_heartbeat(
+            keys,
+            &found,
+            Offset(0),
+            epoch,
+            self.request.ttl,
+        );
         if let Some(wait) = check.await? {
-            return Ok(Step::Blocked(wait));
+            return Ok(AcquireStepOutcome::Blocked(wait));
         }
         // Usually the waiter has just left, and a read is cheaper than a failed condition.
-        if found.entry.is_some() || keys.get(&keys.queue).await?.0.entry == state.queue.entry {
-            let [delete, dequeue] = keys.dequeue(state, id);
+        if found.entry.is_some()
+            || keys.get(&keys.queue_key).await?.0.entry == state.queue_lookup.entry
+        {
+            let [delete, dequeue] = keys.dequeue_writes(state, id);
             keys.write(&[delete.only_if(found.unchanged()), dequeue])
                 .await?;
-            self.awaited_first = None;
+            self.awaited_queue_head = None;
         }
-        Ok(Step::ReadAgain)
+        Ok(AcquireStepOutcome::ReadAgain)
     }
 
     /// Writes a heartbeat for an owner whose own has been deleted or lost, so that all contenders
     /// wait for `ttl`.
-    async fn replace_heartbeat(&self, state: &LockState, ttl: Duration) -> Result<Step, KeyError> {
+    async fn recreate_owner_heartbeat(
+        &self,
+        state: &LockState,
+        ttl: Duration,
+    ) -> Result<AcquireStepOutcome, KeyError> {
         let ttl = ttl.max(*TTL_RANGE.start());
-        let mut write = Heartbeat { ttl, id: "unknown" }
-            .put(&self.keys.heartbeat)
-            .only_if(state.heartbeat.unchanged());
-        if let Some(token) = state.token() {
-            write = write.only_if(self.keys.fence(token));
+        let mut write = Heartbeat {
+            ttl,
+            claim_id: "unknown",
+        }
+        .to_write(&self.keys.heartbeat_key)
+        .only_if(state.heartbeat_lookup.unchanged());
+        if let Some(token) = state.fencing_token() {
+            write = write.only_if(self.keys.fencing_condition(token));
         }
         self.keys.write(&[write]).await?;
-        Ok(Step::ReadAgain)
+        Ok(AcquireStepOutcome::ReadAgain)
     }
 
-    async fn claim(&mut self, state: &LockState) -> Result<Step, KeyError> {
+    async fn claim_lock(&mut self, state: &LockState) -> Result<AcquireStepOutcome, KeyError> {
         let keys = &self.keys;
-        if let Some(ttl) = self.lost_owner_ttl_left() {
-            return self.replace_heartbeat(state, ttl).await;
+        if let Some(ttl) = self.pre_restore_owner_ttl_left() {
+            return self.recreate_owner_heartbeat(state, ttl).await;
         }
         if !*self.has_waiting_call.borrow() {
-            return Ok(Step::Unwanted);
+            return Ok(AcquireStepOutcome::Unwanted);
         }
         let mut writes = vec![
-            Write::put(&keys.lock, &self.request.owner).only_if(state.lock.unchanged()),
-            self.heartbeat()
-                .put(&keys.heartbeat)
-                .only_if(state.heartbeat.unchanged()),
+            Write::put(&keys.lock_key, &self.request.owner).only_if(state.lock_lookup.unchanged()),
+            self.heartbeat_value()
+                .to_write(&keys.heartbeat_key)
+                .only_if(state.heartbeat_lookup.unchanged()),
         ];
-        if self.heartbeats.is_some() {
-            writes.extend(keys.dequeue(state, &self.id));
+        if self.heartbeat_task.is_some() {
+            writes.extend(keys.dequeue_writes(state, &self.claim_id));
         }
         let sent_at = Instant::now();
         let result = keys.write(&writes).await;
         if let Err(KeyError::Unknown(_)) = result {
             self.claim_sent_at.get_or_insert(sent_at);
         }
-        Ok(Step::Acquired(result?, sent_at))
+        Ok(AcquireStepOutcome::Acquired(result?, sent_at))
     }
 
     /// Returns for how long an owner whose claim a restore has lost may still rely on the lock.
-    fn lost_owner_ttl_left(&self) -> Option<Duration> {
-        let (seen_at, ttl) = self.seen_owner?;
-        let restored_at = self.keys.registry.connector.discovery.restored_at()?;
+    fn pre_restore_owner_ttl_left(&self) -> Option<Duration> {
+        let (seen_at, ttl) = self.owner_seen_at_and_ttl?;
+        let restored_at = self
+            .keys
+            .registry
+            .connector
+            .discovery
+            .restore_detected_at()?;
         ttl.checked_sub(restored_at.elapsed())
             .filter(|_| seen_at < restored_at)
     }
 
-    fn heartbeat(&self) -> Heartbeat<'_> {
+    fn heartbeat_value(&self) -> Heartbeat<'_> {
         Heartbeat {
             ttl: self.request.ttl,
-            id: &self.id,
+            claim_id: &self.claim_id,
         }
     }
 }
@@ -318,18 +354,21 @@ async fn send_waiter_heartbeats(
 }
 
 /// Removes the keys of a contender that has given up. They expire if this fails.
-async fn withdraw(keys: LockKeys, id: String) -> Result<(), KeyError> {
-    let _edit_permit = keys.registry.edit_permit(&keys.queue).await;
+async fn delete_contender_keys(keys: LockKeys, id: String) -> Result<(), KeyError> {
+    let _edit_permit = keys
+        .registry
+        .acquire_queue_edit_permit(&keys.queue_key)
+        .await;
     let mut conflicts = 0;
     loop {
-        let state = keys.read().await?;
-        if let Some(token) = state.token_of(&id) {
+        let state = keys.read_lock_state().await?;
+        if let Some(token) = state.token_for_claim(&id) {
             return keys.release(token).await;
         }
-        if state.place_of(&id).is_none() {
+        if state.queue_position(&id).is_none() {
             return Ok(());
         }
-        match keys.write(&keys.dequeue(&state, &id)).await {
+        match keys.write(&keys.dequeue_writes(&state, &id)).await {
             Err(KeyError::ConditionFailed(_)) => back_off(&mut conflicts).await,
             result => return result.map(drop),
         }

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// The number of heartbeats in one TTL.
-const HEARTBEATS: u32 = 5;
+const HEARTBEATS_PER_TTL: u32 = 5;
 
 /// An acquired lock, created by [`Client::lock`](crate::Client::lock). A background task sends its
 /// heartbeats.
@@ -28,58 +28,62 @@ const HEARTBEATS: u32 = 5;
 #[must_use = "dropping the lock releases it"]
 pub struct Lock {
     keys: LockKeys,
-    token: Offset,
+    fencing_token: Offset,
     /// The time until which the lock is certainly held. The channel closes when the lock is gone.
     held_until: watch::Receiver<Instant>,
     /// The heartbeat task, or `None` after a release.
-    heartbeats: Option<Task<()>>,
+    heartbeat_task: Option<Task<()>>,
     runtime: Handle,
     /// The id of the claim, from the moment at which the caller receives the lock.
-    pub(super) claim: Option<ActiveClaim>,
+    pub(super) active_claim: Option<ActiveClaim>,
 }
 
 impl Lock {
-    /// Starts the heartbeats for the claim that was sent at `sent_at` and stored at `token`.
-    pub(super) fn start(
+    /// Starts the heartbeats for the claim that was sent at `sent_at` and stored at
+    /// `fencing_token`.
+    pub(super) fn start_heartbeats(
         keys: &LockKeys,
         heartbeat: &Heartbeat,
-        token: Offset,
+        fencing_token: Offset,
         sent_at: Instant,
     ) -> Self {
-        let (renewals, held_until) = watch::channel(sent_at + validity(heartbeat.ttl));
+        let (renewals, held_until) =
+            watch::channel(sent_at + heartbeat_validity_period(heartbeat.ttl));
         let sender = HeartbeatSender {
             keys: keys.clone(),
-            write: [heartbeat.put(&keys.heartbeat).only_if(keys.fence(token))],
-            token,
+            heartbeat_write: [heartbeat
+                .to_write(&keys.heartbeat_key)
+                .only_if(keys.fencing_condition(fencing_token))],
+            fencing_token,
             ttl: heartbeat.ttl,
             held_until: renewals,
         };
         Self {
             keys: keys.clone(),
-            token,
+            fencing_token,
             held_until,
-            heartbeats: Some(Task::spawn(sender.run(sent_at))),
+            heartbeat_task: Some(Task::spawn(sender.run(sent_at))),
             runtime: Handle::current(),
-            claim: None,
+            active_claim: None,
         }
     }
 
     /// Returns the fencing token. Each later owner of the lock has a higher one.
     #[must_use]
     pub fn token(&self) -> Offset {
-        self.token
+        self.fencing_token
     }
 
     /// Returns a condition that holds only until the lock is released or taken by another owner.
     #[must_use]
     pub fn fence(&self) -> Condition {
-        self.keys.fence(self.token)
+        self.keys.fencing_condition(self.fencing_token)
     }
 
     /// Returns whether a recent heartbeat rules out another owner at this moment.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        !self.is_gone() && Instant::now() < *self.held_until.borrow()
+        !self.is_permanently_lost() && Instant::now() < *self.held_until.borrow()
     }
 
     /// Waits until the lock is lost, or may be lost because no heartbeat was acknowledged for
@@ -110,22 +114,22 @@ impl Lock {
     /// # Errors
     /// Fails if the quorum does not take the write. The lock then expires.
     pub async fn release(mut self) -> Result<(), KeyError> {
-        let released = self.keys.release(self.token).await;
-        self.heartbeats = None;
+        let released = self.keys.release(self.fencing_token).await;
+        self.heartbeat_task = None;
         released
     }
 
-    fn is_gone(&self) -> bool {
+    fn is_permanently_lost(&self) -> bool {
         self.held_until.has_changed().is_err()
     }
 }
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        if self.heartbeats.is_some() && !self.is_gone() {
+        if self.heartbeat_task.is_some() && !self.is_permanently_lost() {
             let runtime = Handle::try_current().unwrap_or_else(|_| self.runtime.clone());
             let keys = self.keys.clone();
-            let token = self.token;
+            let token = self.fencing_token;
             runtime.spawn(async move { keys.release(token).await });
         }
     }
@@ -134,22 +138,22 @@ impl Drop for Lock {
 impl fmt::Debug for Lock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Lock")
-            .field("key", &self.keys.lock)
-            .field("token", &self.token)
+            .field("key", &self.keys.lock_key)
+            .field("token", &self.fencing_token)
             .field("is_held", &self.is_held())
             .finish_non_exhaustive()
     }
 }
 
 /// Returns for how long a heartbeat holds. A tenth of the TTL is left for differing clock rates.
-fn validity(ttl: Duration) -> Duration {
+fn heartbeat_validity_period(ttl: Duration) -> Duration {
     ttl * 9 / 10
 }
 
 struct HeartbeatSender {
     keys: LockKeys,
-    write: [Write; 1],
-    token: Offset,
+    heartbeat_write: [Write; 1],
+    fencing_token: Offset,
     ttl: Duration,
     held_until: watch::Sender<Instant>,
 }
@@ -158,26 +162,30 @@ impl HeartbeatSender {
     /// Sends heartbeats until the lock is gone. A refusal for a quota, a permission or a setting
     /// can pass, and says nothing about the lock.
     async fn run(self, mut sent_at: Instant) {
-        let key = &self.keys.lock;
+        let key = &self.keys.lock_key;
         let discovery = &self.keys.registry.connector.discovery;
-        let mut restored_at = discovery.restored_at();
+        let mut restored_at = discovery.restore_detected_at();
         let mut is_failing = false;
         loop {
-            sleep_until(sent_at + self.ttl / HEARTBEATS).await;
+            sleep_until(sent_at + self.ttl / HEARTBEATS_PER_TTL).await;
             sent_at = Instant::now();
-            match self.keys.write(&self.write).await {
+            match self.keys.write(&self.heartbeat_write).await {
                 // The restore may have lost the claim of another owner.
-                Ok(_) if discovery.restored_at() != restored_at && self.has_lapsed() => {
+                Ok(_)
+                    if discovery.restore_detected_at() != restored_at
+                        && self.has_validity_expired() =>
+                {
                     tracing::info!(?key, "lost a lock, because the log was restored");
-                    return drop(self.keys.release(self.token).await);
+                    return drop(self.keys.release(self.fencing_token).await);
                 }
                 Ok(_) => {
-                    self.held_until.send_replace(sent_at + validity(self.ttl));
-                    restored_at = discovery.restored_at();
+                    self.held_until
+                        .send_replace(sent_at + heartbeat_validity_period(self.ttl));
+                    restored_at = discovery.restore_detected_at();
                     is_failing = false;
                 }
                 Err(KeyError::Failed(error)) if matches!(*error, ClientError::Runtime(_)) => return,
-                Err(error) if ends_lock(&error) => {
+                Err(error) if is_lock_lost_error(&error) => {
                     return tracing::info!(?key, %error, "lost a lock");
                 }
                 Err(_) if is_failing => {}
@@ -189,14 +197,14 @@ impl HeartbeatSender {
         }
     }
 
-    fn has_lapsed(&self) -> bool {
+    fn has_validity_expired(&self) -> bool {
         *self.held_until.borrow() <= Instant::now()
     }
 }
 
-fn ends_lock(error: &KeyError) -> bool {
+fn is_lock_lost_error(error: &KeyError) -> bool {
     match error {
-        KeyError::Failed(cause) => cause.is_other_log() && !cause.is_retriable(),
+        KeyError::Failed(cause) => cause.is_wrong_cluster() && !cause.is_retriable(),
         other => matches!(other, KeyError::ConditionFailed(_)),
     }
 }

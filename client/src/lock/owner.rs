@@ -1,10 +1,10 @@
 //! Reads and follows the owner of a lock.
 
-use super::expiry::Expiry;
+use super::expiry::HeartbeatExpiry;
 use super::keys::{LockKeys, TTL_RANGE};
-use super::wakeup::{Wait, Wakeup};
+use super::wakeup::{KeyChangeWait, KeyChangeWatcher};
 use crate::key_error::KeyError;
-use crate::resumable::{Resumable, Retries};
+use crate::resumable::{CancelSafeStepper, FollowRetryState};
 use bytes::Bytes;
 use quorate_raft::Offset;
 use std::fmt;
@@ -27,16 +27,16 @@ type OwnerResult = Result<Option<LockOwner>, KeyError>;
 #[must_use]
 pub struct LockOwners {
     keys: LockKeys,
-    reader: Resumable<OwnerReader, OwnerResult>,
+    reader: CancelSafeStepper<OwnerReader, OwnerResult>,
 }
 
 impl LockOwners {
     pub(super) fn new(keys: LockKeys) -> Self {
-        let reader = Resumable::new(OwnerReader::new(&keys));
+        let reader = CancelSafeStepper::new(OwnerReader::new(&keys));
         Self { keys, reader }
     }
 
-    pub(crate) async fn current(self) -> OwnerResult {
+    pub(crate) async fn current_owner(self) -> OwnerResult {
         Ok(OwnerReader::new(&self.keys).read().await?.0)
     }
 
@@ -59,45 +59,47 @@ impl LockOwners {
 impl fmt::Debug for LockOwners {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LockOwners")
-            .field("key", &self.keys.lock)
+            .field("key", &self.keys.lock_key)
             .finish_non_exhaustive()
     }
 }
 
 struct OwnerReader {
     keys: LockKeys,
-    expiry: Expiry,
-    retries: Retries,
-    has_reported: bool,
-    reported: Option<LockOwner>,
+    heartbeat_expiry: HeartbeatExpiry,
+    retry_state: FollowRetryState,
+    has_reported_owner: bool,
+    last_reported_owner: Option<LockOwner>,
 }
 
 impl OwnerReader {
     fn new(keys: &LockKeys) -> Self {
         Self {
             keys: keys.clone(),
-            expiry: Expiry::default(),
-            retries: Retries::default(),
-            has_reported: false,
-            reported: None,
+            heartbeat_expiry: HeartbeatExpiry::default(),
+            retry_state: FollowRetryState::default(),
+            has_reported_owner: false,
+            last_reported_owner: None,
         }
     }
 
     async fn next(&mut self) -> OwnerResult {
-        let mut wakeup = Wakeup::new(&self.keys.registry);
+        let mut wakeup = KeyChangeWatcher::new(&self.keys.registry);
         loop {
             match self.read().await {
-                Ok((owner, wait)) if self.has_reported && owner == self.reported => {
-                    wakeup.wait(&wait).await;
+                Ok((owner, wait))
+                    if self.has_reported_owner && owner == self.last_reported_owner =>
+                {
+                    wakeup.wait_for_change(&wait).await;
                 }
                 Ok((owner, _)) => {
-                    self.has_reported = true;
-                    self.reported.clone_from(&owner);
+                    self.has_reported_owner = true;
+                    self.last_reported_owner.clone_from(&owner);
                     return Ok(owner);
                 }
                 Err(error) => {
-                    self.retries
-                        .back_off(error, self.keys.registry.deadline())
+                    self.retry_state
+                        .back_off(error, self.keys.registry.call_timeout())
                         .await?
                 }
             }
@@ -105,22 +107,26 @@ impl OwnerReader {
     }
 
     /// Returns the owner, and how to wait for a change.
-    async fn read(&mut self) -> Result<(Option<LockOwner>, Wait), KeyError> {
+    async fn read(&mut self) -> Result<(Option<LockOwner>, KeyChangeWait), KeyError> {
         let keys = &self.keys;
-        let mut state = keys.read().await?;
+        let mut state = keys.read_lock_state().await?;
         let wait = self
-            .expiry
-            .check_owner(keys, &state, *TTL_RANGE.end())
+            .heartbeat_expiry
+            .check_owner_heartbeat(keys, &state, *TTL_RANGE.end())
             .await?;
         // Without a value to compare with, the next heartbeat of an expired owner ends the wait.
-        let has_expired = state.heartbeat.entry.take().is_some() && wait.is_none();
-        let wait = wait.unwrap_or(Wait::new(&keys.heartbeat, &state.heartbeat, Duration::MAX));
-        let entry = state.lock.entry.filter(|_| !has_expired);
+        let has_expired = state.heartbeat_lookup.entry.take().is_some() && wait.is_none();
+        let wait = wait.unwrap_or(KeyChangeWait::new(
+            &keys.heartbeat_key,
+            &state.heartbeat_lookup,
+            Duration::MAX,
+        ));
+        let entry = state.lock_lookup.entry.filter(|_| !has_expired);
         let owner = entry.map(|entry| LockOwner {
             name: entry.value,
             token: entry.offset,
         });
-        self.retries.on_success();
+        self.retry_state.on_success();
         Ok((owner, wait))
     }
 }

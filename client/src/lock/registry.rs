@@ -2,7 +2,7 @@
 
 use crate::connector::Connector;
 use crate::pipeline::Pipelines;
-use crate::task::lock;
+use crate::task::lock_ignoring_poison;
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::pin::pin;
@@ -17,49 +17,49 @@ use tokio::time::{Instant, timeout};
 const WATCHES_MAX: usize = 64;
 
 /// The number of different queues that the client can edit at the same time.
-const EDIT_STRIPES: usize = 256;
+const QUEUE_EDIT_LOCK_STRIPES: usize = 256;
 
 /// The longest wait for one edit of another task, whose runtime may not be running.
-const EDIT_WAIT_MAX: Duration = Duration::from_secs(2);
+const QUEUE_EDIT_WAIT_MAX: Duration = Duration::from_secs(2);
 
-pub(super) struct Registry {
+pub(super) struct LockRegistry {
     pub(super) connector: Arc<Connector>,
     pub(super) pipelines: Arc<Pipelines>,
     pub(super) watch_permits: Arc<Semaphore>,
     /// The random beginning of this client's claim ids.
-    id_prefix: String,
-    next_number: AtomicU64,
+    claim_id_prefix: String,
+    next_claim_number: AtomicU64,
     /// The claims that the application holds or still waits for.
-    active_ids: Mutex<HashSet<String>>,
-    edit_permits: Mutex<Vec<Arc<Semaphore>>>,
+    active_claim_ids: Mutex<HashSet<String>>,
+    queue_edit_permits: Mutex<Vec<Arc<Semaphore>>>,
     /// The number of permits that have been acquired.
-    edits: AtomicU64,
-    hasher: RandomState,
+    queue_edit_count: AtomicU64,
+    stripe_hasher: RandomState,
 }
 
-impl Registry {
+impl LockRegistry {
     pub(super) fn new(connector: &Arc<Connector>, pipelines: &Arc<Pipelines>) -> Self {
         Self {
             connector: Arc::clone(connector),
             pipelines: Arc::clone(pipelines),
             watch_permits: Arc::new(Semaphore::new(WATCHES_MAX)),
-            id_prefix: format!("{:016x}-", u64::from_be_bytes(quorate_security::random())),
-            next_number: AtomicU64::new(0),
-            active_ids: Mutex::default(),
-            edit_permits: Mutex::default(),
-            edits: AtomicU64::new(0),
-            hasher: RandomState::new(),
+            claim_id_prefix: format!("{:016x}-", u64::from_be_bytes(quorate_security::random())),
+            next_claim_number: AtomicU64::new(0),
+            active_claim_ids: Mutex::default(),
+            queue_edit_permits: Mutex::default(),
+            queue_edit_count: AtomicU64::new(0),
+            stripe_hasher: RandomState::new(),
         }
     }
 
-    pub(super) fn deadline(&self) -> Duration {
+    pub(super) fn call_timeout(&self) -> Duration {
         self.connector.options().deadline
     }
 
     pub(super) fn new_claim(self: &Arc<Self>) -> ActiveClaim {
-        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-        let id = format!("{}{number:x}", self.id_prefix);
-        lock(&self.active_ids).insert(id.clone());
+        let number = self.next_claim_number.fetch_add(1, Ordering::Relaxed);
+        let id = format!("{}{number:x}", self.claim_id_prefix);
+        lock_ignoring_poison(&self.active_claim_ids).insert(id.clone());
         ActiveClaim {
             registry: Arc::clone(self),
             id,
@@ -67,28 +67,36 @@ impl Registry {
     }
 
     /// Returns whether `id` belongs to a call or a lock that this client has dropped.
-    pub(super) fn is_abandoned(&self, id: &str) -> bool {
-        id.starts_with(&self.id_prefix) && !lock(&self.active_ids).contains(id)
+    pub(super) fn is_claim_abandoned(&self, id: &str) -> bool {
+        id.starts_with(&self.claim_id_prefix)
+            && !lock_ignoring_poison(&self.active_claim_ids).contains(id)
     }
 
     /// Lets the tasks of this client edit a queue in turn, instead of failing each other's
     /// conditions. An edit without the permit is still correct.
-    pub(super) async fn edit_permit(&self, queue_key: &[u8]) -> Option<OwnedSemaphorePermit> {
-        let hash = self.hasher.hash_one((queue_key, Handle::current().id()));
+    pub(super) async fn acquire_queue_edit_permit(
+        &self,
+        queue_key: &[u8],
+    ) -> Option<OwnedSemaphorePermit> {
+        let hash = self
+            .stripe_hasher
+            .hash_one((queue_key, Handle::current().id()));
         let semaphore = {
-            let mut stripes = lock(&self.edit_permits);
-            stripes.resize_with(EDIT_STRIPES, || Arc::new(Semaphore::new(1)));
-            Arc::clone(&stripes[hash as usize % EDIT_STRIPES])
+            let mut stripes = lock_ignoring_poison(&self.queue_edit_permits);
+            stripes.resize_with(QUEUE_EDIT_LOCK_STRIPES, || Arc::new(Semaphore::new(1)));
+            Arc::clone(&stripes[hash as usize % QUEUE_EDIT_LOCK_STRIPES])
         };
         let mut request = pin!(semaphore.acquire_owned());
         let began = Instant::now();
         loop {
-            let before = self.edits.load(Ordering::Relaxed);
-            if let Ok(permit) = timeout(EDIT_WAIT_MAX, &mut request).await {
-                self.edits.fetch_add(1, Ordering::Relaxed);
+            let before = self.queue_edit_count.load(Ordering::Relaxed);
+            if let Ok(permit) = timeout(QUEUE_EDIT_WAIT_MAX, &mut request).await {
+                self.queue_edit_count.fetch_add(1, Ordering::Relaxed);
                 return permit.ok();
             }
-            if self.edits.load(Ordering::Relaxed) == before || began.elapsed() >= self.deadline() {
+            if self.queue_edit_count.load(Ordering::Relaxed) == before
+                || began.elapsed() >= self.call_timeout()
+            {
                 return None;
             }
         }
@@ -97,12 +105,12 @@ impl Registry {
 
 /// The id of a claim, which counts as abandoned once this value is dropped.
 pub(super) struct ActiveClaim {
-    registry: Arc<Registry>,
+    registry: Arc<LockRegistry>,
     pub(super) id: String,
 }
 
 impl Drop for ActiveClaim {
     fn drop(&mut self) {
-        lock(&self.registry.active_ids).remove(&self.id);
+        lock_ignoring_poison(&self.registry.active_claim_ids).remove(&self.id);
     }
 }

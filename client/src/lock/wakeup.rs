@@ -2,11 +2,11 @@
 //!
 //! A wakeup is only a reason to read the lock again, so a missed or a spurious one is harmless.
 
-use super::registry::Registry;
-use crate::cursor::Cursor;
+use super::registry::LockRegistry;
+use crate::cursor::LogCursor;
 use crate::entries::{Change, Lookup};
 use crate::key_error::KeyError;
-use crate::pipeline::ReadClass;
+use crate::pipeline::ReadPriority;
 use bytes::Bytes;
 use quorate_raft::Offset;
 use std::future::poll_fn;
@@ -20,95 +20,97 @@ use tokio::time::{sleep, timeout};
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The longest time between two reads of the lock, by which a waiter notices an outage.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+const LOCK_RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A wait until a key has another value than it had at offset `from`.
-pub(super) struct Wait {
+/// A wait until a key has another value than it had at offset `from_offset`.
+pub(super) struct KeyChangeWait {
     key: Bytes,
-    value: Option<Bytes>,
-    from: Offset,
+    last_seen_value: Option<Bytes>,
+    from_offset: Offset,
     timeout: Duration,
 }
 
-impl Wait {
+impl KeyChangeWait {
     pub(super) fn new(key: &Bytes, found: &Lookup, timeout: Duration) -> Self {
         Self {
             key: key.clone(),
-            value: found.entry.as_ref().map(|entry| entry.value.clone()),
-            from: found.end,
-            timeout: timeout.min(RECHECK_INTERVAL),
+            last_seen_value: found.entry.as_ref().map(|entry| entry.value.clone()),
+            from_offset: found.end,
+            timeout: timeout.min(LOCK_RECHECK_INTERVAL),
         }
     }
 
-    fn is_ended_by(&self, change: &Change) -> bool {
-        change.offset >= self.from && change.key == self.key && change.value != self.value
+    fn is_ended_by_change(&self, change: &Change) -> bool {
+        change.offset >= self.from_offset
+            && change.key == self.key
+            && change.value != self.last_seen_value
     }
 }
 
-type PermitResult = Result<OwnedSemaphorePermit, AcquireError>;
+type WatchPermitResult = Result<OwnedSemaphorePermit, AcquireError>;
 
-pub(super) struct Wakeup {
-    registry: Arc<Registry>,
+pub(super) struct KeyChangeWatcher {
+    registry: Arc<LockRegistry>,
     /// The place in the client's queue for a watch, which the oldest waiters get first.
-    permit_request: Pin<Box<dyn Future<Output = PermitResult> + Send + Sync>>,
-    permit: Option<OwnedSemaphorePermit>,
+    watch_permit_request: Pin<Box<dyn Future<Output = WatchPermitResult> + Send + Sync>>,
+    watch_permit: Option<OwnedSemaphorePermit>,
     /// The watch of the last key. It outlives a timeout, because that saves its connection.
-    watch: Option<(Bytes, Cursor)>,
+    open_watch: Option<(Bytes, LogCursor)>,
 }
 
-impl Wakeup {
-    pub(super) fn new(registry: &Arc<Registry>) -> Self {
+impl KeyChangeWatcher {
+    pub(super) fn new(registry: &Arc<LockRegistry>) -> Self {
         Self {
             registry: Arc::clone(registry),
-            permit_request: Box::pin(Arc::clone(&registry.watch_permits).acquire_owned()),
-            permit: None,
-            watch: None,
+            watch_permit_request: Box::pin(Arc::clone(&registry.watch_permits).acquire_owned()),
+            watch_permit: None,
+            open_watch: None,
         }
     }
 
-    pub(super) async fn wait(&mut self, wait: &Wait) {
-        let _ = timeout(wait.timeout, self.watch_or_pause(wait)).await;
+    pub(super) async fn wait_for_change(&mut self, wait: &KeyChangeWait) {
+        let _ = timeout(wait.timeout, self.watch_or_sleep(wait)).await;
     }
 
-    async fn watch_or_pause(&mut self, wait: &Wait) {
-        while self.permit.is_none() {
-            if let Ok(permit) = timeout(POLL_INTERVAL, &mut self.permit_request).await {
-                self.permit = Some(permit.expect("the semaphore is never closed"));
-            } else if !self.is_unchanged(wait).await {
+    async fn watch_or_sleep(&mut self, wait: &KeyChangeWait) {
+        while self.watch_permit.is_none() {
+            if let Ok(permit) = timeout(POLL_INTERVAL, &mut self.watch_permit_request).await {
+                self.watch_permit = Some(permit.expect("the semaphore is never closed"));
+            } else if !self.is_key_unchanged(wait).await {
                 return;
             }
         }
         // The reads and writes of the lock need a connection more than its watch does.
-        while !self.registry.connector.are_connections_scarce() {
-            match timeout(POLL_INTERVAL, self.watch(wait)).await {
+        while !self.registry.connector.is_at_connection_limit() {
+            match timeout(POLL_INTERVAL, self.watch_until_changed(wait)).await {
                 Ok(Ok(())) => return,
                 Ok(Err(_)) => break,
                 Err(_) => {}
             }
         }
-        self.watch = None;
+        self.open_watch = None;
         sleep(POLL_INTERVAL).await;
     }
 
-    async fn is_unchanged(&self, wait: &Wait) -> bool {
+    async fn is_key_unchanged(&self, wait: &KeyChangeWait) -> bool {
         let result = self
             .registry
             .pipelines
-            .lookup(ReadClass::Urgent, &wait.key)
+            .lookup_key(ReadPriority::Urgent, &wait.key)
             .await;
-        result.is_ok_and(|(found, _)| found.entry.map(|entry| entry.value) == wait.value)
+        result.is_ok_and(|(found, _)| found.entry.map(|entry| entry.value) == wait.last_seen_value)
     }
 
-    async fn watch(&mut self, wait: &Wait) -> Result<(), KeyError> {
-        self.watch.take_if(|(key, _)| *key != wait.key);
-        let (_, cursor) = self.watch.get_or_insert_with(|| {
-            let cursor = Cursor::of_keys(&wait.key, wait.from, Offset(0));
+    async fn watch_until_changed(&mut self, wait: &KeyChangeWait) -> Result<(), KeyError> {
+        self.open_watch.take_if(|(key, _)| *key != wait.key);
+        let (_, cursor) = self.open_watch.get_or_insert_with(|| {
+            let cursor = LogCursor::for_key_prefix(&wait.key, wait.from_offset, Offset(0));
             (wait.key.clone(), cursor)
         });
         loop {
             let changes = poll_fn(|cx| cursor.poll_changes(cx, &self.registry.connector)).await?;
-            if changes.iter().any(|change| wait.is_ended_by(change)) {
-                self.watch = None;
+            if changes.iter().any(|change| wait.is_ended_by_change(change)) {
+                self.open_watch = None;
                 return Ok(());
             }
         }

@@ -1,15 +1,15 @@
 //! The records of one call, which are a caller's batch, writes by key or an appender's chunk.
 
 use super::chunk::Chunk;
-use super::form::Form;
+use super::form::MergePolicy;
 use super::queue::Request;
-use crate::entries::{TOO_LARGE, Write, batch_of, check_key};
+use crate::entries::{WRITE_TOO_LARGE_ERROR, Write, build_write_batch, check_key};
 use crate::key_error::KeyError;
-use crate::records::{builder_with, unix_ms};
+use crate::records::{builder_with_record, now_unix_ms};
 use bytes::Bytes;
 use quorate_format::{
     BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchBuilder, BatchHeader, Codec, NewRecord,
-    inspect_produced, keyed_records,
+    keyed_records, validate_and_detect_conditions,
 };
 use quorate_raft::Offset;
 use tokio::sync::OwnedSemaphorePermit;
@@ -17,105 +17,114 @@ use tokio::sync::OwnedSemaphorePermit;
 pub(crate) struct Append {
     /// The records. A batch that the client has encoded gets its CRC only with its producer id.
     pub(super) batch: Bytes,
-    pub(super) count: i32,
+    pub(super) record_count: i32,
     /// The index of the first record in the batch with which the call was last sent.
-    pub(super) first_index: i32,
-    pub(super) form: Form,
+    pub(super) index_in_sent_batch: i32,
+    pub(super) merge_policy: MergePolicy,
     /// The memory reserved for the batch, if it holds writes by key.
-    pub(crate) reserved: Option<OwnedSemaphorePermit>,
+    pub(crate) memory_permit: Option<OwnedSemaphorePermit>,
     /// The link to the appender, if the records come from one.
-    pub(super) chunk: Option<Box<Chunk>>,
+    pub(super) appender_chunk: Option<Box<Chunk>>,
 }
 
 impl Append {
     /// Checks a caller's batch. Also returns whether the batch has conditions.
-    pub(crate) fn of_batch(batch: Bytes) -> Result<(Self, bool), KeyError> {
-        let Ok((info, has_conditions)) = inspect_produced(&batch) else {
-            check_shape(&batch).map_err(KeyError::Invalid)?;
-            return Ok((Self::new(batch, 0, Form::Verbatim), false));
+    pub(crate) fn from_batch(batch: Bytes) -> Result<(Self, bool), KeyError> {
+        let Ok((info, has_conditions)) = validate_and_detect_conditions(&batch) else {
+            validate_batch(&batch).map_err(KeyError::Invalid)?;
+            return Ok((Self::new(batch, 0, MergePolicy::Verbatim), false));
         };
         let form = if info.producer_id >= 0 {
-            Form::Verbatim
+            MergePolicy::Verbatim
         } else if has_conditions || info.codec != Codec::None {
-            Form::Alone
+            MergePolicy::Alone
         } else if has_keys(&batch)? {
-            Form::Keyed
+            MergePolicy::Keyed
         } else {
-            Form::Keyless
+            MergePolicy::Keyless
         };
         Ok((Self::new(batch, info.count, form), has_conditions))
     }
 
-    pub(crate) fn of_writes(writes: &[Write]) -> Result<Self, KeyError> {
+    pub(crate) fn from_writes(writes: &[Write]) -> Result<Self, KeyError> {
         // A full log still accepts a batch of nothing but tombstones.
         let is_alone =
             writes.iter().all(Write::is_delete) || writes.iter().any(Write::has_conditions);
-        let form = if is_alone { Form::Alone } else { Form::Keyed };
-        Ok(Self::of_builder(batch_of(writes)?, form))
+        let form = if is_alone {
+            MergePolicy::Alone
+        } else {
+            MergePolicy::Keyed
+        };
+        Ok(Self::from_builder(build_write_batch(writes)?, form))
     }
 
-    pub(crate) fn of_put(key: &[u8], value: &[u8]) -> Result<Self, KeyError> {
+    pub(crate) fn from_put(key: &[u8], value: &[u8]) -> Result<Self, KeyError> {
         check_key(key)?;
-        let builder = builder_with(NewRecord {
+        let builder = builder_with_record(NewRecord {
             key: Some(key),
-            ..NewRecord::value(unix_ms(), value)
+            ..NewRecord::value(now_unix_ms(), value)
         });
         if builder.size() > BATCH_BYTES_MAX {
-            return Err(TOO_LARGE);
+            return Err(WRITE_TOO_LARGE_ERROR);
         }
-        Ok(Self::of_builder(builder, Form::Keyed))
+        Ok(Self::from_builder(builder, MergePolicy::Keyed))
     }
 
-    /// Creates the call of an open chunk, which gets its records from [`Self::seal`].
-    pub(crate) fn of_chunk(chunk: Chunk) -> Self {
+    /// Creates the call of an open chunk, which gets its records from [`Self::seal_chunk`].
+    pub(crate) fn from_chunk(chunk: Chunk) -> Self {
         Self {
-            chunk: Some(Box::new(chunk)),
-            ..Self::new(Bytes::new(), 0, Form::Alone)
+            appender_chunk: Some(Box::new(chunk)),
+            ..Self::new(Bytes::new(), 0, MergePolicy::Alone)
         }
     }
 
-    fn of_builder(builder: BatchBuilder, form: Form) -> Self {
+    fn from_builder(builder: BatchBuilder, form: MergePolicy) -> Self {
         let count = builder.count();
         Self::new(builder.build_without_crc().into(), count, form)
     }
 
-    fn new(batch: Bytes, count: i32, form: Form) -> Self {
+    fn new(batch: Bytes, record_count: i32, merge_policy: MergePolicy) -> Self {
         Self {
             batch,
-            count,
-            first_index: 0,
-            form,
-            reserved: None,
-            chunk: None,
+            record_count,
+            index_in_sent_batch: 0,
+            merge_policy,
+            memory_permit: None,
+            appender_chunk: None,
         }
     }
 
     /// Takes the records out of the call's chunk, if that is still open.
-    pub(super) fn seal(&mut self) {
-        if let Some(open) = self.chunk.as_mut().and_then(|chunk| chunk.seal()) {
+    pub(super) fn seal_chunk(&mut self) {
+        if let Some(open) = self.appender_chunk.as_mut().and_then(|chunk| chunk.seal()) {
             *self = Self {
-                chunk: self.chunk.take(),
-                ..Self::of_builder(open.builder, open.form)
+                appender_chunk: self.appender_chunk.take(),
+                ..Self::from_builder(open.builder, open.merge_policy)
             };
         }
     }
 
     /// Returns the codec with which the client has yet to compress the records.
     pub(super) fn codec(&self) -> Codec {
-        self.chunk.as_ref().map_or(Codec::None, |chunk| chunk.codec)
+        self.appender_chunk
+            .as_ref()
+            .map_or(Codec::None, |chunk| chunk.codec)
     }
 
     /// Returns whether the call has several records that were pushed separately.
-    pub(super) fn is_divisible(&self) -> bool {
-        self.chunk.is_some() && self.count > 1
+    pub(super) fn is_splittable(&self) -> bool {
+        self.appender_chunk.is_some() && self.record_count > 1
     }
 
     /// Replaces a divisible call with one for each record.
-    pub(super) fn split(self) -> Vec<Self> {
-        let chunks = self.chunk.expect("only a chunk is divisible").split();
+    pub(super) fn split_per_record(self) -> Vec<Self> {
+        let chunks = self
+            .appender_chunk
+            .expect("only a chunk is divisible")
+            .split_per_record();
         let single = |(builder, chunk)| Self {
-            chunk: Some(Box::new(chunk)),
-            ..Self::of_builder(builder, Form::Alone)
+            appender_chunk: Some(Box::new(chunk)),
+            ..Self::from_builder(builder, MergePolicy::Alone)
         };
         BatchBuilder::split(&self.batch)
             .zip(chunks)
@@ -126,8 +135,8 @@ impl Append {
 
 impl Request<Offset> for Append {
     fn on_detached_result(self, result: Result<Offset, KeyError>) {
-        let mut chunk = self.chunk.expect("only a chunk is detached");
-        chunk.receipt.finish(result);
+        let mut chunk = self.appender_chunk.expect("only a chunk is detached");
+        chunk.result_reporter.report_result(result);
     }
 }
 
@@ -139,7 +148,7 @@ fn has_keys(batch: &[u8]) -> Result<bool, KeyError> {
 }
 
 /// Rejects the mistakes that the leader could not explain any better.
-fn check_shape(batch: &[u8]) -> Result<(), &'static str> {
+fn validate_batch(batch: &[u8]) -> Result<(), &'static str> {
     if batch.is_empty() {
         Err("the batch has no record. Give at least one")
     } else if batch.len() > BATCH_BYTES_MAX {

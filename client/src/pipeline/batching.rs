@@ -1,7 +1,7 @@
 //! Selects the waiting calls that share the next batch, and encodes that batch.
 
 use super::append::Append;
-use super::form::Form;
+use super::form::MergePolicy;
 use super::queue::{Call, Queue};
 use crate::producer::Producer;
 use quorate_format::{BATCH_HEADER_BYTES, Codec, compress_batch};
@@ -15,26 +15,30 @@ pub(super) struct BatchLimits {
     pub(super) may_merge: bool,
     pub(super) merged_bytes_max: usize,
     /// Whether the batch may lie outside the lane's sequence.
-    pub(super) allows_verbatim: bool,
+    pub(super) allows_unsequenced_batch: bool,
 }
 
 /// Takes the calls of the next batch, which the caller must send. Returns none if none can be sent.
-pub(super) fn take_calls(queue: &Queue<Append, Offset>, limits: &BatchLimits) -> Vec<WriteCall> {
+pub(super) fn take_next_batch_calls(
+    queue: &Queue<Append, Offset>,
+    limits: &BatchLimits,
+) -> Vec<WriteCall> {
     let must_split = |call: &mut WriteCall| {
-        call.request.is_divisible() && (!limits.may_merge || call.request.form == Form::Alone)
+        call.request.is_splittable()
+            && (!limits.may_merge || call.request.merge_policy == MergePolicy::Alone)
     };
     loop {
-        let mut calls = take_mergeable(queue, limits);
+        let mut calls = take_mergeable_calls(queue, limits);
         if calls.is_empty() {
             return calls;
         }
         if let Some(call) = calls.pop_if(must_split) {
-            queue.requeue(call.split(Append::split));
+            queue.requeue(call.split(Append::split_per_record));
         }
         // The chunks of a stopped appender end here.
         calls.retain_mut(|call| {
-            let chunk = call.request.chunk.as_mut();
-            chunk.is_none_or(|chunk| chunk.receipt.try_send())
+            let chunk = call.request.appender_chunk.as_mut();
+            chunk.is_none_or(|chunk| chunk.result_reporter.try_mark_in_flight())
         });
         if !calls.is_empty() {
             return calls;
@@ -43,17 +47,17 @@ pub(super) fn take_calls(queue: &Queue<Append, Offset>, limits: &BatchLimits) ->
 }
 
 /// Takes the first waiting call, and the following ones that may share its batch.
-fn take_mergeable(queue: &Queue<Append, Offset>, limits: &BatchLimits) -> Vec<WriteCall> {
+fn take_mergeable_calls(queue: &Queue<Append, Offset>, limits: &BatchLimits) -> Vec<WriteCall> {
     let mut bytes_max = limits.merged_bytes_max;
     let mut bytes = BATCH_HEADER_BYTES;
     let mut codec = None;
     queue.take_while(|call| {
         let append = &mut call.request;
-        append.seal();
+        append.seal_chunk();
         bytes += append.batch.len() - BATCH_HEADER_BYTES;
-        bytes_max = append.form.merged_bytes_max(bytes_max);
+        bytes_max = append.merge_policy.merged_bytes_max(bytes_max);
         match codec.replace(append.codec()) {
-            None => append.form != Form::Verbatim || limits.allows_verbatim,
+            None => append.merge_policy != MergePolicy::Verbatim || limits.allows_unsequenced_batch,
             Some(previous) => limits.may_merge && bytes <= bytes_max && previous == append.codec(),
         }
     })
@@ -62,8 +66,8 @@ fn take_mergeable(queue: &Queue<Append, Offset>, limits: &BatchLimits) -> Vec<Wr
 /// Returns calls to the queue after a batch that has stored none of their records.
 pub(super) fn requeue(queue: &Queue<Append, Offset>, mut calls: Vec<WriteCall>) {
     for call in &mut calls {
-        if let Some(chunk) = &mut call.request.chunk {
-            chunk.receipt.on_requeued();
+        if let Some(chunk) = &mut call.request.appender_chunk {
+            chunk.result_reporter.on_requeued();
         }
     }
     queue.requeue(calls);
@@ -72,8 +76,8 @@ pub(super) fn requeue(queue: &Queue<Append, Offset>, mut calls: Vec<WriteCall>) 
 /// Returns one batch of `producer` with the records of `calls`.
 pub(super) fn encode(calls: &[WriteCall], producer: Producer) -> Vec<u8> {
     let plain = match calls {
-        [call] => producer.stamp(&call.request.batch),
-        _ => producer.merge(calls.iter().map(|call| &call.request.batch[..])),
+        [call] => producer.stamp_batch(&call.request.batch),
+        _ => producer.merge_and_stamp_batches(calls.iter().map(|call| &call.request.batch[..])),
     };
     match calls[0].request.codec() {
         Codec::None => plain,

@@ -5,32 +5,32 @@
 //! order to send it. So a lone record leaves at once, and batches grow with the load, without a
 //! timer. The lane takes a chunk's mutex only once, so the appender finds it uncontended.
 
-use super::form::{Form, KEYLESS_BYTES_MAX};
-use super::ledger::{Ledger, Receipt};
-use crate::task::lock;
+use super::form::{KEYLESS_BATCH_BYTES_MAX, MergePolicy};
+use super::ledger::{ChunkResultReporter, CommitTracker};
+use crate::task::lock_ignoring_poison;
 use quorate_format::{BatchBuilder, Codec, NewRecord, is_condition_header};
 use std::sync::{Arc, Mutex};
 
 /// The records of a chunk that is not sealed yet.
 pub(super) struct OpenBatch {
     pub(super) builder: BatchBuilder,
-    pub(super) form: Form,
+    pub(super) merge_policy: MergePolicy,
 }
 
 type SharedBatch = Arc<Mutex<Option<OpenBatch>>>;
 
 /// The lane's end of a chunk.
 pub(crate) struct Chunk {
-    open: Option<SharedBatch>,
+    open_batch: Option<SharedBatch>,
     pub(super) codec: Codec,
-    pub(super) receipt: Receipt,
+    pub(super) result_reporter: ChunkResultReporter,
 }
 
 /// The appender's end of a chunk.
 pub(crate) struct ChunkWriter {
-    open: SharedBatch,
+    open_batch: SharedBatch,
     /// The encoded size of the chunk.
-    pub(crate) bytes: usize,
+    pub(crate) encoded_bytes: usize,
     /// Whether the chunk has refused a record for lack of space.
     pub(crate) is_full: bool,
 }
@@ -39,28 +39,32 @@ impl Chunk {
     /// Opens a chunk with the appender's next record. `expected_bytes` is a guess of its final
     /// size.
     pub(crate) fn open(
-        ledger: &Arc<Ledger>,
+        ledger: &Arc<CommitTracker>,
         codec: Codec,
         record: NewRecord,
         expected_bytes: usize,
     ) -> (Self, ChunkWriter) {
-        let capacity = expected_bytes.min(KEYLESS_BYTES_MAX);
-        let mut builder = BatchBuilder::with_capacity(capacity.max(record.batch_bytes()));
+        let capacity = expected_bytes.min(KEYLESS_BATCH_BYTES_MAX);
+        let mut builder =
+            BatchBuilder::with_capacity(capacity.max(record.single_record_batch_bytes()));
         builder.push(record);
-        let bytes = builder.size();
-        let form = form_of(&record);
-        let open = Arc::new(Mutex::new(Some(OpenBatch { builder, form })));
-        let first = ledger.pushed();
+        let encoded_bytes = builder.size();
+        let merge_policy = record_merge_policy(&record);
+        let open_batch = Arc::new(Mutex::new(Some(OpenBatch {
+            builder,
+            merge_policy,
+        })));
+        let first = ledger.pushed_record_count();
         let chunk = Self {
-            open: Some(Arc::clone(&open)),
+            open_batch: Some(Arc::clone(&open_batch)),
             codec,
-            receipt: Receipt::new(ledger, first..first),
+            result_reporter: ChunkResultReporter::new(ledger, first..first),
         };
         (
             chunk,
             ChunkWriter {
-                open,
-                bytes,
+                open_batch,
+                encoded_bytes,
                 is_full: false,
             },
         )
@@ -68,20 +72,20 @@ impl Chunk {
 
     /// Closes the chunk to further records, and returns its batch. Later calls return `None`.
     pub(super) fn seal(&mut self) -> Option<OpenBatch> {
-        let open = self.open.take()?;
-        let batch = lock(&open).take()?;
-        self.receipt.set_count(batch.builder.count());
+        let open = self.open_batch.take()?;
+        let batch = lock_ignoring_poison(&open).take()?;
+        self.result_reporter.set_record_count(batch.builder.count());
         Some(batch)
     }
 
     /// Replaces a sealed chunk with one for each record.
-    pub(super) fn split(self) -> impl Iterator<Item = Self> {
+    pub(super) fn split_per_record(self) -> impl Iterator<Item = Self> {
         let codec = self.codec;
-        let receipts = self.receipt.split().into_iter();
-        receipts.map(move |receipt| Self {
-            open: None,
+        let receipts = self.result_reporter.split_per_record().into_iter();
+        receipts.map(move |result_reporter| Self {
+            open_batch: None,
             codec,
-            receipt,
+            result_reporter,
         })
     }
 }
@@ -89,33 +93,34 @@ impl Chunk {
 impl ChunkWriter {
     /// Adds `record` to the chunk. Returns false instead if the chunk is sealed or full.
     pub(crate) fn try_push(&mut self, record: NewRecord) -> bool {
-        let form = form_of(&record);
-        let mut open = lock(&self.open);
+        let form = record_merge_policy(&record);
+        let mut open = lock_ignoring_poison(&self.open_batch);
         let Some(batch) = open.as_mut() else {
             return false;
         };
-        let bytes_max = form.merged_bytes_max(batch.form.merged_bytes_max(KEYLESS_BYTES_MAX));
-        self.is_full = self.bytes + record.batch_bytes() > bytes_max;
+        let bytes_max =
+            form.merged_bytes_max(batch.merge_policy.merged_bytes_max(KEYLESS_BATCH_BYTES_MAX));
+        self.is_full = self.encoded_bytes + record.single_record_batch_bytes() > bytes_max;
         if self.is_full {
             return false;
         }
-        if form == Form::Keyed {
-            batch.form = form;
+        if form == MergePolicy::Keyed {
+            batch.merge_policy = form;
         }
         batch.builder.push(record);
-        self.bytes = batch.builder.size();
+        self.encoded_bytes = batch.builder.size();
         true
     }
 }
 
-fn form_of(record: &NewRecord) -> Form {
+fn record_merge_policy(record: &NewRecord) -> MergePolicy {
     let mut names = record.headers.iter().map(|(name, _)| name.as_bytes());
     if names.any(is_condition_header) {
         // A failed condition would fail the earlier records of the batch too.
-        Form::Alone
+        MergePolicy::Alone
     } else if record.key.is_some() {
-        Form::Keyed
+        MergePolicy::Keyed
     } else {
-        Form::Keyless
+        MergePolicy::Keyless
     }
 }

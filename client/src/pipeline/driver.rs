@@ -8,7 +8,7 @@ use crate::connector::Connector;
 use crate::error::ClientError;
 use crate::retry::{BACKOFF_MAX, BACKOFF_MIN};
 use crate::session::Session;
-use crate::successor::PROBE_DELAY;
+use crate::successor::NEW_LEADER_PROBE_DELAY;
 use quorate_wire::ApiResponse;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -25,20 +25,20 @@ const COALESCED_CALLS_MAX: usize = 256;
 /// The calls that a pipeline serves, and their state on its connection.
 pub(super) trait Workload {
     /// Returns when the oldest call without a result began.
-    fn oldest(&self) -> Option<Instant>;
+    fn oldest_call_started_at(&self) -> Option<Instant>;
 
     /// Returns the number of calls that have not been sent.
-    fn waiting(&self) -> usize;
+    fn unsent_call_count(&self) -> usize;
 
     /// Returns the end of a backoff, at which [`Self::send`] must be called again.
-    fn resume_at(&self) -> Option<Instant>;
+    fn backoff_until(&self) -> Option<Instant>;
 
     /// Queues requests on the session.
     fn send(&mut self, session: &mut Session, now: Instant);
 
     /// Returns whether [`Self::send`] has paused after lengthy work. It must be called again, once
     /// its requests are written and other tasks have run.
-    fn has_paused(&self) -> bool {
+    fn has_yielded_early(&self) -> bool {
         false
     }
 
@@ -57,7 +57,7 @@ pub(super) trait Workload {
     fn on_disconnect(&mut self);
 
     /// Ends the calls that began at or before `cutoff`.
-    fn expire(&mut self, cutoff: Instant, error: &Arc<ClientError>);
+    fn expire_calls(&mut self, cutoff: Instant, error: &Arc<ClientError>);
 }
 
 /// Returns the error of a call that has reached its deadline after the failure `last`.
@@ -73,64 +73,64 @@ pub(super) fn deadline_error(connector: &Connector, last: Option<ClientError>) -
     })
 }
 
-/// Serves `work` until the task is aborted. `arrival` signals new calls.
-pub(super) async fn run(connector: Arc<Connector>, arrival: Arc<Notify>, work: impl Workload) {
+/// Serves `workload` until the task is aborted. `arrival` signals new calls.
+pub(super) async fn run(connector: Arc<Connector>, arrival: Arc<Notify>, workload: impl Workload) {
     let options = connector.options();
     // Even a deadline of zero allows one attempt.
-    let deadline = options.deadline.max(BACKOFF_MIN);
-    let limit = options.answer_timeout.min(deadline);
+    let call_timeout = options.deadline.max(BACKOFF_MIN);
+    let limit = options.answer_timeout.min(call_timeout);
     let mut driver = Driver {
         connector: &connector,
-        arrival: &arrival,
-        work,
-        deadline,
+        new_call_signal: &arrival,
+        workload,
+        call_timeout,
         timer: Box::pin(sleep(Duration::ZERO)),
-        failure: None,
+        last_failure: None,
         backoff: Duration::ZERO,
-        is_concurrent: false,
+        has_concurrent_callers: false,
     };
     loop {
-        while driver.work.oldest().is_none() {
+        while driver.workload.oldest_call_started_at().is_none() {
             arrival.notified().await;
         }
         let served = match driver
-            .await_while_expiring_calls(connector.session(limit))
+            .await_while_expiring_calls(connector.acquire_session(limit))
             .await
         {
             Ok(mut session) => {
-                let served = driver.serve(&mut session).await;
-                connector.release(session, served.as_ref().err());
+                let served = driver.serve_calls(&mut session).await;
+                connector.release_session(session, served.as_ref().err());
                 served
             }
             Err(error) => Err(error),
         };
         if let Err(error) = served {
-            driver.recover(error).await;
+            driver.recover_from_error(error).await;
         }
     }
 }
 
 struct Driver<'a, W> {
     connector: &'a Connector,
-    arrival: &'a Notify,
-    work: W,
-    deadline: Duration,
+    new_call_signal: &'a Notify,
+    workload: W,
+    call_timeout: Duration,
     timer: Pin<Box<Sleep>>,
     /// The error for expired calls, if something has failed since the last response.
-    failure: Option<Arc<ClientError>>,
+    last_failure: Option<Arc<ClientError>>,
     /// The pause after the next failure.
     backoff: Duration,
     /// Whether the last responses have woken several callers.
-    is_concurrent: bool,
+    has_concurrent_callers: bool,
 }
 
 impl<W: Workload> Driver<'_, W> {
-    async fn recover(&mut self, error: ClientError) {
-        self.work.on_disconnect();
+    async fn recover_from_error(&mut self, error: ClientError) {
+        self.workload.on_disconnect();
         if error.is_retriable() {
-            self.failure = Some(deadline_error(self.connector, Some(error)));
+            self.last_failure = Some(deadline_error(self.connector, Some(error)));
         } else {
-            self.work.expire(Instant::now(), &Arc::new(error));
+            self.workload.expire_calls(Instant::now(), &Arc::new(error));
         }
         self.await_while_expiring_calls(sleep(self.backoff)).await;
         self.backoff = (2 * self.backoff).clamp(BACKOFF_MIN, BACKOFF_MAX);
@@ -139,31 +139,34 @@ impl<W: Workload> Driver<'_, W> {
     /// Waits for `future`, and meanwhile ends the calls that reach their deadlines.
     async fn await_while_expiring_calls<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
-        let mut due = self.work.oldest().map(|began| began + self.deadline);
+        let mut due = self
+            .workload
+            .oldest_call_started_at()
+            .map(|began| began + self.call_timeout);
         loop {
-            if let Some(output) = self.wait(due, &mut future).await {
+            if let Some(output) = self.await_unless_call_arrives(due, &mut future).await {
                 return output;
             }
-            due = self.expire(Instant::now());
+            due = self.expire_calls(Instant::now());
         }
     }
 
     /// Ends the calls that have reached their deadlines, and returns the next deadline.
-    fn expire(&mut self, now: Instant) -> Option<Instant> {
-        let due = self.work.oldest()? + self.deadline;
+    fn expire_calls(&mut self, now: Instant) -> Option<Instant> {
+        let due = self.workload.oldest_call_started_at()? + self.call_timeout;
         if now < due {
             return Some(due);
         }
         let error = self
-            .failure
+            .last_failure
             .clone()
             .unwrap_or_else(|| deadline_error(self.connector, None));
-        self.work.expire(now - self.deadline, &error);
-        Some(self.work.oldest()? + self.deadline)
+        self.workload.expire_calls(now - self.call_timeout, &error);
+        Some(self.workload.oldest_call_started_at()? + self.call_timeout)
     }
 
     /// Waits for `future`. Returns `None` if a call arrives first, and no later than `due`.
-    async fn wait<T>(
+    async fn await_unless_call_arrives<T>(
         &mut self,
         due: Option<Instant>,
         future: impl Future<Output = T>,
@@ -174,7 +177,7 @@ impl<W: Workload> Driver<'_, W> {
             self.timer.as_mut().reset(due);
         }
         let mut future = pin!(future);
-        let mut arrival = pin!(self.arrival.notified());
+        let mut arrival = pin!(self.new_call_signal.notified());
         poll_fn(|cx| match future.as_mut().poll(cx) {
             Poll::Ready(output) => Poll::Ready(Some(output)),
             _ if due.is_some() && self.timer.as_mut().poll(cx).is_ready() => Poll::Ready(None),
@@ -187,27 +190,27 @@ impl<W: Workload> Driver<'_, W> {
     /// first few would otherwise take all places in flight, with one call each.
     async fn yield_to_callers(&mut self) {
         let mut before = 0;
-        let mut waiting = self.work.waiting();
+        let mut waiting = self.workload.unsent_call_count();
         while before < waiting && waiting < COALESCED_CALLS_MAX {
             yield_now().await;
-            (before, waiting) = (waiting, self.work.waiting());
+            (before, waiting) = (waiting, self.workload.unsent_call_count());
         }
     }
 
     /// Serves calls until none is left, the SASL session expires or the connection fails.
-    async fn serve(&mut self, session: &mut Session) -> Result<(), ClientError> {
-        let successor = Arc::clone(&session.successor);
+    async fn serve_calls(&mut self, session: &mut Session) -> Result<(), ClientError> {
+        let successor = Arc::clone(&session.new_leader_detector);
         let mut heard_at = Instant::now();
         let mut probe = None;
         loop {
-            if self.work.has_paused() {
+            if self.workload.has_yielded_early() {
                 yield_now().await;
-            } else if self.is_concurrent {
+            } else if self.has_concurrent_callers {
                 self.yield_to_callers().await;
             }
             let now = Instant::now();
             let is_ending = session.transport.is_login_expiring();
-            let mut due = self.expire(now);
+            let mut due = self.expire_calls(now);
             if !session.transport.awaits_response() {
                 if due.is_none() || is_ending {
                     return Ok(());
@@ -215,38 +218,46 @@ impl<W: Workload> Driver<'_, W> {
                 heard_at = now;
             }
             if !is_ending {
-                self.work.send(session, now);
-                if self.work.has_paused() {
-                    self.arrival.notify_one();
+                self.workload.send(session, now);
+                if self.workload.has_yielded_early() {
+                    self.new_call_signal.notify_one();
                 }
                 // Cancelled calls may have been the only ones.
-                if !session.transport.awaits_response() && self.work.oldest().is_none() {
+                if !session.transport.awaits_response()
+                    && self.workload.oldest_call_started_at().is_none()
+                {
                     return Ok(());
                 }
-                due = due.into_iter().chain(self.work.resume_at()).min();
+                due = due.into_iter().chain(self.workload.backoff_until()).min();
             }
             let is_waiting = session.transport.awaits_response();
             if is_waiting {
-                if probe.is_none() && now - heard_at >= PROBE_DELAY {
-                    probe = Some(Box::pin(successor.find(Duration::ZERO)));
+                if probe.is_none() && now - heard_at >= NEW_LEADER_PROBE_DELAY {
+                    probe = Some(Box::pin(successor.wait_for_new_leader(Duration::ZERO)));
                 }
                 let silence = match probe {
-                    Some(_) => session.limit,
-                    None => session.limit.min(PROBE_DELAY),
+                    Some(_) => session.response_timeout,
+                    None => session.response_timeout.min(NEW_LEADER_PROBE_DELAY),
                 };
                 due = due.into_iter().chain([heard_at + silence]).min();
             }
-            let progress = poll_fn(
-                |cx| match (session.transport.poll_progress(cx), &mut probe) {
-                    (Poll::Pending, Some(probe)) => probe.as_mut().poll(cx).map(Err),
-                    (progress, _) => progress,
-                },
-            );
-            if self.wait(due, progress).await.transpose()?.is_some() {
+            let progress =
+                poll_fn(
+                    |cx| match (session.transport.poll_send_and_receive(cx), &mut probe) {
+                        (Poll::Pending, Some(probe)) => probe.as_mut().poll(cx).map(Err),
+                        (progress, _) => progress,
+                    },
+                );
+            if self
+                .await_unless_call_arrives(due, progress)
+                .await
+                .transpose()?
+                .is_some()
+            {
                 (heard_at, probe) = (Instant::now(), None);
                 self.take_responses(session, heard_at)?;
-            } else if is_waiting && heard_at.elapsed() >= session.limit {
-                return Err(session.transport.timeout(session.limit));
+            } else if is_waiting && heard_at.elapsed() >= session.response_timeout {
+                return Err(session.transport.timeout_error(session.response_timeout));
             }
         }
     }
@@ -254,23 +265,23 @@ impl<W: Workload> Driver<'_, W> {
     fn take_responses(&mut self, session: &mut Session, now: Instant) -> Result<(), ClientError> {
         let mut calls = 0;
         while let Some(response) = session.transport.next_response()? {
-            calls += self.work.on_response(session, response)?;
+            calls += self.workload.on_response(session, response)?;
         }
-        if session.transport.is_receiving() {
-            self.work.on_partial_response(now);
+        if session.transport.has_partial_response() {
+            self.workload.on_partial_response(now);
         }
         if calls > 0 {
-            let search = &self.connector.discovery.settings.search;
-            match &session.busy {
+            let search = &self.connector.discovery.settings.leader_search;
+            match &session.last_busy_error {
                 Some(error) => search.on_failure(error),
                 None => search.end(),
             }
-            self.failure = session
-                .busy
+            self.last_failure = session
+                .last_busy_error
                 .take()
                 .map(|busy| deadline_error(self.connector, Some(busy)));
-            (self.backoff, self.is_concurrent) = (Duration::ZERO, calls > 1);
-            session.successor.close_unused();
+            (self.backoff, self.has_concurrent_callers) = (Duration::ZERO, calls > 1);
+            session.new_leader_detector.close_idle_connections();
         }
         Ok(())
     }

@@ -23,16 +23,18 @@
 
 use super::append::Append;
 use super::batching::{self, BatchLimits, WriteCall};
-use super::form::{Form, KEYED_BYTES_MAX, KEYLESS_BYTES_MAX, NARROW_WINDOW_BYTES_MAX};
+use super::form::{
+    KEYED_BATCH_BYTES_MAX, KEYLESS_BATCH_BYTES_MAX, MergePolicy, SMALL_WINDOW_BATCH_BYTES_MAX,
+};
 use super::queue::Queue;
-use super::window::Window;
+use super::window::SendWindow;
 use crate::error::ClientError;
 use crate::key_error::KeyError;
-use crate::producer::{BATCHES_KEPT, Producer};
+use crate::producer::{DEDUP_WINDOW_BATCHES, Producer};
 use crate::retry::BACKOFF_MIN;
 use crate::session::Session;
 use bytes::Bytes;
-use quorate_format::{Codec, set_floor};
+use quorate_format::{Codec, set_dedup_floor_offset};
 use quorate_raft::{ErrorCode, Offset};
 use std::collections::VecDeque;
 use std::mem::take;
@@ -40,11 +42,11 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Maximum number of batches in flight in a lane.
-const BATCHES_MAX: usize = 256;
+const IN_FLIGHT_BATCHES_MAX: usize = 256;
 
 /// The kinds of writes. Each has its own queue and limits, so that it can overtake the others.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Class {
+pub(crate) enum WriteClass {
     /// The writes that acquire, keep and release locks.
     Lock,
     /// Writes by key, and batches with conditions.
@@ -53,7 +55,7 @@ pub(crate) enum Class {
     Ordered,
 }
 
-impl Class {
+impl WriteClass {
     /// The classes in the order in which they are sent.
     pub(super) const ALL: [Self; 3] = [Self::Lock, Self::Keyed, Self::Ordered];
 }
@@ -65,172 +67,187 @@ struct Batch {
     /// The producer that the client has assigned, if any.
     producer: Option<Producer>,
     /// An offset that was committed before the first attempt.
-    committed_before_send: Offset,
+    commit_offset_before_send: Offset,
     sent_at: Instant,
     is_merged: bool,
-    is_in_doubt: bool,
+    is_outcome_unknown: bool,
 }
 
 impl Batch {
     /// Returns the bytes for a retry on `session`. An older leader would refuse a floor.
-    fn retry_bytes(&self, session: &Session) -> Bytes {
+    fn encode_for_retry(&self, session: &Session) -> Bytes {
         let mut bytes = self.bytes.to_vec();
         if self.producer.is_some() {
-            set_floor(
+            set_dedup_floor_offset(
                 &mut bytes,
                 session
-                    .checks_floors()
-                    .then_some(self.committed_before_send),
+                    .supports_dedup_floor()
+                    .then_some(self.commit_offset_before_send),
             );
         }
         bytes.into()
     }
 }
 
-pub(super) struct Lane {
+pub(super) struct WriteLane {
     pub(super) queue: Arc<Queue<Append, Offset>>,
     is_ordered: bool,
     /// The batches that wait for a response on the current connection.
-    sent: VecDeque<Batch>,
-    window: Window,
-    /// The batches whose last attempt has not decided their result. They precede those in `sent`.
-    undecided: VecDeque<Batch>,
+    in_flight_batches: VecDeque<Batch>,
+    send_window: SendWindow,
+    /// The batches whose last attempt has not decided their result. They precede those in
+    /// `in_flight_batches`.
+    unresolved_batches: VecDeque<Batch>,
     /// The refusal because of which the lane waits for its remaining responses.
-    blocking_refusal: Option<Arc<ClientError>>,
+    blocking_error: Option<Arc<ClientError>>,
     /// Whether that refusal has broken the sequence of an ordered lane.
-    is_broken: bool,
+    is_sequence_broken: bool,
     /// Whether the log has recorded that refusal, which rules out the rest of the sequence.
-    is_rest_unstored: bool,
-    /// Whether no new batch may follow those in `sent`.
+    are_later_batches_rejected: bool,
+    /// Whether no new batch may follow those in `in_flight_batches`.
     is_draining: bool,
     /// The end of the backoff after the leader was busy.
-    pub(super) resume_at: Option<Instant>,
+    pub(super) backoff_until: Option<Instant>,
     /// The producer of an ordered lane's next batch.
-    sequence: Producer,
+    ordered_producer: Producer,
     /// The unused producers of any other lane. The last one is reused first, to keep them few.
     idle_producers: Vec<Producer>,
-    /// Whether [`Self::send`] has stopped early, because compressing a batch takes a while.
-    pub(super) has_compressed: bool,
+    /// Whether [`Self::send_batches`] has stopped early, because compressing a batch takes a while.
+    pub(super) has_yielded_after_compression: bool,
     merged_bytes_max: usize,
     /// When a batch last got its result. The deadlines of waiting calls count from no earlier, so a
     /// backlog slows its callers down instead of failing them.
-    progressed_at: Instant,
+    last_result_at: Instant,
 }
 
-impl Lane {
-    pub(super) fn new(class: Class, queue: Arc<Queue<Append, Offset>>) -> Self {
+impl WriteLane {
+    pub(super) fn new(class: WriteClass, queue: Arc<Queue<Append, Offset>>) -> Self {
         Self {
             queue,
-            is_ordered: class == Class::Ordered,
-            sent: VecDeque::new(),
-            window: Window::new(),
-            undecided: VecDeque::new(),
-            blocking_refusal: None,
-            is_broken: false,
-            is_rest_unstored: false,
+            is_ordered: class == WriteClass::Ordered,
+            in_flight_batches: VecDeque::new(),
+            send_window: SendWindow::new(),
+            unresolved_batches: VecDeque::new(),
+            blocking_error: None,
+            is_sequence_broken: false,
+            are_later_batches_rejected: false,
             is_draining: false,
-            resume_at: None,
-            sequence: Producer::new(),
+            backoff_until: None,
+            ordered_producer: Producer::new(),
             idle_producers: Vec::new(),
-            has_compressed: false,
-            merged_bytes_max: NARROW_WINDOW_BYTES_MAX,
-            progressed_at: Instant::now(),
+            has_yielded_after_compression: false,
+            merged_bytes_max: SMALL_WINDOW_BATCH_BYTES_MAX,
+            last_result_at: Instant::now(),
         }
     }
 
     /// Returns when the oldest call without a result began.
-    pub(super) fn oldest(&self) -> Option<Instant> {
-        let mut batches = self.undecided.iter().chain(&self.sent);
+    pub(super) fn oldest_call_started_at(&self) -> Option<Instant> {
+        let mut batches = self
+            .unresolved_batches
+            .iter()
+            .chain(&self.in_flight_batches);
         let first = batches.find_map(|batch| batch.pending_calls.first());
-        first
-            .map(|call| call.began)
-            .or_else(|| Some(self.queue.oldest()?.max(self.progressed_at)))
+        first.map(|call| call.started_at).or_else(|| {
+            Some(
+                self.queue
+                    .oldest_call_started_at()?
+                    .max(self.last_result_at),
+            )
+        })
     }
 
     /// Queues as many batches on `session` as the limits allow, and returns their number.
-    pub(super) fn send(&mut self, session: &mut Session, now: Instant) -> usize {
-        self.has_compressed = false;
-        self.resume_at.take_if(|at| *at <= now);
-        if self.resume_at.is_some() {
+    pub(super) fn send_batches(&mut self, session: &mut Session, now: Instant) -> usize {
+        self.has_yielded_after_compression = false;
+        self.backoff_until.take_if(|at| *at <= now);
+        if self.backoff_until.is_some() {
             return 0;
         }
-        let before = self.sent.len();
-        if self.sent.is_empty() {
-            for batch in &mut self.undecided {
+        let before = self.in_flight_batches.len();
+        if self.in_flight_batches.is_empty() {
+            for batch in &mut self.unresolved_batches {
                 batch.pending_calls.retain(|call| !call.is_cancelled());
             }
             self.plan_retries();
             // The sequence numbers after the retried batches may have been given up.
-            self.is_draining = self.is_ordered && !self.undecided.is_empty();
-            for mut batch in take(&mut self.undecided) {
+            self.is_draining = self.is_ordered && !self.unresolved_batches.is_empty();
+            for mut batch in take(&mut self.unresolved_batches) {
                 batch.sent_at = now;
-                self.transmit(session, batch.retry_bytes(session), batch);
+                self.send_batch(session, batch.encode_for_retry(session), batch);
             }
         }
-        while !self.has_compressed
+        while !self.has_yielded_after_compression
             && self.has_capacity(session)
             && let Some(batch) = self.next_batch(session, now)
         {
-            self.transmit(session, batch.bytes.clone(), batch);
+            self.send_batch(session, batch.bytes.clone(), batch);
         }
-        self.sent.len() - before
+        self.in_flight_batches.len() - before
     }
 
     fn has_capacity(&self, session: &Session) -> bool {
-        let batches_max = if self.is_ordered && !session.has_wide_window {
-            BATCHES_KEPT
+        let batches_max = if self.is_ordered && !session.has_large_in_flight_window {
+            DEDUP_WINDOW_BATCHES
         } else {
-            BATCHES_MAX
+            IN_FLIGHT_BATCHES_MAX
         };
-        !self.is_draining && self.sent.len() < batches_max && self.window.is_open()
+        !self.is_draining
+            && self.in_flight_batches.len() < batches_max
+            && self.send_window.has_capacity()
     }
 
-    fn transmit(&mut self, session: &mut Session, bytes: Bytes, batch: Batch) {
+    fn send_batch(&mut self, session: &mut Session, bytes: Bytes, batch: Batch) {
         match session.queue_append(bytes) {
             Ok(()) => {
-                self.window.on_sent(batch.bytes.len());
-                self.sent.push_back(batch);
+                self.send_window.on_sent(batch.bytes.len());
+                self.in_flight_batches.push_back(batch);
             }
             Err(error) => {
-                self.fail(batch, &Arc::new(error));
-                self.is_draining = !self.sent.is_empty();
+                self.fail_batch(batch, &Arc::new(error));
+                self.is_draining = !self.in_flight_batches.is_empty();
             }
         }
     }
 
     fn batch_limits(&self, session: &Session) -> BatchLimits {
-        let mut merged_bytes_max = self.merged_bytes_max.min(self.window.batch_bytes());
-        if session.has_wide_window {
-            merged_bytes_max = merged_bytes_max.min(KEYLESS_BYTES_MAX);
+        let mut merged_bytes_max = self
+            .merged_bytes_max
+            .min(self.send_window.batch_bytes_max());
+        if session.has_large_in_flight_window {
+            merged_bytes_max = merged_bytes_max.min(KEYLESS_BATCH_BYTES_MAX);
         }
         BatchLimits {
-            may_merge: session.transport.hints().may_merge,
+            may_merge: session.transport.server_hints().may_merge_appends,
             merged_bytes_max,
             // A batch outside the sequence keeps its place only if it travels alone.
-            allows_verbatim: !self.is_ordered || self.sent.is_empty(),
+            allows_unsequenced_batch: !self.is_ordered || self.in_flight_batches.is_empty(),
         }
     }
 
     fn next_batch(&mut self, session: &Session, now: Instant) -> Option<Batch> {
-        let mut calls = batching::take_calls(&self.queue, &self.batch_limits(session));
+        let mut calls = batching::take_next_batch_calls(&self.queue, &self.batch_limits(session));
         let mut count = 0;
         for call in &mut calls {
-            call.began = call.began.max(self.progressed_at);
-            call.request.first_index = count;
-            count += call.request.count;
+            call.started_at = call.started_at.max(self.last_result_at);
+            call.request.index_in_sent_batch = count;
+            count += call.request.record_count;
         }
         let first = &calls.first()?.request;
-        let producer = (first.form != Form::Verbatim).then(|| self.next_producer(count));
+        let producer =
+            (first.merge_policy != MergePolicy::Verbatim).then(|| self.next_producer(count));
         self.is_draining |= self.is_ordered && producer.is_none();
-        self.has_compressed = first.codec() != Codec::None;
-        let committed_before_send = session.committed;
-        let is_merged = calls.len() > 1 || first.is_divisible();
+        self.has_yielded_after_compression = first.codec() != Codec::None;
+        let commit_offset_before_send = session.committed_offset;
+        let is_merged = calls.len() > 1 || first.is_splittable();
         let bytes = match producer {
             Some(producer) => {
                 let mut bytes = batching::encode(&calls, producer);
-                set_floor(
+                set_dedup_floor_offset(
                     &mut bytes,
-                    session.checks_floors().then_some(committed_before_send),
+                    session
+                        .supports_dedup_floor()
+                        .then_some(commit_offset_before_send),
                 );
                 bytes.into()
             }
@@ -240,10 +257,10 @@ impl Lane {
             pending_calls: calls,
             bytes,
             producer,
-            committed_before_send,
+            commit_offset_before_send,
             sent_at: now,
             is_merged,
-            is_in_doubt: false,
+            is_outcome_unknown: false,
         })
     }
 
@@ -253,12 +270,12 @@ impl Lane {
             return self
                 .idle_producers
                 .pop()
-                .map_or_else(Producer::new, Producer::in_next_epoch);
+                .map_or_else(Producer::new, Producer::with_next_epoch);
         }
-        if self.sent.is_empty() {
-            self.sequence = self.sequence.in_next_epoch();
+        if self.in_flight_batches.is_empty() {
+            self.ordered_producer = self.ordered_producer.with_next_epoch();
         }
-        self.sequence.advance(count)
+        self.ordered_producer.advance_sequence(count)
     }
 
     /// Handles the leader's verdict on the oldest sent batch. An error means that this attempt has
@@ -269,28 +286,31 @@ impl Lane {
         result: Result<Offset, ClientError>,
         is_logged: bool,
     ) -> usize {
-        let mut batch = self.sent.pop_front().expect("each response has its batch");
+        let mut batch = self
+            .in_flight_batches
+            .pop_front()
+            .expect("each response has its batch");
         let now = Instant::now();
-        self.window
+        self.send_window
             .on_response(batch.bytes.len(), now - batch.sent_at);
         // A batch cannot be stored without the one before it in its sequence.
-        batch.is_in_doubt &= !is_logged && !self.is_rest_unstored;
-        self.is_rest_unstored |= is_logged && self.is_ordered;
+        batch.is_outcome_unknown &= !is_logged && !self.are_later_batches_rejected;
+        self.are_later_batches_rejected |= is_logged && self.is_ordered;
         let calls = batch.pending_calls.len();
         match result {
-            Ok(base) => self.on_stored(batch, base),
-            Err(error) => self.on_refused(batch, Arc::new(error)),
+            Ok(base) => self.on_batch_stored(batch, base),
+            Err(error) => self.on_batch_rejected(batch, Arc::new(error)),
         }
-        if self.undecided.is_empty() {
-            self.progressed_at = now;
+        if self.unresolved_batches.is_empty() {
+            self.last_result_at = now;
         }
         self.plan_retries();
         calls
     }
 
-    fn on_stored(&mut self, batch: Batch, base: Offset) {
+    fn on_batch_stored(&mut self, batch: Batch, base: Offset) {
         for call in self.release_producer(batch) {
-            let offset = base + i64::from(call.request.first_index);
+            let offset = base + i64::from(call.request.index_in_sent_batch);
             call.finish(Ok(offset));
         }
         if !self.is_ordered {
@@ -298,121 +318,128 @@ impl Lane {
         }
         // A leader before 0.5.0 accepts any sequence number of a producer that it has forgotten.
         // The batches that it has skipped in this way can no longer be stored in order.
-        for skipped in take(&mut self.undecided) {
-            match &self.blocking_refusal {
-                Some(error) if !skipped.is_in_doubt => self.fail(skipped, &Arc::clone(error)),
-                _ => self.undecided.push_back(skipped),
+        for skipped in take(&mut self.unresolved_batches) {
+            match &self.blocking_error {
+                Some(error) if !skipped.is_outcome_unknown => {
+                    self.fail_batch(skipped, &Arc::clone(error))
+                }
+                _ => self.unresolved_batches.push_back(skipped),
             }
         }
-        if self.sent.is_empty() && self.undecided.is_empty() {
-            self.sequence.renew_if_epochs_run_out();
+        if self.in_flight_batches.is_empty() && self.unresolved_batches.is_empty() {
+            self.ordered_producer.renew_id_near_epoch_limit();
         }
     }
 
-    fn on_refused(&mut self, mut batch: Batch, error: Arc<ClientError>) {
+    fn on_batch_rejected(&mut self, mut batch: Batch, error: Arc<ClientError>) {
         if let Some(failed) = error.failed_condition() {
             // The rejection is recorded in the log, so it covers all attempts.
             for call in self.release_producer(batch) {
                 call.finish(Err(KeyError::ConditionFailed(failed)));
             }
-            return self.break_sequence(error);
+            return self.mark_sequence_broken(error);
         }
         if error.error_code() == Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) {
             // The batch is stored, so the sequence continues. Only the offset is lost.
-            batch.is_in_doubt = true;
-            return self.fail(batch, &error);
+            batch.is_outcome_unknown = true;
+            return self.fail_batch(batch, &error);
         }
-        if self.is_ordered && self.blocking_refusal.is_some() {
+        if self.is_ordered && self.blocking_error.is_some() {
             // The error may only be a consequence of the earlier one.
-        } else if error.is_busy() {
-            self.resume_at = Some(Instant::now() + BACKOFF_MIN);
-        } else if error.is_forgotten_producer() && !batch.is_in_doubt {
+        } else if error.is_leader_busy() {
+            self.backoff_until = Some(Instant::now() + BACKOFF_MIN);
+        } else if error.is_unknown_producer() && !batch.is_outcome_unknown {
             // The response has brought a newer floor for the next batch.
-            self.break_sequence(Arc::clone(&error));
-        } else if batch.is_merged && !batch.is_in_doubt && !error.is_denial() {
+            self.mark_sequence_broken(Arc::clone(&error));
+        } else if batch.is_merged && !batch.is_outcome_unknown && !error.is_rejected_before_append()
+        {
             if error.error_code() == Some(ErrorCode::MESSAGE_TOO_LARGE) {
-                self.merged_bytes_max = KEYED_BYTES_MAX;
+                self.merged_bytes_max = KEYED_BATCH_BYTES_MAX;
             }
             for call in &mut batch.pending_calls {
-                call.request.form = Form::Alone;
+                call.request.merge_policy = MergePolicy::Alone;
             }
-            self.break_sequence(Arc::clone(&error));
+            self.mark_sequence_broken(Arc::clone(&error));
         } else {
-            self.fail(batch, &error);
-            return self.break_sequence(error);
+            self.fail_batch(batch, &error);
+            return self.mark_sequence_broken(error);
         }
-        self.blocking_refusal.get_or_insert(error);
+        self.blocking_error.get_or_insert(error);
         self.is_draining = true;
-        self.undecided.push_back(batch);
+        self.unresolved_batches.push_back(batch);
     }
 
-    fn break_sequence(&mut self, error: Arc<ClientError>) {
+    fn mark_sequence_broken(&mut self, error: Arc<ClientError>) {
         if self.is_ordered {
-            self.blocking_refusal = Some(error);
-            (self.is_broken, self.is_draining) = (true, true);
+            self.blocking_error = Some(error);
+            (self.is_sequence_broken, self.is_draining) = (true, true);
         }
     }
 
     pub(super) fn on_disconnect(&mut self) {
-        for mut batch in self.sent.drain(..) {
-            batch.is_in_doubt = !self.is_rest_unstored;
-            self.undecided.push_back(batch);
+        for mut batch in self.in_flight_batches.drain(..) {
+            batch.is_outcome_unknown = !self.are_later_batches_rejected;
+            self.unresolved_batches.push_back(batch);
         }
-        self.window = Window::new();
+        self.send_window = SendWindow::new();
         self.plan_retries();
     }
 
     /// Decides which of the undecided batches to retry, once no response is outstanding.
     fn plan_retries(&mut self) {
-        if !self.sent.is_empty() {
+        if !self.in_flight_batches.is_empty() {
             return;
         }
-        self.is_rest_unstored = false;
+        self.are_later_batches_rejected = false;
         let broken_by = self
-            .blocking_refusal
+            .blocking_error
             .take()
-            .filter(|_| take(&mut self.is_broken));
-        for batch in take(&mut self.undecided).into_iter().rev() {
+            .filter(|_| take(&mut self.is_sequence_broken));
+        for batch in take(&mut self.unresolved_batches).into_iter().rev() {
             // A retry needs the batches before it in its sequence.
-            let precedes_retry = self.is_ordered && !self.undecided.is_empty();
+            let precedes_retry = self.is_ordered && !self.unresolved_batches.is_empty();
             let needs_retry =
-                precedes_retry || (batch.is_in_doubt && !batch.pending_calls.is_empty());
+                precedes_retry || (batch.is_outcome_unknown && !batch.pending_calls.is_empty());
             match &broken_by {
                 _ if !needs_retry => {
                     let parts = self.release_producer(batch);
                     batching::requeue(&self.queue, parts);
                 }
-                Some(error) => self.fail(batch, error),
-                None => self.undecided.push_front(batch),
+                Some(error) => self.fail_batch(batch, error),
+                None => self.unresolved_batches.push_front(batch),
             }
         }
     }
 
     /// Ends the calls that began at or before `cutoff`.
-    pub(super) fn expire(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
-        for batch in self.undecided.iter_mut().chain(&mut self.sent) {
+    pub(super) fn expire_calls(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
+        for batch in self
+            .unresolved_batches
+            .iter_mut()
+            .chain(&mut self.in_flight_batches)
+        {
             for call in batch
                 .pending_calls
-                .extract_if(.., |call| call.began <= cutoff)
+                .extract_if(.., |call| call.started_at <= cutoff)
             {
                 call.finish(Err(KeyError::Unknown(Arc::clone(error))));
             }
         }
         self.plan_retries();
-        if self.progressed_at <= cutoff {
-            self.queue.expire(cutoff, error);
+        if self.last_result_at <= cutoff {
+            self.queue.expire_calls(cutoff, error);
         }
     }
 
     /// Gives up the batches that wait for a retry.
     pub(super) fn abandon_retries(&mut self, error: &Arc<ClientError>) {
-        for batch in take(&mut self.undecided) {
-            self.fail(batch, error);
+        for batch in take(&mut self.unresolved_batches) {
+            self.fail_batch(batch, error);
         }
     }
 
-    fn fail(&mut self, batch: Batch, error: &Arc<ClientError>) {
-        let error = if batch.is_in_doubt {
+    fn fail_batch(&mut self, batch: Batch, error: &Arc<ClientError>) {
+        let error = if batch.is_outcome_unknown {
             KeyError::Unknown(Arc::clone(error))
         } else {
             KeyError::Failed(Arc::clone(error))
@@ -430,7 +457,7 @@ impl Lane {
     }
 }
 
-impl Drop for Lane {
+impl Drop for WriteLane {
     fn drop(&mut self) {
         self.queue.close();
     }

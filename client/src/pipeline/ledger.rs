@@ -1,9 +1,9 @@
 //! Collects the results of an appender's chunks, and stops the appender at the first failure.
 //!
-//! Each chunk has a [`Receipt`], through which the lane asks for permission to send the chunk and
-//! reports its result. After a failure, no chunk gets that permission. The chunks that are already
-//! in flight have later sequence numbers than the failed one, so the leader cannot store them
-//! without it. The log therefore has no gap in the appender's records.
+//! Each chunk has a [`ChunkResultReporter`], through which the lane asks for permission to send the
+//! chunk and reports its result. After a failure, no chunk gets that permission. The chunks that
+//! are already in flight have later sequence numbers than the failed one, so the leader cannot
+//! store them without it. The log therefore has no gap in the appender's records.
 //!
 //! The appender learns of a failure only when nothing is in flight, so its error never changes. A
 //! receipt that is dropped without a result counts as a failure. If the appender is gone by then,
@@ -11,7 +11,7 @@
 
 use crate::append_results::{AppendError, Committed};
 use crate::key_error::KeyError;
-use crate::task::{lock, task_ended};
+use crate::task::{lock_ignoring_poison, task_dropped_error};
 use quorate_raft::Offset;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Write;
@@ -22,49 +22,50 @@ use std::task::{Context, Poll, Waker};
 use tracing::subscriber::NoSubscriber;
 
 /// The number of offset ranges that are kept for a caller who does not read them.
-const UNREAD_MAX: usize = 1 << 16;
+const UNREAD_OFFSET_RANGES_MAX: usize = 1 << 16;
 
-pub(crate) struct Ledger {
-    state: Mutex<State>,
+pub(crate) struct CommitTracker {
+    state: Mutex<CommitState>,
     /// The number of pushed records. Only the appender writes it.
-    pushed: AtomicU64,
+    pushed_record_count: AtomicU64,
     /// Whether there is a failure. The appender reads this copy for each record.
     is_stopped: AtomicBool,
     /// The client's background tasks, which must outlive a dropped appender's records.
-    _tasks: Arc<dyn Send + Sync>,
+    _background_tasks: Arc<dyn Send + Sync>,
 }
 
 #[derive(Default)]
-struct State {
+struct CommitState {
     /// The number of leading records that are stored.
-    stored: u64,
-    unread: VecDeque<Committed>,
+    stored_record_count: u64,
+    unread_commits: VecDeque<Committed>,
     /// Results that wait for the retry of an earlier chunk, by their first record.
-    early: BTreeMap<u64, Committed>,
+    out_of_order_commits: BTreeMap<u64, Committed>,
     /// The number from which no record with a result is stored or unknown.
-    possibly_stored: u64,
+    possibly_stored_count: u64,
     chunks_in_flight: usize,
     failure: Option<KeyError>,
     is_failure_reported: bool,
     waker: Option<Waker>,
 }
 
-impl State {
+impl CommitState {
     fn on_stored(&mut self, committed: Committed) {
-        self.early.insert(committed.records.start, committed);
-        while let Some(next) = self.early.remove(&self.stored) {
-            self.stored = next.records.end;
-            if let Some(last) = self.unread.back_mut()
+        self.out_of_order_commits
+            .insert(committed.records.start, committed);
+        while let Some(next) = self.out_of_order_commits.remove(&self.stored_record_count) {
+            self.stored_record_count = next.records.end;
+            if let Some(last) = self.unread_commits.back_mut()
                 && last.offsets.end == next.offsets.start
             {
                 last.records.end = next.records.end;
                 last.offsets.end = next.offsets.end;
                 continue;
             }
-            if self.unread.len() == UNREAD_MAX {
-                self.unread.pop_front();
+            if self.unread_commits.len() == UNREAD_OFFSET_RANGES_MAX {
+                self.unread_commits.pop_front();
             }
-            self.unread.push_back(next);
+            self.unread_commits.push_back(next);
         }
     }
 
@@ -72,32 +73,32 @@ impl State {
     fn final_error(&self, pushed: u64) -> Option<AppendError> {
         let cause = self.failure.as_ref()?;
         (self.chunks_in_flight == 0).then(|| AppendError {
-            stored: 0..self.stored,
-            unknown: self.stored..self.possibly_stored,
-            not_stored: self.possibly_stored..pushed,
+            stored: 0..self.stored_record_count,
+            unknown: self.stored_record_count..self.possibly_stored_count,
+            not_stored: self.possibly_stored_count..pushed,
             cause: cause.clone(),
         })
     }
 }
 
-impl Ledger {
+impl CommitTracker {
     pub(crate) fn new(tasks: Arc<dyn Send + Sync>) -> Arc<Self> {
         Arc::new(Self {
             state: Mutex::default(),
-            pushed: AtomicU64::new(0),
+            pushed_record_count: AtomicU64::new(0),
             is_stopped: AtomicBool::new(false),
-            _tasks: tasks,
+            _background_tasks: tasks,
         })
     }
 
-    pub(crate) fn pushed(&self) -> u64 {
-        self.pushed.load(Relaxed)
+    pub(crate) fn pushed_record_count(&self) -> u64 {
+        self.pushed_record_count.load(Relaxed)
     }
 
     /// Counts a pushed record, and returns its number.
-    pub(crate) fn count_record(&self) -> u64 {
-        let number = self.pushed();
-        self.pushed.store(number + 1, Relaxed);
+    pub(crate) fn assign_record_number(&self) -> u64 {
+        let number = self.pushed_record_count();
+        self.pushed_record_count.store(number + 1, Relaxed);
         number
     }
 
@@ -107,15 +108,20 @@ impl Ledger {
 
     /// Stops the appender, unless an earlier failure has done so.
     pub(crate) fn stop(&self, cause: KeyError) {
-        self.update(|state| {
+        self.update_and_wake(|state| {
             state.failure.get_or_insert(cause);
         });
     }
 
     /// Waits until at least `count` records are stored, and returns how many are.
-    pub(crate) fn poll_stored(&self, cx: &Context, count: u64) -> Poll<Result<u64, AppendError>> {
-        self.poll(cx, |state| {
-            (state.stored >= count && state.failure.is_none()).then_some(state.stored)
+    pub(crate) fn poll_stored_count(
+        &self,
+        cx: &Context,
+        count: u64,
+    ) -> Poll<Result<u64, AppendError>> {
+        self.poll_state(cx, |state| {
+            (state.stored_record_count >= count && state.failure.is_none())
+                .then_some(state.stored_record_count)
         })
     }
 
@@ -124,23 +130,24 @@ impl Ledger {
         &self,
         cx: &Context,
     ) -> Poll<Result<Option<Committed>, AppendError>> {
-        self.poll(cx, |state| {
-            let next = state.unread.pop_front();
-            let is_complete = state.stored == self.pushed() && state.failure.is_none();
+        self.poll_state(cx, |state| {
+            let next = state.unread_commits.pop_front();
+            let is_complete =
+                state.stored_record_count == self.pushed_record_count() && state.failure.is_none();
             (next.is_some() || is_complete).then_some(next)
         })
     }
 
-    fn poll<T>(
+    fn poll_state<T>(
         &self,
         cx: &Context,
-        check: impl FnOnce(&mut State) -> Option<T>,
+        check: impl FnOnce(&mut CommitState) -> Option<T>,
     ) -> Poll<Result<T, AppendError>> {
-        let mut state = lock(&self.state);
+        let mut state = lock_ignoring_poison(&self.state);
         if let Some(output) = check(&mut state) {
             return Poll::Ready(Ok(output));
         }
-        if let Some(error) = state.final_error(self.pushed()) {
+        if let Some(error) = state.final_error(self.pushed_record_count()) {
             state.is_failure_reported = true;
             return Poll::Ready(Err(error));
         }
@@ -149,8 +156,8 @@ impl Ledger {
     }
 
     /// Changes the state, and wakes the appender.
-    fn update(&self, change: impl FnOnce(&mut State)) {
-        let mut state = lock(&self.state);
+    fn update_and_wake(&self, change: impl FnOnce(&mut CommitState)) {
+        let mut state = lock_ignoring_poison(&self.state);
         change(&mut state);
         self.is_stopped.store(state.failure.is_some(), Relaxed);
         let waker = state.waker.take();
@@ -161,10 +168,10 @@ impl Ledger {
     }
 }
 
-impl Drop for Ledger {
+impl Drop for CommitTracker {
     fn drop(&mut self) {
-        let state = lock(&self.state);
-        let error = state.final_error(self.pushed());
+        let state = lock_ignoring_poison(&self.state);
+        let error = state.final_error(self.pushed_record_count());
         let Some(error) = error.filter(|_| !state.is_failure_reported) else {
             return;
         };
@@ -178,67 +185,74 @@ impl Drop for Ledger {
 }
 
 /// The obligation to report the result of one chunk.
-pub(super) struct Receipt {
-    ledger: Arc<Ledger>,
+pub(super) struct ChunkResultReporter {
+    commit_tracker: Arc<CommitTracker>,
     /// The numbers of the chunk's records. The range is empty while the chunk is open.
-    records: Range<u64>,
-    stage: Stage,
+    record_numbers: Range<u64>,
+    send_stage: ChunkSendStage,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Stage {
+enum ChunkSendStage {
     Queued,
     InFlight,
     Finished,
 }
 
-impl Receipt {
-    pub(super) fn new(ledger: &Arc<Ledger>, records: Range<u64>) -> Self {
+impl ChunkResultReporter {
+    pub(super) fn new(ledger: &Arc<CommitTracker>, record_numbers: Range<u64>) -> Self {
         Self {
-            ledger: Arc::clone(ledger),
-            records,
-            stage: Stage::Queued,
+            commit_tracker: Arc::clone(ledger),
+            record_numbers,
+            send_stage: ChunkSendStage::Queued,
         }
     }
 
-    pub(super) fn set_count(&mut self, count: i32) {
-        self.records.end = self.records.start + u64::from(count.unsigned_abs());
+    pub(super) fn set_record_count(&mut self, count: i32) {
+        self.record_numbers.end = self.record_numbers.start + u64::from(count.unsigned_abs());
     }
 
     /// Replaces the receipt of a queued chunk with one for each record.
-    pub(super) fn split(mut self) -> Vec<Self> {
-        assert!(self.stage == Stage::Queued, "a sent chunk is frozen");
-        self.stage = Stage::Finished;
-        let single = |number| Self::new(&self.ledger, number..number + 1);
-        self.records.clone().map(single).collect()
+    pub(super) fn split_per_record(mut self) -> Vec<Self> {
+        assert!(
+            self.send_stage == ChunkSendStage::Queued,
+            "a sent chunk is frozen"
+        );
+        self.send_stage = ChunkSendStage::Finished;
+        let single = |number| Self::new(&self.commit_tracker, number..number + 1);
+        self.record_numbers.clone().map(single).collect()
     }
 
     /// Counts the chunk as in flight. Returns false instead if the appender has stopped.
-    pub(super) fn try_send(&mut self) -> bool {
-        let mut state = lock(&self.ledger.state);
+    pub(super) fn try_mark_in_flight(&mut self) -> bool {
+        let mut state = lock_ignoring_poison(&self.commit_tracker.state);
         if state.failure.is_some() {
             return false;
         }
         state.chunks_in_flight += 1;
-        self.stage = Stage::InFlight;
+        self.send_stage = ChunkSendStage::InFlight;
         true
     }
 
     /// Notes that no attempt has stored the chunk, and that it returns to the queue.
     pub(super) fn on_requeued(&mut self) {
-        assert!(self.stage == Stage::InFlight, "only a sent chunk returns");
-        self.stage = Stage::Queued;
-        self.ledger.update(|state| state.chunks_in_flight -= 1);
+        assert!(
+            self.send_stage == ChunkSendStage::InFlight,
+            "only a sent chunk returns"
+        );
+        self.send_stage = ChunkSendStage::Queued;
+        self.commit_tracker
+            .update_and_wake(|state| state.chunks_in_flight -= 1);
     }
 
-    pub(super) fn finish(&mut self, result: Result<Offset, KeyError>) {
-        let was_in_flight = self.stage == Stage::InFlight;
-        self.stage = Stage::Finished;
-        let records = self.records.clone();
-        self.ledger.update(|state| {
+    pub(super) fn report_result(&mut self, result: Result<Offset, KeyError>) {
+        let was_in_flight = self.send_stage == ChunkSendStage::InFlight;
+        self.send_stage = ChunkSendStage::Finished;
+        let records = self.record_numbers.clone();
+        self.commit_tracker.update_and_wake(|state| {
             state.chunks_in_flight -= usize::from(was_in_flight);
             if matches!(result, Ok(_) | Err(KeyError::Unknown(_))) {
-                state.possibly_stored = state.possibly_stored.max(records.end);
+                state.possibly_stored_count = state.possibly_stored_count.max(records.end);
             }
             match result {
                 Ok(base) => {
@@ -253,12 +267,14 @@ impl Receipt {
     }
 }
 
-impl Drop for Receipt {
+impl Drop for ChunkResultReporter {
     fn drop(&mut self) {
-        match self.stage {
-            Stage::Queued => self.finish(Err(task_ended().into())),
-            Stage::InFlight => self.finish(Err(KeyError::Unknown(Arc::new(task_ended())))),
-            Stage::Finished => {}
+        match self.send_stage {
+            ChunkSendStage::Queued => self.report_result(Err(task_dropped_error().into())),
+            ChunkSendStage::InFlight => {
+                self.report_result(Err(KeyError::Unknown(Arc::new(task_dropped_error()))))
+            }
+            ChunkSendStage::Finished => {}
         }
     }
 }
@@ -267,18 +283,18 @@ impl Drop for Receipt {
 mod tests {
     use super::*;
 
-    fn queued(ledger: &Arc<Ledger>) -> Receipt {
-        let number = ledger.count_record();
-        Receipt::new(ledger, number..number + 1)
+    fn queued(ledger: &Arc<CommitTracker>) -> ChunkResultReporter {
+        let number = ledger.assign_record_number();
+        ChunkResultReporter::new(ledger, number..number + 1)
     }
 
-    fn sent(ledger: &Arc<Ledger>) -> Receipt {
+    fn sent(ledger: &Arc<CommitTracker>) -> ChunkResultReporter {
         let mut receipt = queued(ledger);
-        assert!(receipt.try_send());
+        assert!(receipt.try_mark_in_flight());
         receipt
     }
 
-    fn next(ledger: &Ledger) -> Option<Result<Option<Committed>, AppendError>> {
+    fn next(ledger: &CommitTracker) -> Option<Result<Option<Committed>, AppendError>> {
         match ledger.poll_committed(&Context::from_waker(Waker::noop())) {
             Poll::Ready(result) => Some(result),
             Poll::Pending => None,
@@ -287,11 +303,11 @@ mod tests {
 
     #[test]
     fn offsets_are_reported_in_order_when_a_later_chunk_finishes_first() {
-        let ledger = Ledger::new(Arc::new(()));
+        let ledger = CommitTracker::new(Arc::new(()));
         let mut first = sent(&ledger);
-        sent(&ledger).finish(Ok(Offset(8)));
+        sent(&ledger).report_result(Ok(Offset(8)));
         assert!(next(&ledger).is_none());
-        first.finish(Ok(Offset(7)));
+        first.report_result(Ok(Offset(7)));
         let committed = next(&ledger).unwrap().unwrap().unwrap();
         assert!(committed.iter().eq([(0, Offset(7)), (1, Offset(8))]));
         assert!(matches!(next(&ledger), Some(Ok(None))));
@@ -299,13 +315,13 @@ mod tests {
 
     #[test]
     fn failure_blocks_queued_chunks_and_is_reported_after_those_in_flight() {
-        let ledger = Ledger::new(Arc::new(()));
+        let ledger = CommitTracker::new(Arc::new(()));
         let [mut stored, lost, mut late, mut refused] = [(); 4].map(|()| sent(&ledger));
-        stored.finish(Ok(Offset(7)));
+        stored.report_result(Ok(Offset(7)));
         drop(lost);
-        assert!(!queued(&ledger).try_send());
+        assert!(!queued(&ledger).try_mark_in_flight());
         assert!(matches!(next(&ledger), Some(Ok(Some(_)))));
-        late.finish(Ok(Offset(9)));
+        late.report_result(Ok(Offset(9)));
         assert!(next(&ledger).is_none());
         refused.on_requeued();
         let error = next(&ledger).unwrap().unwrap_err();
@@ -317,9 +333,9 @@ mod tests {
 
     #[test]
     fn oldest_unread_offsets_are_discarded_at_the_limit() {
-        let ledger = Ledger::new(Arc::new(()));
-        for number in 0..UNREAD_MAX as i64 + 3 {
-            sent(&ledger).finish(Ok(Offset(2 * number)));
+        let ledger = CommitTracker::new(Arc::new(()));
+        for number in 0..UNREAD_OFFSET_RANGES_MAX as i64 + 3 {
+            sent(&ledger).report_result(Ok(Offset(2 * number)));
         }
         let oldest = next(&ledger).unwrap().unwrap().unwrap();
         assert!(oldest.iter().eq([(3, Offset(6))]));

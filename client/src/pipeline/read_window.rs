@@ -5,16 +5,16 @@
 
 use std::time::Duration;
 
-const LIMIT_MIN: usize = 4;
-const LIMIT_INITIAL: usize = 64;
-const LIMIT_MAX: usize = 256;
+const IN_FLIGHT_READS_MIN: usize = 4;
+const IN_FLIGHT_READS_INITIAL: usize = 64;
+const IN_FLIGHT_READS_MAX: usize = 256;
 
 /// The longest time that a request should wait behind the others in flight.
-const QUEUEING_MAX: Duration = Duration::from_millis(200);
+const QUEUEING_DELAY_MAX: Duration = Duration::from_millis(200);
 
 pub(super) struct ReadWindow {
-    pub(super) limit: usize,
-    queueing_max: Duration,
+    pub(super) in_flight_limit: usize,
+    queueing_delay_max: Duration,
     /// The shortest round trip on this connection.
     min_round_trip: Duration,
 }
@@ -22,8 +22,8 @@ pub(super) struct ReadWindow {
 impl ReadWindow {
     pub(super) fn new(deadline: Duration) -> Self {
         Self {
-            limit: LIMIT_INITIAL,
-            queueing_max: QUEUEING_MAX.min(deadline / 8),
+            in_flight_limit: IN_FLIGHT_READS_INITIAL,
+            queueing_delay_max: QUEUEING_DELAY_MAX.min(deadline / 8),
             min_round_trip: Duration::MAX,
         }
     }
@@ -35,12 +35,12 @@ impl ReadWindow {
     /// Adapts the limit to the `latency` of a request that was the last of `depth` in flight.
     pub(super) fn on_response(&mut self, depth: usize, latency: Duration) {
         self.min_round_trip = self.min_round_trip.min(latency);
-        let allowed = self.min_round_trip + self.queueing_max;
+        let allowed = self.min_round_trip + self.queueing_delay_max;
         if latency > allowed {
             let served_in_time = depth as f64 * allowed.div_duration_f64(latency);
-            self.limit = LIMIT_MIN.max(served_in_time as usize);
-        } else if 2 * depth > self.limit {
-            self.limit = LIMIT_MAX.min(self.limit + 1);
+            self.in_flight_limit = IN_FLIGHT_READS_MIN.max(served_in_time as usize);
+        } else if 2 * depth > self.in_flight_limit {
+            self.in_flight_limit = IN_FLIGHT_READS_MAX.min(self.in_flight_limit + 1);
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::outcomes::OffsetSpec;
 use crate::retry::BACKOFF_MIN;
-use crate::session::{FetchSpec, Fetched, Session};
+use crate::session::{FetchSpec, FetchedRecords, Session};
 use bytes::Bytes;
 use quorate_raft::Offset;
 use quorate_wire::ApiResponse;
@@ -26,7 +26,7 @@ use tokio::time::Instant;
 /// The number of newest reads that go first for each wasted response.
 const LIFO_READS_PER_WASTED_RESPONSE: usize = 16;
 
-pub(crate) enum Read {
+pub(crate) enum ReadRequest {
     /// Reads a key, or only the offsets of the log.
     Key(Option<Bytes>),
     Records(FetchSpec),
@@ -35,47 +35,47 @@ pub(crate) enum Read {
 
 pub(crate) enum ReadResult {
     Key(GetKeyResponse),
-    Records(Fetched),
+    Records(FetchedRecords),
     Offset(Offset),
 }
 
-impl Request<ReadResult> for Read {}
+impl Request<ReadResult> for ReadRequest {}
 
 /// A request that waits for its response.
 struct SentRead {
     /// The call, unless it has expired.
-    call: Option<Call<Read, ReadResult>>,
-    at: Instant,
+    call: Option<Call<ReadRequest, ReadResult>>,
+    sent_at: Instant,
     /// The number of requests that were in flight with this one as the last.
-    depth: usize,
+    in_flight_at_send: usize,
 }
 
-pub(super) struct Reads {
-    queue: Arc<Queue<Read, ReadResult>>,
-    sent: VecDeque<SentRead>,
+pub(super) struct ReadWorkload {
+    queue: Arc<Queue<ReadRequest, ReadResult>>,
+    in_flight_reads: VecDeque<SentRead>,
     window: ReadWindow,
     /// The number of reads that are still to be taken from the back of the queue.
     lifo_reads_left: usize,
-    resume_at: Option<Instant>,
+    backoff_until: Option<Instant>,
     /// When a part of the next response last arrived. Its call's deadline counts from no earlier.
-    arriving_at: Option<Instant>,
+    last_partial_response_at: Option<Instant>,
 }
 
-impl Reads {
-    pub(super) fn new(queue: &Arc<Queue<Read, ReadResult>>, deadline: Duration) -> Self {
+impl ReadWorkload {
+    pub(super) fn new(queue: &Arc<Queue<ReadRequest, ReadResult>>, deadline: Duration) -> Self {
         Self {
             queue: Arc::clone(queue),
-            sent: VecDeque::new(),
-            resume_at: None,
-            arriving_at: None,
+            in_flight_reads: VecDeque::new(),
+            backoff_until: None,
+            last_partial_response_at: None,
             window: ReadWindow::new(deadline),
             lifo_reads_left: 0,
         }
     }
 
     /// Takes as many calls as the window has space for.
-    fn take_calls(&mut self) -> Vec<Call<Read, ReadResult>> {
-        let mut free = self.sent.len()..self.window.limit;
+    fn take_sendable_calls(&mut self) -> Vec<Call<ReadRequest, ReadResult>> {
+        let mut free = self.in_flight_reads.len()..self.window.in_flight_limit;
         if self.lifo_reads_left > 0 && self.queue.len() > free.len() {
             let calls = self.queue.take_newest(free.len().min(self.lifo_reads_left));
             self.lifo_reads_left -= calls.len();
@@ -86,47 +86,47 @@ impl Reads {
     }
 }
 
-impl Workload for Reads {
-    fn oldest(&self) -> Option<Instant> {
+impl Workload for ReadWorkload {
+    fn oldest_call_started_at(&self) -> Option<Instant> {
         let others = self
-            .sent
+            .in_flight_reads
             .iter()
-            .skip(self.arriving_at.is_some().into())
+            .skip(self.last_partial_response_at.is_some().into())
             .flat_map(|sent| &sent.call);
         let began = [
-            self.arriving_at,
-            others.map(|call| call.began).min(),
-            self.queue.oldest(),
+            self.last_partial_response_at,
+            others.map(|call| call.started_at).min(),
+            self.queue.oldest_call_started_at(),
         ];
         began.into_iter().flatten().min()
     }
 
-    fn waiting(&self) -> usize {
+    fn unsent_call_count(&self) -> usize {
         self.queue.len()
     }
 
-    fn resume_at(&self) -> Option<Instant> {
-        self.resume_at
+    fn backoff_until(&self) -> Option<Instant> {
+        self.backoff_until
     }
 
     fn send(&mut self, session: &mut Session, now: Instant) {
-        self.resume_at.take_if(|at| *at <= now);
-        while self.resume_at.is_none() {
-            let calls = self.take_calls();
+        self.backoff_until.take_if(|at| *at <= now);
+        while self.backoff_until.is_none() {
+            let calls = self.take_sendable_calls();
             if calls.is_empty() {
                 return;
             }
             for call in calls {
                 let queued = match &call.request {
-                    Read::Key(key) => session.queue_get(key.clone()),
-                    Read::Records(spec) => session.queue_fetch(spec),
-                    Read::Offset(spec) => session.queue_list_offsets(*spec),
+                    ReadRequest::Key(key) => session.queue_get_key(key.clone()),
+                    ReadRequest::Records(spec) => session.queue_fetch(spec),
+                    ReadRequest::Offset(spec) => session.queue_list_offsets(*spec),
                 };
                 match queued {
-                    Ok(()) => self.sent.push_back(SentRead {
+                    Ok(()) => self.in_flight_reads.push_back(SentRead {
                         call: Some(call),
-                        at: now,
-                        depth: self.sent.len() + 1,
+                        sent_at: now,
+                        in_flight_at_send: self.in_flight_reads.len() + 1,
                     }),
                     Err(error) => call.finish(Err(error.into())),
                 }
@@ -135,7 +135,7 @@ impl Workload for Reads {
     }
 
     fn on_partial_response(&mut self, now: Instant) {
-        self.arriving_at = Some(now);
+        self.last_partial_response_at = Some(now);
     }
 
     fn on_response(
@@ -144,29 +144,38 @@ impl Workload for Reads {
         response: ApiResponse,
     ) -> Result<usize, ClientError> {
         let result = match response {
-            ApiResponse::GetKey(response) => session.get_result(response).map(ReadResult::Key),
-            ApiResponse::Fetch(response) => session.fetch_result(response).map(ReadResult::Records),
-            ApiResponse::ListOffsets(response) => {
-                session.listed_offset(response).map(ReadResult::Offset)
-            }
+            ApiResponse::GetKey(response) => session
+                .parse_get_key_response(response)
+                .map(ReadResult::Key),
+            ApiResponse::Fetch(response) => session
+                .parse_fetch_response(response)
+                .map(ReadResult::Records),
+            ApiResponse::ListOffsets(response) => session
+                .parse_list_offsets_response(response)
+                .map(ReadResult::Offset),
             _ => unreachable!("a response has the API of its request"),
         };
         let verdict = match result {
             Err(error) if !error.is_definite_refusal() => return Err(error),
             verdict => verdict,
         };
-        self.arriving_at = None;
+        self.last_partial_response_at = None;
         session.remember_busy_error(verdict.as_ref().err());
-        let SentRead { call, at, depth } = self
-            .sent
+        let SentRead {
+            call,
+            sent_at,
+            in_flight_at_send,
+        } = self
+            .in_flight_reads
             .pop_front()
             .expect("each response has its request");
-        self.window.on_response(depth, at.elapsed());
+        self.window
+            .on_response(in_flight_at_send, sent_at.elapsed());
         if call.as_ref().is_none_or(Call::is_cancelled) {
             self.lifo_reads_left += LIFO_READS_PER_WASTED_RESPONSE;
         }
-        if verdict.as_ref().is_err_and(ClientError::is_busy) {
-            self.resume_at = Some(Instant::now() + BACKOFF_MIN);
+        if verdict.as_ref().is_err_and(ClientError::is_leader_busy) {
+            self.backoff_until = Some(Instant::now() + BACKOFF_MIN);
             self.queue.requeue(call);
         } else if let Some(call) = call {
             call.finish(verdict.map_err(KeyError::from));
@@ -175,24 +184,28 @@ impl Workload for Reads {
     }
 
     fn on_disconnect(&mut self) {
-        self.arriving_at = None;
+        self.last_partial_response_at = None;
         self.window.on_disconnect();
         self.queue
-            .requeue(self.sent.drain(..).filter_map(|sent| sent.call));
+            .requeue(self.in_flight_reads.drain(..).filter_map(|sent| sent.call));
     }
 
-    fn expire(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
-        self.arriving_at.take_if(|at| *at <= cutoff);
-        for sent in self.sent.iter_mut().skip(self.arriving_at.is_some().into()) {
-            if let Some(call) = sent.call.take_if(|call| call.began <= cutoff) {
+    fn expire_calls(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
+        self.last_partial_response_at.take_if(|at| *at <= cutoff);
+        for sent in self
+            .in_flight_reads
+            .iter_mut()
+            .skip(self.last_partial_response_at.is_some().into())
+        {
+            if let Some(call) = sent.call.take_if(|call| call.started_at <= cutoff) {
                 call.finish(Err(KeyError::Failed(Arc::clone(error))));
             }
         }
-        self.queue.expire(cutoff, error);
+        self.queue.expire_calls(cutoff, error);
     }
 }
 
-impl Drop for Reads {
+impl Drop for ReadWorkload {
     fn drop(&mut self) {
         self.queue.close();
     }

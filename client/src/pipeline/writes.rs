@@ -2,40 +2,41 @@
 
 use super::append::Append;
 use super::driver::Workload;
-use super::lane::{Class, Lane};
+use super::lane::{WriteClass, WriteLane};
 use super::queue::Queue;
 use crate::error::ClientError;
 use crate::session::Session;
 use quorate_raft::Offset;
 use quorate_wire::ApiResponse;
-use quorate_wire::hints::is_logged_refusal;
+use quorate_wire::hints::is_committed_rejection;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::{io, iter};
 use tokio::time::Instant;
 
-pub(super) struct Writes {
-    lanes: [Lane; Class::ALL.len()],
+pub(super) struct WriteWorkload {
+    lanes: [WriteLane; WriteClass::ALL.len()],
     /// The lane of each request in flight. Responses arrive in this order.
-    senders: VecDeque<usize>,
+    in_flight_lane_indexes: VecDeque<usize>,
     /// The history id of the log that has received the batches so far, or 0.
-    history: i64,
+    log_history_id: i64,
 }
 
-impl Writes {
+impl WriteWorkload {
     pub(super) fn new(queues: &[Arc<Queue<Append, Offset>>]) -> Self {
         Self {
-            lanes: Class::ALL.map(|class| Lane::new(class, Arc::clone(&queues[class as usize]))),
-            senders: VecDeque::new(),
-            history: 0,
+            lanes: WriteClass::ALL
+                .map(|class| WriteLane::new(class, Arc::clone(&queues[class as usize]))),
+            in_flight_lane_indexes: VecDeque::new(),
+            log_history_id: 0,
         }
     }
 
     /// Gives up all retries if a restore has replaced the log. The restored log may contain a batch
     /// without being able to recognize it.
-    fn check_history(&mut self, session: &Session) {
-        let before = std::mem::replace(&mut self.history, session.history);
-        if before != 0 && before != session.history {
+    fn abandon_retries_if_restored(&mut self, session: &Session) {
+        let before = std::mem::replace(&mut self.log_history_id, session.log_history_id);
+        if before != 0 && before != session.log_history_id {
             let error = Arc::new(ClientError::Connect {
                 address: session.transport.address().clone(),
                 error: io::Error::other(
@@ -49,29 +50,37 @@ impl Writes {
     }
 }
 
-impl Workload for Writes {
-    fn oldest(&self) -> Option<Instant> {
-        self.lanes.iter().filter_map(Lane::oldest).min()
+impl Workload for WriteWorkload {
+    fn oldest_call_started_at(&self) -> Option<Instant> {
+        self.lanes
+            .iter()
+            .filter_map(WriteLane::oldest_call_started_at)
+            .min()
     }
 
-    fn waiting(&self) -> usize {
+    fn unsent_call_count(&self) -> usize {
         self.lanes.iter().map(|lane| lane.queue.len()).sum()
     }
 
-    fn resume_at(&self) -> Option<Instant> {
-        self.lanes.iter().filter_map(|lane| lane.resume_at).min()
+    fn backoff_until(&self) -> Option<Instant> {
+        self.lanes
+            .iter()
+            .filter_map(|lane| lane.backoff_until)
+            .min()
     }
 
     fn send(&mut self, session: &mut Session, now: Instant) {
-        self.check_history(session);
+        self.abandon_retries_if_restored(session);
         for (index, lane) in self.lanes.iter_mut().enumerate() {
-            self.senders
-                .extend(iter::repeat_n(index, lane.send(session, now)));
+            self.in_flight_lane_indexes
+                .extend(iter::repeat_n(index, lane.send_batches(session, now)));
         }
     }
 
-    fn has_paused(&self) -> bool {
-        self.lanes.iter().any(|lane| lane.has_compressed)
+    fn has_yielded_early(&self) -> bool {
+        self.lanes
+            .iter()
+            .any(|lane| lane.has_yielded_after_compression)
     }
 
     fn on_response(
@@ -82,27 +91,27 @@ impl Workload for Writes {
         let ApiResponse::Produce(response) = response else {
             unreachable!("a response has the API of its request");
         };
-        let is_logged = session.checks_floors() && is_logged_refusal(&response);
-        let verdict = match session.produce_ack(response) {
+        let is_logged = session.supports_dedup_floor() && is_committed_rejection(&response);
+        let verdict = match session.parse_produce_response(response) {
             Err(error) if !error.is_definite_refusal() => return Err(error),
             verdict => verdict.map(|ack| ack.base_offset),
         };
         session.remember_busy_error(verdict.as_ref().err());
         let lane = self
-            .senders
+            .in_flight_lane_indexes
             .pop_front()
             .expect("each response has its request");
         Ok(self.lanes[lane].on_response(verdict, is_logged))
     }
 
     fn on_disconnect(&mut self) {
-        self.senders.clear();
-        self.lanes.iter_mut().for_each(Lane::on_disconnect);
+        self.in_flight_lane_indexes.clear();
+        self.lanes.iter_mut().for_each(WriteLane::on_disconnect);
     }
 
-    fn expire(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
+    fn expire_calls(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
         for lane in &mut self.lanes {
-            lane.expire(cutoff, error);
+            lane.expire_calls(cutoff, error);
         }
     }
 }

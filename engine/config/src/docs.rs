@@ -2,10 +2,10 @@
 //! [`markdown`].
 
 use super::keys::{Absent, Key};
-use super::tiers::TIERS;
+use super::tiers::DOC_SECTIONS;
 use std::fmt::Write as _;
 
-const HEAD: &str = "\
+const PAGE_HEADER: &str = "\
 # Configuration
 
 A node needs no configuration file. The flags of `quorate start` give it an id, a data directory and
@@ -71,9 +71,9 @@ The node reports all errors in the file at once, with their line numbers. If the
 Kafka, the message lists the keys to remove, such as `num.network.threads`.
 ";
 
-const TABLE_HEAD: &str = "| key | default | allowed | meaning |\n|---|---|---|---|\n";
+const TABLE_HEADER: &str = "| key | default | allowed | meaning |\n|---|---|---|---|\n";
 
-const TAIL: &str = "
+const PAGE_FOOTER: &str = "
 ## Settings for `quorate server`
 
 [Existing installations](existing-installations.md) may run `quorate server --config FILE`, which
@@ -84,16 +84,16 @@ reads only the file. Unlike `quorate start`, that command also requires `process
 /// Returns the configuration reference as a Markdown page.
 #[must_use]
 pub fn markdown() -> String {
-    let mut page = HEAD.to_owned();
-    for tier in TIERS {
+    let mut page = PAGE_HEADER.to_owned();
+    for tier in DOC_SECTIONS {
         let title = tier.title;
         let introduction = tier.introduction;
-        page += &format!("\n## {title}\n\n{introduction}\n\n{TABLE_HEAD}");
+        page += &format!("\n## {title}\n\n{introduction}\n\n{TABLE_HEADER}");
         for key in tier.keys {
             write_row(key, &mut page);
         }
     }
-    page + TAIL
+    page + PAGE_FOOTER
 }
 
 fn write_row(key: &Key, page: &mut String) {

@@ -93,7 +93,7 @@ pub enum ValueFault {
 ///
 /// # Errors
 /// Fails if the list or any item is empty.
-pub(super) fn items(text: &str) -> Result<Vec<&str>, ValueFault> {
+pub(super) fn split_comma_list(text: &str) -> Result<Vec<&str>, ValueFault> {
     let items: Vec<&str> = text.split(',').map(str::trim).collect();
     if items.iter().any(|item| item.is_empty()) {
         return Err(ValueFault::EmptyItem);
@@ -176,7 +176,10 @@ pub fn parse_remote(text: &str) -> Result<Endpoint, ValueFault> {
 /// # Errors
 /// Fails on the first invalid address.
 pub fn parse_remotes(text: &str) -> Result<Vec<Endpoint>, ValueFault> {
-    items(text)?.into_iter().map(parse_remote).collect()
+    split_comma_list(text)?
+        .into_iter()
+        .map(parse_remote)
+        .collect()
 }
 
 /// Parses a voter list of the form `id@host:port,...`, without directory IDs. A bare ID denotes a
@@ -192,7 +195,7 @@ pub fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
             let endpoint = Endpoint::unknown();
             return Ok(Voter { key, endpoint });
         }
-        let (id, address) = split_prefix(item, "@", "a node id and '@'")?;
+        let (id, address) = split_required_prefix(item, "@", "a node id and '@'")?;
         let id = id.parse::<NodeId>().ok().filter(|id| *id >= 0);
         let id = id.ok_or_else(|| ValueFault::NoPrefix {
             text: item.into(),
@@ -202,7 +205,7 @@ pub fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
         let endpoint = parse_remote(address)?;
         Ok(Voter { key, endpoint })
     };
-    let voters = items(text)?
+    let voters = split_comma_list(text)?
         .into_iter()
         .map(voter)
         .collect::<Result<Vec<_>, _>>()?;
@@ -219,13 +222,13 @@ pub fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
 pub fn parse_first_voters(text: &str) -> Result<VoterSet, ValueFault> {
     let mut addresses = Vec::new();
     let mut directories = Vec::new();
-    for item in items(text)? {
+    for item in split_comma_list(text)? {
         let parts = item.rsplit_once(':');
         let directory = parts.and_then(|(_, id)| uuid::decode(id));
         let (Some((address, _)), Some(directory)) = (parts, directory) else {
             return Err(ValueFault::NoDirectory { text: item.into() });
         };
-        split_prefix(address, "@", "a node id and '@'")?;
+        split_required_prefix(address, "@", "a node id and '@'")?;
         addresses.push(address);
         directories.push(DirectoryId(directory));
     }
@@ -248,10 +251,10 @@ pub fn parse_first_voters(text: &str) -> Result<VoterSet, ValueFault> {
 /// Fails on a malformed item or a duplicate name.
 pub(super) fn parse_listeners(text: &str) -> Result<Vec<(String, Endpoint)>, ValueFault> {
     let listener = |item: &str| -> Result<(String, Endpoint), ValueFault> {
-        let (name, address) = split_prefix(item, "://", "a listener name and '://'")?;
+        let (name, address) = split_required_prefix(item, "://", "a listener name and '://'")?;
         Ok((name.to_uppercase(), parse_endpoint(address)?))
     };
-    let listeners = items(text)?
+    let listeners = split_comma_list(text)?
         .into_iter()
         .map(listener)
         .collect::<Result<Vec<_>, _>>()?;
@@ -266,8 +269,8 @@ pub(super) fn parse_listeners(text: &str) -> Result<Vec<(String, Endpoint)>, Val
 /// # Errors
 /// Fails if an item of `map` is not of the form `NAME:PROTOCOL`.
 pub(super) fn security_protocol(map: Option<&str>, name: &str) -> Result<String, ValueFault> {
-    for item in map.map_or(Ok(Vec::new()), items)? {
-        let (listener, protocol) = split_prefix(item, ":", "a listener name and ':'")?;
+    for item in map.map_or(Ok(Vec::new()), split_comma_list)? {
+        let (listener, protocol) = split_required_prefix(item, ":", "a listener name and ':'")?;
         if listener.eq_ignore_ascii_case(name) {
             return Ok(protocol.to_uppercase());
         }
@@ -281,19 +284,19 @@ pub(super) fn security_protocol(map: Option<&str>, name: &str) -> Result<String,
 ///
 /// # Errors
 /// Fails like [`security_protocol`].
-pub(super) fn mapped_listeners(map: Option<&str>) -> Result<Vec<String>, ValueFault> {
+pub(super) fn listeners_in_protocol_map(map: Option<&str>) -> Result<Vec<String>, ValueFault> {
     let name = |item| {
-        Ok(split_prefix(item, ":", "a listener name and ':'")?
+        Ok(split_required_prefix(item, ":", "a listener name and ':'")?
             .0
             .to_uppercase())
     };
-    map.map_or(Ok(Vec::new()), items)?
+    map.map_or(Ok(Vec::new()), split_comma_list)?
         .into_iter()
         .map(name)
         .collect()
 }
 
-fn split_prefix<'a>(
+fn split_required_prefix<'a>(
     item: &'a str,
     separator: &str,
     prefix: &'static str,

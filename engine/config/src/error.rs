@@ -31,7 +31,7 @@ pub enum ConfigError {
     /// The configuration contains an unknown key.
     #[error(
         "{}:{line}: {}",
-        path.display(), unknown::describe(key, value)
+        path.display(), unknown::unknown_key_message(key, value)
     )]
     UnknownKey {
         /// The path of the configuration file.
@@ -49,7 +49,7 @@ pub enum ConfigError {
     /// A key has an invalid value.
     #[error(
         "{}:{}: {}",
-        path.display(), entry.line, invalid_value(entry, *allowed, fault.as_deref())
+        path.display(), entry.line, invalid_value_message(entry, *allowed, fault.as_deref())
     )]
     InvalidValue {
         /// The path of the configuration file.
@@ -97,7 +97,10 @@ pub enum ConfigError {
         second: Box<Property>,
     },
     /// The configuration has more than one error.
-    #[error("{}: the file needs these changes. {}", path.display(), list(path, faults, advice))]
+    #[error(
+        "{}: the file needs these changes. {}",
+        path.display(), format_error_list(path, faults, advice)
+    )]
     Several {
         /// The path of the configuration file.
         path: PathBuf,
@@ -123,7 +126,7 @@ fn redacted_value(key: &str, value: &str) -> String {
 
 /// Returns a hint if `value` contains quotes, a trailing comment or a variable, all of which
 /// `.properties` files take literally.
-pub(crate) fn stray_text_hint(value: &str) -> Option<&'static str> {
+pub(crate) fn literal_syntax_hint(value: &str) -> Option<&'static str> {
     if value.starts_with(['"', '\'', '“', '‘']) {
         Some("Quotes are part of the value: remove them")
     } else if value.contains(" #") || value.contains("\t#") {
@@ -135,13 +138,17 @@ pub(crate) fn stray_text_hint(value: &str) -> Option<&'static str> {
     }
 }
 
-fn invalid_value(entry: &Property, allowed: keys::Kind, fault: Option<&ValueFault>) -> String {
+fn invalid_value_message(
+    entry: &Property,
+    allowed: keys::Kind,
+    fault: Option<&ValueFault>,
+) -> String {
     let value = redacted_value(&entry.key, &entry.value);
     let mut text = format!("{} = {value} is not allowed", entry.key);
     if let Some(fault) = fault {
         write!(text, ": {fault}").expect("a String takes everything");
     }
-    if let Some(cause) = stray_text_hint(&entry.value) {
+    if let Some(cause) = literal_syntax_hint(&entry.value) {
         write!(text, ". {cause}").expect("a String takes everything");
     }
     write!(text, ". Allowed: {allowed}").expect("a String takes everything");
@@ -186,7 +193,11 @@ impl ErrorCollector {
         if self.0.len() <= 1 {
             return self.0.pop().map_or(Ok(()), Err);
         }
-        if !self.0.iter().any(|fault| kafka_key(fault).is_some()) {
+        if !self
+            .0
+            .iter()
+            .any(|fault| kafka_only_key_and_line(fault).is_some())
+        {
             advice.clear();
         }
         Err(ConfigError::Several {
@@ -198,7 +209,7 @@ impl ErrorCollector {
 }
 
 /// Returns the key and its line number if the error is about a Kafka-only key.
-fn kafka_key(fault: &ConfigError) -> Option<(&str, usize)> {
+fn kafka_only_key_and_line(fault: &ConfigError) -> Option<(&str, usize)> {
     match fault {
         ConfigError::UnknownKey { key, line, .. } if unknown::is_kafka_only(key) => {
             Some((key, *line))
@@ -208,13 +219,13 @@ fn kafka_key(fault: &ConfigError) -> Option<(&str, usize)> {
 }
 
 /// Formats errors as a numbered list on one line, combining all Kafka-only keys into one item.
-fn list(path: &Path, faults: &[ConfigError], advice: &[&str]) -> String {
+fn format_error_list(path: &Path, faults: &[ConfigError], advice: &[&str]) -> String {
     let mut items = Vec::new();
     let mut unused = Vec::new();
     let mut hints = Vec::new();
     let file = format!("{}:", path.display());
     for fault in faults {
-        if let Some((key, line)) = kafka_key(fault) {
+        if let Some((key, line)) = kafka_only_key_and_line(fault) {
             unused.push(format!("{key} (line {line})"));
             hints.extend(unknown::kafka_key_hint(key).filter(|hint| !hints.contains(hint)));
             continue;

@@ -21,8 +21,8 @@ use quorate_format::{
 };
 use quorate_raft::{DirectoryId, Epoch, NodeId, Offset, ReplicaKey, Voter, VoterSet};
 use quorate_storage::{
-    BackupError, CheckpointWriter, ENFORCED_NAME, FileDisk, GapRule, NewVoters, Restore,
-    is_left_by_restore, is_swap_interrupted,
+    BackupError, CheckpointWriter, ENFORCED_ACCESS_FILE_NAME, FileDisk, GapRule, NewVoters,
+    Restore, is_left_by_restore, is_swap_interrupted,
 };
 use quorate_wire::KRAFT_VERSIONS;
 use std::path::{Path, PathBuf};
@@ -30,12 +30,12 @@ use std::{fs, io};
 use thiserror::Error;
 
 /// The file in the log directory that stores the topic ID, as in every Kafka partition.
-const PARTITION_METADATA: &str = "partition.metadata";
+const PARTITION_METADATA_FILE: &str = "partition.metadata";
 /// The directory that a fresh ext4 file system has at its root.
 const LOST_AND_FOUND: &str = "lost+found";
 /// The initial snapshot of a new cluster, which is the only file that `kafka-storage format` puts
 /// in the log directory.
-const BOOTSTRAP_SNAPSHOT: &str = "00000000000000000000-0000000000.checkpoint";
+const BOOTSTRAP_SNAPSHOT_FILE: &str = "00000000000000000000-0000000000.checkpoint";
 
 /// The options for formatting a data directory.
 #[derive(Clone, Copy, Debug)]
@@ -273,7 +273,7 @@ pub fn format_directory(
     from: Option<(BackupSource<'_>, i64)>,
 ) -> Result<Formatted, FormatError> {
     let from = from.map(|(source, offsets)| (source, GapRule::Offsets(offsets)));
-    format_with_gap(config, request, first, from)
+    format_with_offset_gap(config, request, first, from)
 }
 
 /// Formats a data directory like [`format_directory`], but takes a rule for choosing the offset gap
@@ -282,13 +282,13 @@ pub fn format_directory(
 /// # Errors
 /// Fails like [`format_directory`].
 #[doc(hidden)]
-pub fn format_with_gap(
+pub fn format_with_offset_gap(
     config: &ServerConfig,
     request: FormatRequest<'_>,
     first: &FirstVoters,
     from: Option<(BackupSource<'_>, GapRule)>,
 ) -> Result<Formatted, FormatError> {
-    let own = check_first_voters(config, first)?;
+    let own = check_initial_voters(config, first)?;
     if from.is_some() && *first == FirstVoters::Configured && config.voters.is_empty() {
         return Err(FormatError::BackupWithoutVoters);
     }
@@ -296,8 +296,8 @@ pub fn format_with_gap(
         check_cluster_id(given)?;
     }
     if let Some(meta) = Meta::read(&config.log_dir)? {
-        check_node(config, &meta)?;
-        check_cluster(config, &meta, request.cluster_id)?;
+        check_node_id_matches(config, &meta)?;
+        check_cluster_id_matches(config, &meta, request.cluster_id)?;
         if !request.ignore_formatted {
             return Err(FormatError::AlreadyFormatted {
                 dir: config.log_dir.clone(),
@@ -309,14 +309,14 @@ pub fn format_with_gap(
     }
     let is_written_again = |name: &str| match from {
         Some(_) => is_written_by_restore(name),
-        None => *first != FirstVoters::Configured && name.starts_with(BOOTSTRAP_SNAPSHOT),
+        None => *first != FirstVoters::Configured && name.starts_with(BOOTSTRAP_SNAPSHOT_FILE),
     };
-    refuse_foreign_log(config, is_written_again)?;
-    let mut meta = new_meta(config, request.cluster_id)?;
+    reject_existing_log_files(config, is_written_again)?;
+    let mut meta = new_meta_properties(config, request.cluster_id)?;
     if let Some(directory_id) = own {
         meta.directory_id = directory_id.0;
     }
-    write_directory(config, &meta, first, from, request.now_s)?;
+    write_data_directory(config, &meta, first, from, request.now_s)?;
     Ok(Formatted::New(meta))
 }
 
@@ -332,14 +332,14 @@ pub fn check_formatted(config: &ServerConfig) -> Result<Meta, FormatError> {
             config: config.path.clone(),
         });
     };
-    check_node(config, &meta)?;
-    let missing = config.topic_dir().join(PARTITION_METADATA);
+    check_node_id_matches(config, &meta)?;
+    let missing = config.topic_dir().join(PARTITION_METADATA_FILE);
     let Some(topic_id) = read_topic_id(&missing)? else {
         if is_swap_interrupted(&config.topic_dir()) {
             let advice = io::Error::other("`quorate recover` was interrupted. Run it again");
             return Err(io_error("open", &config.topic_dir())(advice));
         }
-        if has_nothing_but(BOOTSTRAP_SNAPSHOT, &config.topic_dir())? {
+        if dir_contains_only(BOOTSTRAP_SNAPSHOT_FILE, &config.topic_dir())? {
             return Ok(meta);
         }
         return Err(FormatError::LogMissing {
@@ -382,7 +382,7 @@ fn check_cluster_id(given: &str) -> Result<(), FormatError> {
     Err(FormatError::BadClusterId { given })
 }
 
-fn check_node(config: &ServerConfig, meta: &Meta) -> Result<(), FormatError> {
+fn check_node_id_matches(config: &ServerConfig, meta: &Meta) -> Result<(), FormatError> {
     if meta.node_id == config.node_id {
         return Ok(());
     }
@@ -394,7 +394,7 @@ fn check_node(config: &ServerConfig, meta: &Meta) -> Result<(), FormatError> {
     })
 }
 
-fn check_cluster(
+fn check_cluster_id_matches(
     config: &ServerConfig,
     meta: &Meta,
     given: Option<&str>,
@@ -413,7 +413,7 @@ fn check_cluster(
 
 /// Fails if the log directory contains files that would wrongly become part of the new log. Only
 /// `lost+found` and leftovers that this format will overwrite are allowed.
-fn refuse_foreign_log(
+fn reject_existing_log_files(
     config: &ServerConfig,
     is_written_again: impl Fn(&str) -> bool,
 ) -> Result<(), FormatError> {
@@ -432,8 +432,8 @@ fn refuse_foreign_log(
 /// Fails if the directory exists but cannot be read.
 #[doc(hidden)]
 pub fn log_file_names(config: &ServerConfig) -> Result<Vec<String>, FormatError> {
-    let mut names = names_in(&config.topic_dir())?;
-    names.retain(|name| !name.starts_with(PARTITION_METADATA) && name != LOST_AND_FOUND);
+    let mut names = list_file_names(&config.topic_dir())?;
+    names.retain(|name| !name.starts_with(PARTITION_METADATA_FILE) && name != LOST_AND_FOUND);
     Ok(names)
 }
 
@@ -442,11 +442,11 @@ pub fn log_file_names(config: &ServerConfig) -> Result<Vec<String>, FormatError>
 #[must_use]
 pub fn is_written_by_restore(name: &str) -> bool {
     // A secured node records its protection before it restores any record.
-    is_left_by_restore(name) || name == ENFORCED_NAME
+    is_left_by_restore(name) || name == ENFORCED_ACCESS_FILE_NAME
 }
 
 /// Returns the file names in `dir`, or an empty list if it does not exist.
-fn names_in(dir: &Path) -> Result<Vec<String>, FormatError> {
+fn list_file_names(dir: &Path) -> Result<Vec<String>, FormatError> {
     let failed = || io_error("read the directory", dir);
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
@@ -460,11 +460,14 @@ fn names_in(dir: &Path) -> Result<Vec<String>, FormatError> {
     entries.map(name).collect()
 }
 
-fn has_nothing_but(name: &str, dir: &Path) -> Result<bool, FormatError> {
-    Ok(names_in(dir)? == [name])
+fn dir_contains_only(name: &str, dir: &Path) -> Result<bool, FormatError> {
+    Ok(list_file_names(dir)? == [name])
 }
 
-fn new_meta(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Meta, FormatError> {
+fn new_meta_properties(
+    config: &ServerConfig,
+    cluster_id: Option<&str>,
+) -> Result<Meta, FormatError> {
     let random = || uuid::random().map_err(io_error("generate a random id for", &config.log_dir));
     let cluster_id = match cluster_id {
         Some(given) => given.to_owned(),
@@ -479,7 +482,7 @@ fn new_meta(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Meta, For
 
 /// Validates the initial voters against the configuration. Returns this node's directory ID if the
 /// voter list specifies one.
-fn check_first_voters(
+fn check_initial_voters(
     config: &ServerConfig,
     first: &FirstVoters,
 ) -> Result<Option<DirectoryId>, FormatError> {
@@ -501,7 +504,11 @@ fn check_first_voters(
 
 /// Returns the initial voter set to store in the log, or `None` if the voters come from the
 /// configuration.
-fn logged_voters(config: &ServerConfig, meta: &Meta, first: &FirstVoters) -> Option<LoggedVoters> {
+fn initial_voters_for_log(
+    config: &ServerConfig,
+    meta: &Meta,
+    first: &FirstVoters,
+) -> Option<LoggedVoters> {
     let own = || Voter {
         key: ReplicaKey::new(config.node_id, DirectoryId(meta.directory_id)),
         endpoint: config.raft_listener().advertised.clone(),
@@ -527,7 +534,11 @@ fn logged_voters(config: &ServerConfig, meta: &Meta, first: &FirstVoters) -> Opt
 
 /// Writes the bootstrap snapshot, which has Kafka's format and holds the initial voters but no
 /// data.
-fn write_first_voters(config: &ServerConfig, voters: &LoggedVoters, now_s: u64) -> io::Result<()> {
+fn write_bootstrap_snapshot(
+    config: &ServerConfig,
+    voters: &LoggedVoters,
+    now_s: u64,
+) -> io::Result<()> {
     let now_ms = i64::try_from(now_s).unwrap_or(0) * 1000;
     let mut snapshot = CheckpointWriter::create(&config.topic_dir(), Offset(0), Epoch(0), now_ms)?;
     snapshot.add_voters(voters)?;
@@ -536,7 +547,7 @@ fn write_first_voters(config: &ServerConfig, voters: &LoggedVoters, now_s: u64) 
 
 /// Writes the log directory and then `meta.properties`, so that an interrupted run leaves the
 /// directory unformatted.
-fn write_directory(
+fn write_data_directory(
     config: &ServerConfig,
     meta: &Meta,
     first: &FirstVoters,
@@ -546,21 +557,21 @@ fn write_directory(
     let log = config.topic_dir();
     fs::create_dir_all(&log).map_err(io_error("create the directory", &log))?;
     let content = encode_partition_metadata(config.topic_id);
-    meta_properties::write_durably(&log, PARTITION_METADATA, &content)
+    meta_properties::write_durably(&log, PARTITION_METADATA_FILE, &content)
         .map_err(io_error("write partition.metadata in", &log))?;
-    let voters = logged_voters(config, meta, first);
+    let voters = initial_voters_for_log(config, meta, first);
     match (from, &voters) {
-        (Some(from), _) => restore(config, meta, voters, from)?,
-        (None, Some(voters)) => write_first_voters(config, voters, now_s)
+        (Some(from), _) => restore_backup(config, meta, voters, from)?,
+        (None, Some(voters)) => write_bootstrap_snapshot(config, voters, now_s)
             .map_err(io_error("write the initial voters in", &log))?,
         (None, None) => {}
     }
-    sync_with_parent(&config.log_dir)?;
+    fsync_dir_and_parent(&config.log_dir)?;
     meta.write(&config.log_dir, now_s)
         .map_err(io_error("write meta.properties in", &config.log_dir))
 }
 
-fn restore(
+fn restore_backup(
     config: &ServerConfig,
     meta: &Meta,
     voters: Option<LoggedVoters>,
@@ -584,7 +595,7 @@ fn restore(
 }
 
 /// Fsyncs `dir` and its parent. The operator is responsible for directories further up.
-fn sync_with_parent(dir: &Path) -> Result<(), FormatError> {
+fn fsync_dir_and_parent(dir: &Path) -> Result<(), FormatError> {
     let parent = dir.parent().filter(|parent| *parent != Path::new(""));
     for dir in [dir, parent.unwrap_or(Path::new("."))] {
         meta_properties::sync_dir(dir).map_err(io_error("flush the directory", dir))?;

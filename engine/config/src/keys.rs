@@ -72,7 +72,7 @@ const MIB: i64 = 1024 * 1024;
 /// The maximum size of a record batch (Kafka's `internal.metadata.max.batch.size.in.bytes`).
 const BATCH_BYTES_MAX: i64 = 8 * MIB;
 
-const fn ms(min: i64) -> Kind {
+const fn millisecond_range(min: i64) -> Kind {
     let max = i32::MAX as i64;
     Kind::Int {
         min,
@@ -81,7 +81,7 @@ const fn ms(min: i64) -> Kind {
     }
 }
 
-const fn bytes(min: i64, max: i64) -> Kind {
+const fn byte_range(min: i64, max: i64) -> Kind {
     Kind::Int {
         min,
         max,
@@ -89,7 +89,7 @@ const fn bytes(min: i64, max: i64) -> Kind {
     }
 }
 
-const fn count(min: i64, max: i64) -> Kind {
+const fn count_range(min: i64, max: i64) -> Kind {
     Kind::Int { min, max, unit: "" }
 }
 
@@ -118,7 +118,7 @@ macro_rules! keys {
 use Absent::{Derived, Required, Value};
 
 keys! {
-    NODE_ID = "node.id", count(0, i32::MAX as i64), Required,
+    NODE_ID = "node.id", count_range(0, i32::MAX as i64), Required,
         "The id of this node, which must be unique in the cluster. The id is stored in the data \
          directory when that is formatted, and cannot change afterwards.";
     PROCESS_ROLES = "process.roles", Kind::OneOf(&["controller"]), Required,
@@ -233,7 +233,7 @@ keys! {
         Kind::Text("a login module with username and password, as in Kafka"),
         Derived("required if the first controller listener uses SASL"),
         "The user name and password with which this node authenticates to other nodes.";
-    MAX_REAUTH = "connections.max.reauth.ms", ms(0), Value("0"),
+    MAX_REAUTH = "connections.max.reauth.ms", millisecond_range(0), Value("0"),
         "The time after which a SASL client must authenticate again. 0 disables reauthentication.";
     PLAINTEXT_PEERS = "quorate.plaintext.peers", Kind::Bool, Value("false"),
         "Whether controller listeners with TLS also accept plaintext connections, and the node \
@@ -306,7 +306,7 @@ keys! {
          joins only a quorum of the same name. The quorum stores the name at bootstrap, or as soon \
          as all voters are configured with it. Later changes have no effect.";
     ELECTION_TIMEOUT = "controller.quorum.election.timeout.ms" also "quorum.election.timeout.ms",
-        ms(1),
+        millisecond_range(1),
         Value("1000"),
         "The time that a candidate waits for a majority of votes before it tries again, plus a \
          random time of up to the same length. This is also the timeout of a leadership transfer. \
@@ -314,7 +314,7 @@ keys! {
          elections fail. If fsyncs are slow, the node waits at least four times as long as saving \
          a vote takes.";
     FETCH_TIMEOUT = "controller.quorum.fetch.timeout.ms" also "quorum.fetch.timeout.ms",
-        ms(1),
+        millisecond_range(1),
         Value("2000"),
         "The time without a response from the leader after which a voter starts an election. If \
          the key is not set, the timeout is adaptive: it starts at 350 ms and grows after late \
@@ -322,23 +322,23 @@ keys! {
          values detect a failure sooner, but also replace a leader that only stalled briefly. The \
          timeout does not expire while a large response arrives at 1 Mbit/s or faster.";
     PROGRESS_TIMEOUT = "controller.quorum.progress.timeout.ms" also "quorum.progress.timeout.ms",
-        ms(1),
+        millisecond_range(1),
         Derived("1.5 x `controller.quorum.fetch.timeout.ms`"),
         "A leader resigns if a majority of the voters has not fetched from it for this long. Lower \
          values let clients leave a partitioned leader sooner. With a value below the fetch \
          timeout, a leader may resign although the other voters would still follow it.";
-    OBSERVER_LAG_MAX = "observer.max.lag.ms", ms(0), Value("0"),
+    OBSERVER_LAG_MAX = "observer.max.lag.ms", millisecond_range(0), Value("0"),
         "An observer that has lagged behind the committed log for longer than this refuses reads, \
          so that clients look for another node. 0 turns this off. Observers serve reads only while \
          the leader has no client listener, for example when the leader is a Kafka controller.";
     ELECTION_BACKOFF_MAX = "controller.quorum.election.backoff.max.ms"
         also "quorum.election.jitter.max.ms",
-        ms(0),
+        millisecond_range(0),
         Value("1000"),
         "The longest wait before a voter starts an election after the leader resigned, an \
          election was lost or a candidate withdrew. The first successor that a resigning leader \
          names does not wait. Higher values make split votes rarer and elections slower.";
-    ELECTION_EARLY_JITTER = "election.early.jitter.ms", ms(0), Value("10"),
+    ELECTION_EARLY_JITTER = "election.early.jitter.ms", millisecond_range(0), Value("10"),
         "The longest random wait before a follower asks for an election when the leader's process \
          has died. The follower detects this when its connection breaks and the leader's port \
          refuses a new one. Voters that still reach the leader refuse the election. If a firewall \
@@ -352,45 +352,45 @@ keys! {
          once that voter is caught up. Voters without an entry have priority 0. Votes do not \
          depend on priorities, so another voter leads while the preferred one is down. Set the \
          same value on all nodes.";
-    LEADER_TERM_MIN = "quorum.leader.term.min.ms", ms(0), Value("60000"),
+    LEADER_TERM_MIN = "quorum.leader.term.min.ms", millisecond_range(0), Value("60000"),
         "The shortest time between an election and a leadership transfer that is caused by \
          `quorum.leader.priorities` or a slow disk. Lower values move leadership sooner and more \
          often. Shutdowns, failures, full or stalled disks and `quorate quorum transfer` do not \
          wait for this time.";
-    SLOW_DISK_MS = "quorum.leader.slow.disk.ms", ms(0), Value("20"),
+    SLOW_DISK_MS = "quorum.leader.slow.disk.ms", millisecond_range(0), Value("20"),
         "The threshold for detecting a slow disk on the leader. A group of appends counts as late \
          if a majority of the voters fsynced it at least this long before the leader did. After \
          `quorum.leader.slow.disk.groups` late groups, the node transfers leadership, and is not a \
          preferred leader for ten minutes. Lower values detect a slow disk sooner, but also react \
          to shorter stalls. 0 disables the detection.";
-    SLOW_DISK_GROUPS = "quorum.leader.slow.disk.groups", count(1, 64), Value("16"),
+    SLOW_DISK_GROUPS = "quorum.leader.slow.disk.groups", count_range(1, 64), Value("16"),
         "The number of late groups of appends, among the last `quorum.leader.slow.disk.window`, \
          that triggers a leadership transfer. The value must not exceed that window.";
-    SLOW_DISK_WINDOW = "quorum.leader.slow.disk.window", count(1, 64), Value("20"),
+    SLOW_DISK_WINDOW = "quorum.leader.slow.disk.window", count_range(1, 64), Value("20"),
         "The number of most recent groups of appends among which the leader counts late ones. \
          Higher values need a longer slowdown before a leadership transfer.";
     REQUEST_TIMEOUT = "controller.quorum.request.timeout.ms" also "quorum.request.timeout.ms",
-        ms(1),
+        millisecond_range(1),
         Value("2000"),
         "The time without a response after which a node closes the connection to a peer and \
          counts the request as failed.";
     RETRY_BACKOFF = "controller.quorum.retry.backoff.ms" also "quorum.retry.backoff.ms",
-        ms(0),
+        millisecond_range(0),
         Value("20"),
         "The initial backoff before a node retries a request to a peer. The backoff doubles with \
          each consecutive failure, and has a random jitter of 20 %. Lower values reconnect sooner \
          and send more requests to peers that are down.";
     RETRY_BACKOFF_MAX = "controller.quorum.retry.backoff.max.ms" also "quorum.retry.backoff.max.ms",
-        ms(0),
+        millisecond_range(0),
         Value("1000"),
         "The maximum backoff before a node retries a request to a peer. It must not be below \
          `controller.quorum.retry.backoff.ms`.";
-    APPEND_LINGER = "controller.quorum.append.linger.ms", ms(0), Value("0"),
+    APPEND_LINGER = "controller.quorum.append.linger.ms", millisecond_range(0), Value("0"),
         "This key has no effect, and is accepted for compatibility with Kafka. A leader batches \
          the appends that arrive while it writes the previous group, and decides by itself whether \
          to wait for more.";
     FETCH_MAX_BYTES = "controller.quorum.fetch.max.bytes",
-        bytes(1, BATCH_BYTES_MAX),
+        byte_range(1, BATCH_BYTES_MAX),
         Value("1048576"),
         "The maximum size of the records in one Fetch response from the leader. The first batch is \
          always sent whole, even if it is larger. Higher values let a lagging follower catch up in \
@@ -408,7 +408,7 @@ keys! {
         "If true, the node refuses Vote, BeginQuorumEpoch, EndQuorumEpoch and Fetch requests of \
          peers without a cluster id. It always refuses a wrong cluster id.";
     SEGMENT_BYTES = "metadata.log.segment.bytes",
-        bytes(BATCH_BYTES_MAX, i32::MAX as i64),
+        byte_range(BATCH_BYTES_MAX, i32::MAX as i64),
         Value("67108864"),
         "The size of a segment file. The node preallocates each segment. It also zero-fills the \
          segment, unless its measurements show that this slows down commits. Larger segments need \
@@ -417,7 +417,7 @@ keys! {
          GiB and logs a warning. Without this key, a segment takes at most a sixteenth of its file \
          system.";
     INTERNAL_SEGMENT_BYTES = "internal.metadata.log.segment.bytes",
-        bytes(65536, i32::MAX as i64),
+        byte_range(65536, i32::MAX as i64),
         Derived("as `metadata.log.segment.bytes`"),
         "Only for tests. This key overrides `metadata.log.segment.bytes`, and allows smaller \
          segments.";
@@ -430,18 +430,18 @@ keys! {
          measured round-trip time: 1 below 0.8 ms, 4 at 1 ms, and 16 at 5.6 ms or more. The depth \
          is at least 4 while many responses reach 128 KiB. Only Quorate leaders support \
          pipelining, so the depth is 1 with a Kafka leader.";
-    FETCH_HW_LINGER = "fetch.hw.linger.ms", ms(0), Value("5"),
+    FETCH_HW_LINGER = "fetch.hw.linger.ms", millisecond_range(0), Value("5"),
         "The time for which a leader may delay a response that carries only a newer high \
          watermark. If new records arrive during the delay, one response carries both. Higher \
          values save messages, but followers and their readers learn later that records are \
          committed. 0 sends the response at once.";
     SNAPSHOT_INTERVAL = "metadata.log.max.record.bytes.between.snapshots",
-        bytes(65_536, i64::MAX), Value("20971520"),
+        byte_range(65_536, i64::MAX), Value("20971520"),
         "The amount of new records after which a node takes a snapshot, if the log is compacted or \
          has a state machine. For a large state, the interval grows to half the size of the state \
          in a compacted log, and to its full size with a state machine. Lower values keep the log \
          smaller and cause more disk I/O.";
-    GROUP_BYTES_MAX = "log.group.max.bytes", bytes(4096, BATCH_BYTES_MAX), Value("1048576"),
+    GROUP_BYTES_MAX = "log.group.max.bytes", byte_range(4096, BATCH_BYTES_MAX), Value("1048576"),
         "The maximum size of a group commit, which is a group of appends that is written and \
          fsynced together. A single larger batch forms a group of its own. Higher values need \
          fewer fsyncs under full load, but each commit then waits for a larger write.";
@@ -452,16 +452,16 @@ keys! {
          `thread` uses blocking system calls on a thread. `auto` uses the method that `quorate \
          format` measured as best on this disk and stored in the file `flush-method`. Without that \
          file, the node starts with `parallel` and compares the methods on its own writes.";
-    UNFLUSHED_BYTES_MAX = "log.unflushed.max.bytes", bytes(MIB, 1024 * MIB), Value("16777216"),
+    UNFLUSHED_BYTES_MAX = "log.unflushed.max.bytes", byte_range(MIB, 1024 * MIB), Value("16777216"),
         "The backpressure limit: a leader stops reading client requests while more than this \
          amount of appended data awaits an fsync. Higher values use more memory and make commits \
          wait longer under overload. It must not be below `log.group.max.bytes`.";
-    LOG_BYTES_MAX = "log.max.bytes", bytes(-1, i64::MAX), Value("-1"),
+    LOG_BYTES_MAX = "log.max.bytes", byte_range(-1, i64::MAX), Value("-1"),
         "The size quota of the log, which counts the batches and the newest snapshot. At 90 % of \
          the quota, the node raises an alarm. When the quota is reached, the leader refuses client \
          appends with POLICY_VIOLATION, but still replicates and writes its own records. A segment \
          holds at most an eighth of the quota. -1 means no limit.";
-    CATCH_UP_BYTES = "fetch.catch.up.bytes.per.s", bytes(MIB, 1024 * 1024 * MIB),
+    CATCH_UP_BYTES = "fetch.catch.up.bytes.per.s", byte_range(MIB, 1024 * 1024 * MIB),
         Value("33554432"),
         "The rate limit, per second, for the leader's disk reads on behalf of all lagging \
          replicas. The limit applies only while clients append, and the leader adds twice the \
@@ -469,11 +469,11 @@ keys! {
          the reads delay the leader's writes, the leader lowers the rate, but not below twice the \
          append rate. In `quorate-etcd`, and in an embedded node from `Config::new` or \
          `Config::join`, the default is higher on a fast disk.";
-    TAIL_BYTES = "log.tail.bytes", bytes(MIB, 16 * 1024 * MIB), Value("33554432"),
+    TAIL_BYTES = "log.tail.bytes", byte_range(MIB, 16 * 1024 * MIB), Value("33554432"),
         "The size of the in-memory cache of the newest records, which serves followers and \
          consumers. Higher values let them lag further before the leader reads from disk. It must \
          not be below `log.unflushed.max.bytes`.";
-    DECOMPRESSED_BYTES_MAX = "produce.decompressed.max.bytes", bytes(MIB, 1024 * MIB),
+    DECOMPRESSED_BYTES_MAX = "produce.decompressed.max.bytes", byte_range(MIB, 1024 * MIB),
         Value("67108864"),
         "The largest decompressed size of a batch. The node validates every record before it \
          appends a batch, and refuses a larger batch with MESSAGE_TOO_LARGE. Higher values let a \
@@ -484,14 +484,14 @@ keys! {
          such nodes now or later. With `kraft`, the node refuses records that have a key or \
          headers or lack a value (INVALID_RECORD). It stores batches uncompressed and gives all \
          records of a batch the timestamp of its first record. Set the same value on all nodes.";
-    PRODUCER_IDS_MAX = "producer.ids.max", count(16, 16_777_216), Value("65536"),
+    PRODUCER_IDS_MAX = "producer.ids.max", count_range(16, 16_777_216), Value("65536"),
         "The number of idempotent producers that the node tracks, at about 200 bytes each. Above \
          this limit, the node evicts the producer that wrote least recently. A batch that this \
          producer retries is then appended twice, unless it comes from the Rust client. A snapshot \
          holds only the 65,536 producers that wrote last, so a node that starts from a snapshot \
          forgets the others. Commits wait while the node copies the producers for a recovery \
          point, so millions of them cause pauses. Set the same value on all nodes.";
-    PRODUCER_ID_EXPIRATION = "producer.id.expiration.ms", ms(1), Value("86400000"),
+    PRODUCER_ID_EXPIRATION = "producer.id.expiration.ms", millisecond_range(1), Value("86400000"),
         "The idle time after which the leader forgets an idempotent producer, by its own clock. \
          The producer may then continue at any sequence number.";
     IO_ENGINE = "io.engine", Kind::OneOf(&["auto", "uring", "threads"]), Value("auto"),
@@ -523,21 +523,21 @@ keys! {
          process has another CPU. With `auto`, each loop gets a physical core of its own, on one \
          NUMA node among the CPUs that the process may use, and one core stays free. Isolated \
          cores that share a cache are preferred.";
-    CLIENT_LOOPS = "quorate.client.loops", count(0, 64), Value("0"),
+    CLIENT_LOOPS = "quorate.client.loops", count_range(0, 64), Value("0"),
         "The number of threads that serve client connections. With 0, the raft loop serves them. \
          With more threads, the raft loop no longer decodes requests and encodes responses of \
          clients.";
-    FRAME_BYTES_MAX = "quorate.frame.max.bytes", bytes(65536, 128 * MIB), Value("9437184"),
+    FRAME_BYTES_MAX = "quorate.frame.max.bytes", byte_range(65536, 128 * MIB), Value("9437184"),
         "The maximum size of a request. The default fits the largest batch, which is 8 MiB. A \
          Produce request above the limit fails with MESSAGE_TOO_LARGE. If that request also \
          exceeds 100 MiB, the node closes the connection.";
-    CONNECTIONS_MAX = "quorate.connections.max", count(1, 1_000_000),
+    CONNECTIONS_MAX = "quorate.connections.max", count_range(1, 1_000_000),
         Derived("from 4000 to 65536, depending on the limit of open files"),
         "The maximum number of concurrent client connections. The node closes further connections, \
          except for up to 32 from the `quorate` command. If the limit of open files is too low for \
          this number, the node logs a warning and serves fewer.";
     IN_FLIGHT_BYTES_MAX = "quorate.in.flight.max.bytes",
-        bytes(65536, 64 * 1024 * MIB),
+        byte_range(65536, 64 * 1024 * MIB),
         Value("67108864"),
         "The memory budget for client requests that are being received or await a response, shared \
          by all client loops. The first 64 KiB of each connection are not counted. When the budget \
@@ -546,14 +546,14 @@ keys! {
          s or takes more than 30 s to arrive. The pending calls of an embedded node have a \
          separate budget of the same size. The value must not be below `quorate.frame.max.bytes`.";
     ANSWERS_BYTES_MAX = "quorate.answers.max.bytes",
-        bytes(MIB, 64 * 1024 * MIB),
+        byte_range(MIB, 64 * 1024 * MIB),
         Value("134217728"),
         "The memory budget for responses that clients have not read yet, shared by all \
          connections. When the budget is exhausted, clients with unread responses wait, and other \
          clients get at most 64 KiB of records at a time. At 1.5 times the budget, all clients \
          wait, and the node disconnects those that have not read for 5 s. Controller listeners \
          have a separate budget of the same size.";
-    CONNECTION_IDLE = "quorate.connection.idle.ms", ms(1000), Value("600000"),
+    CONNECTION_IDLE = "quorate.connection.idle.ms", millisecond_range(1000), Value("600000"),
         "The idle time after which the node closes a connection. The same limit applies to a \
          client that does not read a response. A request must arrive within 30 s, or within this \
          time if that is shorter. That deadline is extended by one second for every 16 KiB \
@@ -565,7 +565,7 @@ keys! {
          status page at `/`. The listener is read-only and has no authentication. With port 0, the \
          node picks a free port and logs it. An empty host means all interfaces. `none` turns the \
          listener off.";
-    COMMIT_SLOW = "commit.slow.ms", ms(0), Value("250"),
+    COMMIT_SLOW = "commit.slow.ms", millisecond_range(0), Value("250"),
         "The threshold above which the node logs a commit as slow, along with its slowest stage. \
          The latency is measured from the receipt of the request to the response. At most one \
          commit is logged per second. 0 disables these messages.";
@@ -591,7 +591,7 @@ pub fn nearest(name: &str) -> &'static str {
 
 /// Returns the most similar key name if `name` is a likely typo of it: at most three edits away, or
 /// missing only a prefix.
-pub(crate) fn misspelt(name: &str) -> Option<&'static str> {
+pub(crate) fn suggest_key_for_typo(name: &str) -> Option<&'static str> {
     let near = nearest(name);
     let name = name.to_lowercase();
     let is_typo = strsim::levenshtein(&name.replace(['_', '-'], "."), near) <= 3;

@@ -37,7 +37,7 @@ pub use listeners::Listener;
 pub use released::*;
 
 use error::ErrorCollector;
-use listeners::WildcardHosts;
+use listeners::DefaultAdvertisedHosts;
 use quorate_properties::{PropertiesError, Property, entries, text_of, with_home};
 use quorate_raft::{Endpoint, HandOver, NodeId, SlowDisk, Voter, VoterSet};
 use quorate_replica::client_service::BatchRules;
@@ -48,7 +48,7 @@ use quorate_storage::disk_io::FlushMethod;
 use quorate_wire::describe_configs::DescribedConfig;
 use std::fs;
 use std::path::{Path, PathBuf};
-use values::Values;
+use values::ConfigValues;
 
 /// The lowest default of `quorate.connections.max`.
 const DEFAULT_CONNECTIONS_MIN: usize = 4000;
@@ -227,29 +227,29 @@ impl ServerConfig {
     #[doc(hidden)]
     #[must_use]
     pub fn is_fetch_timeout_adaptive(&self) -> bool {
-        described::is_default(&self.described, &keys::FETCH_TIMEOUT, self.fetch_timeout_ms)
+        described::has_default_value(&self.described, &keys::FETCH_TIMEOUT, self.fetch_timeout_ms)
     }
 
     /// Returns whether the node may start on a file system that can lose data
     /// (`log.dirs.any.file.system`).
     #[doc(hidden)]
     #[must_use]
-    pub fn takes_any_file_system(&self) -> bool {
-        self.has_word(&keys::ANY_FILE_SYSTEM, "true")
+    pub fn allows_any_file_system(&self) -> bool {
+        self.is_key_set_to_value(&keys::ANY_FILE_SYSTEM, "true")
     }
 
     /// Returns whether bootstrapping a quorum requires all initial voters (`quorum.founding=all`).
     #[doc(hidden)]
     #[must_use]
-    pub fn founds_with_all(&self) -> bool {
-        self.has_word(&keys::FOUNDING, "all")
+    pub fn bootstrap_needs_all_voters(&self) -> bool {
+        self.is_key_set_to_value(&keys::FOUNDING, "all")
     }
 
     /// Returns whether `internal.quorum.new.addresses` is set, which skips the wait at bootstrap.
     #[doc(hidden)]
     #[must_use]
-    pub fn has_new_addresses(&self) -> bool {
-        self.has_word(&keys::NEW_ADDRESSES, "true")
+    pub fn skips_bootstrap_wait(&self) -> bool {
+        self.is_key_set_to_value(&keys::NEW_ADDRESSES, "true")
     }
 
     /// Returns the value of `quorum.name`, if it is set.
@@ -263,14 +263,14 @@ impl ServerConfig {
     /// Returns whether the node picks the CPUs of its loops itself (`quorate.pin.cpus=auto`).
     #[doc(hidden)]
     #[must_use]
-    pub fn pins_automatically(&self) -> bool {
-        self.pin_cpus.is_empty() && self.has_word(&keys::PIN_CPUS, "auto")
+    pub fn pins_cpus_automatically(&self) -> bool {
+        self.pin_cpus.is_empty() && self.is_key_set_to_value(&keys::PIN_CPUS, "auto")
     }
 
     /// Returns whether the segment size was configured explicitly.
     #[doc(hidden)]
     #[must_use]
-    pub fn sets_segment_bytes(&self) -> bool {
+    pub fn is_segment_size_explicit(&self) -> bool {
         let keys = [&keys::SEGMENT_BYTES, &keys::INTERNAL_SEGMENT_BYTES];
         (keys.iter()).any(|key| described::explicit_value(&self.described, key).is_some())
     }
@@ -278,7 +278,7 @@ impl ServerConfig {
     /// Returns whether the limit of client connections was configured explicitly.
     #[doc(hidden)]
     #[must_use]
-    pub fn sets_connections_max(&self) -> bool {
+    pub fn is_connections_max_explicit(&self) -> bool {
         self.connections_max != DEFAULT_CONNECTIONS_MIN
             || described::explicit_value(&self.described, &keys::CONNECTIONS_MAX).is_some()
     }
@@ -286,11 +286,11 @@ impl ServerConfig {
     /// Returns whether the admin listener was configured explicitly.
     #[doc(hidden)]
     #[must_use]
-    pub fn sets_admin_listener(&self) -> bool {
+    pub fn is_admin_listener_explicit(&self) -> bool {
         described::explicit_value(&self.described, &keys::ADMIN_LISTENER).is_some()
     }
 
-    fn has_word(&self, key: &keys::Key, word: &str) -> bool {
+    fn is_key_set_to_value(&self, key: &keys::Key, word: &str) -> bool {
         described::explicit_value(&self.described, key)
             .is_some_and(|own| own.eq_ignore_ascii_case(word))
     }
@@ -314,7 +314,7 @@ impl ServerConfig {
             source,
         };
         let text = text_of(&fs::read(path).map_err(read)?);
-        Self::read(path, entries(&text), &host_name())
+        Self::from_properties(path, entries(&text), &host_name())
     }
 
     /// Parses and validates a configuration from `text`.
@@ -325,32 +325,32 @@ impl ServerConfig {
     /// # Errors
     /// Fails like [`ServerConfig::from_file`].
     pub fn from_text(path: &Path, text: &str, host_name: &str) -> Result<Self, ConfigError> {
-        Self::read(path, entries(text), host_name).map(|(config, _)| config)
+        Self::from_properties(path, entries(text), host_name).map(|(config, _)| config)
     }
 
-    fn read(
+    fn from_properties(
         path: &Path,
         entries: impl Iterator<Item = Result<Property, PropertiesError>>,
         host_name: &str,
     ) -> Result<(Self, Vec<String>), ConfigError> {
         let mut faults = ErrorCollector::default();
-        let values = Values::new(path, entries, &mut faults);
+        let values = ConfigValues::new(path, entries, &mut faults);
         // Report every missing required key, including those that an earlier error would prevent
         // from being read.
         for key in keys::ALL {
-            faults.ok_or_record(values.text(key));
+            faults.ok_or_record(values.string_value(key));
         }
-        faults.ok_or_record(check_roles(&values));
+        faults.ok_or_record(check_process_roles(&values));
         let node_id = faults.value_or_default(values.required_int(&keys::NODE_ID));
         let voters: VoterSet = faults.value_or_default(read_voters(&values));
         let bootstrap_servers = faults.value_or_default(read_bootstrap_servers(&values));
         let key = &keys::VOTERS;
         let or = &keys::BOOTSTRAP_SERVERS;
-        if values.entry(key).is_none() && values.entry(or).is_none() {
-            faults.add(missing_either(&values, key, or));
+        if values.explicit_entry(key).is_none() && values.explicit_entry(or).is_none() {
+            faults.add(both_keys_missing_error(&values, key, or));
         }
         let is_lost = |voter: &Voter| voter.key.id != node_id && !voter.endpoint.is_known();
-        if values.entry(or).is_none() && voters.voters().iter().any(is_lost) {
+        if values.explicit_entry(or).is_none() && voters.voters().iter().any(is_lost) {
             faults.add(ConfigError::MissingKey {
                 path: path.to_owned(),
                 key: or.name,
@@ -360,9 +360,9 @@ impl ServerConfig {
                 ),
             });
         }
-        let hosts = WildcardHosts::new(node_id, &voters, host_name);
+        let hosts = DefaultAdvertisedHosts::new(node_id, &voters, host_name);
         let (controller_listeners, client_listeners) =
-            faults.value_or_default(listeners::read(&values, &hosts));
+            faults.value_or_default(listeners::read_listeners(&values, &hosts));
         let security = security::read_security(
             &values,
             node_id,
@@ -373,9 +373,11 @@ impl ServerConfig {
         // Accepted for compatibility with Kafka. The value is validated but has no effect.
         faults.value_or_default(values.required_int::<u64>(&keys::APPEND_LINGER));
         // Adding fields would break the public API, so methods read these keys from `described`.
-        faults.value_or_default(values.bool(&keys::ANY_FILE_SYSTEM));
-        faults.value_or_default(values.bool(&keys::NEW_ADDRESSES));
-        faults.value_or_default(values.one_of(&keys::FOUNDING, &[("majority", ()), ("all", ())]));
+        faults.value_or_default(values.bool_value(&keys::ANY_FILE_SYSTEM));
+        faults.value_or_default(values.bool_value(&keys::NEW_ADDRESSES));
+        faults.value_or_default(
+            values.parse_choice(&keys::FOUNDING, &[("majority", ()), ("all", ())]),
+        );
         let config = Self {
             path: values.path().to_owned(),
             node_id,
@@ -397,7 +399,7 @@ impl ServerConfig {
             election_early_jitter_ms: faults
                 .value_or_default(values.required_int(&keys::ELECTION_EARLY_JITTER)),
             hand_over: HandOver {
-                priorities: faults.value_or_default(read_priorities(&values)),
+                priorities: faults.value_or_default(read_leader_priorities(&values)),
                 term_min_ms: faults.value_or_default(values.required_int(&keys::LEADER_TERM_MIN)),
                 slow_disk: SlowDisk {
                     late_ms: faults.value_or_default(values.required_int(&keys::SLOW_DISK_MS)),
@@ -413,20 +415,23 @@ impl ServerConfig {
                 .value_or_default(values.required_int(&keys::RETRY_BACKOFF_MAX)),
             fetch_bytes_max: faults.value_or_default(values.required_int(&keys::FETCH_MAX_BYTES)),
             fetch_pipeline_depth: faults
-                .value_or_default(values.int(&keys::FETCH_PIPELINE_DEPTH))
+                .value_or_default(values.int_value(&keys::FETCH_PIPELINE_DEPTH))
                 .unwrap_or(1),
-            is_pipeline_adaptive: matches!(values.text(&keys::FETCH_PIPELINE_DEPTH), Ok(None)),
+            is_pipeline_adaptive: matches!(
+                values.string_value(&keys::FETCH_PIPELINE_DEPTH),
+                Ok(None)
+            ),
             fetch_hw_linger_ms: faults
                 .value_or_default(values.required_int(&keys::FETCH_HW_LINGER)),
             topic_name: faults.value_or_default(read_topic_name(&values)),
             topic_id: faults.value_or_default(read_topic_id(&values)),
-            cluster_id_strict: faults.value_or_default(values.bool(&keys::CLUSTER_ID_STRICT)),
+            cluster_id_strict: faults.value_or_default(values.bool_value(&keys::CLUSTER_ID_STRICT)),
             segment_bytes: faults.value_or_default(read_segment_bytes(&values)),
             snapshot_interval_bytes: faults
                 .value_or_default(values.required_int(&keys::SNAPSHOT_INTERVAL)),
             group_bytes_max: faults.value_or_default(values.required_int(&keys::GROUP_BYTES_MAX)),
             flush_method: faults
-                .value_or_default(values.one_of(&keys::FLUSH_METHOD, FLUSH_METHODS)),
+                .value_or_default(values.parse_choice(&keys::FLUSH_METHOD, FLUSH_METHOD_CHOICES)),
             unflushed_bytes_max: faults
                 .value_or_default(values.required_int(&keys::UNFLUSHED_BYTES_MAX)),
             log_bytes_max: u64::try_from(
@@ -440,7 +445,7 @@ impl ServerConfig {
                 bytes_max: faults
                     .value_or_default(values.required_int(&keys::DECOMPRESSED_BYTES_MAX)),
                 for_kraft: faults.value_or_default(
-                    values.one_of(&keys::RECORDS, &[("any", false), ("kraft", true)]),
+                    values.parse_choice(&keys::RECORDS, &[("any", false), ("kraft", true)]),
                 ),
             },
             producers: ProducerLimits {
@@ -448,17 +453,20 @@ impl ServerConfig {
                 expiration_ms: faults
                     .value_or_default(values.required_int(&keys::PRODUCER_ID_EXPIRATION)),
             },
-            io_engine: faults.value_or_default(values.one_of(&keys::IO_ENGINE, IO_ENGINES)),
-            io_uring_without: faults
-                .value_or_default(values.one_of(&keys::IO_URING_WITHOUT, FACILITIES)),
-            cores: faults.value_or_default(values.one_of(&keys::CORES, CORES)),
-            wait: faults.value_or_default(values.one_of(&keys::WAIT, WAITS)),
+            io_engine: faults
+                .value_or_default(values.parse_choice(&keys::IO_ENGINE, IO_ENGINE_CHOICES)),
+            io_uring_without: faults.value_or_default(
+                values.parse_choice(&keys::IO_URING_WITHOUT, IO_URING_FEATURE_CHOICES),
+            ),
+            cores: faults
+                .value_or_default(values.parse_choice(&keys::CORES, THREAD_LAYOUT_CHOICES)),
+            wait: faults.value_or_default(values.parse_choice(&keys::WAIT, WAIT_STRATEGY_CHOICES)),
             pin_cpus: faults.value_or_default(read_pin_cpus(&values)),
             client_loops: faults.value_or_default(values.required_int(&keys::CLIENT_LOOPS)),
             frame_bytes_max: faults.value_or_default(values.required_int(&keys::FRAME_BYTES_MAX)),
-            described: described::describe(&values),
+            described: described::describe_configs(&values),
             connections_max: faults
-                .value_or_default(values.int(&keys::CONNECTIONS_MAX))
+                .value_or_default(values.int_value(&keys::CONNECTIONS_MAX))
                 .unwrap_or(DEFAULT_CONNECTIONS_MIN),
             in_flight_bytes_max: faults
                 .value_or_default(values.required_int(&keys::IN_FLIGHT_BYTES_MAX)),
@@ -476,15 +484,15 @@ impl ServerConfig {
             commit_slow_ms: faults.value_or_default(values.required_int(&keys::COMMIT_SLOW)),
             security,
         };
-        check_order_of_limits(&values, &mut faults);
-        faults.finish(path, config.next_steps())?;
-        let unused = security::warnings(&values, &config.security);
+        check_limits_consistent(&values, &mut faults);
+        faults.finish(path, config.kafka_migration_hints())?;
+        let unused = security::security_warnings(&values, &config.security);
         Ok((config, [values.warnings, unused].concat()))
     }
 
     /// Returns hints on what else a Kafka controller's configuration needs once its errors are
     /// fixed.
-    fn next_steps(&self) -> Vec<&'static str> {
+    fn kafka_migration_hints(&self) -> Vec<&'static str> {
         let mut steps = Vec::new();
         if self.controller_listeners.is_empty() {
             return steps;
@@ -533,20 +541,20 @@ fn host_name() -> String {
     name.trim().to_owned()
 }
 
-const IO_ENGINES: &[(&str, IoEngine)] = &[
+const IO_ENGINE_CHOICES: &[(&str, IoEngine)] = &[
     ("auto", IoEngine::Auto),
     ("uring", IoEngine::Uring),
     ("threads", IoEngine::Threads),
 ];
 
-const FACILITIES: &[(&str, Option<Facility>)] = &[
+const IO_URING_FEATURE_CHOICES: &[(&str, Option<Facility>)] = &[
     ("nothing", None),
     ("defer-taskrun", Some(Facility::DeferTaskrun)),
     ("registered-file", Some(Facility::RegisteredFile)),
     ("registered-buffers", Some(Facility::RegisteredBuffers)),
 ];
 
-const FLUSH_METHODS: &[(&str, Option<FlushMethod>)] = &[
+const FLUSH_METHOD_CHOICES: &[(&str, Option<FlushMethod>)] = &[
     ("auto", None),
     ("parallel", Some(FlushMethod::Parallel)),
     ("linked", Some(FlushMethod::Linked)),
@@ -554,24 +562,24 @@ const FLUSH_METHODS: &[(&str, Option<FlushMethod>)] = &[
     ("thread", Some(FlushMethod::Thread)),
 ];
 
-const AUTHORIZERS: &[(&str, bool)] = &[(
+const AUTHORIZER_CHOICES: &[(&str, bool)] = &[(
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     true,
 )];
 
-const CORES: &[(&str, Cores)] = &[
+const THREAD_LAYOUT_CHOICES: &[(&str, Cores)] = &[
     ("auto", Cores::Auto),
     ("fused", Cores::Fused),
     ("split", Cores::Split),
 ];
 
-const WAITS: &[(&str, Wait)] = &[
+const WAIT_STRATEGY_CHOICES: &[(&str, Wait)] = &[
     ("auto", Wait::Auto),
     ("block", Wait::Block),
     ("adaptive", Wait::Adaptive),
 ];
 
-fn missing_either(values: &Values, key: &keys::Key, or: &keys::Key) -> ConfigError {
+fn both_keys_missing_error(values: &ConfigValues, key: &keys::Key, or: &keys::Key) -> ConfigError {
     ConfigError::MissingEither {
         path: values.path().to_owned(),
         key: key.name,
@@ -581,17 +589,17 @@ fn missing_either(values: &Values, key: &keys::Key, or: &keys::Key) -> ConfigErr
 
 /// Parses the value of `key` with `parse`, adding the key and line number to any error.
 fn parse_value<T>(
-    values: &Values,
+    values: &ConfigValues,
     key: &'static keys::Key,
     parse: impl FnOnce(&str) -> Result<T, ValueFault>,
 ) -> Result<Option<T>, ConfigError> {
-    let parse = |text| parse(text).map_err(|fault| values.invalid(key, Some(fault)));
-    values.text(key)?.map(parse).transpose()
+    let parse = |text| parse(text).map_err(|fault| values.invalid_value_error(key, Some(fault)));
+    values.string_value(key)?.map(parse).transpose()
 }
 
-fn check_roles(values: &Values) -> Result<(), ConfigError> {
+fn check_process_roles(values: &ConfigValues) -> Result<(), ConfigError> {
     let roles = parse_value(values, &keys::PROCESS_ROLES, |text| {
-        let roles = endpoints::items(text)?;
+        let roles = endpoints::split_comma_list(text)?;
         if roles.contains(&"broker") {
             return Err(ValueFault::BrokerRole);
         }
@@ -599,16 +607,16 @@ fn check_roles(values: &Values) -> Result<(), ConfigError> {
     })?;
     match roles {
         Some(true) => Ok(()),
-        _ => Err(values.invalid(&keys::PROCESS_ROLES, None)),
+        _ => Err(values.invalid_value_error(&keys::PROCESS_ROLES, None)),
     }
 }
 
-fn read_voters(values: &Values) -> Result<VoterSet, ConfigError> {
+fn read_voters(values: &ConfigValues) -> Result<VoterSet, ConfigError> {
     let voters = parse_value(values, &keys::VOTERS, parse_voters)?;
     Ok(voters.unwrap_or_default())
 }
 
-fn read_priorities(values: &Values) -> Result<Vec<(NodeId, u32)>, ConfigError> {
+fn read_leader_priorities(values: &ConfigValues) -> Result<Vec<(NodeId, u32)>, ConfigError> {
     const PRIORITY_MAX: u32 = 1000;
     let parse = |item: &str| {
         let (id, priority) = item.split_once(':')?;
@@ -617,7 +625,10 @@ fn read_priorities(values: &Values) -> Result<Vec<(NodeId, u32)>, ConfigError> {
         (id >= 0 && priority <= PRIORITY_MAX).then_some((id, priority))
     };
     let priorities = parse_value(values, &keys::LEADER_PRIORITIES, |text| {
-        let priorities: Option<Vec<_>> = endpoints::items(text)?.into_iter().map(parse).collect();
+        let priorities: Option<Vec<_>> = endpoints::split_comma_list(text)?
+            .into_iter()
+            .map(parse)
+            .collect();
         if let Some(priorities) = &priorities {
             endpoints::reject_duplicates(priorities.iter().map(|(id, _)| id), ToString::to_string)?;
         }
@@ -625,24 +636,24 @@ fn read_priorities(values: &Values) -> Result<Vec<(NodeId, u32)>, ConfigError> {
     })?;
     match priorities {
         Some(Some(priorities)) => Ok(priorities),
-        Some(None) => Err(values.invalid(&keys::LEADER_PRIORITIES, None)),
+        Some(None) => Err(values.invalid_value_error(&keys::LEADER_PRIORITIES, None)),
         None => Ok(Vec::new()),
     }
 }
 
-fn read_bootstrap_servers(values: &Values) -> Result<Vec<Endpoint>, ConfigError> {
+fn read_bootstrap_servers(values: &ConfigValues) -> Result<Vec<Endpoint>, ConfigError> {
     let servers = parse_value(values, &keys::BOOTSTRAP_SERVERS, parse_remotes)?;
     Ok(servers.unwrap_or_default())
 }
 
-fn read_log_dir(values: &Values) -> Result<PathBuf, ConfigError> {
-    if let Some(dir) = values.text(&keys::METADATA_LOG_DIR)? {
+fn read_log_dir(values: &ConfigValues) -> Result<PathBuf, ConfigError> {
+    if let Some(dir) = values.string_value(&keys::METADATA_LOG_DIR)? {
         return Ok(with_home(Path::new(dir)));
     }
-    match values.text(&keys::LOG_DIRS)? {
-        Some(dirs) if dirs.contains(',') => Err(values.invalid(&keys::LOG_DIRS, None)),
+    match values.string_value(&keys::LOG_DIRS)? {
+        Some(dirs) if dirs.contains(',') => Err(values.invalid_value_error(&keys::LOG_DIRS, None)),
         Some(dir) => Ok(with_home(Path::new(dir))),
-        None => Err(missing_either(
+        None => Err(both_keys_missing_error(
             values,
             &keys::LOG_DIRS,
             &keys::METADATA_LOG_DIR,
@@ -652,39 +663,41 @@ fn read_log_dir(values: &Values) -> Result<PathBuf, ConfigError> {
 
 /// Reads the progress timeout, which defaults to 1.5 times the fetch timeout, as in Kafka's
 /// `LeaderState`.
-fn read_progress_timeout(values: &Values) -> Result<u64, ConfigError> {
+fn read_progress_timeout(values: &ConfigValues) -> Result<u64, ConfigError> {
     let fetch_timeout: u64 = values.required_int(&keys::FETCH_TIMEOUT)?;
-    let given = values.int(&keys::PROGRESS_TIMEOUT)?;
+    let given = values.int_value(&keys::PROGRESS_TIMEOUT)?;
     Ok(given.unwrap_or(fetch_timeout * 3 / 2))
 }
 
 /// Reads the topic name and validates it by Kafka's rules
 /// (`org.apache.kafka.common.internals.Topic`), which also prevent path traversal.
-fn read_topic_name(values: &Values) -> Result<String, ConfigError> {
-    let name = values.text(&keys::TOPIC_NAME)?.unwrap_or_default();
+fn read_topic_name(values: &ConfigValues) -> Result<String, ConfigError> {
+    let name = values.string_value(&keys::TOPIC_NAME)?.unwrap_or_default();
     let legal = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-');
     let valid = (1..=249).contains(&name.len()) && name.bytes().all(legal);
     if !valid || matches!(name, "." | "..") {
-        return Err(values.invalid(&keys::TOPIC_NAME, None));
+        return Err(values.invalid_value_error(&keys::TOPIC_NAME, None));
     }
     Ok(name.into())
 }
 
-fn read_topic_id(values: &Values) -> Result<[u8; 16], ConfigError> {
-    let id = values.text(&keys::TOPIC_ID)?.and_then(uuid::decode);
+fn read_topic_id(values: &ConfigValues) -> Result<[u8; 16], ConfigError> {
+    let id = values.string_value(&keys::TOPIC_ID)?.and_then(uuid::decode);
     id.filter(|id| *id != [0; 16])
-        .ok_or_else(|| values.invalid(&keys::TOPIC_ID, None))
+        .ok_or_else(|| values.invalid_value_error(&keys::TOPIC_ID, None))
 }
 
-fn read_segment_bytes(values: &Values) -> Result<u64, ConfigError> {
+fn read_segment_bytes(values: &ConfigValues) -> Result<u64, ConfigError> {
     let bytes = values.required_int(&keys::SEGMENT_BYTES)?;
-    Ok(values.int(&keys::INTERNAL_SEGMENT_BYTES)?.unwrap_or(bytes))
+    Ok(values
+        .int_value(&keys::INTERNAL_SEGMENT_BYTES)?
+        .unwrap_or(bytes))
 }
 
-fn read_pin_cpus(values: &Values) -> Result<Vec<usize>, ConfigError> {
+fn read_pin_cpus(values: &ConfigValues) -> Result<Vec<usize>, ConfigError> {
     /// The number of CPUs in a Linux affinity mask (`CPU_SETSIZE`).
     const CPU_COUNT_MAX: usize = 1024;
-    let text = values.text(&keys::PIN_CPUS)?;
+    let text = values.string_value(&keys::PIN_CPUS)?;
     let Some(text) = text.filter(|text| !text.eq_ignore_ascii_case("auto")) else {
         return Ok(Vec::new());
     };
@@ -692,11 +705,11 @@ fn read_pin_cpus(values: &Values) -> Result<Vec<usize>, ConfigError> {
     let cpus: Option<Vec<usize>> = items.collect();
     cpus.filter(|cpus| cpus.iter().all(|cpu| *cpu < CPU_COUNT_MAX))
         .filter(|cpus| endpoints::reject_duplicates(cpus, ToString::to_string).is_ok())
-        .ok_or_else(|| values.invalid(&keys::PIN_CPUS, None))
+        .ok_or_else(|| values.invalid_value_error(&keys::PIN_CPUS, None))
 }
 
 /// Checks the pairs of settings in which the first must not exceed the second.
-fn check_order_of_limits(values: &Values, faults: &mut ErrorCollector) {
+fn check_limits_consistent(values: &ConfigValues, faults: &mut ErrorCollector) {
     let pairs: [(&'static keys::Key, &'static keys::Key); 5] = [
         (&keys::RETRY_BACKOFF, &keys::RETRY_BACKOFF_MAX),
         (&keys::SLOW_DISK_GROUPS, &keys::SLOW_DISK_WINDOW),
@@ -710,26 +723,30 @@ fn check_order_of_limits(values: &Values, faults: &mut ErrorCollector) {
             values.required_int(large),
         ) && least > most
         {
-            faults.add(limits_out_of_order(values, (small, least), (large, most)));
+            faults.add(inconsistent_limits_error(
+                values,
+                (small, least),
+                (large, most),
+            ));
         }
     }
 }
 
 /// Builds the error for two inconsistent limits. It is reported against `large` if that key is set
 /// explicitly, and otherwise against `small`.
-fn limits_out_of_order(
-    values: &Values,
+fn inconsistent_limits_error(
+    values: &ConfigValues,
     (small, least): (&'static keys::Key, i64),
     (large, most): (&'static keys::Key, i64),
 ) -> ConfigError {
-    if values.entry(large).is_some() {
+    if values.explicit_entry(large).is_some() {
         let other = small.name;
         let value = least;
-        return values.invalid(large, Some(ValueFault::BelowOther { other, value }));
+        return values.invalid_value_error(large, Some(ValueFault::BelowOther { other, value }));
     }
     let other = large.name;
     let value = most;
-    values.invalid(small, Some(ValueFault::AboveOther { other, value }))
+    values.invalid_value_error(small, Some(ValueFault::AboveOther { other, value }))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use super::endpoints::{self, ValueFault};
 use super::keys::{self, Key};
-use super::values::Values;
+use super::values::ConfigValues;
 use super::{ConfigError, ServerConfig, parse_value};
 use quorate_raft::{Endpoint, NodeId, VoterSet};
 use quorate_security::{ListenerSettings, Protocol};
@@ -26,7 +26,7 @@ pub struct Listener {
 
 impl Listener {
     /// Returns whether the listener is bound to a loopback address.
-    fn is_local(&self) -> bool {
+    fn is_loopback(&self) -> bool {
         let host = &self.bind.host;
         let is_loopback = |address: IpAddr| address.is_loopback();
         &**host == "localhost" || host.parse().is_ok_and(is_loopback)
@@ -40,7 +40,7 @@ impl ServerConfig {
         let all = self.controller_listeners.iter();
         let open = all
             .chain(&self.client_listeners)
-            .filter(|one| !one.is_local());
+            .filter(|one| !one.is_loopback());
         let is_plain = |listener: &&Listener| {
             let mut settings = self.security.listeners.iter();
             settings.any(|one| one.name == listener.name && !one.protocol.is_encrypted())
@@ -50,15 +50,15 @@ impl ServerConfig {
 }
 
 /// The host names to advertise for listeners that are bound to all interfaces.
-pub(super) struct WildcardHosts {
+pub(super) struct DefaultAdvertisedHosts {
     /// The host advertised for the Raft listener, taken from this node's entry in the voter list if
     /// there is one.
-    raft: String,
+    raft_listener_host: String,
     /// The host advertised for all listeners except the Raft listener.
-    other: String,
+    other_listeners_host: String,
 }
 
-impl WildcardHosts {
+impl DefaultAdvertisedHosts {
     pub(super) fn new(node_id: NodeId, voters: &VoterSet, host_name: &str) -> Self {
         let other = if host_name.is_empty() {
             "localhost"
@@ -68,8 +68,8 @@ impl WildcardHosts {
         let own = voters.get(node_id).filter(|own| own.endpoint.is_known());
         let raft = own.map_or(other, |own| &own.endpoint.host);
         Self {
-            raft: raft.into(),
-            other: other.into(),
+            raft_listener_host: raft.into(),
+            other_listeners_host: other.into(),
         }
     }
 }
@@ -79,7 +79,7 @@ impl WildcardHosts {
 struct BindAddresses(Vec<(String, Endpoint)>);
 
 impl BindAddresses {
-    fn position(&self, name: &str) -> Result<usize, ValueFault> {
+    fn listener_index(&self, name: &str) -> Result<usize, ValueFault> {
         let found = self.0.iter().position(|(known, _)| known == name);
         found.ok_or_else(|| {
             let known: Vec<_> = self.0.iter().map(|(name, _)| name.as_str()).collect();
@@ -91,18 +91,24 @@ impl BindAddresses {
     }
 
     /// Returns the indices of the listeners in `controller.listener.names`, in that key's order.
-    fn controllers(&self, names: &str) -> Result<Vec<usize>, ValueFault> {
-        let find = |name: &str| self.position(&name.to_uppercase());
-        let found: Result<Vec<_>, _> = endpoints::items(names)?.into_iter().map(find).collect();
+    fn controller_listener_indexes(&self, names: &str) -> Result<Vec<usize>, ValueFault> {
+        let find = |name: &str| self.listener_index(&name.to_uppercase());
+        let found: Result<Vec<_>, _> = endpoints::split_comma_list(names)?
+            .into_iter()
+            .map(find)
+            .collect();
         let found = found?;
         endpoints::reject_duplicates(&found, |at| format!("listener {}", self.0[**at].0))?;
         Ok(found)
     }
 
-    fn advertised(&self, text: &str) -> Result<Vec<(String, Endpoint)>, ValueFault> {
+    fn parse_advertised_listeners(
+        &self,
+        text: &str,
+    ) -> Result<Vec<(String, Endpoint)>, ValueFault> {
         let advertised = endpoints::parse_listeners(text)?;
         for (name, endpoint) in &advertised {
-            self.position(name)?;
+            self.listener_index(name)?;
             if endpoints::is_wildcard(&endpoint.host) {
                 let text = format!("{name}://{endpoint}");
                 return Err(ValueFault::NoHost { text });
@@ -113,16 +119,16 @@ impl BindAddresses {
 
     fn check_protocols(&self, map: Option<&str>) -> Result<(), ValueFault> {
         let mut names = self.0.iter().map(|(name, _)| name);
-        names.try_for_each(|name| protocol_of(map, name).map(drop))?;
-        let mapped = endpoints::mapped_listeners(map)?;
+        names.try_for_each(|name| listener_protocol(map, name).map(drop))?;
+        let mapped = endpoints::listeners_in_protocol_map(map)?;
         endpoints::reject_duplicates(&mapped, |name| format!("listener {name}"))?;
         // An unknown name may be a typo that leaves a real listener unsecured. Protocol names are
         // allowed, because Kafka's usual map contains them.
-        let is_open = |name: &String| protocol_of(None, name) == Ok(Protocol::Plaintext);
+        let is_open = |name: &String| listener_protocol(None, name) == Ok(Protocol::Plaintext);
         let mut unmapped = self.0.iter().filter(|(name, _)| !mapped.contains(name));
         if unmapped.any(|(name, _)| is_open(name)) {
             let mut own = mapped.iter().filter(|name| Protocol::find(name).is_none());
-            own.try_for_each(|name| self.position(name).map(drop))?;
+            own.try_for_each(|name| self.listener_index(name).map(drop))?;
         }
         Ok(())
     }
@@ -133,53 +139,66 @@ impl BindAddresses {
 ///
 /// # Errors
 /// Fails on the first listener setting that is missing or invalid.
-pub(super) fn read(
-    values: &Values,
-    hosts: &WildcardHosts,
+pub(super) fn read_listeners(
+    values: &ConfigValues,
+    hosts: &DefaultAdvertisedHosts,
 ) -> Result<(Vec<Listener>, Vec<Listener>), ConfigError> {
-    let named = required(values, &keys::LISTENERS, |text| {
+    let named = parse_required_value(values, &keys::LISTENERS, |text| {
         let listeners = endpoints::parse_listeners(text)?;
         let addresses = listeners.iter().map(|(_, bind)| bind.to_string());
         endpoints::reject_duplicates(addresses, String::clone)?;
         Ok(BindAddresses(listeners))
     })?;
-    check_security(values, &named)?;
+    check_security_protocols(values, &named)?;
     let names = &keys::CONTROLLER_LISTENER_NAMES;
-    let controllers = required(values, names, |text| named.controllers(text))?;
+    let controllers = parse_required_value(values, names, |text| {
+        named.controller_listener_indexes(text)
+    })?;
     let advertised = parse_value(values, &keys::ADVERTISED_LISTENERS, |text| {
-        named.advertised(text)
+        named.parse_advertised_listeners(text)
     })?;
     let advertised = advertised.unwrap_or_default();
 
     let mut listeners = (Vec::new(), Vec::new());
     for at in &controllers {
         let is_raft = listeners.0.is_empty();
-        let wildcard = if is_raft { &hosts.raft } else { &hosts.other };
+        let wildcard = if is_raft {
+            &hosts.raft_listener_host
+        } else {
+            &hosts.other_listeners_host
+        };
         listeners
             .0
-            .push(listener(&named.0[*at], &advertised, wildcard));
+            .push(build_listener(&named.0[*at], &advertised, wildcard));
     }
     for (at, bound) in named.0.iter().enumerate() {
         if !controllers.contains(&at) {
-            listeners.1.push(listener(bound, &advertised, &hosts.other));
+            listeners.1.push(build_listener(
+                bound,
+                &advertised,
+                &hosts.other_listeners_host,
+            ));
         }
     }
     Ok(listeners)
 }
 
-fn required<T>(
-    values: &Values,
+fn parse_required_value<T>(
+    values: &ConfigValues,
     key: &'static Key,
     parse: impl FnOnce(&str) -> Result<T, ValueFault>,
 ) -> Result<T, ConfigError> {
-    parse_value(values, key, parse)?.ok_or_else(|| values.missing(key))
+    parse_value(values, key, parse)?.ok_or_else(|| values.missing_key_error(key))
 }
 
 /// Validates the listeners' security protocols. An error is reported against the protocol map if it
 /// is set, and otherwise against `listeners`.
-fn check_security(values: &Values, named: &BindAddresses) -> Result<(), ConfigError> {
+fn check_security_protocols(
+    values: &ConfigValues,
+    named: &BindAddresses,
+) -> Result<(), ConfigError> {
     let map = &keys::LISTENER_SECURITY_PROTOCOL_MAP;
-    let text = values.text(map)?;
+    let text = values.string_value(map)?;
     let key = if text.is_some() {
         map
     } else {
@@ -187,10 +206,10 @@ fn check_security(values: &Values, named: &BindAddresses) -> Result<(), ConfigEr
     };
     named
         .check_protocols(text)
-        .map_err(|fault| values.invalid(key, Some(fault)))
+        .map_err(|fault| values.invalid_value_error(key, Some(fault)))
 }
 
-fn protocol_of(map: Option<&str>, name: &str) -> Result<Protocol, ValueFault> {
+fn listener_protocol(map: Option<&str>, name: &str) -> Result<Protocol, ValueFault> {
     let protocol = endpoints::security_protocol(map, name)?;
     Protocol::find(&protocol).ok_or_else(|| ValueFault::SecurityProtocol {
         name: name.into(),
@@ -203,25 +222,25 @@ fn protocol_of(map: Option<&str>, name: &str) -> Result<Protocol, ValueFault> {
 /// # Errors
 /// Fails if a protocol is unknown.
 pub(super) fn resolve_protocols(
-    values: &Values,
+    values: &ConfigValues,
     kind: ListenerKind,
     listeners: &[Listener],
 ) -> Result<Vec<ListenerSettings>, ConfigError> {
     let key = &keys::LISTENER_SECURITY_PROTOCOL_MAP;
-    let map = values.text(key)?;
+    let map = values.string_value(key)?;
     let settings = |listener: &Listener| {
-        let protocol = protocol_of(map, &listener.name);
+        let protocol = listener_protocol(map, &listener.name);
         Ok(ListenerSettings {
             name: listener.name.clone(),
             kind,
-            protocol: protocol.map_err(|fault| values.invalid(key, Some(fault)))?,
+            protocol: protocol.map_err(|fault| values.invalid_value_error(key, Some(fault)))?,
             advertised: listener.advertised.clone(),
         })
     };
     listeners.iter().map(settings).collect()
 }
 
-fn listener(
+fn build_listener(
     (name, bind): &(String, Endpoint),
     advertised: &[(String, Endpoint)],
     wildcard: &str,

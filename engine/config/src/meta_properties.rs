@@ -6,13 +6,13 @@
 //! Kafka. This module does not decide whether a node may start.
 
 pub use quorate_net::raft_wire::CLUSTER_FROM_QUORUM as FROM_QUORUM;
-use quorate_storage::{Disk, FileDisk, replace_file, write_synced};
+use quorate_storage::{Disk, FileDisk, replace_file, write_and_fsync};
 use time::UtcDateTime;
 
 /// The name of the marker file that prevents an embedded node from restarting after its state
 /// machine has diverged.
 #[doc(hidden)]
-pub const DIFFERS_FILE: &str = "state-differs";
+pub const DIVERGENCE_MARKER_FILE: &str = "state-differs";
 
 use crate::uuid;
 use quorate_properties as properties;
@@ -212,7 +212,7 @@ impl Meta {
 /// Returns any I/O error.
 pub fn write_durably(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
     replace_file(&FileDisk, &dir.join(name), |new| {
-        write_synced(&FileDisk, new, content)
+        write_and_fsync(&FileDisk, new, content)
     })
 }
 

@@ -3,12 +3,13 @@
 
 mod warnings;
 
-pub(super) use warnings::warnings;
+pub(super) use warnings::security_warnings;
 
 use super::error::ErrorCollector;
-use super::values::Values;
+use super::values::ConfigValues;
 use super::{
-    AUTHORIZERS, ConfigError, Listener, ValueFault, keys, listeners, read_log_dir, read_topic_name,
+    AUTHORIZER_CHOICES, ConfigError, Listener, ValueFault, keys, listeners, read_log_dir,
+    read_topic_name,
 };
 use quorate_properties::with_home;
 use quorate_raft::NodeId;
@@ -17,7 +18,7 @@ use quorate_wire::ListenerKind;
 use std::path::Path;
 
 pub(super) fn read_security(
-    values: &Values,
+    values: &ConfigValues,
     node_id: NodeId,
     controllers: &[Listener],
     clients: &[Listener],
@@ -37,24 +38,26 @@ pub(super) fn read_security(
         faults.ok_or_record(check_listener_keys(values, &listeners));
     }
     let log_dir = faults.value_or_default(read_log_dir(values));
-    let path = |key, name: &str| match values.entry(key) {
+    let path = |key, name: &str| match values.explicit_entry(key) {
         Some(given) => with_home(Path::new(&given.value)),
         None => log_dir.join(name),
     };
     let super_users = faults
-        .value_or_default(values.text(&keys::SUPER_USERS))
+        .value_or_default(values.string_value(&keys::SUPER_USERS))
         .unwrap_or_default()
         .split(';');
     let super_users = super_users.map(str::trim).filter(|user| !user.is_empty());
     let rules_file = path(&keys::ACLS_FILE, "acls.txt");
-    let has_rules = match faults.value_or_default(values.text(&keys::AUTHORIZER)) {
+    let has_rules = match faults.value_or_default(values.string_value(&keys::AUTHORIZER)) {
         None => false,
-        Some(_) => faults.value_or_default(values.one_of(&keys::AUTHORIZER, AUTHORIZERS)),
+        Some(_) => {
+            faults.value_or_default(values.parse_choice(&keys::AUTHORIZER, AUTHORIZER_CHOICES))
+        }
     };
     // Only the range is checked here. Each listener reads the value where it is used.
     faults.value_or_default(values.required_int::<u64>(&keys::MAX_REAUTH));
-    let mut security = values.security();
-    if faults.value_or_default(values.bool(&keys::SECURITY_DOWNGRADE)) {
+    let mut security = values.security_settings();
+    if faults.value_or_default(values.bool_value(&keys::SECURITY_DOWNGRADE)) {
         security.insert(keys::SECURITY_DOWNGRADE.name.to_owned(), "true".to_owned());
     }
     NodeSettings {
@@ -65,13 +68,13 @@ pub(super) fn read_security(
         users_file: path(&keys::USERS_FILE, "users.txt"),
         rules_file: has_rules.then_some(rules_file),
         super_users: super_users.map(str::to_owned).collect(),
-        allows_without_rule: faults.value_or_default(values.bool(&keys::ALLOW_EVERYONE)),
-        takes_plain_peers: faults.value_or_default(values.bool(&keys::PLAINTEXT_PEERS)),
+        allows_without_rule: faults.value_or_default(values.bool_value(&keys::ALLOW_EVERYONE)),
+        takes_plain_peers: faults.value_or_default(values.bool_value(&keys::PLAINTEXT_PEERS)),
     }
 }
 
 /// Splits `listener.name.NAME.KEY` into `(NAME, KEY)`.
-fn split(key: &str) -> (&str, &str) {
+fn split_listener_key(key: &str) -> (&str, &str) {
     let rest = key.strip_prefix("listener.name.");
     rest.and_then(|rest| rest.split_once('.'))
         .unwrap_or_default()
@@ -82,14 +85,14 @@ fn split(key: &str) -> (&str, &str) {
 ///
 /// Names from a protocol map that covers all listeners are accepted, because nodes with different
 /// listeners may share their settings.
-fn check_listener_keys(values: &Values, all: &[ListenerSettings]) -> Result<(), ConfigError> {
-    let map = values.text(&keys::LISTENER_SECURITY_PROTOCOL_MAP)?;
-    let mapped = crate::endpoints::mapped_listeners(map).unwrap_or_default();
+fn check_listener_keys(values: &ConfigValues, all: &[ListenerSettings]) -> Result<(), ConfigError> {
+    let map = values.string_value(&keys::LISTENER_SECURITY_PROTOCOL_MAP)?;
+    let mapped = crate::endpoints::listeners_in_protocol_map(map).unwrap_or_default();
     let is_complete = all.iter().all(|one| mapped.contains(&one.name));
     let mapped = mapped.iter().filter(|_| is_complete);
     let names: Vec<&String> = mapped.chain(all.iter().map(|one| &one.name)).collect();
-    for (key, entry) in &values.per_listener {
-        let (name, rest) = split(key);
+    for (key, entry) in &values.per_listener_entries {
+        let (name, rest) = split_listener_key(key);
         if !names.iter().any(|known| known.eq_ignore_ascii_case(name)) {
             let known: Vec<&str> = all.iter().map(|one| &*one.name).collect();
             return Err(ConfigError::InvalidValue {

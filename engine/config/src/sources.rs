@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 ///
 /// Validation identifies settings by line, and these numbers are later replaced with source names
 /// in messages. They all have the same length, so none is a prefix of another.
-const FIRST_LINE: usize = 1_000_000_000;
+const FIRST_SYNTHETIC_LINE_NUMBER: usize = 1_000_000_000;
 
 #[derive(Clone)]
 struct Setting {
@@ -25,35 +25,37 @@ struct Setting {
 #[derive(Clone)]
 pub struct Sources {
     /// The name shown in messages in place of a path when there is no file.
-    name: &'static str,
+    display_name: &'static str,
     file: Option<PathBuf>,
-    settings: Vec<Setting>,
+    overrides: Vec<Setting>,
 }
 
 /// Returns the canonical name of `key`, resolving aliases.
 fn canonical_name(key: &str) -> String {
     let of_table = keys::find(key).map(|key| key.name.to_owned());
     of_table
-        .or_else(|| values::listener_key(key))
+        .or_else(|| values::canonical_listener_key(key))
         .unwrap_or_else(|| key.to_owned())
 }
 
 impl Sources {
-    /// Creates a configuration based on `file`. If there is no file, messages use `name` instead.
+    /// Creates a configuration based on `file`. If there is no file, messages use `display_name`
+    /// instead.
     #[must_use]
-    pub fn new(name: &'static str, file: Option<PathBuf>) -> Self {
+    pub fn new(display_name: &'static str, file: Option<PathBuf>) -> Self {
         Self {
-            name,
+            display_name,
             file,
-            settings: Vec::new(),
+            overrides: Vec::new(),
         }
     }
 
     /// Sets a key, overriding the file and earlier calls. `source` names its origin in messages.
     pub fn set(&mut self, source: &str, key: &str, value: impl ToString) {
         let name = canonical_name(key);
-        self.settings.retain(|one| canonical_name(&one.key) != name);
-        self.settings.push(Setting {
+        self.overrides
+            .retain(|one| canonical_name(&one.key) != name);
+        self.overrides.push(Setting {
             key: key.to_owned(),
             value: value.to_string(),
             source: source.to_owned(),
@@ -66,21 +68,21 @@ impl Sources {
     /// # Errors
     /// Fails if a variable looks like a misspelled key, because it may be an intended security
     /// setting. Also fails on conflicting or non-UTF-8 values.
-    pub fn set_variables(
+    pub fn apply_env_variables(
         &mut self,
         environment: impl Iterator<Item = (OsString, OsString)>,
         flags: &[&str],
     ) -> Result<Vec<String>, String> {
-        let found = variables::read(environment, flags)?;
-        for (key, (variable, value)) in found.keys {
+        let found = variables::read_env_settings(environment, flags)?;
+        for (key, (variable, value)) in found.variables_by_key {
             self.set(&variable, &key, value);
         }
         Ok(found.warnings)
     }
 
     /// Returns the keys that were set from sources other than the file.
-    pub fn keys(&self) -> impl Iterator<Item = &str> {
-        self.settings.iter().map(|one| &*one.key)
+    pub fn overridden_keys(&self) -> impl Iterator<Item = &str> {
+        self.overrides.iter().map(|one| &*one.key)
     }
 
     /// Returns the value of `key` and its source, or `None` if the key is unset or empty.
@@ -89,7 +91,7 @@ impl Sources {
     /// Fails if the file cannot be read.
     pub fn get(&self, key: &keys::Key) -> Result<Option<(String, String)>, String> {
         let is_it = |name: &str| canonical_name(name) == key.name;
-        let found = match self.settings.iter().find(|one| is_it(&one.key)) {
+        let found = match self.overrides.iter().find(|one| is_it(&one.key)) {
             Some(one) => Some((one.value.trim().to_owned(), one.source.clone())),
             None => entries(&self.file_text()?)
                 .flatten()
@@ -109,25 +111,31 @@ impl Sources {
     /// Returns a single-line message that lists all problems.
     pub fn read(&self) -> Result<(ServerConfig, Vec<String>), String> {
         let text = self.file_text()?;
-        let replaced: Vec<String> = self.keys().map(canonical_name).collect();
+        let replaced: Vec<String> = self.overridden_keys().map(canonical_name).collect();
         let is_replaced = |entry: &Property| replaced.contains(&canonical_name(&entry.key));
         let of_file = entries(&text).filter(|entry| !entry.as_ref().is_ok_and(is_replaced));
-        let others = self.settings.iter().zip(FIRST_LINE..).map(|(one, line)| {
-            let key = one.key.clone();
-            let value = one.value.clone();
-            Ok(Property { key, value, line })
-        });
-        match ServerConfig::read(self.path(), of_file.chain(others), &host_name()) {
+        let others = self
+            .overrides
+            .iter()
+            .zip(FIRST_SYNTHETIC_LINE_NUMBER..)
+            .map(|(one, line)| {
+                let key = one.key.clone();
+                let value = one.value.clone();
+                Ok(Property { key, value, line })
+            });
+        match ServerConfig::from_properties(self.path(), of_file.chain(others), &host_name()) {
             Ok((config, warnings)) => {
-                let warnings = warnings.into_iter().map(|text| self.with_sources(text));
+                let warnings = warnings
+                    .into_iter()
+                    .map(|text| self.insert_source_names(text));
                 Ok((config, warnings.collect()))
             }
-            Err(error) => Err(self.with_sources(error.to_string())),
+            Err(error) => Err(self.insert_source_names(error.to_string())),
         }
     }
 
     fn path(&self) -> &Path {
-        self.file.as_deref().unwrap_or(Path::new(self.name))
+        self.file.as_deref().unwrap_or(Path::new(self.display_name))
     }
 
     fn file_text(&self) -> Result<String, String> {
@@ -143,9 +151,9 @@ impl Sources {
     }
 
     /// Replaces the synthetic line numbers in a message with the names of the settings' sources.
-    fn with_sources(&self, mut text: String) -> String {
+    fn insert_source_names(&self, mut text: String) -> String {
         let in_file = format!("{}:", self.path().display());
-        for (setting, line) in self.settings.iter().zip(FIRST_LINE..) {
+        for (setting, line) in self.overrides.iter().zip(FIRST_SYNTHETIC_LINE_NUMBER..) {
             for before in [&*in_file, "Line ", "line "] {
                 text = text.replace(&format!("{before}{line}"), &setting.source);
             }

@@ -438,7 +438,7 @@ fn segment_size_above_one_gib_is_reduced_with_a_warning() {
     let key = "metadata.log.segment.bytes";
     let read = |line: String| {
         let text = format!("{MINIMAL}{line}\n");
-        ServerConfig::read(
+        ServerConfig::from_properties(
             Path::new("server.properties"),
             entries(&text),
             "host.example",

@@ -4,7 +4,7 @@
 use crate::keys::{self, Key};
 
 /// A section of the configuration reference.
-pub(crate) struct Tier {
+pub(crate) struct DocSection {
     pub title: &'static str,
     /// A Markdown paragraph that says who needs these keys.
     pub introduction: &'static str,
@@ -12,9 +12,10 @@ pub(crate) struct Tier {
 }
 
 /// All tiers, in documentation order.
-pub(crate) static TIERS: [&Tier; 3] = [&USUAL, &SECURITY, &EXPERT];
+pub(crate) static DOC_SECTIONS: [&DocSection; 3] =
+    [&COMMON_SETTINGS, &SECURITY_SETTINGS, &EXPERT_SETTINGS];
 
-static USUAL: Tier = Tier {
+static COMMON_SETTINGS: DocSection = DocSection {
     title: "Usual settings",
     introduction: "\
 Most installations need only these settings. The flags of `quorate start` cover the first five.",
@@ -37,7 +38,7 @@ Most installations need only these settings. The flags of `quorate start` cover 
     ],
 };
 
-static SECURITY: Tier = Tier {
+static SECURITY_SETTINGS: DocSection = DocSection {
     title: "Security settings",
     introduction: "\
 These settings configure TLS, authentication and ACLs. [security.md](security.md) shows how they
@@ -79,7 +80,7 @@ work together. To set an `ssl.` or `sasl.` key for one listener only, prefix the
     ],
 };
 
-static EXPERT: Tier = Tier {
+static EXPERT_SETTINGS: DocSection = DocSection {
     title: "Expert settings",
     introduction: "\
 These settings tune elections, replication, storage, threads and memory, or exist for
@@ -141,7 +142,7 @@ mod tests {
     #[test]
     fn each_key_is_in_exactly_one_tier() {
         for key in keys::ALL {
-            let listed = TIERS.iter().flat_map(|tier| tier.keys);
+            let listed = DOC_SECTIONS.iter().flat_map(|tier| tier.keys);
             let count = listed.filter(|other| other.name == key.name).count();
             assert_eq!(count, 1, "{} must be in exactly one tier", key.name);
         }

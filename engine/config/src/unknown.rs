@@ -6,7 +6,7 @@
 use crate::keys;
 
 /// The prefixes of Kafka-only keys for brokers, topics and the JVM.
-const KAFKA: &[&str] = &[
+const KAFKA_ONLY_KEY_PREFIXES: &[&str] = &[
     "auto.",
     "background.",
     "broker.",
@@ -37,8 +37,8 @@ const KAFKA: &[&str] = &[
     "zookeeper.",
 ];
 
-const POLICY: &str = "`quorate quorum policy` sets which records the log keeps";
-const REQUEST: &str = "quorate.frame.max.bytes sets the largest request";
+const CLEANUP_POLICY_HINT: &str = "`quorate quorum policy` sets which records the log keeps";
+const REQUEST_SIZE_HINT: &str = "quorate.frame.max.bytes sets the largest request";
 
 /// The prefixes of Kafka keys that have a different equivalent in Quorate, each with a hint.
 const KAFKA_KEY_HINTS: &[(&str, &str)] = &[
@@ -47,12 +47,12 @@ const KAFKA_KEY_HINTS: &[(&str, &str)] = &[
         "connections.max.idle.",
         "quorate.connection.idle.ms sets the idle time of connections",
     ),
-    ("log.cleanup.", POLICY),
+    ("log.cleanup.", CLEANUP_POLICY_HINT),
     (
         "log.flush.interval.",
         "Quorate fsyncs each record before its commit",
     ),
-    ("log.retention.", POLICY),
+    ("log.retention.", CLEANUP_POLICY_HINT),
     (
         "log.segment.",
         "metadata.log.segment.bytes sets the size of segments",
@@ -61,14 +61,17 @@ const KAFKA_KEY_HINTS: &[(&str, &str)] = &[
         "max.connections",
         "quorate.connections.max sets the number of connections",
     ),
-    ("message.max.", REQUEST),
-    ("metadata.max.retention.", POLICY),
-    ("socket.request.max.", REQUEST),
+    ("message.max.", REQUEST_SIZE_HINT),
+    ("metadata.max.retention.", CLEANUP_POLICY_HINT),
+    ("socket.request.max.", REQUEST_SIZE_HINT),
 ];
 
 /// Returns whether an unknown key looks like a Kafka-only setting.
 pub(crate) fn is_kafka_only(key: &str) -> bool {
-    kafka_key_hint(key).is_some() || KAFKA.iter().any(|start| key.starts_with(start))
+    kafka_key_hint(key).is_some()
+        || KAFKA_ONLY_KEY_PREFIXES
+            .iter()
+            .any(|start| key.starts_with(start))
 }
 
 /// Returns a hint about Quorate's equivalent of a Kafka key, if there is one.
@@ -81,24 +84,24 @@ pub(crate) fn kafka_key_hint(key: &str) -> Option<&'static str> {
 
 /// Builds the error message for an unknown key. A line without a value may be a stray password, so
 /// it is printed only if it resembles a key.
-pub(crate) fn describe(key: &str, value: &str) -> String {
+pub(crate) fn unknown_key_message(key: &str, value: &str) -> String {
     let has_value = !value.trim_matches('=').is_empty();
-    if has_value || is_kafka_only(key) || keys::misspelt(key).is_some() {
-        format!("unknown key {key:?}. {}", advice(key))
+    if has_value || is_kafka_only(key) || keys::suggest_key_for_typo(key).is_some() {
+        format!("unknown key {key:?}. {}", unknown_key_advice(key))
     } else {
         "unknown key without a value. Remove the line, or join it with the line before".to_owned()
     }
 }
 
 /// Returns advice on how to fix an unknown key.
-fn advice(key: &str) -> String {
+fn unknown_key_advice(key: &str) -> String {
     if is_kafka_only(key) {
         let hint = kafka_key_hint(key)
             .map(|hint| format!(". {hint}"))
             .unwrap_or_default();
         return format!("Only Kafka has this key: remove the line{hint}");
     }
-    match keys::misspelt(key) {
+    match keys::suggest_key_for_typo(key) {
         Some(right) => format!("The most similar key is {right:?}"),
         None => "Remove the line, or look up the key in docs/configuration.md".to_owned(),
     }

@@ -3,28 +3,31 @@
 //! Aliases are resolved and unknown keys are rejected here. Checks that involve several keys belong
 //! to [`super::ServerConfig`].
 
-use super::error::{ErrorCollector, stray_text_hint};
+use super::error::{ErrorCollector, literal_syntax_hint};
 use super::keys::{self, Absent, Key, Kind};
 use super::{ConfigError, ValueFault};
 use quorate_properties::{PropertiesError, Property, with_home};
-use quorate_security::{LOGIN_KEYS, NODE_KEYS, STORE_KEYS};
+use quorate_security::{LOGIN_KEYS, QUORATE_SSL_CONFIG_KEYS, STORE_KEYS};
 use quorate_storage::LogConfig;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The properties of a configuration file, indexed by canonical key name.
-pub(super) struct Values {
+pub(super) struct ConfigValues {
     path: PathBuf,
     entries: BTreeMap<&'static str, Property>,
     /// The per-listener settings (`listener.name.NAME.*`), keyed by their full name in lowercase.
-    pub(super) per_listener: BTreeMap<String, Property>,
+    pub(super) per_listener_entries: BTreeMap<String, Property>,
     /// Warnings about values that are valid but may not do what the operator intends.
     pub(super) warnings: Vec<String>,
 }
 
 /// Returns a warning with the effective path if a path setting is relative or looks mistyped. This
 /// cannot be an error, because any text is a valid path.
-fn path_warning(file: &Path, Property { key, value, line }: &Property) -> Option<String> {
+fn suspicious_path_warning(
+    file: &Path,
+    Property { key, value, line }: &Property,
+) -> Option<String> {
     let paths = [
         &keys::LOG_DIRS,
         &keys::METADATA_LOG_DIR,
@@ -37,7 +40,7 @@ fn path_warning(file: &Path, Property { key, value, line }: &Property) -> Option
     let path = with_home(Path::new(value));
     let relative = "A relative path is resolved against the working directory: write an absolute \
                     path to run the node from any directory";
-    let cause = stray_text_hint(value).or(path.is_relative().then_some(relative))?;
+    let cause = literal_syntax_hint(value).or(path.is_relative().then_some(relative))?;
     let file = file.display();
     let path = std::path::absolute(path).ok()?;
     Some(format!(
@@ -48,10 +51,7 @@ fn path_warning(file: &Path, Property { key, value, line }: &Property) -> Option
 
 /// Clamps a segment size that Kafka allows but the log does not, and returns a warning. Such a
 /// configuration must still start.
-fn reduce_segment_size(
-    file: &Path,
-    Property { key, value, line }: &mut Property,
-) -> Option<String> {
+fn clamp_segment_size(file: &Path, Property { key, value, line }: &mut Property) -> Option<String> {
     let sizes = [&keys::SEGMENT_BYTES, &keys::INTERNAL_SEGMENT_BYTES];
     sizes.iter().find(|size| key == size.name)?;
     let max = LogConfig::SEGMENT_BYTES_MAX;
@@ -66,11 +66,14 @@ fn reduce_segment_size(
 }
 
 /// Returns the canonical form of a per-listener key, or `None` if `name` is not one.
-pub(super) fn listener_key(name: &str) -> Option<String> {
+pub(super) fn canonical_listener_key(name: &str) -> Option<String> {
     let (listener, key) = name.strip_prefix("listener.name.")?.split_once('.')?;
     // This also accepts the JAAS key of a specific SASL mechanism.
     let is_login = key.ends_with(".sasl.jaas.config");
-    let mut known = STORE_KEYS.iter().chain(LOGIN_KEYS).chain(NODE_KEYS);
+    let mut known = STORE_KEYS
+        .iter()
+        .chain(LOGIN_KEYS)
+        .chain(QUORATE_SSL_CONFIG_KEYS);
     (is_login || known.any(|known| *known == key)).then(|| {
         let listener = listener.to_lowercase();
         format!("listener.name.{listener}.{key}")
@@ -78,7 +81,11 @@ pub(super) fn listener_key(name: &str) -> Option<String> {
 }
 
 /// Checks that two aliases of the same key have the same value.
-fn check_repeated(path: &Path, earlier: &Property, property: Property) -> Result<(), ConfigError> {
+fn check_aliases_agree(
+    path: &Path,
+    earlier: &Property,
+    property: Property,
+) -> Result<(), ConfigError> {
     if earlier.value == property.value {
         return Ok(());
     }
@@ -89,7 +96,7 @@ fn check_repeated(path: &Path, earlier: &Property, property: Property) -> Result
     })
 }
 
-impl Values {
+impl ConfigValues {
     /// Indexes the properties by key, recording syntax errors, unknown keys and conflicts in
     /// `faults`.
     pub(super) fn new(
@@ -104,7 +111,7 @@ impl Values {
         let mut values = Self {
             path: path.to_owned(),
             entries: BTreeMap::new(),
-            per_listener: BTreeMap::new(),
+            per_listener_entries: BTreeMap::new(),
             warnings: Vec::new(),
         };
         for entry in entries {
@@ -113,8 +120,10 @@ impl Values {
             };
             let trimmed = property.value.trim_end();
             property.value.truncate(trimmed.len());
-            values.warnings.extend(path_warning(path, &property));
-            let reduced = reduce_segment_size(path, &mut property);
+            values
+                .warnings
+                .extend(suspicious_path_warning(path, &property));
+            let reduced = clamp_segment_size(path, &mut property);
             values.warnings.extend(reduced);
             faults.ok_or_record(values.add(property));
         }
@@ -122,9 +131,12 @@ impl Values {
     }
 
     fn add(&mut self, property: Property) -> Result<(), ConfigError> {
-        if let Some(key) = listener_key(&property.key) {
-            let earlier = self.per_listener.entry(key).or_insert(property.clone());
-            return check_repeated(&self.path, earlier, property);
+        if let Some(key) = canonical_listener_key(&property.key) {
+            let earlier = self
+                .per_listener_entries
+                .entry(key)
+                .or_insert(property.clone());
+            return check_aliases_agree(&self.path, earlier, property);
         }
         let Some(key) = keys::find(&property.key) else {
             return Err(ConfigError::UnknownKey {
@@ -136,7 +148,7 @@ impl Values {
             });
         };
         let earlier = self.entries.entry(key.name).or_insert(property.clone());
-        check_repeated(&self.path, earlier, property)
+        check_aliases_agree(&self.path, earlier, property)
     }
 
     /// Returns the path of the configuration file.
@@ -146,20 +158,23 @@ impl Values {
 
     /// Returns the property that explicitly sets `key`. An empty value counts as unset, as in
     /// Kafka's templates.
-    pub(super) fn entry(&self, key: &Key) -> Option<&Property> {
+    pub(super) fn explicit_entry(&self, key: &Key) -> Option<&Property> {
         self.entries
             .get(key.name)
             .filter(|entry| !entry.value.is_empty())
     }
 
     /// Returns the configured TLS and SASL settings, including per-listener ones.
-    pub(super) fn security(&self) -> BTreeMap<String, String> {
-        let known = STORE_KEYS.iter().chain(LOGIN_KEYS).chain(NODE_KEYS);
+    pub(super) fn security_settings(&self) -> BTreeMap<String, String> {
+        let known = STORE_KEYS
+            .iter()
+            .chain(LOGIN_KEYS)
+            .chain(QUORATE_SSL_CONFIG_KEYS);
         let common = known.filter_map(|key| {
             let value = self.entries.get(key)?.value.clone();
             Some(((*key).to_owned(), value))
         });
-        let own = self.per_listener.iter();
+        let own = self.per_listener_entries.iter();
         let all = common.chain(own.map(|(key, entry)| (key.clone(), entry.value.clone())));
         // For this key, an empty value is meaningful: it disables host name verification.
         let says = |key: &str| key.ends_with("ssl.endpoint.identification.algorithm");
@@ -172,14 +187,14 @@ impl Values {
     ///
     /// # Errors
     /// Fails if a required key is missing.
-    pub(super) fn text(&self, key: &'static Key) -> Result<Option<&str>, ConfigError> {
-        if let Some(entry) = self.entry(key) {
+    pub(super) fn string_value(&self, key: &'static Key) -> Result<Option<&str>, ConfigError> {
+        if let Some(entry) = self.explicit_entry(key) {
             return Ok(Some(&entry.value));
         }
         match key.default {
             Absent::Value(text) => Ok(Some(text)),
             Absent::Derived(_) => Ok(None),
-            Absent::Required => Err(self.missing(key)),
+            Absent::Required => Err(self.missing_key_error(key)),
         }
     }
 
@@ -187,28 +202,32 @@ impl Values {
     ///
     /// # Errors
     /// Fails if the value is not an integer in the key's range, or a required key is missing.
-    pub(super) fn int<N: TryFrom<i64>>(&self, key: &'static Key) -> Result<Option<N>, ConfigError> {
+    pub(super) fn int_value<N: TryFrom<i64>>(
+        &self,
+        key: &'static Key,
+    ) -> Result<Option<N>, ConfigError> {
         let Kind::Int { min, max, .. } = key.kind else {
             panic!("{} is no number", key.name)
         };
-        let Some(text) = self.text(key)? else {
+        let Some(text) = self.string_value(key)? else {
             return Ok(None);
         };
         let number = text.parse().ok();
         let allowed = number.filter(|number| (min..=max).contains(number));
         let fits = allowed.and_then(|number| N::try_from(number).ok());
-        fits.map(Some).ok_or_else(|| self.invalid(key, None))
+        fits.map(Some)
+            .ok_or_else(|| self.invalid_value_error(key, None))
     }
 
     /// Returns the integer value of a key that is required or has a fixed default.
     ///
     /// # Errors
-    /// Fails like [`Values::int`].
+    /// Fails like [`ConfigValues::int_value`].
     pub(super) fn required_int<N: TryFrom<i64>>(
         &self,
         key: &'static Key,
     ) -> Result<N, ConfigError> {
-        let number = self.int(key)?;
+        let number = self.int_value(key)?;
         Ok(number.expect("the key has a default or is required"))
     }
 
@@ -216,11 +235,15 @@ impl Values {
     ///
     /// # Errors
     /// Fails unless the value is `true` or `false`, ignoring case as Kafka does.
-    pub(super) fn bool(&self, key: &'static Key) -> Result<bool, ConfigError> {
-        match self.text(key)?.map(str::to_ascii_lowercase).as_deref() {
+    pub(super) fn bool_value(&self, key: &'static Key) -> Result<bool, ConfigError> {
+        match self
+            .string_value(key)?
+            .map(str::to_ascii_lowercase)
+            .as_deref()
+        {
             Some("true") => Ok(true),
             Some("false") => Ok(false),
-            _ => Err(self.invalid(key, None)),
+            _ => Err(self.invalid_value_error(key, None)),
         }
     }
 
@@ -228,24 +251,28 @@ impl Values {
     ///
     /// # Errors
     /// Fails if no choice matches.
-    pub(super) fn one_of<T: Copy>(
+    pub(super) fn parse_choice<T: Copy>(
         &self,
         key: &'static Key,
         choices: &[(&str, T)],
     ) -> Result<T, ConfigError> {
-        let text = self.text(key)?.unwrap_or_default();
+        let text = self.string_value(key)?.unwrap_or_default();
         let choice = choices
             .iter()
             .find(|(word, _)| word.eq_ignore_ascii_case(text));
         choice
             .map(|(_, choice)| *choice)
-            .ok_or_else(|| self.invalid(key, None))
+            .ok_or_else(|| self.invalid_value_error(key, None))
     }
 
     /// Builds the error for an invalid value of `key`, with `fault` as an optional specific reason.
-    pub(super) fn invalid(&self, key: &'static Key, fault: Option<ValueFault>) -> ConfigError {
+    pub(super) fn invalid_value_error(
+        &self,
+        key: &'static Key,
+        fault: Option<ValueFault>,
+    ) -> ConfigError {
         let Some(entry) = self.entries.get(key.name) else {
-            return self.missing(key);
+            return self.missing_key_error(key);
         };
         ConfigError::InvalidValue {
             path: self.path.clone(),
@@ -256,7 +283,7 @@ impl Values {
     }
 
     /// Builds the error for a missing required key.
-    pub(super) fn missing(&self, key: &'static Key) -> ConfigError {
+    pub(super) fn missing_key_error(&self, key: &'static Key) -> ConfigError {
         ConfigError::MissingKey {
             path: self.path.clone(),
             key: key.name,

@@ -9,53 +9,60 @@ use crate::{keys, unknown, values};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-const PREFIX: &str = "QUORATE_";
+const ENV_PREFIX: &str = "QUORATE_";
 
 /// The variables of Quorate's own build, which may still be set when the node starts.
-const OF_THE_BUILD: [&str; 3] = ["COMMIT", "BUILT_FROM", "VERSION_SUFFIX"];
+const BUILD_TIME_VARIABLES: [&str; 3] = ["COMMIT", "BUILT_FROM", "VERSION_SUFFIX"];
 
 /// The settings found in the environment.
 #[derive(Debug, Default)]
-pub(crate) struct Variables {
+pub(crate) struct EnvSettings {
     /// A map from each configuration key to the name and value of the variable that sets it.
-    pub keys: BTreeMap<String, (String, String)>,
+    pub variables_by_key: BTreeMap<String, (String, String)>,
     pub warnings: Vec<String>,
 }
 
 /// Reads all `QUORATE_*` variables, except those listed in `flags`.
-pub(crate) fn read(
+pub(crate) fn read_env_settings(
     environment: impl Iterator<Item = (OsString, OsString)>,
     flags: &[&str],
-) -> Result<Variables, String> {
-    let mut found = Variables::default();
+) -> Result<EnvSettings, String> {
+    let mut found = EnvSettings::default();
     for (variable, value) in environment.collect::<BTreeMap<_, _>>() {
         let variable = variable.to_string_lossy().into_owned();
         let upper = variable.to_uppercase();
-        let Some(rest) = upper.strip_prefix(PREFIX) else {
+        let Some(rest) = upper.strip_prefix(ENV_PREFIX) else {
             continue;
         };
-        if value.is_empty() || flags.contains(&&*variable) || is_service_link(rest, &value) {
+        if value.is_empty()
+            || flags.contains(&&*variable)
+            || is_kubernetes_service_var(rest, &value)
+        {
             continue;
         }
-        if OF_THE_BUILD.contains(&rest) {
+        if BUILD_TIME_VARIABLES.contains(&rest) {
             continue;
         }
         let name = to_key_name(rest);
-        let Some(key) = key_of(&name) else {
-            if resembles_key(&name) || flags.iter().any(|flag| is_typo(&upper, flag)) {
-                return Err(refusal(&variable, &name, flags));
+        let Some(key) = canonical_key(&name) else {
+            if resembles_config_key(&name) || flags.iter().any(|flag| is_typo(&upper, flag)) {
+                return Err(unknown_variable_message(&variable, &name, flags));
             }
             let warning = format!("{variable} names no key, so the node ignores it");
             found.warnings.push(warning);
             continue;
         };
         let value = (value.into_string()).map_err(|_| format!("{variable} is not UTF-8"))?;
-        if let Some((other, _)) = found.keys.get(&key).filter(|(_, other)| *other != value) {
+        if let Some((other, _)) = found
+            .variables_by_key
+            .get(&key)
+            .filter(|(_, other)| *other != value)
+        {
             return Err(format!(
                 "{other} and {variable} give {key} different values. Remove one of them"
             ));
         }
-        found.keys.insert(key, (variable, value));
+        found.variables_by_key.insert(key, (variable, value));
     }
     Ok(found)
 }
@@ -72,16 +79,16 @@ fn to_key_name(name: &str) -> String {
 }
 
 /// Returns the canonical key for a dotted variable name, in which a leading `quorate.` is optional.
-fn key_of(name: &str) -> Option<String> {
+fn canonical_key(name: &str) -> Option<String> {
     let known = keys::find(name).or_else(|| keys::find(&format!("quorate.{name}")));
     known
         .map(|key| key.name.to_owned())
-        .or_else(|| values::listener_key(name))
+        .or_else(|| values::canonical_listener_key(name))
 }
 
 /// Returns whether the variable is one that Kubernetes injects for a service whose name starts with
 /// `quorate`.
-fn is_service_link(name: &str, value: &OsString) -> bool {
+fn is_kubernetes_service_var(name: &str, value: &OsString) -> bool {
     let name = format!("_{name}");
     let is_url = value.to_string_lossy().contains("://");
     let of_port = name.split_once("_PORT_").is_some_and(|(_, rest)| {
@@ -93,7 +100,7 @@ fn is_service_link(name: &str, value: &OsString) -> bool {
         || of_port
 }
 
-fn resembles_key(name: &str) -> bool {
+fn resembles_config_key(name: &str) -> bool {
     fn first_word(key: &str) -> Option<&str> {
         key.split_once('.').map(|(first, _)| first)
     }
@@ -102,26 +109,26 @@ fn resembles_key(name: &str) -> bool {
         first_word(name).is_some() && first_word(key) == first_word(name)
     };
     unknown::is_kafka_only(name)
-        || keys::misspelt(name).is_some()
-        || keys::misspelt(&format!("quorate.{name}")).is_some()
+        || keys::suggest_key_for_typo(name).is_some()
+        || keys::suggest_key_for_typo(&format!("quorate.{name}")).is_some()
         || keys::ALL.iter().any(shares_start)
 }
 
 /// Returns whether `variable` is a likely typo of `flag`, such as `QUORATE_CONF` or
 /// `QUORATE_CONFIG_FILE` for `QUORATE_CONFIG`.
 fn is_typo(variable: &str, flag: &str) -> bool {
-    let allowed = (flag.len() - PREFIX.len()) / 2;
+    let allowed = (flag.len() - ENV_PREFIX.len()) / 2;
     variable.starts_with(flag) || strsim::levenshtein(variable, flag) <= allowed.min(3)
 }
 
-fn refusal(variable: &str, name: &str, flags: &[&str]) -> String {
-    let as_variable = |key: &str| format!("{PREFIX}{}", key.to_uppercase().replace('.', "_"));
+fn unknown_variable_message(variable: &str, name: &str, flags: &[&str]) -> String {
+    let as_variable = |key: &str| format!("{ENV_PREFIX}{}", key.to_uppercase().replace('.', "_"));
     let flag = flags
         .iter()
         .find(|flag| is_typo(&variable.to_uppercase(), flag));
     let similar = flag
         .map(|flag| (*flag).to_owned())
-        .or_else(|| keys::misspelt(name).map(as_variable));
+        .or_else(|| keys::suggest_key_for_typo(name).map(as_variable));
     match similar {
         Some(right) => format!("{variable} names no key. The most similar variable is {right}"),
         None => format!(
@@ -135,19 +142,19 @@ fn refusal(variable: &str, name: &str, flags: &[&str]) -> String {
 mod tests {
     use super::*;
 
-    fn read_all(pairs: &[(&str, &str)]) -> Result<Variables, String> {
+    fn read_all(pairs: &[(&str, &str)]) -> Result<EnvSettings, String> {
         let pairs = pairs
             .iter()
             .map(|(name, value)| (name.into(), value.into()));
-        read(pairs, &["QUORATE_CONFIG", "QUORATE_BOOTSTRAP_SERVER"])
+        read_env_settings(pairs, &["QUORATE_CONFIG", "QUORATE_BOOTSTRAP_SERVER"])
     }
 
     #[test]
     fn each_key_has_an_environment_variable() {
         for key in keys::ALL {
-            let variable = format!("{PREFIX}{}", key.name.to_uppercase().replace('.', "_"));
+            let variable = format!("{ENV_PREFIX}{}", key.name.to_uppercase().replace('.', "_"));
             let found = read_all(&[(&variable, "x")]).unwrap();
-            assert_eq!(Vec::from_iter(found.keys.keys()), [key.name]);
+            assert_eq!(Vec::from_iter(found.variables_by_key.keys()), [key.name]);
         }
         let found = read_all(&[
             ("QUORATE_CORES", "split"),
@@ -158,7 +165,7 @@ mod tests {
         ]);
         let listener = "listener.name.my_name.scram-sha-256.sasl.jaas.config";
         assert_eq!(
-            Vec::from_iter(found.unwrap().keys.keys()),
+            Vec::from_iter(found.unwrap().variables_by_key.keys()),
             [listener, "quorate.cores"]
         );
     }
@@ -195,7 +202,7 @@ mod tests {
             ("PATH", "/bin"),
         ]);
         let found = found.unwrap();
-        assert!(found.keys.is_empty(), "{found:?}");
+        assert!(found.variables_by_key.is_empty(), "{found:?}");
         assert_eq!(
             found.warnings,
             ["QUORATE_VERSION names no key, so the node ignores it"]

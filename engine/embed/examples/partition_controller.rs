@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-const PARTITIONS: usize = 6;
-const SESSION: Duration = Duration::from_secs(3);
+const PARTITION_COUNT: usize = 6;
+const SESSION_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Serialize, Deserialize)]
 enum Command {
@@ -49,8 +49,8 @@ struct Controller {
     metadata: Metadata,
     /// The epoch in which this node leads, if any. Only the leader tracks sessions, and a new
     /// leader restarts them all.
-    led_epoch: Option<u32>,
-    heard: BTreeMap<String, Instant>,
+    leader_epoch: Option<u32>,
+    last_heartbeats: BTreeMap<String, Instant>,
 }
 
 impl StateMachine for Controller {
@@ -61,13 +61,13 @@ impl StateMachine for Controller {
         let Metadata { workers, owners } = &mut self.metadata;
         match serde_json::from_slice(batch.value) {
             Ok(Command::Register(name)) => {
-                self.heard.insert(name.clone(), Instant::now());
+                self.last_heartbeats.insert(name.clone(), Instant::now());
                 workers.insert(name, batch.records[0].0);
             }
             Ok(Command::Fence(name, epoch)) if workers.get(&name) == Some(&epoch) => {
                 owners.retain(|_, owner| *owner != name);
                 workers.remove(&name);
-                self.heard.remove(&name);
+                self.last_heartbeats.remove(&name);
             }
             Ok(Command::Assign(partition, name)) if workers.contains_key(&name) => {
                 owners.insert(partition, name);
@@ -85,39 +85,39 @@ impl StateMachine for Controller {
 
     fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
         self.metadata = serde_json::from_reader(snapshot)?;
-        self.begin_sessions();
+        self.restart_worker_sessions();
         Ok(())
     }
 
     fn on_status(&mut self, status: &Status) {
-        self.led_epoch = status.leads.then_some(status.epoch);
-        self.begin_sessions();
+        self.leader_epoch = status.leads.then_some(status.epoch);
+        self.restart_worker_sessions();
     }
 
     /// Handles a heartbeat without writing to the log. An expired session is never revived, because
     /// its fence command may be in flight.
     fn on_request(&mut self, request: &[u8]) -> Vec<u8> {
         let (name, epoch): (String, u64) = serde_json::from_slice(request).unwrap_or_default();
-        if self.metadata.workers.get(&name) != Some(&epoch) || self.is_silent(&name) {
+        if self.metadata.workers.get(&name) != Some(&epoch) || self.is_session_expired(&name) {
             return b"fenced".to_vec();
         }
-        let partitions = self.partitions_of(&name);
-        self.heard.insert(name, Instant::now());
+        let partitions = self.assigned_partitions(&name);
+        self.last_heartbeats.insert(name, Instant::now());
         format!("{partitions:?}").into_bytes()
     }
 }
 
 impl Controller {
-    fn begin_sessions(&mut self) {
+    fn restart_worker_sessions(&mut self) {
         let names = self.metadata.workers.keys();
-        self.heard = names.map(|name| (name.clone(), Instant::now())).collect();
+        self.last_heartbeats = names.map(|name| (name.clone(), Instant::now())).collect();
     }
 
-    fn is_silent(&self, name: &str) -> bool {
-        self.heard[name].elapsed() > SESSION
+    fn is_session_expired(&self, name: &str) -> bool {
+        self.last_heartbeats[name].elapsed() > SESSION_TIMEOUT
     }
 
-    fn partitions_of(&self, name: &str) -> Vec<usize> {
+    fn assigned_partitions(&self, name: &str) -> Vec<usize> {
         let owned = self
             .metadata
             .owners
@@ -128,12 +128,15 @@ impl Controller {
 
     /// Returns the next command to propose: fence a silent worker, or assign a partition to the
     /// least loaded one.
-    fn next_step(&self) -> Option<Command> {
+    fn next_command(&self) -> Option<Command> {
         let Metadata { workers, owners } = &self.metadata;
-        if let Some((name, epoch)) = workers.iter().find(|(name, _)| self.is_silent(name)) {
+        if let Some((name, epoch)) = workers
+            .iter()
+            .find(|(name, _)| self.is_session_expired(name))
+        {
             return Some(Command::Fence(name.clone(), *epoch));
         }
-        let load = |name: &String| self.partitions_of(name).len();
+        let load = |name: &String| self.assigned_partitions(name).len();
         let idlest = workers.keys().min_by_key(|name| load(name))?;
         let may_move = |partition: &usize| {
             owners
@@ -141,7 +144,7 @@ impl Controller {
                 .is_none_or(|owner| load(owner) > load(idlest) + 1)
         };
         Some(Command::Assign(
-            (0..PARTITIONS).find(may_move)?,
+            (0..PARTITION_COUNT).find(may_move)?,
             idlest.clone(),
         ))
     }
@@ -149,10 +152,10 @@ impl Controller {
 
 /// Proposes the leader's decisions. Each is tied to its epoch, so that a deposed leader cannot act
 /// on stale state.
-fn control(node: &Node<Controller>) {
+fn run_control_loop(node: &Node<Controller>) {
     loop {
         match node
-            .read_stale(|state| state.led_epoch.zip(state.next_step()))
+            .read_stale(|state| state.leader_epoch.zip(state.next_command()))
             .wait()
         {
             Err(Error::Stopped(_)) => return,
@@ -171,7 +174,10 @@ fn control(node: &Node<Controller>) {
     }
 }
 
-fn serve(node: &Node<Controller>, line: &str) -> Result<String, Box<dyn std::error::Error>> {
+fn handle_request_line(
+    node: &Node<Controller>,
+    line: &str,
+) -> Result<String, Box<dyn std::error::Error>> {
     Ok(match line.split_whitespace().collect::<Vec<_>>()[..] {
         ["register", name] => node
             .propose(Command::Register(name.to_owned()))
@@ -195,11 +201,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let config = config.format_if_empty().found_with_all();
     let node = Node::start(config, Controller::default())?;
     let own = node.clone();
-    thread::spawn(move || control(&own));
+    thread::spawn(move || run_control_loop(&own));
     for line in io::stdin().lines() {
         println!(
             "{}",
-            serve(&node, &line?).unwrap_or_else(|error| format!("error: {error}"))
+            handle_request_line(&node, &line?).unwrap_or_else(|error| format!("error: {error}"))
         );
     }
     Ok(node.stop().wait()?)

@@ -18,80 +18,80 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
 
-const COUNTERS: TableDefinition<&[u8], u64> = TableDefinition::new("counters");
-const NEXT_OFFSET: TableDefinition<(), u64> = TableDefinition::new("next offset");
+const COUNTERS_TABLE: TableDefinition<&[u8], u64> = TableDefinition::new("counters");
+const NEXT_OFFSET_TABLE: TableDefinition<(), u64> = TableDefinition::new("next offset");
 /// Number of commands per database transaction, which bounds the replay after a restart.
 const COMMANDS_PER_TRANSACTION: u64 = 1_000;
 
-type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+type AppResult<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Changes that have not been written to the database yet.
 #[derive(Default)]
-struct Unstored {
+struct PendingChanges {
     counters: BTreeMap<Vec<u8>, u64>,
-    commands: u64,
+    command_count: u64,
 }
 
 #[derive(Clone, Copy, Default)]
-struct Work {
-    commands: u64,
+struct ActivityStats {
+    applied_commands: u64,
     transactions: u64,
     restores: u64,
 }
 
 struct Counters {
-    file: Database,
-    /// All commands before this offset are in the file or in `unstored`.
+    database: Database,
+    /// All commands before this offset are in the file or in `pending_changes`.
     next_offset: u64,
     // `snapshot` flushes these changes but takes only `&self`.
-    unstored: RefCell<Unstored>,
-    work: RefCell<Work>,
+    pending_changes: RefCell<PendingChanges>,
+    stats: RefCell<ActivityStats>,
 }
 
 impl Counters {
-    fn open(path: &str) -> Outcome<Self> {
-        let file = Database::create(path)?;
+    fn open(path: &str) -> AppResult<Self> {
+        let database = Database::create(path)?;
         // Opening a table creates it.
-        let transaction = file.begin_write()?;
-        transaction.open_table(COUNTERS)?;
+        let transaction = database.begin_write()?;
+        transaction.open_table(COUNTERS_TABLE)?;
         let stored = transaction
-            .open_table(NEXT_OFFSET)?
+            .open_table(NEXT_OFFSET_TABLE)?
             .get(())?
             .map(|one| one.value());
         transaction.commit()?;
         Ok(Self {
-            file,
+            database,
             next_offset: stored.unwrap_or(0),
-            unstored: RefCell::default(),
-            work: RefCell::default(),
+            pending_changes: RefCell::default(),
+            stats: RefCell::default(),
         })
     }
 
-    fn get(&self, name: &[u8]) -> Outcome<u64> {
-        if let Some(sum) = self.unstored.borrow().counters.get(name) {
+    fn get(&self, name: &[u8]) -> AppResult<u64> {
+        if let Some(sum) = self.pending_changes.borrow().counters.get(name) {
             return Ok(*sum);
         }
-        let table = self.file.begin_read()?.open_table(COUNTERS)?;
+        let table = self.database.begin_read()?.open_table(COUNTERS_TABLE)?;
         Ok(table.get(name)?.map_or(0, |sum| sum.value()))
     }
 
-    fn add(&mut self, name: &[u8], end: u64) -> Outcome<u64> {
+    fn add(&mut self, name: &[u8], end: u64) -> AppResult<u64> {
         let sum = self.get(name)? + 1;
-        let unstored = self.unstored.get_mut();
+        let unstored = self.pending_changes.get_mut();
         unstored.counters.insert(name.to_vec(), sum);
-        unstored.commands += 1;
+        unstored.command_count += 1;
         self.next_offset = end;
-        self.work.get_mut().commands += 1;
-        if unstored.commands >= COMMANDS_PER_TRANSACTION {
-            self.store()?;
+        self.stats.get_mut().applied_commands += 1;
+        if unstored.command_count >= COMMANDS_PER_TRANSACTION {
+            self.flush_pending_changes()?;
         }
         Ok(sum)
     }
 
-    fn store(&self) -> Outcome<()> {
-        let transaction = self.file.begin_write()?;
-        let mut table = transaction.open_table(COUNTERS)?;
-        for (name, sum) in &self.unstored.borrow().counters {
+    fn flush_pending_changes(&self) -> AppResult<()> {
+        let transaction = self.database.begin_write()?;
+        let mut table = transaction.open_table(COUNTERS_TABLE)?;
+        for (name, sum) in &self.pending_changes.borrow().counters {
             table.insert(&name[..], sum)?;
         }
         drop(table);
@@ -100,39 +100,42 @@ impl Counters {
 
     /// Commits the transaction together with the applied offset, so that both become durable
     /// atomically.
-    fn commit(&self, transaction: WriteTransaction) -> Outcome<()> {
+    fn commit(&self, transaction: WriteTransaction) -> AppResult<()> {
         transaction
-            .open_table(NEXT_OFFSET)?
+            .open_table(NEXT_OFFSET_TABLE)?
             .insert((), self.next_offset)?;
         transaction.commit()?;
-        self.unstored.take();
-        self.work.borrow_mut().transactions += 1;
+        self.pending_changes.take();
+        self.stats.borrow_mut().transactions += 1;
         Ok(())
     }
 
     /// Flushes pending changes and returns a read-only view that later commands do not affect.
-    fn view(&self) -> Outcome<redb::ReadOnlyTable<&'static [u8], u64>> {
-        self.store()?;
-        Ok(self.file.begin_read()?.open_table(COUNTERS)?)
+    fn read_only_table(&self) -> AppResult<redb::ReadOnlyTable<&'static [u8], u64>> {
+        self.flush_pending_changes()?;
+        Ok(self.database.begin_read()?.open_table(COUNTERS_TABLE)?)
     }
 
-    fn replace(&mut self, snapshot: &mut Snapshot<'_>) -> Outcome<()> {
+    fn replace_from_snapshot(&mut self, snapshot: &mut Snapshot<'_>) -> AppResult<()> {
         self.next_offset = snapshot.end;
-        self.work.get_mut().restores += 1;
-        let transaction = self.file.begin_write()?;
-        transaction.delete_table(COUNTERS)?;
-        let (mut table, mut input) = (transaction.open_table(COUNTERS)?, BufReader::new(snapshot));
+        self.stats.get_mut().restores += 1;
+        let transaction = self.database.begin_write()?;
+        transaction.delete_table(COUNTERS_TABLE)?;
+        let (mut table, mut input) = (
+            transaction.open_table(COUNTERS_TABLE)?,
+            BufReader::new(snapshot),
+        );
         while !input.fill_buf()?.is_empty() {
-            let mut name = vec![0; read_number(&mut input)?.try_into()?];
+            let mut name = vec![0; read_u64(&mut input)?.try_into()?];
             input.read_exact(&mut name)?;
-            table.insert(&name[..], read_number(&mut input)?)?;
+            table.insert(&name[..], read_u64(&mut input)?)?;
         }
         drop(table);
         self.commit(transaction)
     }
 }
 
-fn read_number(input: &mut impl Read) -> io::Result<u64> {
+fn read_u64(input: &mut impl Read) -> io::Result<u64> {
     let mut bytes = [0; 8];
     input.read_exact(&mut bytes)?;
     Ok(u64::from_be_bytes(bytes))
@@ -140,7 +143,10 @@ fn read_number(input: &mut impl Read) -> io::Result<u64> {
 
 /// Serializes the table in key order, so that equal states produce equal bytes even if their
 /// database files differ.
-fn write_table(table: &impl ReadableTable<&'static [u8], u64>, out: &mut dyn Write) -> Outcome<()> {
+fn write_table(
+    table: &impl ReadableTable<&'static [u8], u64>,
+    out: &mut dyn Write,
+) -> AppResult<()> {
     for entry in table.iter()? {
         let (name, sum) = entry?;
         out.write_all(&(name.value().len() as u64).to_be_bytes())?;
@@ -159,7 +165,7 @@ impl StateMachine for Counters {
     }
 
     fn snapshot(&self) -> Option<Save> {
-        let view = self.view();
+        let view = self.read_only_table();
         Some(Box::new(move |out| {
             let written = view.and_then(|table| write_table(&table, out));
             written.map_err(io::Error::other)
@@ -167,7 +173,8 @@ impl StateMachine for Counters {
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
-        self.replace(snapshot).map_err(io::Error::other)
+        self.replace_from_snapshot(snapshot)
+            .map_err(io::Error::other)
     }
 
     fn next_offset(&self) -> u64 {
@@ -176,11 +183,11 @@ impl StateMachine for Counters {
 
     fn on_backup_restored(&mut self, offset: u64) -> io::Result<()> {
         self.next_offset = offset;
-        self.store().map_err(io::Error::other)
+        self.flush_pending_changes().map_err(io::Error::other)
     }
 }
 
-fn serve(node: &Node<Counters>, line: &str) -> Outcome<String> {
+fn handle_request_line(node: &Node<Counters>, line: &str) -> AppResult<String> {
     match line.split_whitespace().collect::<Vec<_>>()[..] {
         ["add", name, count] => {
             let calls: Vec<_> = (0..count.parse::<u16>()?)
@@ -201,23 +208,23 @@ fn serve(node: &Node<Counters>, line: &str) -> Outcome<String> {
         }
         ["snapshot"] => Ok(node.snapshot_now().wait()?.to_string()),
         ["work"] => {
-            let work = node.read(|state| *state.work.borrow()).wait()?;
+            let work = node.read(|state| *state.stats.borrow()).wait()?;
             Ok(format!(
                 "{} {} {}",
-                work.commands, work.transactions, work.restores
+                work.applied_commands, work.transactions, work.restores
             ))
         }
         _ => Err("use add, get, snapshot or work".into()),
     }
 }
 
-fn main() -> Outcome<()> {
+fn main() -> AppResult<()> {
     let arg = |n| std::env::args().nth(n).ok_or("usage: ID VOTERS");
     let config = Config::new(format!("data-{}", arg(1)?), arg(1)?.parse()?, &arg(2)?);
     let state = Counters::open(&format!("counters-{}.redb", arg(1)?))?;
     let node = Node::start(config.format_if_empty().found_with_all(), state)?;
     for line in io::stdin().lines() {
-        match serve(&node, &line?) {
+        match handle_request_line(&node, &line?) {
             Ok(response) => println!("{response}"),
             Err(error) => println!("error: {error}"),
         }

@@ -9,33 +9,36 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-const NAME: &str = "quorate-clone";
+const MARKER_FILE_NAME: &str = "quorate-clone";
 
 /// Marks the log in `dir` as a clone because of `evidence`, and returns the refusal to report.
 pub(crate) fn write(dir: &Path, evidence: &str) -> String {
-    let written = File::create(dir.join(NAME)).and_then(|mut file| {
+    let written = File::create(dir.join(MARKER_FILE_NAME)).and_then(|mut file| {
         let _ = writeln!(file, "{evidence}").and_then(|()| file.sync_all());
         sync_dir(dir)
     });
     if let Err(error) = written {
-        tracing::error!(%error, "cannot write {NAME}. Do not start this node again");
+        tracing::error!(%error, "cannot write {MARKER_FILE_NAME}. Do not start this node again");
     }
-    refusal(dir, evidence)
+    refusal_message(dir, evidence)
 }
 
 /// Returns the refusal to report if the log in `dir` is marked as a clone.
 pub(crate) fn read(dir: &Path) -> io::Result<Option<String>> {
-    let path = dir.join(NAME);
+    let path = dir.join(MARKER_FILE_NAME);
     let is_marked = path.try_exists()?;
-    Ok(is_marked.then(|| refusal(dir, fs::read_to_string(path).unwrap_or_default().trim())))
+    Ok(
+        is_marked
+            .then(|| refusal_message(dir, fs::read_to_string(path).unwrap_or_default().trim())),
+    )
 }
 
-fn refusal(dir: &Path, evidence: &str) -> String {
+fn refusal_message(dir: &Path, evidence: &str) -> String {
     format!(
         "{} marks this data directory as a clone, because another process ran with a copy of it \
          ({evidence}). To move the node, stop that process and replace this directory with a new \
          copy. To rejoin as a new disk, empty this directory. To use the data as a separate \
          quorum, recover it alone (see \"Copies of a data directory\" in docs/backup.md)",
-        dir.join(NAME).display()
+        dir.join(MARKER_FILE_NAME).display()
     )
 }

@@ -29,12 +29,12 @@ pub use embedded::peer_exchange::PeerExchange;
 #[doc(hidden)]
 pub use embedded::peer_probe::accepts_connections;
 #[doc(hidden)]
-pub use embedded::recovery::read_copied_log;
+pub use embedded::recovery::inspect_copied_log;
 pub use embedded::test_quorum::TestQuorum;
 pub use machine::cgroup::memory_limit;
 pub use machine::file_system::FileSystem;
 #[doc(hidden)]
-pub use own_problem::OwnProblem;
+pub use own_problem::LocalProblemReporter;
 #[doc(hidden)]
 pub use process::{Controls, Process, StopRequest};
 /// The client library, whose `Client` is returned by [`Node::client`].

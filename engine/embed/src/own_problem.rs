@@ -7,32 +7,32 @@ use quorate_raft::NodeId;
 /// A handle for reporting one problem of this node itself.
 #[doc(hidden)]
 #[derive(Clone)]
-pub struct OwnProblem {
+pub struct LocalProblemReporter {
     problems: Problems,
     clock: Clock,
-    id: NodeId,
+    node_id: NodeId,
     is_reported: bool,
 }
 
-impl OwnProblem {
-    pub(crate) fn new(problems: Problems, clock: Clock, id: NodeId) -> Self {
+impl LocalProblemReporter {
+    pub(crate) fn new(problems: Problems, clock: Clock, node_id: NodeId) -> Self {
         Self {
             problems,
             clock,
-            id,
+            node_id,
             is_reported: false,
         }
     }
 
     /// Reports `fault` at `place`, or ends the problem if there is none. Call this every few
     /// seconds, because problems expire.
-    pub fn update(&mut self, place: impl ToString, fault: Option<String>) {
+    pub fn report_or_resolve(&mut self, place: impl ToString, fault: Option<String>) {
         let was_reported = std::mem::replace(&mut self.is_reported, fault.is_some());
         if let Some(text) = fault {
-            let problem = Problem::new(ProblemKind::Refused, self.id, place, text);
+            let problem = Problem::new(ProblemKind::Refused, self.node_id, place, text);
             self.problems.report(self.clock.instant(), problem);
         } else if was_reported {
-            self.problems.resolve(ProblemKind::Refused, self.id);
+            self.problems.resolve(ProblemKind::Refused, self.node_id);
         }
     }
 }

@@ -40,7 +40,7 @@ pub trait Process: Send + 'static {
 #[non_exhaustive]
 pub struct Controls {
     /// The shutdown flags. Wake the loop with `waker` after setting one.
-    pub stop: StopRequest,
+    pub stop_request: StopRequest,
     /// The raft loop's waker, which is set once its ring exists.
     pub waker: Arc<OnceLock<Waker>>,
     /// A flag that requests a reload of certificates, users and ACL rules. `None` if security is

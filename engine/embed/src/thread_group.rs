@@ -4,7 +4,7 @@
 //! threads. A new thread inherits the group of the thread that spawns it. The `quorate` binary uses
 //! no group, because its threads end with the process.
 
-use quorate_state::driver::{forbid_waiting, panic_text};
+use quorate_state::driver::{forbid_waiting_on_this_thread, panic_message};
 use std::cell::OnceCell;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,8 +14,8 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-/// The interval at which [`until_stopped`] checks whether the node is shutting down.
-const STOP_CHECK: Duration = Duration::from_millis(50);
+/// The interval at which [`run_unless_stopped`] checks whether the node is shutting down.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 thread_local! {
     static GROUP: OnceCell<Arc<ThreadGroup>> = const { OnceCell::new() };
@@ -26,15 +26,15 @@ pub(crate) struct ThreadGroup {
     span: tracing::Span,
     is_stopping: AtomicBool,
     /// The message of the first panic in the group.
-    pub panic: OnceLock<String>,
-    members: Mutex<Members>,
+    pub first_panic_message: OnceLock<String>,
+    resources: Mutex<GroupResources>,
 }
 
 #[derive(Default)]
-struct Members {
+struct GroupResources {
     threads: Vec<JoinHandle<()>>,
-    wakers: Vec<Box<dyn Fn() + Send>>,
-    kept_alive: Vec<Box<dyn Send>>,
+    shutdown_wakers: Vec<Box<dyn Fn() + Send>>,
+    kept_alive_values: Vec<Box<dyn Send>>,
 }
 
 fn current() -> Option<Arc<ThreadGroup>> {
@@ -44,7 +44,7 @@ fn current() -> Option<Arc<ThreadGroup>> {
 /// Spawns a thread, in the calling thread's group if it has one. A thread that a pinned loop spawns
 /// leaves the loop's CPU.
 pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
-    let unpin = quorate_ring::unpinning();
+    let unpin = quorate_ring::unpin_thread_callback();
     let run = move || {
         unpin();
         run();
@@ -57,8 +57,8 @@ pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Resu
     // Give the application's state machine as much stack as a main thread has.
     let handle = builder
         .stack_size(8 << 20)
-        .spawn(move || _ = own.run(run))?;
-    let threads = &mut group.members().threads;
+        .spawn(move || _ = own.run_in_group(run))?;
+    let threads = &mut group.lock_resources().threads;
     threads.retain(|thread| !thread.is_finished());
     threads.push(handle);
     Ok(())
@@ -68,7 +68,7 @@ pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Resu
 ///
 /// If the node stops first, this returns an error, and the call ends on a detached thread. `call`
 /// must therefore hold none of the node's resources.
-pub(crate) fn until_stopped<T: Send + 'static>(
+pub(crate) fn run_unless_stopped<T: Send + 'static>(
     call: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     if current().is_none() {
@@ -77,7 +77,7 @@ pub(crate) fn until_stopped<T: Send + 'static>(
     let (sender, results) = sync_channel(1);
     thread::Builder::new().spawn(move || sender.send(call()))?;
     loop {
-        match results.recv_timeout(STOP_CHECK) {
+        match results.recv_timeout(STOP_CHECK_INTERVAL) {
             Ok(result) => return result,
             Err(RecvTimeoutError::Timeout) if !is_stopping() => {}
             Err(_) => return Err(io::ErrorKind::Interrupted.into()),
@@ -95,13 +95,18 @@ pub(crate) fn is_stopping() -> bool {
 }
 
 /// Registers a callback that wakes a blocked thread when the node shuts down.
-pub(crate) fn wake_at_end(wake: impl Fn() + Send + 'static) {
-    current().inspect(|group| group.members().wakers.push(Box::new(wake)));
+pub(crate) fn register_shutdown_waker(wake: impl Fn() + Send + 'static) {
+    current().inspect(|group| group.lock_resources().shutdown_wakers.push(Box::new(wake)));
 }
 
 /// Keeps `value` alive until all threads of the group have exited.
-pub(crate) fn keep(value: impl Send + 'static) {
-    current().inspect(|group| group.members().kept_alive.push(Box::new(value)));
+pub(crate) fn keep_alive_until_exit(value: impl Send + 'static) {
+    current().inspect(|group| {
+        group
+            .lock_resources()
+            .kept_alive_values
+            .push(Box::new(value))
+    });
 }
 
 impl ThreadGroup {
@@ -109,23 +114,23 @@ impl ThreadGroup {
         Arc::new(Self {
             span: tracing::error_span!(parent: None, "node", id),
             is_stopping: AtomicBool::new(false),
-            panic: OnceLock::new(),
-            members: Mutex::default(),
+            first_panic_message: OnceLock::new(),
+            resources: Mutex::default(),
         })
     }
 
     /// Adds the calling thread to the group and runs `work`. Returns `None` if it panics.
-    pub(crate) fn run<T>(self: &Arc<Self>, work: impl FnOnce() -> T) -> Option<T> {
+    pub(crate) fn run_in_group<T>(self: &Arc<Self>, work: impl FnOnce() -> T) -> Option<T> {
         GROUP.with(|group| _ = group.set(Arc::clone(self)));
-        forbid_waiting();
+        forbid_waiting_on_this_thread();
         let on_panic = |panic: Box<_>| {
             let thread = thread::current();
-            let text = panic_text(&*panic);
-            let _ = self.panic.set(format!(
+            let text = panic_message(&*panic);
+            let _ = self.first_panic_message.set(format!(
                 "the thread {} panicked: {text}",
                 thread.name().unwrap_or_default()
             ));
-            self.end();
+            self.signal_shutdown();
         };
         self.span
             .in_scope(|| catch_unwind(AssertUnwindSafe(work)))
@@ -133,24 +138,29 @@ impl ThreadGroup {
             .ok()
     }
 
-    fn end(&self) {
+    fn signal_shutdown(&self) {
         self.is_stopping.store(true, Ordering::Release);
-        self.members().wakers.iter().for_each(|wake| wake());
+        self.lock_resources()
+            .shutdown_wakers
+            .iter()
+            .for_each(|wake| wake());
     }
 
     /// Signals the other threads to exit and joins them.
     pub(crate) fn join(&self) {
-        self.end();
-        let next = || self.members().threads.pop();
+        self.signal_shutdown();
+        let next = || self.lock_resources().threads.pop();
         while let Some(thread) = next() {
-            // `run` has already caught any panic.
+            // `run_in_group` has already caught any panic.
             let _ = thread.join();
         }
-        *self.members() = Members::default();
+        *self.lock_resources() = GroupResources::default();
     }
 
-    fn members(&self) -> MutexGuard<'_, Members> {
-        self.members.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_resources(&self) -> MutexGuard<'_, GroupResources> {
+        self.resources
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -163,10 +173,10 @@ mod tests {
         let group = ThreadGroup::new(1);
         let (_release, blocked) = sync_channel::<()>(0);
         let node = thread::spawn(move || {
-            group.run(|| {
-                assert_eq!(until_stopped(|| Ok(7)).unwrap(), 7);
-                group.end();
-                until_stopped(move || Ok(blocked.recv_timeout(quorate_testbed::WAIT_LIMIT)))
+            group.run_in_group(|| {
+                assert_eq!(run_unless_stopped(|| Ok(7)).unwrap(), 7);
+                group.signal_shutdown();
+                run_unless_stopped(move || Ok(blocked.recv_timeout(quorate_testbed::WAIT_TIMEOUT)))
             })
         });
         let result = node.join().unwrap().expect("no panic");

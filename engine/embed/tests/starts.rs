@@ -2,7 +2,7 @@
 
 use quorate_engine::{Committed, Config, Node, Proposal, Snapshot, StateMachine};
 use quorate_testbed::{
-    Cluster, SKIP_BOOTSTRAP_WAIT, WAIT_LIMIT, capture_embedded_logs, poll_until,
+    Cluster, SKIP_BOOTSTRAP_WAIT, WAIT_TIMEOUT, capture_embedded_logs, poll_until,
 };
 use std::{fs, io, time::Duration};
 
@@ -63,6 +63,6 @@ fn a_thousand_node_starts_leak_no_process_resources() {
         node.stop().wait().unwrap();
     }
     // The kernel still lists a thread for a moment after it has been joined.
-    poll_until(WAIT_LIMIT, || (host() == before).then_some(()));
+    poll_until(WAIT_TIMEOUT, || (host() == before).then_some(()));
     assert_eq!(host(), before);
 }

@@ -1,6 +1,6 @@
 //! Metrics and rate-limited warnings for the resource limits that clients hit.
 
-use quorate_engine::exposition::{Exposition, Kind};
+use quorate_engine::exposition::{Exposition, MetricType};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -49,29 +49,30 @@ limits! {
         "a slow watcher has fallen behind, and will catch up from the event history"
 }
 
-struct Hits {
+struct HitCounter {
     count: AtomicU64,
-    /// The earliest time at which this limit may be logged again, in seconds since `START`.
+    /// The earliest time at which this limit may be logged again, in seconds since
+    /// `LOG_CLOCK_START`.
     next_log_at_s: AtomicU64,
 }
 
-static HITS: [Hits; LIMITS.len()] = [const {
-    Hits {
+static HIT_COUNTERS: [HitCounter; LIMITS.len()] = [const {
+    HitCounter {
         count: AtomicU64::new(0),
         next_log_at_s: AtomicU64::new(0),
     }
 }; LIMITS.len()];
 
-static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+static LOG_CLOCK_START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 impl Limit {
     /// Records that this limit was hit, and logs a rate-limited warning with the client's address,
     /// if known.
-    pub fn hit(self, client: Option<std::net::SocketAddr>) {
-        let hits = &HITS[self as usize];
+    pub fn record_hit(self, client: Option<std::net::SocketAddr>) {
+        let hits = &HIT_COUNTERS[self as usize];
         let (limit, text) = LIMITS[self as usize];
         let total = hits.count.fetch_add(1, Ordering::Relaxed) + 1;
-        let now = START.elapsed().as_secs();
+        let now = LOG_CLOCK_START.elapsed().as_secs();
         let is_due = |next| (next <= now).then_some(now + LOG_PERIOD_S);
         if (hits
             .next_log_at_s
@@ -87,9 +88,9 @@ impl Limit {
 /// Writes the hit counters of all limits.
 pub fn write_metrics(text: &mut Exposition) {
     const NAME: &str = "quorate_etcd_limit_hits_total";
-    text.family(NAME, Kind::Counter, "");
-    for ((label, _), hits) in LIMITS.iter().zip(&HITS) {
+    text.begin_family(NAME, MetricType::Counter, "");
+    for ((label, _), hits) in LIMITS.iter().zip(&HIT_COUNTERS) {
         let count = hits.count.load(Ordering::Relaxed);
-        text.sample(NAME, &[("limit", label)], count);
+        text.write_sample(NAME, &[("limit", label)], count);
     }
 }

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use quorate_etcd::api::messages::VERSION;
+use quorate_etcd::api::messages::ETCD_VERSION;
 use quorate_etcd::start::flags::{Flags, USAGE};
 use quorate_etcd::{start, transfer};
 use std::error::Error;
@@ -30,12 +30,12 @@ fn run() -> Result<(), Box<dyn Error>> {
         let own = env!("CARGO_PKG_VERSION");
         Ok(writeln!(
             io::stdout(),
-            "etcd Version: {VERSION}\nquorate-etcd {own}"
+            "etcd Version: {ETCD_VERSION}\nquorate-etcd {own}"
         )?)
     } else {
         let variables = std::env::vars_os()
             .map(|(name, value)| (name.display().to_string(), value.display().to_string()));
-        start::run(&Flags::read(&arguments, variables)?)
+        start::run(&Flags::from_args_and_env(&arguments, variables)?)
     }
 }
 

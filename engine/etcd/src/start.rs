@@ -43,10 +43,10 @@ use crate::server::members::local_member_list;
 use crate::server::registration::ExitReason;
 use crate::server::{background, waiting};
 use crate::state::ids::member_id;
-use crate::state::machine::Machine;
-use copies::Outcome;
+use crate::state::machine::EtcdStateMachine;
+use copies::RecoveryAction;
 use flags::Flags;
-use layout::Layout;
+use layout::DataDirLayout;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use settings::Settings;
 use std::error::Error;
@@ -54,7 +54,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use supervision::{Stop, Supervisor};
+use supervision::{StopReason, Supervisor};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
@@ -70,20 +70,20 @@ pub fn run(flags: &Flags) -> Result<(), Box<dyn Error>> {
         .with_ansi(false)
         .with_target(false)
         .with_max_level(settings::log_level(flags)?);
-    match flags.text("log-format") {
+    match flags.get_str("log-format") {
         "json" => log.json().init(),
         _ => log.init(),
     }
-    if !flags.ignored.is_empty() {
+    if !flags.ignored_flags.is_empty() {
         tracing::warn!(
             "these settings have no effect here: {}",
-            flags.ignored.join(", ")
+            flags.ignored_flags.join(", ")
         );
     }
-    if !flags.overridden.is_empty() {
+    if !flags.overridden_flags.is_empty() {
         tracing::warn!(
             "the config file overrides these flags or variables: {}",
-            flags.overridden.join(", ")
+            flags.overridden_flags.join(", ")
         );
     }
     // The engine needs the other CPUs.
@@ -93,18 +93,18 @@ pub fn run(flags: &Flags) -> Result<(), Box<dyn Error>> {
         .thread_name("clients")
         .enable_all()
         .build()?;
-    let result = runtime.block_on(serve_until_end(flags));
+    let result = runtime.block_on(serve_with_restarts(flags));
     runtime.shutdown_background();
     result
 }
 
 #[derive(PartialEq)]
-enum Next {
+enum ExitOrRestart {
     End,
     StartAgain,
 }
 
-async fn serve_until_end(flags: &Flags) -> Result<(), Box<dyn Error>> {
+async fn serve_with_restarts(flags: &Flags) -> Result<(), Box<dyn Error>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let _ignored = signal(SignalKind::hangup())?;
@@ -114,8 +114,8 @@ async fn serve_until_end(flags: &Flags) -> Result<(), Box<dyn Error>> {
             _ = interrupt.recv() => {}
         }
     });
-    let mut is_forced = flags.switch("force-new-cluster")? == Some(true);
-    while serve(flags, is_forced, signalled.as_mut()).await? == Next::StartAgain {
+    let mut is_forced = flags.get_bool("force-new-cluster")? == Some(true);
+    while serve(flags, is_forced, signalled.as_mut()).await? == ExitOrRestart::StartAgain {
         is_forced = false;
     }
     Ok(())
@@ -125,8 +125,8 @@ async fn serve(
     flags: &Flags,
     is_forced: bool,
     mut signalled: Pin<&mut impl Future<Output = ()>>,
-) -> Result<Next, Box<dyn Error>> {
-    let settings = Settings::of(flags)?;
+) -> Result<ExitOrRestart, Box<dyn Error>> {
+    let settings = Settings::from_flags(flags)?;
     let maximum = getrlimit(Resource::Nofile).maximum;
     let _ = setrlimit(
         Resource::Nofile,
@@ -137,101 +137,107 @@ async fn serve(
     );
     let connections_max =
         (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 2).min(CONNECTIONS_MAX);
-    let dir = &settings.dir;
-    let found = conversion::prepare(dir, flags.get::<PathBuf>("wal-dir")?.as_deref())?;
-    let mut cluster = cluster::Cluster::of(flags, found.flags)?;
+    let data_dir = &settings.data_dir;
+    let found =
+        conversion::prepare_data_dir(data_dir, flags.get::<PathBuf>("wal-dir")?.as_deref())?;
+    let mut cluster = cluster::ClusterConfig::from_flags(flags, found.stored_flags)?;
     cluster.is_first_start = found.is_first_start;
-    if is_forced && found.is_first_start && dir.join(directory::BACKUP).exists() {
-        cluster.keep_only_self();
+    if is_forced && found.is_first_start && data_dir.join(directory::RESTORE_BACKUP_FILE).exists() {
+        cluster.remove_other_members();
     }
-    let rules = rules::of(flags)?;
-    if cluster.first.is_removed && !is_forced {
-        notices::log_removal(dir);
-        return Ok(Next::End);
+    let rules = rules::settings_from_flags(flags)?;
+    if cluster.stored_flags.is_removed && !is_forced {
+        notices::log_member_removed(data_dir);
+        return Ok(ExitOrRestart::End);
     }
     let (ports, _socket_files) = ports::open(&settings).await?;
-    let mut setup = node::configure(flags, dir, &cluster)?;
+    let mut setup = node::configure(flags, data_dir, &cluster)?;
     let mut layout = found.layout;
-    if !is_forced && copies::join_if_peer_has_copy(dir, &cluster).await? {
-        return Ok(Next::StartAgain);
+    if !is_forced && copies::join_if_peer_awaits_recovery(data_dir, &cluster).await? {
+        return Ok(ExitOrRestart::StartAgain);
     }
-    let is_copy = witness::is_copy(dir, &cluster.first);
+    let is_copy = witness::is_member_dir_a_copy(data_dir, &cluster.stored_flags);
     let mut kept = Vec::new();
     if is_copy {
         let outcome = tokio::select! {
             biased;
-            () = std::future::ready(()), if is_forced => Outcome::RecoverAlone,
-            outcome = copies::decide(dir, &setup.config, &cluster) => outcome?,
-            never = waiting::answer_probes(&ports) => match never {},
-            () = &mut signalled => return Ok(Next::End),
+            () = std::future::ready(()), if is_forced => RecoveryAction::RecoverAlone,
+            outcome = copies::choose_recovery_action(data_dir, &setup.config, &cluster) => outcome?,
+            never = waiting::serve_startup_probes(&ports) => match never {},
+            () = &mut signalled => return Ok(ExitOrRestart::End),
         };
-        if let Outcome::RecoverForAll(members) = outcome {
+        if let RecoveryAction::RecoverForAll(members) = outcome {
             kept = members;
             // The other voters listen, but only as waiting copies.
             setup.config = setup.config.assume_stopped();
-        } else if let Outcome::Rejoin(members) = outcome {
-            conversion::reset_to_join(dir, Layout::Nested, &cluster.flags_to_join(&members))?;
-            return Ok(Next::StartAgain);
+        } else if let RecoveryAction::Rejoin(members) = outcome {
+            conversion::reset_data_dir_for_rejoin(
+                data_dir,
+                DataDirLayout::Nested,
+                &cluster.flags_for_rejoin(&members),
+            )?;
+            return Ok(ExitOrRestart::StartAgain);
         }
-        copies::accept(dir)?;
-        setup.config = setup.config.recover_copy();
+        copies::accept_copied_directory(data_dir)?;
+        setup.config = setup.config.recover_copied_directory();
     }
-    if (is_copy || is_forced) && kept != cluster.first.kept_members {
-        let files = layout.unwrap_or(Layout::Nested).files(dir);
-        directory::update(&files, |first| first.kept_members.clone_from(&kept))?;
-        cluster.first.kept_members = kept;
+    if (is_copy || is_forced) && kept != cluster.stored_flags.kept_members {
+        let files = layout.unwrap_or(DataDirLayout::Nested).engine_dir(data_dir);
+        directory::update_stored_flags(&files, |first| first.kept_members.clone_from(&kept))?;
+        cluster.stored_flags.kept_members = kept;
     }
-    let keeps_members = !cluster.first.kept_members.is_empty();
+    let keeps_members = !cluster.stored_flags.kept_members.is_empty();
     if is_forced {
         setup.config = setup.config.recover_alone();
-        if flags.switch("assume-stopped")? == Some(true) {
+        if flags.get_bool("assume-stopped")? == Some(true) {
             setup.config = setup.config.assume_stopped();
         }
     } else if let Some(address) =
         joining::find_peer_reporting_removal(&setup.config, &cluster).await
     {
-        notices::log_removal_by_peer(dir, &address);
-        return Ok(Next::End);
+        notices::log_removal_reported_by_peer(data_dir, &address);
+        return Ok(ExitOrRestart::End);
     }
-    if cluster.is_first_start && cluster.first.joins {
+    if cluster.is_first_start && cluster.stored_flags.joins {
         let (id, due) = tokio::select! {
-            found = joining::find_id(&setup.config, &cluster) => found?,
-            never = waiting::answer_probes(&ports) => match never {},
-            () = &mut signalled => return Ok(Next::End),
+            found = joining::fetch_node_id_and_layout(&setup.config, &cluster) => found?,
+            never = waiting::serve_startup_probes(&ports) => match never {},
+            () = &mut signalled => return Ok(ExitOrRestart::End),
         };
-        (cluster.first.id, cluster.id) = (id, id.unwrap_or(cluster.id));
+        (cluster.stored_flags.id, cluster.node_id) = (id, id.unwrap_or(cluster.node_id));
         layout.get_or_insert(due);
     }
-    let layout = layout.unwrap_or(Layout::Nested);
-    let peer_url = cluster.advertised.to_string();
+    let layout = layout.unwrap_or(DataDirLayout::Nested);
+    let peer_url = cluster.advertised_peer_url.to_string();
     let place = MemberSetup {
-        open_peer_port: (!setup.peers.need_certificate).then(|| cluster.listener.to_string()),
+        unauthenticated_peer_url: (!setup.peer_tls.requires_client_cert)
+            .then(|| cluster.listen_peer_url.to_string()),
         info: MemberInfo {
-            id: member_id(cluster.id),
-            name: cluster.name.clone(),
+            id: member_id(cluster.node_id),
+            name: cluster.member_name.clone(),
             peer_urls: vec![peer_url],
-            client_urls: settings.advertised,
+            client_urls: settings.advertised_client_urls,
             is_learner: false,
         },
         initial_members: cluster.initial_members(),
-        is_forced: is_forced || is_copy && !keeps_members,
+        is_force_new_cluster: is_forced || is_copy && !keeps_members,
         has_updated_peer_url: cluster.has_updated_peer_url(),
     };
-    let start_files = problems::StartFiles {
-        dir: dir.clone(),
+    let start_files = problems::StartupFiles {
+        data_dir: data_dir.clone(),
         layout,
         client_tls: settings.tls.clone(),
-        peer_tls: setup.peers.files.clone(),
+        peer_tls: setup.peer_tls.certificate_files.clone(),
     };
-    let machine = Machine::default();
+    let machine = EtcdStateMachine::default();
     let config = setup.config.clone();
-    machine.lock().is_list_incomplete = keeps_members;
-    let node = node::start(dir, layout, &cluster, setup, machine.clone())?;
-    outdate_copies(dir, layout, true);
-    let _recorder = (layout == Layout::Nested)
-        .then(|| witness::Recorder::start(dir, node.durable_progress()))
+    machine.lock().is_member_list_incomplete = keeps_members;
+    let node = node::start(data_dir, layout, &cluster, setup, machine.clone())?;
+    mark_directory_copies_stale(data_dir, layout, true);
+    let _recorder = (layout == DataDirLayout::Nested)
+        .then(|| witness::LogPositionRecorder::start(data_dir, node.durable_progress()))
         .transpose()?;
-    if let Some(own) = &settings.self_signed {
+    if let Some(own) = &settings.self_signed_cert {
         own.save();
     }
     let member = Arc::new(Member::new(
@@ -241,8 +247,8 @@ async fn serve(
         rules,
         place,
     ));
-    let _background_tasks = background::start(&member, settings.retention);
-    let _file_checks = start_files.watch(Arc::clone(&member));
+    let _background_tasks = background::spawn_tasks(&member, settings.compaction_retention);
+    let _file_checks = start_files.spawn_periodic_check(Arc::clone(&member));
     let server = Server::new(Arc::clone(&member), connections_max as u32);
     let mut listeners: JoinSet<_> = ports
         .into_iter()
@@ -251,78 +257,90 @@ async fn serve(
     let supervisor = Supervisor {
         member: &member,
         flags,
-        dir,
+        data_dir,
         layout,
-        config: &config,
-        cluster: &cluster,
+        engine_config: &config,
+        cluster_config: &cluster,
     };
     let stop = tokio::select! {
-        () = signalled => Stop::Exit,
+        () = signalled => StopReason::Exit,
         stop = supervisor.run() => stop,
-        _ = node.stopped() => Stop::Exit,
+        _ = node.stopped() => StopReason::Exit,
     };
     listeners.shutdown().await;
     server.stop().await;
-    finish(&supervisor, stop).await
+    stop_node(&supervisor, stop).await
 }
 
 /// Stops the node, and prepares its data directory for the next start.
-async fn finish(supervisor: &Supervisor<'_>, stop: Stop) -> Result<Next, Box<dyn Error>> {
+async fn stop_node(
+    supervisor: &Supervisor<'_>,
+    stop: StopReason,
+) -> Result<ExitOrRestart, Box<dyn Error>> {
     let Supervisor {
         member,
-        dir,
+        data_dir,
         layout,
-        config,
-        cluster,
+        engine_config,
+        cluster_config,
         ..
     } = *supervisor;
-    if member.cluster.initialized()
-        && let Err(error) =
-            updates::persist_if_changed(member, dir, layout, cluster, &mut cluster.first.clone())
+    if member.cluster_id_and_term_offset.initialized()
+        && let Err(error) = updates::persist_peer_urls_if_changed(
+            member,
+            data_dir,
+            layout,
+            cluster_config,
+            &mut cluster_config.stored_flags.clone(),
+        )
     {
         tracing::warn!("{error}");
     }
     if let Err(error) = member.node.stop().await {
         // A cluster ID mismatch may be the reason why the node stopped.
-        if !member.cluster.initialized() {
-            joining::look_for_other_cluster(config, cluster).await;
+        if !member.cluster_id_and_term_offset.initialized() {
+            joining::log_if_cluster_mismatch(engine_config, cluster_config).await;
         }
         return Err(error.into());
     }
     // If `member` was replaced under the running process, the next start must still notice.
-    if !witness::is_log_rolled_back(dir) {
-        outdate_copies(dir, layout, false);
+    if !witness::is_log_rolled_back(data_dir) {
+        mark_directory_copies_stale(data_dir, layout, false);
     }
     match stop {
-        Stop::Exit => Ok(Next::End),
-        Stop::NewPeerUrl | Stop::NewLayout => Ok(Next::StartAgain),
-        Stop::Departure(ExitReason::Removed) => {
+        StopReason::Exit => Ok(ExitOrRestart::End),
+        StopReason::NewPeerUrl | StopReason::NewLayout => Ok(ExitOrRestart::StartAgain),
+        StopReason::Departure(ExitReason::Removed) => {
             // A directory that has never served can still join once the member is added again.
-            if cluster.first.cluster_id.is_some() || member.cluster.initialized() {
-                directory::update(&layout.files(dir), |first| first.is_removed = true)?;
+            if cluster_config.stored_flags.cluster_id.is_some()
+                || member.cluster_id_and_term_offset.initialized()
+            {
+                directory::update_stored_flags(&layout.engine_dir(data_dir), |first| {
+                    first.is_removed = true
+                })?;
             }
-            notices::log_removal(dir);
-            Ok(Next::End)
+            notices::log_member_removed(data_dir);
+            Ok(ExitOrRestart::End)
         }
-        Stop::Departure(ExitReason::ListedUnderOtherId) => {
-            conversion::reset_to_join(
-                dir,
+        StopReason::Departure(ExitReason::ListedUnderOtherId) => {
+            conversion::reset_data_dir_for_rejoin(
+                data_dir,
                 layout,
-                &cluster.flags_to_join(&local_member_list(member)),
+                &cluster_config.flags_for_rejoin(&local_member_list(member)),
             )?;
-            Ok(Next::StartAgain)
+            Ok(ExitOrRestart::StartAgain)
         }
-        Stop::Departure(ExitReason::Duplicate) => {
-            Err(notices::duplicate_id_error(member.info.id, &cluster.name).into())
+        StopReason::Departure(ExitReason::Duplicate) => {
+            Err(notices::duplicate_id_error(member.info.id, &cluster_config.member_name).into())
         }
     }
 }
 
 /// Marks all existing copies of `member` as old. A failure is no reason to stop, because a member
 /// must start on a full disk.
-fn outdate_copies(dir: &Path, layout: Layout, accepts_copy: bool) {
-    if layout == Layout::Nested
-        && let Err(error) = witness::advance(dir, accepts_copy)
+fn mark_directory_copies_stale(dir: &Path, layout: DataDirLayout, accepts_copy: bool) {
+    if layout == DataDirLayout::Nested
+        && let Err(error) = witness::increment_start_count(dir, accepts_copy)
     {
         tracing::warn!("{error}");
     }

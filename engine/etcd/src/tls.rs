@@ -2,8 +2,8 @@
 
 use quorate_engine::CertificateRules;
 use quorate_engine::tls_parts::{
-    FileReader, ReloadSchedule, certificates_among_blocks, certified_key, expiry_warnings,
-    private_key, server_chain_verifier,
+    FileReader, ReloadSchedule, certified_key, expiry_warnings, parse_certificates_lenient,
+    parse_private_key, server_chain_verifier,
 };
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::CertificateDer;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use x509_parser::extensions::ExtendedKeyUsage;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const RELOAD_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// TLS file paths and restrictions for a listener or client. An empty field means that the setting
 /// is absent.
@@ -27,12 +27,12 @@ pub struct Files {
     /// by that CA.
     pub authority: String,
     /// The path of the certificate revocation list.
-    pub revoked: String,
+    pub crl_file: String,
     pub allowed_common_names: Vec<String>,
     pub allowed_host_names: Vec<String>,
     pub versions: Vec<&'static SupportedProtocolVersion>,
     /// The allowed TLS 1.2 cipher suites, or empty to allow the defaults.
-    pub suites: Vec<SupportedCipherSuite>,
+    pub cipher_suites: Vec<SupportedCipherSuite>,
 }
 
 pub fn read(path: &str) -> Result<Vec<u8>, String> {
@@ -43,22 +43,25 @@ pub fn read(path: &str) -> Result<Vec<u8>, String> {
         .to_vec())
 }
 
-fn text(path: &str) -> Result<String, String> {
+fn read_text_file(path: &str) -> Result<String, String> {
     FileReader::default()
         .text(Path::new(path))
         .map_err(|error| error.to_string())
 }
 
-fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    certificates_among_blocks(&text(path)?)
+fn load_certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+    parse_certificates_lenient(&read_text_file(path)?)
         .ok()
         .filter(|all| !all.is_empty())
         .ok_or_else(|| format!("{path} has no complete certificate in PEM format"))
 }
 
 impl Files {
-    fn with_key(&self, chain: Vec<CertificateDer<'static>>) -> Result<Arc<CertifiedKey>, String> {
-        let key = private_key(&text(&self.key)?, None)
+    fn load_certified_key(
+        &self,
+        chain: Vec<CertificateDer<'static>>,
+    ) -> Result<Arc<CertifiedKey>, String> {
+        let key = parse_private_key(&read_text_file(&self.key)?, None)
             .map_err(|_| format!("{} has no unencrypted private key in PEM format", self.key))?;
         certified_key(chain, key)
             .map_err(|error| format!("cannot use {} with {}: {error}", self.cert, self.key))
@@ -66,10 +69,10 @@ impl Files {
 
     /// Loads the certificates of the CA file, or those of the system if no file is set. As in Go,
     /// malformed certificates are skipped.
-    pub(crate) fn trusted(&self) -> Result<Vec<CertificateDer<'static>>, String> {
+    pub(crate) fn load_trusted_cas(&self) -> Result<Vec<CertificateDer<'static>>, String> {
         let mut trusted = match &*self.authority {
             "" => rustls_native_certs::load_native_certs().certs,
-            path => certificates(path)?,
+            path => load_certificates(path)?,
         };
         trusted.retain(|der| RootCertStore::empty().add(der.clone()).is_ok());
         if trusted.is_empty() && !self.authority.is_empty() {
@@ -78,30 +81,30 @@ impl Files {
         Ok(trusted)
     }
 
-    pub fn roots(&self) -> Result<RootCertStore, String> {
+    pub fn load_root_store(&self) -> Result<RootCertStore, String> {
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(self.trusted()?);
+        roots.add_parsable_certificates(self.load_trusted_cas()?);
         Ok(roots)
     }
 
     /// Loads the server certificate and key. Fails if the certificate has expired or is not valid
     /// for server authentication.
-    pub fn identity(&self) -> Result<Arc<CertifiedKey>, String> {
-        self.identity_for("serverAuth", |usage| usage.server_auth)
+    pub fn load_server_identity(&self) -> Result<Arc<CertifiedKey>, String> {
+        self.load_identity_for_usage("serverAuth", |usage| usage.server_auth)
     }
 
     /// Loads the client certificate and key. Fails if the certificate has expired or is not valid
     /// for client authentication.
-    pub fn client_identity(&self) -> Result<Arc<CertifiedKey>, String> {
-        self.identity_for("clientAuth", |usage| usage.client_auth)
+    pub fn load_client_identity(&self) -> Result<Arc<CertifiedKey>, String> {
+        self.load_identity_for_usage("clientAuth", |usage| usage.client_auth)
     }
 
-    fn identity_for(
+    fn load_identity_for_usage(
         &self,
         purpose: &str,
         allows: fn(&ExtendedKeyUsage<'_>) -> bool,
     ) -> Result<Arc<CertifiedKey>, String> {
-        let chain = certificates(&self.cert)?;
+        let chain = load_certificates(&self.cert)?;
         let path = &self.cert;
         let (_, own) = x509_parser::parse_x509_certificate(&chain[0])
             .map_err(|error| format!("{path}: {error}"))?;
@@ -115,25 +118,26 @@ impl Files {
                 "{path} lacks the usage {purpose}. Reissue the certificate with that usage"
             ));
         }
-        self.with_key(chain)
+        self.load_certified_key(chain)
     }
 
     /// Loads the revocation list and combines it with the allowed certificate names.
-    pub fn rules(&self) -> Result<CertificateRules, String> {
-        let list = (!self.revoked.is_empty()).then(|| read(&self.revoked));
+    pub fn load_certificate_rules(&self) -> Result<CertificateRules, String> {
+        let list = (!self.crl_file.is_empty()).then(|| read(&self.crl_file));
         CertificateRules::new(
             list.transpose()?.as_deref(),
             &self.allowed_common_names,
             &self.allowed_host_names,
         )
-        .map_err(|error| match &*self.revoked {
+        .map_err(|error| match &*self.crl_file {
             "" => error,
             path => format!("cannot use {path}: {error}"),
         })
     }
 
-    pub fn for_client(&self) -> Result<ClientConfig, String> {
-        let verifier = server_chain_verifier(self.trusted()?).map_err(|error| error.to_string())?;
+    pub fn client_config(&self) -> Result<ClientConfig, String> {
+        let verifier =
+            server_chain_verifier(self.load_trusted_cas()?).map_err(|error| error.to_string())?;
         let builder = ClientConfig::builder_with_provider(default_provider().into())
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
@@ -142,7 +146,8 @@ impl Files {
         let mut config = match &*self.cert {
             "" => builder.with_no_client_auth(),
             path => {
-                let identity = SingleCertAndKey::from(self.with_key(certificates(path)?)?);
+                let identity =
+                    SingleCertAndKey::from(self.load_certified_key(load_certificates(path)?)?);
                 builder.with_client_cert_resolver(Arc::new(identity))
             }
         };
@@ -153,12 +158,12 @@ impl Files {
     /// Checks that the configured TLS files exist and are usable.
     pub fn check(&self) -> Result<(), String> {
         if !self.cert.is_empty() {
-            self.identity()?;
+            self.load_server_identity()?;
         }
         if !self.authority.is_empty() {
             read(&self.authority)?;
         }
-        self.rules().map(drop)
+        self.load_certificate_rules().map(drop)
     }
 
     /// Calls `load` immediately, and again from a background thread whenever the TLS files change.
@@ -168,7 +173,7 @@ impl Files {
         mut load: impl FnMut(&Self) -> Result<(), String> + Send + 'static,
     ) -> Result<(), String> {
         let reader = FileReader::default();
-        for path in [&self.cert, &self.key, &self.authority, &self.revoked] {
+        for path in [&self.cert, &self.key, &self.authority, &self.crl_file] {
             // The reader also watches a file that it cannot read. `load` reports that error.
             let _ = reader.bytes(Path::new(path));
         }
@@ -177,15 +182,15 @@ impl Files {
         load(&self)?;
         std::thread::spawn(move || {
             loop {
-                if schedule.take_warning_turn() {
+                if schedule.poll_expiry_warning_due() {
                     self.warn_of_expiry();
                 }
-                std::thread::sleep(POLL_INTERVAL);
-                let has_changed = schedule.has_changed(&loaded);
+                std::thread::sleep(RELOAD_POLL_INTERVAL);
+                let has_changed = schedule.poll_for_file_changes(&loaded);
                 if has_changed || schedule.is_retry_due() {
                     loaded = loaded.again();
                     let result = load(&self);
-                    schedule.on_loaded(result.is_ok());
+                    schedule.record_reload_result(result.is_ok());
                     if has_changed && let Err(error) = result {
                         tracing::warn!("{error}. The previously loaded contents stay in use");
                     }
@@ -197,7 +202,7 @@ impl Files {
 
     fn warn_of_expiry(&self) {
         for path in [&self.cert, &self.authority] {
-            for warning in expiry_warnings(&certificates(path).unwrap_or_default()) {
+            for warning in expiry_warnings(&load_certificates(path).unwrap_or_default()) {
                 tracing::warn!("{path}: {warning}");
             }
         }

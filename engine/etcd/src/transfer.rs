@@ -15,11 +15,11 @@ use crate::api::error;
 use crate::api::messages::{Empty, StatusResponse, Upgrade};
 use crate::start::directory;
 use crate::state::backup;
-use access::{Access, with_login_hint};
+use access::{Access, format_error_with_login_hint};
 use clap::{Args, Parser};
-use copy::End;
-use freeze::Freeze;
-use restore::{DEFAULT_QUOTA, describe, describe_auth, restore, warn_of_quota};
+use copy::StopCondition;
+use freeze::WriteFreeze;
+use restore::{DEFAULT_QUOTA_BYTES, describe_auth, describe_store, restore, warn_if_over_quota};
 use std::error::Error;
 use std::io::BufWriter;
 use std::path::{Path, PathBuf, absolute};
@@ -107,26 +107,32 @@ struct Source {
 }
 
 impl Source {
-    fn unreadable(&self, error: error::Error) -> String {
-        format!("cannot read {}: {}", self.from, with_login_hint(&error))
+    fn read_error_message(&self, error: error::Error) -> String {
+        format!(
+            "cannot read {}: {}",
+            self.from,
+            format_error_with_login_hint(&error)
+        )
     }
 
     /// Runs the copy operation `work` with the stop condition that `--no-wait` and `--freeze`
     /// select.
-    async fn run(
+    async fn run_copy(
         &self,
-        work: impl AsyncFnOnce(End<'_>) -> Result<(), String>,
+        work: impl AsyncFnOnce(StopCondition<'_>) -> Result<(), String>,
     ) -> Result<(), String> {
         if !self.freeze {
             return work(if self.no_wait {
-                End::AtOnce
+                StopCondition::AtOnce
             } else {
-                End::Quiet
+                StopCondition::Quiet
             })
             .await;
         }
-        let freeze = Freeze::announce(&self.from, &self.access);
-        freeze.undone_on_failure(work(End::Frozen(&freeze))).await?;
+        let freeze = WriteFreeze::prepare_and_print_undo(&self.from, &self.access);
+        freeze
+            .run_and_unfreeze_on_failure(work(StopCondition::Frozen(&freeze)))
+            .await?;
         println!(
             "{} stays frozen, but still serves reads. Stop all its members before the new members \
              serve",
@@ -149,18 +155,26 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
             source,
             file,
             drop_auth,
-        } => (source.run(async |end| import(&source, end, &file, drop_auth).await)).await,
+        } => (source.run_copy(async |end| import(&source, end, &file, drop_auth).await)).await,
         Command::Export {
             source,
             to,
             allow_lower_revisions,
-        } => (source.run(async |end| export(&source, end, &to, allow_lower_revisions).await)).await,
-        Command::Freeze(endpoint) => freeze(&endpoint).await,
-        Command::Upgrade { endpoint, to } => upgrade(&endpoint, to).await,
+        } => {
+            (source.run_copy(async |end| export(&source, end, &to, allow_lower_revisions).await))
+                .await
+        }
+        Command::Freeze(endpoint) => freeze_cluster_writes(&endpoint).await,
+        Command::Upgrade { endpoint, to } => upgrade_state_version(&endpoint, to).await,
     }?)
 }
 
-async fn import(source: &Source, end: End<'_>, file: &Path, drop_auth: bool) -> Result<(), String> {
+async fn import(
+    source: &Source,
+    end: StopCondition<'_>,
+    file: &Path,
+    drop_auth: bool,
+) -> Result<(), String> {
     if file.exists() {
         return Err(format!(
             "{} exists. Choose a file name that is not in use",
@@ -178,36 +192,53 @@ async fn import(source: &Source, end: End<'_>, file: &Path, drop_auth: bool) -> 
         if drop_auth {
             return Ok((copy::copy(&client, end).await?, quota));
         }
-        let auth = users::read(&client, &scratch).await?;
+        let auth = users::download_users_and_roles(&client, &scratch).await?;
         let mut store = copy::copy(&client, end).await?;
         users::check_unchanged(&client, auth.as_ref(), &scratch).await?;
         store.auth = auth.unwrap_or_default();
         Ok((store, quota))
     };
-    let (mut store, quota) = read.await.map_err(|error| source.unreadable(error))?;
+    let (mut store, quota) = read
+        .await
+        .map_err(|error| source.read_error_message(error))?;
     // A source that keeps accepting writes will use the next revisions itself.
     store.cluster.bump = (!source.no_wait).then_some(0);
     directory::write_atomically(file, |out| backup::write(&store, BufWriter::new(out)))?;
     println!(
         "{} has {}. They take {} bytes of the quota{}",
         file.display(),
-        describe(&store),
-        store.bytes(),
+        describe_store(&store),
+        store.used_quota_bytes(),
         describe_auth(&store)
     );
-    warn_of_quota(&store, if quota > 0 { quota } else { DEFAULT_QUOTA });
+    warn_if_over_quota(
+        &store,
+        if quota > 0 {
+            quota
+        } else {
+            DEFAULT_QUOTA_BYTES
+        },
+    );
     Ok(())
 }
 
-async fn export(source: &Source, end: End<'_>, to: &str, allows_lower: bool) -> Result<(), String> {
+async fn export(
+    source: &Source,
+    end: StopCondition<'_>,
+    to: &str,
+    allows_lower: bool,
+) -> Result<(), String> {
     let from = source.access.connect(&source.from).await?;
     let target = source.access.connect(to).await?;
-    let unreadable = |error| source.unreadable(error);
+    let unreadable = |error| source.read_error_message(error);
     let refused = |error| format!("{to}: {error}");
     // Check the target first, so that a mistake does not freeze the source needlessly.
-    let revision = copy::header(&from).await.map_err(unreadable)?.revision;
+    let revision = copy::read_current_header(&from)
+        .await
+        .map_err(unreadable)?
+        .revision;
     (export::check_target(&target, revision, allows_lower).await).map_err(refused)?;
-    if users::has_any(&from).await.unwrap_or(true) {
+    if users::has_users_or_roles(&from).await.unwrap_or(true) {
         eprintln!(
             "warning: export does not copy users and roles. `etcdctl snapshot save` keeps them: \
              see \"Move out\" in docs/etcd-migration.md"
@@ -215,27 +246,38 @@ async fn export(source: &Source, end: End<'_>, to: &str, allows_lower: bool) -> 
     }
     let store = copy::copy(&from, end).await.map_err(unreadable)?;
     (export::export(&store, &target, allows_lower).await).map_err(refused)?;
-    println!("exported {} to {to}", describe(&store));
+    println!("exported {} to {to}", describe_store(&store));
     Ok(())
 }
 
-async fn freeze(Endpoint { endpoint, access }: &Endpoint) -> Result<(), String> {
-    let freeze = Freeze::announce(endpoint, access);
+async fn freeze_cluster_writes(Endpoint { endpoint, access }: &Endpoint) -> Result<(), String> {
+    let freeze = WriteFreeze::prepare_and_print_undo(endpoint, access);
     let work = async {
         let client = access.connect(endpoint).await?;
-        let failed = |error| format!("cannot freeze {endpoint}: {}", with_login_hint(&error));
-        freeze.raise(&client).await.map_err(failed)?;
+        let failed = |error| {
+            format!(
+                "cannot freeze {endpoint}: {}",
+                format_error_with_login_hint(&error)
+            )
+        };
+        freeze.raise_alarm(&client).await.map_err(failed)?;
         println!(
             "the last revision is {}. Now run: {} snapshot save FILE",
-            copy::header(&client).await.map_err(failed)?.revision,
-            access.etcdctl(endpoint)
+            copy::read_current_header(&client)
+                .await
+                .map_err(failed)?
+                .revision,
+            access.etcdctl_command_prefix(endpoint)
         );
         Ok(())
     };
-    freeze.undone_on_failure(work).await
+    freeze.run_and_unfreeze_on_failure(work).await
 }
 
-async fn upgrade(Endpoint { endpoint, access }: &Endpoint, version: u32) -> Result<(), String> {
+async fn upgrade_state_version(
+    Endpoint { endpoint, access }: &Endpoint,
+    version: u32,
+) -> Result<(), String> {
     let client = access.connect(endpoint).await?;
     let request = Upgrade {
         header: None,
@@ -247,7 +289,10 @@ async fn upgrade(Endpoint { endpoint, access }: &Endpoint, version: u32) -> Resu
             "{endpoint} does not support this command. Run this release of quorate-etcd on all \
              members first"
         ),
-        _ => format!("cannot upgrade {endpoint}: {}", with_login_hint(&error)),
+        _ => format!(
+            "cannot upgrade {endpoint}: {}",
+            format_error_with_login_hint(&error)
+        ),
     })?;
     let reached = response.version.max(2);
     if reached < version {

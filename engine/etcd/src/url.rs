@@ -19,7 +19,7 @@ impl Url {
     }
 
     /// Returns this URL with a wildcard host replaced by the loopback address.
-    pub fn reachable(&self) -> Self {
+    pub fn wildcard_to_loopback(&self) -> Self {
         let host = match &*self.host {
             "0.0.0.0" => "127.0.0.1",
             "[::]" => "[::1]",
@@ -36,7 +36,7 @@ impl FromStr for Url {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if socket_path(text).is_some() {
+        if parse_unix_socket_url(text).is_some() {
             return Err(format!(
                 "{text:?} is a Unix socket, which a member supports only for its clients. Use \
                  http://HOST:PORT or https://HOST:PORT"
@@ -79,7 +79,7 @@ pub enum ClientUrl {
 
 /// Parses a Unix socket URL into whether it uses TLS and its path. As in etcd, `unix://host:1`
 /// means the file `host:1`.
-fn socket_path(text: &str) -> Option<(bool, &str)> {
+fn parse_unix_socket_url(text: &str) -> Option<(bool, &str)> {
     match text.trim().split_once("://")? {
         ("unix", path) => Some((false, path)),
         ("unixs", path) => Some((true, path)),
@@ -94,7 +94,7 @@ impl ClientUrl {
         }
     }
 
-    pub fn tcp(&self) -> Option<&Url> {
+    pub fn as_tcp_url(&self) -> Option<&Url> {
         match self {
             Self::Tcp(url) => Some(url),
             Self::Unix { .. } => None,
@@ -102,8 +102,9 @@ impl ClientUrl {
     }
 
     /// Returns this URL with a wildcard host replaced by the loopback address.
-    pub fn reachable(&self) -> Self {
-        (self.tcp()).map_or_else(|| self.clone(), |url| Self::Tcp(url.reachable()))
+    pub fn wildcard_to_loopback(&self) -> Self {
+        (self.as_tcp_url())
+            .map_or_else(|| self.clone(), |url| Self::Tcp(url.wildcard_to_loopback()))
     }
 }
 
@@ -111,7 +112,7 @@ impl FromStr for ClientUrl {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match socket_path(text) {
+        match parse_unix_socket_url(text) {
             Some((_, "")) => Err(format!("{text:?} has no socket path. Use unix:///PATH")),
             Some((is_tls, path)) => Ok(Self::Unix {
                 is_tls,

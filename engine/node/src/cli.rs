@@ -50,7 +50,7 @@ use tracing_subscriber::EnvFilter;
 pub fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => return explain(&error),
+        Err(error) => return print_clap_error(&error),
     };
     quorate_ring::use_built_in_resolver();
     start_logging(&cli);
@@ -65,12 +65,12 @@ pub fn main() -> ExitCode {
         level: cli.log_level.map(LogLevel::as_str),
         format: Some(cli.log_format.name()),
     };
-    let code = end(run(cli.command, logging));
+    let code = report_outcome(run(cli.command, logging));
     logging::flush(logging::EXIT_PATIENCE);
     code
 }
 
-fn end(outcome: Result<(), Failure>) -> ExitCode {
+fn report_outcome(outcome: Result<(), Failure>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         // The reader closed the pipe early, as in `quorate tail | head`, which is not a failure.
@@ -88,21 +88,23 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
     if !matches!(command, Command::Dev(_)) {
         signals::end_also_as_process_1()?;
     }
-    if let Some(access) = command.access() {
-        connect::use_access(access)?;
+    if let Some(access) = command.security_args() {
+        connect::load_client_security(access)?;
     }
     let done = match command {
-        Command::Dev(args) => node::dev(args, logging),
+        Command::Dev(args) => node::run_dev_quorum(args, logging),
         Command::Start(args) => return start::run(&args),
-        Command::Format(args) => node::format(&args),
+        Command::Format(args) => node::format_data_dir(&args),
         Command::RandomUuid => node::random_uuid(),
-        Command::Server(args) => node::server(&args),
+        Command::Server(args) => node::run_server(&args),
         Command::Quorum(QuorumCommand::Describe(args)) => describe::run(&args),
         Command::Quorum(QuorumCommand::Transfer(args)) => transfer::run(&args),
         Command::Quorum(QuorumCommand::Reassign(args)) => voters::reassign(&args),
         Command::Quorum(QuorumCommand::AddVoter(args)) => voters::add(&args),
         Command::Quorum(QuorumCommand::RemoveVoter(args)) => voters::remove(&args),
-        Command::Quorum(QuorumCommand::Upgrade(bootstrap)) => voters::upgrade(&bootstrap),
+        Command::Quorum(QuorumCommand::Upgrade(bootstrap)) => {
+            voters::upgrade_to_dynamic_voters(&bootstrap)
+        }
         Command::Quorum(QuorumCommand::Policy(args)) => policy::run(&args),
         Command::Recover(args) => return recover::run(&args),
         Command::Key(command) => return keys::run(&command),
@@ -114,20 +116,20 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Log(LogCommand::Dump(args)) => log::dump(&args),
         Command::Log(LogCommand::Verify(args)) => log::verify(&args),
         Command::Group(command) => return group::run(&command),
-        Command::User(command) => security::user(&command),
-        Command::Acl(command) => security::acl(&command),
-        Command::Security(SecurityCommand::Copy(args)) => security::copy(&args),
-        Command::Security(SecurityCommand::Switch(args)) => security::switch(&args),
-        Command::Certs(args) => security::certs(&args),
-        Command::Completions { shell } => manual::completions(shell),
-        Command::Man { dir } => manual::man(dir.as_deref()),
+        Command::User(command) => security::run_user_command(&command),
+        Command::Acl(command) => security::run_acl_command(&command),
+        Command::Security(SecurityCommand::Copy(args)) => security::copy_user_and_acl_files(&args),
+        Command::Security(SecurityCommand::Switch(args)) => security::migrate_files_to_log(&args),
+        Command::Certs(args) => security::run_certs_command(&args),
+        Command::Completions { shell } => manual::print_completions(shell),
+        Command::Man { dir } => manual::generate_man_pages(dir.as_deref()),
     };
     Ok(done?)
 }
 
 /// Prints clap's help or version output, or a usage error condensed to one line. Returns the exit
 /// code.
-fn explain(error: &clap::Error) -> ExitCode {
+fn print_clap_error(error: &clap::Error) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
             // There is nowhere to report a failure to print.
@@ -142,15 +144,15 @@ fn explain(error: &clap::Error) -> ExitCode {
             let arguments = std::env::args_os().skip(1);
             let arguments =
                 Vec::from_iter(arguments.map(|word| word.to_string_lossy().into_owned()));
-            let suggestion = suggest::message(&Cli::command(), error, &arguments);
-            print_error(&suggestion.unwrap_or_else(|| one_line(&error.to_string())));
+            let suggestion = suggest::suggestion_message(&Cli::command(), error, &arguments);
+            print_error(&suggestion.unwrap_or_else(|| condense_usage_error(&error.to_string())));
             ExitCode::FAILURE
         }
     }
 }
 
 /// Condenses a clap error message to one line, dropping its usage section.
-fn one_line(message: &str) -> String {
+fn condense_usage_error(message: &str) -> String {
     let words = message.strip_prefix("error: ").unwrap_or(message);
     let lines = words
         .lines()
@@ -191,7 +193,7 @@ mod tests {
 
     fn fault(arguments: &[&str]) -> String {
         let arguments = std::iter::once(&"quorate").chain(arguments);
-        one_line(&Cli::try_parse_from(arguments).unwrap_err().to_string())
+        condense_usage_error(&Cli::try_parse_from(arguments).unwrap_err().to_string())
     }
 
     #[test]

@@ -27,23 +27,24 @@ mod machine;
 mod process;
 mod prometheus;
 mod quorum_metrics;
+mod raft_loop_metrics;
 mod status;
 mod traffic_metrics;
 
 use crate::clock::Clock;
 use crate::latency::LatencyReport;
-use crate::metrics::loops::Loops;
+use crate::metrics::loops::LoopRegistry;
 use crate::metrics::{BackgroundCounts, LogQueue, Metrics};
 #[cfg(feature = "released")]
 #[doc(hidden)]
 pub use crate::released::admin_start::{start, start_on};
 use connections::Connections;
 use health::Check;
-use history::History;
-use http::{HTML, JSON, METRICS, Request, Response};
+use history::MetricsHistory;
+use http::{CONTENT_TYPE_HTML, CONTENT_TYPE_JSON, CONTENT_TYPE_METRICS, Request, Response};
 use inquiry::{Inquirer, NodeStatus, Silence};
-use process::{FileCounter, LogFiles};
-use prometheus::Scrape;
+use process::{SegmentCounter, SegmentFileStats};
+use prometheus::ScrapeInputs;
 use quorate_net::peers::Traffic;
 use quorate_problems::{Problems, describe};
 use quorate_raft::{Endpoint, NodeId};
@@ -51,7 +52,7 @@ use quorate_replica::Now;
 use quorate_security::Guard;
 use quorate_wire::describe_quorum::DescribedProblem;
 use serde::Serialize;
-pub use status::ShownProblem;
+pub use status::ProblemJson;
 
 #[doc(hidden)]
 pub use connections::connections_max;
@@ -67,7 +68,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long the node's status is cached. This limits queries to the raft loop to 50 per second,
 /// regardless of the HTTP request rate.
-pub(crate) const STATUS_CACHE_MS: u64 = 20;
+pub(crate) const STATUS_CACHE_TTL_MS: u64 = 20;
 
 /// Static information about a running node.
 #[derive(Clone, Debug)]
@@ -91,11 +92,11 @@ pub struct Facts {
 /// Information about the file system that holds the log.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-pub struct FileSystemFacts {
+pub struct FileSystemInfo {
     /// The file system type, such as `ext4`.
     pub name: String,
     /// The metric label for a durability guarantee that the file system lacks, if any.
-    pub risk: Option<&'static str>,
+    pub durability_risk: Option<&'static str>,
 }
 
 /// State that several threads update and the admin listener reads.
@@ -136,14 +137,14 @@ pub struct Admin {
 /// whether it is an acceptable request.
 #[doc(hidden)]
 #[must_use]
-pub fn is_request(bytes: &[u8]) -> Option<bool> {
+pub fn is_valid_http_request(bytes: &[u8]) -> Option<bool> {
     match http::parse(bytes) {
-        http::Parsed::Partial => None,
-        http::Parsed::Get(request) => {
-            let _ = request.has("verbose");
+        http::ParseOutcome::Partial => None,
+        http::ParseOutcome::Get(request) => {
+            let _ = request.has_query_param("verbose");
             Some(true)
         }
-        http::Parsed::Refused(response) => {
+        http::ParseOutcome::Refused(response) => {
             assert!(!response.into_bytes(false).is_empty());
             Some(false)
         }
@@ -161,42 +162,42 @@ pub fn bind(endpoint: &Endpoint) -> io::Result<TcpListener> {
 
 /// The admin endpoints of one node, shared by the listener thread and an embedding application.
 #[doc(hidden)]
-pub struct Pages(Mutex<Listener>);
+pub struct Pages(Mutex<RequestHandler>);
 
 impl Pages {
-    /// Creates the admin endpoints. `traffic` holds the counters of peer connections, and `syncs`
-    /// the combined write and flush latency of write groups.
+    /// Creates the admin endpoints. `peer_traffic` holds the counters of peer connections, and
+    /// `sync_latency` the combined write and flush latency of write groups.
     #[must_use]
     pub fn new(
-        admin: Admin,
-        traffic: Arc<Traffic>,
-        syncs: Arc<crate::metrics::Histogram>,
-        file_system: FileSystemFacts,
-        log_queue: fn() -> LogQueue,
+        sources: Admin,
+        peer_traffic: Arc<Traffic>,
+        sync_latency: Arc<crate::metrics::Histogram>,
+        file_system: FileSystemInfo,
+        logging_queue_stats: fn() -> LogQueue,
     ) -> Arc<Self> {
-        Arc::new(Self(Mutex::new(Listener {
-            admin,
-            traffic,
-            syncs,
+        Arc::new(Self(Mutex::new(RequestHandler {
+            sources,
+            peer_traffic,
+            sync_latency,
             file_system,
-            log_queue,
-            loops: Arc::default(),
-            files: None,
-            history: History::default(),
-            last_query: None,
+            logging_queue_stats,
+            loop_registry: Arc::default(),
+            segment_counter: None,
+            metrics_history: MetricsHistory::default(),
+            last_status_query: None,
         })))
     }
 
     /// Returns the list in which the node's event loops register their threads.
     #[must_use]
-    pub fn loops(&self) -> Arc<Loops> {
-        Arc::clone(&self.lock().loops)
+    pub fn loop_registry(&self) -> Arc<LoopRegistry> {
+        Arc::clone(&self.lock().loop_registry)
     }
 
     /// Returns the body of `/metrics`. May block briefly on the raft loop and on the disk.
     #[must_use]
-    pub fn metrics(&self) -> String {
-        self.lock().metrics()
+    pub fn render_metrics(&self) -> String {
+        self.lock().render_metrics()
     }
 
     /// Returns the main function of the listener thread, which serves `sockets` until `is_over`
@@ -210,11 +211,11 @@ impl Pages {
         is_over: fn() -> bool,
     ) -> io::Result<impl FnOnce() + Send> {
         let connections = Connections::new(sockets)?;
-        self.lock().start_file_counter();
+        self.lock().start_segment_counter();
         Ok(move || self.run(connections, is_over))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Listener> {
+    fn lock(&self) -> MutexGuard<'_, RequestHandler> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -222,15 +223,19 @@ impl Pages {
     fn run(&self, mut connections: Connections, is_over: fn() -> bool) {
         // Commits take priority over scrapes.
         quorate_ring::give_way_to_loops();
-        let loops = self.loops();
+        let loops = self.loop_registry();
         let mut next_sample = Instant::now();
         while !is_over() {
             let begun = Instant::now();
             if begun >= next_sample {
-                let Listener { history, admin, .. } = &mut *self.lock();
-                history.record_sample(admin.clock.read().wall_ms, &admin.metrics);
-                loops.sample(admin.clock.instant());
-                next_sample = begun + history::INTERVAL;
+                let RequestHandler {
+                    metrics_history,
+                    sources,
+                    ..
+                } = &mut *self.lock();
+                metrics_history.record_sample(sources.clock.read().wall_ms, &sources.metrics);
+                loops.sample_cpu_usage(sources.clock.instant());
+                next_sample = begun + history::SAMPLE_INTERVAL;
             }
             let respond = |request: &Request| self.lock().respond(request);
             if let Err(error) = connections.run_iteration(next_sample, Instant::now, respond) {
@@ -246,59 +251,68 @@ impl Pages {
 }
 
 /// The request handler and its cached state.
-struct Listener {
-    admin: Admin,
-    traffic: Arc<Traffic>,
-    syncs: Arc<crate::metrics::Histogram>,
-    file_system: FileSystemFacts,
-    log_queue: fn() -> LogQueue,
-    loops: Arc<Loops>,
+struct RequestHandler {
+    sources: Admin,
+    peer_traffic: Arc<Traffic>,
+    sync_latency: Arc<crate::metrics::Histogram>,
+    file_system: FileSystemInfo,
+    logging_queue_stats: fn() -> LogQueue,
+    loop_registry: Arc<LoopRegistry>,
     /// The counter of log files, whose thread is started on first use.
-    files: Option<FileCounter>,
-    history: History,
+    segment_counter: Option<SegmentCounter>,
+    metrics_history: MetricsHistory,
     /// The time of the last status query, and its error if it failed.
-    last_query: Option<(quorate_raft::Instant, Option<Silence>)>,
+    last_status_query: Option<(quorate_raft::Instant, Option<Silence>)>,
 }
 
-impl Listener {
+impl RequestHandler {
     /// Starts the file counter's thread if necessary. On failure, the file metrics are omitted
     /// until the next attempt.
-    fn start_file_counter(&mut self) {
-        if self.files.is_none() {
-            self.files = FileCounter::start(self.admin.facts.log_dir.clone()).ok();
+    fn start_segment_counter(&mut self) {
+        if self.segment_counter.is_none() {
+            self.segment_counter = SegmentCounter::start(self.sources.facts.log_dir.clone()).ok();
         }
     }
 
-    fn metrics(&mut self) -> String {
+    fn render_metrics(&mut self) -> String {
         let now = self.refresh_status();
-        self.start_file_counter();
-        let files = self.files.as_mut().and_then(FileCounter::count);
-        self.scrape(now, files).text()
+        self.start_segment_counter();
+        let files = self
+            .segment_counter
+            .as_mut()
+            .and_then(SegmentCounter::count);
+        self.scrape_inputs(now, files).render()
     }
 
     fn respond(&mut self, request: &Request) -> Response {
         match &*request.path {
-            "/" => Response::new(200, HTML, PAGE),
+            "/" => Response::new(200, CONTENT_TYPE_HTML, STATUS_PAGE_HTML),
             "/livez" => {
                 let now = self.refresh_status();
-                let check = health::liveness(now.instant, self.silence());
-                health_response(&[check], &[], request.has("verbose"))
+                let check = health::liveness(now.instant, self.last_status_error());
+                health_response(&[check], &[], request.has_query_param("verbose"))
             }
             "/readyz" => {
                 let now = self.refresh_status();
-                let problems = self.admin.shared.problems.current(now.instant);
+                let problems = self.sources.shared.problems.current(now.instant);
                 let mut problems: Vec<_> = problems.iter().map(DescribedProblem::from).collect();
-                problems.extend(loop_metrics::problems(
-                    &self.loops,
-                    self.admin.facts.node_id,
+                problems.extend(loop_metrics::cpu_pinning_problems(
+                    &self.loop_registry,
+                    self.sources.facts.node_id,
                 ));
-                health_response(&self.readiness(now), &problems, request.has("verbose"))
+                health_response(
+                    &self.readiness_checks(now),
+                    &problems,
+                    request.has_query_param("verbose"),
+                )
             }
-            "/metrics" => Response::new(200, METRICS, self.metrics()),
-            "/api/status" => self.status(),
+            "/metrics" => Response::new(200, CONTENT_TYPE_METRICS, self.render_metrics()),
+            "/api/status" => self.status_response(),
             "/api/history" => {
-                let from = request.value("from").and_then(|from| from.parse().ok());
-                json(&self.history.from(from.unwrap_or(0)))
+                let from = request
+                    .query_param("from")
+                    .and_then(|from| from.parse().ok());
+                json_response(&self.metrics_history.samples_since(from.unwrap_or(0)))
             }
             _ => Response::text(
                 404,
@@ -311,95 +325,108 @@ impl Listener {
     /// Refreshes the node's status from the raft loop unless the cached one is fresh. Returns the
     /// current time.
     fn refresh_status(&mut self) -> Now {
-        if let Some(id) = self.admin.inquirer.cluster_id.get() {
-            self.admin.facts.cluster_id.clone_from(id);
+        if let Some(id) = self.sources.inquirer.cluster_id.get() {
+            self.sources.facts.cluster_id.clone_from(id);
         }
-        let now = self.admin.clock.read();
-        let is_fresh = |at: quorate_raft::Instant| now.instant.ms_since(at) < STATUS_CACHE_MS;
+        let now = self.sources.clock.read();
+        let is_fresh = |at: quorate_raft::Instant| now.instant.ms_since(at) < STATUS_CACHE_TTL_MS;
         if !self
-            .last_query
+            .last_status_query
             .is_some_and(|(at, silence)| silence.is_none() && is_fresh(at))
         {
-            let asked = self.admin.inquirer.ask(now.instant, RESPONSE_TIMEOUT);
-            self.last_query = Some((now.instant, asked.err()));
+            let asked = self.sources.inquirer.ask(now.instant, RESPONSE_TIMEOUT);
+            self.last_status_query = Some((now.instant, asked.err()));
         }
         // Read the clock again, because the query may have blocked.
-        self.admin.clock.read()
+        self.sources.clock.read()
     }
 
-    fn silence(&self) -> Option<Silence> {
-        self.last_query.and_then(|(_, silence)| silence)
+    fn last_status_error(&self) -> Option<Silence> {
+        self.last_status_query.and_then(|(_, silence)| silence)
     }
 
     fn last_status(&self) -> Result<&NodeStatus, Silence> {
-        match (self.silence(), self.admin.inquirer.last()) {
+        match (self.last_status_error(), self.sources.inquirer.last()) {
             (None, Some(status)) => Ok(status),
             (silence, _) => Err(silence.unwrap_or(Silence::NotStarted)),
         }
     }
 
-    fn readiness(&self, now: Now) -> Vec<Check> {
+    fn readiness_checks(&self, now: Now) -> Vec<Check> {
         let mut checks = health::readiness(
             now.instant,
             self.last_status(),
-            self.admin.inquirer.details(),
+            self.sources.inquirer.status_details(),
         );
-        let is_storing_id = self.admin.inquirer.is_storing_history_id();
-        checks.extend(is_storing_id.then(health::unstored_history_id));
-        checks.extend(health::snapshots(self.admin.inquirer.snapshot_failures()));
-        checks.extend(self.admin.inquirer.machine().map(machine::check));
-        checks.extend(health::security(self.admin.shared.guard.as_deref()));
+        let is_storing_id = self.sources.inquirer.is_storing_history_id();
+        checks.extend(is_storing_id.then(health::unstored_history_id_failure));
+        checks.extend(health::check_snapshot_failures(
+            self.sources.inquirer.snapshot_failures(),
+        ));
+        checks.extend(
+            self.sources
+                .inquirer
+                .state_machine_report()
+                .map(machine::check_state_machine),
+        );
+        checks.extend(health::check_security(self.sources.shared.guard.as_deref()));
         checks
     }
 
-    fn scrape(&self, now: Now, files: Option<LogFiles>) -> Scrape<'_> {
-        Scrape {
+    fn scrape_inputs(&self, now: Now, segment_files: Option<SegmentFileStats>) -> ScrapeInputs<'_> {
+        ScrapeInputs {
             now: now.instant,
             wall_ms: now.wall_ms,
-            facts: &self.admin.facts,
+            node_info: &self.sources.facts,
             file_system: &self.file_system,
-            metrics: &self.admin.metrics,
-            shared: &self.admin.shared,
-            traffic: &self.traffic,
-            syncs: &self.syncs,
-            loops: &self.loops,
-            log_queue: (self.log_queue)(),
+            metrics: &self.sources.metrics,
+            admin_state: &self.sources.shared,
+            peer_traffic: &self.peer_traffic,
+            sync_latency: &self.sync_latency,
+            loop_registry: &self.loop_registry,
+            logging_queue_stats: (self.logging_queue_stats)(),
             status: self.last_status(),
-            last: self.admin.inquirer.last(),
-            readiness: self.readiness(now),
-            groups: self.admin.inquirer.groups(),
-            keys: self.admin.inquirer.keys(),
-            machine: self.admin.inquirer.machine(),
-            details: self.admin.inquirer.details(),
-            snapshot_failures: self.admin.inquirer.snapshot_failures(),
-            files,
+            last_status: self.sources.inquirer.last(),
+            readiness_checks: self.readiness_checks(now),
+            consumer_groups: self.sources.inquirer.consumer_group_report(),
+            key_index: self.sources.inquirer.key_index_report(),
+            state_machine: self.sources.inquirer.state_machine_report(),
+            status_details: self.sources.inquirer.status_details(),
+            snapshot_failures: self.sources.inquirer.snapshot_failures(),
+            segment_files,
         }
     }
 
-    fn status(&mut self) -> Response {
-        self.admin.inquirer.want_leader_view();
+    fn status_response(&mut self) -> Response {
+        self.sources.inquirer.request_leader_quorum_view();
         let now = self.refresh_status();
-        let checks = self.readiness(now);
-        let facts = &self.admin.facts;
-        let last = self.admin.inquirer.last();
+        let checks = self.readiness_checks(now);
+        let facts = &self.sources.facts;
+        let last = self.sources.inquirer.last();
         let mut problems_of_leader = Vec::new();
-        let mut latency = self.admin.inquirer.details().latency.clone();
+        let mut latency = self.sources.inquirer.status_details().latency.clone();
         let quorum = last.map(|last| {
-            let said = self.admin.inquirer.leader_view();
-            let of_leader = said.and_then(|said| leader_view::view(last, said));
+            let said = self.sources.inquirer.leader_quorum_view();
+            let of_leader =
+                said.and_then(|said| leader_view::fresh_replicas_and_problems(last, said));
             if of_leader.is_some() {
-                latency = said.map(|(_, said)| LatencyReport::of(said));
+                latency = said.map(|(_, said)| LatencyReport::from_response(said));
             }
             let (replicas, problems) = of_leader.unzip();
             problems_of_leader = problems.unwrap_or_default();
-            status::Quorum::of(facts, last, replicas)
+            status::Quorum::from_status(facts, last, replicas)
         });
-        let own = self.admin.shared.problems.current(now.instant);
-        let lost_majority = self.admin.inquirer.details().lost_majority.as_ref();
-        let mut problems = status::problems(&own, problems_of_leader);
-        let misplaced = loop_metrics::problems(&self.loops, facts.node_id);
-        problems.extend(misplaced.into_iter().map(ShownProblem::from));
-        json(&status::Status {
+        let own = self.sources.shared.problems.current(now.instant);
+        let lost_majority = self
+            .sources
+            .inquirer
+            .status_details()
+            .lost_majority
+            .as_ref();
+        let mut problems = status::merge_problems(&own, problems_of_leader);
+        let misplaced = loop_metrics::cpu_pinning_problems(&self.loop_registry, facts.node_id);
+        problems.extend(misplaced.into_iter().map(ProblemJson::from));
+        json_response(&status::Status {
             version: env!("CARGO_PKG_VERSION"),
             node: status::Node {
                 id: facts.node_id,
@@ -408,28 +435,30 @@ impl Listener {
                 started_ms: facts.started_ms,
                 now_ms: now.wall_ms,
             },
-            live: health::liveness(now.instant, self.silence()).ok,
+            live: health::liveness(now.instant, self.last_status_error()).ok,
             ready: checks.iter().all(|check| check.ok),
             checks,
             lost_majority: lost_majority.map(Into::into),
             problems,
-            loops: self.loops.statuses(now.instant),
+            loops: self.loop_registry.statuses(now.instant),
             quorum,
             latency: latency.unwrap_or_default(),
-            groups: groups::Groups::of(self.admin.inquirer.groups()),
+            groups: groups::ConsumerGroupsSection::from_report(
+                self.sources.inquirer.consumer_group_report(),
+            ),
         })
     }
 }
 
 /// The status page, a self-contained HTML file that only contacts this listener.
-const PAGE: &str = include_str!("admin/page.html");
+const STATUS_PAGE_HTML: &str = include_str!("admin/page.html");
 
 /// Builds a health response: 200 if all checks pass, otherwise 503. Details are included on failure
 /// or if `verbose` is set. `problems` never affect the status code.
 fn health_response(checks: &[Check], problems: &[DescribedProblem], verbose: bool) -> Response {
     let ok = checks.iter().all(|check| check.ok);
     let shown = checks.iter().filter(|check| verbose || !check.ok);
-    let mut text: String = shown.map(Check::line).collect();
+    let mut text: String = shown.map(Check::format_line).collect();
     let problems = problems.iter().filter(|_| verbose || !ok);
     let problems = problems.map(|one| describe(&one.kind, one.node_id, &one.address, &one.text));
     text.extend(problems.map(|problem| format!("[!]{problem}\n")));
@@ -437,9 +466,9 @@ fn health_response(checks: &[Check], problems: &[DescribedProblem], verbose: boo
     Response::text(if ok { 200 } else { 503 }, text)
 }
 
-fn json(value: &impl Serialize) -> Response {
+fn json_response(value: &impl Serialize) -> Response {
     match serde_json::to_string(value) {
-        Ok(text) => Response::new(200, JSON, text),
+        Ok(text) => Response::new(200, CONTENT_TYPE_JSON, text),
         Err(error) => Response::text(500, format!("{error}\n")),
     }
 }

@@ -8,7 +8,7 @@ use quorate_ring::clocks::{monotonic_ns, wall_ms};
 /// The real monotonic and wall clocks. Only event loops own an instance.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    zero_ns: u64,
+    monotonic_origin_ns: u64,
 }
 
 impl Clock {
@@ -16,14 +16,14 @@ impl Clock {
     #[must_use]
     pub fn new() -> Self {
         Self {
-            zero_ns: monotonic_ns(),
+            monotonic_origin_ns: monotonic_ns(),
         }
     }
 
     /// Reads the monotonic clock only.
     #[must_use]
     pub fn instant(&self) -> Instant {
-        Instant(monotonic_ns().saturating_sub(self.zero_ns))
+        Instant(monotonic_ns().saturating_sub(self.monotonic_origin_ns))
     }
 
     /// Reads the monotonic clock and the wall clock.

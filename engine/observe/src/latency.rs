@@ -12,60 +12,66 @@ mod report;
 mod round_trip;
 
 pub use report::{CommitLatency, LatencyReport, Stage, StatusPage, VoterLatency};
-pub use round_trip::RoundTrip;
+pub use round_trip::RoundTripEstimator;
 
 use quorate_raft::{Instant, NodeId, Offset};
-use recent::Recent;
+use recent::RecentMean;
 use std::collections::BTreeMap;
 
 /// The shortest time between two sampled appends.
 const SAMPLE_INTERVAL_MS: u64 = 5;
 
 /// The wait after which a voter counts as stalled, unless it is always about that slow.
-const STALL_US: u64 = 1_000_000;
+const STALL_THRESHOLD_US: u64 = 1_000_000;
 
 /// Times one append after another until some offset has passed it.
 #[derive(Debug, Default)]
-struct Stopwatch {
+struct AppendTimer {
     /// The end offset and the time of the append that is being timed.
-    running: Option<(Offset, Instant)>,
-    times: Recent,
+    timed_append: Option<(Offset, Instant)>,
+    recent_latencies: RecentMean,
 }
 
-impl Stopwatch {
-    fn on_progress(&mut self, now: Instant, reached: Option<Offset>) {
-        if let Some((_, since)) = self.running.take_if(|(end, _)| Some(*end) <= reached) {
-            self.times.record(now, micros(since, now));
+impl AppendTimer {
+    fn on_offset_reached(&mut self, now: Instant, reached: Option<Offset>) {
+        if let Some((_, since)) = self.timed_append.take_if(|(end, _)| Some(*end) <= reached) {
+            self.recent_latencies
+                .record(now, micros_between(since, now));
         }
     }
 
     /// Returns the age of the timed append if it has waited unusually long.
-    fn stall_us(&self, now: Instant) -> Option<u64> {
-        let usual = self.times.mean(now).unwrap_or(0);
-        Some(micros(self.running?.1, now)).filter(|age| *age >= STALL_US.max(2 * usual))
+    fn stall_duration_us(&self, now: Instant) -> Option<u64> {
+        let usual = self.recent_latencies.mean(now).unwrap_or(0);
+        Some(micros_between(self.timed_append?.1, now))
+            .filter(|age| *age >= STALL_THRESHOLD_US.max(2 * usual))
     }
 
-    fn time_us(&self, now: Instant) -> Option<u64> {
-        let age = self.running.map(|(_, since)| micros(since, now));
-        self.stall_us(now).or(self.times.mean(now)).or(age)
+    fn latency_us(&self, now: Instant) -> Option<u64> {
+        let age = self
+            .timed_append
+            .map(|(_, since)| micros_between(since, now));
+        self.stall_duration_us(now)
+            .or(self.recent_latencies.mean(now))
+            .or(age)
     }
 }
 
-fn micros(from: Instant, to: Instant) -> u64 {
+fn micros_between(from: Instant, to: Instant) -> u64 {
     to.0.saturating_sub(from.0) / 1000
 }
 
 /// The latency samples of one leadership.
 #[derive(Debug, Default)]
-pub(crate) struct Sampler {
+pub(crate) struct LatencySampler {
     next_sample_at: Instant,
-    queue: Recent,
-    commit: Stopwatch,
-    voters: BTreeMap<NodeId, Stopwatch>,
-    is_timing: bool,
+    queue_latency: RecentMean,
+    commit_timer: AppendTimer,
+    voter_timers: BTreeMap<NodeId, AppendTimer>,
+    has_sample_in_flight: bool,
 }
 
-impl Sampler {
+impl LatencySampler {
     /// Starts timing an append up to `end`, if a sample is due.
     #[inline]
     pub(crate) fn on_append(
@@ -79,41 +85,42 @@ impl Sampler {
             return;
         }
         self.next_sample_at = now.plus_ms(SAMPLE_INTERVAL_MS);
-        self.is_timing = true;
-        self.queue.record(now, micros(received, now));
-        self.commit.running.get_or_insert((end, now));
-        self.voters
+        self.has_sample_in_flight = true;
+        self.queue_latency
+            .record(now, micros_between(received, now));
+        self.commit_timer.timed_append.get_or_insert((end, now));
+        self.voter_timers
             .retain(|id, _| voters.clone().any(|voter| voter == *id));
         for id in voters {
-            self.voters
+            self.voter_timers
                 .entry(id)
                 .or_default()
-                .running
+                .timed_append
                 .get_or_insert((end, now));
         }
     }
 
     /// Completes the samples that the high watermark or a voter's flushed offset has passed.
     #[inline]
-    pub(crate) fn on_progress(
+    pub(crate) fn on_offsets_advanced(
         &mut self,
         now: Instant,
         high_watermark: Option<Offset>,
         flushed_by: impl Fn(NodeId) -> Option<Offset>,
     ) {
-        if !self.is_timing {
+        if !self.has_sample_in_flight {
             return;
         }
-        self.commit.on_progress(now, high_watermark);
-        self.is_timing = self.commit.running.is_some();
-        for (id, voter) in &mut self.voters {
-            voter.on_progress(now, flushed_by(*id));
-            self.is_timing |= voter.running.is_some();
+        self.commit_timer.on_offset_reached(now, high_watermark);
+        self.has_sample_in_flight = self.commit_timer.timed_append.is_some();
+        for (id, voter) in &mut self.voter_timers {
+            voter.on_offset_reached(now, flushed_by(*id));
+            self.has_sample_in_flight |= voter.timed_append.is_some();
         }
     }
 
     /// Returns the recent latency of the current `voters`, or `None` if nothing was appended.
-    pub(crate) fn explain(
+    pub(crate) fn commit_latency_breakdown(
         &self,
         now: Instant,
         leader: NodeId,
@@ -121,30 +128,30 @@ impl Sampler {
         round_trip_us: impl Fn(NodeId) -> Option<u64>,
     ) -> Option<CommitLatency> {
         let describe = |id| {
-            let voter = self.voters.get(&id)?;
-            let total_us = voter.time_us(now)?;
+            let voter = self.voter_timers.get(&id)?;
+            let total_us = voter.latency_us(now)?;
             let network_us = if id == leader {
                 Some(0)
             } else {
-                voter.times.mean(now).and(round_trip_us(id))
+                voter.recent_latencies.mean(now).and(round_trip_us(id))
             };
             Some(VoterLatency {
                 id,
                 total_us,
                 network_us: network_us.map(|us| us.min(total_us)),
-                is_stalled: voter.stall_us(now).is_some(),
+                is_stalled: voter.stall_duration_us(now).is_some(),
             })
         };
         let voters: Vec<_> = voters.filter_map(describe).collect();
         let mut by_speed = Vec::from_iter(&voters);
         by_speed.sort_by_key(|voter| voter.total_us);
         let decisive = by_speed.get(voters.len() / 2)?;
-        let queue_us = self.queue.mean(now).unwrap_or(0);
+        let queue_us = self.queue_latency.mean(now).unwrap_or(0);
         let (voter_id, (slowest_stage, stage_us)) = match decisive.slowest_stage() {
             (_, us) if us < queue_us => (leader, (Stage::Queue, queue_us)),
             stage => (decisive.id, stage),
         };
-        let mean_us = queue_us + self.commit.time_us(now)?;
+        let mean_us = queue_us + self.commit_timer.latency_us(now)?;
         Some(CommitLatency {
             mean_us,
             slowest_stage,
@@ -163,18 +170,18 @@ mod tests {
     /// Lets node 1 append once, and explains the result 5 s later. Each voter has the record after
     /// its entry in `flush_ms`.
     fn explain(queue_ms: u64, flush_ms: [u64; 3], round_trip_ms: u64) -> (u64, Stage, NodeId) {
-        let mut sampler = Sampler::default();
+        let mut sampler = LatencySampler::default();
         let start = Instant(0).plus_ms(queue_ms);
         sampler.on_append(start, Instant(0), Offset(1), 1..=3);
         for ms in 0..5000 {
             let flushed_by = |id: NodeId| (flush_ms[id as usize - 1] <= ms).then_some(Offset(1));
-            sampler.on_progress(
+            sampler.on_offsets_advanced(
                 start.plus_ms(ms),
                 (1..=3).filter_map(flushed_by).nth(1),
                 flushed_by,
             );
         }
-        let latency = sampler.explain(start.plus_ms(5000), 1, 1..=3, |_| {
+        let latency = sampler.commit_latency_breakdown(start.plus_ms(5000), 1, 1..=3, |_| {
             Some(round_trip_ms * 1000)
         });
         let latency = latency.unwrap();

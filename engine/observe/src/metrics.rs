@@ -259,12 +259,12 @@ pub struct BackgroundCounts {
 impl BackgroundCounts {
     /// Stands for a full disk. No file system reports this value, because free space is counted in
     /// blocks.
-    const FULL_DISK: u64 = 1;
+    const FULL_DISK_SENTINEL: u64 = 1;
 
     /// Records the measured number of free bytes on the disk of the log.
     #[doc(hidden)]
     pub fn set_free_bytes(&self, bytes: u64) {
-        let stored = bytes.max(Self::FULL_DISK);
+        let stored = bytes.max(Self::FULL_DISK_SENTINEL);
         self.disk_free.store(stored, Relaxed);
     }
 
@@ -274,7 +274,7 @@ impl BackgroundCounts {
     pub fn free_bytes(&self) -> Option<u64> {
         match self.disk_free.load(Relaxed) {
             0 => None,
-            Self::FULL_DISK => Some(0),
+            Self::FULL_DISK_SENTINEL => Some(0),
             bytes => Some(bytes),
         }
     }

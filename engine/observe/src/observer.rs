@@ -11,22 +11,22 @@
 mod disk_problems;
 mod uncounted;
 
-use crate::admin::STATUS_CACHE_MS;
-use crate::admin::inquiry::{Change, Details, LeaderView, NodeStatus, Respondent};
-use crate::latency::{LatencyReport, Sampler, StatusPage};
+use crate::admin::STATUS_CACHE_TTL_MS;
+use crate::admin::inquiry::{Change, LeaderQuorumView, NodeStatus, Respondent, StatusDetails};
+use crate::latency::{LatencyReport, LatencySampler, StatusPage};
 use crate::metrics::{CommitTrace, Metrics, ReplicationTrace, refusal_of};
-use disk_problems::DiskProblems;
+use disk_problems::DiskProblemReporter;
 use quorate_net::connection_set::Origin;
 use quorate_problems::Problems;
 use quorate_problems::throttle::Throttle;
 use quorate_raft::{ErrorCode, Instant, NodeId, Offset, Raft, Role};
 use quorate_replica::Now;
-use quorate_replica::replica::{LogSize, QuotaLevel, Replica, Vitals};
+use quorate_replica::replica::{HealthMonitor, LogSize, QuotaLevel, Replica};
 use quorate_storage::{LogDone, LogEvent, ReadError, StampedBatch};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
 use std::time::Duration;
-use uncounted::UncountedVoters;
+use uncounted::WipedVoterReporter;
 
 /// The rate limit for logging conflicting messages, which an untrusted peer on a controller
 /// listener can send without limit.
@@ -38,79 +38,79 @@ const READ_ERROR_LOG_LIMIT: Throttle = Throttle::new(10, 10_000);
 /// Turns the raft loop's events into metrics, warnings and status reports.
 pub struct Observer {
     metrics: Arc<Metrics>,
-    trace: CommitTrace,
-    replication: ReplicationTrace,
-    respondent: Respondent,
-    appends: IterationAppends,
+    commit_tracker: CommitTrace,
+    replication_tracker: ReplicationTrace,
+    status_responder: Respondent,
+    iteration_appends: IterationAppendTotals,
     /// The time at which this replica started its current election. Cleared once a leader is known.
-    election_since: Option<Instant>,
-    changed: Change,
-    vitals: Vitals,
-    conflict_lines: Throttle,
-    quota_level: QuotaLevel,
-    read_fault_lines: Throttle,
-    disks: DiskProblems,
-    uncounted: UncountedVoters,
+    election_started_at: Option<Instant>,
+    last_transition: Change,
+    health_tracker: HealthMonitor,
+    conflict_log_throttle: Throttle,
+    log_quota_level: QuotaLevel,
+    read_error_log_throttle: Throttle,
+    disk_problem_reporter: DiskProblemReporter,
+    wiped_voter_reporter: WipedVoterReporter,
     problems: Problems,
-    disk_free: Option<u64>,
+    disk_free_bytes: Option<u64>,
     /// The time until which the admin listener may read gauges without a new status request.
-    read_until: Instant,
-    gauges_at: Instant,
-    leader_view: Option<LeaderView>,
-    latency: Sampler,
-    page: Option<StatusPage>,
+    keep_gauges_fresh_until: Instant,
+    next_gauge_update_at: Instant,
+    leader_quorum_view: Option<LeaderQuorumView>,
+    latency_sampler: LatencySampler,
+    status_page: Option<StatusPage>,
     unflushed_bytes_max: usize,
 }
 
 /// The totals of the appends in the current loop iteration.
 #[derive(Default)]
-struct IterationAppends {
+struct IterationAppendTotals {
     batches: u64,
     bytes: u64,
     records: u64,
-    fetched: u64,
-    end: Offset,
+    fetched_records: u64,
+    end_offset: Offset,
     /// The arrival time of the oldest Produce request in this iteration.
     oldest_request_at: Option<Instant>,
 }
 
 impl Observer {
     /// Creates an observer that writes to `metrics` and answers status requests through
-    /// `respondent`. Commits slower than `commit_slow_ms` are logged, unless it is 0.
+    /// `status_responder`. Commits slower than `commit_slow_ms` are logged, unless it is 0.
     #[must_use]
     #[doc(hidden)]
     pub fn start(
         metrics: Arc<Metrics>,
-        respondent: Respondent,
+        status_responder: Respondent,
         commit_slow_ms: u64,
         problems: Problems,
     ) -> Self {
         let slow = Some(Duration::from_millis(commit_slow_ms)).filter(|slow| !slow.is_zero());
         Self {
-            trace: CommitTrace::new(Arc::clone(&metrics.commits), slow),
-            replication: ReplicationTrace::new(Arc::clone(&metrics.replication)),
+            commit_tracker: CommitTrace::new(Arc::clone(&metrics.commits), slow),
+            replication_tracker: ReplicationTrace::new(Arc::clone(&metrics.replication)),
             metrics,
-            respondent,
-            appends: IterationAppends::default(),
-            election_since: None,
-            changed: Change {
+            status_responder,
+            iteration_appends: IterationAppendTotals::default(),
+            election_started_at: None,
+            last_transition: Change {
                 wall_ms: 0,
                 reason: "starting",
             },
-            vitals: Vitals::default(),
-            conflict_lines: CONFLICT_LOG_LIMIT,
-            quota_level: QuotaLevel::Ample,
-            uncounted: UncountedVoters::new(problems.clone()),
-            disks: DiskProblems::new(problems.clone()),
+            health_tracker: HealthMonitor::default(),
+            conflict_log_throttle: CONFLICT_LOG_LIMIT,
+            log_quota_level: QuotaLevel::Ample,
+            wiped_voter_reporter: WipedVoterReporter::new(problems.clone()),
+            disk_problem_reporter: DiskProblemReporter::new(problems.clone()),
             problems,
-            disk_free: None,
-            read_until: Instant(0),
-            gauges_at: Instant(0),
-            leader_view: None,
-            latency: Sampler::default(),
-            page: None,
+            disk_free_bytes: None,
+            keep_gauges_fresh_until: Instant(0),
+            next_gauge_update_at: Instant(0),
+            leader_quorum_view: None,
+            latency_sampler: LatencySampler::default(),
+            status_page: None,
             unflushed_bytes_max: 0,
-            read_fault_lines: READ_ERROR_LOG_LIMIT,
+            read_error_log_throttle: READ_ERROR_LOG_LIMIT,
         }
     }
 
@@ -121,7 +121,7 @@ impl Observer {
             let waited = now.0.saturating_sub(origin.received.0);
             self.metrics.commits.queue.record(waited);
             let oldest = self
-                .appends
+                .iteration_appends
                 .oldest_request_at
                 .get_or_insert(origin.received);
             *oldest = (*oldest).min(origin.received);
@@ -133,34 +133,35 @@ impl Observer {
         let records = batch.end_offset.0 - batch.base_offset.0;
         let records = records.unsigned_abs();
         if role == Role::Leader {
-            self.appends.batches += 1;
-            self.appends.bytes += batch.bytes.len() as u64;
-            self.appends.records += records;
+            self.iteration_appends.batches += 1;
+            self.iteration_appends.bytes += batch.bytes.len() as u64;
+            self.iteration_appends.records += records;
         } else {
-            self.appends.fetched += records;
+            self.iteration_appends.fetched_records += records;
         }
-        self.appends.end = batch.end_offset;
+        self.iteration_appends.end_offset = batch.end_offset;
     }
 
     /// Records the timing of a completed flush. Must be called before the replica receives the
     /// event.
     pub fn on_log(&mut self, done: &LogDone) {
         if let (LogEvent::Flushed(flushed), Some(times)) = (&done.event, done.times) {
-            self.trace.on_flushed(flushed.end_offset, times);
-            self.replication.on_flushed(flushed.end_offset, times);
+            self.commit_tracker.on_flushed(flushed.end_offset, times);
+            self.replication_tracker
+                .on_flushed(flushed.end_offset, times);
         }
     }
 
     /// Counts a log truncation and discards the latency traces in progress.
     pub fn on_truncate(&mut self) {
         self.metrics.raft.truncations.add(1);
-        self.trace.clear();
-        self.replication.clear();
+        self.commit_tracker.clear();
+        self.replication_tracker.clear();
     }
 
     /// Records the commit latencies after the high watermark has advanced.
     pub fn on_committed(&mut self, now: Instant, high_watermark: Offset) {
-        self.trace.on_committed(now, high_watermark);
+        self.commit_tracker.on_committed(now, high_watermark);
     }
 
     /// Records a Raft state transition, and the election latency once a leader is known.
@@ -172,21 +173,21 @@ impl Observer {
         reason: &'static str,
     ) {
         let raft = &self.metrics.raft;
-        raft.transitions[index_of(role)].count(reason);
-        self.changed = Change {
+        raft.transitions[role_index(role)].count(reason);
+        self.last_transition = Change {
             wall_ms: now.wall_ms,
             reason,
         };
         if role != Role::Leader {
-            self.trace.clear();
-            self.latency = Sampler::default();
+            self.commit_tracker.clear();
+            self.latency_sampler = LatencySampler::default();
         }
         match (role, leader_id) {
             (Role::Prospective | Role::Candidate, _) => {
-                self.election_since.get_or_insert(now.instant);
+                self.election_started_at.get_or_insert(now.instant);
             }
             (Role::Leader, _) | (Role::Follower, Some(_)) => {
-                if let Some(since) = self.election_since.take() {
+                if let Some(since) = self.election_started_at.take() {
                     let took = now.instant.0.saturating_sub(since.0);
                     raft.elections.record(now.instant, took, 1);
                 }
@@ -198,7 +199,7 @@ impl Observer {
     /// Counts and logs a message that conflicts with this node's state.
     pub fn on_conflict(&mut self, now: Instant, what: &'static str, from: Option<NodeId>) {
         self.metrics.raft.conflicts.add(1);
-        if let Some(suppressed) = self.conflict_lines.admit(now) {
+        if let Some(suppressed) = self.conflict_log_throttle.admit(now) {
             let words = "a message conflicts with the state of this node. See \
                          quorate_conflicts_total in docs/monitoring.md";
             tracing::error!(what, ?from, suppressed, "{words}");
@@ -208,7 +209,7 @@ impl Observer {
     /// Counts and logs a read that found the log damaged.
     pub fn on_read_fault(&mut self, now: Instant, error: &ReadError) {
         self.metrics.raft.read_faults.add(1);
-        if let Some(suppressed) = self.read_fault_lines.admit(now) {
+        if let Some(suppressed) = self.read_error_log_throttle.admit(now) {
             tracing::error!(
                 %error,
                 suppressed,
@@ -232,19 +233,21 @@ impl Observer {
     /// Finishes a full iteration by publishing its metrics and checking for problems. The iteration
     /// started at `now` and had handed off all its responses at `worked`.
     pub fn on_worked(&mut self, now: Instant, worked: Instant, replica: &Replica) {
-        self.on_short_turn(now, worked, replica);
-        self.watch_log_size(replica.log_size());
-        self.disks.watch(worked, replica, self.disk_free);
-        self.uncounted.watch(worked, replica.raft());
+        self.finish_fast_path_iteration(now, worked, replica);
+        self.warn_of_log_quota(replica.log_size());
+        self.disk_problem_reporter
+            .report_if_due(worked, replica, self.disk_free_bytes);
+        self.wiped_voter_reporter
+            .report_if_due(worked, replica.raft());
     }
 
     /// Publishes the metrics of an iteration that only moved records. Unlike [`Self::on_worked`],
     /// does not check for problems.
     #[doc(hidden)]
     #[inline(always)]
-    pub fn on_short_turn(&mut self, now: Instant, worked: Instant, replica: &Replica) {
-        self.count_appends(now, replica.raft());
-        if let Some(slow) = self.trace.on_answered(worked) {
+    pub fn finish_fast_path_iteration(&mut self, now: Instant, worked: Instant, replica: &Replica) {
+        self.publish_append_metrics(now, replica.raft());
+        if let Some(slow) = self.commit_tracker.on_answered(worked) {
             tracing::warn!(
                 end_offset = slow.end.0,
                 total_ms = slow.total_ms,
@@ -254,11 +257,13 @@ impl Observer {
                 "a commit was slow"
             );
         }
-        self.vitals.watch(now, replica);
+        self.health_tracker.sample_progress(now, replica);
         let raft = &self.metrics.raft;
         let core = replica.raft();
-        self.latency
-            .on_progress(now, core.high_watermark(), |id| core.flushed_by(id));
+        self.latency_sampler
+            .on_offsets_advanced(now, core.high_watermark(), |id| {
+                core.voter_flushed_offset(id)
+            });
         raft.turns.add(1);
         raft.high_watermark
             .set(core.high_watermark().map_or(-1, |offset| offset.0));
@@ -269,13 +274,13 @@ impl Observer {
 
     /// Sets the free space on the log's disk, or `None` if it is unknown.
     pub fn know_disk_free(&mut self, bytes: Option<u64>) {
-        self.disk_free = bytes;
+        self.disk_free_bytes = bytes;
     }
 
     /// Logs one warning when the log nears its quota, and another when it reaches it.
-    fn watch_log_size(&mut self, size: LogSize) {
+    fn warn_of_log_quota(&mut self, size: LogSize) {
         let level = size.level();
-        if level > self.quota_level {
+        if level > self.log_quota_level {
             let words = match level {
                 QuotaLevel::UsedUp => {
                     "the log has reached log.max.bytes: while this node leads, it rejects client \
@@ -290,42 +295,43 @@ impl Observer {
             let percent = size.percent();
             tracing::warn!(bytes, max_bytes = size.max, percent, "{words}");
         }
-        self.quota_level = level;
+        self.log_quota_level = level;
     }
 
-    fn count_appends(&mut self, now: Instant, core: &Raft) {
-        let appends = std::mem::take(&mut self.appends);
+    fn publish_append_metrics(&mut self, now: Instant, core: &Raft) {
+        let appends = std::mem::take(&mut self.iteration_appends);
         let raft = &self.metrics.raft;
         if appends.batches > 0 {
             let received = appends.oldest_request_at.unwrap_or(now);
-            self.trace
-                .on_appended(now, appends.end, appends.batches, received);
+            self.commit_tracker
+                .on_appended(now, appends.end_offset, appends.batches, received);
             if core.role() == Role::Leader {
-                self.latency
-                    .on_append(now, received, appends.end, voter_ids(core));
+                self.latency_sampler
+                    .on_append(now, received, appends.end_offset, voter_ids(core));
             }
             raft.appended.record(now, appends.records, 1);
             raft.append_batches.add(appends.batches);
             raft.append_bytes.add(appends.bytes);
             raft.append_records.add(appends.records);
         }
-        if appends.fetched > 0 {
-            self.replication.on_appended(now, appends.end);
-            raft.fetched.record(now, appends.fetched, 1);
-            raft.fetch_records.add(appends.fetched);
+        if appends.fetched_records > 0 {
+            self.replication_tracker
+                .on_appended(now, appends.end_offset);
+            raft.fetched.record(now, appends.fetched_records, 1);
+            raft.fetch_records.add(appends.fetched_records);
         }
     }
 
     /// Publishes the cluster id that the node has adopted from its quorum.
     #[doc(hidden)]
     pub fn on_cluster_id(&self, id: &str) {
-        self.respondent.set_cluster_id(id);
+        self.status_responder.set_cluster_id(id);
     }
 
     #[cfg(feature = "released")]
     pub(crate) fn replace_problems(&mut self, problems: Problems) {
-        self.uncounted = UncountedVoters::new(problems.clone());
-        self.disks = DiskProblems::new(problems.clone());
+        self.wiped_voter_reporter = WipedVoterReporter::new(problems.clone());
+        self.disk_problem_reporter = DiskProblemReporter::new(problems.clone());
         self.problems = problems;
     }
 
@@ -345,12 +351,12 @@ impl Observer {
     /// Returns whether this iteration should update the gauges. That is always the case shortly
     /// after a status request, and otherwise every 20 ms.
     pub fn wants_gauges(&mut self, now: Instant) -> bool {
-        if self.respondent.is_asked() {
-            self.read_until = now.plus_ms(2 * STATUS_CACHE_MS);
+        if self.status_responder.is_asked() {
+            self.keep_gauges_fresh_until = now.plus_ms(2 * STATUS_CACHE_TTL_MS);
         }
-        let is_due = now < self.read_until || now >= self.gauges_at;
+        let is_due = now < self.keep_gauges_fresh_until || now >= self.next_gauge_update_at;
         if is_due {
-            self.gauges_at = now.plus_ms(STATUS_CACHE_MS);
+            self.next_gauge_update_at = now.plus_ms(STATUS_CACHE_TTL_MS);
         }
         is_due
     }
@@ -359,25 +365,28 @@ impl Observer {
     /// call.
     #[doc(hidden)]
     #[must_use]
-    pub fn wants_leader_view(&self) -> bool {
-        self.respondent.wants_leader_view()
+    pub fn take_leader_view_request(&self) -> bool {
+        self.status_responder.take_leader_view_request()
     }
 
     /// Stores the leader's DescribeQuorum response for the status page.
     #[doc(hidden)]
-    pub fn on_leader_view(&mut self, now: Instant, response: Option<ApiResponse>) {
+    pub fn on_leader_quorum_view(&mut self, now: Instant, response: Option<ApiResponse>) {
         if let Some(ApiResponse::DescribeQuorum(response)) = response
-            && let Some(view) = response.leaders_view()
+            && let Some(view) = response.partition_with_leader()
         {
-            self.leader_view = Some((now, Arc::new(view.clone())));
+            self.leader_quorum_view = Some((now, Arc::new(view.clone())));
         }
     }
 
     /// Sets the address of this node's status page, to which other nodes link while it leads.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_page(self, page: Option<StatusPage>) -> Self {
-        Self { page, ..self }
+    pub fn with_status_page(self, status_page: Option<StatusPage>) -> Self {
+        Self {
+            status_page,
+            ..self
+        }
     }
 
     /// Sets the value of `log.unflushed.max.bytes`, which the metrics report.
@@ -398,13 +407,13 @@ impl Observer {
         round_trip_us: impl Fn(NodeId) -> Option<u64>,
     ) -> Option<LatencyReport> {
         (raft.role() == Role::Leader).then(|| LatencyReport {
-            commit_latency: self.latency.explain(
+            commit_latency: self.latency_sampler.commit_latency_breakdown(
                 now,
                 raft.node_id(),
                 voter_ids(raft),
                 round_trip_us,
             ),
-            leader_page: self.page.clone(),
+            leader_page: self.status_page.clone(),
         })
     }
 
@@ -417,7 +426,7 @@ impl Observer {
         is_stopping: bool,
         round_trip_us: impl Fn(NodeId) -> Option<u64>,
     ) {
-        if !self.respondent.is_asked() {
+        if !self.status_responder.is_asked() {
             return;
         }
         let raft = replica.raft();
@@ -447,33 +456,33 @@ impl Observer {
             lag: following.and_then(|leader| leader.lag),
             hears_leader,
             is_pipelining: following.is_some_and(|leader| leader.is_pipelining),
-            caught_up_at: self.vitals.caught_up_at,
+            caught_up_at: self.health_tracker.caught_up_at,
             has_majority: raft.leads_for_sure(now.instant),
-            disk_stalled_since: self.vitals.unflushed_since,
+            disk_stalled_since: self.health_tracker.unflushed_since,
             is_stopping,
-            voters: raft.located_voters(),
+            voters: raft.voters_with_current_addresses(),
             targets: targets.map(|key| key.id).collect(),
             quorum: raft.describe(now.instant),
-            changed: self.changed,
+            changed: self.last_transition,
         };
-        let failures = replica.snapshot_failures().clone();
-        let groups = replica.group_report();
+        let snapshot_failures = replica.snapshot_failures().clone();
+        let consumer_groups = replica.consumer_group_report();
         let latency = self.latency_report(now.instant, raft, round_trip_us);
-        self.respondent.respond_with(
+        self.status_responder.send_status_with_details(
             status,
-            Details {
-                keys: replica.key_report(),
-                machine: replica.machine_report(),
+            StatusDetails {
+                key_index: replica.key_index_stats(),
+                state_machine: replica.state_machine_report(),
                 is_storing_history_id: raft.is_storing_history_id(),
-                uncounted_voters: raft.uncounted_voters(now.instant).count(),
-                is_majority_full: raft.is_majority_full(),
-                election_wait: replica.election_wait(now.instant),
-                lost_majority: replica.lost_majority(now.instant, &self.problems),
+                voters_with_wrong_directory: raft.voters_with_wrong_directory(now.instant).count(),
+                is_majority_disk_full: raft.is_majority_out_of_disk_space(),
+                election_wait_reason: replica.election_blocked_reason(now.instant),
+                lost_majority: replica.diagnose_lost_majority(now.instant, &self.problems),
                 unflushed_bytes_max: self.unflushed_bytes_max,
-                failures,
-                groups,
+                snapshot_failures,
+                consumer_groups,
                 latency,
-                leader_view: self.leader_view.clone(),
+                leader_quorum_view: self.leader_quorum_view.clone(),
             },
         );
     }
@@ -484,7 +493,7 @@ fn voter_ids(raft: &Raft) -> impl Iterator<Item = NodeId> + Clone {
 }
 
 /// Returns the index of `role` in `metrics::ROLES`.
-fn index_of(role: Role) -> usize {
+fn role_index(role: Role) -> usize {
     match role {
         Role::Unattached => 0,
         Role::Prospective => 1,

@@ -177,7 +177,7 @@ impl Following {
     #[doc(hidden)]
     #[must_use]
     #[inline]
-    pub fn has_committed(&self, log_end: Offset) -> bool {
+    pub fn has_all_committed_records(&self, log_end: Offset) -> bool {
         self.leader_high_watermark.is_some_and(|end| end <= log_end)
     }
 }

@@ -15,23 +15,29 @@ impl Raft {
             && replica.id == self.config.local.id
             && replica != self.config.local
         {
-            leader.duplicate.insert(Progress::new(replica)).last_fetch = Some(now);
+            leader
+                .duplicate_replica
+                .insert(Progress::new(replica))
+                .last_fetch = Some(now);
         }
     }
 
     /// Records the start id of a fetching process, which identifies its current run. If an observer
     /// alternates between two start ids, two copies of its data directory are running, and the
     /// duplicate is recorded.
-    pub(crate) fn record_start_id(&mut self, now: Instant, sender: &Introduction) {
+    pub(crate) fn record_process_start_id(&mut self, now: Instant, sender: &Introduction) {
         if let State::Leader(leader) = &mut self.state
-            && let Some(progress) = leader.progress_of(sender.replica)
-            && progress.start != sender.start
+            && let Some(progress) = leader.replica_progress_mut(sender.replica)
+            && progress.process_start_id != sender.start
         {
-            let is_back = progress.previous_start_id == sender.start;
-            (progress.previous_start_id, progress.start) = (progress.start, sender.start);
+            let is_back = progress.previous_process_start_id == sender.start;
+            (
+                progress.previous_process_start_id,
+                progress.process_start_id,
+            ) = (progress.process_start_id, sender.start);
             if is_back && leader.observers.get(sender.replica).is_some() {
                 leader
-                    .duplicate
+                    .duplicate_replica
                     .insert(Progress::new(sender.replica))
                     .last_fetch = Some(now);
             }
@@ -41,18 +47,18 @@ impl Raft {
     /// Returns the voters that are running with a different data directory than the voter set
     /// names. A leader reports all such voters, and a follower reports only itself.
     #[doc(hidden)]
-    pub fn uncounted_voters(&self, now: Instant) -> impl Iterator<Item = NodeId> {
+    pub fn voters_with_wrong_directory(&self, now: Instant) -> impl Iterator<Item = NodeId> {
         let is_live = move |one: &Progress| one.is_live(now, self.config.fetch_timeout_ms);
         let is_replaced = move |id: &NodeId| match &self.state {
             State::Leader(leader) => {
-                let mut observers = leader.observers.active(now);
+                let mut observers = leader.observers.iter_active(now);
                 leader.voters.get(id).is_some_and(|voter| !is_live(voter))
                     && observers.any(|one| one.key.id == *id && is_live(one))
             }
             // A lagging log may lack the record that made this directory a voter.
             State::Follower(_) => {
-                let is_current =
-                    (self.following()).is_some_and(|own| own.has_committed(self.log.end()));
+                let is_current = (self.following())
+                    .is_some_and(|own| own.has_all_committed_records(self.log.end()));
                 *id == self.local_id() && !self.is_voter() && is_current
             }
             _ => false,
@@ -64,10 +70,10 @@ impl Raft {
     /// Returns the offset up to which voter `id` has flushed. Only a leader knows this.
     #[doc(hidden)]
     #[must_use]
-    pub fn flushed_by(&self, id: NodeId) -> Option<crate::Offset> {
+    pub fn voter_flushed_offset(&self, id: NodeId) -> Option<crate::Offset> {
         match &self.state {
-            State::Leader(_) if id == self.local_id() => Some(self.log.flushed()),
-            State::Leader(leader) => leader.voters.get(&id)?.end,
+            State::Leader(_) if id == self.local_id() => Some(self.log.flushed_offset()),
+            State::Leader(leader) => leader.voters.get(&id)?.flushed_end_offset,
             _ => None,
         }
     }
@@ -89,27 +95,30 @@ impl Raft {
         };
         let describe_voter = |id: NodeId| leader.voters.get(&id).map_or(own, describe_replica);
         let voters = self.voters().voters().iter();
-        let duplicate = leader.duplicate.iter().filter(|one| !one.is_expired(now));
-        let observers = leader.observers.active(now).chain(duplicate);
+        let duplicate = leader
+            .duplicate_replica
+            .iter()
+            .filter(|one| !one.is_expired(now));
+        let observers = leader.observers.iter_active(now).chain(duplicate);
         Some(QuorumDescription {
             leader_id: self.local_id(),
             leader_epoch: self.epoch(),
             high_watermark: leader.high_watermark,
             voters: voters.map(|voter| describe_voter(voter.key.id)).collect(),
             observers: observers.map(describe_replica).collect(),
-            targets: self.describe_targets(now),
+            targets: self.describe_target_voters(now),
         })
     }
 
     pub(crate) fn assert_invariants(&self) {
         self.log.check_invariants();
-        let election = self.election();
+        let election = self.election_state();
         assert!(
             self.log.last_epoch() <= election.epoch,
             "log beyond {election:?}"
         );
         assert!(election.epoch < EPOCH_LIMIT, "{election:?}");
-        if let Some(committed) = self.committed {
+        if let Some(committed) = self.committed_offset {
             assert!(committed <= self.log.end(), "{committed} committed");
         }
         assert!(
@@ -118,11 +127,11 @@ impl Raft {
         );
         self.assert_state_invariants();
         self.check_bootstrap_invariants();
-        self.eligibility.check_invariants();
+        self.leader_eligibility.check_invariants();
     }
 
     fn assert_state_invariants(&self) {
-        let election = self.election();
+        let election = self.election_state();
         let is_self = election.leader_id == Some(self.local_id());
         let role = self.role();
         match &self.state {
@@ -144,16 +153,19 @@ impl Raft {
                 assert!(
                     leader
                         .high_watermark
-                        .is_none_or(|hw| hw > leader.epoch_start)
+                        .is_none_or(|hw| hw > leader.epoch_start_offset)
                 );
                 assert!(
-                    leader.high_watermark <= self.committed,
+                    leader.high_watermark <= self.committed_offset,
                     "a commit without an output"
                 );
                 assert!(
                     !leader.has_appended_leader_change || self.log.last_epoch() == election.epoch
                 );
-                assert!(leader.has_appended_leader_change || self.log.end() == leader.epoch_start);
+                assert!(
+                    leader.has_appended_leader_change
+                        || self.log.end() == leader.epoch_start_offset
+                );
             }
         }
         let may_be_observer = matches!(role, Role::Unattached | Role::Follower);
@@ -164,7 +176,7 @@ impl Raft {
 fn describe_replica(progress: &Progress) -> ReplicaDescription {
     ReplicaDescription {
         replica: progress.key,
-        log_end_offset: progress.end,
+        log_end_offset: progress.flushed_end_offset,
         last_fetch: progress.last_fetch,
         last_caught_up: progress.last_caught_up,
         trouble: progress.disk_problems,

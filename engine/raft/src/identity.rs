@@ -44,7 +44,7 @@ pub(crate) mod outgrown;
 pub(crate) mod stamp;
 
 use crate::error_code::ErrorCode;
-use crate::identity::stamp::Stamp;
+use crate::identity::stamp::SenderMetadata;
 use crate::message::Request;
 use crate::output::{Outputs, RequestToken};
 use crate::raft::Raft;
@@ -53,16 +53,16 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// The time within which a live process is expected to reconnect after its connection closes.
-const RECONNECT_MS: u64 = 100;
+const RECONNECT_GRACE_MS: u64 = 100;
 
 /// The maximum number of refused processes that are remembered.
-const REFUSED_MAX: usize = 16;
+const REFUSED_PEERS_MAX: usize = 16;
 
 /// The value in the top 16 bits of a start id which signals that the next 24 bits identify the
 /// disk.
 ///
 /// A start id identifies one run of a process, and changes with each restart.
-const DISK_ID_FLAG: u64 = 0x5164;
+const HAS_DISK_ID_MARKER: u64 = 0x5164;
 
 /// Builds a start id, which identifies one run of a process.
 ///
@@ -70,22 +70,22 @@ const DISK_ID_FLAG: u64 = 0x5164;
 /// store and forward the id as an opaque number.
 #[doc(hidden)]
 #[must_use]
-pub fn start_id(disk: u32, random: u64) -> u64 {
+pub fn new_process_start_id(disk: u32, random: u64) -> u64 {
     const LOW: u64 = 0xff_ffff;
-    DISK_ID_FLAG << 48 | (u64::from(disk) & LOW) << 24 | random & LOW
+    HAS_DISK_ID_MARKER << 48 | (u64::from(disk) & LOW) << 24 | random & LOW
 }
 
 /// Returns whether a start id contains a disk identifier. Older releases use fully random ids.
 ///
 /// A start id identifies one run of a process, and changes with each restart.
 pub(crate) fn contains_disk_id(start: u64) -> bool {
-    start >> 48 == DISK_ID_FLAG
+    start >> 48 == HAS_DISK_ID_MARKER
 }
 
 /// Returns whether two start ids are known to come from different disks.
 ///
 /// A start id identifies one run of a process, and changes with each restart.
-pub(crate) fn are_on_other_disks(one: u64, other: u64) -> bool {
+pub(crate) fn are_on_different_disks(one: u64, other: u64) -> bool {
     contains_disk_id(one) && contains_disk_id(other) && one >> 24 != other >> 24
 }
 
@@ -159,7 +159,7 @@ pub struct RefusedPeer {
 
 impl RefusalReason {
     /// Returns a description for log messages.
-    pub(crate) fn text(self) -> &'static str {
+    pub(crate) fn description(self) -> &'static str {
         match self {
             Self::OtherDirectory => "a process whose voter id belongs to another data directory",
             Self::CopiedDirectory => "a process with a copy of a voter's data directory",
@@ -168,7 +168,7 @@ impl RefusalReason {
         }
     }
 
-    pub(crate) fn error(self) -> ErrorCode {
+    pub(crate) fn error_code(self) -> ErrorCode {
         match self {
             Self::OtherVoters => ErrorCode::INCONSISTENT_VOTER_SET,
             _ => ErrorCode::INVALID_VOTER_KEY,
@@ -179,38 +179,38 @@ impl RefusalReason {
 /// The process that currently acts as a given voter, with information on its liveness.
 #[derive(Clone, Debug)]
 pub(crate) struct VoterProcessEntry {
-    pub(crate) holder: Holder,
-    pub(crate) seen_at: Instant,
+    pub(crate) process: Holder,
+    pub(crate) last_seen_at: Instant,
     /// The time at which the process's connection closed, unless it has been seen since.
     pub(crate) disconnected_at: Option<Instant>,
     pub(crate) endpoint: Option<Endpoint>,
     /// The last time at which a process with a different directory tried to use the voter id.
-    pub(crate) claimed_at: Option<Instant>,
-    /// The value of `Identities::version` when this voter id became vacant, meaning that no process
-    /// may act as the voter until its directory is replaced.
-    pub(crate) vacant_since: u64,
+    pub(crate) replacement_requested_at: Option<Instant>,
+    /// The value of `VoterProcessTable::version` when this voter id became vacant, meaning that no
+    /// process may act as the voter until its directory is replaced.
+    pub(crate) vacant_since_version: u64,
 }
 
 impl VoterProcessEntry {
-    fn new(holder: Holder, now: Instant) -> Self {
+    fn new(process: Holder, now: Instant) -> Self {
         Self {
-            holder,
-            seen_at: now,
+            process,
+            last_seen_at: now,
             disconnected_at: None,
             endpoint: None,
-            claimed_at: None,
-            vacant_since: 0,
+            replacement_requested_at: None,
+            vacant_since_version: 0,
         }
     }
 
-    pub(crate) fn is_vacant(&self) -> bool {
-        !self.holder.directory_id.is_defined()
+    pub(crate) fn has_no_accepted_process(&self) -> bool {
+        !self.process.directory_id.is_defined()
     }
 }
 
 /// This replica's record of which process acts as each voter.
 #[derive(Debug)]
-pub(crate) struct Identities {
+pub(crate) struct VoterProcessTable {
     /// Whether this node has lost its stored table of which process acts as each voter. This is
     /// assumed if the table was empty at startup, although the node has been part of a quorum (its
     /// log has a history id).
@@ -221,40 +221,40 @@ pub(crate) struct Identities {
     /// The version of `voter_processes`, the table of which process acts as each voter. Each change
     /// that must be persisted increments it.
     pub(crate) version: u64,
-    pub(crate) stored: u64,
+    pub(crate) stored_version: u64,
     /// The process that responds at each peer's address, and whether its voter list differs from
     /// the local one.
-    pub(crate) responding: BTreeMap<NodeId, (Introduction, bool)>,
+    pub(crate) processes_at_peer_addresses: BTreeMap<NodeId, (Introduction, bool)>,
     /// The epoch of this replica's last vote, and the start id of the process that received it.
     ///
     /// A start id identifies one run of a process, and changes with each restart.
-    pub(crate) voted: Option<(Epoch, u64)>,
+    pub(crate) last_vote_recipient: Option<(Epoch, u64)>,
     /// The time of the last contact with a leader. Such contact implicitly confirms that the local
     /// table of which process acts as each voter is up to date.
-    pub(crate) confirmed_at: Option<Instant>,
+    pub(crate) confirmed_by_leader_at: Option<Instant>,
     /// The time at which this replica last became leader.
-    pub(crate) leads_since: Instant,
+    pub(crate) became_leader_at: Instant,
     /// The time of the latest accepted request. It serves as an estimate of the current time when a
     /// voter's connection is reported closed, because that report has no timestamp.
-    pub(crate) latest: Instant,
-    pub(crate) refused: Vec<RefusedPeer>,
+    pub(crate) last_request_at: Instant,
+    pub(crate) refused_peers: Vec<RefusedPeer>,
     /// The processes that are, or may be, clones of other voters.
     pub(crate) suspected_clones: Vec<clones::SuspectedClone>,
     /// Whether the leader has refused this process as a clone.
-    pub(crate) is_clone: bool,
+    pub(crate) is_local_process_clone: bool,
     /// The latest epoch in which this replica is known to have led, or followed a leader.
     pub(crate) leader_epoch: Epoch,
 }
 
-impl Identities {
-    pub(crate) fn change(
+impl VoterProcessTable {
+    pub(crate) fn set_voter_process(
         &mut self,
         id: NodeId,
         now: Instant,
         directory_id: DirectoryId,
         start: u64,
     ) {
-        self.clear_suspect(ReplicaKey { id, directory_id }, start);
+        self.clear_suspected_clone(ReplicaKey { id, directory_id }, start);
         let held = self.voter_processes.entry(id);
         let holder = Holder {
             id,
@@ -262,34 +262,41 @@ impl Identities {
             start,
         };
         let held = held.or_insert_with(|| VoterProcessEntry::new(holder, now));
-        held.holder = holder;
-        held.seen_at = now;
+        held.process = holder;
+        held.last_seen_at = now;
         held.disconnected_at = None;
         self.version += 1;
-        if held.is_vacant() {
-            held.vacant_since = self.version;
+        if held.has_no_accepted_process() {
+            held.vacant_since_version = self.version;
         }
     }
 
-    pub(crate) fn on_seen(&mut self, id: NodeId, now: Instant, endpoint: Option<&Endpoint>) {
+    pub(crate) fn mark_voter_seen(
+        &mut self,
+        id: NodeId,
+        now: Instant,
+        endpoint: Option<&Endpoint>,
+    ) {
         if let Some(held) = self.voter_processes.get_mut(&id) {
-            held.seen_at = now;
+            held.last_seen_at = now;
             held.disconnected_at = None;
             if let Some(endpoint) = endpoint {
-                endpoint.store_in(&mut held.endpoint);
+                endpoint.clone_into_option(&mut held.endpoint);
             }
         }
     }
 
     /// Returns whether the process that acts as voter `id` is presumed to be alive.
-    pub(crate) fn is_alive(&self, id: NodeId, now: Instant, fetch_timeout_ms: u64) -> bool {
+    pub(crate) fn is_voter_alive(&self, id: NodeId, now: Instant, fetch_timeout_ms: u64) -> bool {
         let Some(held) = self.voter_processes.get(&id) else {
             return false;
         };
         let is_recent = |at: Instant| now.ms_since(at) < fetch_timeout_ms;
         match held.disconnected_at {
-            Some(left_at) => now.ms_since(left_at) < RECONNECT_MS,
-            None => is_recent(held.seen_at) || self.confirmed_at.is_some_and(is_recent),
+            Some(left_at) => now.ms_since(left_at) < RECONNECT_GRACE_MS,
+            None => {
+                is_recent(held.last_seen_at) || self.confirmed_by_leader_at.is_some_and(is_recent)
+            }
         }
     }
 
@@ -297,7 +304,7 @@ impl Identities {
     ///
     /// A process that seems to run on a copy of a voter's data directory is reported only after a
     /// fetch timeout, because a restarted voter can briefly look the same.
-    pub(crate) fn refuse(
+    pub(crate) fn record_refusal(
         &mut self,
         now: Instant,
         reason: RefusalReason,
@@ -308,7 +315,7 @@ impl Identities {
         let held = self.voter_processes.get(&replica.id);
         let is_own = replica.id == self.own_identity.replica.id;
         let holder = match held {
-            Some(held) => held.holder.directory_id,
+            Some(held) => held.process.directory_id,
             None if is_own => self.own_identity.replica.directory_id,
             None => DirectoryId::UNDEFINED,
         };
@@ -320,13 +327,13 @@ impl Identities {
         let is_known = |peer: &RefusedPeer| {
             (peer.replica, peer.start, peer.reason) == (replica, start, reason)
         };
-        let known = self.refused.iter().position(is_known);
-        let known = known.map(|index| self.refused.remove(index));
+        let known = self.refused_peers.iter().position(is_known);
+        let known = known.map(|index| self.refused_peers.remove(index));
         let since = known.map_or(now, |known| known.since);
-        if self.refused.len() >= REFUSED_MAX {
-            self.refused.remove(0);
+        if self.refused_peers.len() >= REFUSED_PEERS_MAX {
+            self.refused_peers.remove(0);
         }
-        self.refused.push(RefusedPeer {
+        self.refused_peers.push(RefusedPeer {
             reason,
             replica,
             start,
@@ -342,7 +349,7 @@ impl Identities {
 
     /// Removes a process from the list of refused peers.
     pub(crate) fn clear_refusal(&mut self, replica: ReplicaKey, start: u64) {
-        self.refused
+        self.refused_peers
             .retain(|refused| (refused.replica, refused.start) != (replica, start));
     }
 }
@@ -360,7 +367,7 @@ impl Raft {
         };
         let voter_processes = holders.iter().filter(is_other).map(|holder| {
             let voter_processes = VoterProcessEntry {
-                vacant_since: 1,
+                vacant_since_version: 1,
                 ..VoterProcessEntry::new(*holder, now)
             };
             (holder.id, voter_processes)
@@ -369,20 +376,20 @@ impl Raft {
         let is_former =
             |one: &Holder| one.id != own.replica.id && !voter_processes.contains_key(&one.id);
         let has_former_voters = holders.iter().any(is_former);
-        self.identities = Some(Identities {
-            has_lost_voter_table: holders.is_empty() && self.history().id != 0,
+        self.voter_process_table = Some(VoterProcessTable {
+            has_lost_voter_table: holders.is_empty() && self.history_id().id != 0,
             voter_processes,
             own_identity: own,
             version: 1 + u64::from(has_former_voters),
-            stored: 1,
-            responding: BTreeMap::new(),
-            voted: None,
-            confirmed_at: None,
-            leads_since: now,
-            latest: now,
-            refused: Vec::new(),
+            stored_version: 1,
+            processes_at_peer_addresses: BTreeMap::new(),
+            last_vote_recipient: None,
+            confirmed_by_leader_at: None,
+            became_leader_at: now,
+            last_request_at: now,
+            refused_peers: Vec::new(),
             suspected_clones: Vec::new(),
-            is_clone: false,
+            is_local_process_clone: false,
             leader_epoch: self
                 .leader_id()
                 .map_or(self.log.last_epoch(), |_| self.epoch()),
@@ -394,7 +401,7 @@ impl Raft {
     /// Returns the identity of the local process, if [`Raft::identify`] was called.
     #[must_use]
     pub fn introduction(&self) -> Option<&Introduction> {
-        self.identities
+        self.voter_process_table
             .as_ref()
             .map(|identities| &identities.own_identity)
     }
@@ -407,12 +414,12 @@ impl Raft {
         token: RequestToken,
         sender: Option<&Introduction>,
         request: &Request,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
         if let Some((reason, replica)) = self.refusal_reason(now, sender, request, stamp) {
             self.refuse_process(now, reason, replica, sender, out);
-            let mut error = reason.error();
+            let mut error = reason.error_code();
             if let Some(sender) = sender.filter(|_| reason == RefusalReason::CopiedDirectory) {
                 self.probe_if_possible_clone(now, sender);
                 if self.must_stop_clone(sender) {
@@ -420,21 +427,21 @@ impl Raft {
                 }
             }
             self.refuse_with_error(token, request, error, out);
-            self.settle(now, out);
+            self.run_after_input(now, out);
             return;
         }
-        if let Some(identities) = &mut self.identities {
-            identities.latest = now;
+        if let Some(identities) = &mut self.voter_process_table {
+            identities.last_request_at = now;
         }
         if let Some(sender) = sender {
-            self.note_address(now, sender);
+            self.on_address_advertised(now, sender);
         }
         self.dispatch_request(now, token, request, sender, stamp, out);
         if let (Some(sender), Request::Fetch(fetch)) = (sender, request)
             && sender.replica == fetch.replica
-            && self.check_fetch(fetch).is_none()
+            && self.validate_fetch_request(fetch).is_none()
         {
-            self.on_fetched_by(now, sender, out);
+            self.record_fetcher_identity(now, sender, out);
         }
     }
 
@@ -444,30 +451,36 @@ impl Raft {
         let has_other_voters = self.has_conflicting_voters(introduction);
         // Until this replica has records, the processes at these addresses may belong to an earlier
         // quorum.
-        if !has_other_voters && !self.must_listen_for_quorum() {
-            self.check_voter(now, peer, introduction, false, None);
+        if !has_other_voters && !self.must_wait_before_bootstrap() {
+            self.check_responding_voter(now, peer, introduction, false, None);
         }
-        self.on_probe_identity(peer, introduction);
-        if let Some(identities) = &mut self.identities {
-            let known = identities.responding.get(&peer);
+        self.record_probed_process_identity(peer, introduction);
+        if let Some(identities) = &mut self.voter_process_table {
+            let known = identities.processes_at_peer_addresses.get(&peer);
             if known.is_none_or(|(known, _)| known != introduction) {
                 let responding = (introduction.clone(), has_other_voters);
-                identities.responding.insert(peer, responding);
+                identities
+                    .processes_at_peer_addresses
+                    .insert(peer, responding);
             }
         }
     }
 
     /// Returns the identity of the process at the address of `peer`, if it sent one.
     pub(crate) fn process_at_address(&self, peer: NodeId) -> Option<&Introduction> {
-        let responding = self.identities.as_ref()?.responding.get(&peer);
+        let responding = self
+            .voter_process_table
+            .as_ref()?
+            .processes_at_peer_addresses
+            .get(&peer);
         responding.map(|(process, _)| process)
     }
 
     /// Reports that `sender` closed its connection to this replica.
     pub fn on_sender_left(&mut self, now: Instant, sender: &Introduction) {
-        if let Some(identities) = &mut self.identities
+        if let Some(identities) = &mut self.voter_process_table
             && let Some(held) = identities.voter_processes.get_mut(&sender.replica.id)
-            && held.holder.start == sender.start
+            && held.process.start == sender.start
         {
             held.disconnected_at = Some(now);
         }
@@ -487,7 +500,7 @@ impl Raft {
     /// Whenever the version increases, persist the table and then call [`Raft::on_holders_stored`].
     #[must_use]
     pub fn holders_version(&self) -> u64 {
-        self.identities
+        self.voter_process_table
             .as_ref()
             .map_or(0, |identities| identities.version)
     }
@@ -496,17 +509,17 @@ impl Raft {
     /// as each voter.
     #[doc(hidden)]
     #[must_use]
-    pub fn stored_holders_version(&self) -> u64 {
-        let identities = self.identities.as_ref();
-        identities.map_or(0, |identities| identities.stored)
+    pub fn stored_voter_table_version(&self) -> u64 {
+        let identities = self.voter_process_table.as_ref();
+        identities.map_or(0, |identities| identities.stored_version)
     }
 
     /// Returns the processes that are known to act as the other voters.
     #[must_use]
     pub fn holders(&self) -> Vec<Holder> {
-        let identities = self.identities.iter();
+        let identities = self.voter_process_table.iter();
         let held = identities.flat_map(|identities| identities.voter_processes.values());
-        held.map(|held| held.holder).collect()
+        held.map(|held| held.process).collect()
     }
 
     /// Clears the table of which process acts as each voter, if the voter set in the log does not
@@ -516,7 +529,7 @@ impl Raft {
     /// table would make it refuse a legitimate peer.
     pub(crate) fn clear_voter_table_if_observer(&mut self) {
         let is_observer = self.has_voters_in_log() && !self.is_voter();
-        if let Some(identities) = self.identities.as_mut().filter(|_| is_observer)
+        if let Some(identities) = self.voter_process_table.as_mut().filter(|_| is_observer)
             && !identities.voter_processes.is_empty()
         {
             identities.voter_processes.clear();
@@ -527,20 +540,21 @@ impl Raft {
     /// Reports that the given version of [`Raft::holders`], the table of which process acts as each
     /// voter, is durable.
     pub fn on_holders_stored(&mut self, version: u64) {
-        if let Some(identities) = &mut self.identities {
-            identities.stored = identities.stored.max(version);
+        if let Some(identities) = &mut self.voter_process_table {
+            identities.stored_version = identities.stored_version.max(version);
         }
     }
 
     /// Returns the refused processes, with the most recent last. A suspected copy of a data
     /// directory is included only once it has been refused for a fetch timeout, or is proven.
     pub fn refused_peers(&self) -> impl Iterator<Item = &RefusedPeer> {
-        let refused = self.identities.iter();
-        let refused = refused.flat_map(|identities| &identities.refused);
+        let refused = self.voter_process_table.iter();
+        let refused = refused.flat_map(|identities| &identities.refused_peers);
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         refused.filter(move |peer| {
-            let identities = self.identities.as_ref();
-            let proven_at = identities.and_then(|all| all.clone_since(peer.replica, peer.start));
+            let identities = self.voter_process_table.as_ref();
+            let proven_at =
+                identities.and_then(|all| all.clone_proven_at(peer.replica, peer.start));
             peer.reason != RefusalReason::CopiedDirectory
                 || proven_at.is_some_and(|at| at <= peer.at)
                 || peer.at.ms_since(peer.since) >= fetch_timeout_ms
@@ -548,14 +562,14 @@ impl Raft {
     }
 }
 
-impl Identities {
+impl VoterProcessTable {
     /// Returns whether a process with a different directory recently tried to replace voter `id`.
-    pub(crate) fn is_claimed(&self, id: NodeId, now: Instant) -> bool {
+    pub(crate) fn is_replacement_requested(&self, id: NodeId, now: Instant) -> bool {
         const RECENT_MS: u64 = 5_000;
         let claimed_at = self
             .voter_processes
             .get(&id)
-            .and_then(|held| held.claimed_at);
+            .and_then(|held| held.replacement_requested_at);
         claimed_at.is_some_and(|at| now.ms_since(at) < RECENT_MS)
     }
 }

@@ -60,16 +60,22 @@ mod types;
 pub use config::*;
 pub use election::epoch_bound::EPOCH_LEAP_MAX;
 pub use error_code::*;
-pub use identity::bootstrap::{Awaited, Founding};
-pub use identity::gap::Gap;
-pub use identity::gap_clock::{ms_until_after, start_by_clock, start_of_epoch};
-pub use identity::history::{FIRST_LEADER_END, HistoryId, HistoryWrite, StoredHistory};
-pub use identity::name::{Names, hash_of_name};
-pub use identity::outgrown::OUTGROWN;
-pub use identity::stamp::{FirstBatch, Landmarks, Mismatch, Rejected, Stamp};
+pub use identity::bootstrap::{BootstrapBlocker, BootstrapPolicy};
+pub use identity::gap::RestoreGapState;
+pub use identity::gap_clock::{
+    ms_until_clock_passes_epoch, restore_position_from_clock, restore_position_from_epoch,
+};
+pub use identity::history::{BOOTSTRAP_RECORDS_END_MAX, HistoryId, HistoryWrite, StoredHistory};
+pub use identity::name::{QuorumNameHashes, hash_quorum_name};
+pub use identity::outgrown::STALE_SOLE_VOTER_MESSAGE;
+pub use identity::stamp::{
+    FirstBatchFingerprint, LogLineage, PeerRejectionReason, RejectedPeer, SenderMetadata,
+};
 pub use identity::*;
-pub use membership::discovery::is_probe;
-pub use membership::formats::{ACCESS_IN_LOG, CONDITIONS_IN_LOG, LOG_VERSION_MAX};
+pub use membership::discovery::is_probe_peer_id;
+pub use membership::formats::{
+    LOG_VERSION_ACCESS_CONTROL, LOG_VERSION_CONDITIONAL_APPENDS, LOG_VERSION_MAX,
+};
 pub use membership::voters::{Reassignment, VotersRecord};
 pub use membership::{VoterChange, VoterChangeError};
 pub use message::*;
@@ -79,7 +85,7 @@ pub use output::*;
 pub use raft::Raft;
 pub use replication::arrival::RESPONSE_RATE_MIN;
 #[doc(hidden)]
-pub use replication::confirm::Round;
+pub use replication::confirm::ConfirmationRound;
 pub use replication::pacer::Pacer;
 pub use replication::pipeline::FETCH_PIPELINE_DEPTH_MAX;
 pub use replication::snapshot::{ANY_EPOCH, StoredSnapshot};

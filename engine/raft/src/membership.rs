@@ -32,7 +32,7 @@ use crate::output::{Output, Outputs};
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::roles::leader::Leader;
-use crate::transfer::Cause;
+use crate::transfer::TransferCause;
 use crate::types::{Endpoint, Instant, NodeId, Offset, ReplicaKey, Voter, VoterSet};
 use alloc::vec::Vec;
 
@@ -117,7 +117,7 @@ impl Raft {
         change: &VoterChange,
         out: &mut Outputs,
     ) -> Result<Offset, VoterChangeError> {
-        let record = self.changeable_voters()?;
+        let record = self.voters_record_for_change()?;
         let is_update = matches!(change, VoterChange::Update(_));
         let may_mix = self.is_mutant(Mutant::ChangeDuringReassignment);
         if record.reassignment.is_some() && !is_update && !may_mix {
@@ -131,28 +131,28 @@ impl Raft {
                 if current.get(voter.key.id).is_some() {
                     return Err(VoterChangeError::AlreadyVoter);
                 }
-                if self.is_too_old(voter.key) {
+                if self.is_release_too_old_to_vote(voter.key) {
                     return Err(VoterChangeError::Unsupported([voter.key.id].to_vec()));
                 }
                 if !self.has_caught_up(now, voter.key) {
                     return Err(VoterChangeError::NotCaughtUp);
                 }
-                with(current, voter.clone())
+                with_voter(current, voter.clone())
             }
             VoterChange::Remove(key) => {
-                if !has(current, *key) {
+                if !contains_voter(current, *key) {
                     return Err(VoterChangeError::NotVoter);
                 }
                 if current.len() == 1 {
                     return Err(VoterChangeError::InvalidVoters);
                 }
-                without(current, *key)
+                without_voter(current, *key)
             }
             VoterChange::Update(voter) => {
-                if !has(current, voter.key) {
+                if !contains_voter(current, voter.key) {
                     return Err(VoterChangeError::NotVoter);
                 }
-                with(&without(current, voter.key), voter.clone())
+                with_voter(&without_voter(current, voter.key), voter.clone())
             }
         };
         if let VoterChange::Add(voter) | VoterChange::Update(voter) = change
@@ -165,13 +165,17 @@ impl Raft {
         }
         // A new address changes no majority.
         if !is_update {
-            self.check_change(now, RequiredResponses::of_change(self.voters(), &next), out)?;
+            self.poll_liveness_check(
+                now,
+                RequiredResponses::for_voter_change(self.voters(), &next),
+                out,
+            )?;
         }
         if !next.contains(self.config.local) && !self.is_mutant(Mutant::LeaderRemovesItself) {
-            return Err(self.transfer_before_removal(now, &next, out));
+            return Err(self.transfer_leadership_for_removal(now, &next, out));
         }
         let offset = self.append_voters(now, next, reassignment, &[], out);
-        self.settle(now, out);
+        self.run_after_input(now, out);
         Ok(offset)
     }
 
@@ -189,13 +193,13 @@ impl Raft {
         target: &[ReplicaKey],
         out: &mut Outputs,
     ) -> Result<Offset, VoterChangeError> {
-        let record = self.changeable_voters()?;
+        let record = self.voters_record_for_change()?;
         let is_twice = |key: &ReplicaKey| target.iter().filter(|one| one.id == key.id).count() > 1;
         if target.is_empty() || target.iter().any(is_twice) {
             return Err(VoterChangeError::InvalidVoters);
         }
         let record = record.clone();
-        self.check_change(
+        self.poll_liveness_check(
             now,
             self.responses_required_for_target(now, &record, target)?,
             out,
@@ -221,7 +225,7 @@ impl Raft {
             original: original.unwrap_or_else(before),
         };
         let offset = self.append_next_voter_set(now, voters, reassignment, out);
-        self.settle(now, out);
+        self.run_after_input(now, out);
         Ok(offset)
     }
 
@@ -232,8 +236,11 @@ impl Raft {
         record: &VotersRecord,
         target: &[ReplicaKey],
     ) -> Result<RequiredResponses, VoterChangeError> {
-        let mut needs = RequiredResponses::of_change(&record.voters, &record.voters);
-        let live = target.iter().filter(|key| self.is_live(now, **key)).count();
+        let mut needs = RequiredResponses::for_voter_change(&record.voters, &record.voters);
+        let live = target
+            .iter()
+            .filter(|key| self.is_replica_live(now, **key))
+            .count();
         match &record.reassignment {
             Some(known) if known.target == target => return Ok(needs),
             // An operator who names the current voters may mean a new directory that has not
@@ -256,9 +263,11 @@ impl Raft {
                 endpoint,
             })
         };
-        let joining = target.iter().filter(|key| !has(&record.voters, **key));
+        let joining = target
+            .iter()
+            .filter(|key| !contains_voter(&record.voters, **key));
         needs.observers = joining.filter_map(with_address).collect();
-        needs.majority_of = target.to_vec();
+        needs.majority_set = target.to_vec();
         Ok(needs)
     }
 
@@ -272,12 +281,16 @@ impl Raft {
         now: Instant,
         out: &mut Outputs,
     ) -> Result<Offset, VoterChangeError> {
-        let record = self.changeable_voters()?;
+        let record = self.voters_record_for_change()?;
         let Some(known) = record.reassignment.clone() else {
             return Err(VoterChangeError::NotReassigning);
         };
         let voters = record.voters.clone();
-        self.check_change(now, RequiredResponses::of_change(&voters, &voters), out)?;
+        self.poll_liveness_check(
+            now,
+            RequiredResponses::for_voter_change(&voters, &voters),
+            out,
+        )?;
         let offset = if known.target == known.original {
             self.append_voters(now, voters, None, &[], out)
         } else {
@@ -287,12 +300,12 @@ impl Raft {
             };
             self.append_next_voter_set(now, voters, back, out)
         };
-        self.settle(now, out);
+        self.run_after_input(now, out);
         Ok(offset)
     }
 
     /// Appends the voter set that the quorum was formatted with, unless it is already in the log.
-    pub(crate) fn maybe_write_first_voters(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn maybe_append_initial_voters(&mut self, now: Instant, out: &mut Outputs) {
         if let Some(record) = self.voters_record()
             && record.offset < Offset(0)
         {
@@ -305,7 +318,7 @@ impl Raft {
     /// forgotten when the leadership ends.
     pub fn on_voter_candidate(&mut self, voter: Voter) {
         if let State::Leader(leader) = &mut self.state
-            && let Some(progress) = leader.progress_of(voter.key)
+            && let Some(progress) = leader.replica_progress_mut(voter.key)
             && progress.endpoint.as_ref() != Some(&voter.endpoint)
         {
             progress.endpoint = Some(voter.endpoint);
@@ -314,19 +327,24 @@ impl Raft {
 
     /// Records the endpoint and capabilities of the sender of a Fetch. If a voter's address has
     /// changed, tries to update it in the log.
-    pub(crate) fn on_fetched_by(&mut self, now: Instant, sender: &Introduction, out: &mut Outputs) {
-        self.record_start_id(now, sender);
+    pub(crate) fn record_fetcher_identity(
+        &mut self,
+        now: Instant,
+        sender: &Introduction,
+        out: &mut Outputs,
+    ) {
+        self.record_process_start_id(now, sender);
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        let Some(progress) = leader.progress_of(sender.replica) else {
+        let Some(progress) = leader.replica_progress_mut(sender.replica) else {
             return;
         };
-        progress.loads_snapshots = sender.loads_snapshots;
+        progress.supports_snapshots = sender.loads_snapshots;
         if sender.kraft_version < 1 {
             return;
         }
-        sender.endpoint.store_in(&mut progress.endpoint);
+        sender.endpoint.clone_into_option(&mut progress.endpoint);
         let is_moved =
             |voter: &Voter| voter.key == sender.replica && voter.endpoint != sender.endpoint;
         if self.has_voters_in_log() && self.voters().get(sender.replica.id).is_some_and(is_moved) {
@@ -354,12 +372,23 @@ impl Raft {
     /// A start id identifies one run of a process, and changes with each restart.
     #[doc(hidden)]
     #[must_use]
-    pub fn replica_with_start(&self, now: Instant, id: NodeId, start: u64) -> Option<ReplicaKey> {
+    pub fn find_replica_by_start_id(
+        &self,
+        now: Instant,
+        id: NodeId,
+        start: u64,
+    ) -> Option<ReplicaKey> {
         let State::Leader(leader) = &self.state else {
             return None;
         };
-        let mut all = leader.voters.values().chain(leader.observers.active(now));
-        Some(all.find(|one| (one.key.id, one.start) == (id, start))?.key)
+        let mut all = leader
+            .voters
+            .values()
+            .chain(leader.observers.iter_active(now));
+        Some(
+            all.find(|one| (one.key.id, one.process_start_id) == (id, start))?
+                .key,
+        )
     }
 
     /// Resolves a node id to a replica, if this replica is the leader.
@@ -381,7 +410,12 @@ impl Raft {
         if leader.voters.get(&id).is_some_and(|voter| is_live(&voter)) {
             return voter;
         }
-        let observers = || leader.observers.active(now).filter(|one| one.key.id == id);
+        let observers = || {
+            leader
+                .observers
+                .iter_active(now)
+                .filter(|one| one.key.id == id)
+        };
         let fetches = observers().find(is_live).map(|progress| progress.key);
         let known = || observers().next().map(|progress| progress.key);
         fetches.or(voter).or_else(known)
@@ -395,14 +429,17 @@ impl Raft {
             return false;
         };
         let is_live = |progress: &Progress| progress.is_live(now, self.config.fetch_timeout_ms);
-        let others = leader.observers.active(now).filter(|one| one.key.id == id);
+        let others = leader
+            .observers
+            .iter_active(now)
+            .filter(|one| one.key.id == id);
         let all = leader.voters.get(&id).into_iter().chain(others);
         all.filter(|one| is_live(one)).count() > 1
     }
 
     /// Returns the target voters of the current reassignment, each with the reason why it cannot be
     /// promoted yet.
-    pub(crate) fn describe_targets(&self, now: Instant) -> Vec<TargetDescription> {
+    pub(crate) fn describe_target_voters(&self, now: Instant) -> Vec<TargetDescription> {
         let reassignment = self
             .voters_record()
             .and_then(|record| record.reassignment.as_ref());
@@ -421,7 +458,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return None;
         };
-        if has(self.voters(), replica) {
+        if contains_voter(self.voters(), replica) {
             return None;
         }
         let progress = leader.observers.get(replica);
@@ -437,12 +474,12 @@ impl Raft {
             return None;
         }
         let committed = leader.high_watermark.unwrap_or_default();
-        let missing = committed.0 - progress.end.unwrap_or_default().0;
+        let missing = committed.0 - progress.flushed_end_offset.unwrap_or_default().0;
         Some(Obstacle::Lagging(missing.max(0).unsigned_abs()))
     }
 
     /// Checks that this replica is a leader that may append a new voter set now.
-    pub(crate) fn check_may_change(&self) -> Result<(), VoterChangeError> {
+    pub(crate) fn check_voter_change_allowed(&self) -> Result<(), VoterChangeError> {
         let State::Leader(leader) = &self.state else {
             return Err(VoterChangeError::NotLeader(self.leader_info()));
         };
@@ -452,38 +489,40 @@ impl Raft {
         if leader.is_transferring_leadership() {
             return Err(VoterChangeError::HandingOver);
         }
-        let newest = self.voters.record().map(|record| record.offset);
+        let newest = self.voters.latest_record().map(|record| record.offset);
         let newest = newest.filter(|_| !self.is_mutant(Mutant::TwoChangesAtOnce));
         let is_early = self.is_mutant(Mutant::VotersChangedTooEarly);
         match leader
             .high_watermark
-            .or(self.committed.filter(|_| is_early))
+            .or(self.committed_offset.filter(|_| is_early))
         {
             Some(committed) if newest.is_none_or(|offset| offset < committed) => Ok(()),
             _ => Err(VoterChangeError::NotReady),
         }
     }
 
-    pub(crate) fn changeable_voters(&self) -> Result<&VotersRecord, VoterChangeError> {
+    pub(crate) fn voters_record_for_change(&self) -> Result<&VotersRecord, VoterChangeError> {
         if let State::Leader(_) = &self.state
             && !self.has_voters_in_log()
         {
             return Err(VoterChangeError::ConfiguredVoters);
         }
-        self.check_may_change()?;
+        self.check_voter_change_allowed()?;
         self.voters_record()
             .ok_or(VoterChangeError::ConfiguredVoters)
     }
 
     /// Returns whether an observer runs a release that is too old for it to become a voter.
-    fn is_too_old(&self, key: ReplicaKey) -> bool {
+    fn is_release_too_old_to_vote(&self, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
         // The observer may have caught up before the log version was raised.
         let is_old = |known: &Progress| {
-            known.is_quorate && known.endpoint.is_none()
-                || self.too_old_to_serve(known.stamp).is_some()
+            known.is_quorate_observer && known.endpoint.is_none()
+                || self
+                    .check_peer_can_read_log(known.sender_metadata)
+                    .is_some()
         };
         leader.observers.get(key).is_some_and(is_old)
     }
@@ -502,18 +541,20 @@ impl Raft {
             caught_up.is_some_and(|at| now.ms_since(at) < self.config.election_timeout_ms)
                 && progress.has_fetched_within(now, self.config.fetch_timeout_ms)
         };
-        leader.observers.get(key).is_some_and(is_recent) && !self.is_locked(key)
+        leader.observers.get(key).is_some_and(is_recent) && !self.is_ineligible_to_lead(key)
     }
 
     /// Returns whether a majority of `voters` is alive, counting this leader.
     fn has_live_majority(&self, now: Instant, voters: &VoterSet) -> bool {
         let live = voters.voters().iter();
-        let live = live.filter(|voter| self.is_live(now, voter.key)).count();
+        let live = live
+            .filter(|voter| self.is_replica_live(now, voter.key))
+            .count();
         live >= voters.majority() || self.is_mutant(Mutant::MajorityNotChecked)
     }
 
     /// Returns whether `key` is this leader or a replica that is fetching from it.
-    fn is_live(&self, now: Instant, key: ReplicaKey) -> bool {
+    fn is_replica_live(&self, now: Instant, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
@@ -529,7 +570,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        let observers = leader.observers.active(now);
+        let observers = leader.observers.iter_active(now);
         let known = leader.voters.values().chain(observers);
         let fetched = known
             .filter(|one| one.key.id == id)
@@ -546,7 +587,7 @@ impl Raft {
     /// must first time out on the previous leader and then find this one.
     #[doc(hidden)]
     #[must_use]
-    pub fn observers_known_in_ms(&self, now: Instant) -> u64 {
+    pub fn ms_until_observers_known(&self, now: Instant) -> u64 {
         let State::Leader(leader) = &self.state else {
             return 0;
         };
@@ -561,7 +602,7 @@ impl Raft {
 
     /// Starts a leadership transfer to the best voter in `staying`, and returns the error to report
     /// for the pending change.
-    fn transfer_before_removal(
+    fn transfer_leadership_for_removal(
         &mut self,
         now: Instant,
         staying: &VoterSet,
@@ -570,24 +611,24 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return VoterChangeError::NotLeader(self.leader_info());
         };
-        if leader.transfers.active().is_some() {
+        if leader.transfer_state.active_transfer().is_some() {
             return VoterChangeError::HandingOver;
         }
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let is_live = |key: &ReplicaKey| {
             let known = leader.replica_progress(*key);
             let stays = staying.contains(*key) || self.is_mutant(Mutant::LeavingVoterLeads);
-            let known = known.filter(|known| !known.is_locked());
+            let known = known.filter(|known| !known.is_ineligible_to_lead());
             stays && known.is_some_and(|known| known.has_fetched_within(now, fetch_timeout_ms))
         };
         // Prefer a Quorate node, because a Kafka leader does not continue a reassignment.
         let takes_steps = |key: &ReplicaKey| {
             leader
                 .replica_progress(*key)
-                .is_some_and(|known| known.start != 0)
+                .is_some_and(|known| known.process_start_id != 0)
         };
         let there: Vec<ReplicaKey> = self
-            .successors(now, leader)
+            .ranked_successors(now, leader)
             .into_iter()
             .filter(is_live)
             .collect();
@@ -596,7 +637,7 @@ impl Raft {
         let Some(successor) = successor else {
             return VoterChangeError::NoSuccessor;
         };
-        self.begin_transfer(now, successor.id, Cause::Removal, None, out);
+        self.begin_transfer(now, successor.id, TransferCause::Removal, None, out);
         VoterChangeError::HandingOver
     }
 
@@ -642,7 +683,7 @@ impl Raft {
         order.extend(voters.voters().iter().map(|voter| voter.key.id));
         let order = distinct_voter_ids(order, &voters);
         let end = Offset(self.log.end().0 + records);
-        let base_offset = self.log.append_to(end, epoch);
+        let base_offset = self.log.extend_to_offset(end, epoch);
         let offset = Offset(end.0 - 1);
         let record = VotersRecord {
             offset,
@@ -666,31 +707,42 @@ impl Raft {
         let local = self.local_id();
         let others = self.voters().voters().iter().map(|voter| voter.key);
         let others: Vec<ReplicaKey> = others.filter(|key| key.id != local).collect();
-        let check_quorum_at = now.plus_ms(self.check_quorum_ms());
+        let check_quorum_at = now.plus_ms(self.check_quorum_timeout_ms());
         let serves_uncommitted = self.is_mutant(Mutant::RemovalToldEarly);
         let State::Leader(leader) = &mut self.state else {
             return;
         };
         leader.set_tracked_voters(now, &others, check_quorum_at, serves_uncommitted);
         // The next change needs a round of its own.
-        leader.checks.clear();
+        leader.voter_change_liveness_checks.clear();
         // The process that fetched as an observer holds the id from now on.
-        if let Some(identities) = &mut self.identities {
+        if let Some(identities) = &mut self.voter_process_table {
             for (id, progress) in leader.voters.iter() {
                 let directory_id = progress.key.directory_id;
-                let known = identities.voter_processes.get(id).map(|held| held.holder);
+                let known = identities.voter_processes.get(id).map(|held| held.process);
                 let is_known = known.is_some_and(|known| {
-                    (known.directory_id, known.start) == (directory_id, progress.start)
+                    (known.directory_id, known.start) == (directory_id, progress.process_start_id)
                 });
-                if let Some(at) = progress.last_fetch.filter(|_| progress.start != 0) {
+                if let Some(at) = progress
+                    .last_fetch
+                    .filter(|_| progress.process_start_id != 0)
+                {
                     if !is_known {
-                        identities.change(*id, at, directory_id, progress.start);
+                        identities.set_voter_process(
+                            *id,
+                            at,
+                            directory_id,
+                            progress.process_start_id,
+                        );
                     }
-                    identities.on_seen(*id, at, progress.endpoint.as_ref());
+                    identities.mark_voter_seen(*id, at, progress.endpoint.as_ref());
                 }
             }
         }
-        let successor = leader.transfers.active().map(|transfer| transfer.successor);
+        let successor = leader
+            .transfer_state
+            .active_transfer()
+            .map(|transfer| transfer.successor);
         if successor.is_some_and(|id| !others.iter().any(|key| key.id == id)) {
             self.abort_transfer(out);
         }
@@ -704,8 +756,8 @@ impl Raft {
         let voters = self.voters.current();
         self.unreachable_voters
             .retain(|id| voters.get(*id).is_some());
-        self.eligibility.retain_voters(voters);
-        if let Some(identities) = &mut self.identities {
+        self.leader_eligibility.retain_voters(voters);
+        if let Some(identities) = &mut self.voter_process_table {
             let before = identities.voter_processes.len();
             identities
                 .voter_processes
@@ -718,22 +770,22 @@ impl Raft {
 
     /// Appends a voters record if the verified address of this leader or another voter differs from
     /// the one in the log.
-    pub(crate) fn maybe_correct_address(&mut self, now: Instant, out: &mut Outputs) {
-        let Some(voter) = self.moved_voter() else {
+    pub(crate) fn maybe_update_voter_address(&mut self, now: Instant, out: &mut Outputs) {
+        let Some(voter) = self.voter_with_changed_address() else {
             return;
         };
-        let Ok(record) = self.changeable_voters() else {
+        let Ok(record) = self.voters_record_for_change() else {
             return;
         };
         let reassignment = record.reassignment.clone();
-        let voters = with(&without(&record.voters, voter.key), voter);
+        let voters = with_voter(&without_voter(&record.voters, voter.key), voter);
         self.append_voters(now, voters, reassignment, &[], out);
     }
 
     /// Takes the next step of a reassignment, if there is one and it can be taken.
     pub(crate) fn maybe_advance_reassignment(&mut self, now: Instant, out: &mut Outputs) {
         let leader_since = match &self.state {
-            State::Leader(leader) => leader.epoch_start,
+            State::Leader(leader) => leader.epoch_start_offset,
             _ => return,
         };
         let is_reassigning = |record: &VotersRecord| {
@@ -741,10 +793,12 @@ impl Raft {
                 self.is_mutant(Mutant::TargetForgotten) && record.offset < leader_since;
             record.reassignment.is_some() && !is_forgotten
         };
-        if !self.voters_record().is_some_and(is_reassigning) || self.check_may_change().is_err() {
+        if !self.voters_record().is_some_and(is_reassigning)
+            || self.check_voter_change_allowed().is_err()
+        {
             return;
         }
-        if self.has_requested_change(now) {
+        if self.has_pending_voter_change(now) {
             return;
         }
         let Some((record, reassignment)) = self
@@ -753,10 +807,10 @@ impl Raft {
         else {
             return;
         };
-        match self.next_step(now, &record.voters, &reassignment.target) {
+        match self.next_reassignment_step(now, &record.voters, &reassignment.target) {
             ReassignmentStep::Write(voters) if self.has_live_majority(now, &voters) => {
-                let needs = self.responses_required_for_step(now, &voters);
-                if self.check_change(now, needs, out).is_ok() {
+                let needs = self.responses_required_for_next_set(now, &voters);
+                if self.poll_liveness_check(now, needs, out).is_ok() {
                     self.append_next_voter_set(now, voters, reassignment, out);
                 }
             }
@@ -764,10 +818,10 @@ impl Raft {
                 let mut staying = record.voters.clone();
                 for voter in record.voters.voters() {
                     if !reassignment.target.contains(&voter.key) {
-                        staying = without(&staying, voter.key);
+                        staying = without_voter(&staying, voter.key);
                     }
                 }
-                self.transfer_before_removal(now, &staying, out);
+                self.transfer_leadership_for_removal(now, &staying, out);
             }
             ReassignmentStep::Write(_) | ReassignmentStep::Wait => {}
         }
@@ -777,13 +831,16 @@ impl Raft {
     ///
     /// Dead voters are removed first. So any other step waits until each remaining outgoing voter
     /// has responded or is presumed dead.
-    fn responses_required_for_step(&self, now: Instant, next: &VoterSet) -> RequiredResponses {
-        let mut needs = RequiredResponses::of_change(self.voters(), next);
-        needs.is_step = true;
+    fn responses_required_for_next_set(&self, now: Instant, next: &VoterSet) -> RequiredResponses {
+        let mut needs = RequiredResponses::for_voter_change(self.voters(), next);
+        needs.is_reassignment_step = true;
         let keys = self.voters().voters().iter().map(|voter| voter.key);
-        let mut removed = keys.clone().filter(|key| !has(next, *key));
-        if !removed.any(|key| self.is_dead(now, key)) && !self.is_mutant(Mutant::DeadRemovedLast) {
-            let leaving = keys.filter(|key| has(next, *key) && self.is_leaving(*key));
+        let mut removed = keys.clone().filter(|key| !contains_voter(next, *key));
+        if !removed.any(|key| self.is_voter_presumed_dead(now, key))
+            && !self.is_mutant(Mutant::DeadRemovedLast)
+        {
+            let leaving =
+                keys.filter(|key| contains_voter(next, *key) && self.is_voter_being_removed(*key));
             needs.mandatory_replicas.extend(leaving);
         }
         needs
@@ -791,7 +848,7 @@ impl Raft {
 
     /// Returns whether a voter has not fetched from this leader for so long that it is presumed
     /// dead.
-    fn is_dead(&self, now: Instant, key: ReplicaKey) -> bool {
+    fn is_voter_presumed_dead(&self, now: Instant, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
@@ -804,7 +861,7 @@ impl Raft {
         key != self.config.local && now.ms_since(heard_at) >= self.liveness_timeout_ms()
     }
 
-    fn next_step(
+    fn next_reassignment_step(
         &self,
         now: Instant,
         voters: &VoterSet,
@@ -822,21 +879,27 @@ impl Raft {
         let joining: Vec<ReplicaKey> = joining.copied().collect();
         // A dead voter only increases the required majority. Adding a voter first would make the
         // next failure fatal.
-        let first = leaving.iter().find(|key| self.is_dead(now, **key));
+        let first = leaving
+            .iter()
+            .find(|key| self.is_voter_presumed_dead(now, **key));
         if let Some(silent) = first.filter(|_| !self.is_mutant(Mutant::DeadRemovedLast)) {
-            return ReassignmentStep::Write(without(voters, *silent));
+            return ReassignmentStep::Write(without_voter(voters, *silent));
         }
         if !joining.is_empty() && joining.len() >= leaving.len() {
             let is_free =
                 |key: &&ReplicaKey| voters.get(key.id).is_none() && self.has_caught_up(now, **key);
             let ready = joining.iter().filter(is_free);
-            let ready = ready.filter(|key| !self.is_too_old(**key) && self.is_promotable(key.id));
+            let ready = ready.filter(|key| {
+                !self.is_release_too_old_to_vote(**key) && self.is_promotable(key.id)
+            });
             let ready = ready.filter_map(|key| leader.observers.get(*key));
-            let ready =
-                ready.filter(|one| one.as_voter().is_some_and(|it| self.is_verified_at(&it)));
-            let best = ready.max_by_key(|progress| progress.end);
+            let ready = ready.filter(|one| {
+                one.as_voter()
+                    .is_some_and(|it| self.is_address_verified(&it))
+            });
+            let best = ready.max_by_key(|progress| progress.flushed_end_offset);
             if let Some(best) = best.and_then(Progress::as_voter) {
-                return ReassignmentStep::Write(with(voters, best));
+                return ReassignmentStep::Write(with_voter(voters, best));
             }
             // A new directory with an existing id can only be added after the old voter is removed.
             let has_old = |key: &ReplicaKey| voters.get(key.id).is_some();
@@ -845,7 +908,7 @@ impl Raft {
             }
         }
         match leaving.iter().find(|key| **key != local) {
-            Some(other) => ReassignmentStep::Write(without(voters, *other)),
+            Some(other) => ReassignmentStep::Write(without_voter(voters, *other)),
             None if leaving.is_empty() => ReassignmentStep::Wait,
             None => ReassignmentStep::HandOver,
         }
@@ -855,7 +918,7 @@ impl Raft {
     /// leader's list of preferred successors.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_leaving(&self, key: ReplicaKey) -> bool {
+    pub fn is_voter_being_removed(&self, key: ReplicaKey) -> bool {
         let reassignment = self
             .voters_record()
             .and_then(|record| record.reassignment.as_ref());
@@ -910,22 +973,24 @@ impl Leader {
                 self.voters.insert(key.id, progress);
             }
         }
-        self.fetched.retain(|id| self.voters.contains_key(id));
-        self.serves_uncommitted = serves_uncommitted;
+        self.recently_fetched_voters
+            .retain(|id| self.voters.contains_key(id));
+        self.sends_uncommitted_to_observers = serves_uncommitted;
         if self.voters.is_empty() {
-            (self.check_quorum_deadline, self.announce_deadline) = (None, None);
+            (self.check_quorum_deadline, self.begin_quorum_epoch_deadline) = (None, None);
         } else {
             self.check_quorum_deadline.get_or_insert(check_quorum_at);
-            self.announce_deadline.get_or_insert(now.plus_ms(1));
+            self.begin_quorum_epoch_deadline
+                .get_or_insert(now.plus_ms(1));
         }
     }
 }
 
-fn with(voters: &VoterSet, voter: Voter) -> VoterSet {
+fn with_voter(voters: &VoterSet, voter: Voter) -> VoterSet {
     VoterSet::new(voters.voters().iter().cloned().chain([voter]).collect())
 }
 
-fn without(voters: &VoterSet, key: ReplicaKey) -> VoterSet {
+fn without_voter(voters: &VoterSet, key: ReplicaKey) -> VoterSet {
     let others = voters.voters().iter().filter(|voter| voter.key != key);
     VoterSet::new(others.cloned().collect())
 }
@@ -943,9 +1008,9 @@ fn distinct_voter_ids(ids: Vec<NodeId>, voters: &VoterSet) -> Vec<NodeId> {
 
 /// Returns whether `voters` consists of exactly the replicas in `target`.
 fn matches_target(voters: &VoterSet, target: &[ReplicaKey]) -> bool {
-    voters.len() == target.len() && target.iter().all(|key| has(voters, *key))
+    voters.len() == target.len() && target.iter().all(|key| contains_voter(voters, *key))
 }
 
-fn has(voters: &VoterSet, key: ReplicaKey) -> bool {
+fn contains_voter(voters: &VoterSet, key: ReplicaKey) -> bool {
     voters.get(key.id).is_some_and(|voter| voter.key == key)
 }

@@ -5,7 +5,7 @@
 #![cfg_attr(not(feature = "mutants"), allow(dead_code))]
 
 #[cfg(feature = "mutants")]
-use crate::membership::voters::Voters;
+use crate::membership::voters::VoterSetHistory;
 #[cfg(feature = "mutants")]
 use crate::output::{Outputs, Role};
 use crate::raft::Raft;
@@ -180,29 +180,30 @@ impl Mutant {
 
 /// The bug injected into a replica, and the extra state that it needs.
 #[derive(Debug, Default)]
-pub(crate) struct Mutation {
+pub(crate) struct InjectedBug {
     #[cfg(feature = "mutants")]
     mutant: Option<Mutant>,
     #[cfg(feature = "mutants")]
-    flushed_before_cut: Offset,
+    flushed_end_before_truncation: Offset,
     #[cfg(feature = "mutants")]
-    older_release: Option<u8>,
+    emulated_log_version: Option<u8>,
 }
 
 #[cfg(feature = "mutants")]
 impl Raft {
     /// Injects the given bug into this replica.
     pub fn mutate(&mut self, mutant: Mutant) {
-        self.mutation.mutant = Some(mutant);
+        self.injected_bug.mutant = Some(mutant);
         if mutant == Mutant::StartForgetsVoters {
-            self.voters = Voters::new(self.config.local, self.config.voters.clone(), Vec::new());
+            self.voters =
+                VoterSetHistory::new(self.config.local, self.config.voters.clone(), Vec::new());
         }
     }
 
     /// Emulates an older release that does not identify its log to peers, and reads log format
-    /// versions up to `readable_version`. Call this instead of [`Raft::know_history`].
+    /// versions up to `readable_version`. Call this instead of [`Raft::load_history`].
     pub fn act_as_older_release(&mut self, readable_version: u8) {
-        self.mutation.older_release = Some(readable_version);
+        self.injected_bug.emulated_log_version = Some(readable_version);
     }
 
     /// Returns whether the process with start id `start` is accepted as voter `id`, and its
@@ -212,44 +213,44 @@ impl Raft {
     #[must_use]
     pub fn is_connected_to(&self, id: crate::NodeId, start: u64) -> bool {
         let held = self
-            .identities
+            .voter_process_table
             .as_ref()
             .and_then(|known| known.voter_processes.get(&id));
-        held.is_some_and(|held| held.holder.start == start && held.disconnected_at.is_none())
+        held.is_some_and(|held| held.process.start == start && held.disconnected_at.is_none())
     }
 
-    pub(crate) fn older_release(&self) -> Option<u8> {
-        self.mutation.older_release
+    pub(crate) fn emulated_log_version(&self) -> Option<u8> {
+        self.injected_bug.emulated_log_version
     }
 
     /// Injects a bug: resumes a candidacy from before a restart in the same epoch.
     pub fn stand_again(&mut self, now: Instant, out: &mut Outputs) {
-        let voted = self.election().voted;
+        let voted = self.election_state().voted;
         if voted.is_some_and(|key| key.matches(self.config.local))
             && self.role() == Role::Unattached
         {
             self.state = State::Candidate(self.new_candidate(now));
-            self.push_become("a mistake", out);
-            self.maybe_win(now, out);
-            self.settle(now, out);
+            self.emit_role_change("a mistake", out);
+            self.maybe_become_leader(now, out);
+            self.run_after_input(now, out);
         }
     }
 
     pub(crate) fn is_mutant(&self, mutant: Mutant) -> bool {
-        self.mutation.mutant == Some(mutant)
+        self.injected_bug.mutant == Some(mutant)
     }
 
-    pub(crate) fn before_cut(&mut self) {
-        self.mutation.flushed_before_cut = self.log.flushed();
+    pub(crate) fn before_truncation(&mut self) {
+        self.injected_bug.flushed_end_before_truncation = self.log.flushed_offset();
     }
 
     /// Returns the offset that an injected bug makes a follower treat as flushed, if any.
-    pub(crate) fn falsely_flushed_offset(&self) -> Option<Offset> {
+    pub(crate) fn injected_false_flushed_offset(&self) -> Option<Offset> {
         let end = self.log.end();
-        match self.mutation.mutant? {
+        match self.injected_bug.mutant? {
             Mutant::FollowerAcknowledgesUnflushed => Some(end),
             Mutant::PipelineAcknowledgesUnflushed => self.is_pipelining().then_some(end),
-            Mutant::StaleFlushed => Some(self.mutation.flushed_before_cut.min(end)),
+            Mutant::StaleFlushed => Some(self.injected_bug.flushed_end_before_truncation.min(end)),
             _ => None,
         }
     }
@@ -262,13 +263,13 @@ impl Raft {
         false
     }
 
-    pub(crate) const fn older_release(&self) -> Option<u8> {
+    pub(crate) const fn emulated_log_version(&self) -> Option<u8> {
         None
     }
 
-    pub(crate) const fn before_cut(&self) {}
+    pub(crate) const fn before_truncation(&self) {}
 
-    pub(crate) const fn falsely_flushed_offset(&self) -> Option<Offset> {
+    pub(crate) const fn injected_false_flushed_offset(&self) -> Option<Offset> {
         None
     }
 }

@@ -6,21 +6,21 @@
 use crate::config::{
     Appended, Config, EpochStart, Following, NotLeader, QuorumDescription, RequestFailure,
 };
-use crate::election::failure_detector::Delays;
-use crate::election::persistence::Election;
-use crate::election::save_time::SaveTime;
+use crate::election::failure_detector::ResponseDelayStats;
+use crate::election::persistence::ElectionStateWriter;
+use crate::election::save_time::VotePersistLatency;
 use crate::identity::bootstrap::Bootstrap;
-use crate::identity::history::History;
-use crate::identity::stamp::{Rejected, Stamp};
-use crate::identity::{Identities, Introduction};
-use crate::membership::addresses::Addresses;
+use crate::identity::history::LogIdentityTracker;
+use crate::identity::stamp::{RejectedPeer, SenderMetadata};
+use crate::identity::{Introduction, VoterProcessTable};
+use crate::membership::addresses::LearnedAddresses;
 use crate::membership::discovery::Discovery;
-use crate::membership::formats::Formats;
-use crate::membership::voters::Voters;
+use crate::membership::formats::LogFormatVersions;
+use crate::membership::voters::VoterSetHistory;
 use crate::message::{LeaderInfo, Request};
-use crate::mutant::{Mutant, Mutation};
+use crate::mutant::{InjectedBug, Mutant};
 use crate::output::{ElectionSeq, Generation, Outputs, RequestId, RequestToken, Role};
-use crate::replication::arrival::Arrival;
+use crate::replication::arrival::TransferRateMeter;
 use crate::replication::log_view::LogView;
 use crate::replication::snapshot::StoredSnapshot;
 use crate::requests::RequestManager;
@@ -31,7 +31,7 @@ use crate::roles::leader::Leader;
 use crate::roles::prospective::Prospective;
 use crate::roles::resigned::Resigned;
 use crate::roles::unattached::Unattached;
-use crate::transfer::eligibility::Eligibility;
+use crate::transfer::eligibility::LeaderEligibility;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, VoterSet};
 use alloc::vec::Vec;
 
@@ -86,29 +86,29 @@ pub struct Raft {
     /// The snapshots on disk, oldest first.
     pub(crate) snapshots: Vec<StoredSnapshot>,
     /// The minimum end offset of a snapshot that a peer has requested to replace its damaged one.
-    pub(crate) wanted_snapshot: Option<Offset>,
-    pub(crate) voters: Voters,
+    pub(crate) requested_snapshot_end: Option<Offset>,
+    pub(crate) voters: VoterSetHistory,
     pub(crate) state: State,
     /// The epoch, leader and vote, and the responses that wait for them to be persisted.
-    pub(crate) election: Election,
+    pub(crate) election: ElectionStateWriter,
     /// The leader's address. It is kept during a pre-vote, because the replica may resume
     /// following.
     pub(crate) leader_endpoint: Option<Endpoint>,
     /// The largest high watermark seen since startup, under any leader. The log is never truncated
     /// below it.
-    pub(crate) committed: Option<Offset>,
+    pub(crate) committed_offset: Option<Offset>,
     pub(crate) requests: RequestManager,
     /// The voters presumed down, because they refused a connection or went silent as leader. A
     /// voter is removed when it responds. The list is cleared when this replica becomes leader or
     /// follower, or resigns.
     pub(crate) unreachable_voters: Vec<NodeId>,
     /// The voter addresses that differ from those in the voter set.
-    pub(crate) addresses: Addresses,
+    pub(crate) learned_addresses: LearnedAddresses,
     pub(crate) discovery: Discovery,
     /// The last time at which this replica's log reached the leader's high watermark.
     pub(crate) caught_up_at: Option<Instant>,
     /// The only nodes that a reassignment may promote, or `None` if it may promote any.
-    pub(crate) promotable: Option<Vec<NodeId>>,
+    pub(crate) promotable_nodes: Option<Vec<NodeId>>,
     /// A voter that does not support pre-votes, if any. While there is one, this replica waits for
     /// the full fetch timeout before an election, even if the leader appears dead.
     pub(crate) voter_without_pre_vote: Option<NodeId>,
@@ -119,29 +119,29 @@ pub struct Raft {
     /// found a leader since.
     pub(crate) is_isolated: bool,
     /// The transfer rate measurement for the Fetch response being received.
-    pub(crate) receive_rate: Arrival,
+    pub(crate) fetch_receive_rate: TransferRateMeter,
     /// The leader's recent response delays, or `None` if fast failure detection is disabled.
-    pub(crate) delays: Option<Delays>,
+    pub(crate) leader_response_delays: Option<ResponseDelayStats>,
     /// The estimated time to persist a vote.
-    pub(crate) vote_persist_time: SaveTime,
+    pub(crate) vote_persist_latency: VotePersistLatency,
     /// Elections lost since a leader was last known.
     pub(crate) lost_elections: u32,
     pub(crate) shutdown: Shutdown,
     /// Whether a flush has failed. If so, the replica no longer acknowledges, appends or starts
     /// elections.
     pub(crate) has_storage_failed: bool,
-    pub(crate) eligibility: Eligibility,
+    pub(crate) leader_eligibility: LeaderEligibility,
     pub(crate) bootstrap: Bootstrap,
     /// The record of which process acts as each voter, or `None` if identity checks are disabled.
-    pub(crate) identities: Option<Identities>,
-    pub(crate) history: History,
-    pub(crate) formats: Formats,
+    pub(crate) voter_process_table: Option<VoterProcessTable>,
+    pub(crate) log_identity: LogIdentityTracker,
+    pub(crate) log_versions: LogFormatVersions,
     /// The processes rejected because they belong to another quorum, run too old a release, or lead
     /// without having all committed records.
-    pub(crate) rejected: Vec<Rejected>,
+    pub(crate) rejected_peers: Vec<RejectedPeer>,
     /// The bug injected by the simulator. Empty in production builds.
     #[cfg_attr(not(feature = "mutants"), allow(dead_code))]
-    pub(crate) mutation: Mutation,
+    pub(crate) injected_bug: InjectedBug,
 }
 
 impl Raft {
@@ -151,20 +151,22 @@ impl Raft {
         token: RequestToken,
         request: &Request,
         sender: Option<&Introduction>,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
         match request {
             Request::Vote(request) => {
                 let sender_start = sender.map_or(0, |sender| sender.start);
-                self.on_vote(now, token, request, sender_start, stamp, out);
+                self.on_vote_request(now, token, request, sender_start, stamp, out);
             }
-            Request::BeginQuorumEpoch(request) => self.on_begin(now, token, request, stamp, out),
-            Request::EndQuorumEpoch(request) => self.on_end(now, token, request, out),
+            Request::BeginQuorumEpoch(request) => {
+                self.on_begin_quorum_epoch(now, token, request, stamp, out)
+            }
+            Request::EndQuorumEpoch(request) => self.on_end_quorum_epoch(now, token, request, out),
             Request::Fetch(request) => self.on_fetch(now, token, request, stamp, out),
             Request::FetchSnapshot(request) => self.on_fetch_snapshot(now, token, request, out),
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Drops a pending incoming request because its connection has closed.
@@ -173,7 +175,7 @@ impl Raft {
         if let State::Leader(leader) = &mut self.state
             && let Some(voter) = leader.drop_parked_fetch(token)
         {
-            self.on_voter_left(voter);
+            self.on_voter_disconnected(voter);
         }
     }
 
@@ -188,7 +190,7 @@ impl Raft {
         out: &mut Outputs,
     ) {
         self.dispatch_failure(now, from, id, failure, out);
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Reports that the log is durable up to `end_offset` (exclusive). The report is ignored if
@@ -208,9 +210,9 @@ impl Raft {
         }
         if self.log.on_flushed(generation, end_offset) {
             self.maybe_advance_high_watermark(now, out);
-            self.on_group_flushed(now, end_offset, out);
+            self.on_write_group_flushed(now, end_offset, out);
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Reports that election state write `seq` and all earlier ones are durable.
@@ -219,24 +221,24 @@ impl Raft {
     /// Panics if the write was never requested.
     pub fn on_election_persisted(&mut self, now: Instant, seq: ElectionSeq, out: &mut Outputs) {
         self.election.on_persisted(seq);
-        self.vote_persist_time.on_saved(now, seq);
-        self.settle(now, out);
+        self.vote_persist_latency.on_write_completed(now, seq);
+        self.run_after_input(now, out);
     }
 
     /// Fires the timers that have expired.
     pub fn on_tick(&mut self, now: Instant, out: &mut Outputs) {
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Returns the latest time at which [`Raft::on_tick`] must be called. Any input may change it.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         Instant::earliest([
-            self.state_deadline(),
+            self.role_deadline(),
             self.requests.next_deadline(),
             self.session_deadline(),
             self.silence_deadline(),
-            self.discovery.due_at,
+            self.discovery.next_check_at,
         ])
     }
 
@@ -252,7 +254,7 @@ impl Raft {
     pub fn append(&mut self, now: Instant, record_count: u32) -> Result<Appended, NotLeader> {
         let appended = self.append_records(record_count)?;
         if let State::Leader(leader) = &mut self.state {
-            leader.transfers.on_append(now, appended.base_offset);
+            leader.transfer_state.on_append(now, appended.base_offset);
         }
         Ok(appended)
     }
@@ -263,7 +265,7 @@ impl Raft {
     /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     pub fn finish_turn(&mut self, now: Instant, out: &mut Outputs) {
         self.respond_to_ready_fetches(now, out);
-        self.ask_for_confirmation(now, out);
+        self.request_leadership_confirmation(now, out);
     }
 
     /// Reports that a flush failed. The replica stops acknowledging and appending, and a leader
@@ -273,7 +275,7 @@ impl Raft {
         if let State::Leader(_) = self.state {
             self.resign(now, "the disk failed", out);
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Starts a graceful shutdown, which ends with
@@ -287,10 +289,10 @@ impl Raft {
         }
         match self.state {
             State::Leader(_) => self.resign(now, "shutting down", out),
-            State::Candidate(_) => self.withdraw(),
+            State::Candidate(_) => self.withdraw_candidacy(),
             _ => {}
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Returns the replica's current role.
@@ -302,14 +304,14 @@ impl Raft {
     /// Returns the latest epoch that this replica has seen.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
-        self.election().epoch
+        self.election_state().epoch
     }
 
     /// Returns the leader of the current epoch, if known. A resigned leader still returns its own
     /// id.
     #[must_use]
     pub fn leader_id(&self) -> Option<NodeId> {
-        self.election().leader_id
+        self.election_state().leader_id
     }
 
     /// Returns whether this voter cannot reach a majority. The others may have elected a leader
@@ -339,7 +341,7 @@ impl Raft {
     #[doc(hidden)]
     #[must_use]
     pub fn committed_offset(&self) -> Option<Offset> {
-        self.committed
+        self.committed_offset
     }
 
     /// Returns the offset below which all records are known to be committed.
@@ -350,7 +352,7 @@ impl Raft {
     pub fn high_watermark(&self) -> Option<Offset> {
         match &self.state {
             State::Leader(leader) => leader.high_watermark,
-            _ => self.committed,
+            _ => self.committed_offset,
         }
     }
 
@@ -369,7 +371,7 @@ impl Raft {
     /// Returns the offset after the last durable record.
     #[must_use]
     pub fn flushed_offset(&self) -> Offset {
-        self.log.flushed()
+        self.log.flushed_offset()
     }
 
     /// Returns the epoch of the last record, or 0 if there has never been one.
@@ -410,7 +412,7 @@ impl Raft {
     #[must_use]
     pub fn voters(&self) -> &VoterSet {
         if self.is_mutant(Mutant::VotersCountLate) {
-            return self.voters.committed(self.committed);
+            return self.voters.committed_voters(self.committed_offset);
         }
         self.voters.current()
     }
@@ -440,7 +442,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return None;
         };
-        leader.voters.get(&id)?.end
+        leader.voters.get(&id)?.flushed_end_offset
     }
 
     /// Returns whether this replica is the leader and holds a lease from a majority.
@@ -463,14 +465,14 @@ impl Raft {
             has_fetched: follower.has_fetched,
             fetch_deadline: follower.fetch_deadline,
             lag: follower.lag,
-            is_pipelining: follower.session.is_some(),
+            is_pipelining: follower.pipeline_session.is_some(),
         })
     }
 
     /// Returns the node that this replica voted for in the current epoch, if any.
     #[must_use]
     pub fn voted(&self) -> Option<NodeId> {
-        self.election().voted.map(|key| key.id)
+        self.election_state().voted.map(|key| key.id)
     }
 
     /// Checks the invariants that must hold between any two calls. Takes time linear in the number

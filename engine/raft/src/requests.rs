@@ -5,7 +5,7 @@
 //! configuration, KIP-580), whereas Kafka's is constant.
 
 use crate::config::Config;
-use crate::membership::discovery::is_probe;
+use crate::membership::discovery::is_probe_peer_id;
 use crate::node_map::NodeMap;
 use crate::output::RequestId;
 use crate::rng::Rng;
@@ -24,7 +24,7 @@ pub(crate) enum RequestKind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Connection {
+enum ConnectionState {
     Ready,
     Awaiting {
         id: RequestId,
@@ -37,10 +37,10 @@ enum Connection {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Destination {
-    connection: Connection,
+struct PeerRequestState {
+    connection: ConnectionState,
     /// Failures since the last success.
-    failures: u32,
+    consecutive_failures: u32,
 }
 
 /// The outstanding request and the retry backoff of each peer.
@@ -52,7 +52,7 @@ pub(crate) struct RequestManager {
     next_id: u64,
     /// The peers contacted in the current role. Bounded by the number of voters, bootstrap servers
     /// and probes.
-    destinations: NodeMap<Destination>,
+    peer_states: NodeMap<PeerRequestState>,
 }
 
 /// Returns an exponential backoff that starts at `base_ms` and is capped at `max_ms`. It has 20 %
@@ -60,7 +60,7 @@ pub(crate) struct RequestManager {
 pub(crate) fn backoff_ms(base_ms: u64, max_ms: u64, failures: u32, rng: &mut Rng) -> u64 {
     let doublings = failures.saturating_sub(1).min(32);
     let full = base_ms.saturating_mul(1 << doublings).min(max_ms);
-    let tenths = full.saturating_mul(8 + rng.below(5));
+    let tenths = full.saturating_mul(8 + rng.next_below(5));
     (tenths / 10).min(max_ms)
 }
 
@@ -71,19 +71,19 @@ impl RequestManager {
             retry_backoff_ms: config.retry_backoff_ms,
             retry_backoff_max_ms: config.retry_backoff_max_ms,
             next_id: 1,
-            destinations: NodeMap::new(),
+            peer_states: NodeMap::new(),
         }
     }
 
     /// Discards all outstanding requests and backoffs, except for discovery probes, which are
     /// independent of the role.
     pub(crate) fn reset(&mut self) {
-        self.destinations.retain(|peer, _| is_probe(*peer));
+        self.peer_states.retain(|peer, _| is_probe_peer_id(*peer));
     }
 
     pub(crate) fn is_ready(&self, peer: NodeId) -> bool {
-        match self.destinations.get(&peer) {
-            Some(destination) => destination.connection == Connection::Ready,
+        match self.peer_states.get(&peer) {
+            Some(destination) => destination.connection == ConnectionState::Ready,
             None => true,
         }
     }
@@ -91,10 +91,10 @@ impl RequestManager {
     /// Returns whether a Fetch to any peer is outstanding. Pipelined Fetches and discovery probes
     /// do not count.
     pub(crate) fn is_fetching(&self) -> bool {
-        self.destinations.values().any(|destination| {
+        self.peer_states.values().any(|destination| {
             matches!(
                 destination.connection,
-                Connection::Awaiting {
+                ConnectionState::Awaiting {
                     kind: RequestKind::Fetch,
                     ..
                 }
@@ -104,28 +104,30 @@ impl RequestManager {
 
     /// Returns whether any request other than a discovery probe or a pipelined Fetch is
     /// outstanding.
-    pub(crate) fn is_awaiting(&self) -> bool {
-        let all = self.destinations.iter();
-        let mut all = all.filter(|(peer, _)| !is_probe(**peer));
-        all.any(|(_, destination)| matches!(destination.connection, Connection::Awaiting { .. }))
+    pub(crate) fn has_request_in_flight(&self) -> bool {
+        let all = self.peer_states.iter();
+        let mut all = all.filter(|(peer, _)| !is_probe_peer_id(**peer));
+        all.any(|(_, destination)| {
+            matches!(destination.connection, ConnectionState::Awaiting { .. })
+        })
     }
 
     /// Returns whether a request to `peer` has failed since the last success.
     pub(crate) fn has_failed(&self, peer: NodeId) -> bool {
-        let destination = self.destinations.get(&peer);
-        destination.is_some_and(|destination| destination.failures > 0)
+        let destination = self.peer_states.get(&peer);
+        destination.is_some_and(|destination| destination.consecutive_failures > 0)
     }
 
     /// Abandons the outstanding Fetches, so that the records in their responses are ignored.
     /// Pipelined Fetches and discovery probes are not affected.
     pub(crate) fn abandon_fetches(&mut self) {
-        for destination in self.destinations.values_mut() {
-            if let Connection::Awaiting {
+        for destination in self.peer_states.values_mut() {
+            if let ConnectionState::Awaiting {
                 kind: RequestKind::Fetch,
                 ..
             } = destination.connection
             {
-                destination.connection = Connection::Ready;
+                destination.connection = ConnectionState::Ready;
             }
         }
     }
@@ -133,9 +135,9 @@ impl RequestManager {
     /// Returns whether `peer` is in its retry backoff.
     pub(crate) fn is_backing_off(&self, peer: NodeId) -> bool {
         matches!(
-            self.destinations.get(&peer),
-            Some(Destination {
-                connection: Connection::BackingOff { .. },
+            self.peer_states.get(&peer),
+            Some(PeerRequestState {
+                connection: ConnectionState::BackingOff { .. },
                 ..
             })
         )
@@ -150,7 +152,7 @@ impl RequestManager {
         let id = RequestId(self.next_id);
         self.next_id += 1;
         let deadline = now.plus_ms(self.request_timeout_ms);
-        self.destination(peer).connection = Connection::Awaiting { id, kind, deadline };
+        self.peer_state_mut(peer).connection = ConnectionState::Awaiting { id, kind, deadline };
         id
     }
 
@@ -163,14 +165,10 @@ impl RequestManager {
 
     /// Restarts the timeout of a Fetch or FetchSnapshot whose response is still arriving. Returns
     /// `false` if none is outstanding to `peer`.
-    pub(crate) fn extend_fetch(&mut self, now: Instant, peer: NodeId) -> bool {
+    pub(crate) fn extend_fetch_deadline(&mut self, now: Instant, peer: NodeId) -> bool {
         let later = now.plus_ms(self.request_timeout_ms);
-        match self
-            .destinations
-            .get_mut(&peer)
-            .map(|to| &mut to.connection)
-        {
-            Some(Connection::Awaiting {
+        match self.peer_states.get_mut(&peer).map(|to| &mut to.connection) {
+            Some(ConnectionState::Awaiting {
                 kind: RequestKind::Fetch | RequestKind::FetchSnapshot,
                 deadline,
                 ..
@@ -185,12 +183,12 @@ impl RequestManager {
     /// Completes request `id` and returns its type, or `None` if it is not outstanding. The caller
     /// must then record success or failure.
     pub(crate) fn complete(&mut self, peer: NodeId, id: RequestId) -> Option<RequestKind> {
-        let destination = self.destinations.get_mut(&peer)?;
+        let destination = self.peer_states.get_mut(&peer)?;
         match destination.connection {
-            Connection::Awaiting {
+            ConnectionState::Awaiting {
                 id: awaited, kind, ..
             } if awaited == id => {
-                destination.connection = Connection::Ready;
+                destination.connection = ConnectionState::Ready;
                 Some(kind)
             }
             _ => None,
@@ -198,18 +196,18 @@ impl RequestManager {
     }
 
     pub(crate) fn on_success(&mut self, peer: NodeId) {
-        self.destination(peer).failures = 0;
+        self.peer_state_mut(peer).consecutive_failures = 0;
     }
 
     /// Records a broken connection to the leader. The first retry is immediate and later ones back
     /// off from about 2 ms, because a dying process may briefly keep accepting connections.
-    pub(crate) fn disconnected(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
+    pub(crate) fn on_disconnected(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
         let max_ms = self.retry_backoff_max_ms;
-        let destination = self.destination(peer);
-        destination.failures = destination.failures.saturating_add(1);
-        if destination.failures > 1 {
-            let pause = backoff_ms(1, max_ms, destination.failures, rng);
-            destination.connection = Connection::BackingOff {
+        let destination = self.peer_state_mut(peer);
+        destination.consecutive_failures = destination.consecutive_failures.saturating_add(1);
+        if destination.consecutive_failures > 1 {
+            let pause = backoff_ms(1, max_ms, destination.consecutive_failures, rng);
+            destination.connection = ConnectionState::BackingOff {
                 until: now.plus_ms(pause.max(1)),
             };
         }
@@ -217,10 +215,10 @@ impl RequestManager {
 
     /// Cancels the retry backoff of `peer`, so that it can be contacted immediately.
     pub(crate) fn clear_backoff(&mut self, peer: NodeId) {
-        if let Some(destination) = self.destinations.get_mut(&peer)
-            && let Connection::BackingOff { .. } = destination.connection
+        if let Some(destination) = self.peer_states.get_mut(&peer)
+            && let ConnectionState::BackingOff { .. } = destination.connection
         {
-            destination.connection = Connection::Ready;
+            destination.connection = ConnectionState::Ready;
         }
     }
 
@@ -228,11 +226,11 @@ impl RequestManager {
     pub(crate) fn on_failure(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
         let base = self.retry_backoff_ms;
         let max = self.retry_backoff_max_ms;
-        let destination = self.destination(peer);
-        destination.failures = destination.failures.saturating_add(1);
+        let destination = self.peer_state_mut(peer);
+        destination.consecutive_failures = destination.consecutive_failures.saturating_add(1);
 
-        let pause = backoff_ms(base, max, destination.failures, rng);
-        destination.connection = Connection::BackingOff {
+        let pause = backoff_ms(base, max, destination.consecutive_failures, rng);
+        destination.connection = ConnectionState::BackingOff {
             until: now.plus_ms(pause.max(1)),
         };
     }
@@ -240,49 +238,51 @@ impl RequestManager {
     /// Starts the minimum backoff for a peer that responded correctly but could not name a new
     /// leader.
     pub(crate) fn back_off_briefly(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
-        self.destination(peer).failures = 0;
+        self.peer_state_mut(peer).consecutive_failures = 0;
         self.on_failure(now, peer, rng);
     }
 
     /// Fails the requests that have timed out, and ends expired backoffs.
-    pub(crate) fn expire(&mut self, now: Instant, rng: &mut Rng) {
+    pub(crate) fn process_timeouts(&mut self, now: Instant, rng: &mut Rng) {
         let mut timed_out = None;
-        for (&peer, destination) in self.destinations.iter_mut() {
+        for (&peer, destination) in self.peer_states.iter_mut() {
             match destination.connection {
-                Connection::BackingOff { until } if until <= now => {
-                    destination.connection = Connection::Ready;
+                ConnectionState::BackingOff { until } if until <= now => {
+                    destination.connection = ConnectionState::Ready;
                 }
-                Connection::Awaiting { deadline, .. } if deadline <= now => timed_out = Some(peer),
+                ConnectionState::Awaiting { deadline, .. } if deadline <= now => {
+                    timed_out = Some(peer)
+                }
                 _ => {}
             }
         }
         if let Some(peer) = timed_out {
             self.on_failure(now, peer, rng);
             // Timeouts are rare, and each recursion handles one peer.
-            self.expire(now, rng);
+            self.process_timeouts(now, rng);
         }
     }
 
     /// Returns the earliest time at which a request times out or a backoff ends.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        let due = |destination: &Destination| match destination.connection {
-            Connection::Ready => None,
-            Connection::Awaiting { deadline, .. } => Some(deadline),
-            Connection::BackingOff { until } => Some(until),
+        let due = |destination: &PeerRequestState| match destination.connection {
+            ConnectionState::Ready => None,
+            ConnectionState::Awaiting { deadline, .. } => Some(deadline),
+            ConnectionState::BackingOff { until } => Some(until),
         };
-        self.destinations.values().filter_map(due).min()
+        self.peer_states.values().filter_map(due).min()
     }
 
     pub(crate) fn peers(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.destinations.keys().copied()
+        self.peer_states.keys().copied()
     }
 
-    fn destination(&mut self, peer: NodeId) -> &mut Destination {
-        self.destinations.get_or_insert(
+    fn peer_state_mut(&mut self, peer: NodeId) -> &mut PeerRequestState {
+        self.peer_states.get_or_insert(
             peer,
-            Destination {
-                connection: Connection::Ready,
-                failures: 0,
+            PeerRequestState {
+                connection: ConnectionState::Ready,
+                consecutive_failures: 0,
             },
         )
     }
@@ -298,7 +298,7 @@ mod tests {
             retry_backoff_ms: 20,
             retry_backoff_max_ms: 1000,
             next_id: 1,
-            destinations: NodeMap::new(),
+            peer_states: NodeMap::new(),
         }
     }
 
@@ -328,9 +328,9 @@ mod tests {
         let id = requests.start(ms(0), 2, RequestKind::Fetch);
         assert_eq!(requests.next_deadline(), Some(ms(100)));
         assert!(requests.is_fetching());
-        requests.expire(ms(99), &mut rng);
+        requests.process_timeouts(ms(99), &mut rng);
         assert!(requests.is_fetching());
-        requests.expire(ms(100), &mut rng);
+        requests.process_timeouts(ms(100), &mut rng);
         assert!(requests.is_backing_off(2) && !requests.is_fetching());
         assert_eq!(requests.complete(2, id), None);
     }
@@ -355,13 +355,13 @@ mod tests {
             requests.on_failure(ms(0), 2, &mut rng);
         }
         assert!(requests.next_deadline() > Some(ms(400)));
-        requests.expire(ms(2000), &mut rng);
+        requests.process_timeouts(ms(2000), &mut rng);
         let id = requests.start(ms(2000), 2, RequestKind::Fetch);
         requests.complete(2, id);
         requests.on_success(2);
         requests.on_failure(ms(2000), 2, &mut rng);
         assert!(requests.next_deadline() <= Some(ms(2024)));
-        requests.expire(ms(2024), &mut rng);
+        requests.process_timeouts(ms(2024), &mut rng);
         assert!(requests.is_ready(2));
         assert_eq!(requests.next_deadline(), None);
     }

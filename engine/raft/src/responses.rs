@@ -6,7 +6,7 @@
 
 use crate::config::RequestFailure;
 use crate::error_code::ErrorCode;
-use crate::identity::stamp::Stamp;
+use crate::identity::stamp::SenderMetadata;
 use crate::membership::voters::VotersRecord;
 use crate::message::{BatchMeta, EpochResponse, FetchResponse, LeaderInfo, Response, VoteResponse};
 use crate::output::{Outputs, RequestId};
@@ -23,18 +23,21 @@ impl Raft {
         response: &Response,
         batches: &[BatchMeta],
         voters: &[VotersRecord],
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
         let kind = self.requests.complete(from, id);
-        let of_session = || self.is_of_session(from, id).then_some(RequestKind::Fetch);
+        let of_session = || {
+            self.accept_pipelined_response(from, id)
+                .then_some(RequestKind::Fetch)
+        };
         let Some(kind) = kind.or_else(of_session) else {
             self.on_late_response(now, from, response);
             return;
         };
         self.on_voter_reachable(from);
-        self.note_clone_refusal(kind, response);
-        if !self.is_trusted(now, from, response, stamp, out) {
+        self.record_if_refused_as_clone(kind, response);
+        if !self.verify_responder_identity(now, from, response, stamp, out) {
             self.requests.on_failure(now, from, &mut self.rng);
             return;
         }
@@ -43,13 +46,13 @@ impl Raft {
                 self.on_vote_response(now, from, answer, stamp, out);
             }
             (RequestKind::BeginQuorumEpoch, Response::BeginQuorumEpoch(answer)) => {
-                if self.is_acknowledged(now, from, answer, stamp, out) {
-                    self.on_begin_acknowledged(from, id);
+                if self.process_epoch_response(now, from, answer, stamp, out) {
+                    self.on_begin_epoch_acknowledged(from, id);
                 }
             }
             (RequestKind::EndQuorumEpoch, Response::EndQuorumEpoch(answer)) => {
-                if self.is_acknowledged(now, from, answer, stamp, out) {
-                    self.on_end_acknowledged(from);
+                if self.process_epoch_response(now, from, answer, stamp, out) {
+                    self.on_end_epoch_acknowledged(from);
                 }
             }
             (RequestKind::Fetch, Response::Fetch(answer)) => {
@@ -59,13 +62,13 @@ impl Raft {
                 self.on_probe_response(now, from, answer.error, &answer.leader, stamp, out);
             }
             (RequestKind::FetchSnapshot, Response::FetchSnapshot(answer)) => {
-                if self.is_of_this_epoch(now, from, &answer.leader, stamp, out) {
+                if self.apply_response_leader_info(now, from, &answer.leader, stamp, out) {
                     self.on_snapshot_response(now, from, answer, out);
                 }
             }
             _ => {
                 self.requests.on_failure(now, from, &mut self.rng);
-                self.conflict("a response to another kind of request", Some(from), out);
+                self.report_conflict("a response to another kind of request", Some(from), out);
             }
         }
     }
@@ -99,7 +102,10 @@ impl Raft {
         out: &mut Outputs,
     ) {
         let kind = self.requests.complete(from, id);
-        let of_session = || self.fails_session(from, id).then_some(RequestKind::Fetch);
+        let of_session = || {
+            self.end_session_on_failed_request(from, id)
+                .then_some(RequestKind::Fetch)
+        };
         let Some(kind) = kind.or_else(of_session) else {
             return;
         };
@@ -109,16 +115,16 @@ impl Raft {
         let is_leader = self.leader_id() == Some(from);
         if is_leader && failure == RequestFailure::Disconnected {
             // Reconnecting is the fastest way to learn whether the leader is alive.
-            self.requests.disconnected(now, from, &mut self.rng);
+            self.requests.on_disconnected(now, from, &mut self.rng);
             return;
         }
         self.requests.on_failure(now, from, &mut self.rng);
         match failure {
             RequestFailure::Refused => {
                 self.on_voter_unreachable(from);
-                self.maybe_lose(now);
+                self.maybe_concede_election(now);
                 if is_leader {
-                    self.on_leader_gone(now);
+                    self.on_leader_presumed_dead(now);
                 }
             }
             RequestFailure::UnsupportedVersion if kind == RequestKind::Vote => {
@@ -133,7 +139,7 @@ impl Raft {
         now: Instant,
         from: NodeId,
         response: &VoteResponse,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
         if response.error == ErrorCode::UNSUPPORTED_VERSION {
@@ -141,7 +147,7 @@ impl Raft {
             self.on_pre_vote_unsupported(now, from, out);
             return;
         }
-        if !self.is_of_this_epoch(now, from, &response.leader, stamp, out) {
+        if !self.apply_response_leader_info(now, from, &response.leader, stamp, out) {
             return;
         }
         if !response.error.is_none() {
@@ -150,22 +156,22 @@ impl Raft {
         }
         let granted = response.granted && self.accept_bootstrap_vote(from, stamp);
         match self.state {
-            State::Prospective(_) => self.on_pre_vote(now, from, granted, out),
+            State::Prospective(_) => self.count_pre_vote(now, from, granted, out),
             State::Candidate(_) => self.count_vote(now, from, granted, out),
             // Every role change discards the outstanding requests.
             _ => unreachable!("a vote without a request"),
         }
     }
 
-    fn is_acknowledged(
+    fn process_epoch_response(
         &mut self,
         now: Instant,
         from: NodeId,
         response: &EpochResponse,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) -> bool {
-        if !self.is_of_this_epoch(now, from, &response.leader, stamp, out) {
+        if !self.apply_response_leader_info(now, from, &response.leader, stamp, out) {
             return false;
         }
         if !response.error.is_none() {
@@ -181,10 +187,10 @@ impl Raft {
         response: &FetchResponse,
         batches: &[BatchMeta],
         voters: &[VotersRecord],
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
-        if !self.is_of_this_epoch(now, from, &response.leader, stamp, out) {
+        if !self.apply_response_leader_info(now, from, &response.leader, stamp, out) {
             return;
         }
         match self.state {
@@ -198,12 +204,12 @@ impl Raft {
 
     /// Applies the epoch and leader from a response. Returns `false` if the response needs no
     /// further handling, because it caused a role change or is stale or invalid.
-    pub(crate) fn is_of_this_epoch(
+    pub(crate) fn apply_response_leader_info(
         &mut self,
         now: Instant,
         from: NodeId,
         info: &LeaderInfo,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) -> bool {
         if info.epoch > self.epoch() && self.is_plausible_epoch(info.epoch) {
@@ -229,7 +235,7 @@ impl Raft {
                 from,
                 out,
             ),
-            (Some(_), _) => !self.follows_now(now, info, out),
+            (Some(_), _) => !self.try_follow_reported_leader(now, info, out),
         }
     }
 
@@ -240,19 +246,24 @@ impl Raft {
         from: NodeId,
         out: &mut Outputs,
     ) -> bool {
-        self.conflict(what, Some(from), out);
+        self.report_conflict(what, Some(from), out);
         self.requests.on_failure(now, from, &mut self.rng);
         false
     }
 
     /// Starts following the leader in `info` if this replica has none. Returns whether it did.
-    fn follows_now(&mut self, now: Instant, info: &LeaderInfo, out: &mut Outputs) -> bool {
+    fn try_follow_reported_leader(
+        &mut self,
+        now: Instant,
+        info: &LeaderInfo,
+        out: &mut Outputs,
+    ) -> bool {
         let is_news = self.leader_id().is_none() || matches!(self.state, State::Unattached(_));
         let Some(leader_id) = info.leader_id.filter(|_| is_news) else {
             return false;
         };
         let endpoint = info.endpoint.clone();
-        let Some(endpoint) = self.address_of_leader(leader_id, endpoint) else {
+        let Some(endpoint) = self.leader_address(leader_id, endpoint) else {
             return false;
         };
         let reason = "an answer named the leader";
@@ -270,14 +281,14 @@ impl Raft {
         let mut leader_id = info.leader_id.filter(|id| *id >= 0);
         if leader_id == Some(self.local_id()) {
             // This node has lost its disk, or another one has its id.
-            self.conflict(
+            self.report_conflict(
                 "a response names this node as the leader of a newer epoch that it does not know",
                 Some(from),
                 out,
             );
             leader_id = None;
         }
-        let endpoint = leader_id.and_then(|id| self.address_of_leader(id, info.endpoint.clone()));
+        let endpoint = leader_id.and_then(|id| self.leader_address(id, info.endpoint.clone()));
         let reason = "an answer came from a newer epoch";
         match (leader_id, endpoint) {
             (Some(leader_id), Some(endpoint)) => {

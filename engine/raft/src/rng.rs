@@ -21,15 +21,15 @@ impl Rng {
     }
 
     /// Returns a random number in `0..bound`, or 0 if `bound` is 0.
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
+    pub(crate) fn next_below(&mut self, bound: u64) -> u64 {
         // The modulo bias is negligible for timers.
         if bound == 0 { 0 } else { self.next() % bound }
     }
 
     /// Returns a random index in `0..count`, or 0 if `count` is 0.
-    pub(crate) fn index(&mut self, count: usize) -> usize {
+    pub(crate) fn next_index(&mut self, count: usize) -> usize {
         let bound = u64::try_from(count).expect("a count fits 64 bits");
-        usize::try_from(self.below(bound)).expect("below a count")
+        usize::try_from(self.next_below(bound)).expect("below a count")
     }
 }
 
@@ -41,7 +41,11 @@ mod tests {
     fn same_seed_gives_the_same_numbers_and_another_seed_others() {
         let numbers = |seed| {
             let mut rng = Rng::new(seed);
-            [rng.below(1000), rng.below(1000), rng.below(1000)]
+            [
+                rng.next_below(1000),
+                rng.next_below(1000),
+                rng.next_below(1000),
+            ]
         };
         assert_eq!(numbers(7), numbers(7));
         assert_ne!(numbers(7), numbers(8));
@@ -52,10 +56,10 @@ mod tests {
         let mut rng = Rng::new(1);
         let mut seen = [false; 5];
         for _ in 0..200 {
-            seen[rng.index(5)] = true;
+            seen[rng.next_index(5)] = true;
         }
         assert_eq!(seen, [true; 5]);
-        assert_eq!(rng.below(0), 0);
-        assert_eq!(rng.below(1), 0);
+        assert_eq!(rng.next_below(0), 0);
+        assert_eq!(rng.next_below(1), 0);
     }
 }

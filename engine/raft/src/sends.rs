@@ -51,7 +51,7 @@ impl Raft {
     /// such distinction.
     fn ask_for_votes(&mut self, now: Instant, out: &mut Outputs) {
         if !self.may_campaign() {
-            self.announce_withdrawal(now, out);
+            self.announce_candidacy_withdrawal(now, out);
             return;
         }
         let (tally, pre_vote) = match &self.state {
@@ -59,12 +59,12 @@ impl Raft {
             State::Candidate(state) => (&state.tally, false),
             _ => return,
         };
-        let is_out = |id: NodeId| match tally.vote_of(id) {
+        let is_out = |id: NodeId| match tally.recorded_vote(id) {
             None => true,
             Some(granted) => pre_vote && !granted,
         };
         let asked: Vec<NodeId> = self.other_voters().filter(|id| is_out(*id)).collect();
-        for voter in self.ready_voters(&asked) {
+        for voter in self.voters_ready_for_request(&asked) {
             let request = Request::Vote(VoteRequest {
                 voter: (self.known_replica_key(voter.id)).or_else(|| self.voter_key(voter.id)),
                 epoch: self.epoch(),
@@ -76,12 +76,12 @@ impl Raft {
         }
     }
 
-    fn announce_withdrawal(&mut self, now: Instant, out: &mut Outputs) {
+    fn announce_candidacy_withdrawal(&mut self, now: Instant, out: &mut Outputs) {
         let State::Candidate(candidate) = &mut self.state else {
             return;
         };
-        let unnotified = core::mem::take(&mut candidate.unnotified);
-        for voter in self.ready_voters(&unnotified) {
+        let unnotified = core::mem::take(&mut candidate.voters_to_notify_of_withdrawal);
+        for voter in self.voters_ready_for_request(&unnotified) {
             let request = Request::EndQuorumEpoch(EndQuorumEpochRequest {
                 leader_id: -1,
                 epoch: self.epoch(),
@@ -100,14 +100,15 @@ impl Raft {
             return;
         };
         let version = self.holders_version();
-        let is_asked =
-            |voter: &Progress| voter.is_silent || voter.stored_voter_table_version < version;
+        let is_asked = |voter: &Progress| {
+            voter.needs_begin_quorum_epoch || voter.stored_voter_table_version < version
+        };
         if !leader.voters.values().any(is_asked) {
             return;
         }
         let asked = leader.voters.iter().filter(|(_, voter)| is_asked(voter));
         let asked: Vec<NodeId> = asked.map(|(id, _)| *id).collect();
-        for voter in self.ready_voters(&asked) {
+        for voter in self.voters_ready_for_request(&asked) {
             self.on_voter_table_sent(voter.id, version);
             let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
                 voter: self.voter_key(voter.id),
@@ -124,10 +125,10 @@ impl Raft {
         let State::Resigned(resigned) = &self.state else {
             return;
         };
-        let preferred = resigned.preferred.clone();
+        let preferred = resigned.preferred_successors.clone();
         let has_slow_disk = resigned.has_slow_disk;
-        let unacknowledged = resigned.unacknowledged.clone();
-        for voter in self.ready_voters(&unacknowledged) {
+        let unacknowledged = resigned.unacknowledged_voters.clone();
+        for voter in self.voters_ready_for_request(&unacknowledged) {
             let request = Request::EndQuorumEpoch(EndQuorumEpochRequest {
                 leader_id: self.local_id(),
                 epoch: self.epoch(),
@@ -139,7 +140,7 @@ impl Raft {
         }
     }
 
-    fn ready_voters(&self, ids: &[NodeId]) -> Vec<Peer> {
+    fn voters_ready_for_request(&self, ids: &[NodeId]) -> Vec<Peer> {
         let ready = ids.iter().filter(|id| self.requests.is_ready(**id));
         ready.filter_map(|id| self.voter_peer(*id)).collect()
     }
@@ -150,7 +151,7 @@ impl Raft {
     /// records arrive twice. During a backoff from the leader, other peers are asked for a new
     /// leader.
     fn fetch_from_leader(&mut self, now: Instant, out: &mut Outputs) {
-        if !self.log.is_flushed() && !self.is_pipelining() && self.may_wait() {
+        if !self.log.is_flushed() && !self.is_pipelining() && self.may_long_poll_fetch() {
             return;
         }
         let (Some(id), Some(endpoint)) = (self.leader_id(), self.leader_endpoint.clone()) else {
@@ -160,10 +161,11 @@ impl Raft {
             return;
         }
         let leader = Peer { id, endpoint };
-        if !self.requests.is_backing_off(id) && self.load_snapshot(now, &leader, out) {
+        if !self.requests.is_backing_off(id) && self.request_next_snapshot_chunk(now, &leader, out)
+        {
             return;
         }
-        self.fetch_ahead(now, out);
+        self.send_pipelined_fetches(now, out);
         if self.is_pipelining() || !self.log.is_flushed() {
             return;
         }
@@ -171,12 +173,12 @@ impl Raft {
             self.look_for_leader(now, out);
         } else if self.requests.is_ready(id) {
             self.requests.abandon_fetches();
-            if let Some(position) = self.snapshot_probe_position() {
+            if let Some(position) = self.position_forcing_snapshot() {
                 self.send_fetch(now, leader, position, None, out);
                 return;
             }
-            let session = if self.may_wait() {
-                self.offer_session()
+            let session = if self.may_long_poll_fetch() {
+                self.offer_pipeline_session()
             } else {
                 None
             };
@@ -196,7 +198,7 @@ impl Raft {
         let mut ready = self.leader_discovery_peers();
         ready.retain(|peer| self.requests.is_ready(peer.id));
         if !ready.is_empty() {
-            let chosen = self.rng.index(ready.len());
+            let chosen = self.rng.next_index(ready.len());
             self.send_fetch(now, ready[chosen].clone(), position, None, out);
         }
     }
@@ -240,7 +242,7 @@ impl Raft {
     }
 
     /// Sends a pipelined Fetch to the leader, and returns its id and deadline.
-    pub(crate) fn send_pipelined(
+    pub(crate) fn send_pipelined_fetch(
         &mut self,
         now: Instant,
         session: FetchSession,
@@ -264,23 +266,23 @@ impl Raft {
 
     fn fetch_request(&self, position: OffsetAndEpoch, session: Option<FetchSession>) -> Request {
         assert!(
-            position.offset <= self.log.flushed(),
+            position.offset <= self.log.flushed_offset(),
             "a Fetch at {} acknowledges more than is flushed, {}",
             position.offset,
-            self.log.flushed()
+            self.log.flushed_offset()
         );
         Request::Fetch(FetchRequest {
             replica: self.config.local,
             current_leader_epoch: self.epoch(),
             fetch_offset: position.offset,
             last_fetched_epoch: position.epoch,
-            max_wait_ms: if self.may_wait() {
+            max_wait_ms: if self.may_long_poll_fetch() {
                 self.fetch_wait_ms()
             } else {
                 0
             },
             max_bytes: self.config.fetch_max_bytes,
-            high_watermark: Some(self.committed.unwrap_or(Offset(-1))),
+            high_watermark: Some(self.committed_offset.unwrap_or(Offset(-1))),
             wants_lag: !self.is_voter(),
             cleanup: None,
             session,

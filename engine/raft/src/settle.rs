@@ -1,16 +1,16 @@
 //! The work that follows every input, and role changes.
 //!
-//! `settle` fires expired timers, requests a write of a changed election state, releases the
-//! responses that have become durable, and sends pending requests. Role changes go through
+//! `run_after_input` fires expired timers, requests a write of a changed election state, releases
+//! the responses that have become durable, and sends pending requests. Role changes go through
 //! `enter_role`, which checks them against the transition table.
 
 use crate::error_code::ErrorCode;
-use crate::identity::gap::Gap;
+use crate::identity::gap::RestoreGapState;
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs, Role};
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
 use crate::replication::progress::Progress;
-use crate::roles::transitions::is_legal;
+use crate::roles::transitions::is_legal_transition;
 use crate::roles::unattached::Unattached;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, ReplicaKey};
 use alloc::vec::Vec;
@@ -18,45 +18,45 @@ use alloc::vec::Vec;
 impl Raft {
     /// Runs after every input to release durable responses, fire timers and send requests. Queued
     /// responses are released first, so that responses caused by a timer cannot overtake them.
-    pub(crate) fn settle(&mut self, now: Instant, out: &mut Outputs) {
-        self.election.release(out);
-        if self.gap() != Gap::Settled {
-            self.sync_elections_with_gap(now, out);
+    pub(crate) fn run_after_input(&mut self, now: Instant, out: &mut Outputs) {
+        self.election.release_held_responses(out);
+        if self.restore_gap() != RestoreGapState::Settled {
+            self.toggle_elections_for_restore(now, out);
         }
-        self.requests.expire(now, &mut self.rng);
+        self.requests.process_timeouts(now, &mut self.rng);
         self.expire_session(now);
         if self.silence_deadline().is_some_and(|due| due <= now) {
             self.poll_failure_detector(now);
         }
         let is_early = matches!(&self.state, State::Follower(state) if state.next_deadline() > now);
-        if !is_early && self.state_deadline().is_some_and(|due| due <= now) {
+        if !is_early && self.role_deadline().is_some_and(|due| due <= now) {
             self.on_timer(now, out);
         }
-        if !self.eligibility.may_lead() && matches!(self.state, State::Leader(_)) {
+        if !self.leader_eligibility.may_lead() && matches!(self.state, State::Leader(_)) {
             self.resign(now, "this node cannot serve clients", out);
         }
         if matches!(self.state, State::Leader(_)) {
-            self.maybe_correct_address(now, out);
+            self.maybe_update_voter_address(now, out);
             self.maybe_advance_reassignment(now, out);
             self.maybe_finish_transfer(now, out);
             self.maybe_assign_history_id(now);
         }
-        if let Some(seq) = self.election.write(out) {
-            self.vote_persist_time.on_asked(now, seq);
+        if let Some(seq) = self.election.request_write(out) {
+            self.vote_persist_latency.on_write_requested(now, seq);
         }
-        self.maybe_begin_epoch(now, out);
-        self.election.release(out);
-        self.ask_for_confirmation(now, out);
+        self.maybe_append_leader_change(now, out);
+        self.election.release_held_responses(out);
+        self.request_leadership_confirmation(now, out);
         self.send_requests(now, out);
         self.poll_failure_detector(now);
-        if self.discovery.due_at.is_some_and(|due| due <= now) {
-            self.discover(now, out);
+        if self.discovery.next_check_at.is_some_and(|due| due <= now) {
+            self.on_discovery_timer(now, out);
         }
         self.maybe_complete_shutdown(out);
     }
 
     /// Returns the next deadline of the current role.
-    pub(crate) fn state_deadline(&self) -> Option<Instant> {
+    pub(crate) fn role_deadline(&self) -> Option<Instant> {
         match &self.state {
             State::Leader(leader) => leader.next_deadline(),
             State::Resigned(state) => {
@@ -76,11 +76,11 @@ impl Raft {
         if self.postpone_election(now) {
             return;
         }
-        if matches!(self.state, State::Unattached(_)) && self.waits_for_clock(now) {
+        if matches!(self.state, State::Unattached(_)) && self.delay_election_for_wall_clock(now) {
             return;
         }
         match &self.state {
-            State::Unattached(_) if self.has_conflicting_list(now) => {
+            State::Unattached(_) if self.has_conflicting_voter_list(now) => {
                 let election_deadline = Some(self.random_election_deadline(now));
                 self.state = State::Unattached(Unattached { election_deadline });
             }
@@ -90,21 +90,21 @@ impl Raft {
             }
             State::Prospective(_) => {
                 self.is_isolated = true;
-                self.leave_prospective(now, "no majority answered in time", out);
+                self.abandon_pre_vote(now, "no majority answered in time", out);
             }
             State::Candidate(_) => self.become_prospective(now, "the election was not won", out),
             State::Leader(_) => self.on_leader_timers(now, out),
             State::Follower(follower) => {
                 let reason = if follower.leader_resigned {
                     "the leader resigned"
-                } else if follower.fetch_deadline <= now || follower.watch.is_silent {
+                } else if follower.fetch_deadline <= now || follower.silence_timer.is_silent {
                     "the leader is silent"
                 } else {
                     "nobody listens at the leader's address"
                 };
                 self.become_prospective(now, reason, out);
             }
-            State::Resigned(_) => self.leave_own_epoch(now, out),
+            State::Resigned(_) => self.advance_epoch_after_resigning(now, out),
         }
     }
 
@@ -115,8 +115,8 @@ impl Raft {
     /// in Kafka, a replica without a leader does not stay to vote, because the others need a
     /// majority without it anyway.
     fn maybe_complete_shutdown(&mut self, out: &mut Outputs) {
-        let has_to_tell = self.may_be_succeeded() || self.is_withdrawing();
-        let is_over = !has_to_tell && !self.election.is_holding();
+        let has_to_tell = self.may_have_live_successor() || self.is_withdrawing();
+        let is_over = !has_to_tell && !self.election.has_held_responses();
         if self.shutdown == Shutdown::Waiting && is_over {
             self.shutdown = Shutdown::Complete;
             out.push(Output::ShutdownComplete);
@@ -135,9 +135,15 @@ impl Raft {
     ) {
         let from = (self.role(), self.epoch());
         let to = (state.role(), next.epoch);
-        assert!(is_legal(from, to, self.gap()), "{from:?} to {to:?}");
+        assert!(
+            is_legal_transition(from, to, self.restore_gap()),
+            "{from:?} to {to:?}"
+        );
         let (parked, transfer) = match &mut self.state {
-            State::Leader(leader) => (leader.take_parked(), leader.transfers.take_active()),
+            State::Leader(leader) => (
+                leader.take_parked_fetches(),
+                leader.transfer_state.take_active_transfer(),
+            ),
             _ => (Vec::new(), None),
         };
         self.has_abandoned_pre_vote &= to.1 == from.1;
@@ -149,7 +155,7 @@ impl Raft {
             self.unreachable_voters.clear();
         }
         self.election.set(next);
-        self.push_become(reason, out);
+        self.emit_role_change(reason, out);
         for (token, max_bytes) in parked {
             let error = ErrorCode::NOT_LEADER_OR_FOLLOWER;
             self.refuse_fetch(token, max_bytes, error, out);
@@ -157,7 +163,7 @@ impl Raft {
         self.respond_to_transfer_request(transfer, out);
     }
 
-    pub(crate) fn push_become(&self, reason: &'static str, out: &mut Outputs) {
+    pub(crate) fn emit_role_change(&self, reason: &'static str, out: &mut Outputs) {
         out.push(Output::Become {
             role: self.role(),
             epoch: self.epoch(),
@@ -166,7 +172,12 @@ impl Raft {
         });
     }
 
-    pub(crate) fn conflict(&self, what: &'static str, from: Option<NodeId>, out: &mut Outputs) {
+    pub(crate) fn report_conflict(
+        &self,
+        what: &'static str,
+        from: Option<NodeId>,
+        out: &mut Outputs,
+    ) {
         out.push(Output::Conflict { what, from });
     }
 
@@ -174,14 +185,14 @@ impl Raft {
     ///
     /// # Panics
     /// Panics if `high_watermark` is beyond the log end.
-    pub(crate) fn commit_to(&mut self, high_watermark: Offset, out: &mut Outputs) {
+    pub(crate) fn advance_committed_offset(&mut self, high_watermark: Offset, out: &mut Outputs) {
         let end = self.log.end();
         assert!(
             high_watermark <= end,
             "{high_watermark} committed of a log to {end}"
         );
-        if Some(high_watermark) > self.committed {
-            self.committed = Some(high_watermark);
+        if Some(high_watermark) > self.committed_offset {
+            self.committed_offset = Some(high_watermark);
             self.voters.on_committed(high_watermark);
             out.push(Output::Commit { high_watermark });
         }
@@ -199,8 +210,8 @@ impl Raft {
         self.unreachable_voters.retain(|gone| *gone != id);
     }
 
-    pub(crate) fn election(&self) -> &ElectionState {
-        self.election.current()
+    pub(crate) fn election_state(&self) -> &ElectionState {
+        self.election.current_state()
     }
 
     pub(crate) fn local_id(&self) -> NodeId {
@@ -213,39 +224,42 @@ impl Raft {
     }
 
     pub(crate) fn voter_endpoint(&self, id: NodeId) -> Option<Endpoint> {
-        self.address_of(id).cloned()
+        self.voter_address(id).cloned()
     }
 
     /// Sets whether this replica is allowed to lead. If not, it resigns on its next input and
     /// starts no elections, but still votes and follows.
     #[doc(hidden)]
     pub fn set_may_lead(&mut self, may_lead: bool) {
-        self.eligibility.set_may_lead(may_lead);
+        self.leader_eligibility.set_may_lead(may_lead);
     }
 
     /// Returns whether replica `key` has told this leader that it is not allowed to lead. Such a
     /// replica is not promoted, because a quorum of them could elect no leader.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_locked(&self, key: ReplicaKey) -> bool {
+    pub fn is_ineligible_to_lead(&self, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
         leader
             .replica_progress(key)
-            .is_some_and(Progress::is_locked)
+            .is_some_and(Progress::is_ineligible_to_lead)
     }
 
     /// Returns the live replicas that have told this leader that they are not allowed to lead.
     #[doc(hidden)]
     #[must_use]
-    pub fn locked_replicas(&self, now: Instant) -> Vec<ReplicaKey> {
+    pub fn replicas_ineligible_to_lead(&self, now: Instant) -> Vec<ReplicaKey> {
         let State::Leader(leader) = &self.state else {
             return Vec::new();
         };
-        let all = leader.voters.values().chain(leader.observers.active(now));
+        let all = leader
+            .voters
+            .values()
+            .chain(leader.observers.iter_active(now));
         let there = all.filter(|one| one.is_live(now, self.config.fetch_timeout_ms));
-        let locked = there.filter(|one| one.is_locked());
+        let locked = there.filter(|one| one.is_ineligible_to_lead());
         locked.map(|one| one.key).collect()
     }
 
@@ -253,7 +267,7 @@ impl Raft {
     #[doc(hidden)]
     #[must_use]
     pub fn may_lead(&self) -> bool {
-        self.eligibility.may_lead()
+        self.leader_eligibility.may_lead()
     }
 
     /// Returns whether this replica may start an election.
@@ -261,11 +275,11 @@ impl Raft {
         self.is_voter()
             && self.shutdown == Shutdown::NotAsked
             && !self.has_storage_failed
-            && self.eligibility.may_lead()
+            && self.leader_eligibility.may_lead()
             && !self.is_sole_voter_in_stale_set()
             && !self.awaits_existing_quorum()
-            && !self.must_store_unadmitted_marker()
-            && self.gap_allows_campaign()
+            && !self.must_store_not_admitted_marker()
+            && self.restore_gap_allows_election()
     }
 
     pub(crate) fn is_only_voter(&self) -> bool {
@@ -283,11 +297,11 @@ impl Raft {
     pub(crate) fn random_election_deadline(&mut self, now: Instant) -> Instant {
         let timeout_ms = self.adapted_election_timeout_ms();
         let later_ms = if self.is_disk_full() { timeout_ms } else { 0 };
-        now.plus_ms(timeout_ms + later_ms + self.rng.below(timeout_ms))
+        now.plus_ms(timeout_ms + later_ms + self.rng.next_below(timeout_ms))
     }
 
     /// Returns how long a leader waits without contact from a majority before it resigns.
-    pub(crate) fn check_quorum_ms(&self) -> u64 {
+    pub(crate) fn check_quorum_timeout_ms(&self) -> u64 {
         if self.is_mutant(Mutant::NoCheckQuorum) {
             return u64::from(u32::MAX);
         }

@@ -1,25 +1,25 @@
 //! Builds a replica's initial state from its persisted state (Kafka `QuorumState.initialize`).
 
 use crate::config::{Config, LogState};
-use crate::election::persistence::Election;
-use crate::election::save_time::SaveTime;
-use crate::identity::bootstrap::{Bootstrap, Founding};
-use crate::identity::history::{History, HistoryWrite, StoredHistory};
+use crate::election::persistence::ElectionStateWriter;
+use crate::election::save_time::VotePersistLatency;
+use crate::identity::bootstrap::{Bootstrap, BootstrapPolicy};
+use crate::identity::history::{HistoryWrite, LogIdentityTracker, StoredHistory};
 use crate::identity::{Holder, Introduction};
-use crate::membership::addresses::Addresses;
+use crate::membership::addresses::LearnedAddresses;
 use crate::membership::discovery::Discovery;
-use crate::membership::formats::Formats;
-use crate::membership::voters::{Voters, VotersRecord};
-use crate::mutant::Mutation;
+use crate::membership::formats::LogFormatVersions;
+use crate::membership::voters::{VoterSetHistory, VotersRecord};
+use crate::mutant::InjectedBug;
 use crate::output::{ElectionState, Outputs};
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
-use crate::replication::arrival::Arrival;
+use crate::replication::arrival::TransferRateMeter;
 use crate::replication::log_view::LogView;
 use crate::requests::RequestManager;
 use crate::rng::Rng;
 use crate::roles::follower::Follower;
 use crate::roles::unattached::Unattached;
-use crate::transfer::eligibility::Eligibility;
+use crate::transfer::eligibility::LeaderEligibility;
 use crate::types::{Epoch, Instant};
 use alloc::vec::Vec;
 
@@ -30,30 +30,30 @@ pub struct StoredState {
     pub election: ElectionState,
     pub log: LogState,
     /// The epoch of the record before the log start, if known from a snapshot.
-    pub start_epoch: Option<Epoch>,
+    pub log_start_epoch: Option<Epoch>,
     /// The voters records that are in effect or that a truncation could restore, ascending by
     /// offset.
     pub voters: Vec<VotersRecord>,
     /// The log's stored identity, the directory's log format version, and a random number unique to
     /// this run. `None` disables the checks that reject peers with unrelated logs.
-    pub history: Option<(StoredHistory, u8, u64)>,
+    pub log_identity: Option<(StoredHistory, u8, u64)>,
     /// The epoch and the checksum of the batch at offset 0.
-    pub first_batch: Option<(Epoch, u32)>,
+    pub first_batch_fingerprint: Option<(Epoch, u32)>,
     /// The identity of this process, and the persisted table of which process acts as each voter.
     /// `None` disables process identity checks.
-    pub process: Option<(Introduction, Vec<Holder>)>,
+    pub process_identities: Option<(Introduction, Vec<Holder>)>,
     /// Whether the node is able to serve clients as a leader.
     pub may_lead: bool,
     /// Whether a voter may detect a silent leader before the fetch timeout.
-    pub notices_silence: bool,
-    pub founding: Founding,
+    pub has_fast_failure_detection: bool,
+    pub bootstrap_policy: BootstrapPolicy,
     /// The hash of the configured quorum name, if any.
-    pub name: Option<u64>,
+    pub quorum_name_hash: Option<u64>,
     /// Whether the voters' addresses are new, so that no existing quorum can be using them.
-    pub has_new_addresses: bool,
+    pub has_never_used_addresses: bool,
     /// If set, the simulated replica emulates an older release that reads up to this log version.
     #[cfg(feature = "mutants")]
-    pub older_release: Option<u8>,
+    pub emulated_log_version: Option<u8>,
 }
 
 impl StoredState {
@@ -64,18 +64,18 @@ impl StoredState {
         Self {
             election,
             log,
-            start_epoch: None,
+            log_start_epoch: None,
             voters: Vec::new(),
-            history: None,
-            first_batch: None,
-            process: None,
+            log_identity: None,
+            first_batch_fingerprint: None,
+            process_identities: None,
             may_lead: true,
-            notices_silence: false,
-            founding: Founding::Ordered,
-            name: None,
-            has_new_addresses: false,
+            has_fast_failure_detection: false,
+            bootstrap_policy: BootstrapPolicy::Ordered,
+            quorum_name_hash: None,
+            has_never_used_addresses: false,
             #[cfg(feature = "mutants")]
-            older_release: None,
+            emulated_log_version: None,
         }
     }
 }
@@ -102,35 +102,40 @@ impl Raft {
         now: Instant,
         out: &mut Outputs,
     ) -> Self {
-        let mut raft = Self::restored(config, stored.election, stored.log, stored.voters, now);
+        let mut raft =
+            Self::from_stored_state(config, stored.election, stored.log, stored.voters, now);
         raft.set_may_lead(stored.may_lead);
         let listed = &raft.config.voters;
-        raft.bootstrap = Bootstrap::new(stored.founding, stored.has_new_addresses, listed);
-        raft.bootstrap.name = stored.name;
-        raft.delays = stored.notices_silence.then(Default::default);
-        if let Some(epoch) = stored.start_epoch {
+        raft.bootstrap = Bootstrap::new(
+            stored.bootstrap_policy,
+            stored.has_never_used_addresses,
+            listed,
+        );
+        raft.bootstrap.quorum_name_hash = stored.quorum_name_hash;
+        raft.leader_response_delays = stored.has_fast_failure_detection.then(Default::default);
+        if let Some(epoch) = stored.log_start_epoch {
             raft.know_start_epoch(epoch);
         }
-        if let Some((history, log_version, random)) = stored.history {
-            raft.know_history(history, log_version, random);
+        if let Some((history, log_version, random)) = stored.log_identity {
+            raft.load_history(history, log_version, random);
         }
         raft.start_bootstrap(now);
-        if let Some((epoch, crc)) = stored.first_batch {
-            raft.know_first_batch(epoch, crc);
+        if let Some((epoch, crc)) = stored.first_batch_fingerprint {
+            raft.set_first_batch_fingerprint(epoch, crc);
         }
         #[cfg(feature = "mutants")]
-        if let Some(version) = stored.older_release {
+        if let Some(version) = stored.emulated_log_version {
             raft.act_as_older_release(version);
         }
-        raft.store_first_history(now, store_history);
+        raft.store_history_at_startup(now, store_history);
         raft.start(now, out);
-        if let Some((own, holders)) = stored.process {
+        if let Some((own, holders)) = stored.process_identities {
             raft.identify(now, own, &holders);
         }
         raft
     }
 
-    fn restored(
+    fn from_stored_state(
         config: Config,
         election: ElectionState,
         log: LogState,
@@ -150,62 +155,62 @@ impl Raft {
                     .seed
                     .wrapping_add(u64::from(config.local.id.unsigned_abs()) << 32),
             ),
-            election: Election::new(restored_election(election, &log)),
+            election: ElectionStateWriter::new(initial_election_state(election, &log)),
             requests,
             state: State::Unattached(Unattached {
                 election_deadline: None,
             }),
-            voters: Voters::new(config.local, config.voters.clone(), voters),
-            bootstrap: Bootstrap::new(Founding::Ordered, false, &config.voters),
+            voters: VoterSetHistory::new(config.local, config.voters.clone(), voters),
+            bootstrap: Bootstrap::new(BootstrapPolicy::Ordered, false, &config.voters),
             config,
             log,
             snapshots: Vec::new(),
-            wanted_snapshot: None,
+            requested_snapshot_end: None,
             leader_endpoint: None,
-            committed: None,
+            committed_offset: None,
             unreachable_voters: Vec::new(),
-            addresses: Addresses::default(),
+            learned_addresses: LearnedAddresses::default(),
             discovery: Discovery::default(),
             caught_up_at: None,
-            promotable: None,
+            promotable_nodes: None,
             voter_without_pre_vote: None,
-            receive_rate: Arrival::default(),
-            vote_persist_time: SaveTime::default(),
+            fetch_receive_rate: TransferRateMeter::default(),
+            vote_persist_latency: VotePersistLatency::default(),
             lost_elections: 0,
             shutdown: Shutdown::NotAsked,
             has_storage_failed: false,
-            eligibility: Eligibility::new(),
-            delays: None,
+            leader_eligibility: LeaderEligibility::new(),
+            leader_response_delays: None,
             has_abandoned_pre_vote: false,
             is_isolated: false,
-            identities: None,
-            history: History::default(),
-            formats: Formats::default(),
-            rejected: Vec::new(),
-            mutation: Mutation::default(),
+            voter_process_table: None,
+            log_identity: LogIdentityTracker::default(),
+            log_versions: LogFormatVersions::default(),
+            rejected_peers: Vec::new(),
+            injected_bug: InjectedBug::default(),
         };
-        raft.state = raft.restored_state(now);
+        raft.state = raft.initial_role_state(now);
         raft
     }
 
     fn start(&mut self, now: Instant, out: &mut Outputs) {
         self.election.mark_dirty();
-        self.push_become("started", out);
-        if self.is_only_voter() && self.may_campaign() && !self.must_listen_for_quorum() {
+        self.emit_role_change("started", out);
+        if self.is_only_voter() && self.may_campaign() && !self.must_wait_before_bootstrap() {
             self.become_prospective(now, "this is the only voter", out);
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
-    pub(crate) fn restored_state(&mut self, now: Instant) -> State {
+    pub(crate) fn initial_role_state(&mut self, now: Instant) -> State {
         let ElectionState {
             epoch,
             leader_id,
             voted,
-        } = *self.election();
+        } = *self.election_state();
         match leader_id {
             Some(id) if id == self.local_id() && self.is_voter() => {
-                return State::Resigned(self.new_resigned(now, Vec::new()));
+                return State::Resigned(self.new_resigned_state(now, Vec::new()));
             }
             // This replica was the leader before it was removed from the voters.
             Some(id) if id == self.local_id() => {
@@ -214,7 +219,7 @@ impl Raft {
                     leader_id: None,
                     voted,
                 };
-                self.election = Election::new(forgotten);
+                self.election = ElectionStateWriter::new(forgotten);
             }
             Some(id) => {
                 if let Some(endpoint) = self.voter_endpoint(id) {
@@ -236,7 +241,7 @@ impl Raft {
 
 /// Returns the election state to start with. If the log has a newer epoch, the stored state is
 /// stale, and only the log's epoch is used.
-fn restored_election(election: ElectionState, log: &LogView) -> ElectionState {
+fn initial_election_state(election: ElectionState, log: &LogView) -> ElectionState {
     if election.epoch >= log.last_epoch() {
         return election;
     }

@@ -67,7 +67,7 @@ impl HandOver {
 
 /// The reason for a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub(crate) enum TransferCause {
     Operator,
     Priority,
     SlowDisk,
@@ -77,7 +77,7 @@ pub(crate) enum Cause {
     SlowState,
 }
 
-impl Cause {
+impl TransferCause {
     /// Returns whether the cause is a full disk or a damaged log, from which the leader may
     /// recover.
     pub(crate) fn is_disk_problem(self) -> bool {
@@ -101,55 +101,55 @@ impl Cause {
 #[derive(Clone, Debug)]
 pub(crate) struct Transfer {
     pub(crate) successor: NodeId,
-    pub(crate) cause: Cause,
+    pub(crate) cause: TransferCause,
     /// The time at which the transfer is aborted.
     deadline: Instant,
     /// The operator's request that waits for the outcome of the transfer, if any.
     requester: Option<RequestToken>,
     /// Whether the successor has fetched all committed records. Appends are paused from then on.
-    is_caught_up: bool,
+    is_successor_caught_up: bool,
 }
 
 impl Transfer {
     /// Records that the successor has flushed its log up to `end`.
     fn on_fetch(&mut self, end: Offset, high_watermark: Option<Offset>) {
-        self.is_caught_up |= high_watermark.is_some_and(|committed| end >= committed);
+        self.is_successor_caught_up |= high_watermark.is_some_and(|committed| end >= committed);
     }
 }
 
 /// A leader's current leadership transfer, and the timers and measurements that can start one.
 #[derive(Clone, Debug)]
-pub(crate) struct Transfers {
+pub(crate) struct LeaderTransferState {
     /// The next time to attempt a leadership transfer because of a disk problem.
-    disk_problem_deadline: Option<Instant>,
+    disk_problem_transfer_at: Option<Instant>,
     /// Whether a leadership transfer was already attempted for the current disk problem.
     has_tried_transfer: bool,
     /// The leadership transfer in progress, if any.
-    active: Option<Transfer>,
+    active_transfer: Option<Transfer>,
     /// The next time to look for a voter with a higher priority, or `None` if none is configured.
     priority_check_deadline: Option<Instant>,
     /// The lag of the leader's flushes behind the majority.
     flush_lag: FlushLag,
     /// The time from which late flushes count towards a leadership transfer.
-    flush_lag_from: Instant,
+    flush_lag_counted_since: Instant,
 }
 
-impl Transfers {
+impl LeaderTransferState {
     /// Returns the leadership transfer in progress, if any.
-    pub(crate) fn active(&self) -> Option<&Transfer> {
-        self.active.as_ref()
+    pub(crate) fn active_transfer(&self) -> Option<&Transfer> {
+        self.active_transfer.as_ref()
     }
 
     /// Removes the transfer in progress. The caller must respond to its requester.
-    pub(crate) fn take_active(&mut self) -> Option<Transfer> {
-        self.active.take()
+    pub(crate) fn take_active_transfer(&mut self) -> Option<Transfer> {
+        self.active_transfer.take()
     }
 
     /// Returns the deadlines for a disk problem, the transfer in progress and the priority check.
     pub(crate) fn deadlines(&self) -> [Option<Instant>; 3] {
-        let transfer = self.active().map(|transfer| transfer.deadline);
+        let transfer = self.active_transfer().map(|transfer| transfer.deadline);
         [
-            self.disk_problem_deadline,
+            self.disk_problem_transfer_at,
             transfer,
             self.priority_check_deadline,
         ]
@@ -169,9 +169,9 @@ impl Transfers {
 impl Leader {
     /// Returns whether appends are paused for a leadership transfer.
     pub(crate) fn is_transferring_leadership(&self) -> bool {
-        self.transfers
-            .active()
-            .is_some_and(|transfer| transfer.is_caught_up)
+        self.transfer_state
+            .active_transfer()
+            .is_some_and(|transfer| transfer.is_successor_caught_up)
     }
 
     /// Advances the leadership transfer when its successor fetches.
@@ -179,11 +179,11 @@ impl Leader {
     /// The transfer does not advance if the successor may not lead, or if an operator chose a
     /// successor whose disk problems are worse than the leader's (`own`).
     pub(crate) fn advance_transfer(&mut self, voter: NodeId, end: Offset, own: Severity) {
-        if let Some(transfer) = &mut self.transfers.active
+        if let Some(transfer) = &mut self.transfer_state.active_transfer
             && transfer.successor == voter
             && let Some(voter) = self.voters.get(&voter)
-            && !voter.is_locked()
-            && (transfer.cause != Cause::Operator || voter.disk_problems.severity() <= own)
+            && !voter.is_ineligible_to_lead()
+            && (transfer.cause != TransferCause::Operator || voter.disk_problems.severity() <= own)
         {
             transfer.on_fetch(end, self.high_watermark);
         }
@@ -192,25 +192,37 @@ impl Leader {
     /// Returns whether the leadership transfer can complete: the whole log is committed, and the
     /// successor has flushed it.
     pub(crate) fn is_transfer_finished(&self, log_end: Offset) -> bool {
-        let end_of = |id: NodeId| self.voters.get(&id).and_then(|voter| voter.end);
-        self.transfers.active().is_some_and(|transfer| {
-            transfer.is_caught_up
-                && end_of(transfer.successor) == Some(log_end)
-                && self.high_watermark == Some(log_end)
-        })
+        let end_of = |id: NodeId| {
+            self.voters
+                .get(&id)
+                .and_then(|voter| voter.flushed_end_offset)
+        };
+        self.transfer_state
+            .active_transfer()
+            .is_some_and(|transfer| {
+                transfer.is_successor_caught_up
+                    && end_of(transfer.successor) == Some(log_end)
+                    && self.high_watermark == Some(log_end)
+            })
     }
 }
 
 impl Raft {
     /// Creates the leadership transfer state of a newly elected leader.
-    pub(crate) fn new_transfers(&mut self, now: Instant, has_peers: bool) -> Transfers {
-        Transfers {
-            disk_problem_deadline: self.disk_problem_deadline(now).filter(|_| has_peers),
+    pub(crate) fn new_transfer_state(
+        &mut self,
+        now: Instant,
+        has_peers: bool,
+    ) -> LeaderTransferState {
+        LeaderTransferState {
+            disk_problem_transfer_at: self
+                .first_disk_problem_transfer_at(now)
+                .filter(|_| has_peers),
             has_tried_transfer: false,
-            active: None,
-            priority_check_deadline: self.first_priority_check(now),
+            active_transfer: None,
+            priority_check_deadline: self.first_priority_check_deadline(now),
             flush_lag: FlushLag::new(),
-            flush_lag_from: now.plus_ms(self.config.hand_over.term_min_ms),
+            flush_lag_counted_since: now.plus_ms(self.config.hand_over.term_min_ms),
         }
     }
 
@@ -235,23 +247,29 @@ impl Raft {
         let named = request.preferred_candidates.first().map(|key| key.id);
         match named {
             Some(id) if self.other_voters().any(|voter| voter == id) => {
-                self.begin_transfer(now, id, Cause::Operator, Some(token), out);
+                self.begin_transfer(now, id, TransferCause::Operator, Some(token), out);
             }
-            Some(id) if id == self.local_id() => self.respond_to_end(token, None, out),
-            _ => self.respond_to_end(token, Some(ErrorCode::INVALID_VOTER_KEY), out),
+            Some(id) if id == self.local_id() => self.respond_to_end_quorum_epoch(token, None, out),
+            _ => self.respond_to_end_quorum_epoch(token, Some(ErrorCode::INVALID_VOTER_KEY), out),
         }
     }
 
     /// Starts a leadership transfer because this leader's state machine lags far behind that of
     /// `successor`. A transfer already in progress takes precedence.
     #[doc(hidden)]
-    pub fn hand_over_for_state(&mut self, now: Instant, successor: NodeId, out: &mut Outputs) {
-        if matches!(&self.state, State::Leader(leader) if leader.transfers.active.is_none())
+    pub fn transfer_for_state_machine_lag(
+        &mut self,
+        now: Instant,
+        successor: NodeId,
+        out: &mut Outputs,
+    ) {
+        if matches!(&self.state, State::Leader(leader)
+            if leader.transfer_state.active_transfer.is_none())
             && self.other_voters().any(|voter| voter == successor)
         {
-            self.begin_transfer(now, successor, Cause::SlowState, None, out);
+            self.begin_transfer(now, successor, TransferCause::SlowState, None, out);
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Starts a leadership transfer, aborting any transfer in progress.
@@ -259,23 +277,23 @@ impl Raft {
         &mut self,
         now: Instant,
         successor: NodeId,
-        cause: Cause,
+        cause: TransferCause,
         requester: Option<RequestToken>,
         out: &mut Outputs,
     ) {
         self.abort_transfer(out);
         let deadline = now.plus_ms(self.config.election_timeout_ms);
         if let State::Leader(leader) = &mut self.state {
-            leader.transfers.active = Some(Transfer {
+            leader.transfer_state.active_transfer = Some(Transfer {
                 successor,
                 cause,
                 deadline,
                 requester,
-                is_caught_up: false,
+                is_successor_caught_up: false,
             });
         }
         // This makes the successor fetch again, which shows that it is alive.
-        self.respond_to_parked_of(now, successor, out);
+        self.release_node_parked_fetches(now, successor, out);
     }
 
     /// Aborts the leadership transfer in progress, if any, and sends an error to its requester.
@@ -283,9 +301,13 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        let transfer = leader.transfers.active.take();
+        let transfer = leader.transfer_state.active_transfer.take();
         if let Some(token) = transfer.and_then(|transfer| transfer.requester) {
-            self.respond_to_end(token, Some(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE), out);
+            self.respond_to_end_quorum_epoch(
+                token,
+                Some(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE),
+                out,
+            );
         }
     }
 
@@ -296,7 +318,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return;
         };
-        match &leader.transfers.active {
+        match &leader.transfer_state.active_transfer {
             Some(transfer) if leader.is_transfer_finished(log_end) => {
                 let reason = transfer.cause.reason();
                 self.resign(now, reason, out);
@@ -312,15 +334,16 @@ impl Raft {
     /// A demoted voter temporarily has the lowest leader priority, because its disk was slow or it
     /// failed to take over.
     fn leader_priority(&self, now: Instant, id: NodeId) -> Option<u32> {
-        let is_demoted = self.eligibility.is_demoted(now, id);
+        let is_demoted = self.leader_eligibility.has_lowered_priority(now, id);
         (!is_demoted).then(|| self.config.hand_over.priority(id))
     }
 
     /// Temporarily gives a voter the lowest leader priority, because its disk is slow or it failed
     /// to take over.
-    pub(crate) fn demote(&mut self, now: Instant, id: NodeId) {
+    pub(crate) fn lower_leader_priority(&mut self, now: Instant, id: NodeId) {
         let is_voter = self.voters().get(id).is_some();
-        self.eligibility.demote(now, id, is_voter);
+        self.leader_eligibility
+            .lower_leader_priority(now, id, is_voter);
     }
 
     /// Records that the leader flushed a write group. Starts a leadership transfer if too many
@@ -330,23 +353,29 @@ impl Raft {
     /// previous attempt.
     ///
     /// A write group is a set of appends that are flushed to disk together.
-    pub(crate) fn on_group_flushed(&mut self, now: Instant, end: Offset, out: &mut Outputs) {
+    pub(crate) fn on_write_group_flushed(&mut self, now: Instant, end: Offset, out: &mut Outputs) {
         let hand_over = &self.config.hand_over;
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        if leader.transfers.flush_lag_from > now || leader.transfers.active.is_some() {
+        if leader.transfer_state.flush_lag_counted_since > now
+            || leader.transfer_state.active_transfer.is_some()
+        {
             return;
         }
         leader
-            .transfers
+            .transfer_state
             .flush_lag
             .on_flush(now, end, &hand_over.slow_disk);
-        if !leader.transfers.flush_lag.is_too_slow(&hand_over.slow_disk) {
+        if !leader
+            .transfer_state
+            .flush_lag
+            .is_too_slow(&hand_over.slow_disk)
+        {
             return;
         }
-        leader.transfers.flush_lag.restart();
-        leader.transfers.flush_lag_from = now.plus_ms(hand_over.term_min_ms);
+        leader.transfer_state.flush_lag.clear_late_flushes();
+        leader.transfer_state.flush_lag_counted_since = now.plus_ms(hand_over.term_min_ms);
         self.transfer_for_slow_disk(now, false, out);
     }
 
@@ -356,12 +385,12 @@ impl Raft {
     pub(crate) fn transfer_if_disk_stalled(&mut self, now: Instant, out: &mut Outputs) {
         let stall_ms = self.config.fetch_timeout_ms;
         let is_wanted = self.config.hand_over.slow_disk.late_ms > 0;
-        let flushed = self.log.flushed();
+        let flushed = self.log.flushed_offset();
         if let State::Leader(leader) = &self.state
-            && leader.transfers.active.is_none()
+            && leader.transfer_state.active_transfer.is_none()
             && is_wanted
             && leader
-                .transfers
+                .transfer_state
                 .flush_lag
                 .is_stalled(now, flushed, stall_ms)
         {
@@ -384,24 +413,27 @@ impl Raft {
             let voter = leader.voters.get(id);
             voter.is_some_and(|voter| {
                 voter.disk_problems.severity() == Severity::Healthy
-                    && !voter.is_locked()
+                    && !voter.is_ineligible_to_lead()
                     && voter.has_fetched_within(now, fetch_timeout_ms)
             })
         };
-        let successors = self.successors(now, leader).into_iter().map(|key| key.id);
+        let successors = self
+            .ranked_successors(now, leader)
+            .into_iter()
+            .map(|key| key.id);
         let best = successors
             .filter(is_live)
             .find(|id| is_stalled || self.leader_priority(now, *id).is_some());
         if let Some(best) = best {
-            self.begin_transfer(now, best, Cause::SlowDisk, None, out);
+            self.begin_transfer(now, best, TransferCause::SlowDisk, None, out);
         }
     }
 
     /// Checks the outcome of a priority-based leadership transfer once a new leader is known. If
     /// the chosen successor did not win, it gets the lowest leader priority for a while.
     pub(crate) fn check_transfer_outcome(&mut self, now: Instant, leader: Option<NodeId>) {
-        if let Some(successor) = self.eligibility.take_failed_successor(leader) {
-            self.demote(now, successor);
+        if let Some(successor) = self.leader_eligibility.take_failed_successor(leader) {
+            self.lower_leader_priority(now, successor);
         }
     }
 
@@ -411,28 +443,31 @@ impl Raft {
     /// The target of a transfer comes first. The others are ranked by flushed log length, because
     /// the longest log cannot lose (KIP-595, EndQuorumEpoch), then by disk health and priority.
     /// Voters that may not lead come last.
-    pub(crate) fn successors(&self, now: Instant, leader: &Leader) -> Vec<ReplicaKey> {
-        let chosen = leader.transfers.active().map(|transfer| transfer.successor);
+    pub(crate) fn ranked_successors(&self, now: Instant, leader: &Leader) -> Vec<ReplicaKey> {
+        let chosen = leader
+            .transfer_state
+            .active_transfer()
+            .map(|transfer| transfer.successor);
         let mut voters: Vec<&Progress> = leader.voters.values().collect();
         let may_leave = self.is_mutant(Mutant::LeavingVoterLeads);
-        voters.retain(|voter| may_leave || !self.is_leaving(voter.key));
+        voters.retain(|voter| may_leave || !self.is_voter_being_removed(voter.key));
         voters.sort_by_key(|progress| {
             let id = progress.key.id;
-            let end = core::cmp::Reverse(progress.end);
+            let end = core::cmp::Reverse(progress.flushed_end_offset);
             let preference = core::cmp::Reverse(self.leader_priority(now, id));
             let severity = progress.disk_problems.severity();
-            let rank = (Some(id) != chosen, progress.is_locked());
+            let rank = (Some(id) != chosen, progress.is_ineligible_to_lead());
             (rank, end, severity, preference, progress.key)
         });
         voters.iter().map(|progress| progress.key).collect()
     }
 
-    /// Returns the [successors](Self::successors) that fetched recently and are still connected, or
-    /// all successors if there are none such. A dead voter at the front of the list would delay the
-    /// election.
+    /// Returns the [successors](Self::ranked_successors) that fetched recently and are still
+    /// connected, or all successors if there are none such. A dead voter at the front of the list
+    /// would delay the election.
     pub(crate) fn live_successors(&self, now: Instant, leader: &Leader) -> Vec<ReplicaKey> {
         let recent_ms = self.config.fetch_timeout_ms / 2;
-        let mut successors = self.successors(now, leader);
+        let mut successors = self.ranked_successors(now, leader);
         let is_live = |key: &ReplicaKey| {
             let voter = leader.voters.get(&key.id);
             voter.is_some_and(|voter| voter.is_live(now, recent_ms))
@@ -445,7 +480,7 @@ impl Raft {
 
     /// Returns when a newly elected leader first looks for a voter with a higher priority, or
     /// `None` if none is configured.
-    fn first_priority_check(&self, now: Instant) -> Option<Instant> {
+    fn first_priority_check_deadline(&self, now: Instant) -> Option<Instant> {
         let hand_over = &self.config.hand_over;
         let own = hand_over.priority(self.local_id());
         // Include nodes that may only become voters later.
@@ -456,7 +491,7 @@ impl Raft {
     /// Periodically transfers leadership to the caught-up voter with the highest priority, if it
     /// outranks this leader. Voters that have a disk problem, may not lead or are being removed are
     /// skipped.
-    pub(crate) fn review_priorities(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn maybe_transfer_by_priority(&mut self, now: Instant, out: &mut Outputs) {
         let term_min_ms = self.config.hand_over.term_min_ms;
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let own = self.leader_priority(now, self.local_id());
@@ -464,7 +499,7 @@ impl Raft {
             return;
         };
         if leader
-            .transfers
+            .transfer_state
             .priority_check_deadline
             .is_none_or(|due| due > now)
         {
@@ -474,8 +509,8 @@ impl Raft {
             let recent = |at| now.ms_since(at) < fetch_timeout_ms;
             let is_healthy = voter.disk_problems.severity() == Severity::Healthy;
             is_healthy
-                && !voter.is_locked()
-                && !self.is_leaving(voter.key)
+                && !voter.is_ineligible_to_lead()
+                && !self.is_voter_being_removed(voter.key)
                 && voter.last_caught_up.is_some_and(recent)
         };
         let candidates = leader.voters.values().filter(keeps_up);
@@ -483,17 +518,17 @@ impl Raft {
             candidates.map(|voter| (self.leader_priority(now, voter.key.id), voter.key.id));
         let best = ranked.max_by_key(|(preference, id)| (*preference, core::cmp::Reverse(*id)));
         // Starting a transfer would abort the one in progress, which may be an operator's.
-        let is_idle = leader.transfers.active.is_none();
+        let is_idle = leader.transfer_state.active_transfer.is_none();
         let found = best.filter(|(preference, _)| is_idle && *preference > own);
         let next_ms = match found {
             Some(_) => term_min_ms,
             None => fetch_timeout_ms,
         };
         if let State::Leader(leader) = &mut self.state {
-            leader.transfers.priority_check_deadline = Some(now.plus_ms(next_ms.max(1)));
+            leader.transfer_state.priority_check_deadline = Some(now.plus_ms(next_ms.max(1)));
         }
         if let Some((_, id)) = found {
-            self.begin_transfer(now, id, Cause::Priority, None, out);
+            self.begin_transfer(now, id, TransferCause::Priority, None, out);
         }
     }
 
@@ -505,17 +540,17 @@ impl Raft {
         out: &mut Outputs,
     ) {
         if let Some(token) = transfer.and_then(|transfer| transfer.requester) {
-            self.respond_to_end(token, None, out);
+            self.respond_to_end_quorum_epoch(token, None, out);
         }
     }
 
-    pub(crate) fn respond_to_end(
+    pub(crate) fn respond_to_end_quorum_epoch(
         &mut self,
         token: RequestToken,
         error: Option<ErrorCode>,
         out: &mut Outputs,
     ) {
-        let response = Response::EndQuorumEpoch(self.epoch_response(error));
+        let response = Response::EndQuorumEpoch(self.quorum_epoch_response(error));
         let output = Output::Respond { token, response };
         self.election.respond_when_durable(token, output, out);
     }

@@ -137,7 +137,7 @@ impl DirectoryId {
 
 impl Endpoint {
     /// Stores a clone of this endpoint in `place`, unless it already holds one.
-    pub(crate) fn store_in(&self, place: &mut Option<Self>) {
+    pub(crate) fn clone_into_option(&self, place: &mut Option<Self>) {
         let is_clone = |old: &Self| Arc::ptr_eq(&old.host, &self.host) && old.port == self.port;
         if !place.as_ref().is_some_and(is_clone) {
             *place = Some(self.clone());

@@ -86,7 +86,7 @@ fn request(
     id: NodeId,
     ask: impl Fn(&mut Raft, Instant, &mut Outputs) -> Result<Offset, VoterChangeError>,
 ) -> Option<Result<Offset, VoterChangeError>> {
-    cluster.step(id, &[], |raft, _, _| raft.on_change_requested());
+    cluster.step(id, &[], |raft, _, _| raft.on_voter_change_requested());
     let first = cluster.step(id, &[], &ask)?;
     if first != Err(VoterChangeError::NotReady) {
         return Some(first);

@@ -49,7 +49,7 @@ use crate::now::Now;
 #[doc(hidden)]
 pub use crate::released::{LeaderQuestion, random_u64};
 use crate::replica::{ReadId, Replica};
-use crate::work::batch_check::CheckResult;
+use crate::work::batch_check::BatchJobResult;
 pub use crate::work::batch_check::{BatchCheck, BatchChecked, BatchRules};
 pub use crate::work::forward::Forward;
 pub use crate::work::response::{Answer, Lane, Reply};
@@ -66,15 +66,15 @@ use quorate_security::{SecurityError, answer_without_security};
 use quorate_wire::fetch::FetchResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
-use unknown_topics::UnknownTopics;
+use unknown_topics::UnknownTopicLogger;
 use waiting::Waiting;
 
 /// Handles client requests for one replica, and tracks those that await a response.
 pub struct ClientService {
     pub(crate) broker: Broker,
     producer_ids: ProducerIds,
-    waiting: Waiting,
-    unknown_topics: UnknownTopics,
+    pending_requests: Waiting,
+    unknown_topics: UnknownTopicLogger,
 }
 
 impl ClientService {
@@ -90,14 +90,14 @@ impl ClientService {
         Self {
             broker: Broker::new(identity, directory, options),
             producer_ids,
-            waiting: Waiting::default(),
-            unknown_topics: UnknownTopics::default(),
+            pending_requests: Waiting::default(),
+            unknown_topics: UnknownTopicLogger::default(),
         }
     }
 
     /// Sets the memory budget for responses that carry records. The default is unlimited.
     pub fn set_room(&mut self, room: AnswerRoom) {
-        self.waiting.readers.response_budget = room;
+        self.pending_requests.readers.response_budget = room;
     }
 
     /// Re-evaluates the leader's lease and an observer's lag. Call this before responding to reads.
@@ -108,11 +108,11 @@ impl ClientService {
     /// Passes the users and ACL rules in the log to access control. Call this before accepting
     /// client connections.
     #[doc(hidden)]
-    pub fn follow_access(&mut self, now: Now, replica: &mut Replica) {
+    pub fn sync_access_control(&mut self, now: Now, replica: &mut Replica) {
         let mut none = Vec::new();
-        let (cx, waiting) = &mut self.parts(now, replica, &mut none);
+        let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, &mut none);
         waiting.access.advance_import(cx);
-        self.broker.follow_access(now, replica);
+        self.broker.sync_access_control(now, replica);
     }
 
     /// Checks that this node has access control if its log has users or ACL rules.
@@ -120,16 +120,18 @@ impl ClientService {
     /// # Errors
     /// Returns the reason why the node must stop.
     #[doc(hidden)]
-    pub fn check_protection(&self, replica: &Replica) -> Result<(), SecurityError> {
-        match (&self.broker.options.guard, replica.derived_state()) {
-            (Some(guard), Some(log)) => guard.check_replicated(log.access.as_deref()),
+    pub fn check_access_control_enabled(&self, replica: &Replica) -> Result<(), SecurityError> {
+        match (&self.broker.options.access_control, replica.derived_state()) {
+            (Some(guard), Some(log)) => {
+                guard.check_can_enforce_tables(log.access_tables.as_deref())
+            }
             _ => Ok(()),
         }
     }
 
     /// Returns the directory of the nodes' client endpoints.
     pub fn directory_mut(&mut self) -> &mut Directory {
-        &mut self.broker.directory
+        &mut self.broker.endpoint_directory
     }
 
     /// Replaces the node's identity after it has adopted its quorum's cluster id.
@@ -146,41 +148,44 @@ impl ClientService {
     /// Returns whether any appends are waiting to be committed.
     #[must_use]
     pub fn has_uncommitted(&self) -> bool {
-        self.waiting.appends.has_uncommitted()
+        self.pending_requests.appends.has_uncommitted_appends()
     }
 
     /// Returns the number of appends that are waiting to be committed or for a leader to be
     /// elected.
     #[must_use]
     pub fn waiting_appends(&self) -> usize {
-        self.waiting.appends.len()
+        self.pending_requests.appends.len()
     }
 
     /// Returns the number of fetches that are waiting for new records or for a disk read.
     #[must_use]
     pub fn waiting_fetches(&self) -> usize {
-        self.waiting.readers.len()
+        self.pending_requests.readers.len()
     }
 
     /// Returns when [`Self::on_tick`] should next be called.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        Instant::earliest([self.waiting.deadline(), self.broker.access.deadline()])
+        Instant::earliest([
+            self.pending_requests.deadline(),
+            self.broker.access_table_publisher.deadline(),
+        ])
     }
 
     /// Returns the earliest deadline among pending Produce and Fetch requests.
     pub(crate) fn produce_fetch_deadline(&self) -> Option<Instant> {
         Instant::earliest([
-            self.waiting.appends.deadline(),
-            self.waiting.readers.deadline(),
+            self.pending_requests.appends.deadline(),
+            self.pending_requests.readers.deadline(),
         ])
     }
 
     pub(crate) fn needs_polling(&self) -> bool {
-        self.waiting.needs_polling()
+        self.pending_requests.needs_polling()
     }
 
-    fn parts<'a>(
+    fn context_and_pending_requests<'a>(
         &'a mut self,
         now: Now,
         replica: &'a mut Replica,
@@ -194,7 +199,7 @@ impl ClientService {
                 replica,
                 responses,
             },
-            &mut self.waiting,
+            &mut self.pending_requests,
         )
     }
 
@@ -211,8 +216,14 @@ impl ClientService {
         self.handle_request(now, replica, lane, origin, &mut request, responses);
     }
 
-    pub(crate) fn recycle(&mut self, replica: &mut Replica, response: &mut FetchResponse) {
-        self.waiting.readers.recycle(replica, response);
+    pub(crate) fn recycle_fetch_response(
+        &mut self,
+        replica: &mut Replica,
+        response: &mut FetchResponse,
+    ) {
+        self.pending_requests
+            .readers
+            .recycle_fetch_response(replica, response);
     }
 
     /// Handles a request by reference. Produce and Fetch requests are moved out of `request` only
@@ -221,39 +232,43 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        lane: Lane,
+        connection_set: Lane,
         origin: Origin,
         request: &mut ApiRequest,
         responses: &mut Vec<Answer>,
     ) {
-        let requester = Requester { lane, origin };
+        let requester = Requester {
+            connection_set,
+            origin,
+        };
         if let ApiRequest::InitProducerId(request) = &request {
             let response = self.producer_ids.issue_id(replica, request);
-            return responses.push(requester.answer(response.into()));
+            return responses.push(requester.to_client_response(response.into()));
         }
-        let (cx, waiting) = &mut self.parts(now, replica, responses);
+        let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);
         match request {
             ApiRequest::Produce(request) => waiting.appends.handle_produce(cx, requester, request),
-            _ if cx.is_outdated(requester) => cx.close_connection(requester),
-            request if confirmations::is_needed(cx, request) => {
+            _ if cx.is_authorization_stale(requester) => cx.close_connection(requester),
+            request if confirmations::needs_leadership_confirmation(cx, request) => {
                 waiting
                     .confirmations
                     .start_confirmation(cx, requester, request.take());
                 // A sole voter confirms its leadership immediately.
-                serve_confirmed(cx, waiting);
+                serve_confirmed_requests(cx, waiting);
             }
-            ApiRequest::Fetch(request) => waiting.readers.fetch(cx, requester, request),
+            ApiRequest::Fetch(request) => waiting.readers.handle_fetch(cx, requester, request),
             ApiRequest::Metadata(request) => {
                 waiting.admins.track_connection(cx, requester);
                 let response = cx.broker.metadata(now, cx.replica, origin, request);
                 let topic = &self.broker.identity.topic_name;
-                self.unknown_topics.report(now.instant, topic, &response);
-                responses.push(requester.answer(response.into()));
+                self.unknown_topics
+                    .log_unknown_topics(now.instant, topic, &response);
+                responses.push(requester.to_client_response(response.into()));
             }
-            request if waiting.forwards.should_forward(cx, requester, request) => {
-                waiting.forwards.take(cx, requester, request.take())
-            }
-            request => serve(cx, waiting, requester, request.take()),
+            request if waiting.forwards.should_forward(cx, requester, request) => waiting
+                .forwards
+                .enqueue_request(cx, requester, request.take()),
+            request => dispatch_request(cx, waiting, requester, request.take()),
         }
     }
 
@@ -269,14 +284,14 @@ impl ClientService {
         high_watermark: Offset,
         responses: &mut Vec<Answer>,
     ) {
-        if self.broker.access.awaits_commit() {
-            self.broker.follow_access(now, replica);
+        if self.broker.access_table_publisher.has_uncommitted_changes() {
+            self.broker.sync_access_control(now, replica);
         }
-        let (cx, waiting) = &mut self.parts(now, replica, responses);
+        let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);
         waiting.appends.on_commit(cx, high_watermark);
         waiting.groups.on_commit(cx, high_watermark);
         waiting.readers.on_commit(cx);
-        waiting.changes.retry(cx);
+        waiting.changes.retry_pending_changes(cx);
     }
 
     /// Passes the result of a disk read to the request that is waiting for it.
@@ -288,26 +303,28 @@ impl ClientService {
         records: Result<Bytes, ErrorCode>,
         responses: &mut Vec<Answer>,
     ) {
-        let (cx, waiting) = &mut self.parts(now, replica, responses);
-        if waiting.appends.awaits_read(id) {
-            return waiting.appends.on_read(cx, records.unwrap_or_default());
+        let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);
+        if waiting.appends.awaits_disk_read(id) {
+            return waiting
+                .appends
+                .on_disk_read(cx, records.unwrap_or_default());
         }
-        if waiting.key_reads.awaits(id) {
-            return waiting.key_reads.on_read(
+        if waiting.key_reads.awaits_disk_read(id) {
+            return waiting.key_reads.on_disk_read(
                 cx,
                 &mut waiting.readers.response_budget,
                 id,
                 records,
             );
         }
-        waiting.readers.on_read(cx, id, records);
+        waiting.readers.on_disk_read(cx, id, records);
     }
 
     /// Returns the next validation or filter job for a worker thread, unless too many are in
     /// flight.
     pub fn next_check(&mut self) -> Option<BatchCheck> {
-        let waiting = &mut self.waiting;
-        (waiting.appends.next_check()).or_else(|| waiting.readers.next_filter())
+        let waiting = &mut self.pending_requests;
+        (waiting.appends.next_validation_job()).or_else(|| waiting.readers.next_filter_job())
     }
 
     /// Handles a worker's result, resuming its request and any requests queued behind it.
@@ -318,21 +335,25 @@ impl ClientService {
         checked: BatchChecked,
         responses: &mut Vec<Answer>,
     ) {
-        let (cx, waiting) = &mut self.parts(now, replica, responses);
+        let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);
         match checked.result {
-            CheckResult::Request(request, validation) => {
+            BatchJobResult::Request(request, validation) => {
                 waiting
                     .appends
-                    .on_checked(cx, checked.id, request, &validation)
+                    .on_validated(cx, checked.id, request, &validation)
             }
-            CheckResult::Keys(header, keys) => cx.replica.on_keys_hashed(checked.id, &header, keys),
-            CheckResult::Filter(filtered) => waiting.readers.on_filtered(cx, checked.id, filtered),
+            BatchJobResult::Keys(header, keys) => {
+                cx.replica.on_keys_hashed(checked.id, &header, keys)
+            }
+            BatchJobResult::Filter(filtered) => {
+                waiting.readers.on_filter_job_done(cx, checked.id, filtered)
+            }
         }
     }
 
     /// Returns the next request to forward to the leader.
     pub fn next_forward(&mut self) -> Option<Forward> {
-        self.waiting.forwards.next()
+        self.pending_requests.forwards.next_unsent_request()
     }
 
     /// Completes a forwarded request. `response` is `None` if the leader did not respond.
@@ -342,35 +363,35 @@ impl ClientService {
         response: Option<ApiResponse>,
         responses: &mut Vec<Answer>,
     ) {
-        responses.extend(self.waiting.forwards.on_response(id, response));
+        responses.extend(self.pending_requests.forwards.on_response(id, response));
     }
 
     /// Fails the pending requests that need a leader, so that their clients look for the new one.
     pub fn on_leadership_lost(&mut self, replica: &mut Replica, responses: &mut Vec<Answer>) {
-        self.waiting
+        self.pending_requests
             .on_leadership_lost(&self.broker, replica, responses);
     }
 
     /// Drops the pending requests of closed connections. Records already appended stay in the log.
     pub fn forget(&mut self, lane: Lane, gone: &[ConnectionId]) {
         if !gone.is_empty() {
-            self.waiting
-                .forget(&|one| one.lane == lane && gone.contains(&one.origin.connection));
+            self.pending_requests
+                .forget(&|one| one.connection_set == lane && gone.contains(&one.origin.connection));
         }
     }
 
     /// Advances pending requests, and responds to those that have completed or timed out.
     pub fn on_tick(&mut self, now: Now, replica: &mut Replica, responses: &mut Vec<Answer>) {
-        self.follow_access(now, replica);
-        let (cx, waiting) = &mut self.parts(now, replica, responses);
-        waiting.appends.serve_held(cx);
+        self.sync_access_control(now, replica);
+        let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);
+        waiting.appends.resume_held_appends(cx);
         // Appends that were committed in this iteration must not time out.
         if let Some(high_watermark) = cx.replica.raft().high_watermark()
             && cx.replica.raft().role() == Role::Leader
         {
             waiting.appends.on_commit(cx, high_watermark);
         }
-        serve_confirmed(cx, waiting);
+        serve_confirmed_requests(cx, waiting);
         waiting
             .key_reads
             .on_tick(cx, &mut waiting.readers.response_budget);
@@ -385,27 +406,32 @@ impl ClientService {
     }
 }
 
-fn serve_confirmed(cx: &mut Context, waiting: &mut Waiting) {
-    while let Some((requester, request)) = waiting.confirmations.next_confirmed(cx) {
-        serve(cx, waiting, requester, request);
+fn serve_confirmed_requests(cx: &mut Context, waiting: &mut Waiting) {
+    while let Some((requester, request)) = waiting.confirmations.next_confirmed_request(cx) {
+        dispatch_request(cx, waiting, requester, request);
     }
 }
 
 /// Responds to a request immediately, or dispatches it to the component that handles it.
 #[inline(never)]
-fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request: ApiRequest) {
+fn dispatch_request(
+    cx: &mut Context,
+    waiting: &mut Waiting,
+    requester: Requester,
+    request: ApiRequest,
+) {
     let now = cx.now;
     let broker = cx.broker;
     let origin = requester.origin;
     let replica = &*cx.replica;
     let changes = &mut waiting.changes;
     let response: ApiResponse = match request {
-        ApiRequest::Fetch(request) => return waiting.readers.fetch(cx, requester, &request),
+        ApiRequest::Fetch(request) => return waiting.readers.handle_fetch(cx, requester, &request),
         ApiRequest::ListOffsets(request) => {
             return waiting.searches.list_offsets(cx, requester, &request);
         }
         ApiRequest::GetKey(request) => {
-            return waiting.key_reads.get(
+            return waiting.key_reads.handle_get_key(
                 cx,
                 &mut waiting.readers.response_budget,
                 requester,
@@ -421,11 +447,13 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
         | ApiRequest::OffsetDelete(_)
         | ApiRequest::DescribeGroups(_)
         | ApiRequest::ListGroups(_)
-        | ApiRequest::DeleteGroups(_) => return waiting.groups.serve(cx, requester, request),
+        | ApiRequest::DeleteGroups(_) => {
+            return waiting.groups.handle_request(cx, requester, request);
+        }
         ApiRequest::AddRaftVoter(one) => return changes.add_voter(cx, requester, &one),
         ApiRequest::RemoveRaftVoter(one) => return changes.remove_voter(cx, requester, &one),
         ApiRequest::UpdateFeatures(one) if access_changes::is_import_request(&one) => {
-            return waiting.access.switch(cx, requester, one);
+            return waiting.access.handle_import_request(cx, requester, one);
         }
         ApiRequest::CreateAcls(_)
         | ApiRequest::DeleteAcls(_)

@@ -30,13 +30,13 @@ use std::collections::VecDeque;
 use std::io;
 
 /// How long a stopping leader waits for its pending appends to be committed.
-const DRAIN_MS: u64 = 500;
+const SHUTDOWN_DRAIN_TIMEOUT_MS: u64 = 500;
 /// How long a stopping leader waits for another voter to take over.
 const SUCCESSOR_WAIT_MS: u64 = 5_000;
 /// Time allowed for sending the last responses during shutdown.
-const LINGER_MS: u64 = 50;
+const SHUTDOWN_LINGER_MS: u64 = 50;
 /// Time allowed for a failed member to notify the other voters that it resigns.
-const RESIGN_MS: u64 = 300;
+const RESIGN_TIMEOUT_MS: u64 = 300;
 
 /// The lifecycle stage of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,27 +63,27 @@ pub struct Member {
     pub replica: Replica,
     /// The client service. Pass requests to it through [`Member::on_client_request`].
     pub service: ClientService,
-    stage: Stage,
+    lifecycle_stage: Stage,
     /// The deadline for the current shutdown stage.
-    stage_deadline: Option<Instant>,
+    shutdown_stage_deadline: Option<Instant>,
     /// The latest version of the voter identity table (which process holds each voter id) that the
     /// driver was asked to store.
     voter_table_version: u64,
     /// When to retry storing the voter identity table after the disk was full.
-    identity_retry_at: Option<Instant>,
+    voter_table_store_retry_at: Option<Instant>,
     /// Client responses that the service has produced and the driver has not started to collect.
     responses: Vec<Answer>,
-    leaving: VecDeque<Answer>,
-    tasks: VecDeque<Work>,
+    outgoing_responses: VecDeque<Answer>,
+    pending_work: VecDeque<Work>,
     /// Whether an iteration has just ended during shutdown, so that the stage may need to advance.
     is_iteration_over: bool,
-    iterations: iterations::Iterations,
-    hold: group_hold::GroupHold,
+    iteration_schedule: iterations::IterationSchedule,
+    write_group_hold: group_hold::WriteGroupHold,
 }
 
 /// Pops the next item from `queue`. An empty queue is first refilled by swapping buffers with
 /// `waiting`.
-fn next<T>(queue: &mut VecDeque<T>, waiting: &mut Vec<T>) -> Option<T> {
+fn pop_or_refill<T>(queue: &mut VecDeque<T>, waiting: &mut Vec<T>) -> Option<T> {
     if queue.is_empty() && !waiting.is_empty() {
         let empty = Vec::from(std::mem::take(queue));
         *queue = std::mem::replace(waiting, empty).into();
@@ -96,26 +96,26 @@ impl Member {
     #[must_use]
     pub fn new(replica: Replica, service: ClientService) -> Self {
         Self {
-            voter_table_version: replica.raft().stored_holders_version(),
+            voter_table_version: replica.raft().stored_voter_table_version(),
             replica,
             service,
-            stage: Stage::Running,
-            stage_deadline: None,
-            identity_retry_at: None,
+            lifecycle_stage: Stage::Running,
+            shutdown_stage_deadline: None,
+            voter_table_store_retry_at: None,
 
             responses: Vec::new(),
-            leaving: VecDeque::new(),
-            tasks: VecDeque::new(),
+            outgoing_responses: VecDeque::new(),
+            pending_work: VecDeque::new(),
             is_iteration_over: false,
-            iterations: iterations::Iterations::default(),
-            hold: group_hold::GroupHold::default(),
+            iteration_schedule: iterations::IterationSchedule::default(),
+            write_group_hold: group_hold::WriteGroupHold::default(),
         }
     }
 
     /// Returns the member's lifecycle stage.
     #[must_use]
     pub fn stage(&self) -> Stage {
-        self.stage
+        self.lifecycle_stage
     }
 
     /// Returns when [`Self::finish_turn`] must next be called, even if no input arrives.
@@ -124,8 +124,8 @@ impl Member {
         Instant::earliest([
             self.replica.next_deadline(),
             self.service.next_deadline(),
-            self.identity_retry_at,
-            self.stage_deadline,
+            self.voter_table_store_retry_at,
+            self.shutdown_stage_deadline,
         ])
     }
 
@@ -136,8 +136,8 @@ impl Member {
     pub fn has_work(&self) -> bool {
         self.is_iteration_over
             || self.replica.emitted.len()
-                + self.tasks.len()
-                + self.leaving.len()
+                + self.pending_work.len()
+                + self.outgoing_responses.len()
                 + self.responses.len()
                 > 0
     }
@@ -145,10 +145,10 @@ impl Member {
     /// Swaps the replica's pending output into `empty`, and returns whether there was any.
     ///
     /// This avoids the per-item moves of [`Self::next_work`]. The caller must pass each item to
-    /// [`Self::on_emitted`].
+    /// [`Self::on_replica_output`].
     #[doc(hidden)]
     #[inline]
-    pub fn swap_emitted(&mut self, empty: &mut VecDeque<Emitted>) -> bool {
+    pub fn swap_replica_outputs(&mut self, empty: &mut VecDeque<Emitted>) -> bool {
         let has_some = !self.replica.emitted.is_empty();
         if has_some {
             std::mem::swap(&mut self.replica.emitted, empty);
@@ -162,7 +162,8 @@ impl Member {
     #[inline]
     pub fn swap_responses(&mut self, empty: &mut Vec<Answer>) -> bool {
         let are_next = !self.responses.is_empty()
-            && self.replica.emitted.len() + self.tasks.len() + self.leaving.len() == 0;
+            && self.replica.emitted.len() + self.pending_work.len() + self.outgoing_responses.len()
+                == 0;
         if are_next {
             std::mem::swap(&mut self.responses, empty);
         }
@@ -172,9 +173,10 @@ impl Member {
     /// Reclaims the buffers of a sent Fetch response for reuse.
     #[doc(hidden)]
     #[inline]
-    pub fn recycle(&mut self, answer: &mut Answer) {
+    pub fn recycle_fetch_response(&mut self, answer: &mut Answer) {
         if let Reply::Response(ApiResponse::Fetch(response)) = &mut answer.reply {
-            self.service.recycle(&mut self.replica, response);
+            self.service
+                .recycle_fetch_response(&mut self.replica, response);
         }
     }
 
@@ -185,18 +187,20 @@ impl Member {
     pub fn next_work(&mut self, now: Now) -> Option<Work> {
         loop {
             if let Some(mut emitted) = self.replica.emitted.pop_front() {
-                self.on_emitted(now, &mut emitted);
+                self.on_replica_output(now, &mut emitted);
                 if let Emitted::Work(work) = emitted {
                     return Some(work);
                 }
-            } else if let Some(task) = self.tasks.pop_front() {
+            } else if let Some(task) = self.pending_work.pop_front() {
                 return Some(task);
             // Responses come after commit reports, so metrics and checkers see a commit before
             // clients do.
-            } else if let Some(response) = next(&mut self.leaving, &mut self.responses) {
+            } else if let Some(response) =
+                pop_or_refill(&mut self.outgoing_responses, &mut self.responses)
+            {
                 return Some(Work::Answer(response));
             } else if std::mem::take(&mut self.is_iteration_over) {
-                self.advance_stage(now);
+                self.advance_shutdown(now);
             } else {
                 return None;
             }
@@ -211,16 +215,22 @@ impl Member {
         origin: Origin,
         mut request: ApiRequest,
     ) {
-        self.serve_client(now, lane, origin, &mut request);
+        self.on_client_request_by_ref(now, lane, origin, &mut request);
     }
 
     /// Handles a client request by reference, so that the caller can reuse its buffers.
     #[doc(hidden)]
-    pub fn serve_client(&mut self, now: Now, lane: Lane, origin: Origin, request: &mut ApiRequest) {
+    pub fn on_client_request_by_ref(
+        &mut self,
+        now: Now,
+        lane: Lane,
+        origin: Origin,
+        request: &mut ApiRequest,
+    ) {
         self.replica.is_replication_only &=
             matches!(request, ApiRequest::Produce(_) | ApiRequest::Fetch(_));
         if !self.replica.is_replication_only {
-            self.service.follow_access(now, &mut self.replica);
+            self.service.sync_access_control(now, &mut self.replica);
         }
         // After a pause or a partition another leader may exist, and reads would be stale.
         self.service.look_who_leads(now, &self.replica);
@@ -245,7 +255,7 @@ impl Member {
     /// Handles an event from the log writer.
     pub fn on_log_event(&mut self, now: Now, event: &LogEvent) {
         if *event == LogEvent::Closed {
-            self.enter(Stage::Done, None);
+            self.enter_stage(Stage::Done, None);
         }
         self.replica.on_log_event(now, event);
     }
@@ -261,7 +271,7 @@ impl Member {
         seq: ElectionSeq,
         result: io::Result<()>,
     ) -> io::Result<()> {
-        if self.is_stored(now, result)? {
+        if self.check_state_file_write(now, result)? {
             self.replica.on_election_persisted(now, seq);
         } else {
             self.replica.on_election_found_no_room(now, seq);
@@ -280,29 +290,29 @@ impl Member {
         version: u64,
         result: io::Result<()>,
     ) -> io::Result<()> {
-        if self.is_stored(now, result)? {
+        if self.check_state_file_write(now, result)? {
             self.replica.on_holders_stored(version);
         } else {
             self.voter_table_version = version - 1;
-            self.identity_retry_at = Some(now.instant.plus_ms(FULL_DISK_RETRY_MS));
+            self.voter_table_store_retry_at = Some(now.instant.plus_ms(FULL_DISK_RETRY_MS));
         }
         Ok(())
     }
 
-    /// Handles the result of the write requested by [`Replica::next_history_write`].
+    /// Handles the result of the write requested by [`Replica::next_history_file_write`].
     ///
     /// # Errors
     /// See [`Self::on_election_persisted`].
     #[doc(hidden)]
-    pub fn on_history_written(&mut self, now: Now, result: io::Result<()>) -> io::Result<()> {
-        let is_stored = self.is_stored(now, result)?;
-        self.replica.on_history_written(now, is_stored);
+    pub fn on_history_file_written(&mut self, now: Now, result: io::Result<()>) -> io::Result<()> {
+        let is_stored = self.check_state_file_write(now, result)?;
+        self.replica.on_history_file_written(now, is_stored);
         Ok(())
     }
 
     /// Classifies the result of a state file write. `Ok(false)` means that the disk is full and the
     /// write must be retried. Any other error fails the member.
-    fn is_stored(&mut self, now: Now, result: io::Result<()>) -> io::Result<bool> {
+    fn check_state_file_write(&mut self, now: Now, result: io::Result<()>) -> io::Result<bool> {
         match result {
             Ok(()) => Ok(true),
             Err(error) if is_no_room(&error) => {
@@ -323,8 +333,8 @@ impl Member {
     /// Stops the member after a disk failure or another fatal error. It acknowledges nothing
     /// further, and resigns if it is the leader.
     pub fn fail(&mut self, now: Now) {
-        if !matches!(self.stage, Stage::Failed | Stage::Done) {
-            self.enter(Stage::Failed, Some(now.instant.plus_ms(RESIGN_MS)));
+        if !matches!(self.lifecycle_stage, Stage::Failed | Stage::Done) {
+            self.enter_stage(Stage::Failed, Some(now.instant.plus_ms(RESIGN_TIMEOUT_MS)));
             self.service.refuse_appends();
             self.replica.on_storage_failed(now);
         }
@@ -332,10 +342,13 @@ impl Member {
 
     /// Starts a graceful shutdown. Does nothing if the member is already stopping.
     pub fn stop(&mut self, now: Now) {
-        if self.stage == Stage::Running {
+        if self.lifecycle_stage == Stage::Running {
             tracing::info!("shutting down");
             self.service.refuse_appends();
-            self.enter(Stage::Draining, Some(now.instant.plus_ms(DRAIN_MS)));
+            self.enter_stage(
+                Stage::Draining,
+                Some(now.instant.plus_ms(SHUTDOWN_DRAIN_TIMEOUT_MS)),
+            );
         }
     }
 
@@ -343,17 +356,17 @@ impl Member {
     /// and the log is sealed.
     pub fn stop_at_once(&mut self, now: Now) {
         if !matches!(
-            self.stage,
+            self.lifecycle_stage,
             Stage::Running | Stage::Draining | Stage::Leaving
         ) {
             return;
         }
         tracing::warn!("second signal: the node stops without handing over leadership");
-        if self.stage != Stage::Leaving {
+        if self.lifecycle_stage != Stage::Leaving {
             self.service.refuse_appends();
             self.replica.shutdown(now);
         }
-        self.linger(now);
+        self.begin_shutdown_linger(now);
     }
 
     /// Ends a loop iteration by firing due timers and responding to waiting fetches. A shutdown
@@ -364,30 +377,30 @@ impl Member {
         let replica = &mut self.replica;
         let responses = &mut self.responses;
         while let Some(forward) = self.service.next_forward() {
-            self.tasks.push_back(Work::Forward(forward));
+            self.pending_work.push_back(Work::Forward(forward));
         }
         if replica.next_deadline().is_some_and(|at| at <= now.instant) {
             replica.on_tick(now);
         }
         self.service.on_tick(now, replica, responses);
         while let Some(check) = self.service.next_check() {
-            self.tasks.push_back(Work::Check(check));
+            self.pending_work.push_back(Work::Check(check));
         }
         replica.finish_turn(now);
-        self.service.follow_access(now, replica);
-        if let Some(check) = replica.next_key_hashing() {
-            self.tasks.push_back(Work::Check(check));
+        self.service.sync_access_control(now, replica);
+        if let Some(check) = replica.next_key_hash_job() {
+            self.pending_work.push_back(Work::Check(check));
         }
-        self.store_voter_identities(now);
-        self.is_iteration_over = self.stage != Stage::Running;
+        self.store_voter_table(now);
+        self.is_iteration_over = self.lifecycle_stage != Stage::Running;
     }
 
     /// Notifies the client service and the group hold of an append, commit, role change or read
     /// result that the replica emitted.
     #[doc(hidden)]
     #[inline]
-    pub fn on_emitted(&mut self, now: Now, emitted: &mut Emitted) {
-        self.track_for_hold(emitted);
+    pub fn on_replica_output(&mut self, now: Now, emitted: &mut Emitted) {
+        self.update_append_forecast(emitted);
         let service = &mut self.service;
         let replica = &mut self.replica;
         let responses = &mut self.responses;
@@ -403,54 +416,63 @@ impl Member {
                 std::mem::replace(records, Ok(Default::default())),
                 responses,
             ),
-            Emitted::ShutdownComplete if self.stage == Stage::Leaving => self.linger(now),
+            Emitted::ShutdownComplete if self.lifecycle_stage == Stage::Leaving => {
+                self.begin_shutdown_linger(now)
+            }
             _ => {}
         }
     }
 
     /// Asks the driver to store the voter identity table if it has changed.
-    fn store_voter_identities(&mut self, now: Now) {
+    fn store_voter_table(&mut self, now: Now) {
         let raft = self.replica.raft();
         let version = raft.holders_version();
-        let is_due = self.identity_retry_at.is_none_or(|at| at <= now.instant);
+        let is_due = self
+            .voter_table_store_retry_at
+            .is_none_or(|at| at <= now.instant);
         if version > self.voter_table_version
             && is_due
             && let Some(own) = raft.introduction()
         {
             let own = own.replica.directory_id;
             let task = Work::StoreHolders(version, own, raft.holders());
-            self.tasks.push_back(task);
+            self.pending_work.push_back(task);
             self.voter_table_version = version;
-            self.identity_retry_at = None;
+            self.voter_table_store_retry_at = None;
         }
     }
 
-    fn enter(&mut self, stage: Stage, ends: Option<Instant>) {
-        (self.stage, self.stage_deadline) = (stage, ends);
+    fn enter_stage(&mut self, stage: Stage, ends: Option<Instant>) {
+        (self.lifecycle_stage, self.shutdown_stage_deadline) = (stage, ends);
     }
 
-    fn linger(&mut self, now: Now) {
-        self.enter(Stage::Lingering, Some(now.instant.plus_ms(LINGER_MS)));
+    fn begin_shutdown_linger(&mut self, now: Now) {
+        self.enter_stage(
+            Stage::Lingering,
+            Some(now.instant.plus_ms(SHUTDOWN_LINGER_MS)),
+        );
     }
 
-    fn advance_stage(&mut self, now: Now) {
-        let is_late = self.stage_deadline.is_some_and(|at| at <= now.instant);
-        match self.stage {
+    fn advance_shutdown(&mut self, now: Now) {
+        let is_late = self
+            .shutdown_stage_deadline
+            .is_some_and(|at| at <= now.instant);
+        match self.lifecycle_stage {
             Stage::Draining if is_late || !self.service.has_uncommitted() => {
-                self.enter(Stage::Leaving, Some(now.instant.plus_ms(SUCCESSOR_WAIT_MS)));
+                self.enter_stage(Stage::Leaving, Some(now.instant.plus_ms(SUCCESSOR_WAIT_MS)));
                 self.replica.shutdown(now);
             }
             Stage::Leaving if is_late => {
                 tracing::warn!("no other voter took over leadership in time");
-                self.enter(Stage::Lingering, Some(now.instant));
+                self.enter_stage(Stage::Lingering, Some(now.instant));
             }
             Stage::Lingering if is_late => {
                 let producers = self.replica.state_at_end();
                 let close = Work::Log(LogCommand::Close(producers));
-                self.tasks.push_back(close);
-                self.enter(Stage::Closing, None);
+                self.pending_work.push_back(close);
+                self.enter_stage(Stage::Closing, None);
             }
-            Stage::Failed if is_late => self.enter(Stage::Done, None),
+            Stage::Failed if is_late => self.enter_stage(Stage::Done, None),
             _ => {}
         }
     }

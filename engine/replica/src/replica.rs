@@ -55,44 +55,46 @@ use crate::now::Now;
 #[doc(hidden)]
 pub use crate::released::Effect;
 #[doc(hidden)]
-pub use crate::work::batch_check::Admits;
+pub use crate::work::batch_check::RecordFilter;
 pub use crate::work::read_id::ReadId;
 pub use crate::work::snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
-use catch_up::CatchUp;
+use catch_up::CatchUpThrottle;
 use cleanup::Cleaner;
 #[cfg(feature = "mutants")]
-pub use cleanup_mutant::CleanupMutant;
+pub use cleanup_mutant::InjectedCleanupBug;
 pub use committed::CommittedRead;
 pub(crate) use conditions::AppendError;
-use derived::{Derived, STEP_BYTES};
+use derived::{LogDerivedState, REPLAY_BYTES_PER_ITERATION};
+use full_disk::ElectionStateWrite;
 pub use full_disk::FULL_DISK_RETRY_MS;
-use full_disk::LastElection;
-pub use group_records::GroupReport;
-pub use health::{CAUGHT_UP_WITHIN_MS, DISK_STALLED_MS, Fault, Health, Signs, Vitals};
-pub use indexing::KeyReport;
+pub use group_records::ConsumerGroupReport;
+pub use health::{
+    CAUGHT_UP_LAG_MAX_MS, DISK_STALL_THRESHOLD_MS, Fault, Health, HealthIndicators, HealthMonitor,
+};
+pub use indexing::KeyIndexStats;
 pub(crate) use indexing::KeyState;
-use loading::Loading;
-pub use machine::MachineReport;
+use loading::SnapshotTransfers;
+pub use machine::StateMachineReport;
 pub use options::{ReplicaOptions, StoredLog};
 pub use producers::{ProduceError, Produced};
 use quorate_format::{BatchHeader, ConditionSettings, batches};
 use quorate_raft::{
-    BatchMeta, ElectionSeq, ErrorCode, FetchResponse, Gap, Instant, Introduction, NodeId, Offset,
-    OffsetRange, Outputs, Raft, RequestFailure, RequestId, RequestToken, Response, Role, Round,
-    Stamp,
+    BatchMeta, ConfirmationRound, ElectionSeq, ErrorCode, FetchResponse, Instant, Introduction,
+    NodeId, Offset, OffsetRange, Outputs, Raft, RequestFailure, RequestId, RequestToken, Response,
+    RestoreGapState, Role, SenderMetadata,
 };
 use quorate_storage::tail::Tail;
 use quorate_storage::{
     DerivedState, LogCommand, LogEvent, ReadError, ReadPlan, SegmentIndex, StampedBatch, StateAt,
     voters_in,
 };
-pub use quota::{LogSize, QuotaLevel, segment_bytes_within};
-use reads::{PendingRead, Reads};
-use repair::Damage;
+pub use quota::{LogSize, QuotaLevel, segment_bytes_for_quota};
+use reads::{DiskReads, PendingRead};
+use repair::LogDamage;
 pub use repair::RepairState;
-use snapshot_repair::SnapshotCheck;
+use snapshot_repair::SnapshotScrub;
 pub use snapshots::LogKeeping;
 use snapshots::Snapshots;
 pub use space::SnapshotFailures;
@@ -101,7 +103,7 @@ pub use voters::voters_record;
 
 /// Maps a read error to a Kafka error code. Kafka replicas retry after either code, but a consumer
 /// may raise an exception for `CORRUPT_MESSAGE`.
-fn error_code_of(error: &ReadError) -> ErrorCode {
+fn read_error_code(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::Corrupt { .. } => ErrorCode::CORRUPT_MESSAGE,
         ReadError::Storage(_) | ReadError::Gone { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
@@ -109,7 +111,7 @@ fn error_code_of(error: &ReadError) -> ErrorCode {
 }
 
 /// Returns the end offset (exclusive) of the last complete batch in `bytes`.
-pub(crate) fn end_of_batches(mut bytes: &[u8]) -> Option<Offset> {
+pub(crate) fn batches_end_offset(mut bytes: &[u8]) -> Option<Offset> {
     let mut end = None;
     while let Ok(header) = BatchHeader::parse(bytes)
         && let Some(rest) = bytes.get(header.size..)
@@ -123,28 +125,28 @@ pub(crate) fn end_of_batches(mut bytes: &[u8]) -> Option<Offset> {
 /// A replica of the log: the Raft core, the in-memory tail, the segment index and derived state.
 pub struct Replica {
     raft: Raft,
-    outputs: Outputs,
+    raft_outputs: Outputs,
     pub(crate) emitted: VecDeque<Emitted>,
-    tail: Tail,
-    index: SegmentIndex,
-    reads: Reads,
-    fetched: Vec<(BatchMeta, Bytes)>,
-    metas: Vec<BatchMeta>,
-    pub(crate) derived: Derived,
+    log_tail: Tail,
+    segment_index: SegmentIndex,
+    disk_reads: DiskReads,
+    fetched_batches: Vec<(BatchMeta, Bytes)>,
+    fetched_batch_metas: Vec<BatchMeta>,
+    pub(crate) derived: LogDerivedState,
     pub(crate) log_bytes_max: Option<u64>,
-    last_election: LastElection,
-    pub(crate) catch_up: CatchUp,
-    loading: Loading,
-    pub(crate) machine: machine::Machine,
+    election_state_write: ElectionStateWrite,
+    pub(crate) catch_up: CatchUpThrottle,
+    snapshot_transfers: SnapshotTransfers,
+    pub(crate) state_machine: machine::AttachedStateMachine,
     pub(crate) snapshots: Snapshots,
     cleaner: Cleaner,
-    damage: Damage,
-    snapshot_check: SnapshotCheck,
-    space: space::Space,
-    group_records_end: Offset,
-    times: times::Times,
-    commit_ages: commit_ages::CommitAges,
-    first_conditions: Option<ConditionSettings>,
+    log_damage: LogDamage,
+    snapshot_scrub: SnapshotScrub,
+    disk_space: space::DiskSpace,
+    consumer_group_records_end: Offset,
+    timestamp_search: times::TimestampSearchState,
+    commit_ages: commit_ages::CommitAgeTracker,
+    initial_condition_settings: Option<ConditionSettings>,
     /// Records that a read just found to be damaged. They are reported to the Raft core at the end
     /// of the iteration.
     damaged_records: Option<OffsetRange>,
@@ -153,70 +155,70 @@ pub struct Replica {
     pub(crate) is_replication_only: bool,
     /// The end offset of the last control batch. Iterations are full until it is committed, because
     /// many components wait for that.
-    control_end: Offset,
+    last_control_batch_end: Offset,
     /// The access tables after each new user or ACL record, queued for the client service.
-    pub(crate) access_versions: Vec<access_records::AccessVersion>,
+    pub(crate) queued_access_tables: Vec<access_records::AccessTablesVersion>,
 }
 
 impl Replica {
-    /// Creates a replica from a new Raft core and a recovered log. `outputs` holds what the core
-    /// emitted during its construction.
+    /// Creates a replica from a new Raft core and a recovered log. `raft_outputs` holds what the
+    /// core emitted during its construction.
     #[doc(hidden)]
     #[must_use]
     pub fn start(
         raft: Raft,
-        outputs: Outputs,
+        raft_outputs: Outputs,
         log: StoredLog,
         options: ReplicaOptions,
         now: Now,
     ) -> Self {
         let StoredLog {
             mut index,
-            producers,
-            earlier_producers,
+            derived_state,
+            earlier_state_checkpoint,
             voters,
             snapshot,
         } = log;
         let tail_bytes_max = options.tail_bytes_max;
         let end = raft.log_end_offset();
-        let tail = Tail::new(end, tail_bytes_max);
-        let derived = Derived::new(now, producers, end, tail_bytes_max);
+        let log_tail = Tail::new(end, tail_bytes_max);
+        let derived = LogDerivedState::new(now, derived_state, end, tail_bytes_max);
         let mut replica = Self {
             raft,
-            outputs,
+            raft_outputs,
             emitted: VecDeque::new(),
-            tail,
-            cleaner: Cleaner::new(now, index.take_ages()),
-            index,
-            reads: Reads::default(),
-            fetched: Vec::new(),
-            metas: Vec::new(),
+            log_tail,
+            cleaner: Cleaner::new(now, index.take_record_ages()),
+            segment_index: index,
+            disk_reads: DiskReads::default(),
+            fetched_batches: Vec::new(),
+            fetched_batch_metas: Vec::new(),
             derived,
             log_bytes_max: options.log_bytes_max,
-            last_election: LastElection::default(),
-            catch_up: CatchUp::new(options.catch_up_bytes_per_s),
-            loading: Loading::default(),
-            machine: machine::Machine::default(),
+            election_state_write: ElectionStateWrite::default(),
+            catch_up: CatchUpThrottle::new(options.catch_up_bytes_per_s),
+            snapshot_transfers: SnapshotTransfers::default(),
+            state_machine: machine::AttachedStateMachine::default(),
             snapshots: Snapshots::new(options.producer_limits, options.snapshot_interval_bytes),
-            damage: Damage::default(),
-            snapshot_check: SnapshotCheck::default(),
-            space: space::Space::default(),
-            group_records_end: Offset(0),
-            times: times::Times::default(),
-            commit_ages: commit_ages::CommitAges::default(),
-            first_conditions: options.first_conditions,
+            log_damage: LogDamage::default(),
+            snapshot_scrub: SnapshotScrub::default(),
+            disk_space: space::DiskSpace::default(),
+            consumer_group_records_end: Offset(0),
+            timestamp_search: times::TimestampSearchState::default(),
+            commit_ages: commit_ages::CommitAgeTracker::default(),
+            initial_condition_settings: options.initial_condition_settings,
             damaged_records: None,
             is_replication_only: false,
-            control_end: Offset(0),
-            access_versions: Vec::new(),
+            last_control_batch_end: Offset(0),
+            queued_access_tables: Vec::new(),
         };
-        replica.raft.know_wall_clock(now.instant, now.wall_ms);
-        replica.process_outputs(now);
+        replica.raft.set_wall_clock(now.instant, now.wall_ms);
+        replica.process_raft_outputs(now);
         let derived = &mut replica.derived;
         derived.voters.listener = options.listener;
         derived.voters.cluster_id = derived.voters.cluster_id.take().or(options.cluster_id);
         voters.iter().for_each(|set| derived.note_set(set));
-        if let Some(earlier) = earlier_producers {
+        if let Some(earlier) = earlier_state_checkpoint {
             derived.replay.take_earlier(now, earlier);
         }
         if let Some(snapshot) = snapshot {
@@ -231,7 +233,7 @@ impl Replica {
     #[doc(hidden)]
     #[must_use]
     pub fn derived_state(&self) -> Option<&DerivedState> {
-        self.derived.replay.current()
+        self.derived.replay.up_to_date_state()
     }
 
     /// Returns a copy of the derived state at the end of the log, to be stored on a clean shutdown.
@@ -249,18 +251,18 @@ impl Replica {
     /// backpressure.
     #[must_use]
     pub fn unflushed_bytes(&self) -> usize {
-        self.tail.unflushed_bytes()
+        self.log_tail.unflushed_bytes()
     }
 
     /// Returns an empty vector for a response's records, reusing an allocation if possible.
     pub(crate) fn recycled_record_buffer(&mut self) -> Vec<Bytes> {
-        self.tail.take_spare()
+        self.log_tail.take_pooled_vector()
     }
 
     /// Reclaims a response's record vector for reuse.
     #[doc(hidden)]
-    pub fn recycle(&mut self, records: Vec<Bytes>) {
-        self.tail.recycle(records);
+    pub fn recycle_record_buffer(&mut self, records: Vec<Bytes>) {
+        self.log_tail.recycle(records);
     }
 
     /// Returns when [`Self::on_tick`] or [`Self::finish_turn`] should next be called.
@@ -272,28 +274,28 @@ impl Replica {
     /// Forces a full iteration. Call this after any input other than peer messages, client requests
     /// and flushes.
     #[doc(hidden)]
-    pub fn needs_full_turn(&mut self) {
+    pub fn request_full_iteration(&mut self) {
         self.is_replication_only = false;
     }
 
     pub(crate) fn background_deadline(&self) -> Option<Instant> {
         Instant::earliest([
-            self.election_deadline(),
+            self.election_write_retry_at(),
             self.catch_up.next_deadline(),
-            self.raft.history_deadline(),
+            self.raft.history_write_deadline(),
             self.derived.replay.next_deadline(),
-            self.derived.keys.next_deadline(),
+            self.derived.key_indexer.next_deadline(),
             self.commit_ages.deadline(),
-            self.snapshots_deadline(),
+            self.snapshot_maintenance_deadline(),
             self.cleanup_deadline(),
-            self.damage_deadline(),
+            self.scrub_or_repair_deadline(),
         ])
     }
 
-    /// Starts a leadership confirmation round. See [`Raft::begin_round`].
+    /// Starts a leadership confirmation round. See [`Raft::begin_confirmation_round`].
     #[doc(hidden)]
-    pub fn begin_round(&mut self, now: Now) -> Option<Round> {
-        self.raft.begin_round(now.instant)
+    pub fn begin_confirmation_round(&mut self, now: Now) -> Option<ConfirmationRound> {
+        self.raft.begin_confirmation_round(now.instant)
     }
 
     /// Records a measured round-trip time. See [`Raft::on_round_trip`].
@@ -305,7 +307,7 @@ impl Replica {
     #[doc(hidden)]
     #[must_use]
     pub fn log_dir(&self) -> &std::path::Path {
-        self.index.dir()
+        self.segment_index.dir()
     }
 
     /// Records the identity of the process that answered a connection to `peer`.
@@ -326,8 +328,9 @@ impl Replica {
     /// Drops a pending peer request whose connection has closed.
     pub fn forget_request(&mut self, token: RequestToken) {
         self.raft.forget_request(token);
-        self.reads.cancel_reads(token);
-        self.catch_up.retain(|(id, _)| self.reads.is_pending(*id));
+        self.disk_reads.cancel_reads(token);
+        self.catch_up
+            .retain(|(id, _)| self.disk_reads.is_pending(*id));
     }
 
     /// Handles a peer's response. `records` is the payload of a Fetch or FetchSnapshot response.
@@ -339,30 +342,23 @@ impl Replica {
         &mut self,
         now: Now,
         request @ (from, _): (NodeId, RequestId),
-        stamp: Option<Stamp>,
+        stamp: Option<SenderMetadata>,
         response: &Response,
         records: &Bytes,
     ) {
         self.is_replication_only &= matches!(response, Response::Fetch(fetch)
             if fetch.error.is_none()
                 && fetch.snapshot.is_none()
-                && fetch.cleanup == self.raft.leader_cleanup());
+                && fetch.cleanup == self.raft.leader_cleanup_progress());
         if let Response::FetchSnapshot(_) = response {
-            self.loading.on_piece(records.clone());
-            let out = &mut self.outputs;
-            self.raft.on_stamped_response(
-                now.instant,
-                request,
-                stamp,
-                response,
-                &[],
-                Vec::new(),
-                out,
-            );
-            return self.process_outputs(now);
+            self.snapshot_transfers.on_chunk_received(records.clone());
+            let out = &mut self.raft_outputs;
+            self.raft
+                .on_peer_response(now.instant, request, stamp, response, &[], Vec::new(), out);
+            return self.process_raft_outputs(now);
         }
-        self.fetched.clear();
-        self.metas.clear();
+        self.fetched_batches.clear();
+        self.fetched_batch_metas.clear();
         let mut is_damaged = false;
         let mut voters = Vec::new();
         for found in batches(records) {
@@ -380,14 +376,14 @@ impl Replica {
                 voters.push(record);
             }
             let meta = header.meta();
-            self.metas.push(meta);
-            self.fetched.push((meta, records.slice(range)));
+            self.fetched_batch_metas.push(meta);
+            self.fetched_batches.push((meta, records.slice(range)));
         }
-        let has_none = !records.is_empty() && self.metas.is_empty();
+        let has_none = !records.is_empty() && self.fetched_batch_metas.is_empty();
         if is_damaged || has_none {
             let what = "the leader's response contains damaged records";
             let from = Some(from);
-            self.emit(Work::Conflict(what, from));
+            self.emit_work(Work::Conflict(what, from));
         }
         let damaged = match response {
             Response::Fetch(answer) if has_none => Some(Response::Fetch(FetchResponse {
@@ -397,12 +393,12 @@ impl Replica {
             _ => None,
         };
         let response = damaged.as_ref().unwrap_or(response);
-        let metas = &self.metas;
-        let out = &mut self.outputs;
+        let metas = &self.fetched_batch_metas;
+        let out = &mut self.raft_outputs;
         self.raft
-            .on_stamped_response(now.instant, request, stamp, response, metas, voters, out);
-        self.process_outputs(now);
-        self.fetched.clear();
+            .on_peer_response(now.instant, request, stamp, response, metas, voters, out);
+        self.process_raft_outputs(now);
+        self.fetched_batches.clear();
     }
 
     /// Notifies the Raft core that part of a response from a peer has arrived.
@@ -425,8 +421,8 @@ impl Replica {
         failure: RequestFailure,
     ) {
         self.raft
-            .on_request_failed(now.instant, from, id, failure, &mut self.outputs);
-        self.process_outputs(now);
+            .on_request_failed(now.instant, from, id, failure, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
     }
 
     /// Handles an event from the log writer.
@@ -439,156 +435,166 @@ impl Replica {
                 end_offset,
             } => (*generation, *end_offset),
             LogEvent::Trimmed { start } => {
-                self.index.on_event(event);
+                self.segment_index.on_event(event);
                 return self.on_trimmed(now, *start);
             }
             LogEvent::Replaced { generation, at } => {
                 self.snapshots.abandon_trim();
                 (*generation, at.offset)
             }
-            LogEvent::DiskFull => return self.on_disk_space(now, false),
-            LogEvent::DiskHasRoom => return self.on_disk_space(now, true),
+            LogEvent::DiskFull => return self.on_disk_space_changed(now, false),
+            LogEvent::DiskHasRoom => return self.on_disk_space_changed(now, true),
             LogEvent::Closed => return,
         };
         // The index mirrors the writer's files, so it needs every event. The core and the tail run
         // ahead of the writer, and an event from an older generation may refer to data they have
         // truncated.
-        self.index.on_event(event);
+        self.segment_index.on_event(event);
         if generation != self.raft.generation() {
             return;
         }
-        self.tail.on_flushed(end_offset);
+        self.log_tail.on_flushed(end_offset);
         self.raft
-            .on_flushed(now.instant, generation, end_offset, &mut self.outputs);
-        self.process_outputs(now);
+            .on_flushed(now.instant, generation, end_offset, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
     }
 
     /// Notifies the Raft core that election state `seq` is durable in the quorum-state file.
     pub fn on_election_persisted(&mut self, now: Now, seq: ElectionSeq) {
         self.raft
-            .on_election_persisted(now.instant, seq, &mut self.outputs);
-        self.process_outputs(now);
+            .on_election_persisted(now.instant, seq, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
     }
 
     /// Fires the timers that are due.
     pub fn on_tick(&mut self, now: Now) {
-        self.save_election_again(now);
-        self.begin_held_reads(now.instant);
-        self.raft.know_wall_clock(now.instant, now.wall_ms);
-        self.raft.on_tick(now.instant, &mut self.outputs);
-        self.process_outputs(now);
+        self.retry_election_state_write(now);
+        self.start_queued_reads(now.instant);
+        self.raft.set_wall_clock(now.instant, now.wall_ms);
+        self.raft.on_tick(now.instant, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
     }
 
     /// Ends a loop iteration by responding to parked fetches and advancing background work.
     pub fn finish_turn(&mut self, now: Now) {
         if let Some(range) = self.damaged_records.take() {
-            self.note_damage(now, range);
+            self.record_damaged_range(now, range);
             self.raft
-                .on_log_damaged(now.instant, range, &mut self.outputs);
-            self.process_outputs(now);
+                .on_log_damaged(now.instant, range, &mut self.raft_outputs);
+            self.process_raft_outputs(now);
         }
         self.finish_bootstrap(now);
-        self.respond_to_parked(now);
-        self.advance_replay(now);
+        self.respond_to_parked_fetches(now);
+        self.advance_state_replay(now);
         self.advance_key_index(now);
         self.tick_commit_ages(now.instant);
         self.tick_cleanup(now);
-        match self.raft.gap() {
-            Gap::Settled => self.maintain_snapshots(now),
-            Gap::Open | Gap::Agreed => self.advance_gap_copy(now),
+        match self.raft.restore_gap() {
+            RestoreGapState::Settled => self.maintain_snapshots(now),
+            RestoreGapState::Open | RestoreGapState::Agreed => {
+                self.advance_restored_snapshot_copy(now)
+            }
         }
         self.scrub_and_repair(now);
         self.remove_abandoned_download();
         let has_joined = self.raft.role() == Role::Leader
             || self.raft.following().is_some_and(|own| own.has_fetched);
         self.is_replication_only = has_joined
-            && self.raft.high_watermark() >= Some(self.control_end.min(self.raft.log_end_offset()));
+            && self.raft.high_watermark()
+                >= Some(self.last_control_batch_end.min(self.raft.log_end_offset()));
     }
 
     #[inline]
-    pub(crate) fn finish_short_iteration(&mut self, now: Now) {
+    pub(crate) fn finish_fast_path_iteration(&mut self, now: Now) {
         if self.raft.role() == Role::Leader {
-            self.respond_to_parked(now);
+            self.respond_to_parked_fetches(now);
         }
-        if self.derived.keys.index.is_some() {
+        if self.derived.key_indexer.index.is_some() {
             self.advance_key_index(now);
-            self.is_replication_only &= self.current_keys().is_some();
+            self.is_replication_only &= self.up_to_date_key_index().is_some();
         }
     }
 
-    fn respond_to_parked(&mut self, now: Now) {
+    fn respond_to_parked_fetches(&mut self, now: Now) {
         loop {
-            self.raft.finish_turn(now.instant, &mut self.outputs);
-            if self.outputs.is_empty() {
+            self.raft.finish_turn(now.instant, &mut self.raft_outputs);
+            if self.raft_outputs.is_empty() {
                 break;
             }
             // The next Fetch of a session may pick up the records that did not fit in this
             // response.
-            self.process_outputs(now);
+            self.process_raft_outputs(now);
         }
     }
 
     /// Handles a disk failure. The replica acknowledges nothing further, and resigns if it is the
     /// leader.
     pub fn on_storage_failed(&mut self, now: Now) {
-        self.raft.on_storage_failed(now.instant, &mut self.outputs);
-        self.process_outputs(now);
+        self.raft
+            .on_storage_failed(now.instant, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
     }
 
     /// Begins the graceful shutdown.
     pub fn shutdown(&mut self, now: Now) {
-        self.raft.shutdown(now.instant, &mut self.outputs);
-        self.process_outputs(now);
+        self.raft.shutdown(now.instant, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
     }
 
     /// Returns whether the segment files match the Raft core's view of the log. They do not while a
     /// truncation is in progress.
-    fn may_read_disk(&self) -> bool {
-        self.index.generation() == self.raft.generation()
+    fn may_read_segment_files(&self) -> bool {
+        self.segment_index.generation() == self.raft.generation()
     }
 
     #[inline(always)]
-    fn emit(&mut self, work: Work) {
+    fn emit_work(&mut self, work: Work) {
         self.emitted.push_back(Emitted::Work(work));
     }
 
-    fn start_read(&mut self, plan: ReadPlan, read: PendingRead) -> ReadId {
-        let id = self.note_read(read);
-        self.emit(Work::Read(id, plan));
+    fn start_disk_read(&mut self, plan: ReadPlan, read: PendingRead) -> ReadId {
+        let id = self.register_pending_read(read);
+        self.emit_work(Work::Read(id, plan));
         id
     }
 
-    fn note_read(&mut self, read: PendingRead) -> ReadId {
+    fn register_pending_read(&mut self, read: PendingRead) -> ReadId {
         self.is_replication_only = false;
-        self.reads.begin(self.raft.generation(), read)
+        self.disk_reads.register_read(self.raft.generation(), read)
     }
 
     /// Advances the rebuild of the derived state by one step, starting a disk read if needed.
-    fn advance_replay(&mut self, now: Now) {
+    fn advance_state_replay(&mut self, now: Now) {
         let start = self.raft.log_start_offset();
         let end = self.raft.log_end_offset();
-        if let Some(next) = self.derived.replay.step(now, &self.tail, start, end)
-            && self.may_read_disk()
-            && let Some(plan) = self.index.plan(next, STEP_BYTES, end)
+        if let Some(next) = self
+            .derived
+            .replay
+            .advance_replay(now, &self.log_tail, start, end)
+            && self.may_read_segment_files()
+            && let Some(plan) = self
+                .segment_index
+                .plan(next, REPLAY_BYTES_PER_ITERATION, end)
         {
-            let id = self.start_read(plan, PendingRead::Replay);
-            self.derived.replay.on_reading(id);
+            let id = self.start_disk_read(plan, PendingRead::Replay);
+            self.derived.replay.on_disk_read_started(id);
         }
     }
 
     fn append(&mut self, now: Now, batch: StampedBatch) {
         let header = BatchHeader::parse(&batch.bytes).expect("the log takes whole batches only");
         if header.is_control() {
-            (self.is_replication_only, self.control_end) = (false, batch.end_offset);
+            (self.is_replication_only, self.last_control_batch_end) = (false, batch.end_offset);
         }
         if batch.base_offset == Offset(0) {
-            self.raft.know_first_batch(header.epoch, header.crc);
+            self.raft
+                .set_first_batch_fingerprint(header.epoch, header.crc);
         }
         self.derived.on_append(now, &header, &batch.bytes);
         if header.is_control() {
             self.queue_access_tables(&batch);
         }
-        self.tail.push(batch.clone());
-        self.emit(Work::Log(LogCommand::Append(batch)));
+        self.log_tail.push(batch.clone());
+        self.emit_work(Work::Log(LogCommand::Append(batch)));
     }
 }

@@ -20,21 +20,21 @@ const HUGE_PAGE_BYTES: usize = 2 << 20;
 
 /// A buffer for `O_DIRECT` I/O, whose address and length are multiples of [`BUFFER_ALIGNMENT`].
 pub struct AlignedBuf {
-    start: NonNull<u8>,
+    ptr: NonNull<u8>,
     /// Bytes in use; a multiple of the alignment, never 0, at most `capacity`.
     len: usize,
     /// Bytes allocated and initialised; a multiple of the alignment.
     capacity: usize,
-    registration: Option<Registration>,
+    registration: Option<BufferRegistration>,
     /// The address and length of the backing mmap, or `None` if the memory came from the allocator.
-    mapping: Option<(*mut c_void, usize)>,
+    mmap_region: Option<(*mut c_void, usize)>,
 }
 
 /// A buffer's place in an io_uring's table of registered buffers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Registration {
+pub(crate) struct BufferRegistration {
     /// The id of the ring that the buffer is registered with.
-    pub(crate) ring: u32,
+    pub(crate) ring_id: u32,
     pub(crate) index: u16,
 }
 
@@ -49,16 +49,16 @@ impl AlignedBuf {
     /// # Panics
     /// Panics if the rounded length exceeds `isize::MAX`.
     pub fn zeroed(len: usize) -> AlignedBuf {
-        let layout = layout_of(len);
+        let layout = aligned_layout(len);
         // SAFETY: the layout's size is at least one block, so never zero.
         let start = unsafe { alloc_zeroed(layout) };
         match NonNull::new(start) {
-            Some(start) => AlignedBuf {
-                start,
+            Some(ptr) => AlignedBuf {
+                ptr,
                 len: layout.size(),
                 capacity: layout.size(),
                 registration: None,
-                mapping: None,
+                mmap_region: None,
             },
             None => handle_alloc_error(layout),
         }
@@ -72,7 +72,7 @@ impl AlignedBuf {
     /// # Panics
     /// See [`Self::zeroed`].
     pub fn contiguous(len: usize) -> AlignedBuf {
-        let size = layout_of(len).size();
+        let size = aligned_layout(len).size();
         if size < HUGE_PAGE_BYTES / 2 {
             return Self::zeroed(len);
         }
@@ -89,11 +89,11 @@ impl AlignedBuf {
         // SAFETY: the range is within the new mapping, and this advice changes no content.
         let _ = unsafe { madvise(start, pages, Advice::LinuxHugepage) };
         AlignedBuf {
-            start: NonNull::new(start.cast()).expect("no mapping begins at address 0"),
+            ptr: NonNull::new(start.cast()).expect("no mapping begins at address 0"),
             len: size,
             capacity: size,
             registration: None,
-            mapping: Some((base, mapped)),
+            mmap_region: Some((base, mapped)),
         }
     }
 
@@ -114,22 +114,22 @@ impl AlignedBuf {
     /// # Panics
     /// Panics if the length exceeds the capacity.
     pub fn set_len(&mut self, len: usize) {
-        let size = layout_of(len).size();
+        let size = aligned_layout(len).size();
         let capacity = self.capacity;
         assert!(size <= capacity, "a length of {len} in {capacity} bytes");
         self.len = size;
     }
 
-    pub(crate) fn registration(&self) -> Option<Registration> {
+    pub(crate) fn registration(&self) -> Option<BufferRegistration> {
         self.registration
     }
 
-    pub(crate) fn set_registration(&mut self, registration: Registration) {
+    pub(crate) fn set_registration(&mut self, registration: BufferRegistration) {
         self.registration = Some(registration);
     }
 }
 
-fn layout_of(len: usize) -> Layout {
+fn aligned_layout(len: usize) -> Layout {
     let blocks = len.div_ceil(BUFFER_ALIGNMENT).max(1);
     let size = blocks.checked_mul(BUFFER_ALIGNMENT);
     size.and_then(|size| Layout::from_size_align(size, BUFFER_ALIGNMENT).ok())
@@ -140,29 +140,29 @@ impl Deref for AlignedBuf {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        // SAFETY: `start` points to `capacity` initialised bytes, at least `len`, that live as long
+        // SAFETY: `ptr` points to `capacity` initialised bytes, at least `len`, that live as long
         // as `self`.
-        unsafe { std::slice::from_raw_parts(self.start.as_ptr(), self.len) }
+        unsafe { std::slice::from_raw_parts(self.ptr.as_ptr(), self.len) }
     }
 }
 
 impl DerefMut for AlignedBuf {
     fn deref_mut(&mut self) -> &mut [u8] {
         // SAFETY: as in `deref`; `&mut self` makes this the only access.
-        unsafe { std::slice::from_raw_parts_mut(self.start.as_ptr(), self.len) }
+        unsafe { std::slice::from_raw_parts_mut(self.ptr.as_ptr(), self.len) }
     }
 }
 
 impl Drop for AlignedBuf {
     fn drop(&mut self) {
-        if let Some((base, mapped)) = self.mapping {
+        if let Some((base, mapped)) = self.mmap_region {
             // SAFETY: mapped in `contiguous` with this length and unmapped only here.
             let _ = unsafe { munmap(base, mapped) };
             return;
         }
-        let layout = layout_of(self.capacity);
+        let layout = aligned_layout(self.capacity);
         // SAFETY: allocated in `zeroed` with this same layout and freed only here.
-        unsafe { dealloc(self.start.as_ptr(), layout) }
+        unsafe { dealloc(self.ptr.as_ptr(), layout) }
     }
 }
 
@@ -200,7 +200,7 @@ pub(crate) mod tests {
             assert_eq!(buf.as_ptr() as usize % HUGE_PAGE_BYTES, 0);
             buf.fill(7);
         }
-        assert_eq!(AlignedBuf::contiguous(64 << 10).mapping, None);
+        assert_eq!(AlignedBuf::contiguous(64 << 10).mmap_region, None);
     }
 
     fn shrinking_keeps_the_bytes_beyond_the_length() {

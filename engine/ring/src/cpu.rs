@@ -43,7 +43,7 @@ pub fn pin_to_cpu(cpu: usize) -> io::Result<()> {
 /// Fails if the threads cannot be listed or moved.
 #[doc(hidden)]
 pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
-    let others = without(sched_getaffinity(None)?, cpus);
+    let others = remove_cpus(sched_getaffinity(None)?, cpus);
     if cpus.is_empty() || others.count() == 0 {
         return Ok(());
     }
@@ -61,7 +61,7 @@ pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
 
 /// Moves all threads except `loops` off `cpus` again, after their affinity was reset from outside.
 /// No thread gains a CPU. Does nothing unless the process has called [`reserve_cpus`].
-pub fn renew_reservation(cpus: &[usize], loops: &[Pid]) {
+pub fn reapply_cpu_reservation(cpus: &[usize], loops: &[Pid]) {
     if UNRESERVED_CPUS.get().is_none() {
         return;
     }
@@ -71,19 +71,19 @@ pub fn renew_reservation(cpus: &[usize], loops: &[Pid]) {
     for id in ids.filter(|id| !loops.contains(id)) {
         if let Ok(allowed) = sched_getaffinity(Some(id)) {
             // This fails if the thread has ended or has no other CPU.
-            let _ = sched_setaffinity(Some(id), &without(allowed, cpus));
+            let _ = sched_setaffinity(Some(id), &remove_cpus(allowed, cpus));
         }
     }
 }
 
-fn without(mut set: CpuSet, cpus: &[usize]) -> CpuSet {
+fn remove_cpus(mut set: CpuSet, cpus: &[usize]) -> CpuSet {
     let known = cpus.iter().filter(|cpu| **cpu < CpuSet::MAX_CPU);
     known.for_each(|cpu| set.unset(*cpu));
     set
 }
 
 /// Returns the CPUs for the kernel's workers of the calling thread: those of an unpinned thread.
-pub(crate) fn worker_cpus() -> Option<libc::cpu_set_t> {
+pub(crate) fn kernel_worker_cpus() -> Option<libc::cpu_set_t> {
     let cpus = BEFORE_PINNING.get().or(sched_getaffinity(None).ok())?;
     // SAFETY: a CPU set is an array of integers.
     let mut set: libc::cpu_set_t = unsafe { std::mem::zeroed() };
@@ -97,7 +97,7 @@ pub(crate) fn worker_cpus() -> Option<libc::cpu_set_t> {
 
 /// Returns a function with which a thread that the caller spawns leaves the caller's CPU. A thread
 /// spawned by a pinned loop would otherwise share that CPU.
-pub fn unpinning() -> impl FnOnce() + Send {
+pub fn unpin_thread_callback() -> impl FnOnce() + Send {
     let before = BEFORE_PINNING.get();
     let cpus = before.map(|before| UNRESERVED_CPUS.get().copied().unwrap_or(before));
     move || {
@@ -120,7 +120,7 @@ fn io_priority() -> libc::c_long {
 
 /// Gives the calling thread an explicit I/O class unless it has one, and returns whether it now
 /// does. Otherwise `SCHED_IDLE` implies the idle I/O class, whose reads can wait for 10 s.
-fn ensure_io_class() -> bool {
+fn ensure_io_priority_class() -> bool {
     // SAFETY: takes no pointer.
     let set = || unsafe {
         libc::syscall(
@@ -137,7 +137,7 @@ fn ensure_io_class() -> bool {
 /// cannot undo this. If the kernel refuses, [`give_way_to_loops`] applies.
 pub fn run_only_when_idle() {
     give_way_to_loops();
-    if !ensure_io_class() {
+    if !ensure_io_priority_class() {
         return;
     }
     let priority: libc::c_int = 0;
@@ -161,7 +161,7 @@ pub(crate) mod tests {
         let cpu = (0..CpuSet::MAX_CPU).find(|cpu| allowed.is_set(*cpu));
         let pinned = std::thread::spawn(move || {
             pin_to_cpu(cpu.unwrap()).unwrap();
-            let unpin = unpinning();
+            let unpin = unpin_thread_callback();
             std::thread::spawn(|| {
                 unpin();
                 sched_getaffinity(None).unwrap()

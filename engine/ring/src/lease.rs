@@ -19,14 +19,14 @@ const F_SETSIG: libc::c_int = 10;
 /// # Errors
 /// Fails if leases are disabled or unsupported, or if the file belongs to another user.
 pub fn is_open_elsewhere(file: &File) -> io::Result<bool> {
-    match take_lease(file) {
+    match acquire_file_lease(file) {
         Ok(()) => fcntl(file, libc::F_SETLEASE, libc::F_UNLCK).map(|()| false),
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(true),
         Err(error) => Err(error),
     }
 }
 
-fn take_lease(file: &File) -> io::Result<()> {
+fn acquire_file_lease(file: &File) -> io::Result<()> {
     // Releasing a lease resets the signal, so it must be selected every time.
     fcntl(file, F_SETSIG, libc::SIGURG)?;
     fcntl(file, libc::F_SETLEASE, libc::F_WRLCK)
@@ -50,7 +50,7 @@ pub(crate) mod tests {
         let mut options = File::options();
         options.read(true).custom_flags(libc::O_NONBLOCK);
         assert!(!is_open_elsewhere(file.as_file()).unwrap());
-        take_lease(file.as_file()).unwrap();
+        acquire_file_lease(file.as_file()).unwrap();
         let refused = options.open(file.path()).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::WouldBlock);
     }

@@ -79,11 +79,11 @@ pub use buffer::{AlignedBuf, BUFFER_ALIGNMENT};
 pub use completion::{Completion, CompletionKind, Counters, Wait};
 pub use cpu::{give_way_to_loops, pin_to_cpu, reserve_cpus, run_only_when_idle};
 #[doc(hidden)]
-pub use cpu::{renew_reservation, unpinning};
+pub use cpu::{reapply_cpu_reservation, unpin_thread_callback};
 #[doc(hidden)]
 pub use lease::is_open_elsewhere;
 #[doc(hidden)]
-pub use map::Mapped;
+pub use map::ReadOnlyMmap;
 pub use names::{bind_all, use_built_in_resolver};
 pub use open_files::raise_open_files_limit;
 pub use pace::{Appended, SnapshotPace};
@@ -92,7 +92,7 @@ pub use setup::{Engine, Facility, RingConfig, RingError};
 pub use tcp::{Delivered, delivered};
 pub use waker::Waker;
 #[doc(hidden)]
-pub use write_back::write_back;
+pub use write_back::write_back_page_cache;
 
 #[cfg(test)]
 fn main() -> std::process::ExitCode {

@@ -10,15 +10,15 @@ use std::os::fd::OwnedFd;
 
 /// A read-only mapping of part of a file that is no longer written.
 #[derive(Debug)]
-pub struct Mapped(Mmap);
+pub struct ReadOnlyMmap(Mmap);
 
-impl Mapped {
+impl ReadOnlyMmap {
     /// Maps `bytes` bytes at position `start` and populates the pages.
     ///
     /// # Errors
     /// Fails on a bad block, a short file or Linux older than 5.14. An ordinary read gives a more
     /// specific error.
-    pub fn of_finished(file: &OwnedFd, start: u64, bytes: usize) -> io::Result<Self> {
+    pub fn map_immutable_range(file: &OwnedFd, start: u64, bytes: usize) -> io::Result<Self> {
         // SAFETY: a finished file keeps its length and its bytes. A repair puts right bytes in
         // place of wrong ones, and readers check all bytes with bounds and a CRC.
         let map = unsafe { MmapOptions::new().offset(start).len(bytes).map(file) }?;
@@ -28,7 +28,7 @@ impl Mapped {
     }
 }
 
-impl Deref for Mapped {
+impl Deref for ReadOnlyMmap {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
@@ -45,8 +45,11 @@ pub(crate) mod tests {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(b"finished").unwrap();
         let file = OwnedFd::from(file);
-        assert_eq!(&*Mapped::of_finished(&file, 3, 5).unwrap(), b"ished");
-        assert!(Mapped::of_finished(&file, 0, 1 << 20).is_err());
+        assert_eq!(
+            &*ReadOnlyMmap::map_immutable_range(&file, 3, 5).unwrap(),
+            b"ished"
+        );
+        assert!(ReadOnlyMmap::map_immutable_range(&file, 0, 1 << 20).is_err());
     }
 
     pub(crate) fn all() -> Vec<crate::harness::Trial> {

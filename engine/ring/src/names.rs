@@ -11,7 +11,7 @@ use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 /// on any address, since some clients would reach another process.
 pub fn bind_all(host: &str, port: u16) -> io::Result<Vec<TcpListener>> {
     if !host.is_empty() {
-        return bind_each((host, port).to_socket_addrs()?.collect());
+        return bind_addresses((host, port).to_socket_addrs()?.collect());
     }
     match bind_all("::", port) {
         // A host without IPv6: all interfaces means all of IPv4.
@@ -20,7 +20,7 @@ pub fn bind_all(host: &str, port: u16) -> io::Result<Vec<TcpListener>> {
     }
 }
 
-fn bind_each(addresses: Vec<SocketAddr>) -> io::Result<Vec<TcpListener>> {
+fn bind_addresses(addresses: Vec<SocketAddr>) -> io::Result<Vec<TcpListener>> {
     let mut sockets: Vec<TcpListener> = Vec::new();
     let mut failure = io::ErrorKind::AddrNotAvailable.into();
     for (index, mut address) in addresses.iter().copied().enumerate() {
@@ -73,14 +73,14 @@ pub(crate) mod tests {
     }
 
     fn each_address_is_bound_once_and_a_busy_one_fails_all() {
-        let sockets = bind_each(at(&[71, 72, 71], 0)).unwrap();
+        let sockets = bind_addresses(at(&[71, 72, 71], 0)).unwrap();
         let bound: Vec<_> = sockets
             .iter()
             .map(|one| one.local_addr().unwrap())
             .collect();
         let port = bound[0].port();
         assert_eq!(bound, at(&[71, 72], port));
-        let busy = bind_each(at(&[73, 72], port)).unwrap_err();
+        let busy = bind_addresses(at(&[73, 72], port)).unwrap_err();
         assert_eq!(busy.kind(), io::ErrorKind::AddrInUse);
     }
 

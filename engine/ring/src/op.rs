@@ -4,11 +4,11 @@
 //! the kernel's result, into a completion. Nothing here talks to the kernel.
 //!
 //! A short send can be submitted silently, so that the kernel reports it only if it fails to send
-//! all bytes. That saves the loop a wake-up (`silent_entry`).
+//! all bytes. That saves the loop a wake-up (`skip_success_sqe`).
 
 use crate::buffer::AlignedBuf;
 use crate::completion::CompletionKind;
-use crate::parts::Parts;
+use crate::parts::VectoredSend;
 use crate::waker::WakeState;
 use io_uring::{opcode, squeue, types};
 use std::mem::size_of;
@@ -53,7 +53,7 @@ pub(crate) enum Op {
     },
     SendParts {
         socket: Arc<OwnedFd>,
-        parts: Box<Parts>,
+        parts: Box<VectoredSend>,
     },
     Write {
         file: Arc<OwnedFd>,
@@ -85,7 +85,7 @@ pub(crate) enum Op {
 
 /// The registered buffer and file indexes that an operation can use, if any.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct FixedIndexes {
+pub(crate) struct RegisteredIndexes {
     pub(crate) buffer: Option<u16>,
     pub(crate) file: Option<u32>,
 }
@@ -100,7 +100,7 @@ macro_rules! on_file {
                 $entry
             }
             None => {
-                let $fd = fd($file);
+                let $fd = uring_fd($file);
                 $entry
             }
         }
@@ -131,7 +131,7 @@ impl Op {
     }
 
     /// Returns whether `result` is a full success, which allows a linked operation to start.
-    pub(crate) fn is_complete(&self, result: i32) -> bool {
+    pub(crate) fn is_full_success(&self, result: i32) -> bool {
         match self {
             Op::Write { buf, .. } | Op::Read { buf, .. } => {
                 usize::try_from(result).is_ok_and(|count| count == buf.len())
@@ -142,7 +142,7 @@ impl Op {
 
     /// Returns a non-blocking submission entry and its length if this is a short quiet send. The
     /// kernel posts a completion for it only if it cannot send all bytes.
-    pub(crate) fn silent_entry(&self) -> Option<(squeue::Entry, i32)> {
+    pub(crate) fn skip_success_sqe(&self) -> Option<(squeue::Entry, i32)> {
         let Op::Send {
             socket,
             buf,
@@ -154,7 +154,11 @@ impl Op {
             return None;
         };
         (buf.len() <= SEND_BYTES_MAX).then(|| {
-            let send = opcode::Send::new(fd(socket), buf.as_ptr(), transfer_len(buf.len()));
+            let send = opcode::Send::new(
+                uring_fd(socket),
+                buf.as_ptr(),
+                capped_transfer_len(buf.len()),
+            );
             let send = send.flags(libc::MSG_NOSIGNAL | libc::MSG_WAITALL | libc::MSG_DONTWAIT);
             (
                 send.build().flags(squeue::Flags::SKIP_SUCCESS),
@@ -186,7 +190,7 @@ impl Op {
     }
 
     /// Returns the source buffer if this is a file write.
-    pub(crate) fn written_buffer(&self) -> Option<&AlignedBuf> {
+    pub(crate) fn file_write_buffer(&self) -> Option<&AlignedBuf> {
         match self {
             Op::Write { buf, .. } => Some(buf),
             _ => None,
@@ -204,12 +208,13 @@ impl Op {
     /// Builds the submission entry, using the registered indexes in `known`. The entry points into
     /// heap memory owned by `self`, so it stays valid when `self` moves.
     #[inline(always)]
-    pub(crate) fn entry(&mut self, known: FixedIndexes) -> squeue::Entry {
+    pub(crate) fn build_sqe(&mut self, known: RegisteredIndexes) -> squeue::Entry {
         match self {
             Op::Accept { listener } => {
                 // Multishot accept could exhaust the descriptors while the loop is stalled, leaving
                 // none for the log.
-                let accept = opcode::Accept::new(fd(listener), ptr::null_mut(), ptr::null_mut());
+                let accept =
+                    opcode::Accept::new(uring_fd(listener), ptr::null_mut(), ptr::null_mut());
                 accept.flags(libc::SOCK_CLOEXEC).build()
             }
             Op::Connect {
@@ -219,23 +224,29 @@ impl Op {
                 ..
             } => {
                 let (start, len) = raw.insert(SockAddr::new(*address)).as_raw();
-                opcode::Connect::new(fd(socket), start, len).build()
+                opcode::Connect::new(uring_fd(socket), start, len).build()
             }
             Op::Recv { socket, buf } => {
                 let spare = buf.spare_capacity_mut();
-                let len = transfer_len(spare.len());
-                opcode::Recv::new(fd(socket), spare.as_mut_ptr().cast(), len).build()
+                let len = capped_transfer_len(spare.len());
+                opcode::Recv::new(uring_fd(socket), spare.as_mut_ptr().cast(), len).build()
             }
             Op::Send {
                 socket, buf, from, ..
             } => {
-                let part = part_to_send(buf, *from);
-                let send = opcode::Send::new(fd(socket), part.as_ptr(), transfer_len(part.len()));
+                let part = next_send_chunk(buf, *from);
+                let send = opcode::Send::new(
+                    uring_fd(socket),
+                    part.as_ptr(),
+                    capped_transfer_len(part.len()),
+                );
                 send.flags(libc::MSG_NOSIGNAL | libc::MSG_WAITALL).build()
             }
-            Op::SendParts { socket, parts } => opcode::SendMsg::new(fd(socket), parts.message())
-                .flags(libc::MSG_NOSIGNAL.cast_unsigned())
-                .build(),
+            Op::SendParts { socket, parts } => {
+                opcode::SendMsg::new(uring_fd(socket), parts.build_msghdr())
+                    .flags(libc::MSG_NOSIGNAL.cast_unsigned())
+                    .build()
+            }
             Op::Write {
                 file,
                 position,
@@ -243,7 +254,7 @@ impl Op {
                 dsync,
             } => {
                 let start = buf.as_ptr();
-                let len = transfer_len(buf.len());
+                let len = capped_transfer_len(buf.len());
                 let flags = if *dsync { libc::RWF_DSYNC } else { 0 };
                 on_file!(known, file, |fd| match known.buffer {
                     Some(index) => opcode::WriteFixed::new(fd, start, len, index)
@@ -264,14 +275,14 @@ impl Op {
                 position,
                 buf,
             } => {
-                let len = transfer_len(buf.len());
-                opcode::Read::new(fd(file), buf.as_mut_ptr(), len)
+                let len = capped_transfer_len(buf.len());
+                opcode::Read::new(uring_fd(file), buf.as_mut_ptr(), len)
                     .offset(*position)
                     .build()
             }
             Op::Wake { state } => {
                 let fd = types::Fd(state.raw_fd());
-                opcode::Read::new(fd, state.count_ptr(), 8).build()
+                opcode::Read::new(fd, state.eventfd_read_buffer_ptr(), 8).build()
             }
             Op::Timer { after } => opcode::Timeout::new(&raw const **after).build(),
             Op::Cancel { key } => opcode::AsyncCancel::new(*key).build(),
@@ -281,33 +292,33 @@ impl Op {
     /// Converts the kernel's result, a count or a negated errno, into a completion. Returns `None`
     /// for internal operations.
     #[inline(always)]
-    pub(crate) fn finish(self, result: i32) -> Option<CompletionKind> {
+    pub(crate) fn into_completion(self, result: i32) -> Option<CompletionKind> {
         Some(match self {
             Op::Accept { .. } => CompletionKind::AcceptEnded {
-                error: count(result).err(),
+                error: result_to_byte_count(result).err(),
             },
-            Op::Connect { .. } => CompletionKind::Connected(count(result).map(drop)),
+            Op::Connect { .. } => CompletionKind::Connected(result_to_byte_count(result).map(drop)),
             Op::Recv { mut buf, .. } => {
-                let result = count(result);
-                advance(&mut buf, *result.as_ref().unwrap_or(&0));
+                let result = result_to_byte_count(result);
+                extend_by_received_bytes(&mut buf, *result.as_ref().unwrap_or(&0));
                 CompletionKind::Received { buf, result }
             }
             Op::Send { buf, .. } => CompletionKind::Sent {
                 buf,
-                result: count(result),
+                result: result_to_byte_count(result),
             },
             Op::SendParts { .. } => CompletionKind::Sent {
                 buf: Vec::new(),
-                result: count(result),
+                result: result_to_byte_count(result),
             },
             Op::Write { buf, .. } => CompletionKind::Wrote {
                 buf,
-                result: count(result),
+                result: result_to_byte_count(result),
             },
-            Op::Flush { .. } => CompletionKind::Flushed(count(result).map(drop)),
+            Op::Flush { .. } => CompletionKind::Flushed(result_to_byte_count(result).map(drop)),
             Op::Read { buf, .. } => CompletionKind::Read {
                 buf,
-                result: count(result),
+                result: result_to_byte_count(result),
             },
             Op::Wake { .. } | Op::Timer { .. } | Op::Cancel { .. } => return None,
         })
@@ -315,31 +326,31 @@ impl Op {
 }
 
 /// Takes ownership of the descriptor returned by a successful accept.
-pub(crate) fn accepted(result: i32) -> OwnedFd {
+pub(crate) fn accepted_socket(result: i32) -> OwnedFd {
     assert!(result >= 0, "not a descriptor: {result}");
     // SAFETY: the kernel just opened this descriptor, and it has no other owner.
     unsafe { OwnedFd::from_raw_fd(result) }
 }
 
-fn fd(fd: &Arc<OwnedFd>) -> types::Fd {
+fn uring_fd(fd: &Arc<OwnedFd>) -> types::Fd {
     types::Fd(fd.as_raw_fd())
 }
 
 /// Returns the next chunk of `buf` to send, starting at `from`.
-pub(crate) fn part_to_send(buf: &[u8], from: usize) -> &[u8] {
+pub(crate) fn next_send_chunk(buf: &[u8], from: usize) -> &[u8] {
     &buf[from..buf.len().min(from + SEND_BYTES_MAX)]
 }
 
-fn transfer_len(len: usize) -> u32 {
+fn capped_transfer_len(len: usize) -> u32 {
     len.min(TRANSFER_BYTES_MAX) as u32
 }
 
-fn count(result: i32) -> io::Result<usize> {
+fn result_to_byte_count(result: i32) -> io::Result<usize> {
     usize::try_from(result).map_err(|_| io::Error::from_raw_os_error(-result))
 }
 
 /// Extends `buf` by the `count` bytes that the kernel wrote into its spare capacity.
-pub(crate) fn advance(buf: &mut Vec<u8>, count: usize) {
+pub(crate) fn extend_by_received_bytes(buf: &mut Vec<u8>, count: usize) {
     let spare = buf.capacity() - buf.len();
     assert!(count <= spare, "{count} bytes received into {spare}");
     let len = buf.len() + count;

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 /// Snapshot bytes allowed per appended byte. Compaction passes over the state once and the log
 /// twice, and must outpace the log's growth.
-const BYTES_PER_APPENDED_BYTE: u64 = 6;
+const IO_BYTES_PER_APPENDED_BYTE: u64 = 6;
 
 /// A shared counter of the bytes appended since the node started.
 #[derive(Clone, Debug, Default)]
@@ -26,9 +26,9 @@ impl Appended {
 
 /// A rate limiter for creating one snapshot.
 pub struct SnapshotPace {
-    appended: Appended,
-    seen: u64,
-    begun: Instant,
+    appended_bytes: Appended,
+    last_seen_appended_bytes: u64,
+    started_at: Instant,
     pacer: Pacer,
 }
 
@@ -36,12 +36,12 @@ pub struct SnapshotPace {
 impl SnapshotPace {
     /// Creates a limiter that allows full speed until something is appended.
     #[must_use]
-    pub fn new(appended: Appended) -> Self {
+    pub fn new(appended_bytes: Appended) -> Self {
         Self {
-            seen: appended.get(),
-            appended,
-            begun: Instant::now(),
-            pacer: Pacer::new(Pacer::BYTES_PER_S, BYTES_PER_APPENDED_BYTE),
+            last_seen_appended_bytes: appended_bytes.get(),
+            appended_bytes,
+            started_at: Instant::now(),
+            pacer: Pacer::new(Pacer::DEFAULT_BYTES_PER_S, IO_BYTES_PER_APPENDED_BYTE),
         }
     }
 
@@ -49,18 +49,19 @@ impl SnapshotPace {
     pub fn pass(&mut self, bytes: u64) {
         let mut unspent = bytes;
         loop {
-            let now = quorate_raft::Instant(self.begun.elapsed().as_nanos() as u64);
-            let appended = self.appended.get();
-            if appended > self.seen {
-                self.pacer.on_append(now, appended - self.seen);
-                self.seen = appended;
+            let now = quorate_raft::Instant(self.started_at.elapsed().as_nanos() as u64);
+            let appended = self.appended_bytes.get();
+            if appended > self.last_seen_appended_bytes {
+                self.pacer
+                    .on_append(now, appended - self.last_seen_appended_bytes);
+                self.last_seen_appended_bytes = appended;
             }
-            self.pacer.on_step(now);
+            self.pacer.refill_budget(now);
             self.pacer.spend(std::mem::take(&mut unspent));
-            if self.pacer.due() <= now {
+            if self.pacer.next_step_at() <= now {
                 return;
             }
-            std::thread::sleep(self.pacer.due().since(now));
+            std::thread::sleep(self.pacer.next_step_at().since(now));
         }
     }
 }

@@ -9,9 +9,9 @@
 use crate::buffer::AlignedBuf;
 use crate::completion::{Completion, Counters, Wait};
 use crate::op::Op;
-use crate::parts::Parts;
-use crate::setup::{ENTRIES_MIN, Engine, RingConfig, RingError, explain};
-use crate::threads::Threads;
+use crate::parts::VectoredSend;
+use crate::setup::{Engine, RingConfig, RingError, SUBMISSION_ENTRIES_MIN, diagnose_syscall_error};
+use crate::threads::ThreadsBackend;
 use crate::uring::Uring;
 use crate::waker::Waker;
 use bytes::Bytes;
@@ -22,7 +22,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 /// Maximum size of a quiet send. Its buffer is returned late, so it must not tie up much memory.
-const QUIET_BYTES_MAX: usize = 4 * 1024;
+const NO_WAKEUP_SEND_BYTES_MAX: usize = 4 * 1024;
 
 /// An event loop's I/O queue, which owns all operations in flight. It is not `Send`, because only
 /// the thread that created an io_uring may submit to it.
@@ -37,7 +37,7 @@ pub struct Ring {
 /// The I/O engine behind a ring. Enum dispatch is cheaper than a virtual call.
 enum Backend {
     Uring(Uring),
-    Threads(Threads),
+    Threads(ThreadsBackend),
 }
 
 impl Ring {
@@ -48,7 +48,7 @@ impl Ring {
     pub fn new(config: &RingConfig) -> Result<Ring, RingError> {
         let backend = match config.engine {
             Engine::Uring => Backend::Uring(Uring::new(config)?),
-            Engine::Threads => Backend::Threads(Threads::new()?),
+            Engine::Threads => Backend::Threads(ThreadsBackend::new()?),
         };
         Ok(Ring {
             backend,
@@ -59,7 +59,7 @@ impl Ring {
     /// Starts accepting connections, yielding `Accepted` for each. Cancellation or an error such as
     /// `EMFILE` yields `AcceptEnded`, after which the caller may accept again.
     pub fn accept(&mut self, listener: &Arc<OwnedFd>, user: u64) {
-        self.push(
+        self.queue_op(
             Op::Accept {
                 listener: listener.clone(),
             },
@@ -70,7 +70,7 @@ impl Ring {
 
     /// Connects `socket`, which must be of the address's family.
     pub fn connect(&mut self, socket: &Arc<OwnedFd>, address: SocketAddr, user: u64) {
-        self.push(
+        self.queue_op(
             Op::Connect {
                 socket: socket.clone(),
                 address,
@@ -88,7 +88,7 @@ impl Ring {
     /// Panics if `buf` is full, because the result would be indistinguishable from end of stream.
     pub fn recv(&mut self, socket: &Arc<OwnedFd>, buf: Vec<u8>, user: u64) {
         assert!(buf.capacity() > buf.len(), "no room to receive into");
-        self.push(
+        self.queue_op(
             Op::Recv {
                 socket: socket.clone(),
                 buf,
@@ -105,7 +105,7 @@ impl Ring {
     /// Panics if `from` is beyond the end of `buf`.
     pub fn send(&mut self, socket: &Arc<OwnedFd>, buf: Vec<u8>, from: usize, user: u64) {
         assert!(from <= buf.len(), "send from {from} of {}", buf.len());
-        self.push_send(socket, buf, from, user, false);
+        self.queue_send(socket, buf, from, user, false);
     }
 
     /// Sends `buf` without waking the loop if the send is short and succeeds immediately. The
@@ -113,20 +113,20 @@ impl Ring {
     ///
     /// Most messages to peers succeed immediately, so this saves a loop iteration for each.
     pub fn send_quietly(&mut self, socket: &Arc<OwnedFd>, buf: Vec<u8>, user: u64) {
-        let quiet = buf.len() <= QUIET_BYTES_MAX;
-        self.push_send(socket, buf, 0, user, quiet);
+        let quiet = buf.len() <= NO_WAKEUP_SEND_BYTES_MAX;
+        self.queue_send(socket, buf, 0, user, quiet);
     }
 
     /// Sends as much of `parts` as the socket accepts, waiting only if it accepts nothing. The
     /// completion has the byte count and an empty buffer.
     #[doc(hidden)]
-    pub fn send_parts(&mut self, socket: &Arc<OwnedFd>, parts: Vec<Bytes>, user: u64) {
+    pub fn send_vectored(&mut self, socket: &Arc<OwnedFd>, parts: Vec<Bytes>, user: u64) {
         let socket = socket.clone();
-        let parts = Parts::new(parts);
-        self.push(Op::SendParts { socket, parts }, user, false);
+        let parts = VectoredSend::new(parts);
+        self.queue_op(Op::SendParts { socket, parts }, user, false);
     }
 
-    fn push_send(
+    fn queue_send(
         &mut self,
         socket: &Arc<OwnedFd>,
         buf: Vec<u8>,
@@ -141,7 +141,7 @@ impl Ring {
             sent: 0,
             quiet,
         };
-        self.push(send, user, false);
+        self.queue_op(send, user, false);
     }
 
     /// Writes `buf` at byte `position`. With `link`, the next queued operation starts only after
@@ -157,7 +157,7 @@ impl Ring {
         user: u64,
         link: bool,
     ) {
-        self.push(
+        self.queue_op(
             Op::Write {
                 file: file.clone(),
                 position,
@@ -178,7 +178,7 @@ impl Ring {
         user: u64,
         link: bool,
     ) {
-        self.push(
+        self.queue_op(
             Op::Write {
                 file: file.clone(),
                 position,
@@ -193,7 +193,7 @@ impl Ring {
     /// Flushes `file` to disk. This covers writes that completed before submission or are linked
     /// before it. A flush always ends a linked chain.
     pub fn fdatasync(&mut self, file: &Arc<OwnedFd>, user: u64) {
-        self.push(Op::Flush { file: file.clone() }, user, false);
+        self.queue_op(Op::Flush { file: file.clone() }, user, false);
     }
 
     /// Registers frequently written buffers with io_uring, so that the kernel need not look up
@@ -215,9 +215,9 @@ impl Ring {
     /// Offloads all file writes to kernel worker threads. Starting them inline is faster, but
     /// blocks the loop whenever the file system blocks.
     #[doc(hidden)]
-    pub fn write_in_workers(&mut self) {
+    pub fn offload_writes_to_workers(&mut self) {
         if let Backend::Uring(uring) = &mut self.backend {
-            uring.writes_in_workers = true;
+            uring.offloads_writes_to_workers = true;
         }
     }
 
@@ -236,10 +236,10 @@ impl Ring {
     /// # Errors
     /// Fails if the thread cannot be started.
     #[doc(hidden)]
-    pub fn reserve_disk_thread(&mut self) -> io::Result<()> {
+    pub fn prestart_disk_thread(&mut self) -> io::Result<()> {
         match &mut self.backend {
-            Backend::Uring(uring) => uring.reserve_disk_thread(),
-            Backend::Threads(threads) => threads.reserve_disk_thread(),
+            Backend::Uring(uring) => uring.prestart_disk_thread(),
+            Backend::Threads(threads) => threads.prestart_disk_thread(),
         }
     }
 
@@ -247,9 +247,9 @@ impl Ring {
     /// worker or memory.
     #[doc(hidden)]
     #[must_use]
-    pub fn rerouted(&self) -> u64 {
+    pub fn rerouted_disk_op_count(&self) -> u64 {
         match &self.backend {
-            Backend::Uring(uring) => uring.rerouted,
+            Backend::Uring(uring) => uring.rerouted_disk_op_count,
             Backend::Threads(_) => 0,
         }
     }
@@ -269,7 +269,7 @@ impl Ring {
 
     /// Reads up to `buf.len()` bytes at byte `position`.
     pub fn read(&mut self, file: &Arc<OwnedFd>, position: u64, buf: AlignedBuf, user: u64) {
-        self.push(
+        self.queue_op(
             Op::Read {
                 file: file.clone(),
                 position,
@@ -285,8 +285,8 @@ impl Ring {
     /// useless.
     pub fn cancel_all_of(&mut self, user: u64) {
         match &mut self.backend {
-            Backend::Uring(uring) => uring.cancel_all_of(user),
-            Backend::Threads(threads) => threads.cancel_all_of(user),
+            Backend::Uring(uring) => uring.cancel_socket_ops(user),
+            Backend::Threads(threads) => threads.cancel_socket_ops(user),
         }
     }
 
@@ -305,8 +305,8 @@ impl Ring {
     /// Panics if the last queued operation has `link` set.
     pub fn turn(&mut self, wait: Wait, out: &mut Vec<Completion>) -> io::Result<()> {
         match &mut self.backend {
-            Backend::Uring(uring) => uring.turn(wait, out),
-            Backend::Threads(threads) => threads.turn(wait, out),
+            Backend::Uring(uring) => uring.submit_and_wait(wait, out),
+            Backend::Threads(threads) => threads.submit_and_wait(wait, out),
         }
     }
 
@@ -344,10 +344,10 @@ impl Ring {
     }
 
     #[inline(always)]
-    fn push(&mut self, op: Op, user: u64, link: bool) {
+    fn queue_op(&mut self, op: Op, user: u64, link: bool) {
         match &mut self.backend {
-            Backend::Uring(uring) => uring.push(op, user, link),
-            Backend::Threads(threads) => threads.push(op, user, link),
+            Backend::Uring(uring) => uring.queue_op(op, user, link),
+            Backend::Threads(threads) => threads.queue_op(op, user, link),
         }
     }
 }
@@ -359,12 +359,12 @@ impl Ring {
 pub fn probe() -> Result<(), RingError> {
     let mut ring = Ring::new(&RingConfig {
         engine: Engine::Uring,
-        entries: ENTRIES_MIN,
+        entries: SUBMISSION_ENTRIES_MIN,
         ..RingConfig::default()
     })?;
     // The first call submits the wake-up read, so it really enters the kernel.
     ring.turn(Wait::No, &mut Vec::new())
-        .map_err(|error| explain("io_uring_enter", error))
+        .map_err(|error| diagnose_syscall_error("io_uring_enter", error))
 }
 
 impl RingConfig {

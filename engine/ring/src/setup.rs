@@ -8,14 +8,14 @@ use rustix::process::{Resource, getrlimit};
 use std::{fmt, fs, io};
 
 /// Minimum submission queue size, enough for a short linked chain and the internal operations.
-pub(crate) const ENTRIES_MIN: u32 = 8;
+pub(crate) const SUBMISSION_ENTRIES_MIN: u32 = 8;
 
 /// Largest submission queue the kernel grants (IORING_MAX_ENTRIES).
-const ENTRIES_MAX: u32 = 32_768;
+const SUBMISSION_ENTRIES_MAX: u32 = 32_768;
 
 /// Completion queue entries per submission queue entry. One connection has up to two operations
 /// in flight, and all may end at once; beyond this the kernel keeps completions on a slower list.
-const COMPLETIONS_PER_ENTRY: u32 = 4;
+const CQ_ENTRIES_PER_SQ_ENTRY: u32 = 4;
 
 /// The mechanism that performs a ring's I/O.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -80,25 +80,25 @@ impl RingConfig {
     #[must_use]
     pub fn locked_bytes(&self) -> u64 {
         match self.engine {
-            Engine::Uring => queue_bytes(self.granted_entries()),
+            Engine::Uring => queue_memory_bytes(self.effective_queue_entries()),
             Engine::Threads => 0,
         }
     }
 
-    fn granted_entries(&self) -> u32 {
+    fn effective_queue_entries(&self) -> u32 {
         self.entries
-            .clamp(ENTRIES_MIN, ENTRIES_MAX)
+            .clamp(SUBMISSION_ENTRIES_MIN, SUBMISSION_ENTRIES_MAX)
             .next_power_of_two()
     }
 }
 
 /// Returns the size of the two areas shared with the kernel. One holds 64-byte submissions, and the
 /// other a header, 16-byte completions and 4-byte indexes.
-fn queue_bytes(entries: u32) -> u64 {
+fn queue_memory_bytes(entries: u32) -> u64 {
     const PAGE: u64 = 4096;
     const HEAD: u64 = 320;
     let entries = u64::from(entries);
-    let completions = entries * u64::from(COMPLETIONS_PER_ENTRY);
+    let completions = entries * u64::from(CQ_ENTRIES_PER_SQ_ENTRY);
     let submissions = (entries * 64).next_multiple_of(PAGE);
     submissions + (HEAD + completions * 16 + entries * 4).next_multiple_of(PAGE)
 }
@@ -141,31 +141,33 @@ pub enum RingError {
     Os(#[from] io::Error),
 }
 
-const HINT_SYSCTL: &str = "the sysctl kernel.io_uring_disabled forbids it. Set it to 0, or to 1 \
-                           for processes with CAP_SYS_ADMIN and members of kernel.io_uring_group";
-const HINT_SECCOMP: &str = "a seccomp filter forbids it, as the default profiles of Docker and \
-                            containerd do. Use a profile that allows io_uring_setup, \
+const BLOCKED_BY_SYSCTL_HINT: &str = "the sysctl kernel.io_uring_disabled forbids it. Set it to \
+                           0, or to 1 for processes with CAP_SYS_ADMIN and members of \
+                           kernel.io_uring_group";
+const BLOCKED_BY_SECCOMP_HINT: &str = "a seccomp filter forbids it, as the default profiles of \
+                            Docker and containerd do. Use a profile that allows io_uring_setup, \
                             io_uring_enter and io_uring_register (docker run --security-opt \
                             seccomp=PROFILE or unconfined)";
-const HINT_KERNEL: &str = "the kernel was built without io_uring or is too old. Use Linux 6.1 or \
-                           later with CONFIG_IO_URING";
-const HINT_MODULE: &str = "a security module (SELinux, AppArmor) probably forbids it. Look at the \
-                           audit log";
+const UNSUPPORTED_KERNEL_HINT: &str = "the kernel was built without io_uring or is too old. Use \
+                           Linux 6.1 or later with CONFIG_IO_URING";
+const SECURITY_MODULE_HINT: &str = "a security module (SELinux, AppArmor) probably forbids it. \
+                           Look at the audit log";
 
 /// Opens an io_uring and checks for the features that this crate needs.
-pub(crate) fn open(config: &RingConfig) -> Result<IoUring, RingError> {
-    let entries = config.granted_entries();
+pub(crate) fn open_uring(config: &RingConfig) -> Result<IoUring, RingError> {
+    let entries = config.effective_queue_entries();
     let defers = config.without != Some(Facility::DeferTaskrun);
-    let uring = build(entries, defers).map_err(|error| name_missing_flag(entries, error))?;
+    let uring =
+        build_uring(entries, defers).map_err(|error| diagnose_unsupported_flag(entries, error))?;
     check_features(&uring)?;
     check_opcodes(&uring)?;
     Ok(uring)
 }
 
-fn build(entries: u32, defers: bool) -> io::Result<IoUring> {
+fn build_uring(entries: u32, defers: bool) -> io::Result<IoUring> {
     let mut builder: Builder = IoUring::builder();
     builder
-        .setup_cqsize(entries * COMPLETIONS_PER_ENTRY)
+        .setup_cqsize(entries * CQ_ENTRIES_PER_SQ_ENTRY)
         .setup_clamp()
         .setup_submit_all()
         .setup_coop_taskrun()
@@ -179,11 +181,11 @@ fn build(entries: u32, defers: bool) -> io::Result<IoUring> {
 
 /// Diagnoses a setup failure. `EINVAL` does not identify the unsupported flag, so the flags are
 /// tried from oldest to newest.
-fn name_missing_flag(entries: u32, error: io::Error) -> RingError {
+fn diagnose_unsupported_flag(entries: u32, error: io::Error) -> RingError {
     match error.raw_os_error() {
         Some(libc::EINVAL) => {}
-        Some(libc::ENOMEM) => return out_of_memory(entries, error),
-        _ => return explain("io_uring_setup", error),
+        Some(libc::ENOMEM) => return diagnose_out_of_memory(entries, error),
+        _ => return diagnose_syscall_error("io_uring_setup", error),
     }
     let mut builder: Builder = IoUring::builder();
     if builder.setup_submit_all().build(entries).is_err() {
@@ -213,11 +215,11 @@ fn name_missing_flag(entries: u32, error: io::Error) -> RingError {
 
 /// Attributes `ENOMEM` to `RLIMIT_MEMLOCK` if a limit is set. The kernel uses the same errno for
 /// real memory exhaustion.
-fn out_of_memory(entries: u32, error: io::Error) -> RingError {
+fn diagnose_out_of_memory(entries: u32, error: io::Error) -> RingError {
     match getrlimit(Resource::Memlock).current {
         Some(limit) => RingError::LockedMemory {
             limit,
-            needed: queue_bytes(entries),
+            needed: queue_memory_bytes(entries),
         },
         None => RingError::Os(error),
     }
@@ -240,7 +242,7 @@ fn check_features(uring: &IoUring) -> Result<(), RingError> {
             "IORING_FEAT_EXT_ARG (Linux 5.11)",
         ),
     ];
-    first_missing(&needed)
+    require_all_supported(&needed)
 }
 
 fn check_opcodes(uring: &IoUring) -> Result<(), RingError> {
@@ -248,7 +250,7 @@ fn check_opcodes(uring: &IoUring) -> Result<(), RingError> {
     uring
         .submitter()
         .register_probe(&mut probe)
-        .map_err(|error| explain("io_uring_register", error))?;
+        .map_err(|error| diagnose_syscall_error("io_uring_register", error))?;
     let needed = [
         (opcode::Accept::CODE, "IORING_OP_ACCEPT (Linux 5.5)"),
         (opcode::Connect::CODE, "IORING_OP_CONNECT (Linux 5.5)"),
@@ -262,37 +264,37 @@ fn check_opcodes(uring: &IoUring) -> Result<(), RingError> {
         (opcode::Recv::CODE, "IORING_OP_RECV (Linux 5.6)"),
         (opcode::Send::CODE, "IORING_OP_SEND (Linux 5.6)"),
     ];
-    first_missing(&needed.map(|(code, name)| (probe.is_supported(code), name)))
+    require_all_supported(&needed.map(|(code, name)| (probe.is_supported(code), name)))
 }
 
-fn first_missing(needed: &[(bool, &'static str)]) -> Result<(), RingError> {
+fn require_all_supported(needed: &[(bool, &'static str)]) -> Result<(), RingError> {
     match needed.iter().find(|(there, _)| !there) {
         Some(&(_, feature)) => Err(RingError::Unsupported { feature }),
         None => Ok(()),
     }
 }
 
-pub(crate) fn explain(call: &'static str, error: io::Error) -> RingError {
+pub(crate) fn diagnose_syscall_error(call: &'static str, error: io::Error) -> RingError {
     let errno = error.raw_os_error().unwrap_or(0);
     let sysctl = fs::read_to_string("/proc/sys/kernel/io_uring_disabled").unwrap_or_default();
-    match hint(errno, sysctl.trim(), seccomp_filter_active()) {
+    match blocked_uring_hint(errno, sysctl.trim(), is_seccomp_filter_active()) {
         Some(hint) => RingError::Forbidden { call, errno, hint },
         None => RingError::Os(error),
     }
 }
 
 /// Returns advice on what blocks io_uring, or `None` if the error does not indicate a block.
-fn hint(errno: i32, sysctl: &str, filtered: bool) -> Option<&'static str> {
+fn blocked_uring_hint(errno: i32, sysctl: &str, filtered: bool) -> Option<&'static str> {
     match errno {
-        libc::EPERM | libc::EACCES if !matches!(sysctl, "" | "0") => Some(HINT_SYSCTL),
-        libc::EPERM | libc::EACCES | libc::ENOSYS if filtered => Some(HINT_SECCOMP),
-        libc::EPERM | libc::EACCES => Some(HINT_MODULE),
-        libc::ENOSYS => Some(HINT_KERNEL),
+        libc::EPERM | libc::EACCES if !matches!(sysctl, "" | "0") => Some(BLOCKED_BY_SYSCTL_HINT),
+        libc::EPERM | libc::EACCES | libc::ENOSYS if filtered => Some(BLOCKED_BY_SECCOMP_HINT),
+        libc::EPERM | libc::EACCES => Some(SECURITY_MODULE_HINT),
+        libc::ENOSYS => Some(UNSUPPORTED_KERNEL_HINT),
         _ => None,
     }
 }
 
-fn seccomp_filter_active() -> bool {
+fn is_seccomp_filter_active() -> bool {
     let status = fs::read_to_string("/proc/thread-self/status").unwrap_or_default();
     status
         .lines()
@@ -307,20 +309,20 @@ pub(crate) mod tests {
         // Setting the sysctl would take io_uring from everything on the machine, so it is not
         // tried out.
         for (errno, sysctl, filtered, expected) in [
-            (libc::EPERM, "1", true, Some(HINT_SYSCTL)),
-            (libc::EPERM, "2", false, Some(HINT_SYSCTL)),
-            (libc::EPERM, "0", true, Some(HINT_SECCOMP)),
-            (libc::ENOSYS, "0", true, Some(HINT_SECCOMP)),
-            (libc::EACCES, "0", false, Some(HINT_MODULE)),
-            (libc::EPERM, "", false, Some(HINT_MODULE)),
-            (libc::ENOSYS, "", false, Some(HINT_KERNEL)),
+            (libc::EPERM, "1", true, Some(BLOCKED_BY_SYSCTL_HINT)),
+            (libc::EPERM, "2", false, Some(BLOCKED_BY_SYSCTL_HINT)),
+            (libc::EPERM, "0", true, Some(BLOCKED_BY_SECCOMP_HINT)),
+            (libc::ENOSYS, "0", true, Some(BLOCKED_BY_SECCOMP_HINT)),
+            (libc::EACCES, "0", false, Some(SECURITY_MODULE_HINT)),
+            (libc::EPERM, "", false, Some(SECURITY_MODULE_HINT)),
+            (libc::ENOSYS, "", false, Some(UNSUPPORTED_KERNEL_HINT)),
             (libc::EMFILE, "2", true, None),
         ] {
-            let hint = hint(errno, sysctl, filtered);
+            let hint = blocked_uring_hint(errno, sysctl, filtered);
             assert_eq!(hint, expected, "{errno} {sysctl} {filtered}");
         }
-        assert!(HINT_SYSCTL.contains("kernel.io_uring_disabled"));
-        assert!(HINT_SECCOMP.contains("--security-opt seccomp="));
+        assert!(BLOCKED_BY_SYSCTL_HINT.contains("kernel.io_uring_disabled"));
+        assert!(BLOCKED_BY_SECCOMP_HINT.contains("--security-opt seccomp="));
     }
 
     pub(crate) fn all() -> Vec<crate::harness::Trial> {

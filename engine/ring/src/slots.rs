@@ -7,18 +7,18 @@ use crate::op::Op;
 
 /// An operation's identifier, passed through the kernel as `user_data`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Key {
+pub(crate) struct OpKey {
     index: u32,
     generation: u32,
 }
 
-impl Key {
+impl OpKey {
     pub(crate) fn to_user_data(self) -> u64 {
         u64::from(self.generation) << 32 | u64::from(self.index)
     }
 
-    pub(crate) fn from_user_data(user_data: u64) -> Key {
-        Key {
+    pub(crate) fn from_user_data(user_data: u64) -> OpKey {
+        OpKey {
             index: user_data as u32,
             generation: (user_data >> 32) as u32,
         }
@@ -26,67 +26,72 @@ impl Key {
 }
 
 /// An operation that is queued but not yet submitted.
-pub(crate) struct Pending {
-    pub(crate) key: Key,
+pub(crate) struct UnsubmittedOp {
+    pub(crate) key: OpKey,
     /// Whether the next operation may start only after this one succeeds.
-    pub(crate) link: bool,
+    pub(crate) is_linked_to_next: bool,
 }
 
 /// A stored operation with the caller's tag and its submission state.
-pub(crate) struct Slot {
+pub(crate) struct OpSlot {
     pub(crate) op: Op,
-    pub(crate) user: u64,
+    pub(crate) user_data: u64,
     /// Whether the operation has entered the submission queue, so that the kernel may access its
     /// memory.
-    pub(crate) submitted: bool,
+    pub(crate) is_submitted: bool,
     /// Whether the operation is part of a linked chain on io_uring.
-    pub(crate) is_chained: bool,
+    pub(crate) is_in_linked_chain: bool,
     /// The ring iteration in which the operation was submitted.
-    pub(crate) iteration: u64,
+    pub(crate) submitted_in_iteration: u64,
 }
 
 struct SlabEntry {
     generation: u32,
-    slot: Option<Slot>,
+    slot: Option<OpSlot>,
 }
 
 /// The slab of a ring's operations. It grows on demand and never shrinks.
 #[derive(Default)]
-pub(crate) struct Slots {
-    places: Vec<SlabEntry>,
-    free: Vec<u32>,
+pub(crate) struct OpSlab {
+    entries: Vec<SlabEntry>,
+    free_indexes: Vec<u32>,
 }
 
-impl Slots {
+impl OpSlab {
     #[inline(always)]
-    pub(crate) fn insert(&mut self, op: Op, user: u64) -> Key {
-        self.place(Slot {
+    pub(crate) fn insert(&mut self, op: Op, user_data: u64) -> OpKey {
+        self.insert_slot(OpSlot {
             op,
-            user,
-            submitted: false,
-            is_chained: false,
-            iteration: 0,
+            user_data,
+            is_submitted: false,
+            is_in_linked_chain: false,
+            submitted_in_iteration: 0,
         })
     }
 
     #[inline(always)]
-    pub(crate) fn insert_submitted(&mut self, op: Op, user: u64, iteration: u64) -> Key {
-        self.place(Slot {
+    pub(crate) fn insert_submitted(
+        &mut self,
+        op: Op,
+        user_data: u64,
+        submitted_in_iteration: u64,
+    ) -> OpKey {
+        self.insert_slot(OpSlot {
             op,
-            user,
-            submitted: true,
-            is_chained: false,
-            iteration,
+            user_data,
+            is_submitted: true,
+            is_in_linked_chain: false,
+            submitted_in_iteration,
         })
     }
 
     #[inline(always)]
-    fn place(&mut self, slot: Slot) -> Key {
-        let index = self.free.pop().unwrap_or_else(|| self.grow());
-        let place = &mut self.places[index as usize];
+    fn insert_slot(&mut self, slot: OpSlot) -> OpKey {
+        let index = self.free_indexes.pop().unwrap_or_else(|| self.grow());
+        let place = &mut self.entries[index as usize];
         assert!(place.slot.is_none(), "a free slot is taken");
         place.slot = Some(slot);
-        Key {
+        OpKey {
             index,
             generation: place.generation,
         }
@@ -94,11 +99,11 @@ impl Slots {
 
     #[cold]
     fn grow(&mut self) -> u32 {
-        self.places.push(SlabEntry {
+        self.entries.push(SlabEntry {
             generation: 0,
             slot: None,
         });
-        u32::try_from(self.places.len() - 1).expect("fewer than 2^32 operations")
+        u32::try_from(self.entries.len() - 1).expect("fewer than 2^32 operations")
     }
 
     /// Returns the slot for `key`.
@@ -106,32 +111,32 @@ impl Slots {
     /// # Panics
     /// Panics if the key is stale, which indicates a duplicate or mismatched completion.
     #[inline(always)]
-    pub(crate) fn get_mut(&mut self, key: Key) -> &mut Slot {
-        let place = &mut self.places[key.index as usize];
+    pub(crate) fn get_mut(&mut self, key: OpKey) -> &mut OpSlot {
+        let place = &mut self.entries[key.index as usize];
         assert!(place.generation == key.generation, "the slot was reused");
         place.slot.as_mut().expect("the slot is empty")
     }
 
     /// Removes an operation and invalidates its key. Panics if the key is stale.
     #[inline(always)]
-    pub(crate) fn remove(&mut self, key: Key) -> Slot {
-        self.free.push(key.index);
+    pub(crate) fn remove(&mut self, key: OpKey) -> OpSlot {
+        self.free_indexes.push(key.index);
         self.get_mut(key);
-        let place = &mut self.places[key.index as usize];
+        let place = &mut self.entries[key.index as usize];
         place.generation = place.generation.wrapping_add(1);
         place.slot.take().expect("looked at it above")
     }
 
     /// Returns the keys of all operations that satisfy `matches`.
-    pub(crate) fn find(&self, matches: impl Fn(&Slot) -> bool) -> Vec<Key> {
+    pub(crate) fn matching_keys(&self, matches: impl Fn(&OpSlot) -> bool) -> Vec<OpKey> {
         let key = |(index, place): (usize, &SlabEntry)| {
             let found = place.slot.as_ref().is_some_and(&matches);
-            found.then_some(Key {
+            found.then_some(OpKey {
                 index: index as u32,
                 generation: place.generation,
             })
         };
-        self.places.iter().enumerate().filter_map(key).collect()
+        self.entries.iter().enumerate().filter_map(key).collect()
     }
 }
 
@@ -140,19 +145,19 @@ pub(crate) mod tests {
     use super::*;
 
     fn a_reused_slot_has_another_key() {
-        let mut slots = Slots::default();
+        let mut slots = OpSlab::default();
         let first = slots.insert(Op::Cancel { key: 1 }, 10);
-        assert_eq!(slots.remove(first).user, 10);
+        assert_eq!(slots.remove(first).user_data, 10);
         let second = slots.insert(Op::Cancel { key: 2 }, 20);
         assert_eq!(first.index, second.index);
         assert_ne!(first, second);
-        assert_eq!(Key::from_user_data(second.to_user_data()), second);
-        assert_eq!(slots.get_mut(second).user, 20);
+        assert_eq!(OpKey::from_user_data(second.to_user_data()), second);
+        assert_eq!(slots.get_mut(second).user_data, 20);
     }
 
     fn a_completion_of_an_ended_operation_is_noticed() {
         crate::harness::assert_panics("was reused", || {
-            let mut slots = Slots::default();
+            let mut slots = OpSlab::default();
             let first = slots.insert(Op::Cancel { key: 1 }, 10);
             slots.remove(first);
             slots.insert(Op::Cancel { key: 2 }, 20);

@@ -4,12 +4,12 @@ use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 
 /// Number of bytes to read from `struct tcp_info` (linux/tcp.h), available since Linux 4.6.
-const INFO_BYTES: usize = 148;
+const TCP_INFO_BYTES: usize = 148;
 
 /// Byte offset of `tcpi_unacked` in `struct tcp_info`.
-const UNACKED_AT: usize = 24;
-const BYTES_ACKED_AT: usize = 120;
-const NOTSENT_BYTES_AT: usize = 144;
+const UNACKED_FIELD_POSITION: usize = 24;
+const BYTES_ACKED_FIELD_POSITION: usize = 120;
+const NOTSENT_BYTES_FIELD_POSITION: usize = 144;
 
 /// The delivery progress of a TCP connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,8 +25,8 @@ pub struct Delivered {
 /// # Errors
 /// Fails if `socket` is not a TCP socket or the kernel is too old.
 pub fn delivered(socket: &impl AsFd) -> io::Result<Delivered> {
-    let mut info = [0_u8; INFO_BYTES];
-    let mut length = INFO_BYTES as libc::socklen_t;
+    let mut info = [0_u8; TCP_INFO_BYTES];
+    let mut length = TCP_INFO_BYTES as libc::socklen_t;
     // SAFETY: `info` is writable for `length` bytes, and both outlive the call.
     let result = unsafe {
         libc::getsockopt(
@@ -40,16 +40,16 @@ pub fn delivered(socket: &impl AsFd) -> io::Result<Delivered> {
     if result != 0 {
         return Err(io::Error::last_os_error());
     }
-    if (length as usize) < INFO_BYTES {
+    if (length as usize) < TCP_INFO_BYTES {
         return Err(io::ErrorKind::Unsupported.into());
     }
     let int32 =
         |at: usize| u32::from_ne_bytes([info[at], info[at + 1], info[at + 2], info[at + 3]]);
     let mut acked = [0; 8];
-    acked.copy_from_slice(&info[BYTES_ACKED_AT..BYTES_ACKED_AT + 8]);
+    acked.copy_from_slice(&info[BYTES_ACKED_FIELD_POSITION..BYTES_ACKED_FIELD_POSITION + 8]);
     Ok(Delivered {
         bytes: u64::from_ne_bytes(acked),
-        is_all: int32(UNACKED_AT) == 0 && int32(NOTSENT_BYTES_AT) == 0,
+        is_all: int32(UNACKED_FIELD_POSITION) == 0 && int32(NOTSENT_BYTES_FIELD_POSITION) == 0,
     })
 }
 

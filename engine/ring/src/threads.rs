@@ -12,9 +12,9 @@ mod sockets;
 
 use crate::completion::{Completion, CompletionKind, Counters, Wait};
 use crate::op::Op;
-use crate::slots::{Pending, Slots};
+use crate::slots::{OpSlab, UnsubmittedOp};
 use crate::waker::{WakeState, Waker};
-use disk::{Disk, DiskOp};
+use disk::{DiskOp, DiskThreadPool};
 use sockets::Sockets;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,71 +25,75 @@ use std::{hint, io};
 ///
 /// Dropping it discards queued operations and waits for running disk operations. Threads still
 /// running after two seconds are detached with their buffers.
-pub(crate) struct Threads {
+pub(crate) struct ThreadsBackend {
     /// Queued operations, and socket operations that are waiting for readiness.
-    slots: Slots,
-    backlog: VecDeque<Pending>,
+    op_slab: OpSlab,
+    unsubmitted_ops: VecDeque<UnsubmittedOp>,
     /// Whether the last queued operation is linked to one that has not been queued yet.
-    open_chain: bool,
+    has_unfinished_link_chain: bool,
     /// Completions of cancelled operations, returned by the next iteration.
-    ready: Vec<Completion>,
+    ready_completions: Vec<Completion>,
     /// Disk operations batched for the pool, to avoid locking its queue for each one.
     disk_ops: Vec<DiskOp>,
     sockets: Sockets,
-    disk: Disk,
-    wake: Arc<WakeState>,
+    disk_pool: DiskThreadPool,
+    wake_state: Arc<WakeState>,
     counters: Counters,
 }
 
-impl Threads {
+impl ThreadsBackend {
     /// Creates the epoll instance. Worker threads are spawned on first use.
     ///
     /// # Errors
     /// Fails if descriptors or memory are exhausted.
-    pub(crate) fn new() -> io::Result<Threads> {
-        let wake = WakeState::new()?;
-        Ok(Threads {
-            slots: Slots::default(),
-            backlog: VecDeque::new(),
-            open_chain: false,
-            ready: Vec::new(),
+    pub(crate) fn new() -> io::Result<ThreadsBackend> {
+        let wake_state = WakeState::new()?;
+        Ok(ThreadsBackend {
+            op_slab: OpSlab::default(),
+            unsubmitted_ops: VecDeque::new(),
+            has_unfinished_link_chain: false,
+            ready_completions: Vec::new(),
             disk_ops: Vec::new(),
-            sockets: Sockets::new(&wake)?,
-            disk: Disk::new(wake.waker()),
-            wake,
+            sockets: Sockets::new(&wake_state)?,
+            disk_pool: DiskThreadPool::new(wake_state.waker()),
+            wake_state,
             counters: Counters::default(),
         })
     }
 
-    /// Queues an operation for the next iteration. With `link`, the following operation starts only
-    /// if this one fully succeeds.
-    pub(crate) fn push(&mut self, op: Op, user: u64, link: bool) {
-        let key = self.slots.insert(op, user);
-        self.backlog.push_back(Pending { key, link });
-        self.open_chain = link;
+    /// Queues an operation for the next iteration. With `is_linked_to_next`, the following
+    /// operation starts only if this one fully succeeds.
+    pub(crate) fn queue_op(&mut self, op: Op, user: u64, is_linked_to_next: bool) {
+        let key = self.op_slab.insert(op, user);
+        self.unsubmitted_ops.push_back(UnsubmittedOp {
+            key,
+            is_linked_to_next,
+        });
+        self.has_unfinished_link_chain = is_linked_to_next;
     }
 
-    pub(crate) fn cancel_all_of(&mut self, user: u64) {
-        let cancels = |slot: &crate::slots::Slot| slot.user == user && slot.op.is_cancellable();
-        for key in self.slots.find(cancels) {
-            let slot = self.slots.remove(key);
-            if slot.submitted {
+    pub(crate) fn cancel_socket_ops(&mut self, user: u64) {
+        let cancels =
+            |slot: &crate::slots::OpSlot| slot.user_data == user && slot.op.is_cancellable();
+        for key in self.op_slab.matching_keys(cancels) {
+            let slot = self.op_slab.remove(key);
+            if slot.is_submitted {
                 self.sockets.remove_waiting_op(key, &slot.op);
             } else {
-                self.backlog.retain(|pending| pending.key != key);
+                self.unsubmitted_ops.retain(|pending| pending.key != key);
             }
-            let kind = sockets::cancelled(slot.op);
-            self.ready.push(Completion { user, kind });
+            let kind = sockets::cancelled_completion(slot.op);
+            self.ready_completions.push(Completion { user, kind });
         }
     }
 
-    /// See [`Ring::reserve_disk_thread`](crate::Ring::reserve_disk_thread).
-    pub(crate) fn reserve_disk_thread(&mut self) -> io::Result<()> {
-        self.disk.spawn_first_worker()
+    /// See [`Ring::prestart_disk_thread`](crate::Ring::prestart_disk_thread).
+    pub(crate) fn prestart_disk_thread(&mut self) -> io::Result<()> {
+        self.disk_pool.spawn_first_worker()
     }
 
     pub(crate) fn waker(&self) -> Waker {
-        self.wake.waker()
+        self.wake_state.waker()
     }
 
     pub(crate) fn counters(&self) -> Counters {
@@ -97,21 +101,28 @@ impl Threads {
     }
 
     /// See [`Ring::turn`](crate::Ring::turn).
-    pub(crate) fn turn(&mut self, wait: Wait, out: &mut Vec<Completion>) -> io::Result<()> {
-        assert!(!self.open_chain, "a chain waits for its last operation");
+    pub(crate) fn submit_and_wait(
+        &mut self,
+        wait: Wait,
+        out: &mut Vec<Completion>,
+    ) -> io::Result<()> {
+        assert!(
+            !self.has_unfinished_link_chain,
+            "a chain waits for its last operation"
+        );
         let before = out.len();
-        out.append(&mut self.ready);
-        self.sockets.resume_accepts(&mut self.slots, out);
+        out.append(&mut self.ready_completions);
+        self.sockets.resume_accepts(&mut self.op_slab, out);
         let quiet = self.start_queued_ops(out);
-        self.disk.collect(out);
-        let idle = out.len() == before + quiet && !self.sockets.needs_retry();
+        self.disk_pool.collect_completions(out);
+        let idle = out.len() == before + quiet && !self.sockets.has_listeners_to_resume();
         match wait {
             Wait::Until { timeout } if idle => self.sleep(timeout)?,
             Wait::Spin { for_, timeout } if idle => self.spin_then_sleep(for_, timeout)?,
             _ => self.poll(Some(Duration::ZERO))?,
         }
-        self.sockets.on_events(&mut self.slots, out);
-        self.disk.collect(out);
+        self.sockets.on_events(&mut self.op_slab, out);
+        self.disk_pool.collect_completions(out);
         self.counters.completions += (out.len() - before) as u64;
         Ok(())
     }
@@ -120,13 +131,17 @@ impl Threads {
     /// Returns the number of quiet sends that have ended.
     fn start_queued_ops(&mut self, out: &mut Vec<Completion>) -> usize {
         let mut quiet = 0;
-        self.counters.submissions += self.backlog.len() as u64;
-        while let Some(Pending { key, link }) = self.backlog.pop_front() {
-            let op = &self.slots.get_mut(key).op;
+        self.counters.submissions += self.unsubmitted_ops.len() as u64;
+        while let Some(UnsubmittedOp {
+            key,
+            is_linked_to_next,
+        }) = self.unsubmitted_ops.pop_front()
+        {
+            let op = &self.op_slab.get_mut(key).op;
             if op.socket().is_some() {
                 let is_quiet = matches!(op, Op::Send { quiet: true, .. });
                 let before = out.len();
-                self.sockets.begin(key, &mut self.slots, out);
+                self.sockets.start_op(key, &mut self.op_slab, out);
                 if let Some(CompletionKind::Sent {
                     buf,
                     result: Ok(count),
@@ -135,23 +150,27 @@ impl Threads {
                     quiet += usize::from(is_quiet && *count == buf.len());
                 }
             } else {
-                let slot = self.slots.remove(key);
+                let slot = self.op_slab.remove(key);
                 let op = slot.op;
-                let user = slot.user;
-                self.disk_ops.push(DiskOp { op, user, link });
+                let user_data = slot.user_data;
+                self.disk_ops.push(DiskOp {
+                    op,
+                    user_data,
+                    is_linked_to_next,
+                });
             }
         }
-        self.disk.submit(&mut self.disk_ops, out);
+        self.disk_pool.submit(&mut self.disk_ops, out);
         quiet
     }
 
     fn sleep(&mut self, timeout: Option<Duration>) -> io::Result<()> {
-        let result = if self.wake.prepare_to_sleep() {
+        let result = if self.wake_state.prepare_to_sleep() {
             self.poll(timeout)
         } else {
             self.poll(Some(Duration::ZERO))
         };
-        self.counters.wakes += u64::from(self.wake.awake());
+        self.counters.wakes += u64::from(self.wake_state.mark_awake());
         result
     }
 
@@ -159,7 +178,7 @@ impl Threads {
     #[allow(clippy::disallowed_methods)] // the spin measures itself
     fn spin_then_sleep(&mut self, for_: Duration, timeout: Option<Duration>) -> io::Result<()> {
         let start = Instant::now();
-        while !self.wake.is_notified() && start.elapsed() < for_ {
+        while !self.wake_state.is_notified() && start.elapsed() < for_ {
             self.poll(Some(Duration::ZERO))?;
             if self.sockets.has_events() {
                 return Ok(());

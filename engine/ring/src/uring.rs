@@ -10,7 +10,8 @@
 //!            urgent -+
 //! ```
 //!
-//! - `backlog` holds linked chains and operations that did not fit. `urgent` holds internal
+//! - `unsubmitted_ops` holds linked chains and operations that did not fit. `queued_internal_ops`
+//! holds internal
 //!   operations, which go ahead of the backlog. Callers bound both by limiting their own
 //!   operations.
 //! - A chain enters the submission queue whole, because the kernel severs links at the end of a
@@ -27,13 +28,13 @@ use crate::buffer::AlignedBuf;
 use crate::completion::{Completion, Counters};
 use crate::op::Op;
 use crate::setup::{self, Facility, RingConfig, RingError};
-use crate::slots::{Key, Pending, Slots};
-use crate::threads::disk::{Disk, DiskOp};
+use crate::slots::{OpKey, OpSlab, UnsubmittedOp};
+use crate::threads::disk::{DiskOp, DiskThreadPool};
 use crate::waker::{WakeState, Waker};
-use entry::Entry;
+use entry::SubmissionEntry;
 use io_uring::IoUring;
-use pool::Offload;
-use registered::Registered;
+use pool::DiskOffload;
+use registered::RegisteredResources;
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::OwnedFd;
@@ -51,183 +52,202 @@ mod turn;
 pub(crate) struct Uring {
     // Dropped first: closes the kernel's ring before anything an operation could own is freed.
     uring: IoUring,
-    registered: Registered,
-    /// See [`Ring::write_in_workers`](crate::Ring::write_in_workers).
-    pub(crate) writes_in_workers: bool,
-    without: Option<Facility>,
+    registered_resources: RegisteredResources,
+    /// See [`Ring::offload_writes_to_workers`](crate::Ring::offload_writes_to_workers).
+    pub(crate) offloads_writes_to_workers: bool,
+    disabled_optimization: Option<Facility>,
     /// The thread pool for disk operations, if they bypass io_uring.
-    offload: Option<Offload>,
+    disk_offload: Option<DiskOffload>,
     /// A started pool that has not been needed yet, and so costs an iteration nothing.
-    standby_pool: Option<Disk>,
-    /// See [`Ring::rerouted`](crate::Ring::rerouted).
-    pub(crate) rerouted: u64,
+    standby_disk_pool: Option<DiskThreadPool>,
+    /// See [`Ring::rerouted_disk_op_count`](crate::Ring::rerouted_disk_op_count).
+    pub(crate) rerouted_disk_op_count: u64,
     /// Whether the ring is being dropped, and has cancelled its operations itself.
     is_closing: bool,
-    slots: Slots,
-    backlog: VecDeque<Pending>,
-    /// Length of the incomplete linked chain at the end of `backlog`.
-    open_chain: usize,
-    urgent: VecDeque<Key>,
+    op_slab: OpSlab,
+    unsubmitted_ops: VecDeque<UnsubmittedOp>,
+    /// Length of the incomplete linked chain at the end of `unsubmitted_ops`.
+    unfinished_link_chain_len: usize,
+    queued_internal_ops: VecDeque<OpKey>,
     /// Completions produced outside io_uring, returned by the next iteration.
-    ready: Vec<Completion>,
+    ready_completions: Vec<Completion>,
     /// Completed quiet sends, held until something else ends the wait.
-    quiet_completions: Vec<Completion>,
+    deferred_send_completions: Vec<Completion>,
     /// Sends whose success the kernel does not report, and their lengths.
-    unreported_sends: Vec<(Key, i32)>,
+    sends_without_success_cqe: Vec<(OpKey, i32)>,
     /// Number of small writes in the submission queue.
-    short_writes: u32,
+    queued_small_writes: u32,
     /// Number of sends in the submission queue whose completion must wake the loop.
-    waking_sends: usize,
-    wake: Arc<WakeState>,
-    wake_armed: bool,
+    sends_needing_wakeup: usize,
+    wake_state: Arc<WakeState>,
+    is_wakeup_read_armed: bool,
     /// Armed timers and their expiry times in monotonic nanoseconds.
-    timers: Vec<(Key, u64)>,
+    timers: Vec<(OpKey, u64)>,
     /// Allocations of expired timers, kept for reuse.
     #[allow(clippy::vec_box)] // the kernel has their addresses
-    spare_timers: Vec<Box<io_uring::types::Timespec>>,
+    timespec_pool: Vec<Box<io_uring::types::Timespec>>,
     /// Number of completed iterations.
     iterations: u64,
     /// Number of operations that have entered the submission queue and not completed.
-    in_flight: usize,
-    /// Number of disk operations in flight, at most `bounded_max`.
-    bounded_in_flight: usize,
-    bounded_max: usize,
+    in_flight_ops: usize,
+    /// Number of disk operations in flight, at most `in_flight_disk_ops_max`.
+    in_flight_disk_ops: usize,
+    in_flight_disk_ops_max: usize,
     counters: Counters,
     #[cfg(test)]
-    enter_faults: VecDeque<i32>,
+    injected_enter_errors: VecDeque<i32>,
 }
 
 impl Uring {
     /// Opens an io_uring for the calling thread.
     pub(crate) fn new(config: &RingConfig) -> Result<Uring, RingError> {
-        let uring = setup::open(config)?;
+        let uring = setup::open_uring(config)?;
         // The kernel's workers do not inherit the affinity. A refusal affects only their placement.
-        if let Some(cpus) = crate::cpu::worker_cpus() {
+        if let Some(cpus) = crate::cpu::kernel_worker_cpus() {
             let _ = uring.submitter().register_iowq_aff(&cpus);
         }
         // Two completion slots are reserved, for the wake-up read and a cancellation.
-        let wake = WakeState::new()?;
-        let bounded_max = uring.params().cq_entries() as usize - 2;
+        let wake_state = WakeState::new()?;
+        let in_flight_disk_ops_max = uring.params().cq_entries() as usize - 2;
         Ok(Uring {
             uring,
-            offload: config
+            disk_offload: config
                 .disk_threads
-                .then(|| Offload::new(Disk::new(wake.waker()), true)),
-            standby_pool: None,
-            rerouted: 0,
+                .then(|| DiskOffload::new(DiskThreadPool::new(wake_state.waker()), true)),
+            standby_disk_pool: None,
+            rerouted_disk_op_count: 0,
             is_closing: false,
-            registered: Registered::default(),
-            writes_in_workers: false,
-            without: config.without,
-            slots: Slots::default(),
-            backlog: VecDeque::new(),
-            open_chain: 0,
-            urgent: VecDeque::new(),
-            ready: Vec::new(),
-            quiet_completions: Vec::new(),
-            unreported_sends: Vec::new(),
-            short_writes: 0,
-            waking_sends: 0,
-            wake,
-            wake_armed: false,
+            registered_resources: RegisteredResources::default(),
+            offloads_writes_to_workers: false,
+            disabled_optimization: config.without,
+            op_slab: OpSlab::default(),
+            unsubmitted_ops: VecDeque::new(),
+            unfinished_link_chain_len: 0,
+            queued_internal_ops: VecDeque::new(),
+            ready_completions: Vec::new(),
+            deferred_send_completions: Vec::new(),
+            sends_without_success_cqe: Vec::new(),
+            queued_small_writes: 0,
+            sends_needing_wakeup: 0,
+            wake_state,
+            is_wakeup_read_armed: false,
             timers: Vec::new(),
-            spare_timers: Vec::new(),
+            timespec_pool: Vec::new(),
             iterations: 0,
-            in_flight: 0,
-            bounded_in_flight: 0,
-            bounded_max,
+            in_flight_ops: 0,
+            in_flight_disk_ops: 0,
+            in_flight_disk_ops_max,
             counters: Counters::default(),
             #[cfg(test)]
-            enter_faults: VecDeque::new(),
+            injected_enter_errors: VecDeque::new(),
         })
     }
 
     /// Cancels the socket operations tagged `user`. Each still completes once, with `ECANCELED` or
     /// its real result.
-    pub(crate) fn cancel_all_of(&mut self, user: u64) {
+    pub(crate) fn cancel_socket_ops(&mut self, user: u64) {
         let found = self
-            .slots
-            .find(|slot| slot.user == user && slot.op.is_cancellable());
+            .op_slab
+            .matching_keys(|slot| slot.user_data == user && slot.op.is_cancellable());
         for key in found {
-            if self.slots.get_mut(key).submitted {
+            if self.op_slab.get_mut(key).is_submitted {
                 let op = Op::Cancel {
                     key: key.to_user_data(),
                 };
-                let cancel = self.slots.insert(op, 0);
-                self.urgent.push_back(cancel);
+                let cancel = self.op_slab.insert(op, 0);
+                self.queued_internal_ops.push_back(cancel);
             } else {
-                self.backlog.retain(|pending| pending.key != key);
-                let slot = self.slots.remove(key);
+                self.unsubmitted_ops.retain(|pending| pending.key != key);
+                let slot = self.op_slab.remove(key);
                 let kind = slot
                     .op
-                    .finish(-libc::ECANCELED)
+                    .into_completion(-libc::ECANCELED)
                     .expect("not an internal operation");
-                self.ready.push(Completion { user, kind });
+                self.ready_completions.push(Completion { user, kind });
             }
         }
     }
 
     /// See [`Ring::register_buffers`](crate::Ring::register_buffers).
     pub(crate) fn register_buffers(&mut self, bufs: &mut [&mut AlignedBuf]) -> io::Result<()> {
-        if self.without == Some(Facility::RegisteredBuffers) {
+        if self.disabled_optimization == Some(Facility::RegisteredBuffers) {
             return Ok(());
         }
-        self.registered.add_buffers(&self.uring.submitter(), bufs)
+        self.registered_resources
+            .add_buffers(&self.uring.submitter(), bufs)
     }
 
     /// See [`Ring::register_file`](crate::Ring::register_file).
     pub(crate) fn register_file(&mut self, file: &Arc<OwnedFd>) -> io::Result<()> {
-        if self.without == Some(Facility::RegisteredFile) {
+        if self.disabled_optimization == Some(Facility::RegisteredFile) {
             return Ok(());
         }
-        let idle = self.bounded_in_flight == 0;
-        self.registered
+        let idle = self.in_flight_disk_ops == 0;
+        self.registered_resources
             .set_file(&self.uring.submitter(), file, idle)
     }
 
     /// Returns a handle with which any thread can interrupt this ring's wait.
     pub(crate) fn waker(&self) -> Waker {
-        self.wake.waker()
+        self.wake_state.waker()
     }
 
     pub(crate) fn counters(&self) -> Counters {
         self.counters
     }
 
-    /// Queues an operation for the next submission. With `link`, the following operation starts
-    /// only if this one fully succeeds.
+    /// Queues an operation for the next submission. With `is_linked_to_next`, the following
+    /// operation starts only if this one fully succeeds.
     ///
     /// # Panics
     /// Panics if a linked chain is longer than the submission queue.
     #[inline(always)]
-    pub(crate) fn push(&mut self, mut op: Op, user: u64, link: bool) {
-        if let Some(offload) = &mut self.offload
+    pub(crate) fn queue_op(&mut self, mut op: Op, user_data: u64, is_linked_to_next: bool) {
+        if let Some(offload) = &mut self.disk_offload
             && op.is_disk_io()
-            && offload.should_offload_next(link)
+            && offload.should_offload_next_op(is_linked_to_next)
         {
-            offload.steps.push(DiskOp { op, user, link });
+            offload.queued_ops.push(DiskOp {
+                op,
+                user_data,
+                is_linked_to_next,
+            });
             return;
         }
-        let may_begin = !link
-            && self.backlog.is_empty()
-            && (!op.is_disk_io() || self.bounded_in_flight < self.bounded_max);
-        if may_begin && self.free_submission_slots() > 0 {
-            let entry = Entry::of(&mut op, &self.registered, self.writes_in_workers);
-            let key = self.slots.insert_submitted(op, user, self.iterations);
+        let may_begin = !is_linked_to_next
+            && self.unsubmitted_ops.is_empty()
+            && (!op.is_disk_io() || self.in_flight_disk_ops < self.in_flight_disk_ops_max);
+        if may_begin && self.free_submission_slot_count() > 0 {
+            let entry = SubmissionEntry::from_op(
+                &mut op,
+                &self.registered_resources,
+                self.offloads_writes_to_workers,
+            );
+            let key = self
+                .op_slab
+                .insert_submitted(op, user_data, self.iterations);
             return self.submit_entry(key, entry, false);
         }
-        self.defer(op, user, link);
+        self.defer_submission(op, user_data, is_linked_to_next);
     }
 
     #[inline(never)]
-    fn defer(&mut self, op: Op, user: u64, link: bool) {
-        let key = self.slots.insert(op, user);
-        self.slots.get_mut(key).is_chained = link || self.open_chain > 0;
-        self.backlog.push_back(Pending { key, link });
-        self.open_chain = if link { self.open_chain + 1 } else { 0 };
+    fn defer_submission(&mut self, op: Op, user: u64, is_linked_to_next: bool) {
+        let key = self.op_slab.insert(op, user);
+        self.op_slab.get_mut(key).is_in_linked_chain =
+            is_linked_to_next || self.unfinished_link_chain_len > 0;
+        self.unsubmitted_ops.push_back(UnsubmittedOp {
+            key,
+            is_linked_to_next,
+        });
+        self.unfinished_link_chain_len = if is_linked_to_next {
+            self.unfinished_link_chain_len + 1
+        } else {
+            0
+        };
         let chain_max = self.uring.params().sq_entries() as usize;
         assert!(
-            !link || self.open_chain < chain_max,
+            !is_linked_to_next || self.unfinished_link_chain_len < chain_max,
             "a chain longer than {chain_max} operations"
         );
     }

@@ -32,8 +32,8 @@ impl Waker {
     /// Interrupts the ring's current wait, or prevents its next sleep. Multiple calls may be
     /// coalesced. Does nothing once the ring is dropped.
     pub fn wake(&self) {
-        if self.shared.word.swap(NOTIFIED, Ordering::AcqRel) == ASLEEP {
-            self.shared.signal();
+        if self.shared.sleep_state.swap(NOTIFIED, Ordering::AcqRel) == ASLEEP {
+            self.shared.signal_eventfd();
         }
     }
 }
@@ -47,12 +47,12 @@ impl AsFd for WakeState {
 /// The state shared by a ring and its wakers.
 #[derive(Debug)]
 pub(crate) struct WakeState {
-    word: AtomicU32,
+    sleep_state: AtomicU32,
     /// The wake-up eventfd. It is blocking so that the ring's read waits instead of failing with
     /// `EAGAIN`.
     eventfd: File,
     /// The destination of the eventfd read, whose value is unused.
-    count: AtomicU64,
+    eventfd_read_buffer: AtomicU64,
 }
 
 impl WakeState {
@@ -65,9 +65,9 @@ impl WakeState {
         // SAFETY: `fd` was just opened and belongs to nobody else.
         let eventfd = unsafe { File::from_raw_fd(fd) };
         Ok(Arc::new(WakeState {
-            word: AtomicU32::new(AWAKE),
+            sleep_state: AtomicU32::new(AWAKE),
             eventfd,
-            count: AtomicU64::new(0),
+            eventfd_read_buffer: AtomicU64::new(0),
         }))
     }
 
@@ -82,35 +82,35 @@ impl WakeState {
     }
 
     /// Returns a pointer to the 8-byte read buffer, valid for as long as this state lives.
-    pub(crate) fn count_ptr(&self) -> *mut u8 {
-        self.count.as_ptr().cast()
+    pub(crate) fn eventfd_read_buffer_ptr(&self) -> *mut u8 {
+        self.eventfd_read_buffer.as_ptr().cast()
     }
 
     /// Marks the loop as asleep. Returns `false` if a wake-up is pending, in which case the loop
     /// must not sleep.
     pub(crate) fn prepare_to_sleep(&self) -> bool {
-        let old = self
-            .word
-            .compare_exchange(AWAKE, ASLEEP, Ordering::AcqRel, Ordering::Acquire);
+        let old =
+            self.sleep_state
+                .compare_exchange(AWAKE, ASLEEP, Ordering::AcqRel, Ordering::Acquire);
         old.is_ok()
     }
 
     /// Marks the loop as awake, and returns whether a wake-up was requested.
-    pub(crate) fn awake(&self) -> bool {
-        self.word.swap(AWAKE, Ordering::AcqRel) == NOTIFIED
+    pub(crate) fn mark_awake(&self) -> bool {
+        self.sleep_state.swap(AWAKE, Ordering::AcqRel) == NOTIFIED
     }
 
     #[cfg(test)]
     pub(crate) fn is_asleep(&self) -> bool {
-        self.word.load(Ordering::Relaxed) == ASLEEP
+        self.sleep_state.load(Ordering::Relaxed) == ASLEEP
     }
 
     /// Returns whether a wake-up is pending, without consuming it.
     pub(crate) fn is_notified(&self) -> bool {
-        self.word.load(Ordering::Relaxed) == NOTIFIED
+        self.sleep_state.load(Ordering::Relaxed) == NOTIFIED
     }
 
-    pub(crate) fn signal(&self) {
+    pub(crate) fn signal_eventfd(&self) {
         // A write of 1 fails only if 2^64 - 2 of them were never read; the loop is awake then.
         let _ = (&self.eventfd).write_all(&1u64.to_ne_bytes());
     }
@@ -126,19 +126,19 @@ pub(crate) mod tests {
         state.waker().wake();
         assert!(state.is_notified());
         assert!(!state.prepare_to_sleep());
-        assert!(state.awake());
+        assert!(state.mark_awake());
         assert!(
             state.prepare_to_sleep(),
             "one wake-up ends one wait, not two"
         );
-        assert!(!state.awake());
+        assert!(!state.mark_awake());
     }
 
     fn wake_writes_the_eventfd_only_if_the_loop_sleeps() {
         let state = WakeState::new().unwrap();
         let waker = state.waker();
         waker.wake();
-        state.awake();
+        state.mark_awake();
         assert!(state.prepare_to_sleep());
         waker.wake();
         waker.wake();

@@ -8,7 +8,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 ///
 /// # Errors
 /// Returns write errors, which a later fsync may not report again.
-pub fn write_back(file: &OwnedFd, start: u64, bytes: u64) -> io::Result<()> {
+pub fn write_back_page_cache(file: &OwnedFd, start: u64, bytes: u64) -> io::Result<()> {
     let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
     let start = start.cast_signed();
     let bytes = bytes.cast_signed();

@@ -1,17 +1,19 @@
 //! Runs a range of seeds in parallel and reports progress.
 
-use quorate_sim::{HoldStats, Holding, Outcome, S, Scenario, Stats, run_holding};
+use quorate_sim::{
+    Outcome, S, Scenario, Stats, WriteGroupHoldMode, WriteGroupHoldStats, run_with_group_hold_mode,
+};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 /// A range of seeds to run.
-pub struct Batch {
+pub struct SeedBatch {
     /// The first seed.
-    pub first: u64,
+    pub first_seed: u64,
     /// The number of seeds.
-    pub count: u64,
+    pub seed_count: u64,
     /// The number of worker threads.
     pub jobs: usize,
     /// Whether to continue with the remaining seeds after a failure.
@@ -21,7 +23,7 @@ pub struct Batch {
 /// The interval between progress reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-impl Batch {
+impl SeedBatch {
     /// Runs the scenario that `made` builds for each seed, and passes progress lines to `report`.
     /// Returns the summed counters and the failed runs, sorted by seed.
     #[allow(clippy::disallowed_methods)] // throughput is measured in real time
@@ -29,18 +31,18 @@ impl Batch {
         &self,
         made: impl Fn(u64) -> Scenario + Sync,
         mut report: impl FnMut(String),
-    ) -> (Stats, HoldStats, Vec<Outcome>) {
+    ) -> (Stats, WriteGroupHoldStats, Vec<Outcome>) {
         let next = AtomicU64::new(0);
         let (outcomes, received) = mpsc::channel();
         let mut totals = Stats::default();
-        let mut all_holds = HoldStats::default();
+        let mut all_holds = WriteGroupHoldStats::default();
         let mut failures = Vec::new();
         let began = Instant::now();
         let mut reported_at = Instant::now();
         thread::scope(|scope| {
             for _ in 0..self.jobs {
                 let outcomes = outcomes.clone();
-                scope.spawn(|| self.work(&next, &made, outcomes));
+                scope.spawn(|| self.run_worker(&next, &made, outcomes));
             }
             drop(outcomes);
             for (outcome, holds) in received {
@@ -49,45 +51,49 @@ impl Batch {
                 if let Some(violation) = &outcome.violation {
                     report(format!("seed {} failed: {violation}", outcome.seed));
                     if !self.keep_going {
-                        next.store(self.count, Ordering::Relaxed);
+                        next.store(self.seed_count, Ordering::Relaxed);
                     }
                     failures.push(outcome);
                 }
                 if reported_at.elapsed() >= PROGRESS_INTERVAL {
                     reported_at = Instant::now();
-                    report(self.progress(&totals, failures.len(), began.elapsed()));
+                    report(self.format_progress_line(&totals, failures.len(), began.elapsed()));
                 }
             }
         });
-        report(self.progress(&totals, failures.len(), began.elapsed()));
+        report(self.format_progress_line(&totals, failures.len(), began.elapsed()));
         failures.sort_by_key(|outcome| outcome.seed);
         (totals, all_holds, failures)
     }
 
-    fn work(
+    fn run_worker(
         &self,
         next: &AtomicU64,
         made: &impl Fn(u64) -> Scenario,
-        outcomes: mpsc::Sender<(Outcome, HoldStats)>,
+        outcomes: mpsc::Sender<(Outcome, WriteGroupHoldStats)>,
     ) {
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);
-            if index >= self.count {
+            if index >= self.seed_count {
                 return;
             }
-            let outcome = run_holding(made(self.first + index), Holding::On, false);
+            let outcome = run_with_group_hold_mode(
+                made(self.first_seed + index),
+                WriteGroupHoldMode::On,
+                false,
+            );
             if outcomes.send(outcome).is_err() {
                 return;
             }
         }
     }
 
-    fn progress(&self, totals: &Stats, failed: usize, elapsed: Duration) -> String {
+    fn format_progress_line(&self, totals: &Stats, failed: usize, elapsed: Duration) -> String {
         let per_s = |count: u64| count as f64 / elapsed.as_secs_f64().max(0.001);
         format!(
             "{} of {} seeds in {:.0} s, {failed} failed; a second: {:.0} simulated s, {:.0} events",
             totals.seeds,
-            self.count,
+            self.seed_count,
             elapsed.as_secs_f64(),
             per_s(totals.simulated / S),
             per_s(totals.events),

@@ -5,8 +5,8 @@
 //! (`restores`), and cloned disks that run beside their originals (`clones`).
 //!
 //! These scenarios involve several quorums or log histories, so the main checkers, which assume a
-//! single log, do not apply. Each scenario runs on its own [`Site`](site::Site), a small simulator
-//! with crashes, message loss and clock skew.
+//! single log, do not apply. Each scenario runs on its own [`BootstrapSim`](site::BootstrapSim), a
+//! small simulator with crashes, message loss and clock skew.
 //!
 //! No committed record may be lost, and no vote or record may pass between two quorums. Restored
 //! voters must agree on one offset gap, and a second restore must continue beyond the first. Of a
@@ -33,7 +33,7 @@ pub(crate) fn run(
     trace: &mut Trace,
 ) -> Result<(), Violation> {
     let rng = &mut Rng::new(scenario.seed ^ 0xbe61_0000);
-    let plain = plain_scenario(scenario, rng);
+    let plain = three_voter_scenario(scenario, rng);
     names::run(&plain, rng, trace)?;
     stats.misdirected_quorums += 1;
     joiners::run(&plain, rng, trace)?;
@@ -46,7 +46,7 @@ pub(crate) fn run(
 }
 
 /// Reduces `scenario` to three voters that format themselves.
-fn plain_scenario(scenario: &Scenario, rng: &mut Rng) -> Scenario {
+fn three_voter_scenario(scenario: &Scenario, rng: &mut Rng) -> Scenario {
     Scenario {
         voters: 3,
         observers: 0,
@@ -54,14 +54,14 @@ fn plain_scenario(scenario: &Scenario, rng: &mut Rng) -> Scenario {
         lone_voter: None,
         is_embedded: true,
         first_command: rng.pick(&[FirstCommand::FixedVoters, FirstCommand::Start]),
-        mutant: scenario.mutant.filter(|one| one.is_bootstrap_only()),
+        mutant: scenario.mutant.filter(|one| one.needs_bootstrap_scenario()),
         ..scenario.clone()
     }
 }
 
 impl Mutant {
     /// Returns whether only the bootstrap scenarios can detect this mutant.
-    pub(crate) fn is_bootstrap_only(self) -> bool {
+    pub(crate) fn needs_bootstrap_scenario(self) -> bool {
         matches!(
             self,
             Self::NameIgnored
@@ -119,7 +119,7 @@ mod tests {
         };
         for mutant in Mutant::ALL
             .into_iter()
-            .filter(|one| one.is_bootstrap_only())
+            .filter(|one| one.needs_bootstrap_scenario())
         {
             let is_found =
                 |seed| violation(seed, Some(mutant)).is_some_and(|one| is_expected(mutant, one));

@@ -50,4 +50,4 @@ pub use violation::Violation;
 pub use votes::Votes;
 
 /// A hash map with a fixed hasher, so that its iteration order is the same in every run.
-type SameMap<K, V> = HashMap<K, V, BuildHasherDefault<DefaultHasher>>;
+type DeterministicHashMap<K, V> = HashMap<K, V, BuildHasherDefault<DefaultHasher>>;

@@ -28,12 +28,14 @@ pub(crate) mod two_versions;
 pub(crate) mod workload;
 
 use crate::checkers::OpId;
-use crate::clients::workload::{Client, Idempotent, Pace, ProduceOutcome, Produced};
+use crate::clients::workload::{
+    IdempotentProducer, NonIdempotentProducer, ProduceOutcome, Produced, SendSchedule,
+};
 use crate::rng::Rng;
 use crate::world::clocks::true_wall_ms;
 use crate::world::node::Input;
 use crate::world::queue::{MS, Nanos, S};
-use crate::world::service::PRODUCERS;
+use crate::world::service::PRODUCER_CONNECTION_LANE;
 use crate::world::{Event, World};
 use quorate_raft::NodeId;
 use quorate_storage::BATCHES_KEPT;
@@ -43,26 +45,26 @@ const REQUEST_TIMEOUT: Nanos = 800 * MS;
 /// The minimum and maximum backoff after a failed request.
 const RETRY_BACKOFF: (Nanos, Nanos) = (5 * MS, 100 * MS);
 /// The interval between checks for timed-out client requests.
-const SWEEP_INTERVAL: Nanos = 100 * MS;
+const TIMEOUT_CHECK_INTERVAL: Nanos = 100 * MS;
 
 impl World {
     pub(crate) fn begin_workload(&mut self) {
         for client in 0..self.scenario.clients {
             let wakes_at = self.rng.between(MS, 500 * MS);
-            let pace = Pace::new(self.mean_batch_interval(), wakes_at);
-            let target = self.rng.index(self.scenario.nodes());
-            self.clients.push(Client {
-                target,
+            let send_schedule = SendSchedule::new(self.mean_batch_interval(), wakes_at);
+            let target_node = self.rng.index(self.scenario.nodes());
+            self.non_idempotent_producers.push(NonIdempotentProducer {
+                target_node,
                 in_flight: None,
                 sent_at: 0,
-                pace,
+                send_schedule,
                 is_done: false,
             });
-            self.queue.push(wakes_at, Event::Client(client));
+            self.event_queue.push(wakes_at, Event::Client(client));
         }
-        self.begin_idempotent();
-        self.begin_readers();
-        self.queue.push(SWEEP_INTERVAL, Event::Sweep);
+        self.start_idempotent_producers();
+        self.start_readers();
+        self.event_queue.push(TIMEOUT_CHECK_INTERVAL, Event::Sweep);
     }
 
     /// Returns the mean interval between one producer's batches that yields the scenario's total
@@ -76,25 +78,25 @@ impl World {
 
     /// Sends a burst of large batches, or of state machine proposals, without waiting for
     /// responses.
-    pub(crate) fn overload(&mut self, leader: usize, rng: &mut Rng) {
+    pub(crate) fn send_overload_burst(&mut self, leader: usize, rng: &mut Rng) {
         const MOMENT: Nanos = 50 * MS;
-        if self.nodes[leader].running.is_none() {
+        if self.nodes[leader].running_state.is_none() {
             return;
         }
-        if self.program.is_some() {
+        if self.application.is_some() {
             let node = rng.index(self.scenario.nodes());
             return (0..rng.between(50, 200)).for_each(|_| self.propose(node));
         }
         let incarnation = Some(self.nodes[leader].incarnation);
         for _ in 0..rng.between(20, 60) {
             let produced = self
-                .batches
-                .next_large(self.placeholder_client(), self.wall_ms());
-            self.on_sent(&produced);
+                .batch_generator
+                .next_large(self.placeholder_client_index(), self.wall_ms());
+            self.record_sent_batch(&produced);
             let node = leader;
             let input = Input::Produce(produced);
             let at = self.now + rng.below(MOMENT);
-            self.queue.push(
+            self.event_queue.push(
                 at,
                 Event::Arrives {
                     node,
@@ -107,120 +109,136 @@ impl World {
 
     /// Sends one batch to `node`, without retries.
     pub(crate) fn send_one_batch(&mut self, node: usize) {
-        if self.program.is_some() {
+        if self.application.is_some() {
             return self.propose(node);
         }
-        let produced = self.batches.next(self.placeholder_client(), self.wall_ms());
-        self.on_sent(&produced);
-        self.deliver(node, Input::Produce(produced));
+        let produced = self
+            .batch_generator
+            .next(self.placeholder_client_index(), self.wall_ms());
+        self.record_sent_batch(&produced);
+        self.deliver_input(node, Input::Produce(produced));
     }
 
     /// Returns a placeholder client index for requests whose responses no producer waits for.
-    pub(crate) fn placeholder_client(&self) -> usize {
-        self.clients.len() + self.idempotent.len()
+    pub(crate) fn placeholder_client_index(&self) -> usize {
+        self.non_idempotent_producers.len() + self.idempotent_producers.len()
     }
 
     pub(crate) fn wall_ms(&self) -> i64 {
         true_wall_ms(self.now)
     }
 
-    pub(crate) fn on_sent(&mut self, produced: &Produced) {
-        let acknowledged = &mut self.checkers.acknowledged;
+    pub(crate) fn record_sent_batch(&mut self, produced: &Produced) {
+        let acknowledged = &mut self.checkers.acknowledgements;
         acknowledged.on_sent(produced.op, produced.content);
-        let states = &mut self.checkers.states;
+        let states = &mut self.checkers.key_values;
         states.on_sent(produced.content, &produced.batch);
-        self.checkers.history.on_sent(self.now, produced.content);
+        self.checkers
+            .linearizability
+            .on_sent(self.now, produced.content);
     }
 
     /// Stops the producers from creating new batches.
     pub(crate) fn stop_clients(&mut self) {
-        self.clients
+        self.non_idempotent_producers
             .iter_mut()
             .for_each(|client| client.is_done = true);
-        self.idempotent.iter_mut().for_each(Idempotent::stop);
+        self.idempotent_producers
+            .iter_mut()
+            .for_each(IdempotentProducer::stop);
     }
 
     /// Times out unanswered requests, runs the periodic clients, and schedules the next sweep.
-    pub(crate) fn sweep(&mut self) {
-        for client in 0..self.clients.len() {
-            let Client {
-                target,
+    pub(crate) fn run_periodic_client_tasks(&mut self) {
+        for client in 0..self.non_idempotent_producers.len() {
+            let NonIdempotentProducer {
+                target_node,
                 in_flight,
                 sent_at,
                 ..
-            } = self.clients[client];
+            } = self.non_idempotent_producers[client];
             if let Some(op) = in_flight
                 && self.now >= sent_at + REQUEST_TIMEOUT
             {
-                let lane = PRODUCERS;
+                let lane = PRODUCER_CONNECTION_LANE;
                 let number = op.0;
-                self.deliver(target, Input::HangUp { lane, number });
-                self.notify_client(client, op, ProduceOutcome::Unknown);
+                self.deliver_input(target_node, Input::HangUp { lane, number });
+                self.deliver_produce_outcome(client, op, ProduceOutcome::Unknown);
             }
         }
-        self.sweep_idempotent();
-        self.sweep_readers();
+        self.time_out_idempotent_requests();
+        self.time_out_reader_requests();
         self.ask_for_latest();
-        self.ask_for_conditions();
-        self.sweep_acl_clients();
+        self.maybe_enable_conditional_writes();
+        self.schedule_acl_client_requests();
         if let Some(leader) = self.leader() {
             self.advance_retention_checker(leader);
         }
-        self.queue.push(self.now + SWEEP_INTERVAL, Event::Sweep);
+        self.event_queue
+            .push(self.now + TIMEOUT_CHECK_INTERVAL, Event::Sweep);
     }
 
     /// Sends the next batch of the producer whose timer has fired.
     pub(crate) fn on_client_timer(&mut self, client: usize) {
-        if let Some(index) = client.checked_sub(self.clients.len()) {
-            return self.on_idempotent_timer(index);
+        if let Some(index) = client.checked_sub(self.non_idempotent_producers.len()) {
+            return self.on_idempotent_producer_timer(index);
         }
-        if self.clients[client].is_done {
+        if self.non_idempotent_producers[client].is_done {
             return;
         }
-        let produced = self.batches.next(client, self.wall_ms());
-        self.on_sent(&produced);
-        self.clients[client].in_flight = Some(produced.op);
-        self.clients[client].sent_at = self.now;
-        let node = self.clients[client].target;
-        if self.nodes[node].running.is_some() {
-            self.deliver(node, Input::Produce(produced));
+        let produced = self.batch_generator.next(client, self.wall_ms());
+        self.record_sent_batch(&produced);
+        self.non_idempotent_producers[client].in_flight = Some(produced.op);
+        self.non_idempotent_producers[client].sent_at = self.now;
+        let node = self.non_idempotent_producers[client].target_node;
+        if self.nodes[node].running_state.is_some() {
+            self.deliver_input(node, Input::Produce(produced));
         } else {
             // The node is down, so the batch was definitely not appended.
-            let acknowledged = &mut self.checkers.acknowledged;
+            let acknowledged = &mut self.checkers.acknowledgements;
             acknowledged.on_refused(produced.op, produced.content);
-            self.notify_client(client, produced.op, ProduceOutcome::NotLeader(None));
+            self.deliver_produce_outcome(client, produced.op, ProduceOutcome::NotLeader(None));
         }
     }
 
     /// Delivers a response to a producer and schedules its next request.
-    pub(crate) fn notify_client(&mut self, client: usize, op: OpId, outcome: ProduceOutcome) {
-        if client == self.placeholder_client() {
+    pub(crate) fn deliver_produce_outcome(
+        &mut self,
+        client: usize,
+        op: OpId,
+        outcome: ProduceOutcome,
+    ) {
+        if client == self.placeholder_client_index() {
             return;
         }
-        if let Some(index) = client.checked_sub(self.clients.len()) {
-            return self.notify_idempotent(index, op, outcome);
+        if let Some(index) = client.checked_sub(self.non_idempotent_producers.len()) {
+            return self.deliver_idempotent_outcome(index, op, outcome);
         }
-        if self.clients[client].in_flight != Some(op) {
+        if self.non_idempotent_producers[client].in_flight != Some(op) {
             return;
         }
-        self.clients[client].in_flight = None;
+        self.non_idempotent_producers[client].in_flight = None;
         let pause = match outcome {
-            ProduceOutcome::Committed => self.clients[client].pace.next(self.now, &mut self.rng),
+            ProduceOutcome::Committed => self.non_idempotent_producers[client]
+                .send_schedule
+                .next_delay(self.now, &mut self.rng),
             ProduceOutcome::Unknown => {
                 self.stats.unknown += 1;
-                self.clients[client].target = self.rng.index(self.scenario.nodes());
+                self.non_idempotent_producers[client].target_node =
+                    self.rng.index(self.scenario.nodes());
                 self.rng.between(RETRY_BACKOFF.0, RETRY_BACKOFF.1)
             }
             ProduceOutcome::Again => self.rng.between(RETRY_BACKOFF.0, RETRY_BACKOFF.1),
             ProduceOutcome::NotLeader(leader) => {
-                self.clients[client].target = self.next_target(leader);
+                self.non_idempotent_producers[client].target_node = self.choose_target_node(leader);
                 self.rng.between(RETRY_BACKOFF.0, RETRY_BACKOFF.1)
             }
         };
-        self.queue.push(self.now + pause, Event::Client(client));
+        self.event_queue
+            .push(self.now + pause, Event::Client(client));
     }
 
-    pub(crate) fn next_target(&mut self, leader: Option<NodeId>) -> usize {
+    pub(crate) fn choose_target_node(&mut self, leader: Option<NodeId>) -> usize {
         let named = leader.and_then(|id| usize::try_from(id - 1).ok());
         named.unwrap_or_else(|| self.rng.index(self.scenario.nodes()))
     }

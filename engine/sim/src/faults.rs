@@ -27,32 +27,32 @@ pub(crate) mod upgrades;
 pub(crate) mod voters;
 pub(crate) mod wipes;
 
-use crate::faults::plan::{Fault, Phase, Planned, WAITING_INTERVAL};
+use crate::faults::plan::{Fault, POSTPONABLE_FAULT_INTERVAL, Phase, Planned};
 use crate::rng::Rng;
 use crate::trace::EventSource;
-use crate::world::disk::{arm_crash, arm_failure};
+use crate::world::disk::{schedule_io_error, schedule_power_failure};
 use crate::world::network::NO_EXCHANGE;
 use crate::world::node::{Input, Outage};
 use crate::world::queue::{MS, Nanos, S};
-use crate::world::setup::id_of;
-use crate::world::{Event, FollowUp, World};
+use crate::world::setup::node_index_to_id;
+use crate::world::{Event, FaultFollowUp, World};
 use quorate_raft::{
     EndQuorumEpochRequest, Epoch, Offset, OffsetAndEpoch, ReplicaKey, Request, VoteRequest,
 };
 use std::sync::Arc;
 
 /// The largest clock jump: one day.
-const JUMP_MAX_MS: u64 = 24 * 3600 * 1000;
+const CLOCK_JUMP_MS_MAX: u64 = 24 * 3600 * 1000;
 
 impl World {
-    pub(crate) fn fault(&mut self, planned: Planned) {
+    pub(crate) fn run_planned_fault(&mut self, planned: Planned) {
         let rng = &mut Rng::new(planned.seed);
         match self.phase {
-            Phase::Faults if self.waits_for_bootstrap(planned.fault) => {
-                return self.postpone(planned, rng);
+            Phase::Faults if self.must_fault_wait_for_bootstrap(planned.fault) => {
+                return self.postpone_fault(planned, rng);
             }
             Phase::Faults => {}
-            Phase::Quiet { .. } => return self.postpone(planned, rng),
+            Phase::Quiet { .. } => return self.postpone_fault(planned, rng),
             _ => return,
         }
         let any = rng.index(self.scenario.nodes());
@@ -64,23 +64,23 @@ impl World {
             leader.map(|leader| leader + 1)
         );
         self.trace.print_line(self.now, EventSource::World, text);
-        self.end_copy();
-        let meets_hold = leader.is_some_and(|leader| self.is_holding(leader));
+        self.stop_process_on_cloned_disk();
+        let meets_hold = leader.is_some_and(|leader| self.is_holding_write_group(leader));
         if self.inject_fault(planned.fault, any, leader.unwrap_or(any), rng) {
             self.stats.faults += 1;
-            self.holds.faults += u64::from(meets_hold);
-        } else if self.now < planned.at + 2 * WAITING_INTERVAL {
+            self.group_hold_stats.faults_during_hold += u64::from(meets_hold);
+        } else if self.now < planned.at + 2 * POSTPONABLE_FAULT_INTERVAL {
             let text = format_args!("fault {} has to wait", planned.number);
             self.trace.print_line(self.now, EventSource::World, text);
-            self.postpone(planned, rng);
+            self.postpone_fault(planned, rng);
         }
     }
 
-    fn postpone(&mut self, planned: Planned, rng: &mut Rng) {
+    fn postpone_fault(&mut self, planned: Planned, rng: &mut Rng) {
         let seed = rng.next_u64();
         let delay = rng.between(100 * MS, 500 * MS);
         let event = Event::Fault(Planned { seed, ..planned });
-        self.queue.push(self.now + delay, event);
+        self.event_queue.push(self.now + delay, event);
     }
 
     /// Injects a fault. Returns false if its preconditions do not hold and it should be retried
@@ -93,63 +93,65 @@ impl World {
                 (0..self.scenario.nodes()).for_each(|node| self.crash_and_restart(node, rng));
             }
             Fault::CrashInDiskOperation => {
-                arm_crash(&self.nodes[any].disk, rng.between(1, 300));
+                schedule_power_failure(&self.nodes[any].disk, rng.between(1, 300));
             }
-            Fault::Shutdown => self.deliver(any, Input::Shutdown),
-            Fault::ShutdownLeader => self.deliver(leader, Input::Shutdown),
+            Fault::Shutdown => self.deliver_input(any, Input::Shutdown),
+            Fault::ShutdownLeader => self.deliver_input(leader, Input::Shutdown),
             Fault::CutLink => {
                 let until = self.now + self.random_duration(rng);
                 self.stats.partitions += 1;
                 self.network
-                    .cut(any, rng.index(self.scenario.nodes()), until);
+                    .cut_link(any, rng.index(self.scenario.nodes()), until);
             }
-            Fault::CutOff => self.cut_off(any, rng),
-            Fault::CutOffLeader => self.cut_off(leader, rng),
-            Fault::Split => self.split(rng),
+            Fault::CutOff => self.isolate_node(any, rng),
+            Fault::CutOffLeader => self.isolate_node(leader, rng),
+            Fault::Split => self.partition_network(rng),
             Fault::BreakConnections => self.break_connections(any),
             Fault::HalfOpen => {
                 self.stats.partitions += 1;
-                self.network.half_open(any);
+                self.network.make_connections_half_open(any);
             }
-            Fault::SlowLinks => self.slow_links(any, rng),
+            Fault::SlowLinks => self.slow_down_links(any, rng),
             Fault::ThinLinks => {
                 let until = self.now + 4 * self.random_duration(rng);
                 self.throttle_links(any, rng, until);
             }
             Fault::EpochLeap => self.send_corrupt_epoch(any, rng),
-            Fault::Pause => self.pause(any, rng),
-            Fault::PauseLeader => self.pause(leader, rng),
+            Fault::Pause => self.pause_node(any, rng),
+            Fault::PauseLeader => self.pause_node(leader, rng),
             Fault::JumpClock => self.jump_clock(any, rng),
             Fault::SlowDisk => {
                 self.stats.pauses += 1;
-                self.nodes[any].slow_until = self.now + self.random_duration(rng);
+                self.nodes[any].slow_disk_until = self.now + self.random_duration(rng);
             }
             Fault::FailDisk => {
                 self.stats.disk_failures += 1;
-                arm_failure(&self.nodes[any].disk, rng.between(1, 100), rng);
+                schedule_io_error(&self.nodes[any].disk, rng.between(1, 100), rng);
             }
-            Fault::Damage => self.damage(any, rng),
+            Fault::Damage => self.corrupt_old_segment(any, rng),
             Fault::FillDisk => self.fill_disk(any, rng),
             Fault::FillLeadersDisk => self.fill_disk(leader, rng),
             Fault::LoseDisk => self.lose_disk(any),
-            Fault::Transfer => self.transfer(leader, any),
-            Fault::Stray => self.start_stray(any, leader, rng),
-            Fault::Overload => self.overload(leader, rng),
+            Fault::Transfer => self.request_leader_transfer(leader, any),
+            Fault::Stray => self.inject_stray_voter_process(any, leader, rng),
+            Fault::Overload => self.send_overload_burst(leader, rng),
             Fault::Hang => return self.begin_outage(any, Outage::Hung, rng),
             Fault::HangLeader => return self.begin_outage(leader, Outage::Hung, rng),
-            Fault::HangAtChange => return self.hang_at_change(any),
+            Fault::HangAtChange => return self.hang_leader_during_voter_change(any),
             Fault::KillLeader => return self.begin_outage(leader, Outage::Dead, rng),
             Fault::RefusePort => {
                 return self.refuse_connections(rng.pick(&[leader, leader, any]), rng);
             }
-            Fault::DamageSnapshot => return self.damage_snapshot(any, rng),
-            Fault::OlderRelease => return self.roll_back(any, rng),
-            Fault::Move => return self.move_nodes(any, rng),
-            Fault::WrongAddress => return self.advertise_wrongly(any, rng),
-            Fault::Wipe => return self.prepare_wipe(any, rng),
-            Fault::ChangeAfterFault => return self.change_after_fault(any, rng),
-            Fault::MissPolicy => return self.change_policy_twice(any, rng),
-            Fault::WallClockAhead => return self.wall_clock_ahead(rng.pick(&[leader, any]), rng),
+            Fault::DamageSnapshot => return self.corrupt_snapshot(any, rng),
+            Fault::OlderRelease => return self.downgrade_node(any, rng),
+            Fault::Move => return self.restart_nodes_at_new_addresses(any, rng),
+            Fault::WrongAddress => return self.advertise_wrong_address(any, rng),
+            Fault::Wipe => return self.schedule_disk_wipe(any, rng),
+            Fault::ChangeAfterFault => return self.fail_node_then_change_voters(any, rng),
+            Fault::MissPolicy => return self.change_cleanup_policy_twice(any, rng),
+            Fault::WallClockAhead => {
+                return self.set_wall_clock_ahead(rng.pick(&[leader, any]), rng);
+            }
         }
         true
     }
@@ -161,37 +163,37 @@ impl World {
         rng.between(10 * MS, longest.min(5 * S))
     }
 
-    fn end_of_partition(&mut self, rng: &mut Rng) -> Nanos {
+    fn choose_partition_end_time(&mut self, rng: &mut Rng) -> Nanos {
         let usual = self.now + self.random_duration(rng);
         self.begin_long_partition().unwrap_or(usual)
     }
 
-    fn cut_off(&mut self, node: usize, rng: &mut Rng) {
-        let until = self.end_of_partition(rng);
+    fn isolate_node(&mut self, node: usize, rng: &mut Rng) {
+        let until = self.choose_partition_end_time(rng);
         let direction = rng.below(3);
         self.stats.partitions += 1;
         for other in 0..self.nodes.len() {
             if direction != 1 {
-                self.network.cut(node, other, until);
+                self.network.cut_link(node, other, until);
             }
             if direction != 2 {
-                self.network.cut(other, node, until);
+                self.network.cut_link(other, node, until);
             }
         }
     }
 
-    fn split(&mut self, rng: &mut Rng) {
-        let until = self.end_of_partition(rng);
+    fn partition_network(&mut self, rng: &mut Rng) {
+        let until = self.choose_partition_end_time(rng);
         let side: Vec<bool> = self.nodes.iter().map(|_| rng.chance(500)).collect();
         self.stats.partitions += 1;
         for from in 0..side.len() {
             for to in (0..side.len()).filter(|to| side[*to] != side[from]) {
-                self.network.cut(from, to, until);
+                self.network.cut_link(from, to, until);
             }
         }
     }
 
-    fn slow_links(&mut self, node: usize, rng: &mut Rng) {
+    fn slow_down_links(&mut self, node: usize, rng: &mut Rng) {
         let until = self.now + self.random_duration(rng);
         let is_inbound = rng.chance(500);
         self.stats.pauses += 1;
@@ -205,36 +207,36 @@ impl World {
         }
     }
 
-    fn pause(&mut self, node: usize, rng: &mut Rng) {
+    fn pause_node(&mut self, node: usize, rng: &mut Rng) {
         self.stats.pauses += 1;
         self.nodes[node].paused_until = self.now + self.random_duration(rng);
     }
 
     fn jump_clock(&mut self, node: usize, rng: &mut Rng) {
-        let ms = rng.between(1, rng.clone().pick(&[100, 5_000, JUMP_MAX_MS]));
+        let ms = rng.between(1, rng.clone().pick(&[100, 5_000, CLOCK_JUMP_MS_MAX]));
         let ms = i64::try_from(ms).expect("a day");
         self.stats.clock_jumps += 1;
         let is_ahead = rng.chance(500);
-        if is_ahead && (node < self.scenario.voters || self.voters.are_logged) {
+        if is_ahead && (node < self.scenario.voters || self.voter_sets.has_voters_in_log) {
             self.suspend_lease_checks();
         }
         if is_ahead {
-            self.member.on_clock_jump(ms);
+            self.consumer_group_member.on_clock_jump(ms);
         }
         self.nodes[node]
             .clocks
             .jump(if is_ahead { ms } else { -ms });
-        self.schedule_follow_up(rng.between(S, 20 * S), FollowUp::SetClock(node));
-        if let Some(running) = &mut self.nodes[node].running {
-            running.deadline = None;
+        self.schedule_fault_follow_up(rng.between(S, 20 * S), FaultFollowUp::SetClock(node));
+        if let Some(running) = &mut self.nodes[node].running_state {
+            running.next_timer_at = None;
         }
-        self.wake(node, self.now);
+        self.schedule_node_wakeup(node, self.now);
     }
 
     /// Sends `node` a vote request with a high bit of the epoch flipped. Skips a node with an empty
     /// log, which would accept that epoch.
     fn send_corrupt_epoch(&mut self, node: usize, rng: &mut Rng) {
-        let Some(running) = &self.nodes[node].running else {
+        let Some(running) = &self.nodes[node].running_state else {
             return;
         };
         let raft = running.member.replica.raft();
@@ -254,22 +256,22 @@ impl World {
         });
         let input = Input::Request {
             token: NO_EXCHANGE,
-            sender: Some(Arc::clone(&self.nodes[other].process)),
+            sender: Some(Arc::clone(&self.nodes[other].process_identity)),
             stamp: None,
             request,
         };
-        self.deliver(node, input);
+        self.deliver_input(node, input);
     }
 
     /// Requests a leadership transfer to node `to`, which may be unable to lead.
-    fn transfer(&mut self, leader: usize, to: usize) {
-        let Some(running) = &self.nodes[leader].running else {
+    fn request_leader_transfer(&mut self, leader: usize, to: usize) {
+        let Some(running) = &self.nodes[leader].running_state else {
             return;
         };
         let request = Request::EndQuorumEpoch(EndQuorumEpochRequest {
-            leader_id: id_of(leader),
+            leader_id: node_index_to_id(leader),
             epoch: running.member.replica.raft().epoch(),
-            preferred_candidates: vec![ReplicaKey::of(id_of(to))],
+            preferred_candidates: vec![ReplicaKey::of(node_index_to_id(to))],
             endpoint: None,
             has_slow_disk: false,
         });
@@ -279,7 +281,7 @@ impl World {
             stamp: None,
             request,
         };
-        self.deliver(leader, input);
+        self.deliver_input(leader, input);
     }
 
     /// Temporarily leaves a node's disk with little or no free space. Another program may also
@@ -295,6 +297,6 @@ impl World {
             used + 128 * 1024,
         ])));
         let until = self.now + 4 * self.random_duration(rng);
-        self.queue.push(until, Event::FreeDiskSpace(node));
+        self.event_queue.push(until, Event::FreeDiskSpace(node));
     }
 }

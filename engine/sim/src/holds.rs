@@ -9,7 +9,7 @@ use std::ops::AddAssign;
 /// Whether and how the leaders of a run hold write groups.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Holding {
+pub enum WriteGroupHoldMode {
     /// No group is held.
     Off,
     /// Groups are held as on a real node.
@@ -21,29 +21,29 @@ pub enum Holding {
 /// The counters of the group hold in one run, or their sum over several runs.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
-pub struct HoldStats {
+pub struct WriteGroupHoldStats {
     /// Holds that began.
-    pub begun: u64,
+    pub holds_started: u64,
     /// Holds that lasted until their deadline.
-    pub expired: u64,
+    pub holds_timed_out: u64,
     /// Faults that fired while the leader held a group.
-    pub faults: u64,
+    pub faults_during_hold: u64,
 }
 
-impl AddAssign for HoldStats {
+impl AddAssign for WriteGroupHoldStats {
     fn add_assign(&mut self, other: Self) {
-        self.begun += other.begun;
-        self.expired += other.expired;
-        self.faults += other.faults;
+        self.holds_started += other.holds_started;
+        self.holds_timed_out += other.holds_timed_out;
+        self.faults_during_hold += other.faults_during_hold;
     }
 }
 
-impl fmt::Display for HoldStats {
+impl fmt::Display for WriteGroupHoldStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
             "{} held groups, {} expired holds, {} faults during a hold",
-            self.begun, self.expired, self.faults
+            self.holds_started, self.holds_timed_out, self.faults_during_hold
         )
     }
 }

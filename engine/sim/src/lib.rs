@@ -38,11 +38,11 @@ mod world;
 pub use clients::workload::{Batches, Produced};
 pub use faults::plan::{Fault, Planned, plan_of};
 #[doc(hidden)]
-pub use holds::{HoldStats, Holding};
+pub use holds::{WriteGroupHoldMode, WriteGroupHoldStats};
 pub use mutant::Mutant;
 pub use rng::Rng;
 #[doc(hidden)]
-pub use run::run_holding;
+pub use run::run_with_group_hold_mode;
 pub use run::{Outcome, run, simulate};
 pub use scenario::{
     COMMITS_PER_S_MIN, Cut, Delays, FULL_LOAD, FirstCommand, LEADER_CHANGES_MIN, Scenario,

@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use std::io::{self, Read};
 
 /// The record header that marks a command supported only by version 2 of [`ChecksumMachine`].
-pub(crate) const NEW_COMMAND: &str = "new";
+pub(crate) const V2_COMMAND_HEADER: &str = "new";
 
 /// A state machine that keeps a running checksum of all commands. Version 2 also counts the
-/// commands marked with [`NEW_COMMAND`].
+/// commands marked with [`V2_COMMAND_HEADER`].
 #[derive(Default)]
 pub(crate) struct ChecksumMachine<const VERSION: u16 = 1> {
     checksum: u32,
-    new_commands: u32,
+    v2_command_count: u32,
 }
 
 impl<const VERSION: u16> StateMachine for ChecksumMachine<VERSION> {
@@ -26,15 +26,15 @@ impl<const VERSION: u16> StateMachine for ChecksumMachine<VERSION> {
 
     fn apply(&mut self, batch: &Committed<'_>) -> io::Result<(u32, u32)> {
         let headers = &batch.records[0].1.headers;
-        if headers.iter().any(|(name, _)| name == NEW_COMMAND) {
+        if headers.iter().any(|(name, _)| name == V2_COMMAND_HEADER) {
             if VERSION == 1 {
                 return Err(io::Error::other("version 1 has got a command of version 2"));
             }
-            self.new_commands += 1;
+            self.v2_command_count += 1;
         }
         let before = self.checksum.to_be_bytes();
         self.checksum = crc32c(&[&before[..], &batch.end.to_be_bytes(), batch.value].concat());
-        Ok((self.checksum, self.new_commands))
+        Ok((self.checksum, self.v2_command_count))
     }
 
     fn snapshot(&self) -> Option<Save> {
@@ -44,7 +44,7 @@ impl<const VERSION: u16> StateMachine for ChecksumMachine<VERSION> {
     fn snapshot_as(&self, version: u16) -> Option<Save> {
         let mut bytes = Vec::new();
         if version > 1 {
-            bytes.extend(self.new_commands.to_be_bytes());
+            bytes.extend(self.v2_command_count.to_be_bytes());
         }
         // Pad the snapshot so that downloading it can take several requests.
         bytes.extend(self.checksum.to_be_bytes().repeat(2500));
@@ -59,7 +59,7 @@ impl<const VERSION: u16> StateMachine for ChecksumMachine<VERSION> {
                 .read_exact(&mut bytes)
                 .map(|()| u32::from_be_bytes(bytes))
         };
-        self.new_commands = if has_count { read()? } else { 0 };
+        self.v2_command_count = if has_count { read()? } else { 0 };
         self.checksum = read()?;
         Ok(())
     }
@@ -67,9 +67,9 @@ impl<const VERSION: u16> StateMachine for ChecksumMachine<VERSION> {
 
 /// A compacted state machine that stores the offset of each key's latest value.
 #[derive(Default)]
-pub(crate) struct Latest(BTreeMap<Vec<u8>, u64>);
+pub(crate) struct LatestOffsetStateMachine(BTreeMap<Vec<u8>, u64>);
 
-impl StateMachine for Latest {
+impl StateMachine for LatestOffsetStateMachine {
     const NAME: &'static str = "latest";
     const COMPACTED: bool = true;
     type Output = u64;
@@ -92,7 +92,7 @@ impl StateMachine for Latest {
 }
 
 /// Generates a proposal that sets or deletes one to three random keys.
-pub(crate) fn command(random: u64) -> Proposal<'static> {
+pub(crate) fn random_proposal(random: u64) -> Proposal<'static> {
     let mut rng = Rng::new(random);
     let count = rng.between(1, 3);
     let bytes_max = if rng.chance(10) { 4_000 } else { 60 };

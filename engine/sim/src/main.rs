@@ -11,10 +11,12 @@ mod mutants;
 #[allow(clippy::disallowed_methods)] // real processes need the real clock
 mod real;
 
-use batch::Batch;
+use batch::SeedBatch;
 use clap::Parser;
 use quorate_sim::checkers::Violation;
-use quorate_sim::{Cut, FULL_LOAD, Holding, Outcome, S, Scenario, run_holding, shrink};
+use quorate_sim::{
+    Cut, FULL_LOAD, Outcome, S, Scenario, WriteGroupHoldMode, run_with_group_hold_mode, shrink,
+};
 use std::num::NonZero;
 use std::process::ExitCode;
 use std::thread::available_parallelism;
@@ -23,8 +25,8 @@ use std::thread::available_parallelism;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const SAFETY: u8 = 2;
-const LIVENESS: u8 = 3;
+const SAFETY_VIOLATION_EXIT_CODE: u8 = 2;
+const LIVENESS_VIOLATION_EXIT_CODE: u8 = 3;
 
 /// Runs a quorum in a simulated world. The seed decides everything that happens.
 #[derive(Parser)]
@@ -118,29 +120,29 @@ impl CutArgs {
 fn main() -> ExitCode {
     let args = Args::parse();
     if let Some(Command::Real(arguments)) = &args.command {
-        return on_processes(arguments);
+        return run_with_real_processes(arguments);
     }
     std::panic::set_hook(Box::new(|_| {}));
     let jobs = args.jobs.or(available_parallelism().ok());
-    let batch = Batch {
-        first: args.first_seed,
-        count: args.seeds.max(1),
+    let batch = SeedBatch {
+        first_seed: args.first_seed,
+        seed_count: args.seeds.max(1),
         jobs: jobs.map_or(1, NonZero::get),
         keep_going: args.keep_going,
     };
     let mut mutant = None;
-    let mut holding = Holding::On;
+    let mut holding = WriteGroupHoldMode::On;
     if let Some(part) = &args.mutants {
         let part = part.as_deref().unwrap_or_default();
-        let named = mutants::named(part);
+        let named = mutants::find_mutants_by_name(part);
         let Some(bug) = named.first() else {
             eprintln!("error: --mutants: no bug has {part:?} in its name");
             return ExitCode::FAILURE;
         };
         mutant = bug.mutant;
-        holding = bug.holding;
+        holding = bug.group_hold_mode;
         if args.seed.is_none() {
-            return mutants::show(&batch, &named);
+            return mutants::run_and_report_mutants(&batch, &named);
         }
     }
     let cut = match args.cut.parse() {
@@ -162,11 +164,11 @@ fn main() -> ExitCode {
     };
     match args.seed {
         Some(seed) => run_one_seed(made(seed).cut_to(&cut), holding, args.trace),
-        None => many(&batch, &cut, made),
+        None => run_seed_batch(&batch, &cut, made),
     }
 }
 
-fn on_processes(arguments: &real::Arguments) -> ExitCode {
+fn run_with_real_processes(arguments: &real::Arguments) -> ExitCode {
     match real::run(arguments) {
         Ok(None) => {
             println!("no failure");
@@ -174,7 +176,7 @@ fn on_processes(arguments: &real::Arguments) -> ExitCode {
         }
         Ok(Some(violation)) => {
             println!("failed: {violation}");
-            code_of(&violation)
+            violation_exit_code(&violation)
         }
         Err(error) => {
             eprintln!("error: {error}");
@@ -183,9 +185,9 @@ fn on_processes(arguments: &real::Arguments) -> ExitCode {
     }
 }
 
-fn run_one_seed(scenario: Scenario, holding: Holding, tell: bool) -> ExitCode {
+fn run_one_seed(scenario: Scenario, holding: WriteGroupHoldMode, tell: bool) -> ExitCode {
     let seed = scenario.seed;
-    let (outcome, holds) = run_holding(scenario, holding, tell);
+    let (outcome, holds) = run_with_group_hold_mode(scenario, holding, tell);
     let Some(violation) = &outcome.violation else {
         println!("no failure in {}, {holds}", outcome.stats);
         return ExitCode::SUCCESS;
@@ -194,18 +196,18 @@ fn run_one_seed(scenario: Scenario, holding: Holding, tell: bool) -> ExitCode {
     exit_code(&outcome)
 }
 
-fn many(batch: &Batch, cut: &Cut, made: impl Fn(u64) -> Scenario + Sync) -> ExitCode {
+fn run_seed_batch(batch: &SeedBatch, cut: &Cut, made: impl Fn(u64) -> Scenario + Sync) -> ExitCode {
     let cut_down = |seed| made(seed).cut_to(cut);
     let (totals, holds, failures) = batch.run(cut_down, |line| println!("{line}"));
     if failures.is_empty() {
         println!("no failure in {totals}, {holds}");
     }
     for outcome in &failures {
-        report(outcome, cut, &made(outcome.seed));
+        print_failure_report(outcome, cut, &made(outcome.seed));
     }
     // A safety violation takes precedence over a liveness violation.
     let codes = failures.iter().map(exit_code);
-    let is_safety = |code: &ExitCode| *code == ExitCode::from(SAFETY);
+    let is_safety = |code: &ExitCode| *code == ExitCode::from(SAFETY_VIOLATION_EXIT_CODE);
     let worst = codes.clone().find(is_safety).or(codes.clone().next());
     worst.unwrap_or(ExitCode::SUCCESS)
 }
@@ -214,19 +216,19 @@ fn exit_code(outcome: &Outcome) -> ExitCode {
     outcome
         .violation
         .as_ref()
-        .map_or(ExitCode::SUCCESS, code_of)
+        .map_or(ExitCode::SUCCESS, violation_exit_code)
 }
 
-fn code_of(violation: &Violation) -> ExitCode {
+fn violation_exit_code(violation: &Violation) -> ExitCode {
     ExitCode::from(if violation.is_liveness() {
-        LIVENESS
+        LIVENESS_VIOLATION_EXIT_CODE
     } else {
-        SAFETY
+        SAFETY_VIOLATION_EXIT_CODE
     })
 }
 
 /// Prints a violation and the commands that reproduce it, both in full and minimized.
-fn report(outcome: &Outcome, cut: &Cut, scenario: &Scenario) {
+fn print_failure_report(outcome: &Outcome, cut: &Cut, scenario: &Scenario) {
     let Some(violation) = &outcome.violation else {
         return;
     };

@@ -4,7 +4,7 @@
 //! are in the Raft, replica and storage crates, behind the `mutants` feature.
 
 use quorate_raft::Mutant as CoreMutant;
-use quorate_replica::replica::CleanupMutant;
+use quorate_replica::replica::InjectedCleanupBug;
 use quorate_storage::SnapshotMutant;
 
 /// A deliberately injected bug that the checkers must detect.
@@ -210,7 +210,7 @@ impl Mutant {
     }
 
     /// Returns the corresponding bug in the snapshot code, if the mutant is implemented there.
-    pub(crate) fn in_snapshots(self) -> Option<SnapshotMutant> {
+    pub(crate) fn as_snapshot_mutant(self) -> Option<SnapshotMutant> {
         match self {
             Self::TrimmedTooEarly => Some(SnapshotMutant::NotFlushed),
             Self::HiddenByLater => Some(SnapshotMutant::HiddenByLater),
@@ -223,17 +223,17 @@ impl Mutant {
 
     /// Returns the corresponding bug in the replica's cleanup code, if the mutant is implemented
     /// there.
-    pub(crate) fn in_cleanup(self) -> Option<CleanupMutant> {
+    pub(crate) fn as_cleanup_mutant(self) -> Option<InjectedCleanupBug> {
         match self {
-            Self::DeletionsExpireAlone => Some(CleanupMutant::DeletionsExpireAlone),
-            Self::FollowerExpires => Some(CleanupMutant::FollowerExpires),
-            Self::ClockUnchecked => Some(CleanupMutant::ClockUnchecked),
+            Self::DeletionsExpireAlone => Some(InjectedCleanupBug::DeletionsExpireAlone),
+            Self::FollowerExpires => Some(InjectedCleanupBug::FollowerExpires),
+            Self::ClockUnchecked => Some(InjectedCleanupBug::ClockUnchecked),
             _ => None,
         }
     }
 
     /// Returns the corresponding bug in the Raft core, if the mutant is implemented there.
-    pub(crate) fn in_core(self) -> Option<CoreMutant> {
+    pub(crate) fn as_raft_mutant(self) -> Option<CoreMutant> {
         match self {
             Self::CommitsOldEpoch => Some(CoreMutant::CommitsOldEpoch),
             Self::LeaderCountsUnflushed => Some(CoreMutant::LeaderCountsUnflushed),

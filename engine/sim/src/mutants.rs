@@ -1,30 +1,30 @@
 //! Implements `--mutants`, which verifies that the checkers detect each injected bug.
 
-use crate::batch::Batch;
-use quorate_sim::{Holding, Mutant, Scenario, run_holding};
+use crate::batch::SeedBatch;
+use quorate_sim::{Mutant, Scenario, WriteGroupHoldMode, run_with_group_hold_mode};
 use std::process::ExitCode;
 
 /// The maximum number of seeds to try for each mutant.
-const SEEDS_MAX: u64 = 3000;
+const SEEDS_PER_MUTANT_MAX: u64 = 3000;
 
 /// A mutant's name, and the settings of a run that inject it.
-pub struct Bug {
+pub struct InjectableBug {
     name: String,
     pub mutant: Option<Mutant>,
-    pub holding: Holding,
+    pub group_hold_mode: WriteGroupHoldMode,
 }
 
 /// Returns the mutants whose names contain `part`.
-pub fn named(part: &str) -> Vec<Bug> {
-    let mut bugs = Vec::from(Mutant::ALL.map(|mutant| Bug {
+pub fn find_mutants_by_name(part: &str) -> Vec<InjectableBug> {
+    let mut bugs = Vec::from(Mutant::ALL.map(|mutant| InjectableBug {
         name: format!("{mutant:?}"),
         mutant: Some(mutant),
-        holding: Holding::Off,
+        group_hold_mode: WriteGroupHoldMode::Off,
     }));
-    bugs.push(Bug {
+    bugs.push(InjectableBug {
         name: "HoldNeverEnds".to_owned(),
         mutant: None,
-        holding: Holding::NeverEnds,
+        group_hold_mode: WriteGroupHoldMode::NeverEnds,
     });
     bugs.retain(|bug| bug.name.contains(part));
     bugs
@@ -32,23 +32,23 @@ pub fn named(part: &str) -> Vec<Bug> {
 
 /// Runs each mutant on successive seeds until it is detected, and prints the results. Fails if any
 /// mutant goes undetected.
-pub fn show(batch: &Batch, bugs: &[Bug]) -> ExitCode {
+pub fn run_and_report_mutants(batch: &SeedBatch, bugs: &[InjectableBug]) -> ExitCode {
     let mut all_found = true;
     for bug in bugs {
         let name = &bug.name;
-        let found = (0..SEEDS_MAX).find_map(|index| {
+        let found = (0..SEEDS_PER_MUTANT_MAX).find_map(|index| {
             let scenario = Scenario {
                 mutant: bug.mutant,
-                ..Scenario::of(batch.first + index)
+                ..Scenario::of(batch.first_seed + index)
             };
-            let (outcome, _) = run_holding(scenario, bug.holding, false);
+            let (outcome, _) = run_with_group_hold_mode(scenario, bug.group_hold_mode, false);
             Some((index + 1, outcome.violation?))
         });
         match found {
             Some((seeds, violation)) => println!("{name:<30} {seeds:>4}  {violation}"),
             None => {
                 all_found = false;
-                println!("{name:<30} not found in {SEEDS_MAX} seeds");
+                println!("{name:<30} not found in {SEEDS_PER_MUTANT_MAX} seeds");
             }
         }
     }

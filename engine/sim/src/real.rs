@@ -15,8 +15,8 @@ mod operator;
 mod verifier;
 mod watch;
 
-use clients::{Clients, Server};
-use operator::Operator;
+use clients::{Clients, NodeIdAndPort};
+use operator::FaultInjector;
 use quorate_raft::{Epoch, Offset};
 use quorate_sim::checkers::Violation;
 use quorate_sim::{Batches, Fault, MS, Nanos, Planned, Rng, plan_of};
@@ -29,9 +29,9 @@ use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use verifier::Verifier;
-use watch::Watch;
+use watch::LeaderMonitor;
 
-const ANY: [Fault; 11] = [
+const ANY_NODE_FAULTS: [Fault; 11] = [
     Fault::Crash,
     Fault::Crash,
     Fault::CrashAll,
@@ -45,7 +45,7 @@ const ANY: [Fault; 11] = [
     Fault::Pause,
 ];
 
-const OF_LEADER: [Fault; 6] = [
+const LEADER_FAULTS: [Fault; 6] = [
     Fault::CrashLeader,
     Fault::CrashLeader,
     Fault::ShutdownLeader,
@@ -55,16 +55,16 @@ const OF_LEADER: [Fault; 6] = [
 ];
 
 /// The maximum duration of fault injection in one round.
-const FAULTS: Duration = Duration::from_secs(30);
+const FAULT_PHASE_DURATION_MAX: Duration = Duration::from_secs(30);
 /// The expected duration of a round after fault injection ends.
 const RECOVERY_TIME: Duration = Duration::from_secs(6);
 /// The timeout for each recovery step, such as a leader committing or all voters catching up.
 /// Equals ten election timeouts.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const RECOVERY_STEP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the leader must remain stable after the quorum has recovered.
 const STABLE_LEADER_TIME: Duration = Duration::from_secs(3);
 /// The polling interval of the main loop.
-const TICK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -112,7 +112,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Option<Violation>, Box<dyn Er
     let name = format!("quorate-real-{}", std::process::id());
     let directory = arguments.dir.join(name);
     let start = Instant::now();
-    let mut harness = Harness::begin(arguments, &directory)?;
+    let mut harness = Harness::start(arguments, &directory)?;
     let outcome = harness.run(Duration::from_secs_f64(60.0 * arguments.minutes));
     println!("{}", harness.summary(start.elapsed()));
     drop(harness);
@@ -130,19 +130,19 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Option<Violation>, Box<dyn Er
 }
 
 struct Harness {
-    operator: Operator,
+    fault_injector: FaultInjector,
     verifier: Arc<Verifier>,
-    watch: Watch,
-    servers: Vec<Server>,
-    batches: Arc<Mutex<Batches>>,
+    leader_monitor: LeaderMonitor,
+    servers: Vec<NodeIdAndPort>,
+    batch_generator: Arc<Mutex<Batches>>,
     rng: Rng,
-    forgetful: bool,
-    rounds: u32,
-    faults: u32,
+    should_lose_flushed_data: bool,
+    round_count: u32,
+    fault_count: u32,
 }
 
 impl Harness {
-    fn begin(arguments: &Arguments, directory: &std::path::Path) -> Result<Self, Box<dyn Error>> {
+    fn start(arguments: &Arguments, directory: &std::path::Path) -> Result<Self, Box<dyn Error>> {
         let verifier = Arc::new(Verifier::new(usize::from(arguments.voters)));
         let voters = Voters::format(Layout {
             program: arguments.quorate.as_deref(),
@@ -153,18 +153,18 @@ impl Harness {
             flush_method: None,
         })?;
         verifier.set_log_dirs(voters.ids().map(|id| (id, voters.log_dir(id))).collect());
-        let servers: Vec<Server> = voters.ids().map(|id| (id, voters.port(id))).collect();
+        let servers: Vec<NodeIdAndPort> = voters.ids().map(|id| (id, voters.port(id))).collect();
         let mut rng = Rng::new(arguments.seed);
         Ok(Self {
-            operator: Operator::new(voters, Arc::clone(&verifier)),
-            watch: Watch::start(&servers, &verifier),
+            fault_injector: FaultInjector::new(voters, Arc::clone(&verifier)),
+            leader_monitor: LeaderMonitor::start(&servers, &verifier),
             verifier,
             servers,
-            batches: Arc::new(Mutex::new(Batches::new(rng.fork()))),
+            batch_generator: Arc::new(Mutex::new(Batches::new(rng.fork()))),
             rng,
-            forgetful: arguments.forgetful_disks,
-            rounds: 0,
-            faults: 0,
+            should_lose_flushed_data: arguments.forgetful_disks,
+            round_count: 0,
+            fault_count: 0,
         })
     }
 
@@ -172,9 +172,9 @@ impl Harness {
         let end = Instant::now() + length;
         loop {
             let left = end.saturating_duration_since(Instant::now());
-            self.round(
+            self.run_round(
                 left.saturating_sub(RECOVERY_TIME)
-                    .clamp(3 * STABLE_LEADER_TIME, FAULTS),
+                    .clamp(3 * STABLE_LEADER_TIME, FAULT_PHASE_DURATION_MAX),
             )?;
             if Instant::now() + RECOVERY_TIME >= end {
                 return Ok(());
@@ -182,19 +182,23 @@ impl Harness {
         }
     }
 
-    fn round(&mut self, length: Duration) -> Result<(), Failure> {
-        self.rounds += 1;
-        self.operator.start_all()?;
-        let mut clients =
-            Clients::start(&self.servers, &self.verifier, &self.batches, &mut self.rng);
+    fn run_round(&mut self, length: Duration) -> Result<(), Failure> {
+        self.round_count += 1;
+        self.fault_injector.start_all()?;
+        let mut clients = Clients::start(
+            &self.servers,
+            &self.verifier,
+            &self.batch_generator,
+            &mut self.rng,
+        );
         let outcome = self.run_phases(length, &mut clients);
         clients.stop();
         outcome?;
         // Cover both crashes and graceful shutdowns.
         let signal = self.rng.pick(&[Signal::KILL, Signal::TERM]);
-        let logs = self.operator.end_all(signal)?;
+        let logs = self.fault_injector.stop_all_and_read_logs(signal)?;
         self.verifier.check_final_logs(&logs);
-        self.check()?;
+        self.check_for_violation()?;
         let end = logs
             .values()
             .next()
@@ -206,16 +210,16 @@ impl Harness {
     fn run_phases(&mut self, length: Duration, clients: &mut Clients) -> Result<(), Failure> {
         self.wait_for_commit()?;
         self.inject_faults(length)?;
-        self.operator.heal()?;
+        self.fault_injector.heal()?;
         self.print_event("everything heals");
-        self.wait("not all voters started again", |harness| {
-            harness.operator.is_healed().then_some(())
+        self.poll_until("not all voters started again", |harness| {
+            harness.fault_injector.is_healed().then_some(())
         })?;
         let epoch = self.wait_for_commit()?;
         self.check_stable_leader(epoch)?;
         clients.stop_producing();
-        self.wait("not all voters caught up", |harness| {
-            harness.watch.common_log_end()
+        self.poll_until("not all voters caught up", |harness| {
+            harness.leader_monitor.common_log_end()
         })?;
         Ok(())
     }
@@ -224,27 +228,27 @@ impl Harness {
     fn inject_faults(&mut self, length: Duration) -> Result<(), Failure> {
         let start = Instant::now();
         let until = Nanos::try_from(length.as_nanos()).unwrap_or(Nanos::MAX);
-        let mut plan = plan_of(&ANY, &OF_LEADER, &mut self.rng, until)
+        let mut plan = plan_of(&ANY_NODE_FAULTS, &LEADER_FAULTS, &mut self.rng, until)
             .into_iter()
             .peekable();
         // The first simulated power failure only copies the logs. The second rolls back to the
         // copies.
-        let mut lapses = if self.forgetful { 2 } else { 0 };
+        let mut lapses = if self.should_lose_flushed_data { 2 } else { 0 };
         let mut next_lapse = length / 4;
         while start.elapsed() < length || lapses > 0 {
             self.tick()?;
             let is_due = |planned: &Planned| Duration::from_nanos(planned.at) <= start.elapsed();
             if let Some(planned) = plan.next_if(is_due) {
-                let leader = self.watch.leader().map(|leader| leader.leader_id);
-                let what = self.operator.fault(planned, leader)?;
-                self.faults += 1;
+                let leader = self.leader_monitor.leader().map(|leader| leader.leader_id);
+                let what = self.fault_injector.inject_fault(planned, leader)?;
+                self.fault_count += 1;
                 self.print_event(&what);
             }
             if lapses > 0 && start.elapsed() >= next_lapse {
                 self.print_event(
                     "power fails, and disks forget what they flushed since the last time",
                 );
-                self.operator.forget()?;
+                self.fault_injector.inject_flushed_data_loss()?;
                 self.wait_for_commit()?;
                 lapses -= 1;
                 next_lapse = start.elapsed() + length / 4;
@@ -255,10 +259,10 @@ impl Harness {
 
     /// Waits until another batch is acknowledged and a leader is known. Returns the leader's epoch.
     fn wait_for_commit(&mut self) -> Result<Epoch, Failure> {
-        let before = self.verifier.seen().acknowledged;
-        self.wait("no batch of any client was committed", |harness| {
-            let has_more = harness.verifier.seen().acknowledged > before;
-            let leader = harness.watch.leader().filter(|_| has_more)?;
+        let before = self.verifier.observation_counts().acknowledged_batches;
+        self.poll_until("no batch of any client was committed", |harness| {
+            let has_more = harness.verifier.observation_counts().acknowledged_batches > before;
+            let leader = harness.leader_monitor.leader().filter(|_| has_more)?;
             Some(leader.leader_epoch)
         })
     }
@@ -269,7 +273,7 @@ impl Harness {
         while Instant::now() < end {
             self.tick()?;
             let to = self
-                .watch
+                .leader_monitor
                 .leader()
                 .map_or(from, |leader| leader.leader_epoch);
             if to > from {
@@ -279,7 +283,7 @@ impl Harness {
         Ok(())
     }
 
-    fn wait<T>(
+    fn poll_until<T>(
         &mut self,
         what: &str,
         mut look: impl FnMut(&mut Self) -> Option<T>,
@@ -290,21 +294,21 @@ impl Harness {
             if let Some(found) = look(self) {
                 return Ok(found);
             }
-            if start.elapsed() > TIMEOUT {
+            if start.elapsed() > RECOVERY_STEP_TIMEOUT {
                 let waited_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
-                let what = format!("{what}; the leader says {:?}", self.watch.leader());
+                let what = format!("{what}; the leader says {:?}", self.leader_monitor.leader());
                 return Err(Failure::Broken(Violation::Stuck { waited_ms, what }));
             }
         }
     }
 
     fn tick(&mut self) -> Result<(), Failure> {
-        sleep(TICK);
-        self.operator.poll()?;
-        self.check()
+        sleep(POLL_INTERVAL);
+        self.fault_injector.poll()?;
+        self.check_for_violation()
     }
 
-    fn check(&self) -> Result<(), Failure> {
+    fn check_for_violation(&self) -> Result<(), Failure> {
         self.verifier.first_violation().map_err(Failure::Broken)
     }
 
@@ -314,20 +318,20 @@ impl Harness {
     }
 
     fn summary(&self, took: Duration) -> String {
-        let seen = self.verifier.seen();
+        let seen = self.verifier.observation_counts();
         format!(
             "{} rounds in {:.0} s: {} faults, {} epochs with a leader, {} votes, {} batches \
              acknowledged, {} shown to readers, {} answers that said where the log ends, {} logs \
              of stopped voters",
-            self.rounds,
+            self.round_count,
             took.as_secs_f64(),
-            self.faults,
-            seen.leaders,
+            self.fault_count,
+            seen.epochs_with_leader,
             seen.votes,
-            seen.acknowledged,
-            seen.shown,
-            seen.ends,
-            seen.logs,
+            seen.acknowledged_batches,
+            seen.batches_read,
+            seen.high_watermarks_checked,
+            seen.logs_checked,
         )
     }
 }

@@ -1,16 +1,16 @@
 //! The entry points that run a seed to completion.
 
 use crate::checkers::Violation;
-use crate::clients::program::Program;
-use crate::clients::two_versions::TwoVersions;
-use crate::holds::{HoldStats, Holding};
-use crate::machines::{Latest, command};
+use crate::clients::program::SimulatedApplication;
+use crate::clients::two_versions::MixedVersionStateMachine;
+use crate::holds::{WriteGroupHoldMode, WriteGroupHoldStats};
+use crate::machines::{LatestOffsetStateMachine, random_proposal};
 use crate::scenario::Scenario;
 use crate::stats::Stats;
-use crate::subject::{Subject, Typed};
+use crate::subject::{StateMachineHarness, StateMachineUnderTest};
 use crate::trace::EventSource;
 use crate::world::World;
-use quorate_state::driver::panic_text;
+use quorate_state::driver::panic_message;
 use quorate_state::{Proposal, StateMachine};
 use std::fmt::Debug;
 use std::ops::Range;
@@ -38,26 +38,33 @@ pub struct Outcome {
 pub fn run(scenario: Scenario, tell: bool) -> Outcome {
     // The seeds that detect the mutants were chosen without the hold.
     let holding = if scenario.mutant.is_some() {
-        Holding::Off
+        WriteGroupHoldMode::Off
     } else {
-        Holding::On
+        WriteGroupHoldMode::On
     };
-    run_holding(scenario, holding, tell).0
+    run_with_group_hold_mode(scenario, holding, tell).0
 }
 
 /// Works like [`run`] with the given kind of group hold, and also returns the hold's counters.
 #[doc(hidden)]
 #[must_use]
-pub fn run_holding(scenario: Scenario, holding: Holding, tell: bool) -> (Outcome, HoldStats) {
+pub fn run_with_group_hold_mode(
+    scenario: Scenario,
+    holding: WriteGroupHoldMode,
+    tell: bool,
+) -> (Outcome, WriteGroupHoldStats) {
     let (mut outcome, mut holds) = run_once(scenario.clone(), holding, None, tell);
     if outcome.violation.is_some() || scenario.mutant.is_some() || scenario.faults.is_empty() {
         return (outcome, holds);
     }
-    let subject: Box<dyn Subject> = match scenario.seed % 3 {
-        0 => Box::new(Typed::new(Rc::new(Latest::default), Rc::new(command))),
-        _ => Box::new(TwoVersions::new()),
+    let subject: Box<dyn StateMachineUnderTest> = match scenario.seed % 3 {
+        0 => Box::new(StateMachineHarness::new(
+            Rc::new(LatestOffsetStateMachine::default),
+            Rc::new(random_proposal),
+        )),
+        _ => Box::new(MixedVersionStateMachine::new()),
     };
-    let (second, more_holds) = run_with_state(scenario, holding, subject, tell);
+    let (second, more_holds) = run_with_state_machine(scenario, holding, subject, tell);
     outcome.stats += Stats {
         seeds: 0,
         ..second.stats
@@ -89,8 +96,9 @@ pub fn simulate<S: StateMachine<Output: PartialEq + Debug>>(
     assert!(!seeds.is_empty(), "the range {seeds:?} has no seed");
     let (new, command) = (Rc::new(new), Rc::new(command));
     for seed in seeds {
-        let subject = Box::new(Typed::new(new.clone(), command.clone()));
-        let (outcome, _) = run_with_state(Scenario::of(seed), Holding::On, subject, false);
+        let subject = Box::new(StateMachineHarness::new(new.clone(), command.clone()));
+        let (outcome, _) =
+            run_with_state_machine(Scenario::of(seed), WriteGroupHoldMode::On, subject, false);
         if let Some(violation) = outcome.violation {
             panic!(
                 "seed {seed} failed: {violation}. The seeds {seed}..{} repeat it",
@@ -100,12 +108,12 @@ pub fn simulate<S: StateMachine<Output: PartialEq + Debug>>(
     }
 }
 
-fn run_with_state(
+fn run_with_state_machine(
     scenario: Scenario,
-    holding: Holding,
-    subject: Box<dyn Subject>,
+    holding: WriteGroupHoldMode,
+    subject: Box<dyn StateMachineUnderTest>,
     tell: bool,
-) -> (Outcome, HoldStats) {
+) -> (Outcome, WriteGroupHoldStats) {
     // An embedded leader moves the voter set into the log automatically, which a voter that lists
     // only itself could not follow.
     run_once(
@@ -115,23 +123,23 @@ fn run_with_state(
             ..scenario
         },
         holding,
-        Some(Program::new(subject)),
+        Some(SimulatedApplication::new(subject)),
         tell,
     )
 }
 
 fn run_once(
     scenario: Scenario,
-    holding: Holding,
-    program: Option<Program>,
+    holding: WriteGroupHoldMode,
+    program: Option<SimulatedApplication>,
     tell: bool,
-) -> (Outcome, HoldStats) {
+) -> (Outcome, WriteGroupHoldStats) {
     let seed = scenario.seed;
     let mut world = World::new(scenario, holding, program, tell);
     let result = catch_unwind(AssertUnwindSafe(|| world.run()));
     let violation = match result {
         Ok(result) => result.err(),
-        Err(panic) => Some(Violation::Panicked(panic_text(&*panic).to_owned())),
+        Err(panic) => Some(Violation::Panicked(panic_message(&*panic).to_owned())),
     };
     if let Some(violation) = &violation {
         world
@@ -144,5 +152,5 @@ fn run_once(
         stats: world.stats,
         trace_hash: world.trace.hash(),
     };
-    (outcome, world.holds)
+    (outcome, world.group_hold_stats)
 }

@@ -14,16 +14,16 @@
 //! - A third of the runs with a state machine use compaction, and the others test upgrades. State
 //!   machines also stall for up to 16 s.
 
-use crate::faults::plan::{Planned, plan};
+use crate::faults::plan::{Planned, generate_fault_plan};
 use crate::mutant::Mutant;
 use crate::rng::Rng;
 use crate::world::queue::{MS, Nanos, S, US};
-use quorate_raft::{Founding, HandOver, NodeId, SlowDisk};
+use quorate_raft::{BootstrapPolicy, HandOver, NodeId, SlowDisk};
 use std::fmt;
 
 /// The minimum transfer rate, in bytes per second, at which a node considers a response to be
 /// making progress. It is low because simulated batches are small.
-pub(crate) const RATE_MIN: u64 = 4_000;
+pub(crate) const TRANSFER_BYTES_PER_S_MIN: u64 = 4_000;
 
 /// The parameters of a simulation run, normally derived from a seed.
 #[derive(Clone, Debug)]
@@ -167,7 +167,7 @@ impl Scenario {
             voters: rng.pick(&[3, 3, 3, 3, 3, 3, 5, 5, 5, 1, 2, 4, 6, 7]),
             observers: rng.pick(&[0, 0, 0, 0, 0, 0, 1, 1, 2, 3, 4, 5]),
             bootstrap: rng.chance(300),
-            faults: plan(&mut rng.fork(), faults_until),
+            faults: generate_fault_plan(&mut rng.fork(), faults_until),
             faults_until,
             ends_at,
             election_timeout_ms: rng.pick(&[150, 300, 600, 1000]),
@@ -218,7 +218,7 @@ impl Scenario {
     }
 
     /// Returns the id of the preferred leader, if one is configured. The node need not be a voter.
-    pub(crate) fn preferred_voter(&self) -> Option<NodeId> {
+    pub(crate) fn preferred_leader(&self) -> Option<NodeId> {
         let preferred = self.hand_over.priorities.first();
         preferred.map(|(id, _)| *id)
     }
@@ -276,7 +276,7 @@ impl Scenario {
 
     /// Returns the index of the voter that lists only itself, provided that the others form a
     /// majority without it.
-    pub(crate) fn lone_voter(&self) -> Option<usize> {
+    pub(crate) fn misconfigured_sole_voter(&self) -> Option<usize> {
         self.lone_voter
             .filter(|_| self.voters >= 3 && !self.ignores_process_ids())
     }
@@ -284,12 +284,15 @@ impl Scenario {
     /// Returns whether the voter set must stay static for the whole run. Some mutants need this, as
     /// does a voter that lists only itself and so cannot learn of changes.
     fn needs_fixed_voters(&self) -> bool {
-        self.lone_voter().is_some() || self.mutant.is_some_and(Mutant::needs_fixed_voters)
+        self.misconfigured_sole_voter().is_some()
+            || self.mutant.is_some_and(Mutant::needs_fixed_voters)
     }
 
-    pub(crate) fn first_command(&self) -> FirstCommand {
+    pub(crate) fn effective_format_mode(&self) -> FirstCommand {
         match self.mutant {
-            Some(Mutant::MajorityFounds) if self.lone_voter().is_none() => FirstCommand::Start,
+            Some(Mutant::MajorityFounds) if self.misconfigured_sole_voter().is_none() => {
+                FirstCommand::Start
+            }
             _ if self.needs_fixed_voters() || self.ignores_process_ids() => {
                 FirstCommand::FixedVoters
             }
@@ -298,11 +301,11 @@ impl Scenario {
     }
 
     /// Returns the rule for which voters with empty logs may bootstrap the quorum.
-    pub(crate) fn bootstrap_rule(&self) -> Founding {
-        match self.first_command() {
-            FirstCommand::Start => Founding::All,
-            _ if self.is_embedded => Founding::Majority,
-            _ => Founding::Ordered,
+    pub(crate) fn bootstrap_policy(&self) -> BootstrapPolicy {
+        match self.effective_format_mode() {
+            FirstCommand::Start => BootstrapPolicy::All,
+            _ if self.is_embedded => BootstrapPolicy::Majority,
+            _ => BootstrapPolicy::Ordered,
         }
     }
 
@@ -311,7 +314,7 @@ impl Scenario {
         let at = self
             .voters_change_at
             .filter(|_| !self.needs_fixed_voters())?;
-        Some(match self.first_command() {
+        Some(match self.effective_format_mode() {
             FirstCommand::FixedVoters => at,
             _ => 500 * MS,
         })
@@ -319,7 +322,7 @@ impl Scenario {
 
     /// Returns the guaranteed tombstone retention in true time, allowing for clocks that run up to
     /// 1 % fast.
-    pub(crate) fn promised_tombstones_ms(&self) -> i64 {
+    pub(crate) fn tombstone_retention_ms_min(&self) -> i64 {
         self.tombstones_ms * 98 / 100
     }
 
@@ -344,12 +347,12 @@ impl Scenario {
 
     /// Returns whether voters may detect a silent leader before the fetch timeout expires, as they
     /// do when that timeout is not configured.
-    pub(crate) fn notices_silence(&self) -> bool {
+    pub(crate) fn has_fast_failure_detection(&self) -> bool {
         self.fetch_timeout_ms() == 2000 && self.mutant.is_none()
     }
 
     /// Returns whether the run uses access control, with ACL rules stored in the log.
-    pub(crate) fn has_rules(&self) -> bool {
+    pub(crate) fn uses_access_control(&self) -> bool {
         self.seed % 4 == 3 && self.mutant.is_none()
     }
 }

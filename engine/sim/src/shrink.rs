@@ -14,26 +14,26 @@ const RUNS_MAX: usize = 200;
 /// violation. The search starts from `cut`, which must already fail that way.
 #[must_use]
 pub fn shrink(scenario: &Scenario, cut: &Cut, violation: &Violation) -> Cut {
-    let mut search = Search {
+    let mut search = Shrinker {
         scenario,
         violation,
         runs_left: RUNS_MAX,
-        best: cut.clone(),
+        smallest_failing_reduction: cut.clone(),
     };
-    search.fewer_nodes();
-    search.fewer_faults();
-    search.less_time();
-    search.best
+    search.shrink_node_count();
+    search.shrink_fault_list();
+    search.shrink_duration();
+    search.smallest_failing_reduction
 }
 
-struct Search<'a> {
+struct Shrinker<'a> {
     scenario: &'a Scenario,
     violation: &'a Violation,
     runs_left: usize,
-    best: Cut,
+    smallest_failing_reduction: Cut,
 }
 
-impl Search<'_> {
+impl Shrinker<'_> {
     /// Adopts `cut` and returns true if the reduced run still fails in the same way.
     fn try_reduction(&mut self, cut: Cut) -> bool {
         if self.runs_left == 0 {
@@ -44,26 +44,34 @@ impl Search<'_> {
         let is_same = |found: &Violation| discriminant(found) == discriminant(self.violation);
         let fails = outcome.violation.as_ref().is_some_and(is_same);
         if fails {
-            self.best = cut;
+            self.smallest_failing_reduction = cut;
         }
         fails
     }
 
-    fn fewer_nodes(&mut self) {
-        for observers in 0..self.best.observers.unwrap_or(self.scenario.observers) {
+    fn shrink_node_count(&mut self) {
+        for observers in 0..self
+            .smallest_failing_reduction
+            .observers
+            .unwrap_or(self.scenario.observers)
+        {
             let observers = Some(observers);
             if self.try_reduction(Cut {
                 observers,
-                ..self.best.clone()
+                ..self.smallest_failing_reduction.clone()
             }) {
                 break;
             }
         }
-        for voters in 1..self.best.voters.unwrap_or(self.scenario.voters) {
+        for voters in 1..self
+            .smallest_failing_reduction
+            .voters
+            .unwrap_or(self.scenario.voters)
+        {
             let voters = Some(voters);
             if self.try_reduction(Cut {
                 voters,
-                ..self.best.clone()
+                ..self.smallest_failing_reduction.clone()
             }) {
                 break;
             }
@@ -71,7 +79,7 @@ impl Search<'_> {
     }
 
     /// Tries to remove faults in chunks, halving the chunk size down to single faults.
-    fn fewer_faults(&mut self) {
+    fn shrink_fault_list(&mut self) {
         let faults = self.scenario.faults.iter();
         let mut kept: Vec<usize> = faults.map(|planned| planned.number).collect();
         let mut size = kept.len();
@@ -82,7 +90,7 @@ impl Search<'_> {
                 let rest = [&kept[..at], &kept[end..]].concat();
                 let cut = Cut {
                     faults: Some(rest.clone()),
-                    ..self.best.clone()
+                    ..self.smallest_failing_reduction.clone()
                 };
                 if self.try_reduction(cut) {
                     kept = rest;
@@ -94,12 +102,12 @@ impl Search<'_> {
         }
     }
 
-    fn less_time(&mut self) {
+    fn shrink_duration(&mut self) {
         let whole_ms = self.scenario.faults_until / MS;
         for eighths in 0..8 {
             let cut = Cut {
                 faults_until_ms: Some((whole_ms * eighths / 8).max(1)),
-                ..self.best.clone()
+                ..self.smallest_failing_reduction.clone()
             };
             if self.try_reduction(cut) {
                 return;

@@ -2,9 +2,11 @@
 //! the committed log exactly once, without faults. All outputs and snapshots must equal the
 //! reference's.
 
-use quorate_format::{BatchHeader, Decompressor, is_state_check};
+use quorate_format::{BatchHeader, Decompressor, is_state_hash_check_batch};
 use quorate_raft::Offset;
-use quorate_state::driver::{Applier, Call, Calls, Order, Progress, Report, Spec, apply_batch};
+use quorate_state::driver::{
+    Applier, ApplierReport, ApplierTask, Call, CallFactory, Progress, StateMachineSpec, apply_batch,
+};
 use quorate_state::{
     Applied, Committed, Error, Pending, Proposal, Save, Snapshot, StateMachine, Status,
 };
@@ -17,59 +19,59 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 /// A type-erased state machine under test. Errors are messages for the state machine's author.
-pub(crate) trait Subject {
+pub(crate) trait StateMachineUnderTest {
     /// Returns the specification of the state machine version that `node` runs.
-    fn spec(&self, node: usize) -> Spec;
+    fn spec(&self, node: usize) -> StateMachineSpec;
     fn is_compacted(&self) -> bool;
     /// Creates a fresh state machine instance for a starting node.
     fn start(&mut self, node: usize) -> Arc<Progress>;
-    fn command(&self, random: u64) -> Proposal<'static>;
+    fn random_proposal(&self, random: u64) -> Proposal<'static>;
     fn propose(
         &self,
         node: usize,
-        calls: &Calls,
+        calls: &CallFactory,
         proposal: &Proposal<'_>,
         time_ms: i64,
     ) -> Result<(Call, Pending<Applied<()>>), Error>;
     /// Creates a read call that returns the offset up to which the state machine has applied
     /// proposals.
-    fn read(&self, node: usize, calls: &Calls) -> Result<(Call, Pending<u64>), Error>;
-    fn snapshot_now(&self, calls: &Calls) -> Result<(Call, Pending<u64>), Error>;
+    fn read(&self, node: usize, calls: &CallFactory) -> Result<(Call, Pending<u64>), Error>;
+    fn snapshot_now(&self, calls: &CallFactory) -> Result<(Call, Pending<u64>), Error>;
     /// Returns the end offset of the latest proposal that any node has applied.
-    fn newest_applied(&self) -> u64;
+    fn highest_applied_offset(&self) -> u64;
     /// Applies the next committed batch to the reference state machine.
-    fn follow(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), String>;
-    fn carry_out(
+    fn apply_to_reference(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), String>;
+    fn execute_task(
         &mut self,
         node: usize,
-        order: Order,
+        order: ApplierTask,
         disk: &SimDisk,
-    ) -> Result<Option<Report>, String>;
+    ) -> Result<Option<ApplierReport>, String>;
     /// Compares a node's state with the reference after both have applied the whole log, which ends
     /// at `end`.
     fn check_final(&self, node: usize, end: Offset) -> Result<(), String>;
     /// Returns the state of the rolling upgrade, if the state machine has two versions.
-    fn rollout(&mut self) -> Option<&mut Rollout> {
+    fn rolling_upgrade_mut(&mut self) -> Option<&mut RollingUpgrade> {
         None
     }
 }
 
 /// The progress of a rolling upgrade between two application versions.
 #[derive(Default)]
-pub(crate) struct Rollout {
-    pub(crate) upgraded: BTreeSet<usize>,
+pub(crate) struct RollingUpgrade {
+    pub(crate) upgraded_nodes: BTreeSet<usize>,
     /// The state machine version committed in the log, or 0 before the first commit.
-    pub(crate) active: u16,
+    pub(crate) committed_version: u16,
     /// The number of version raise calls that have not definitely failed.
-    pub(crate) raises: u32,
+    pub(crate) possible_version_bumps: u32,
     /// The time at which a version raise was last rejected, in ns.
-    pub(crate) refused_at: Option<u64>,
+    pub(crate) version_bump_rejected_at: Option<u64>,
 }
 
 /// A state machine wrapper that records outputs for comparison with the reference.
 struct RecordingMachine<S: StateMachine> {
     state: S,
-    end: u64,
+    applied_end_offset: u64,
     outputs: RefCell<Vec<(u64, S::Output)>>,
 }
 
@@ -81,7 +83,7 @@ impl<S: StateMachine> StateMachine for RecordingMachine<S> {
     type Output = ();
 
     fn apply(&mut self, batch: &Committed<'_>) -> io::Result<()> {
-        self.end = batch.end;
+        self.applied_end_offset = batch.end;
         self.outputs
             .get_mut()
             .push((batch.records[0].0, self.state.apply(batch)?));
@@ -97,7 +99,7 @@ impl<S: StateMachine> StateMachine for RecordingMachine<S> {
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
-        self.end = snapshot.end;
+        self.applied_end_offset = snapshot.end;
         self.state.restore(snapshot)
     }
 
@@ -106,42 +108,42 @@ impl<S: StateMachine> StateMachine for RecordingMachine<S> {
     }
 
     fn on_request(&mut self, _: &[u8]) -> Vec<u8> {
-        self.end.to_be_bytes().to_vec()
+        self.applied_end_offset.to_be_bytes().to_vec()
     }
 }
 
-pub(crate) struct Typed<S: StateMachine> {
+pub(crate) struct StateMachineHarness<S: StateMachine> {
     new: Rc<dyn Fn() -> S>,
-    command: Rc<dyn Fn(u64) -> Proposal<'static>>,
-    appliers: BTreeMap<usize, Applier<RecordingMachine<S>>>,
-    newest_applied: u64,
-    reference: S,
+    proposal_generator: Rc<dyn Fn(u64) -> Proposal<'static>>,
+    appliers_by_node: BTreeMap<usize, Applier<RecordingMachine<S>>>,
+    highest_applied_offset: u64,
+    reference_machine: S,
     /// The reference's outputs, by the base offset of each proposal.
-    outputs: BTreeMap<u64, S::Output>,
+    reference_outputs: BTreeMap<u64, S::Output>,
     /// The checksum of the reference's snapshot at each state check record, by the record's end
     /// offset.
-    sums: BTreeMap<u64, Option<u32>>,
+    reference_checksums: BTreeMap<u64, Option<u32>>,
 }
 
-impl<S: StateMachine> Typed<S> {
+impl<S: StateMachine> StateMachineHarness<S> {
     pub(crate) fn new(
         new: Rc<dyn Fn() -> S>,
-        command: Rc<dyn Fn(u64) -> Proposal<'static>>,
+        proposal_generator: Rc<dyn Fn(u64) -> Proposal<'static>>,
     ) -> Self {
         Self {
-            reference: new(),
+            reference_machine: new(),
             new,
-            command,
-            appliers: BTreeMap::new(),
-            newest_applied: 0,
-            outputs: BTreeMap::new(),
-            sums: BTreeMap::new(),
+            proposal_generator,
+            appliers_by_node: BTreeMap::new(),
+            highest_applied_offset: 0,
+            reference_outputs: BTreeMap::new(),
+            reference_checksums: BTreeMap::new(),
         }
     }
 
     pub(crate) fn propose_with_version(
         &self,
-        calls: &Calls,
+        calls: &CallFactory,
         proposal: &Proposal<'_>,
         version: u16,
         time_ms: i64,
@@ -151,7 +153,7 @@ impl<S: StateMachine> Typed<S> {
 }
 
 /// Returns the checksum of a snapshot of `state`, or `None` if it provides no snapshot.
-fn sum_of(state: &impl StateMachine) -> Result<Option<u32>, String> {
+fn snapshot_checksum(state: &impl StateMachine) -> Result<Option<u32>, String> {
     let Some(save) = state.snapshot() else {
         return Ok(None);
     };
@@ -160,13 +162,13 @@ fn sum_of(state: &impl StateMachine) -> Result<Option<u32>, String> {
     Ok(Some(quorate_format::crc32c(&bytes)))
 }
 
-fn compare(
+fn check_snapshot_checksum(
     state: &impl StateMachine,
     expected: Option<u32>,
     end: u64,
     advice: &str,
 ) -> Result<(), String> {
-    if sum_of(state)? == expected {
+    if snapshot_checksum(state)? == expected {
         Ok(())
     } else {
         Err(format!(
@@ -175,12 +177,14 @@ fn compare(
     }
 }
 
-const SAME_BYTES: &str = "The same proposals must lead to the same bytes, in the same order";
-const WHOLE_STATE: &str = "It was just restored, and restore must replace the whole state";
+const NONDETERMINISM_HINT: &str =
+    "The same proposals must lead to the same bytes, in the same order";
+const INCOMPLETE_RESTORE_HINT: &str =
+    "It was just restored, and restore must replace the whole state";
 
-impl<S: StateMachine<Output: PartialEq + Debug>> Subject for Typed<S> {
-    fn spec(&self, _: usize) -> Spec {
-        Spec::of::<S>().unwrap_or_else(|fault| panic!("{fault}"))
+impl<S: StateMachine<Output: PartialEq + Debug>> StateMachineUnderTest for StateMachineHarness<S> {
+    fn spec(&self, _: usize) -> StateMachineSpec {
+        StateMachineSpec::for_state_machine::<S>().unwrap_or_else(|fault| panic!("{fault}"))
     }
 
     fn is_compacted(&self) -> bool {
@@ -190,72 +194,83 @@ impl<S: StateMachine<Output: PartialEq + Debug>> Subject for Typed<S> {
     fn start(&mut self, node: usize) -> Arc<Progress> {
         let state = RecordingMachine {
             state: (self.new)(),
-            end: 0,
+            applied_end_offset: 0,
             outputs: RefCell::default(),
         };
-        self.appliers.insert(node, Applier::new(state));
-        self.appliers[&node].progress()
+        self.appliers_by_node.insert(node, Applier::new(state));
+        self.appliers_by_node[&node].shared_progress()
     }
 
-    fn command(&self, random: u64) -> Proposal<'static> {
-        (self.command)(random)
+    fn random_proposal(&self, random: u64) -> Proposal<'static> {
+        (self.proposal_generator)(random)
     }
 
     fn propose(
         &self,
         _: usize,
-        calls: &Calls,
+        calls: &CallFactory,
         proposal: &Proposal<'_>,
         time_ms: i64,
     ) -> Result<(Call, Pending<Applied<()>>), Error> {
         self.propose_with_version(calls, proposal, 1, time_ms)
     }
 
-    fn snapshot_now(&self, calls: &Calls) -> Result<(Call, Pending<u64>), Error> {
+    fn snapshot_now(&self, calls: &CallFactory) -> Result<(Call, Pending<u64>), Error> {
         calls.snapshot::<S>()
     }
 
-    fn read(&self, _: usize, calls: &Calls) -> Result<(Call, Pending<u64>), Error> {
-        calls.read(false, |state: &RecordingMachine<S>| state.end)
+    fn read(&self, _: usize, calls: &CallFactory) -> Result<(Call, Pending<u64>), Error> {
+        calls.read(false, |state: &RecordingMachine<S>| {
+            state.applied_end_offset
+        })
     }
 
-    fn newest_applied(&self) -> u64 {
-        self.newest_applied
+    fn highest_applied_offset(&self) -> u64 {
+        self.highest_applied_offset
     }
 
-    fn follow(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), String> {
+    fn apply_to_reference(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), String> {
         let offset = header.base_offset.0.cast_unsigned();
-        let apply = || apply_batch(&mut self.reference, &mut Decompressor::new(), header, batch);
+        let apply = || {
+            apply_batch(
+                &mut self.reference_machine,
+                &mut Decompressor::new(),
+                header,
+                batch,
+            )
+        };
         let output = std::panic::catch_unwind(std::panic::AssertUnwindSafe(apply))
             .map_err(|panic| {
                 format!(
                     "apply panicked at offset {offset}: {}",
-                    quorate_state::driver::panic_text(&*panic)
+                    quorate_state::driver::panic_message(&*panic)
                 )
             })?
             .map_err(|error| format!("apply failed at offset {offset}: {error}"))?;
-        self.outputs.extend(output.map(|output| (offset, output)));
-        if is_state_check(batch) {
-            self.sums.insert(offset + 1, sum_of(&self.reference)?);
+        self.reference_outputs
+            .extend(output.map(|output| (offset, output)));
+        if is_state_hash_check_batch(batch) {
+            self.reference_checksums
+                .insert(offset + 1, snapshot_checksum(&self.reference_machine)?);
         }
         Ok(())
     }
 
-    fn carry_out(
+    fn execute_task(
         &mut self,
         node: usize,
-        order: Order,
+        order: ApplierTask,
         disk: &SimDisk,
-    ) -> Result<Option<Report>, String> {
-        let applier = self.appliers.get_mut(&node).expect("it runs");
-        let is_load = order.is_load();
-        let report = applier.carry_out(order, disk);
-        let state = applier.state();
+    ) -> Result<Option<ApplierReport>, String> {
+        let applier = self.appliers_by_node.get_mut(&node).expect("it runs");
+        let is_load = order.is_snapshot_load();
+        let report = applier.execute_task(order, disk);
+        let state = applier.state_machine();
         // A compacted snapshot has only some of the records, so their outputs differ.
         for (offset, found) in state.outputs.take().into_iter().filter(|_| !is_load) {
-            self.newest_applied = self.newest_applied.max(state.end);
+            self.highest_applied_offset = self.highest_applied_offset.max(state.applied_end_offset);
             let expected = self
-                .outputs
+                .reference_outputs
                 .get(&offset)
                 .ok_or_else(|| format!("offset {offset} was applied before its commit"))?;
             if found != *expected {
@@ -266,27 +281,31 @@ impl<S: StateMachine<Output: PartialEq + Debug>> Subject for Typed<S> {
                 ));
             }
         }
-        if let Some(Report::View(_) | Report::Loaded(_)) = report
+        if let Some(ApplierReport::View(_) | ApplierReport::Loaded(_)) = report
             && let Some((end, sum)) = self
-                .sums
-                .get_key_value(&applier.progress().status().applied)
+                .reference_checksums
+                .get_key_value(&applier.shared_progress().status().applied)
         {
-            compare(
+            check_snapshot_checksum(
                 state,
                 *sum,
                 *end,
-                if is_load { WHOLE_STATE } else { SAME_BYTES },
+                if is_load {
+                    INCOMPLETE_RESTORE_HINT
+                } else {
+                    NONDETERMINISM_HINT
+                },
             )?;
         }
         Ok(report)
     }
 
     fn check_final(&self, node: usize, end: Offset) -> Result<(), String> {
-        compare(
-            self.appliers[&node].state(),
-            sum_of(&self.reference)?,
+        check_snapshot_checksum(
+            self.appliers_by_node[&node].state_machine(),
+            snapshot_checksum(&self.reference_machine)?,
             end.0.cast_unsigned(),
-            SAME_BYTES,
+            NONDETERMINISM_HINT,
         )
     }
 }

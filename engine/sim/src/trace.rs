@@ -52,7 +52,7 @@ impl Trace {
 
     /// Records an event in the hash, and prints it if printing is enabled. `a` and `b` replace the
     /// placeholders `{a}` and `{b}` in `what`.
-    pub fn note(
+    pub fn record_event(
         &mut self,
         at: Nanos,
         who: impl Into<EventSource>,
@@ -67,7 +67,7 @@ impl Trace {
             EventSource::Client(index) => 1000 + index as u64,
         };
         for word in [at, index, what.len() as u64, a, b] {
-            self.mix(word);
+            self.mix_into_hash(word);
         }
         if self.is_printing {
             let what = what.replace("{a}", &a.to_string());
@@ -92,7 +92,7 @@ impl Trace {
         self.hash
     }
 
-    fn mix(&mut self, word: u64) {
+    fn mix_into_hash(&mut self, word: u64) {
         self.hash = (self.hash ^ word)
             .wrapping_mul(0x0000_0100_0000_01b3)
             .rotate_left(29);
@@ -109,7 +109,7 @@ mod tests {
             let mut trace = Trace::new(false);
             notes
                 .iter()
-                .for_each(|&(a, b)| trace.note(1, 2, "sent {a}", a, b));
+                .for_each(|&(a, b)| trace.record_event(1, 2, "sent {a}", a, b));
             trace.hash()
         };
         assert_eq!(hash(&[(1, 2), (3, 4)]), hash(&[(1, 2), (3, 4)]));

@@ -41,12 +41,14 @@ use crate::checkers::{
     Reads, States, Violation, Votes,
 };
 use crate::clients::administrator::Permissions;
-use crate::clients::change::Change;
+use crate::clients::change::OperatorChange;
 use crate::clients::key_clients::KeyClients;
-use crate::clients::program::Program;
-use crate::clients::workload::{Batches, Client, Idempotent, Pass, Reader};
+use crate::clients::program::SimulatedApplication;
+use crate::clients::workload::{
+    Batches, IdempotentProducer, NonIdempotentProducer, Reader, SlowReaderScan,
+};
 use crate::faults::plan::{Phase, Planned};
-use crate::holds::{HoldStats, Holding};
+use crate::holds::{WriteGroupHoldMode, WriteGroupHoldStats};
 use crate::mutant::Mutant;
 use crate::rng::Rng;
 use crate::scenario::{FirstCommand, Scenario};
@@ -54,9 +56,9 @@ use crate::stats::Stats;
 use crate::trace::Trace;
 use crate::world::clocks::Clocks;
 use crate::world::network::{ExchangeId, Network};
-use crate::world::node::{GroupStep, Input, Node};
-use crate::world::queue::{MS, Nanos, Queue, S};
-use crate::world::setup::{NodeConfig, first_voters, formatted_disk, id_of};
+use crate::world::node::{Input, Node, WriteGroupStep};
+use crate::world::queue::{EventQueue, MS, Nanos, S};
+use crate::world::setup::{NodeConfig, formatted_disk, initial_voters, node_index_to_id};
 use crate::world::voter_sets::VoterSets;
 use quorate_raft::{ReplicaKey, RequestFailure, Role};
 use std::collections::BTreeMap;
@@ -81,7 +83,7 @@ pub(crate) enum Event {
     Group {
         node: usize,
         incarnation: u64,
-        step: GroupStep,
+        step: WriteGroupStep,
     },
     /// A node's background thread executes its task, or reports the result if `is_done` is set.
     Background {
@@ -112,7 +114,7 @@ pub(crate) enum Event {
     /// A planned fault fires.
     Fault(Planned),
     /// The next step of a fault.
-    FollowUp(FollowUp),
+    FollowUp(FaultFollowUp),
     /// Fault injection ends.
     Heal,
     /// The periodic check of the quorum's recovery runs.
@@ -121,13 +123,13 @@ pub(crate) enum Event {
 
 /// A follow-up step of a multi-step fault. The `usize` fields are node indices.
 #[derive(Clone, Debug)]
-pub(crate) enum FollowUp {
+pub(crate) enum FaultFollowUp {
     /// A quiet period begins, in which transient faults pause until the quorum commits.
     QuietPeriod,
     /// The simulator checks whether the quorum has committed during the quiet period.
     Probe,
     /// The operator asks for a change.
-    Change(Change),
+    Change(OperatorChange),
     /// The process hangs.
     Hang(usize),
     /// The node crashes and misses a change of the cleanup policy.
@@ -147,70 +149,70 @@ pub(crate) enum FollowUp {
 
 /// All checkers.
 pub(crate) struct Checkers {
-    pub(crate) leaders: Leaders,
+    pub(crate) election_safety: Leaders,
     pub(crate) votes: Votes,
-    pub(crate) contents: Contents,
-    pub(crate) committed: Committed,
-    pub(crate) acknowledged: Acknowledged,
-    pub(crate) history: History,
-    pub(crate) leaderships: Leaderships,
-    pub(crate) states: States,
-    pub(crate) reads: Reads,
+    pub(crate) log_matching: Contents,
+    pub(crate) committed_log: Committed,
+    pub(crate) acknowledgements: Acknowledged,
+    pub(crate) linearizability: History,
+    pub(crate) leader_step_down: Leaderships,
+    pub(crate) key_values: States,
+    pub(crate) stale_reads: Reads,
     pub(crate) retention_checker: Kept,
-    pub(crate) keys: Keys,
+    pub(crate) conditional_writes: Keys,
     /// The durability model of each node's log, by node index.
-    pub(crate) logs: Vec<DurableLog>,
+    pub(crate) durability_by_node: Vec<DurableLog>,
     /// The logs of lost and replaced disks. A voter's acknowledgements count until it is removed,
     /// because a disk loss is a failure that the quorum must tolerate.
-    pub(crate) lost: BTreeMap<ReplicaKey, DurableLog>,
+    pub(crate) lost_disk_logs: BTreeMap<ReplicaKey, DurableLog>,
 }
 
 /// The complete state of a simulation run.
 pub(crate) struct World {
     pub(crate) scenario: Scenario,
     /// The simulated application in a state machine run, where it replaces the Kafka clients.
-    pub(crate) program: Option<Program>,
+    pub(crate) application: Option<SimulatedApplication>,
     pub(crate) now: Nanos,
     pub(crate) rng: Rng,
-    pub(crate) queue: Queue<Event>,
+    pub(crate) event_queue: EventQueue<Event>,
     /// The time of each node's next iteration, or [`NEVER`]. Kept outside the event queue because
     /// most of these deadlines are postponed before they expire.
-    pub(crate) wakeups: Vec<Nanos>,
+    pub(crate) node_wakeup_times: Vec<Nanos>,
     /// The nodes that must run an iteration at the current time.
-    pub(crate) ready: Vec<usize>,
+    pub(crate) runnable_nodes: Vec<usize>,
     pub(crate) nodes: Vec<Node>,
     pub(crate) network: Network,
-    pub(crate) batches: Batches,
-    pub(crate) clients: Vec<Client>,
-    pub(crate) idempotent: Vec<Idempotent>,
+    pub(crate) batch_generator: Batches,
+    pub(crate) non_idempotent_producers: Vec<NonIdempotentProducer>,
+    pub(crate) idempotent_producers: Vec<IdempotentProducer>,
     pub(crate) readers: Vec<Reader>,
     /// The slow reader's current pass through the log, once the log is compacted.
-    pub(crate) pass: Option<Pass>,
+    pub(crate) slow_reader_scan: Option<SlowReaderScan>,
     /// The counter from which requests get unique numbers.
     pub(crate) last_request_id: u64,
     pub(crate) key_clients: KeyClients,
     pub(crate) permissions: Permissions,
-    pub(crate) member: crate::clients::member::GroupMember,
+    pub(crate) consumer_group_member: crate::clients::member::GroupMember,
     /// The newest batch that a client knows to be committed.
-    pub(crate) newest_acknowledged: Option<OpId>,
+    pub(crate) newest_acknowledged_batch: Option<OpId>,
     /// The node whose addition to the voter set will make the leader hang.
-    pub(crate) joining: Option<usize>,
+    pub(crate) hang_leader_on_adding_node: Option<usize>,
     /// Whether a wiped and reformatted node is running as a quorum of its own.
-    pub(crate) has_second_history: bool,
+    pub(crate) has_split_brain_quorum: bool,
     /// When a node last found damage in its log.
-    pub(crate) read_fault_at: Option<Nanos>,
+    pub(crate) last_corruption_found_at: Option<Nanos>,
     /// The last time during recovery at which a voter change or a snapshot repair was in progress.
-    pub(crate) changed_at: Nanos,
+    pub(crate) last_voter_change_or_repair_at: Nanos,
     /// Whether fault injection ends for good after the current quiet period.
-    pub(crate) is_last_quiet_period: bool,
+    pub(crate) is_last_fault_free_period: bool,
     /// The time from which leader leases are reliable again after a fault that invalidated them.
-    pub(crate) leases_hold_from: Nanos,
+    pub(crate) lease_checks_resume_at: Nanos,
     pub(crate) checkers: Checkers,
-    pub(crate) voters: VoterSets,
+    pub(crate) voter_sets: VoterSets,
     pub(crate) phase: Phase,
     pub(crate) stats: Stats,
-    pub(crate) holding: Holding,
-    pub(crate) holds: HoldStats,
+    pub(crate) group_hold_mode: WriteGroupHoldMode,
+    pub(crate) group_hold_stats: WriteGroupHoldStats,
     pub(crate) trace: Trace,
 }
 
@@ -220,7 +222,7 @@ const EVENTS_MAX: u64 = 10_000_000;
 /// third of this.
 const EVENTS_PER_S_MAX: u64 = 40_000;
 /// The probability, per mille, that an input finds the node's event loop busy and is delayed.
-const BUSY_PER_MILLE: u64 = 250;
+const BUSY_EVENT_LOOP_PER_MILLE: u64 = 250;
 
 /// A sentinel time that is never reached.
 pub(crate) const NEVER: Nanos = Nanos::MAX;
@@ -228,8 +230,8 @@ pub(crate) const NEVER: Nanos = Nanos::MAX;
 impl World {
     pub(crate) fn new(
         scenario: Scenario,
-        holding: Holding,
-        program: Option<Program>,
+        group_hold_mode: WriteGroupHoldMode,
+        application: Option<SimulatedApplication>,
         tell: bool,
     ) -> Self {
         let mut rng = Rng::new(scenario.seed ^ 0x5176_0000);
@@ -240,85 +242,86 @@ impl World {
         // Reserve the last slot for a stray process.
         nodes.push(new_node(scenario.nodes(), &scenario, &mut rng.clone()));
         let checkers = Checkers {
-            leaders: Leaders::default(),
+            election_safety: Leaders::default(),
             votes: Votes::default(),
-            contents: Contents::default(),
-            committed: Committed::default(),
-            acknowledged: Acknowledged::default(),
-            history: History::default(),
-            leaderships: Leaderships::default(),
-            states: States::default(),
-            reads: Reads::default(),
+            log_matching: Contents::default(),
+            committed_log: Committed::default(),
+            acknowledgements: Acknowledged::default(),
+            linearizability: History::default(),
+            leader_step_down: Leaderships::default(),
+            key_values: States::default(),
+            stale_reads: Reads::default(),
             retention_checker: Kept::default(),
-            keys: Keys::default(),
-            lost: BTreeMap::new(),
-            logs: (0..=scenario.nodes())
-                .map(|index| DurableLog::new(id_of(index)))
+            conditional_writes: Keys::default(),
+            lost_disk_logs: BTreeMap::new(),
+            durability_by_node: (0..=scenario.nodes())
+                .map(|index| DurableLog::new(node_index_to_id(index)))
                 .collect(),
         };
         let mut world = Self {
-            program,
+            application,
             now: 0,
-            queue: Queue::new(),
-            wakeups: vec![NEVER; scenario.nodes() + 1],
-            ready: Vec::new(),
+            event_queue: EventQueue::new(),
+            node_wakeup_times: vec![NEVER; scenario.nodes() + 1],
+            runnable_nodes: Vec::new(),
             nodes,
             network,
-            batches: Batches::new(rng.fork()),
-            clients: Vec::new(),
-            idempotent: Vec::new(),
+            batch_generator: Batches::new(rng.fork()),
+            non_idempotent_producers: Vec::new(),
+            idempotent_producers: Vec::new(),
             readers: Vec::new(),
             last_request_id: 0,
-            member: Default::default(),
+            consumer_group_member: Default::default(),
             key_clients: KeyClients::default(),
             permissions: Permissions::default(),
-            pass: None,
-            newest_acknowledged: None,
-            joining: None,
-            changed_at: 0,
-            has_second_history: false,
-            read_fault_at: None,
-            is_last_quiet_period: false,
-            leases_hold_from: 0,
+            slow_reader_scan: None,
+            newest_acknowledged_batch: None,
+            hang_leader_on_adding_node: None,
+            last_voter_change_or_repair_at: 0,
+            has_split_brain_quorum: false,
+            last_corruption_found_at: None,
+            is_last_fault_free_period: false,
+            lease_checks_resume_at: 0,
             checkers,
-            voters: VoterSets::default(),
+            voter_sets: VoterSets::default(),
             phase: Phase::Faults,
             stats: Stats {
                 seeds: 1,
                 ..Stats::default()
             },
-            holding,
-            holds: HoldStats::default(),
+            group_hold_mode,
+            group_hold_stats: WriteGroupHoldStats::default(),
             trace: Trace::new(tell),
             scenario,
             rng,
         };
-        world.begin();
+        world.schedule_initial_events();
         world
     }
 
-    fn begin(&mut self) {
-        self.voters.first = first_voters(&self.scenario);
-        self.voters.are_logged = matches!(
-            self.scenario.first_command(),
+    fn schedule_initial_events(&mut self) {
+        self.voter_sets.initial_voters = initial_voters(&self.scenario);
+        self.voter_sets.has_voters_in_log = matches!(
+            self.scenario.effective_format_mode(),
             FirstCommand::Standalone | FirstCommand::InitialControllers
         );
         for node in 0..self.scenario.nodes() {
-            if self.scenario.lone_voter() != Some(node) {
-                self.start_later(node, 0, 20 * MS);
+            if self.scenario.misconfigured_sole_voter() != Some(node) {
+                self.schedule_node_start(node, 0, 20 * MS);
             }
         }
-        self.start_lone_voter();
-        match self.program {
-            Some(_) => self.queue.push(0, Event::Call),
+        self.start_misconfigured_sole_voter();
+        match self.application {
+            Some(_) => self.event_queue.push(0, Event::Call),
             None => self.begin_workload(),
         }
         for planned in &self.scenario.faults {
-            self.queue.push(planned.at, Event::Fault(*planned));
+            self.event_queue.push(planned.at, Event::Fault(*planned));
         }
-        self.queue.push(self.scenario.faults_until, Event::Heal);
+        self.event_queue
+            .push(self.scenario.faults_until, Event::Heal);
         if let Some(at) = self.scenario.voters_change_at() {
-            self.queue.push(at, Event::Voters);
+            self.event_queue.push(at, Event::Voters);
         }
     }
 
@@ -327,7 +330,11 @@ impl World {
     /// # Errors
     /// Returns the first violation.
     pub(crate) fn run(&mut self) -> Result<(), Violation> {
-        if self.scenario.mutant.is_some_and(Mutant::is_bootstrap_only) {
+        if self
+            .scenario
+            .mutant
+            .is_some_and(Mutant::needs_bootstrap_scenario)
+        {
             return bootstrap::run(&self.scenario, &mut self.stats, &mut self.trace);
         }
         let events_max = EVENTS_MAX + self.scenario.ends_at / S * EVENTS_PER_S_MAX;
@@ -341,7 +348,7 @@ impl World {
         self.check_final_logs()?;
         self.wipe_all_but_one()?;
         let has_faults = self.scenario.mutant.is_none() && !self.scenario.faults.is_empty();
-        if has_faults && self.program.is_none() {
+        if has_faults && self.application.is_none() {
             bootstrap::run(&self.scenario, &mut self.stats, &mut self.trace)
         } else {
             Ok(())
@@ -349,7 +356,7 @@ impl World {
     }
 
     fn run_ready_nodes(&mut self) -> Result<(), Violation> {
-        while let Some(node) = self.ready.pop() {
+        while let Some(node) = self.runnable_nodes.pop() {
             self.run_iteration(node)?;
         }
         Ok(())
@@ -372,12 +379,12 @@ impl World {
     /// Advances time to the next event or node deadline and handles it. Returns false if nothing is
     /// scheduled.
     fn step(&mut self) -> Result<bool, Violation> {
-        let wakeups = self.wakeups.iter().copied().enumerate();
+        let wakeups = self.node_wakeup_times.iter().copied().enumerate();
         let next = wakeups.min_by_key(|(_, at)| *at);
         let (node, wakeup_at) = next.expect("there is a node");
         let at = self
-            .queue
-            .next_at()
+            .event_queue
+            .next_event_time()
             .map_or(wakeup_at, |at| at.min(wakeup_at));
         assert!(at >= self.now, "time went back from {} to {at}", self.now);
         if at == NEVER {
@@ -385,9 +392,9 @@ impl World {
         }
         self.now = at;
         if at == wakeup_at {
-            self.wakeups[node] = NEVER;
-            self.ready.push(node);
-        } else if let Some(event) = self.queue.pop() {
+            self.node_wakeup_times[node] = NEVER;
+            self.runnable_nodes.push(node);
+        } else if let Some(event) = self.event_queue.pop() {
             self.handle_event(event)?;
         }
         Ok(true)
@@ -396,9 +403,9 @@ impl World {
     fn handle_event(&mut self, event: Event) -> Result<(), Violation> {
         match event {
             Event::Request(id) => self.on_request_arrives(id),
-            Event::Answer(id) => self.on_answer_arrives(id),
-            Event::Packet(id, left) => self.on_packet(id, left),
-            Event::Broken(id, failure) => self.on_broken(id, failure),
+            Event::Answer(id) => self.on_response_arrives(id),
+            Event::Packet(id, left) => self.deliver_throttled_packet(id, left),
+            Event::Broken(id, failure) => self.on_connection_broken(id, failure),
             Event::Arrives {
                 node,
                 incarnation,
@@ -406,62 +413,62 @@ impl World {
             } => {
                 if incarnation.is_none_or(|incarnation| incarnation == self.nodes[node].incarnation)
                 {
-                    self.deliver(node, input);
+                    self.deliver_input(node, input);
                 }
             }
             Event::Group {
                 node,
                 incarnation,
                 step,
-            } => return self.on_group_step(node, incarnation, step),
+            } => return self.on_write_group_step(node, incarnation, step),
             Event::Background {
                 node,
                 incarnation,
                 is_done,
             } => {
-                return self.on_background(node, incarnation, is_done);
+                return self.on_background_task_event(node, incarnation, is_done);
             }
-            Event::Start(node) => return self.start(node),
+            Event::Start(node) => return self.start_node(node),
             Event::Client(client) => self.on_client_timer(client),
             Event::Reader(reader) => self.on_reader_timer(reader),
-            Event::Sweep => self.sweep(),
-            Event::Call => return self.call(),
-            Event::Apply(node, incarnation) => return self.run_state(node, incarnation),
-            Event::EndStray(incarnation) => self.end_stray(incarnation),
+            Event::Sweep => self.run_periodic_client_tasks(),
+            Event::Call => return self.issue_application_calls(),
+            Event::Apply(node, incarnation) => return self.run_state_machine(node, incarnation),
+            Event::EndStray(incarnation) => self.stop_stray_if_same_incarnation(incarnation),
             Event::FreeDiskSpace(node) => self.nodes[node].disk.limit_room(None),
-            Event::Operator(node) => return self.operate(node),
+            Event::Operator(node) => return self.advance_disk_loss_recovery(node),
             Event::Voters => self.request_random_change(),
-            Event::Fault(planned) => self.fault(planned),
-            Event::FollowUp(follow_up) => return self.on_follow_up(follow_up),
+            Event::Fault(planned) => self.run_planned_fault(planned),
+            Event::FollowUp(follow_up) => return self.run_fault_follow_up(follow_up),
             Event::Heal => self.end_faults(),
-            Event::Watch => return self.watch(),
+            Event::Watch => return self.check_recovery_progress(),
         }
         Ok(())
     }
 
     /// Puts an input into a node's inbox and schedules an iteration. Drops the input if the node is
     /// down.
-    pub(crate) fn deliver(&mut self, node: usize, input: Input) {
-        if let Some(running) = &mut self.nodes[node].running {
+    pub(crate) fn deliver_input(&mut self, node: usize, input: Input) {
+        if let Some(running) = &mut self.nodes[node].running_state {
             running.inbox.push_back(input);
             if running.inbox.len() > 1 {
                 // An iteration is already scheduled.
                 return;
             }
             // Model a busy loop, which handles several inputs in one iteration.
-            if self.rng.chance(BUSY_PER_MILLE) {
+            if self.rng.chance(BUSY_EVENT_LOOP_PER_MILLE) {
                 let delay = self.scenario.turn.next(&mut self.rng);
-                self.wake(node, self.now + delay);
+                self.schedule_node_wakeup(node, self.now + delay);
             } else {
-                self.ready.push(node);
+                self.runnable_nodes.push(node);
             }
         }
     }
 
     /// Schedules an iteration of a running node for no later than `at`.
-    pub(crate) fn wake(&mut self, node: usize, at: Nanos) {
-        if self.nodes[node].running.is_some() {
-            self.wakeups[node] = self.wakeups[node].min(at);
+    pub(crate) fn schedule_node_wakeup(&mut self, node: usize, at: Nanos) {
+        if self.nodes[node].running_state.is_some() {
+            self.node_wakeup_times[node] = self.node_wakeup_times[node].min(at);
         }
     }
 
@@ -470,23 +477,23 @@ impl World {
     /// with the leader.
     pub(crate) fn suspend_lease_checks(&mut self) {
         let lease = self.scenario.fetch_timeout_ms() * MS;
-        self.leases_hold_from = self.leases_hold_from.max(self.now + lease);
+        self.lease_checks_resume_at = self.lease_checks_resume_at.max(self.now + lease);
     }
 
     /// Returns whether leader leases are currently guaranteed.
     ///
     /// They never are if a voter lacks pre-vote support, because it grants votes while still in
     /// contact with the leader, or if voters detect a silent leader before the fetch timeout.
-    pub(crate) fn do_leases_hold(&self) -> bool {
-        self.now >= self.leases_hold_from
+    pub(crate) fn are_leases_reliable(&self) -> bool {
+        self.now >= self.lease_checks_resume_at
             && self.scenario.without_pre_vote.is_none()
-            && !self.scenario.notices_silence()
+            && !self.scenario.has_fast_failure_detection()
     }
 
     /// Returns the index of the leader with the highest epoch, if any.
     pub(crate) fn leader(&self) -> Option<usize> {
         let leads = |node: &Node| {
-            let raft = node.running.as_ref()?.member.replica.raft();
+            let raft = node.running_state.as_ref()?.member.replica.raft();
             (raft.role() == Role::Leader).then_some(raft.epoch())
         };
         let nodes = &self.nodes[..self.scenario.nodes()];
@@ -497,7 +504,7 @@ impl World {
 }
 
 fn new_node(index: usize, scenario: &Scenario, rng: &mut Rng) -> Node {
-    let node_config = NodeConfig::new(scenario, id_of(index), 0);
+    let node_config = NodeConfig::new(scenario, node_index_to_id(index), 0);
     let disk = formatted_disk(scenario, &node_config);
     Node::new(
         node_config,

@@ -44,10 +44,10 @@ pub use record::{Applied, Committed, Proposal, Record};
 pub mod driver {
     pub use crate::agent::Agent;
     pub use crate::agent::context::{Limits, Outbox};
-    pub use crate::applier::{Applier, apply_batch, panic_text};
-    pub use crate::call::{Call, Calls};
-    pub use crate::order::{Order, Report, WINDOW_BYTES};
-    pub use crate::pending::{Promise, forbid_waiting, may_wait};
+    pub use crate::applier::{Applier, apply_batch, panic_message};
+    pub use crate::call::{Call, CallFactory};
+    pub use crate::order::{APPLY_QUEUE_BYTES_MAX, ApplierReport, ApplierTask};
+    pub use crate::pending::{Promise, forbid_waiting_on_this_thread, may_wait_on_this_thread};
     pub use crate::progress::Progress;
-    pub use crate::spec::Spec;
+    pub use crate::spec::StateMachineSpec;
 }

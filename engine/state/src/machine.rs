@@ -145,12 +145,12 @@ pub struct Snapshot<'a> {
     /// The snapshot's format version, at most the running [`StateMachine::VERSION`]. A state
     /// machine that uses log compaction (`COMPACTED`) always gets the running version.
     pub version: u16,
-    pub(crate) bytes: &'a mut dyn Read,
+    pub(crate) reader: &'a mut dyn Read,
 }
 
 impl Read for Snapshot<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        self.bytes.read(out)
+        self.reader.read(out)
     }
 }
 
@@ -185,7 +185,7 @@ pub struct Status {
 
 impl Status {
     /// Returns whether any field other than `committed` and `applied` differs.
-    pub(crate) fn differs_from(&self, other: &Self) -> bool {
+    pub(crate) fn differs_ignoring_offsets(&self, other: &Self) -> bool {
         let facts = |status: &Self| {
             let leadership = (status.leader, status.leads, status.epoch);
             (

@@ -5,7 +5,7 @@ use quorate_replica::replica::Fault;
 use quorate_wire::propose::PeerState;
 
 /// The wire encoding of faults: each is sent as its 1-based position here. Add new ones at the end.
-const FAULTS: [Fault; 10] = [
+const FAULTS_IN_WIRE_ORDER: [Fault; 10] = [
     Fault::DiskFull,
     Fault::DiskStalled,
     Fault::NoLeader,
@@ -43,9 +43,9 @@ pub struct Peer {
 }
 
 impl Peer {
-    pub(crate) fn of(sent: &PeerState) -> Self {
+    pub(crate) fn from_peer_state(sent: &PeerState) -> Self {
         let known = |offset: Offset| u64::try_from(offset.0).ok();
-        let mut faults = (1..).zip(FAULTS);
+        let mut faults = (1..).zip(FAULTS_IN_WIRE_ORDER);
         Self {
             id: sent.node_id,
             is_voter: sent.is_voter,
@@ -59,8 +59,8 @@ impl Peer {
     }
 }
 
-pub(crate) fn number_of_fault(fault: Option<Fault>) -> i8 {
-    let mut faults = (1..).zip(FAULTS);
+pub(crate) fn fault_wire_code(fault: Option<Fault>) -> i8 {
+    let mut faults = (1..).zip(FAULTS_IN_WIRE_ORDER);
     let found = faults.find(|(_, known)| Some(*known) == fault);
     found.map_or(0, |(number, _)| number)
 }

@@ -15,14 +15,14 @@ thread_local! {
 
 /// Forbids the current thread to wait for a [`Pending`] result. A node calls this on its internal
 /// threads, where waiting could deadlock.
-pub fn forbid_waiting() {
+pub fn forbid_waiting_on_this_thread() {
     MAY_WAIT.set(false);
 }
 
 /// Returns whether the current thread may wait for a [`Pending`] result. This is `false` on a
 /// node's internal threads.
 #[must_use]
-pub fn may_wait() -> bool {
+pub fn may_wait_on_this_thread() -> bool {
     MAY_WAIT.get()
 }
 
@@ -34,7 +34,7 @@ pub fn may_wait() -> bool {
 #[must_use = "dropping this value discards the result, but does not cancel the call"]
 pub struct Pending<T> {
     promise: Arc<Promise<T>>,
-    is_taken: bool,
+    is_result_taken: bool,
 }
 
 impl<T> Pending<T> {
@@ -44,15 +44,15 @@ impl<T> Pending<T> {
     /// Returns the call's error if it failed.
     pub fn wait(mut self) -> Result<T, Error> {
         loop {
-            match self.take(|| Waiter::Thread(thread::current())) {
+            match self.poll_result(|| Waiter::Thread(thread::current())) {
                 Poll::Ready(result) => return result,
                 Poll::Pending => thread::park(),
             }
         }
     }
 
-    fn take(&mut self, waiter: impl FnOnce() -> Waiter) -> Poll<Result<T, Error>> {
-        if !may_wait() {
+    fn poll_result(&mut self, waiter: impl FnOnce() -> Waiter) -> Poll<Result<T, Error>> {
+        if !may_wait_on_this_thread() {
             let text = "an internal thread of a node must not wait for a call. The call itself is \
                         not cancelled";
             return Poll::Ready(Err(Error::Unknown(text.to_owned())));
@@ -62,7 +62,7 @@ impl<T> Pending<T> {
             slot.waiter = Some(waiter());
             return Poll::Pending;
         };
-        self.is_taken = true;
+        self.is_result_taken = true;
         Poll::Ready(result)
     }
 }
@@ -71,9 +71,9 @@ impl<T> Pending<T> {
 /// last reference, could end up running application destructors.
 impl<T> Drop for Pending<T> {
     fn drop(&mut self) {
-        if !self.is_taken {
+        if !self.is_result_taken {
             let mut slot = self.promise.lock();
-            slot.is_abandoned = true;
+            slot.is_receiver_dropped = true;
             let unwanted = (slot.result.take(), slot.waiter.take());
             drop(slot);
             drop(unwanted);
@@ -85,7 +85,7 @@ impl<T> Future for Pending<T> {
     type Output = Result<T, Error>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        self.take(|| Waiter::Task(cx.waker().clone()))
+        self.poll_result(|| Waiter::Task(cx.waker().clone()))
     }
 }
 
@@ -111,46 +111,48 @@ impl Drop for MemoryReservation {
     }
 }
 
-struct Slot<T> {
+struct ResultSlot<T> {
     result: Option<Result<T, Error>>,
     waiter: Option<Waiter>,
-    share: Option<MemoryReservation>,
-    is_abandoned: bool,
+    memory_reservation: Option<MemoryReservation>,
+    is_receiver_dropped: bool,
 }
 
 /// The sending half of a [`Pending`]. Only the first result is delivered.
 pub struct Promise<T> {
     is_done: AtomicBool,
-    slot: Mutex<Slot<T>>,
+    result_slot: Mutex<ResultSlot<T>>,
 }
 
 impl<T> Promise<T> {
     /// Creates a promise and the [`Pending`] that receives its result.
-    pub fn pair() -> (Arc<Self>, Pending<T>) {
-        Self::holding(None)
+    pub fn new_with_receiver() -> (Arc<Self>, Pending<T>) {
+        Self::with_memory_reservation(None)
     }
 
-    pub(crate) fn holding(share: Option<MemoryReservation>) -> (Arc<Self>, Pending<T>) {
-        let slot = Mutex::new(Slot {
+    pub(crate) fn with_memory_reservation(
+        memory_reservation: Option<MemoryReservation>,
+    ) -> (Arc<Self>, Pending<T>) {
+        let result_slot = Mutex::new(ResultSlot {
             result: None,
             waiter: None,
-            share,
-            is_abandoned: false,
+            memory_reservation,
+            is_receiver_dropped: false,
         });
         let promise = Arc::new(Self {
             is_done: AtomicBool::new(false),
-            slot,
+            result_slot,
         });
         let pending = Pending {
             promise: Arc::clone(&promise),
-            is_taken: false,
+            is_result_taken: false,
         };
         (promise, pending)
     }
 
     /// Creates a [`Pending`] that is already completed with `result`.
-    pub fn ended(result: Result<T, Error>) -> Pending<T> {
-        let (promise, pending) = Self::pair();
+    pub fn already_completed(result: Result<T, Error>) -> Pending<T> {
+        let (promise, pending) = Self::new_with_receiver();
         promise.finish(result);
         pending
     }
@@ -158,7 +160,7 @@ impl<T> Promise<T> {
     /// Returns `false` if the [`Pending`] was dropped without taking the result.
     #[must_use]
     pub fn is_awaited(&self) -> bool {
-        !self.lock().is_abandoned
+        !self.lock().is_receiver_dropped
     }
 
     /// Completes the call and wakes its waiter. Does nothing if the call is already complete.
@@ -167,8 +169,8 @@ impl<T> Promise<T> {
             return;
         }
         let mut slot = self.lock();
-        slot.share = None;
-        if slot.is_abandoned {
+        slot.memory_reservation = None;
+        if slot.is_receiver_dropped {
             return;
         }
         slot.result = Some(result);
@@ -181,18 +183,20 @@ impl<T> Promise<T> {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Slot<T>> {
-        self.slot.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, ResultSlot<T>> {
+        self.result_slot
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A type-erased [`Promise`], which can be failed without knowing its result type.
-pub(crate) trait Caller: Any + Send + Sync {
+pub(crate) trait AnyPromise: Any + Send + Sync {
     fn fail(&self, error: Error);
     fn is_done(&self) -> bool;
 }
 
-impl<T: Send + 'static> Caller for Promise<T> {
+impl<T: Send + 'static> AnyPromise for Promise<T> {
     fn fail(&self, error: Error) {
         self.finish(Err(error));
     }

@@ -10,35 +10,35 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 /// Smoothing for the moving average of `apply` times: each sample has a weight of 1/16.
-const APPLY_WEIGHT: u64 = 16;
+const APPLY_TIME_SMOOTHING_FACTOR: u64 = 16;
 
-type Note = Box<dyn Fn(&str) + Send + Sync>;
+type DivergenceCallback = Box<dyn Fn(&str) + Send + Sync>;
 
 /// The status that a caller last saw, and the promise to complete when it changes.
-type Watcher = (Status, Arc<Promise<Status>>);
+type StatusWatcher = (Status, Arc<Promise<Status>>);
 
 /// A node's status and apply progress, shared between threads.
 #[derive(Default)]
 pub struct Progress {
     /// The status last published by the Raft event loop. It changes rarely.
     status: Mutex<Status>,
-    watchers: Mutex<Vec<Watcher>>,
-    pub(crate) committed: AtomicU64,
-    pub(crate) applied: AtomicU64,
+    status_watchers: Mutex<Vec<StatusWatcher>>,
+    pub(crate) committed_offset: AtomicU64,
+    pub(crate) applied_offset: AtomicU64,
     /// The last epoch in which the state machine was notified that this node is the leader.
-    led_epoch: AtomicU32,
+    notified_leader_epoch: AtomicU32,
     /// Whether the state machine has applied everything that was committed when the node started.
     has_caught_up: AtomicBool,
     /// The total size of all work items that the state machine has finished, as counted by
-    /// `Order::bytes`.
-    pub(crate) done_bytes: AtomicU64,
+    /// `Order::queue_cost_bytes`.
+    pub(crate) completed_task_bytes: AtomicU64,
     /// The moving average of `apply` times, or 0 before the first sample.
-    apply_ns: AtomicU64,
+    average_apply_ns: AtomicU64,
     /// Whether the state machine's `on_request` is running.
-    pub(crate) is_in_request: AtomicBool,
+    pub(crate) is_handling_request: AtomicBool,
     /// A callback that persists the reason when the local state is found to differ from the
     /// quorum's.
-    pub on_difference: OnceLock<Note>,
+    pub divergence_callback: OnceLock<DivergenceCallback>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -51,9 +51,12 @@ impl Progress {
     pub fn status(&self) -> Status {
         let mut status = lock(&self.status).clone();
         status.leads &= self.was_notified_of_leadership(status.epoch);
-        status.health = self.with_catching_up(status.health);
-        status.applied = self.applied.load(Ordering::Acquire);
-        status.committed = self.committed.load(Ordering::Acquire).max(status.applied);
+        status.health = self.add_fault_if_catching_up(status.health);
+        status.applied = self.applied_offset.load(Ordering::Acquire);
+        status.committed = self
+            .committed_offset
+            .load(Ordering::Acquire)
+            .max(status.applied);
         status
     }
 
@@ -61,14 +64,14 @@ impl Progress {
     #[must_use]
     pub fn health(&self) -> Health {
         let health = lock(&self.status).health;
-        self.with_catching_up(health)
+        self.add_fault_if_catching_up(health)
     }
 
     /// Adds `Fault::Behind` to `health` if the state machine has not caught up since startup. The
     /// published health is not enough, because it treats queued batches as already applied.
-    fn with_catching_up(&self, mut health: Health) -> Health {
+    fn add_fault_if_catching_up(&self, mut health: Health) -> Health {
         if health.is_current && !self.has_caught_up() {
-            health.note_outdated_state(Fault::Behind);
+            health.mark_out_of_date(Fault::Behind);
         }
         health
     }
@@ -79,17 +82,17 @@ impl Progress {
 
     /// Returns whether the state machine has been notified that this node leads `epoch`.
     pub(crate) fn was_notified_of_leadership(&self, epoch: u32) -> bool {
-        self.led_epoch.load(Ordering::Acquire) == epoch
+        self.notified_leader_epoch.load(Ordering::Acquire) == epoch
     }
 
     /// Returns a [`Pending`] that completes when the status differs from `known`, ignoring offsets.
     /// It fails if the node has stopped and no further change can come.
-    pub fn status_change(&self, known: &Status) -> Pending<Status> {
-        let (promise, pending) = Promise::pair();
+    pub fn wait_for_status_change(&self, known: &Status) -> Pending<Status> {
+        let (promise, pending) = Promise::new_with_receiver();
         // The lock is held while the status is read, so that no change passes unnoticed.
-        let mut watchers = lock(&self.watchers);
+        let mut watchers = lock(&self.status_watchers);
         let status = self.status();
-        if status.differs_from(known) {
+        if status.differs_ignoring_offsets(known) {
             promise.finish(Ok(status));
         } else if status.health.fault == Some(Fault::Stopped) {
             let text = "its status can no longer change";
@@ -102,29 +105,29 @@ impl Progress {
     }
 
     /// Records how long one `apply` took. Only the state machine's thread may call this.
-    pub fn note_apply_time(&self, time: Duration) {
+    pub fn record_apply_time(&self, time: Duration) {
         let new = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-        let mean = self
-            .apply_ns()
-            .map_or(new, |mean| mean - mean / APPLY_WEIGHT + new / APPLY_WEIGHT);
-        self.apply_ns.store(mean.max(1), Ordering::Relaxed);
+        let mean = self.average_apply_ns().map_or(new, |mean| {
+            mean - mean / APPLY_TIME_SMOOTHING_FACTOR + new / APPLY_TIME_SMOOTHING_FACTOR
+        });
+        self.average_apply_ns.store(mean.max(1), Ordering::Relaxed);
     }
 
-    pub(crate) fn apply_ns(&self) -> Option<u64> {
-        Some(self.apply_ns.load(Ordering::Relaxed)).filter(|ns| *ns > 0)
+    pub(crate) fn average_apply_ns(&self) -> Option<u64> {
+        Some(self.average_apply_ns.load(Ordering::Relaxed)).filter(|ns| *ns > 0)
     }
 
     /// Persists `reason`, which explains how the local state differs from the quorum's, and returns
     /// it unchanged. Call this before failing any pending call, because the application may then
     /// exit.
-    pub(crate) fn differs(&self, reason: String) -> String {
-        if let Some(note) = self.on_difference.get() {
+    pub(crate) fn record_divergence(&self, reason: String) -> String {
+        if let Some(note) = self.divergence_callback.get() {
             note(&reason);
         }
         reason
     }
 
-    pub(crate) fn publish(&self, change: impl FnOnce(&mut Status)) {
+    pub(crate) fn publish_status(&self, change: impl FnOnce(&mut Status)) {
         change(&mut lock(&self.status));
         self.notify_watchers();
     }
@@ -133,7 +136,8 @@ impl Progress {
     /// before it.
     pub(crate) fn on_status_delivered(&self, status: &Status) {
         if status.leads {
-            self.led_epoch.store(status.epoch, Ordering::Release);
+            self.notified_leader_epoch
+                .store(status.epoch, Ordering::Release);
         }
         self.has_caught_up
             .fetch_or(status.health.is_current, Ordering::AcqRel);
@@ -141,13 +145,13 @@ impl Progress {
     }
 
     fn notify_watchers(&self) {
-        let mut watchers = lock(&self.watchers);
+        let mut watchers = lock(&self.status_watchers);
         if watchers.is_empty() {
             return;
         }
         let status = self.status();
-        let has_news = |(known, _): &mut Watcher| status.differs_from(known);
-        let told: Vec<Watcher> = watchers.extract_if(.., has_news).collect();
+        let has_news = |(known, _): &mut StatusWatcher| status.differs_ignoring_offsets(known);
+        let told: Vec<StatusWatcher> = watchers.extract_if(.., has_news).collect();
         // Release the lock first, because a waker may call back into the node.
         drop(watchers);
         for (_, promise) in told {
@@ -155,7 +159,7 @@ impl Progress {
         }
     }
 
-    pub(crate) fn applied(&self) -> Offset {
-        Offset(self.applied.load(Ordering::Acquire).cast_signed())
+    pub(crate) fn applied_offset(&self) -> Offset {
+        Offset(self.applied_offset.load(Ordering::Acquire).cast_signed())
     }
 }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 /// The default timeout for a call.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const DEFAULT_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One record of the log. Kafka's consumers see the same key, value and headers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    pub(crate) fn of(stored: &quorate_format::Record<'a>) -> Self {
+    pub(crate) fn from_stored_record(stored: &quorate_format::Record<'a>) -> Self {
         let header = |&(name, value): &(&'a [u8], Option<&'a [u8]>)| {
             (
                 String::from_utf8_lossy(name),
@@ -33,7 +33,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    fn bytes(&self) -> usize {
+    fn size_bytes(&self) -> usize {
         let headers = self
             .headers
             .iter()
@@ -66,7 +66,7 @@ impl Default for Proposal<'_> {
         Self {
             records: Vec::new(),
             only_in_epoch: None,
-            timeout: TIMEOUT,
+            timeout: DEFAULT_CALL_TIMEOUT,
         }
     }
 }
@@ -129,7 +129,7 @@ impl Proposal<'_> {
         }
         let mut builder = BatchBuilder::produced();
         for (index, record) in self.records.iter().enumerate() {
-            check_size(builder.size() + record.bytes())?;
+            check_size(builder.size() + record.size_bytes())?;
             if needs_keys && record.key.is_none() {
                 return Err(format!(
                     "record {index} has no key, which a COMPACTED state machine requires"

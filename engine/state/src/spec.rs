@@ -2,25 +2,25 @@
 
 use crate::machine::StateMachine;
 use crate::record::Record;
-use quorate_format::LoggedMachine;
+use quorate_format::StateMachineRecord;
 use quorate_raft::Offset;
-use quorate_replica::replica::Admits;
+use quorate_replica::replica::RecordFilter;
 use quorate_storage::DerivedState;
 use std::panic::catch_unwind;
 
 /// The associated constants and record filter of a [`StateMachine`], without its type.
 #[derive(Clone, Copy, Debug)]
-pub struct Spec {
+pub struct StateMachineSpec {
     pub(crate) name: &'static str,
     pub(crate) version: u16,
     pub(crate) oldest_version: Option<u16>,
     pub(crate) is_compacted: bool,
-    pub(crate) admits: Admits,
+    pub(crate) record_filter: RecordFilter,
 }
 
-impl Spec {
+impl StateMachineSpec {
     /// Returns the description of `S`, or an error if its constants are invalid.
-    pub fn of<S: StateMachine>() -> Result<Self, String> {
+    pub fn for_state_machine<S: StateMachine>() -> Result<Self, String> {
         let name = S::NAME;
         if !(1..=255).contains(&name.len()) || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(format!(
@@ -36,34 +36,34 @@ impl Spec {
                 S::VERSION
             ));
         }
-        let admits: Admits = |record| {
+        let record_filter: RecordFilter = |record| {
             (record.key.is_some() || !S::COMPACTED)
-                && catch_unwind(|| S::admits(&Record::of(record))).unwrap_or(false)
+                && catch_unwind(|| S::admits(&Record::from_stored_record(record))).unwrap_or(false)
         };
         Ok(Self {
             name,
             version: S::VERSION,
             oldest_version: S::OLDEST_VERSION,
             is_compacted: S::COMPACTED,
-            admits,
+            record_filter,
         })
     }
 
-    /// Returns the control record that names this state machine in the log. `lowest_version` is the
-    /// state machine version that the quorum is to use.
+    /// Returns the control record that names this state machine in the log. `lowest_voter_version`
+    /// is the state machine version that the quorum is to use.
     #[must_use]
-    pub fn logged(&self, lowest_version: u16) -> LoggedMachine {
-        LoggedMachine {
+    pub fn to_descriptor_record(&self, lowest_voter_version: u16) -> StateMachineRecord {
+        StateMachineRecord {
             name: self.name.to_owned(),
-            lowest_version,
+            lowest_voter_version,
             is_compacted: self.is_compacted,
         }
     }
 
     /// Checks that `log` is compatible with the node's state machine, `own`. Pass `None` for a node
     /// that runs no state machine.
-    pub fn check(own: Option<&Self>, log: &DerivedState) -> Result<(), String> {
-        Err(match (own, &log.machine) {
+    pub fn check_log_compatibility(own: Option<&Self>, log: &DerivedState) -> Result<(), String> {
+        Err(match (own, &log.state_machine) {
             (None, Some(logged)) => format!(
                 "the log belongs to the state machine {:?}. Only the application that implements \
                  it can run this node",
@@ -83,10 +83,10 @@ impl Spec {
                 "the log of {:?} was created with COMPACTED = {}, which cannot change",
                 own.name, logged.is_compacted
             ),
-            (Some(own), Some(logged)) if logged.lowest_version > own.version => format!(
+            (Some(own), Some(logged)) if logged.lowest_voter_version > own.version => format!(
                 "the log needs version {} of {:?}, but this binary has version {}. Start the \
                  newer binary",
-                logged.lowest_version, own.name, own.version
+                logged.lowest_voter_version, own.name, own.version
             ),
             _ => return Ok(()),
         })

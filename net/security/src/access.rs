@@ -8,7 +8,7 @@
 /// listener.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Access {
+pub struct ConnectionAccess {
     /// The index of the client's listener in the configuration, or `None` for the first client
     /// listener. Responses direct the client to listeners with the same name.
     pub further_listener: Option<u16>,
@@ -18,5 +18,5 @@ pub struct Access {
     pub is_node: bool,
     /// The version number of the node's certificates, users and ACL rules at the time the request
     /// was authorized. It is 0 without access control.
-    pub generation: u32,
+    pub security_generation: u32,
 }

@@ -2,48 +2,51 @@
 
 use crate::files::Files;
 use crate::login::account::{Account, ClientLogin};
-use crate::settings::{Protocol, mechanism};
+use crate::settings::{Protocol, parse_sasl_mechanism};
 use crate::tls::channel::Channel;
-use crate::tls::stores::{Lookup, STORE_KEYS, Stores};
-use crate::tls::trust::ClientSide;
+use crate::tls::stores::{Lookup, STORE_KEYS, TlsSettings};
+use crate::tls::trust::ClientTlsConfig;
 use crate::{SecurityError, tls};
 use quorate_properties as properties;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 
 /// The configuration keys that a client reads in addition to [`STORE_KEYS`].
-const LOGIN_KEYS: [&str; 3] = ["security.protocol", "sasl.mechanism", "sasl.jaas.config"];
+const SASL_CONFIG_KEYS: [&str; 3] = ["security.protocol", "sasl.mechanism", "sasl.jaas.config"];
 
 /// librdkafka configuration keys, each paired with the key that this client expects instead.
-const LIBRDKAFKA_KEYS: [(&str, &str); 2] = [
+const LIBRDKAFKA_KEY_EQUIVALENTS: [(&str, &str); 2] = [
     ("ssl.ca.location", "ssl.truststore.location"),
     ("ssl.certificate.location", "ssl.keystore.location"),
 ];
 
 /// The maximum edit distance at which an unknown key is treated as a typo of a known key.
-const TYPO_LETTERS_MAX: usize = 3;
+const TYPO_EDIT_DISTANCE_MAX: usize = 3;
 
 /// Returns the known key that `key` probably misspells. Other unknown keys are ignored, because
 /// Kafka's tools share the file.
-fn intended_key(key: &str) -> Option<&'static str> {
+fn suggest_key_for_typo(key: &str) -> Option<&'static str> {
     let key = key.to_lowercase().replace(['_', '-'], ".");
-    if let Some((_, own)) = LIBRDKAFKA_KEYS.iter().find(|(theirs, _)| *theirs == key) {
+    if let Some((_, own)) = LIBRDKAFKA_KEY_EQUIVALENTS
+        .iter()
+        .find(|(theirs, _)| *theirs == key)
+    {
         return Some(own);
     }
-    let known = LOGIN_KEYS.iter().chain(STORE_KEYS);
-    let similar = known.filter(|known| known.len().abs_diff(key.len()) <= TYPO_LETTERS_MAX);
+    let known = SASL_CONFIG_KEYS.iter().chain(STORE_KEYS);
+    let similar = known.filter(|known| known.len().abs_diff(key.len()) <= TYPO_EDIT_DISTANCE_MAX);
     let (letters, nearest) = similar
         .map(|known| (strsim::levenshtein(&key, known), *known))
         .min()?;
-    (letters <= TYPO_LETTERS_MAX).then_some(nearest)
+    (letters <= TYPO_EDIT_DISTANCE_MAX).then_some(nearest)
 }
 
 /// The TLS configuration shared by a client and its clones. A node replaces it on reload.
 #[derive(Debug)]
-struct Certificates(RwLock<Arc<ClientSide>>);
+struct Certificates(RwLock<Arc<ClientTlsConfig>>);
 
 impl Certificates {
-    fn current(&self) -> Arc<ClientSide> {
+    fn current(&self) -> Arc<ClientTlsConfig> {
         Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -74,7 +77,9 @@ impl ClientSecurity {
             found.map(|entry| entry.value.trim().to_owned())
         };
         for entry in &entries {
-            if let Some(meant) = intended_key(&entry.key).filter(|meant| get(meant).is_none()) {
+            if let Some(meant) =
+                suggest_key_for_typo(&entry.key).filter(|meant| get(meant).is_none())
+            {
                 return Err(SecurityError::new(format!(
                     "{place}:{}: the key {:?} has no effect. Write {meant:?}, or remove the line",
                     entry.line, entry.key
@@ -101,7 +106,7 @@ impl ClientSecurity {
             let name = get(key).unwrap_or_else(|| "SCRAM-SHA-256".to_owned());
             let jaas = get("sasl.jaas.config")
                 .ok_or_else(|| SecurityError::new("sasl.jaas.config is missing"))?;
-            Account::parse(mechanism(key, &name)?, &jaas)
+            Account::parse(parse_sasl_mechanism(key, &name)?, &jaas)
         };
         let account = protocol.has_login().then(account).transpose()?;
         Self::new(protocol, get, files, account)
@@ -113,7 +118,7 @@ impl ClientSecurity {
         files: &Files,
         account: Option<Account>,
     ) -> Result<Self, SecurityError> {
-        let tls = || tls::for_client(Stores::read_for_client(get, files)?);
+        let tls = || tls::build_client_config(TlsSettings::read_for_client(get, files)?);
         let tls = protocol.is_encrypted().then(tls).transpose()?;
         Ok(Self {
             tls: tls.map(|side| Arc::new(Certificates(RwLock::new(side)))),
@@ -123,7 +128,7 @@ impl ClientSecurity {
     }
 
     /// Replaces the certificates of this configuration and all its clones with those of `newer`.
-    pub(crate) fn renew(&self, newer: &Self) {
+    pub(crate) fn replace_certificates(&self, newer: &Self) {
         if let (Some(own), Some(newer)) = (&self.tls, &newer.tls) {
             let side = newer.current();
             *own.0.write().unwrap_or_else(PoisonError::into_inner) = side;
@@ -145,13 +150,13 @@ impl ClientSecurity {
     /// Disables the plaintext fallback. Returns `None` if TLS is not configured.
     #[doc(hidden)]
     #[must_use]
-    pub fn only_encrypted(self) -> Option<Self> {
+    pub fn without_plaintext_fallback(self) -> Option<Self> {
         self.tls
             .is_some()
             .then(|| self.with_plaintext_fallback(false))
     }
 
-    pub(crate) fn account(&self) -> Option<&Account> {
+    pub(crate) fn sasl_account(&self) -> Option<&Account> {
         self.account.as_deref()
     }
 
@@ -167,7 +172,7 @@ impl ClientSecurity {
     /// Fails if `host` is not a valid TLS server name.
     pub fn channel(&self, host: &str) -> Result<Channel, SecurityError> {
         match &self.tls {
-            Some(tls) => Channel::client(&tls.current(), host),
+            Some(tls) => Channel::new_tls_client(&tls.current(), host),
             None => Ok(Channel::default()),
         }
     }
@@ -177,7 +182,11 @@ impl ClientSecurity {
     /// # Errors
     /// Fails if the server's certificate is no longer trusted.
     #[doc(hidden)]
-    pub fn review(&self, channel: &mut Channel, host: &str) -> Result<(), SecurityError> {
+    pub fn revalidate_server(
+        &self,
+        channel: &mut Channel,
+        host: &str,
+    ) -> Result<(), SecurityError> {
         (self.tls.as_ref()).map_or(Ok(()), |tls| {
             channel.revalidate_server(&tls.current(), host)
         })

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The maximum file size, far above what certificates, users and ACL rules need.
-const BYTES_MAX: u64 = 16 << 20;
+const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// A file reader that caches the contents of every file it reads.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ impl Files {
         if let Some(Ok(bytes)) = known.get(path) {
             return Ok(bytes.clone());
         }
-        let bytes = read(path);
+        let bytes = read_file(path);
         known.insert(path.to_owned(), bytes.clone());
         bytes
     }
@@ -64,20 +64,20 @@ impl Contents {
     /// Rereads the same paths and returns a new snapshot.
     #[must_use]
     pub fn again(&self) -> Self {
-        let now = |path: &PathBuf| (path.clone(), read(path));
+        let now = |path: &PathBuf| (path.clone(), read_file(path));
         Self(self.0.keys().map(now).collect())
     }
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, SecurityError> {
+fn read_file(path: &Path) -> Result<Vec<u8>, SecurityError> {
     let path = &with_home(path);
     let fault = |why: &dyn std::fmt::Display| {
         let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
         SecurityError::new(format!("cannot read {}: {why}", path.display()))
     };
     let length = fs::metadata(path).map_err(|error| fault(&error))?.len();
-    if length > BYTES_MAX {
-        return Err(fault(&format!("it has more than {BYTES_MAX} bytes")));
+    if length > FILE_BYTES_MAX {
+        return Err(fault(&format!("it has more than {FILE_BYTES_MAX} bytes")));
     }
     fs::read(path).map_err(|error| fault(&error))
 }

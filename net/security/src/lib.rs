@@ -26,7 +26,7 @@ mod settings;
 mod tls;
 mod worker;
 
-pub use access::Access;
+pub use access::ConnectionAccess;
 pub use client::ClientSecurity;
 pub use error::SecurityError;
 pub use files::Files;
@@ -40,7 +40,7 @@ pub use settings::{LOGIN_KEYS, ListenerSettings, NodeSettings, Protocol};
 pub use tls::channel::{Channel, Speaker};
 pub use tls::rules::CertificateRules;
 #[doc(hidden)]
-pub use tls::stores::NODE_KEYS;
+pub use tls::stores::QUORATE_SSL_CONFIG_KEYS;
 pub use tls::stores::{Lookup, STORE_KEYS};
 
 /// The parts of the TLS stack on which `quorate-etcd` builds its client listeners.
@@ -48,11 +48,11 @@ pub use tls::stores::{Lookup, STORE_KEYS};
 pub mod tls_parts {
     pub use crate::files::Files as FileReader;
     pub use crate::tls::certificate::common_name;
-    pub use crate::tls::own_chain::relied_until_s;
-    pub use crate::tls::pem::{certificates_among_blocks, private_key};
+    pub use crate::tls::own_chain::effective_expiry_s;
+    pub use crate::tls::pem::{parse_certificates_lenient, parse_private_key};
     pub use crate::tls::reload::{ReloadSchedule, expiry_warnings};
-    pub use crate::tls::trust::{ListenerSide, VerifiedTrust};
+    pub use crate::tls::trust::{ListenerTlsConfig, PeerVerification};
     pub use crate::tls::{
-        ListenerParts, certified_key, client_chain_verifier, server_chain_verifier,
+        ListenerTlsOptions, certified_key, client_chain_verifier, server_chain_verifier,
     };
 }

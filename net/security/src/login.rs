@@ -12,7 +12,7 @@ pub(crate) mod users;
 
 use crate::SecurityError;
 use crate::login::scram::{Hash, ServerExchange};
-use crate::login::users::{Passwords, Users};
+use crate::login::users::{CredentialStore, Users};
 use quorate_raft::ErrorCode;
 use std::fmt;
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -52,7 +52,7 @@ impl Mechanism {
     }
 }
 
-enum State {
+enum SaslState {
     /// No exchange is in progress.
     Idle,
     Chosen(Mechanism),
@@ -62,24 +62,25 @@ enum State {
 }
 
 /// A callback that returns the current set of users.
-pub(crate) type CurrentUsers<T = dyn Passwords> = Box<dyn Fn() -> Arc<T> + Send + Sync>;
+pub(crate) type CurrentUsersFn<T = dyn CredentialStore> = Box<dyn Fn() -> Arc<T> + Send + Sync>;
 
 /// The server-side SASL state of one connection.
 pub struct Login {
     mechanisms: Arc<[Mechanism]>,
-    current_users: CurrentUsers,
+    current_users: CurrentUsersFn,
     /// A snapshot of the users, taken when the current exchange began.
-    users: Arc<dyn Passwords>,
+    users_snapshot: Arc<dyn CredentialStore>,
     /// The session lifetime in milliseconds, or 0 for unlimited.
-    lifetime_ms: u64,
-    state: State,
+    session_lifetime_ms: u64,
+    state: SaslState,
     /// Whether SASL messages arrive without Kafka headers, as they do after SaslHandshake v0.
-    is_headerless: bool,
+    uses_raw_sasl_frames: bool,
     user: Option<String>,
-    /// The log offset at which the authenticated user was created. See [`Passwords::since`].
+    /// The log offset at which the authenticated user was created. See
+    /// [`CredentialStore::user_created_offset`].
     user_created_offset: i64,
     /// The number of successful authentications.
-    count: u32,
+    success_count: u32,
 }
 
 impl fmt::Debug for Login {
@@ -98,32 +99,36 @@ pub struct LoginAnswer {
 
 impl Login {
     #[doc(hidden)]
-    pub fn new(mechanisms: Arc<[Mechanism]>, users: CurrentUsers<Users>, lifetime_ms: u64) -> Self {
-        Self::of(mechanisms, Box::new(move || users()), lifetime_ms)
+    pub fn new(
+        mechanisms: Arc<[Mechanism]>,
+        users: CurrentUsersFn<Users>,
+        lifetime_ms: u64,
+    ) -> Self {
+        Self::with_credential_store(mechanisms, Box::new(move || users()), lifetime_ms)
     }
 
-    pub(crate) fn of(
+    pub(crate) fn with_credential_store(
         mechanisms: Arc<[Mechanism]>,
-        current_users: CurrentUsers,
-        lifetime_ms: u64,
+        current_users: CurrentUsersFn,
+        session_lifetime_ms: u64,
     ) -> Self {
         Self {
             mechanisms,
             current_users,
-            users: Arc::new(Users::default()),
-            lifetime_ms,
-            state: State::Idle,
-            is_headerless: false,
+            users_snapshot: Arc::new(Users::default()),
+            session_lifetime_ms,
+            state: SaslState::Idle,
+            uses_raw_sasl_frames: false,
             user: None,
             user_created_offset: 0,
-            count: 0,
+            success_count: 0,
         }
     }
 
     /// Returns the number of successful authentications on this connection.
     #[must_use]
     pub fn count(&self) -> u32 {
-        self.count
+        self.success_count
     }
 
     /// Returns the name of the authenticated user.
@@ -143,20 +148,20 @@ impl Login {
     /// but retry after a disconnect.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_unsure(&self) -> bool {
-        self.users.is_unsure()
+    pub fn may_have_stale_users(&self) -> bool {
+        self.users_snapshot.may_be_stale()
     }
 
     /// Returns whether the next SASL message arrives without a Kafka request header.
     #[must_use]
     pub fn is_bare(&self) -> bool {
-        self.is_headerless
+        self.uses_raw_sasl_frames
     }
 
     /// Returns the session lifetime in milliseconds, or 0 for unlimited.
     #[must_use]
     pub fn lifetime_ms(&self) -> u64 {
-        self.lifetime_ms
+        self.session_lifetime_ms
     }
 
     /// Returns the names of the enabled mechanisms.
@@ -175,8 +180,8 @@ impl Login {
     pub fn choose(&mut self, name: &str, version: i16) -> Result<(), ErrorCode> {
         let chosen = Mechanism::find(name).filter(|one| self.mechanisms.contains(one));
         let chosen = chosen.ok_or(ErrorCode::UNSUPPORTED_SASL_MECHANISM)?;
-        self.state = State::Chosen(chosen);
-        self.is_headerless = version == 0;
+        self.state = SaslState::Chosen(chosen);
+        self.uses_raw_sasl_frames = version == 0;
         Ok(())
     }
 
@@ -189,53 +194,53 @@ impl Login {
             message,
             lifetime_ms: 0,
         };
-        self.look_up_users();
-        match std::mem::replace(&mut self.state, State::Idle) {
-            State::Idle | State::Checking(_) => {
+        self.snapshot_users();
+        match std::mem::replace(&mut self.state, SaslState::Idle) {
+            SaslState::Idle | SaslState::Checking(_) => {
                 Err(SecurityError::new("no SASL mechanism was selected"))
             }
-            State::Chosen(Mechanism::Plain) => {
-                let user = check_plain(&*self.users, message)?;
+            SaslState::Chosen(Mechanism::Plain) => {
+                let user = verify_sasl_plain(&*self.users_snapshot, message)?;
                 self.finish(user, Vec::new())
             }
-            State::Chosen(Mechanism::Scram(hash)) => {
-                let find = |name: &str| self.users.credential(name, hash);
+            SaslState::Chosen(Mechanism::Scram(hash)) => {
+                let find = |name: &str| self.users_snapshot.credential_or_decoy(name, hash);
                 let (exchange, response) = ServerExchange::begin(hash, message, find)?;
-                self.state = State::Scram(exchange);
+                self.state = SaslState::Scram(exchange);
                 Ok(go_on(response))
             }
-            State::Scram(exchange) => match exchange.finish(message)? {
+            SaslState::Scram(exchange) => match exchange.finish(message)? {
                 Some(response) => self.finish(exchange.user, response),
-                None => Err(wrong_password(&exchange.user)),
+                None => Err(wrong_password_error(&exchange.user)),
             },
         }
     }
 
-    /// Hands a PLAIN message to the hashing thread and returns `true`. Poll [`Self::take_checked`]
-    /// for the result. Returns `false` for other messages.
+    /// Hands a PLAIN message to the hashing thread and returns `true`. Poll
+    /// [`Self::take_password_check_result`] for the result. Returns `false` for other messages.
     #[doc(hidden)]
-    pub fn check_later(&mut self, message: &[u8]) -> bool {
-        let is_plain = matches!(self.state, State::Chosen(Mechanism::Plain));
+    pub fn start_async_password_check(&mut self, message: &[u8]) -> bool {
+        let is_plain = matches!(self.state, SaslState::Chosen(Mechanism::Plain));
         if is_plain {
-            self.look_up_users();
-            let users = Arc::clone(&self.users);
+            self.snapshot_users();
+            let users = Arc::clone(&self.users_snapshot);
             let message = message.to_vec();
-            self.state = State::Checking(
-                hashing::run_on_hashing_thread(move || check_plain(&*users, &message)).into(),
+            self.state = SaslState::Checking(
+                hashing::run_on_hashing_thread(move || verify_sasl_plain(&*users, &message)).into(),
             );
         }
         is_plain
     }
 
     #[doc(hidden)]
-    pub fn is_checking(&self) -> bool {
-        matches!(self.state, State::Checking(_))
+    pub fn is_checking_password(&self) -> bool {
+        matches!(self.state, SaslState::Checking(_))
     }
 
     /// Returns the result of the background password check once it has finished.
     #[doc(hidden)]
-    pub fn take_checked(&mut self) -> Option<Result<LoginAnswer, SecurityError>> {
-        let State::Checking(result) = &mut self.state else {
+    pub fn take_password_check_result(&mut self) -> Option<Result<LoginAnswer, SecurityError>> {
+        let SaslState::Checking(result) = &mut self.state else {
             return None;
         };
         let user = match result.get_mut().ok()?.try_recv() {
@@ -245,15 +250,15 @@ impl Login {
             )),
             Ok(user) => user,
         };
-        self.state = State::Idle;
+        self.state = SaslState::Idle;
         Some(user.and_then(|user| self.finish(user, Vec::new())))
     }
 
     /// Takes a snapshot of the current users at the first message of a SASL exchange. A snapshot
     /// taken earlier, at SaslHandshake, could be stale by then.
-    fn look_up_users(&mut self) {
-        if matches!(self.state, State::Chosen(_)) {
-            self.users = (self.current_users)();
+    fn snapshot_users(&mut self) {
+        if matches!(self.state, SaslState::Chosen(_)) {
+            self.users_snapshot = (self.current_users)();
         }
     }
 
@@ -263,20 +268,20 @@ impl Login {
                 "a connection cannot reauthenticate as a different user",
             ));
         }
-        self.user_created_offset = self.users.since(&user);
+        self.user_created_offset = self.users_snapshot.user_created_offset(&user);
         // A connection must not keep an old version of all users in memory.
-        self.users = Arc::new(Users::default());
+        self.users_snapshot = Arc::new(Users::default());
         self.user = Some(user);
-        self.count += 1;
-        self.is_headerless = false;
+        self.success_count += 1;
+        self.uses_raw_sasl_frames = false;
         Ok(LoginAnswer {
             message,
-            lifetime_ms: self.lifetime_ms,
+            lifetime_ms: self.session_lifetime_ms,
         })
     }
 }
 
-fn check_plain(users: &dyn Passwords, message: &[u8]) -> Result<String, SecurityError> {
+fn verify_sasl_plain(users: &dyn CredentialStore, message: &[u8]) -> Result<String, SecurityError> {
     let parts: Option<Vec<&str>> = message
         .split(|byte| *byte == 0)
         .map(|part| std::str::from_utf8(part).ok())
@@ -287,16 +292,16 @@ fn check_plain(users: &dyn Passwords, message: &[u8]) -> Result<String, Security
     if !other.is_empty() && other != user {
         return Err(SecurityError::new("a user cannot log in as another user"));
     }
-    if users.has_password(user, password) {
+    if users.verify_password(user, password) {
         Ok((*user).to_owned())
     } else {
-        Err(wrong_password(user))
+        Err(wrong_password_error(user))
     }
 }
 
 /// Builds the error for a failed login, without distinguishing an unknown user from a wrong
 /// password.
-fn wrong_password(user: &str) -> SecurityError {
+fn wrong_password_error(user: &str) -> SecurityError {
     SecurityError::new(format!(
         "user {user:?} does not exist or has another password"
     ))

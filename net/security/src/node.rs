@@ -24,21 +24,25 @@ mod user_list;
 pub use change::Change;
 pub use connection::{ConnectionSecurity, Verdict};
 pub use guard::{Gate, Guard};
-pub use logged::backups::{SavedAccess, protection_for_backup, tables_for_backup};
-pub use logged::changes::Planned;
-pub use logged::promotion::AdmittedBy;
-pub use logged::switch::Import;
-pub use logged::view::{LoggedAccess, is_in_use};
-pub use reloader::Reloader;
+pub use logged::backups::{
+    BackupAccessSummary, access_tables_for_backup, backup_access_control_flags,
+};
+pub use logged::changes::PlannedAccessChange;
+pub use logged::promotion::NodeAuthSource;
+pub use logged::switch::SecurityFileImport;
+pub use logged::view::{ReplicatedAccessState, is_import_complete};
 #[doc(hidden)]
-pub use reloader::Written;
-pub use restored::{demand_rules, forget_restore, note_restore, prepare_restore};
-pub use rewrite::{change_file, install_file};
-pub use rule_ref::rule_line;
+pub use reloader::PendingFileWrite;
+pub use reloader::Reloader;
+pub use restored::{
+    prepare_restore, remove_restore_markers, require_acl_file, write_restore_marker,
+};
+pub use rewrite::{change_file, install_security_file};
+pub use rule_ref::format_acl_line;
 pub use rules::{Pattern, Rights, Rule, Rules, parse_rules};
-pub use state::security_of_node;
+pub use state::load_node_client_security;
 pub use unsecured::answer_without_security;
 #[doc(hidden)]
-pub use unswitched::missing::FileSet;
+pub use unswitched::missing::SecurityFileSet;
 #[doc(hidden)]
-pub use {connection::Pending, logged::lists::Listed};
+pub use {connection::PendingJob, logged::lists::PendingListResponse};

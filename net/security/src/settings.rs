@@ -19,7 +19,7 @@ pub const LOGIN_KEYS: &[&str] = &[
 ];
 
 /// The key that lets a node start with less access control than its data has had.
-pub(crate) const DOWNGRADE_KEY: &str = "quorate.security.downgrade";
+pub(crate) const ALLOW_DOWNGRADE_CONFIG_KEY: &str = "quorate.security.downgrade";
 
 /// The security protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -133,7 +133,7 @@ impl NodeSettings {
     /// Returns whether `listener` requires a login or a certificate.
     #[doc(hidden)]
     #[must_use]
-    pub fn authenticates(&self, listener: &ListenerSettings) -> bool {
+    pub fn requires_authentication(&self, listener: &ListenerSettings) -> bool {
         let needs_certificate = self
             .value(&listener.name, "ssl.client.auth")
             .is_some_and(|value| value.eq_ignore_ascii_case("required"));
@@ -142,7 +142,7 @@ impl NodeSettings {
 
     pub(crate) fn allows_downgrade(&self) -> bool {
         self.values
-            .get(DOWNGRADE_KEY)
+            .get(ALLOW_DOWNGRADE_CONFIG_KEY)
             .is_some_and(|value| value == "true")
     }
 
@@ -161,7 +161,7 @@ impl NodeSettings {
     }
 
     /// Returns the SASL mechanisms enabled on a listener, by default both SCRAM variants.
-    pub(crate) fn mechanisms(&self, listener: &str) -> Result<Vec<Mechanism>, SecurityError> {
+    pub(crate) fn sasl_mechanisms(&self, listener: &str) -> Result<Vec<Mechanism>, SecurityError> {
         let key = "sasl.enabled.mechanisms";
         let Some(names) = self.value(listener, key) else {
             return Ok(Mechanism::ALL[..2].to_vec());
@@ -170,18 +170,18 @@ impl NodeSettings {
             .split(',')
             .map(str::trim)
             .filter(|name| !name.is_empty());
-        names.map(|name| mechanism(key, name)).collect()
+        names.map(|name| parse_sasl_mechanism(key, name)).collect()
     }
 
     /// Returns the SASL account with which this node authenticates to other voters.
-    pub(crate) fn account(&self, listener: &str) -> Result<Account, SecurityError> {
+    pub(crate) fn peer_sasl_account(&self, listener: &str) -> Result<Account, SecurityError> {
         let key = "sasl.mechanism.controller.protocol";
         let name = self.value(listener, key).ok_or_else(|| {
             SecurityError::new(format!(
                 "{key} is missing. The voters need it to authenticate to each other"
             ))
         })?;
-        let mechanism = mechanism(key, &name)?;
+        let mechanism = parse_sasl_mechanism(key, &name)?;
         let jaas = "sasl.jaas.config";
         let own = format!("{}.{jaas}", mechanism.name().to_lowercase());
         let value = self
@@ -196,7 +196,7 @@ impl NodeSettings {
     }
 }
 
-pub(crate) fn mechanism(key: &str, name: &str) -> Result<Mechanism, SecurityError> {
+pub(crate) fn parse_sasl_mechanism(key: &str, name: &str) -> Result<Mechanism, SecurityError> {
     Mechanism::find(name).ok_or_else(|| {
         let known = Mechanism::ALL.map(Mechanism::name).join(", ");
         SecurityError::new(format!("{key} = {name:?} is not allowed. Allowed: {known}"))

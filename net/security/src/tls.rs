@@ -19,14 +19,14 @@ mod well_formed;
 
 use crate::SecurityError;
 use crate::tls::chains::TrustStore;
-use crate::tls::masked::Masked;
-use crate::tls::refusal::Refusal;
+use crate::tls::masked::MaskedCertificate;
+use crate::tls::refusal::CertificateRejection;
 use crate::tls::rules::CertificateRules;
-use crate::tls::stores::{ClientAuth, Identity, Stores};
-use crate::tls::trust::{ClientSide, Fingerprint, ListenerSide};
-use crate::tls::verifier::{AnyServer, ClientVerifier, ServerVerifier};
-use failures::WRONG_USAGE;
-pub(crate) use failures::explain;
+use crate::tls::stores::{ClientAuth, Identity, TlsSettings};
+use crate::tls::trust::{ClientTlsConfig, Fingerprint, ListenerTlsConfig};
+use crate::tls::verifier::{AcceptAnyServerVerifier, ClientVerifier, ServerVerifier};
+use failures::WRONG_KEY_USAGE_MESSAGE;
+pub(crate) use failures::describe_tls_error;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -39,36 +39,37 @@ use rustls::{
 };
 use std::sync::Arc;
 
-fn provider() -> Arc<CryptoProvider> {
+fn crypto_provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
-fn provider_with(suites: &[SupportedCipherSuite]) -> Arc<CryptoProvider> {
+fn crypto_provider_with_suites(suites: &[SupportedCipherSuite]) -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider {
         cipher_suites: suites.to_vec(),
         ..aws_lc_rs::default_provider()
     })
 }
 
-fn trust_store(trusted: Vec<CertificateDer<'static>>) -> Result<TrustStore, SecurityError> {
-    TrustStore::new(trusted, provider().signature_verification_algorithms)
+fn build_trust_store(trusted: Vec<CertificateDer<'static>>) -> Result<TrustStore, SecurityError> {
+    TrustStore::new(trusted, crypto_provider().signature_verification_algorithms)
 }
 
-/// Returns a verifier of client certificates. With `is_mandatory`, each client needs one.
+/// Returns a verifier of client certificates. With `requires_client_certificate`, each client needs
+/// one.
 ///
 /// # Errors
 /// Fails if a certificate in `trusted` is malformed.
 pub fn client_chain_verifier(
     trusted: Vec<CertificateDer<'static>>,
-    rules: CertificateRules,
-    is_mandatory: bool,
+    certificate_rules: CertificateRules,
+    requires_client_certificate: bool,
 ) -> Result<Arc<dyn ClientCertVerifier>, SecurityError> {
-    let trusted = trust_store(trusted)?;
+    let trusted = build_trust_store(trusted)?;
     Ok(Arc::new(ClientVerifier {
-        is_mandatory,
-        subjects: trusted.subjects(),
-        trusted,
-        rules,
+        requires_client_certificate,
+        trusted_subjects: trusted.subjects(),
+        trust_store: trusted,
+        certificate_rules,
     }))
 }
 
@@ -81,14 +82,14 @@ pub fn server_chain_verifier(
     trusted: Vec<CertificateDer<'static>>,
 ) -> Result<Arc<dyn ServerCertVerifier>, SecurityError> {
     Ok(Arc::new(ServerVerifier {
-        trusted: trust_store(trusted)?,
-        checks_names: true,
-        accepts_common_name: false,
-        rules: CertificateRules::default(),
+        trust_store: build_trust_store(trusted)?,
+        verifies_host_name: true,
+        allows_common_name_as_host: false,
+        certificate_rules: CertificateRules::default(),
     }))
 }
 
-fn certified(identity: Identity) -> Result<Arc<CertifiedKey>, SecurityError> {
+fn certified_key_from_identity(identity: Identity) -> Result<Arc<CertifiedKey>, SecurityError> {
     certified_key(identity.chain, identity.key)
 }
 
@@ -103,20 +104,25 @@ pub fn certified_key(
     let own = chain
         .first()
         .ok_or_else(|| SecurityError::new("there is no certificate"))?;
-    let subject = certificate::Details::read(own)?.subject;
-    let key = provider().key_provider.load_private_key(key);
+    let subject = certificate::CertificateInfo::from_der(own)?.subject;
+    let key = crypto_provider().key_provider.load_private_key(key);
     let key = key.map_err(|_| {
         SecurityError::new(
             "the private key is not RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519. \
              Generate a new key and certificate: openssl req -newkey rsa:2048",
         )
     })?;
-    match CertifiedKey::new(vec![Masked::new(own).copy], Arc::clone(&key)).keys_match() {
+    match CertifiedKey::new(
+        vec![MaskedCertificate::new(own).der_for_webpki],
+        Arc::clone(&key),
+    )
+    .keys_match()
+    {
         Ok(()) | Err(Error::InconsistentKeys(rustls::InconsistentKeys::Unknown)) => {
             Ok(Arc::new(CertifiedKey::new(chain, key)))
         }
         Err(error @ Error::InvalidCertificate(_)) => {
-            Err(SecurityError::new(explain(&error)).at(subject))
+            Err(SecurityError::new(describe_tls_error(&error)).at(subject))
         }
         Err(_) => Err(SecurityError::new(format!(
             "the private key does not belong to the certificate of {subject}. The leaf certificate \
@@ -125,132 +131,146 @@ pub fn certified_key(
     }
 }
 
-fn unusable(error: impl std::fmt::Display) -> SecurityError {
+fn tls_setup_error(error: impl std::fmt::Display) -> SecurityError {
     SecurityError::new(format!("TLS cannot be set up: {error}"))
 }
 
 /// Builds the TLS configuration of a listener.
-pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ListenerSide>, SecurityError> {
+pub(crate) fn build_listener_config(
+    stores: TlsSettings,
+) -> Result<Arc<ListenerTlsConfig>, SecurityError> {
     let Some(identity) = stores.identity else {
         return Err(SecurityError::new(
             "an encrypted listener needs a certificate. Set ssl.keystore.location",
         ));
     };
-    if !identity.details.is_for_servers {
+    if !identity.leaf_info.allows_server_auth {
         return Err(SecurityError::new(format!(
-            "the certificate of {} {WRONG_USAGE}",
-            identity.details.subject
+            "the certificate of {} {WRONG_KEY_USAGE_MESSAGE}",
+            identity.leaf_info.subject
         )));
     }
-    if stores.rules.has_any() && stores.client_auth != ClientAuth::Required {
+    if stores.certificate_rules.has_any_rule() && stores.client_auth != ClientAuth::Required {
         return Err(SecurityError::new(
             "allowed names and revocation lists do not restrict a client without a certificate. \
              Set ssl.client.auth=required",
         ));
     }
     let asks_clients = stores.client_auth != ClientAuth::None;
-    if asks_clients && stores.trusted.is_empty() {
+    if asks_clients && stores.trusted_certificates.is_empty() {
         return Err(SecurityError::new(
             "ssl.client.auth needs the CA certificates that verify clients. Set \
              ssl.truststore.location",
         ));
     }
-    let parts = ListenerParts {
-        identity: certified(identity)?,
-        trusted: asks_clients.then_some(stores.trusted),
-        needs_certificate: stores.client_auth == ClientAuth::Required,
-        rules: stores.rules,
-        versions: stores.versions,
-        suites: stores.suites,
-        protocols: Vec::new(),
+    let parts = ListenerTlsOptions {
+        certified_key: certified_key_from_identity(identity)?,
+        trusted_certificates: asks_clients.then_some(stores.trusted_certificates),
+        requires_client_certificate: stores.client_auth == ClientAuth::Required,
+        certificate_rules: stores.certificate_rules,
+        tls_versions: stores.tls_versions,
+        cipher_suites: stores.cipher_suites,
+        alpn_protocols: Vec::new(),
     };
     parts.build()
 }
 
 /// The loaded certificates and the options of a TLS listener.
 #[doc(hidden)]
-pub struct ListenerParts {
-    pub identity: Arc<CertifiedKey>,
+pub struct ListenerTlsOptions {
+    pub certified_key: Arc<CertifiedKey>,
     /// The certificates that may sign those of clients, or `None` to ask clients for none.
-    pub trusted: Option<Vec<CertificateDer<'static>>>,
+    pub trusted_certificates: Option<Vec<CertificateDer<'static>>>,
     /// Whether a client that is asked for a certificate must present one.
-    pub needs_certificate: bool,
-    pub rules: CertificateRules,
-    pub versions: Vec<&'static SupportedProtocolVersion>,
-    pub suites: Vec<SupportedCipherSuite>,
+    pub requires_client_certificate: bool,
+    pub certificate_rules: CertificateRules,
+    pub tls_versions: Vec<&'static SupportedProtocolVersion>,
+    pub cipher_suites: Vec<SupportedCipherSuite>,
     /// The application protocols that the listener offers through ALPN.
-    pub protocols: Vec<Vec<u8>>,
+    pub alpn_protocols: Vec<Vec<u8>>,
 }
 
-impl ListenerParts {
+impl ListenerTlsOptions {
     /// Builds a configuration with a fresh session cache, so that clients cannot resume sessions
     /// that were accepted under earlier files.
     ///
     /// # Errors
     /// Fails if a trusted certificate is malformed, or no cipher suite fits the versions.
-    pub fn build(&self) -> Result<Arc<ListenerSide>, SecurityError> {
-        let verifier = match self.trusted.clone() {
+    pub fn build(&self) -> Result<Arc<ListenerTlsConfig>, SecurityError> {
+        let verifier = match self.trusted_certificates.clone() {
             None => WebPkiClientVerifier::no_client_auth(),
-            Some(trusted) => {
-                client_chain_verifier(trusted, self.rules.clone(), self.needs_certificate)?
-            }
+            Some(trusted) => client_chain_verifier(
+                trusted,
+                self.certificate_rules.clone(),
+                self.requires_client_certificate,
+            )?,
         };
-        let mut config = ServerConfig::builder_with_provider(provider_with(&self.suites))
-            .with_protocol_versions(&self.versions)
-            .map_err(unusable)?
-            .with_client_cert_verifier(Arc::clone(&verifier))
-            .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&self.identity))));
-        config.alpn_protocols.clone_from(&self.protocols);
-        Ok(Arc::new(ListenerSide {
+        let mut config =
+            ServerConfig::builder_with_provider(crypto_provider_with_suites(&self.cipher_suites))
+                .with_protocol_versions(&self.tls_versions)
+                .map_err(tls_setup_error)?
+                .with_client_cert_verifier(Arc::clone(&verifier))
+                .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(
+                    &self.certified_key,
+                ))));
+        config.alpn_protocols.clone_from(&self.alpn_protocols);
+        Ok(Arc::new(ListenerTlsConfig {
             config: Arc::new(config),
             verifier,
-            fingerprint: Fingerprint::of(self.trusted.as_deref().unwrap_or_default(), &self.rules),
+            fingerprint: Fingerprint::compute(
+                self.trusted_certificates.as_deref().unwrap_or_default(),
+                &self.certificate_rules,
+            ),
         }))
     }
 }
 
 fn server_verifier(
-    stores: &Stores,
+    stores: &TlsSettings,
 ) -> Result<(Arc<dyn ServerCertVerifier>, Fingerprint), SecurityError> {
     if !stores.verifies_servers {
-        let algorithms = provider().signature_verification_algorithms;
-        let fingerprint = Fingerprint::of(&[], &stores.rules);
-        return Ok((Arc::new(AnyServer(algorithms)), fingerprint));
+        let algorithms = crypto_provider().signature_verification_algorithms;
+        let fingerprint = Fingerprint::compute(&[], &stores.certificate_rules);
+        return Ok((Arc::new(AcceptAnyServerVerifier(algorithms)), fingerprint));
     }
-    let trusted = if stores.trusted.is_empty() {
+    let trusted = if stores.trusted_certificates.is_empty() {
         rustls_native_certs::load_native_certs().certs
     } else {
-        stores.trusted.clone()
+        stores.trusted_certificates.clone()
     };
     if trusted.is_empty() {
         return Err(SecurityError::new(
             "no certificate is trusted. Set ssl.truststore.location",
         ));
     }
-    let fingerprint = Fingerprint::of(&trusted, &stores.rules);
+    let fingerprint = Fingerprint::compute(&trusted, &stores.certificate_rules);
     let verifier = ServerVerifier {
-        trusted: trust_store(trusted)?,
-        checks_names: stores.checks_names,
-        accepts_common_name: true,
-        rules: stores.rules.clone(),
+        trust_store: build_trust_store(trusted)?,
+        verifies_host_name: stores.verifies_host_name,
+        allows_common_name_as_host: true,
+        certificate_rules: stores.certificate_rules.clone(),
     };
     Ok((Arc::new(verifier), fingerprint))
 }
 
 /// Builds the TLS configuration of a client.
-pub(crate) fn for_client(stores: Stores) -> Result<Arc<ClientSide>, SecurityError> {
+pub(crate) fn build_client_config(
+    stores: TlsSettings,
+) -> Result<Arc<ClientTlsConfig>, SecurityError> {
     let (verifier, fingerprint) = server_verifier(&stores)?;
-    let builder = ClientConfig::builder_with_provider(provider_with(&stores.suites))
-        .with_protocol_versions(&stores.versions)
-        .map_err(unusable)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::clone(&verifier));
+    let builder =
+        ClientConfig::builder_with_provider(crypto_provider_with_suites(&stores.cipher_suites))
+            .with_protocol_versions(&stores.tls_versions)
+            .map_err(tls_setup_error)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::clone(&verifier));
     let config = Arc::new(match stores.identity {
-        Some(identity) => builder
-            .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certified(identity)?))),
+        Some(identity) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(
+            certified_key_from_identity(identity)?,
+        ))),
         None => builder.with_no_client_auth(),
     });
-    Ok(Arc::new(ClientSide {
+    Ok(Arc::new(ClientTlsConfig {
         config,
         verifier,
         fingerprint,
@@ -259,8 +279,8 @@ pub(crate) fn for_client(stores: Stores) -> Result<Arc<ClientSide>, SecurityErro
 
 /// Runs an in-memory TLS handshake between a client and a listener configuration.
 pub(crate) fn handshake_in_memory(
-    client: Arc<ClientSide>,
-    listener: Arc<ListenerSide>,
+    client: Arc<ClientTlsConfig>,
+    listener: Arc<ListenerTlsConfig>,
     host: &str,
 ) -> Result<(), Error> {
     let host = ServerName::try_from(host.to_owned());
@@ -283,7 +303,7 @@ pub(crate) fn handshake_in_memory(
 
 /// Returns whether a certificate error depends on the verifier's configuration. If so, a peer with
 /// a different trust store, certificate rules or host name might accept the certificate.
-pub(crate) fn depends_on_verifier(error: &Error) -> bool {
+pub(crate) fn is_verifier_specific_error(error: &Error) -> bool {
     matches!(
         error,
         Error::InvalidCertificate(
@@ -292,5 +312,5 @@ pub(crate) fn depends_on_verifier(error: &Error) -> bool {
                 | CertificateError::NotValidForName
                 | CertificateError::NotValidForNameContext { .. }
         )
-    ) || Refusal::of(error).is_some()
+    ) || CertificateRejection::from_tls_error(error).is_some()
 }

@@ -7,24 +7,24 @@ use std::thread;
 /// The capacity of a worker's job queue.
 const QUEUED_JOBS_MAX: usize = 1024;
 
-type Work = Box<dyn FnOnce() + Send>;
+type WorkerJob = Box<dyn FnOnce() + Send>;
 
 /// A lazily started worker thread with a bounded job queue.
 pub(crate) struct Worker {
     name: &'static str,
-    queue: OnceLock<Option<SyncSender<Work>>>,
+    queue: OnceLock<Option<SyncSender<WorkerJob>>>,
 }
 
 impl Worker {
-    pub(crate) const fn named(name: &'static str) -> Self {
+    pub(crate) const fn new(name: &'static str) -> Self {
         let queue = OnceLock::new();
         Self { name, queue }
     }
 
     /// Starts the thread if needed and returns its queue, or `None` if spawning failed.
-    pub(crate) fn start(&self) -> Option<&SyncSender<Work>> {
+    pub(crate) fn start(&self) -> Option<&SyncSender<WorkerJob>> {
         let spawn = || {
-            let (sender, queue) = sync_channel::<Work>(QUEUED_JOBS_MAX);
+            let (sender, queue) = sync_channel::<WorkerJob>(QUEUED_JOBS_MAX);
             let thread = thread::Builder::new().name(self.name.into());
             let spawned = thread.spawn(move || queue.into_iter().for_each(|work| work()));
             spawned.ok().map(|_| sender)
@@ -33,7 +33,7 @@ impl Worker {
     }
 
     /// Queues `work`. The job is dropped if the queue is full or the thread could not start.
-    pub(crate) fn queue(&self, work: impl FnOnce() + Send + 'static) {
+    pub(crate) fn enqueue(&self, work: impl FnOnce() + Send + 'static) {
         if let Some(queue) = self.start() {
             let _ = queue.try_send(Box::new(work));
         }

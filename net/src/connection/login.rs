@@ -13,16 +13,17 @@ impl Connection {
     /// [`Self::is_checking_password`] is true.
     #[must_use]
     pub(crate) fn with_hashing_thread(mut self) -> Self {
-        self.hashes_elsewhere = true;
+        self.uses_hashing_thread = true;
         self
     }
 
     pub(crate) fn is_checking_password(&self) -> bool {
-        self.login().is_some_and(|login| login.is_checking())
+        self.login()
+            .is_some_and(|login| login.is_checking_password())
     }
 
     /// Handles a SaslHandshake request, which selects the mechanism.
-    pub(super) fn on_handshake(
+    pub(super) fn on_sasl_handshake(
         &mut self,
         slot: Slot,
         request: &SaslHandshakeRequest,
@@ -56,10 +57,13 @@ impl Connection {
     ) -> Result<(), ConnectionError> {
         let Some(login) = &mut self.login else {
             let slot = slot.expect("only a login has bare messages");
-            return self.queue_response(slot, &refusal(ErrorCode::ILLEGAL_SASL_STATE).into());
+            return self.queue_response(
+                slot,
+                &sasl_error_response(ErrorCode::ILLEGAL_SASL_STATE).into(),
+            );
         };
-        if self.hashes_elsewhere && login.check_later(message) {
-            self.login_slot = slot;
+        if self.uses_hashing_thread && login.start_async_password_check(message) {
+            self.pending_login_slot = slot;
             return Ok(());
         }
         let outcome = login.on_message(message);
@@ -67,9 +71,13 @@ impl Connection {
     }
 
     /// Sends the SASL response if the background password check has finished.
-    pub(super) fn finish_check(&mut self) -> Result<(), ConnectionError> {
-        match self.login.as_mut().and_then(|login| login.take_checked()) {
-            Some(outcome) => self.respond_to_login(self.login_slot, outcome),
+    pub(super) fn poll_password_check(&mut self) -> Result<(), ConnectionError> {
+        match self
+            .login
+            .as_mut()
+            .and_then(|login| login.take_password_check_result())
+        {
+            Some(outcome) => self.respond_to_login(self.pending_login_slot, outcome),
             None => Ok(()),
         }
     }
@@ -97,7 +105,7 @@ impl Connection {
                 self.output = out.into_bytes();
                 written.map_err(ConnectionError::AnswerLost)
             }
-            (_, Err(_)) if self.login().is_some_and(Login::is_unsure) => {
+            (_, Err(_)) if self.login().is_some_and(Login::may_have_stale_users) => {
                 Err(ConnectionError::Login(SecurityError::new(
                     "this node has not caught up with a leader, so it admits only nodes and super \
                      users with correct passwords",
@@ -107,7 +115,7 @@ impl Connection {
                 if let Some(slot) = slot {
                     self.queue_response(
                         slot,
-                        &refusal(ErrorCode::SASL_AUTHENTICATION_FAILED).into(),
+                        &sasl_error_response(ErrorCode::SASL_AUTHENTICATION_FAILED).into(),
                     )?;
                 }
                 Err(ConnectionError::Login(error))
@@ -133,14 +141,14 @@ pub(super) fn is_allowed_before_login(api: ApiKey) -> bool {
     )
 }
 
-pub(super) fn not_logged_in(api: ApiKey) -> ConnectionError {
+pub(super) fn not_logged_in_error(api: ApiKey) -> ConnectionError {
     ConnectionError::Login(SecurityError::new(format!(
         "it sent {api} without a login. Set its security.protocol to that of the listener"
     )))
 }
 
 /// Builds a SASL error response whose text does not reveal whether the user exists.
-fn refusal(error_code: ErrorCode) -> SaslAuthenticateResponse {
+fn sasl_error_response(error_code: ErrorCode) -> SaslAuthenticateResponse {
     let text = match error_code {
         ErrorCode::ILLEGAL_SASL_STATE => "this listener asks for no login",
         _ => "the login has failed. Check user name and password",

@@ -7,18 +7,18 @@ use super::Connection;
 use quorate_wire::{ApiKey, DESCRIBE_CLIENT_QUOTAS, RequestHeader};
 
 /// The encoded response body: no throttling, no error, a null message and an empty list.
-const RESPONSE: [u8; 12] = [0, 0, 0, 0, 0, 0, 0xff, 0xff, 0, 0, 0, 0];
+const EMPTY_QUOTAS_RESPONSE: [u8; 12] = [0, 0, 0, 0, 0, 0, 0xff, 0xff, 0, 0, 0, 0];
 
 impl Connection {
     /// Responds to the request if it is DescribeClientQuotas v0, and returns whether it did.
-    pub(super) fn respond_if_quotas(&mut self, header: &RequestHeader) -> bool {
+    pub(super) fn try_serve_describe_quotas(&mut self, header: &RequestHeader) -> bool {
         let is_it = (header.api_key, header.api_version) == (DESCRIBE_CLIENT_QUOTAS, 0)
             && !self.waits_for_login();
         if is_it {
             // ApiVersions v0 has the same response header.
-            let slot = self.open_slot(ApiKey::ApiVersions, 0, header.correlation_id);
+            let slot = self.reserve_response_slot(ApiKey::ApiVersions, 0, header.correlation_id);
             let answered = self.respond(slot, |out| {
-                out.put(&RESPONSE);
+                out.put(&EMPTY_QUOTAS_RESPONSE);
                 Ok(())
             });
             assert_eq!(answered, Ok(()), "the body is encoded already");

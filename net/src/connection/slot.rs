@@ -1,7 +1,7 @@
 //! The facts about a request that its response needs.
 
-use super::software::Software;
-use quorate_security::Access;
+use super::software::ClientSoftware;
+use quorate_security::ConnectionAccess;
 use quorate_wire::ApiKey;
 
 /// A request's position in its connection's response order. Each slot must be responded to or
@@ -9,18 +9,18 @@ use quorate_wire::ApiKey;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[must_use]
 pub struct Slot {
-    pub(super) sequence: u64,
+    pub(super) request_sequence: u64,
     pub(super) api: ApiKey,
     pub(super) version: i16,
     pub(super) correlation_id: i32,
-    pub(super) software: Software,
-    pub(super) stage: Stage,
-    pub(crate) access: Access,
+    pub(super) client_software: ClientSoftware,
+    pub(super) request_state: RequestState,
+    pub(crate) connection_access: ConnectionAccess,
 }
 
 /// Whether a request was read in full, was discarded as too large, or has been answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Stage {
+pub(super) enum RequestState {
     Read,
     Discarded,
     Answered,
@@ -30,13 +30,13 @@ impl Slot {
     /// Creates a placeholder response handle for a request that did not arrive on a connection.
     pub fn nowhere(api: ApiKey, version: i16) -> Self {
         Self {
-            sequence: 0,
+            request_sequence: 0,
             api,
             version,
             correlation_id: 0,
-            software: Software::Other,
-            stage: Stage::Read,
-            access: Access::default(),
+            client_software: ClientSoftware::Other,
+            request_state: RequestState::Read,
+            connection_access: ConnectionAccess::default(),
         }
     }
 
@@ -56,14 +56,14 @@ impl Slot {
     #[doc(hidden)]
     #[must_use]
     pub fn is_kafka_python(&self) -> bool {
-        self.software == Software::KafkaPython
+        self.client_software == ClientSoftware::KafkaPython
     }
 
     /// Returns whether the client identified itself as librdkafka or one of its bindings.
     #[doc(hidden)]
     #[must_use]
     pub fn is_librdkafka(&self) -> bool {
-        self.software == Software::Librdkafka || self.is_librdkafka_admin()
+        self.client_software == ClientSoftware::Librdkafka || self.is_librdkafka_admin()
     }
 
     /// Returns whether the client is librdkafka and has neither produced nor consumed on this
@@ -71,48 +71,54 @@ impl Slot {
     #[doc(hidden)]
     #[must_use]
     pub fn is_librdkafka_admin(&self) -> bool {
-        self.software == Software::LibrdkafkaAdmin
+        self.client_software == ClientSoftware::LibrdkafkaAdmin
     }
 
     /// Returns whether the request comes from `quorate snapshot save` of a release before 0.4.0.
-    pub(crate) fn is_older_backup(&self) -> bool {
-        self.software == Software::OlderCommandWithVoters
+    pub(crate) fn is_legacy_backup_request(&self) -> bool {
+        self.client_software == ClientSoftware::OlderCommandWithVoters
             && matches!(self.api, ApiKey::ListGroups | ApiKey::FetchState)
     }
 
     /// Returns a copy of this handle that marks the request as answered. The copy cannot be used to
     /// respond, only to close the request's connection if the connection is idle.
     #[doc(hidden)]
-    pub fn answered(self) -> Self {
-        let stage = Stage::Answered;
-        Self { stage, ..self }
+    pub fn into_answered(self) -> Self {
+        let request_state = RequestState::Answered;
+        Self {
+            request_state,
+            ..self
+        }
     }
 
     #[doc(hidden)]
     #[must_use]
     pub fn is_answered(&self) -> bool {
-        self.stage == Stage::Answered
+        self.request_state == RequestState::Answered
     }
 
     /// Returns the listener and permissions of the request's connection.
     #[doc(hidden)]
     #[must_use]
-    pub fn access(&self) -> Access {
-        self.access
+    pub fn access(&self) -> ConnectionAccess {
+        self.connection_access
     }
 
     /// Sets the listener and permissions for a request that did not arrive on a real connection, as
     /// in the simulator.
     #[doc(hidden)]
-    pub fn with_access(self, access: Access) -> Self {
-        Self { access, ..self }
+    pub fn with_access(self, connection_access: ConnectionAccess) -> Self {
+        Self {
+            connection_access,
+            ..self
+        }
     }
 
     /// Returns whether this is a Produce request whose records were dropped for exceeding the size
     /// limit. Only the header of its record batch was kept.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_discarded(&self) -> bool {
-        self.stage == Stage::Discarded
+    pub fn is_oversized_produce(&self) -> bool {
+        self.request_state == RequestState::Discarded
     }
 }

@@ -5,14 +5,14 @@ use quorate_wire::ApiRequest;
 use quorate_wire::api_versions::ApiVersionsRequest;
 
 /// The releases whose `quorate snapshot save` does not back up users stored in the log.
-const OLDER_RELEASES: [&str; 3] = ["0.1.", "0.2.", "0.3."];
+const LEGACY_CLI_VERSION_PREFIXES: [&str; 3] = ["0.1.", "0.2.", "0.3."];
 
 /// The client ID of the `quorate` CLI, which distinguishes it from other users of the client
 /// library.
 pub(super) const CLI_CLIENT_ID: &str = "quorate";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Software {
+pub(super) enum ClientSoftware {
     KafkaPython,
     /// A librdkafka client that has sent no producer or consumer requests so far.
     LibrdkafkaAdmin,
@@ -24,14 +24,14 @@ pub(super) enum Software {
     Other,
 }
 
-impl Software {
-    pub(super) fn learn(&mut self, request: &ApiRequest, client_id: Option<&str>) {
+impl ClientSoftware {
+    pub(super) fn update_from_request(&mut self, request: &ApiRequest, client_id: Option<&str>) {
         match (*self, request) {
             (_, ApiRequest::ApiVersions(request)) => self.identify_client(request, client_id),
             (Self::OlderCommand, ApiRequest::DescribeQuorum(_)) => {
                 *self = Self::OlderCommandWithVoters;
             }
-            (Self::LibrdkafkaAdmin, request) if is_about_records(request) => {
+            (Self::LibrdkafkaAdmin, request) if is_producer_or_consumer_request(request) => {
                 *self = Self::Librdkafka;
             }
             _ => {}
@@ -42,7 +42,9 @@ impl Software {
     fn identify_client(&mut self, request: &ApiVersionsRequest, client_id: Option<&str>) {
         let name = &request.client_software_name;
         let version = &request.client_software_version;
-        let is_older = OLDER_RELEASES.iter().any(|it| version.starts_with(it));
+        let is_older = LEGACY_CLI_VERSION_PREFIXES
+            .iter()
+            .any(|it| version.starts_with(it));
         if name == "kafka-python" {
             *self = Self::KafkaPython;
         } else if name.contains("rdkafka") || name.starts_with("confluent-kafka") {
@@ -53,7 +55,7 @@ impl Software {
     }
 }
 
-fn is_about_records(request: &ApiRequest) -> bool {
+fn is_producer_or_consumer_request(request: &ApiRequest) -> bool {
     match request {
         ApiRequest::Metadata(one) => one.topics.as_ref().is_some_and(|named| !named.is_empty()),
         ApiRequest::Produce(_)

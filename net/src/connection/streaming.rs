@@ -3,7 +3,7 @@
 
 use super::{Connection, Slot};
 use bytes::{Buf, Bytes};
-use quorate_wire::frame::{LARGE_FRAME_BYTES, LENGTH_SIZE};
+use quorate_wire::frame::{LARGE_FRAME_THRESHOLD_BYTES, LENGTH_SIZE};
 use quorate_wire::{ApiResponse, ListenerKind, ResponseHeader, Writer};
 use std::collections::VecDeque;
 
@@ -12,43 +12,43 @@ use std::collections::VecDeque;
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// The minimum average buffer size for a vectored send. Smaller buffers are cheaper to copy.
-const PART_BYTES_MIN: usize = 4 << 10;
+const VECTORED_BUFFER_BYTES_MIN: usize = 4 << 10;
 
 /// The unsent buffers of large responses, which are sent before the connection's regular output.
 #[derive(Debug, Default)]
-pub(super) struct Stream {
-    parts: VecDeque<Bytes>,
-    pub(super) bytes: usize,
+pub(super) struct StreamedOutput {
+    buffers: VecDeque<Bytes>,
+    pub(super) unsent_bytes: usize,
 }
 
-impl Stream {
+impl StreamedOutput {
     /// Removes up to `left` bytes from the front and passes them to `each`.
-    fn take(&mut self, mut left: usize, mut each: impl FnMut(&[u8])) {
+    fn drain_front(&mut self, mut left: usize, mut each: impl FnMut(&[u8])) {
         while left > 0
-            && let Some(part) = self.parts.front_mut()
+            && let Some(part) = self.buffers.front_mut()
         {
             let count = part.len().min(left);
             each(&part[..count]);
             part.advance(count);
-            (left, self.bytes) = (left - count, self.bytes - count);
-            self.parts.pop_front_if(|part| part.is_empty());
+            (left, self.unsent_bytes) = (left - count, self.unsent_bytes - count);
+            self.buffers.pop_front_if(|part| part.is_empty());
         }
     }
 
     fn push(&mut self, part: Bytes) {
         if !part.is_empty() {
-            self.bytes += part.len();
-            self.parts.push_back(part);
+            self.unsent_bytes += part.len();
+            self.buffers.push_back(part);
         }
     }
 }
 
-fn has_large_parts(response: &ApiResponse, bytes: usize) -> bool {
+fn has_large_record_buffers(response: &ApiResponse, bytes: usize) -> bool {
     let ApiResponse::Fetch(fetch) = response else {
         return false;
     };
     let partitions = fetch.responses.iter().flat_map(|topic| &topic.partitions);
-    bytes >= PART_BYTES_MIN * partitions.map(|one| one.records.len()).sum::<usize>()
+    bytes >= VECTORED_BUFFER_BYTES_MIN * partitions.map(|one| one.records.len()).sum::<usize>()
 }
 
 impl Connection {
@@ -56,58 +56,63 @@ impl Connection {
     ///
     /// Returns `None` if the caller must encode the response normally, for example because it is
     /// small or an earlier request is still unanswered.
-    pub(super) fn stream(&mut self, slot: Slot, response: &ApiResponse) -> Option<()> {
+    pub(super) fn try_stream_response(&mut self, slot: Slot, response: &ApiResponse) -> Option<()> {
         let bytes = response.record_bytes();
-        let pays = match self.kind {
+        let pays = match self.listener_kind {
             ListenerKind::Client => bytes > CHUNK_BYTES,
             ListenerKind::Controller => {
-                bytes >= LARGE_FRAME_BYTES && has_large_parts(response, bytes)
+                bytes >= LARGE_FRAME_THRESHOLD_BYTES && has_large_record_buffers(response, bytes)
             }
         };
-        if !pays || self.index_of(&slot) > 0 {
+        if !pays || self.response_queue_index(&slot) > 0 {
             return None;
         }
         let mut out = Writer::new();
         out.left_out = Some(Vec::new());
-        out.int32(0);
+        out.write_int32(0);
         let correlation_id = slot.correlation_id;
         ResponseHeader { correlation_id }.encode(slot.api, slot.version, &mut out);
         response.encode(slot.version, &mut out).ok()?;
         let left_out = out.left_out.take()?;
         let bytes: usize = left_out.iter().map(|(_, records)| records.len()).sum();
-        out.int32_at(0, i32::try_from(out.len() - LENGTH_SIZE + bytes).ok()?);
+        out.overwrite_int32(0, i32::try_from(out.len() - LENGTH_SIZE + bytes).ok()?);
         let frame = Bytes::from(out.into_bytes());
         let mut from = 0;
-        self.stream.push(std::mem::take(&mut self.output).into());
+        self.streamed_output
+            .push(std::mem::take(&mut self.output).into());
         for (position, records) in left_out {
-            self.stream.push(frame.slice(from..position));
-            self.stream.push(records);
+            self.streamed_output.push(frame.slice(from..position));
+            self.streamed_output.push(records);
             from = position;
         }
-        self.stream.push(frame.slice(from..));
+        self.streamed_output.push(frame.slice(from..));
         self.skip(slot);
         Some(())
     }
 
     /// Returns whether a streamed response has unsent bytes.
     pub(crate) fn is_streaming(&self) -> bool {
-        self.stream.bytes > 0
+        self.streamed_output.unsent_bytes > 0
     }
 
     /// Returns the next chunk of a large response as a list of buffers for a vectored send. The
-    /// bytes stay queued until [`Self::on_parts_sent`].
+    /// bytes stay queued until [`Self::on_vectored_bytes_sent`].
     ///
     /// Returns `None` if the buffers are so small that copying them is cheaper.
     #[cfg(feature = "server")]
-    pub(crate) fn next_parts(&self) -> Option<Vec<Bytes>> {
+    pub(crate) fn next_vectored_chunk(&self) -> Option<Vec<Bytes>> {
         // Commits wait for the responses to peers.
-        let pieces = if self.kind == ListenerKind::Client {
+        let pieces = if self.listener_kind == ListenerKind::Client {
             1
         } else {
             5
         };
-        let mut left = self.stream.bytes.min(pieces * CHUNK_BYTES);
-        let parts = self.stream.parts.iter().take(left / PART_BYTES_MIN + 3);
+        let mut left = self.streamed_output.unsent_bytes.min(pieces * CHUNK_BYTES);
+        let parts = self
+            .streamed_output
+            .buffers
+            .iter()
+            .take(left / VECTORED_BUFFER_BYTES_MIN + 3);
         let parts = parts.map_while(|part| {
             let count = part.len().min(left);
             left -= count;
@@ -118,8 +123,8 @@ impl Connection {
     }
 
     #[cfg(feature = "server")]
-    pub(crate) fn on_parts_sent(&mut self, count: usize) {
-        self.stream.take(count, |_| {});
+    pub(crate) fn on_vectored_bytes_sent(&mut self, count: usize) {
+        self.streamed_output.drain_front(count, |_| {});
     }
 
     /// Passes the next chunk of a large response to `send` without copying it, and returns whether
@@ -127,12 +132,12 @@ impl Connection {
     ///
     /// Does nothing unless the first queued buffer is larger than the chunk.
     #[cfg(feature = "server")]
-    pub(crate) fn lend_chunk(&mut self, send: impl FnOnce(&[u8]) -> usize) -> bool {
+    pub(crate) fn send_chunk_zero_copy(&mut self, send: impl FnOnce(&[u8]) -> usize) -> bool {
         // Without a copy, more bytes leave in the same time.
         const LENT_BYTES: usize = 3 * CHUNK_BYTES;
         let Some(part) = self
-            .stream
-            .parts
+            .streamed_output
+            .buffers
             .front_mut()
             .filter(|part| part.len() > LENT_BYTES)
         else {
@@ -140,7 +145,7 @@ impl Connection {
         };
         let count = send(&part[..LENT_BYTES]);
         part.advance(count);
-        self.stream.bytes -= count;
+        self.streamed_output.unsent_bytes -= count;
         count > 0
     }
 
@@ -148,12 +153,12 @@ impl Connection {
     ///
     /// Any responses queued behind the large one are appended to its final chunk, because the event
     /// loop may not be woken after that chunk is sent.
-    pub(super) fn next_chunk(&mut self) -> Vec<u8> {
-        let mut piece = self.buffers.pop().unwrap_or_default();
+    pub(super) fn copy_next_chunk(&mut self) -> Vec<u8> {
+        let mut piece = self.spare_buffers.pop().unwrap_or_default();
         piece.reserve_exact(CHUNK_BYTES);
-        self.stream
-            .take(CHUNK_BYTES, |bytes| piece.extend_from_slice(bytes));
-        if self.stream.bytes == 0 {
+        self.streamed_output
+            .drain_front(CHUNK_BYTES, |bytes| piece.extend_from_slice(bytes));
+        if self.streamed_output.unsent_bytes == 0 {
             piece.append(&mut self.output);
         }
         piece
@@ -185,7 +190,7 @@ mod tests {
                     responses,
                     ..Default::default()
                 };
-                let slot = connection.open_slot(ApiKey::Fetch, version, 7);
+                let slot = connection.reserve_response_slot(ApiKey::Fetch, version, 7);
                 connection.respond_with(slot, &response.into()).unwrap();
             }
             let unsent = connection.unsent();

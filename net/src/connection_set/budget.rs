@@ -14,13 +14,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The number of client connections that may be open above the limit (`overflow.rs`).
-const OVERFLOW_MAX: usize = 32;
+const OVER_LIMIT_CONNECTIONS_MAX: usize = 32;
 
 /// A bounded count of open connections, shared by event loops.
 #[derive(Debug)]
 pub struct ConnectionCount {
-    open: AtomicUsize,
-    overflow: AtomicUsize,
+    open_connections: AtomicUsize,
+    over_limit_connections: AtomicUsize,
     max: usize,
 }
 
@@ -28,35 +28,35 @@ impl ConnectionCount {
     /// Creates a counter that admits up to `max` connections.
     #[must_use]
     pub fn new(max: usize) -> Arc<Self> {
-        let open = AtomicUsize::new(0);
-        let overflow = AtomicUsize::new(0);
+        let open_connections = AtomicUsize::new(0);
+        let over_limit_connections = AtomicUsize::new(0);
         Arc::new(Self {
-            open,
-            overflow,
+            open_connections,
+            over_limit_connections,
             max,
         })
     }
 
     /// Counts a new connection, or returns `false` if the limit is reached.
     pub(super) fn try_add_connection(&self) -> bool {
-        try_increment(&self.open, self.max)
+        try_increment(&self.open_connections, self.max)
     }
 
-    pub(super) fn leave(&self) {
-        self.open.fetch_sub(1, Ordering::Relaxed);
+    pub(super) fn remove_connection(&self) {
+        self.open_connections.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Counts a connection above the limit, or returns `false` if there are too many of those.
-    pub(super) fn try_add_overflow(&self) -> bool {
-        try_increment(&self.overflow, OVERFLOW_MAX)
+    pub(super) fn try_add_over_limit_connection(&self) -> bool {
+        try_increment(&self.over_limit_connections, OVER_LIMIT_CONNECTIONS_MAX)
     }
 
-    pub(super) fn leave_overflow(&self) {
-        self.overflow.fetch_sub(1, Ordering::Relaxed);
+    pub(super) fn remove_over_limit_connection(&self) {
+        self.over_limit_connections.fetch_sub(1, Ordering::Relaxed);
     }
 
-    pub(super) fn is_overflow_crowded(&self) -> bool {
-        self.overflow.load(Ordering::Relaxed) > OVERFLOW_MAX / 2
+    pub(super) fn is_over_limit_quota_low(&self) -> bool {
+        self.over_limit_connections.load(Ordering::Relaxed) > OVER_LIMIT_CONNECTIONS_MAX / 2
     }
 }
 
@@ -71,92 +71,99 @@ fn try_increment(count: &AtomicUsize, max: usize) -> bool {
 /// small allowance of its own, which does not count against this budget.
 #[derive(Debug)]
 pub struct RequestBudget {
-    used: AtomicUsize,
+    used_bytes: AtomicUsize,
     /// The number of connections whose reads are paused until memory is freed.
-    waiting: AtomicUsize,
-    max: usize,
+    waiting_connections: AtomicUsize,
+    bytes_max: usize,
 }
 
 impl RequestBudget {
-    /// Creates a budget of `max` bytes.
+    /// Creates a budget of `bytes_max` bytes.
     #[must_use]
-    pub fn new(max: usize) -> Arc<Self> {
-        let used = AtomicUsize::new(0);
-        let waiting = AtomicUsize::new(0);
-        Arc::new(Self { used, waiting, max })
+    pub fn new(bytes_max: usize) -> Arc<Self> {
+        let used_bytes = AtomicUsize::new(0);
+        let waiting_connections = AtomicUsize::new(0);
+        Arc::new(Self {
+            used_bytes,
+            waiting_connections,
+            bytes_max,
+        })
     }
 
-    pub(super) fn is_used(&self) -> bool {
-        self.used.load(Ordering::Relaxed) >= self.max
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.used_bytes.load(Ordering::Relaxed) >= self.bytes_max
     }
 
     /// Returns whether `bytes` may be preallocated for an incoming request. This is allowed only if
     /// at least half of the memory budget stays free.
     pub(super) fn may_preallocate(&self, bytes: usize) -> bool {
-        self.used.load(Ordering::Relaxed) + bytes <= self.max / 2
+        self.used_bytes.load(Ordering::Relaxed) + bytes <= self.bytes_max / 2
     }
 
     /// Returns how many bytes must be freed to get below the limit.
     pub(super) fn excess_bytes(&self) -> usize {
-        (self.used.load(Ordering::Relaxed) + 1).saturating_sub(self.max)
+        (self.used_bytes.load(Ordering::Relaxed) + 1).saturating_sub(self.bytes_max)
     }
 
     /// Records that one connection's use of the memory budget changed from `before` to `now` bytes.
-    pub(super) fn change(&self, before: usize, now: usize) {
+    pub(super) fn update_usage(&self, before: usize, now: usize) {
         if now >= before {
-            self.used.fetch_add(now - before, Ordering::Relaxed);
+            self.used_bytes.fetch_add(now - before, Ordering::Relaxed);
         } else {
-            let used = self.used.fetch_sub(before - now, Ordering::Relaxed);
+            let used = self.used_bytes.fetch_sub(before - now, Ordering::Relaxed);
             assert!(used >= before - now, "{used} bytes used, {before} of one");
         }
     }
 
-    pub(super) fn begin_waiting(&self) {
-        self.waiting.fetch_add(1, Ordering::Relaxed);
+    pub(super) fn add_waiter(&self) {
+        self.waiting_connections.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn end_waiting(&self) {
-        self.waiting.fetch_sub(1, Ordering::Relaxed);
+    pub(super) fn remove_waiter(&self) {
+        self.waiting_connections.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Returns whether a connection on any loop is waiting for memory.
     pub(super) fn has_waiters(&self) -> bool {
-        self.waiting.load(Ordering::Relaxed) > 0
+        self.waiting_connections.load(Ordering::Relaxed) > 0
     }
 }
 
 /// A memory budget for responses not yet handed to the kernel, shared by all connections of one
 /// kind.
 ///
-/// At `max` the budget is *tight*: connections with a backlog of responses are paused, and
-/// consumers get small responses. At 1.5 times `max` it is *exhausted*: no requests are served, and
-/// connections that do not read their responses are closed.
+/// At `soft_limit_bytes` the budget is *tight*: connections with a backlog of responses are paused,
+/// and consumers get small responses. At 1.5 times `soft_limit_bytes` it is *exhausted*: no
+/// requests are served, and connections that do not read their responses are closed.
 #[derive(Debug)]
 pub struct AnswerBudget {
-    used: AtomicUsize,
-    max: usize,
+    used_bytes: AtomicUsize,
+    soft_limit_bytes: usize,
 }
 
 impl AnswerBudget {
-    /// Creates a budget with a soft limit of `max` bytes.
+    /// Creates a budget with a soft limit of `soft_limit_bytes` bytes.
     #[must_use]
-    pub fn new(max: usize) -> Arc<Self> {
-        let used = AtomicUsize::new(0);
-        Arc::new(Self { used, max })
+    pub fn new(soft_limit_bytes: usize) -> Arc<Self> {
+        let used_bytes = AtomicUsize::new(0);
+        Arc::new(Self {
+            used_bytes,
+            soft_limit_bytes,
+        })
     }
 
     /// Returns the number of bytes in use.
     #[must_use]
     pub fn used(&self) -> usize {
-        self.used.load(Ordering::Relaxed)
+        self.used_bytes.load(Ordering::Relaxed)
     }
 
-    pub(super) fn is_tight(&self) -> bool {
-        self.used() >= self.max
+    pub(super) fn is_at_soft_limit(&self) -> bool {
+        self.used() >= self.soft_limit_bytes
     }
 
     pub(super) fn is_exhausted(&self) -> bool {
-        self.used() >= self.max + self.max / 2
+        self.used() >= self.soft_limit_bytes + self.soft_limit_bytes / 2
     }
 
     /// Returns the free space left for responses to consumers.
@@ -164,29 +171,29 @@ impl AnswerBudget {
     pub fn room(&self) -> AnswerRoom {
         let used = self.used();
         AnswerRoom {
-            plenty: self.max.saturating_sub(used),
-            last: (self.max + self.max / 2).saturating_sub(used),
+            plenty: self.soft_limit_bytes.saturating_sub(used),
+            last: (self.soft_limit_bytes + self.soft_limit_bytes / 2).saturating_sub(used),
         }
     }
 
     /// Counts a response's record bytes against the memory budget while the response travels to
     /// another event loop. The receiving loop must call [`Self::discharge`].
     pub fn charge(&self, response: &ApiResponse) {
-        self.add(response.record_bytes());
+        self.charge_bytes(response.record_bytes());
     }
 
     /// Undoes [`Self::charge`] once the response has reached the event loop that owns its
     /// connection.
     pub fn discharge(&self, response: &ApiResponse) {
-        self.sub(response.record_bytes());
+        self.release_bytes(response.record_bytes());
     }
 
-    pub(super) fn add(&self, bytes: usize) {
-        self.used.fetch_add(bytes, Ordering::Relaxed);
+    pub(super) fn charge_bytes(&self, bytes: usize) {
+        self.used_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub(super) fn sub(&self, bytes: usize) {
-        let before = self.used.fetch_sub(bytes, Ordering::Relaxed);
+    pub(super) fn release_bytes(&self, bytes: usize) {
+        let before = self.used_bytes.fetch_sub(bytes, Ordering::Relaxed);
         assert!(before >= bytes, "{bytes} bytes given back of {before}");
     }
 }
@@ -219,23 +226,23 @@ mod tests {
         let count = ConnectionCount::new(2);
         assert!(count.try_add_connection() && count.try_add_connection());
         assert!(!count.try_add_connection());
-        count.leave();
+        count.remove_connection();
         assert!(count.try_add_connection());
     }
 
     #[test]
     fn response_budget_becomes_tight_before_it_is_exhausted() {
         let budget = AnswerBudget::new(100);
-        budget.add(70);
+        budget.charge_bytes(70);
         let mut room = budget.room();
         assert_eq!((room.plenty, room.last), (30, 80));
         room.take(50);
         assert_eq!((room.plenty, room.last), (0, 30));
-        budget.add(50);
-        assert!(budget.is_tight() && !budget.is_exhausted());
-        budget.add(30);
+        budget.charge_bytes(50);
+        assert!(budget.is_at_soft_limit() && !budget.is_exhausted());
+        budget.charge_bytes(30);
         assert!(budget.is_exhausted());
-        budget.sub(150);
+        budget.release_bytes(150);
         assert_eq!(budget.used(), 0);
     }
 }

@@ -8,10 +8,10 @@
 const RESERVED_DESCRIPTORS: usize = 96;
 
 /// The maximum number of connections to controller listeners, from peers, observers and tools.
-const CONTROLLERS_MAX: usize = 1024;
+const CONTROLLER_CONNECTIONS_MAX: usize = 1024;
 
 /// The highest default limit of client connections, which bounds their memory.
-const DEFAULT_CLIENTS_MAX: usize = 65_536;
+const DEFAULT_CLIENT_CONNECTIONS_MAX: usize = 65_536;
 
 /// How many connections each kind of listener may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl ConnectionShares {
     /// `clients_wanted`.
     #[must_use]
     pub fn within(descriptors: usize, clients_wanted: usize) -> Self {
-        let shares = Self::of(descriptors, clients_wanted);
+        let shares = Self::divide_descriptors(descriptors, clients_wanted);
         if shares.clients < clients_wanted {
             tracing::warn!(
                 descriptors,
@@ -43,17 +43,18 @@ impl ConnectionShares {
     /// Like [`Self::within`], but gives clients more connections if there are descriptors for them.
     #[doc(hidden)]
     #[must_use]
-    pub fn at_least(descriptors: usize, clients_wanted: usize) -> Self {
-        let possible = Self::of(descriptors, DEFAULT_CLIENTS_MAX).clients;
+    pub fn scaled_to_descriptor_limit(descriptors: usize, clients_wanted: usize) -> Self {
+        let possible =
+            Self::divide_descriptors(descriptors, DEFAULT_CLIENT_CONNECTIONS_MAX).clients;
         Self::within(descriptors, clients_wanted.max(possible))
     }
 
     /// Divides the unreserved file descriptors between controller and client connections.
     /// Controllers get up to a quarter, and clients get the rest, up to `clients_wanted`. Each side
     /// gets at least one.
-    fn of(descriptors: usize, clients_wanted: usize) -> Self {
+    fn divide_descriptors(descriptors: usize, clients_wanted: usize) -> Self {
         let spare = descriptors.saturating_sub(RESERVED_DESCRIPTORS);
-        let controllers = (spare / 4).clamp(1, CONTROLLERS_MAX);
+        let controllers = (spare / 4).clamp(1, CONTROLLER_CONNECTIONS_MAX);
         let clients = spare
             .saturating_sub(controllers)
             .clamp(1, clients_wanted.max(1));
@@ -70,7 +71,8 @@ mod tests {
 
     #[test]
     fn default_connection_limit_grows_with_the_descriptor_limit() {
-        let clients = |descriptors| ConnectionShares::at_least(descriptors, 4000).clients;
+        let clients =
+            |descriptors| ConnectionShares::scaled_to_descriptor_limit(descriptors, 4000).clients;
         assert_eq!(clients(1024), ConnectionShares::within(1024, 4000).clients);
         assert_eq!(
             [5120, 20_000, usize::MAX].map(clients),
@@ -81,7 +83,7 @@ mod tests {
     #[test]
     fn connection_limits_leave_descriptors_for_the_node_itself() {
         for descriptors in [0, 96, 100, 256, 1024, 1_000_000, usize::MAX] {
-            let shares = ConnectionShares::of(descriptors, 1000);
+            let shares = ConnectionShares::divide_descriptors(descriptors, 1000);
             assert!(shares.clients >= 1 && shares.controllers >= 1);
             if descriptors >= 100 {
                 let sum = shares.clients + shares.controllers;
@@ -95,6 +97,9 @@ mod tests {
             clients: 1000,
             controllers: 1024,
         };
-        assert_eq!(ConnectionShares::of(1_000_000, 1000), plenty);
+        assert_eq!(
+            ConnectionShares::divide_descriptors(1_000_000, 1000),
+            plenty
+        );
     }
 }

@@ -12,13 +12,13 @@ use quorate_wire::{ApiKey, ApiRequest};
 use std::fmt::Display;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-const GET: usize = u32::from_be_bytes(*b"GET ") as usize;
-const HEAD_BYTES_MAX: usize = 8 << 10;
+const HTTP_GET_AS_FRAME_LENGTH: usize = u32::from_be_bytes(*b"GET ") as usize;
+const REQUEST_HEAD_BYTES_MAX: usize = 8 << 10;
 
 /// The first four bytes of the common HTTP requests.
-const METHODS: [[u8; 4]; 5] = [*b"GET ", *b"HEAD", *b"POST", *b"PUT ", *b"PRI "];
-const WRONG_PORT: &str = "the request is HTTP, but this port speaks the Kafka protocol. The status \
-    page, /metrics and /readyz are on admin.listener, whose default port is 9644";
+const HTTP_METHOD_PREFIXES: [[u8; 4]; 5] = [*b"GET ", *b"HEAD", *b"POST", *b"PUT ", *b"PRI "];
+const WRONG_PORT_MESSAGE: &str = "the request is HTTP, but this port speaks the Kafka protocol. \
+    The status page, /metrics and /readyz are on admin.listener, whose default port is 9644";
 
 /// The documents that a listener serves, as pairs of a path and its JSON. Clones share them.
 #[doc(hidden)]
@@ -36,7 +36,7 @@ impl HttpPages {
     }
 
     /// Returns the response to a request whose text after the method is `head`.
-    fn response(&self, head: &[u8]) -> String {
+    fn build_response(&self, head: &[u8]) -> String {
         let path = head.split(|byte| b" ?".contains(byte)).next();
         let pages = self.lock();
         let (status, body) = match pages.iter().find(|page| Some(page.0.as_bytes()) == path) {
@@ -69,34 +69,37 @@ impl ConnectionSet {
         let ConnectionError::Frame(FrameError::TooLarge { length, .. }) = error else {
             return error;
         };
-        let is_http =
-            u32::try_from(*length).is_ok_and(|start| METHODS.contains(&start.to_be_bytes()));
+        let is_http = u32::try_from(*length)
+            .is_ok_and(|start| HTTP_METHOD_PREFIXES.contains(&start.to_be_bytes()));
         if !is_http || !self.http_pages.lock().is_empty() {
             return error;
         }
-        if let Some(open) = self.slots[index as usize].open.as_mut()
-            && open.account().answers == 0
+        if let Some(open) = self.connections[index as usize].connection.as_mut()
+            && open.memory_usage().response_bytes == 0
         {
             let response = format!(
                 "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\
-                 Connection: close\r\n\r\n{WRONG_PORT}\n",
-                WRONG_PORT.len() + 1
+                 Connection: close\r\n\r\n{WRONG_PORT_MESSAGE}\n",
+                WRONG_PORT_MESSAGE.len() + 1
             );
-            open.protocol.send_raw(response.as_bytes());
-            open.send_last_output();
+            open.protocol_state.send_raw(response.as_bytes());
+            open.flush_before_close();
         }
-        &WRONG_PORT
+        &WRONG_PORT_MESSAGE
     }
 
     /// Serves the HTTP request that has caused `error`, or waits for the rest of it. Returns
     /// `false` if the input is no such request, or if its sender could not be a peer.
     pub(super) fn serve_http(&mut self, index: u32, error: &ConnectionError) -> bool {
-        let Some(open) = self.slots[index as usize].open.as_mut() else {
+        let Some(open) = self.connections[index as usize].connection.as_mut() else {
             return false;
         };
         if !matches!(
             error,
-            ConnectionError::Frame(FrameError::TooLarge { length: GET, .. })
+            ConnectionError::Frame(FrameError::TooLarge {
+                length: HTTP_GET_AS_FRAME_LENGTH,
+                ..
+            })
         ) || open.is_authenticating()
             || self.http_pages.lock().is_empty()
         {
@@ -106,21 +109,21 @@ impl ConnectionSet {
         let greeting = ApiRequest::empty(ApiKey::ApiVersions);
         let verdict = open
             .security
-            .authorize(self.now, open.protocol.login(), &greeting, 0);
-        let head = open.protocol.input.arrived();
+            .authorize(self.now, open.protocol_state.login(), &greeting, 0);
+        let head = open.protocol_state.input.oversized_frame_prefix();
         if !matches!(verdict, Verdict::Pass)
             || !open.security.speaks_for_node()
-            || head.len() > HEAD_BYTES_MAX
+            || head.len() > REQUEST_HEAD_BYTES_MAX
         {
             return false;
         }
         if head.windows(4).any(|bytes| bytes == b"\r\n\r\n") {
-            let response = self.http_pages.response(head);
-            open.protocol.send_raw(response.as_bytes());
-            open.send_last_output();
+            let response = self.http_pages.build_response(head);
+            open.protocol_state.send_raw(response.as_bytes());
+            open.flush_before_close();
             self.close(index);
         } else {
-            self.account_and_mark_dirty(index);
+            self.charge_memory_and_mark_dirty(index);
         }
         true
     }

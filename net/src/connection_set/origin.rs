@@ -46,10 +46,10 @@ pub struct Origin {
 
 /// How many times more a byte costs to process in a non-Produce request than in a Produce request.
 /// Non-Produce requests cost more because they are processed field by field.
-const NON_PRODUCE_WEIGHT: usize = 8;
+const NON_PRODUCE_COST_PER_BYTE: usize = 8;
 
 /// The fixed processing cost of any request. One unit is the cost of one byte of a Produce request.
-const REQUEST_WEIGHT: usize = 1024;
+const FIXED_COST_PER_REQUEST: usize = 1024;
 
 impl Origin {
     /// Estimates how much work `request` causes for the Raft event loop. One unit is the cost of
@@ -58,8 +58,8 @@ impl Origin {
     pub fn weight(&self, request: &ApiRequest) -> usize {
         let bytes = match request {
             ApiRequest::Produce(_) => self.frame_bytes,
-            _ => self.frame_bytes * NON_PRODUCE_WEIGHT,
+            _ => self.frame_bytes * NON_PRODUCE_COST_PER_BYTE,
         };
-        bytes + REQUEST_WEIGHT
+        bytes + FIXED_COST_PER_REQUEST
     }
 }

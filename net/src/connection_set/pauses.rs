@@ -9,7 +9,7 @@
 //! that consumers keep up.
 
 use super::ConnectionSet;
-use super::open::Open;
+use super::open::OpenConnection;
 use quorate_raft::Instant;
 use quorate_ring::Ring;
 use rustix::net::{SendFlags, send};
@@ -19,29 +19,29 @@ use rustix::net::{SendFlags, send};
 ///
 /// Each entry is `(age_ms, pause_ns)`. The first entry whose `age_ms` exceeds the time since the
 /// last Produce applies. The second, shorter pause lets a stalled client or follower run.
-const PAUSES: [(u64, u64); 2] = [(5, 1_500_000), (100, 500_000)];
+const CHUNK_PAUSE_BY_PRODUCE_AGE: [(u64, u64); 2] = [(5, 1_500_000), (100, 500_000)];
 
 /// The cap on a connection's send credit, in bytes. Credit is earned as clients produce, and lets
 /// the connection send chunks of a large response without pausing.
-const CREDIT_BYTES_MAX: u64 = 4 << 20;
+const SEND_CREDIT_BYTES_MAX: u64 = 4 << 20;
 
 #[derive(Default)]
-pub(super) struct Pauses {
-    produced_at: Option<Instant>,
+pub(super) struct ResponsePacer {
+    last_produce_at: Option<Instant>,
     produced_bytes: u64,
-    has_new_commit: bool,
-    connections: Vec<u32>,
+    has_produce_during_pause: bool,
+    paused_connections: Vec<u32>,
     /// When the connections that are pausing between chunks of a large response resume sending.
-    pub(super) end: Option<Instant>,
+    pub(super) resume_at: Option<Instant>,
 }
 
-impl Pauses {
+impl ResponsePacer {
     pub(super) fn on_produce(&mut self, now: Instant, bytes: usize) {
         self.produced_bytes += bytes as u64;
-        self.produced_at = Some(now);
-        if self.end.is_some() && !self.has_new_commit {
+        self.last_produce_at = Some(now);
+        if self.resume_at.is_some() && !self.has_produce_during_pause {
             // The timer must not send a piece before this commit has started.
-            (self.has_new_commit, self.end) = (true, Some(now.plus_ms(1)));
+            (self.has_produce_during_pause, self.resume_at) = (true, Some(now.plus_ms(1)));
         }
     }
 
@@ -53,26 +53,29 @@ impl Pauses {
     pub(super) fn on_chunk_sent(
         &mut self,
         index: u32,
-        open: &mut Open,
+        open: &mut OpenConnection,
         bytes: usize,
         now: Instant,
     ) {
-        if self.credit(open) >= bytes as u64 {
-            open.pacing_baseline = self.produced_bytes - self.credit(open) + bytes as u64;
-        } else if let Some(end) = self.end_of_next(now) {
-            open.is_paused = true;
-            self.connections.push(index);
-            self.end.get_or_insert(end);
+        if self.send_credit_bytes(open) >= bytes as u64 {
+            open.send_credit_baseline_bytes =
+                self.produced_bytes - self.send_credit_bytes(open) + bytes as u64;
+        } else if let Some(end) = self.next_pause_deadline(now) {
+            open.is_send_paused = true;
+            self.paused_connections.push(index);
+            self.resume_at.get_or_insert(end);
         }
     }
 
-    fn credit(&self, open: &Open) -> u64 {
-        (self.produced_bytes - open.pacing_baseline).min(CREDIT_BYTES_MAX)
+    fn send_credit_bytes(&self, open: &OpenConnection) -> u64 {
+        (self.produced_bytes - open.send_credit_baseline_bytes).min(SEND_CREDIT_BYTES_MAX)
     }
 
-    fn end_of_next(&self, now: Instant) -> Option<Instant> {
-        let quiet_ms = now.ms_since(self.produced_at?);
-        let (_, pause_ns) = PAUSES.iter().find(|(below_ms, _)| quiet_ms < *below_ms)?;
+    fn next_pause_deadline(&self, now: Instant) -> Option<Instant> {
+        let quiet_ms = now.ms_since(self.last_produce_at?);
+        let (_, pause_ns) = CHUNK_PAUSE_BY_PRODUCE_AGE
+            .iter()
+            .find(|(below_ms, _)| quiet_ms < *below_ms)?;
         Some(Instant(now.0 + pause_ns))
     }
 }
@@ -85,38 +88,39 @@ impl ConnectionSet {
     /// reaches the kernel first.
     #[inline]
     pub fn send_pieces(&mut self, ring: &mut Ring) {
-        if self.pauses.has_new_commit {
+        if self.response_pacer.has_produce_during_pause {
             ring.submit();
-            self.end_pause();
+            self.resume_paused_sends();
             self.flush(ring);
         }
     }
 
-    pub(super) fn end_pause(&mut self) {
-        let next_end = self.pauses.end_of_next(self.now);
-        let mut connections = std::mem::take(&mut self.pauses.connections);
+    pub(super) fn resume_paused_sends(&mut self) {
+        let next_end = self.response_pacer.next_pause_deadline(self.now);
+        let mut connections = std::mem::take(&mut self.response_pacer.paused_connections);
         // Only one connection gets a large piece, so that many cannot stop the loop for long.
         let mut may_lend = next_end.is_some();
         connections.retain(|&index| {
-            let open = self.slots[index as usize].open.as_mut();
-            let Some(open) = open.filter(|open| open.is_paused) else {
+            let open = self.connections[index as usize].connection.as_mut();
+            let Some(open) = open.filter(|open| open.is_send_paused) else {
                 return false;
             };
             // The ring goes on from piece to piece while the credit lasts.
-            let has_credit = self.pauses.credit(open) >= CREDIT_BYTES_MAX / 4;
+            let has_credit =
+                self.response_pacer.send_credit_bytes(open) >= SEND_CREDIT_BYTES_MAX / 4;
             let is_sent = may_lend && !has_credit && open.send_chunk(self.now);
             may_lend &= !is_sent;
-            open.is_paused = is_sent;
-            self.account_and_mark_dirty(index);
+            open.is_send_paused = is_sent;
+            self.charge_memory_and_mark_dirty(index);
             is_sent
         });
-        self.pauses.has_new_commit = false;
-        self.pauses.end = next_end.filter(|_| !connections.is_empty());
-        self.pauses.connections = connections;
+        self.response_pacer.has_produce_during_pause = false;
+        self.response_pacer.resume_at = next_end.filter(|_| !connections.is_empty());
+        self.response_pacer.paused_connections = connections;
     }
 }
 
-impl Open {
+impl OpenConnection {
     /// Sends the next chunk of a large response with a non-blocking system call, which saves a copy
     /// and several event loop iterations.
     ///
@@ -124,11 +128,12 @@ impl Open {
     /// handles full sockets and errors.
     fn send_chunk(&mut self, now: Instant) -> bool {
         let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
-        let is_possible = !self.sending && !self.closing && !self.security.channel.is_encrypted();
+        let is_possible =
+            !self.is_sending && !self.is_closing && !self.security.channel.is_encrypted();
         let send = |piece: &[u8]| send(&self.socket, piece, flags).unwrap_or(0);
-        let is_sent = is_possible && self.protocol.lend_chunk(send);
+        let is_sent = is_possible && self.protocol_state.send_chunk_zero_copy(send);
         if is_sent {
-            (self.last_active_at, self.sent_at) = (now, now);
+            (self.last_active_at, self.last_send_progress_at) = (now, now);
         }
         is_sent
     }
@@ -137,7 +142,7 @@ impl Open {
 #[cfg(test)]
 mod tests {
     use crate::connection_set::Origin;
-    use crate::connection_set::one_client::OneClient;
+    use crate::connection_set::one_client::SingleClientFixture;
     use quorate_wire::fetch::{
         FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopicResponse,
     };
@@ -150,7 +155,7 @@ mod tests {
         (0..1_500_000_u32).flat_map(u32::to_be_bytes).collect()
     }
 
-    fn ask(one: &mut OneClient, api: ApiKey, request: &ApiRequest) -> Origin {
+    fn ask(one: &mut SingleClientFixture, api: ApiKey, request: &ApiRequest) -> Origin {
         let header = RequestHeader {
             api_key: api.code(),
             api_version: 4,
@@ -165,11 +170,11 @@ mod tests {
         written.unwrap();
         one.client.write_all(out.as_bytes()).unwrap();
         (0..3_000)
-            .find_map(|_| one.turn_for_request())
+            .find_map(|_| one.poll_for_request())
             .expect("the request arrives")
     }
 
-    fn produce(one: &mut OneClient) {
+    fn produce(one: &mut SingleClientFixture) {
         let _ = ask(
             one,
             ApiKey::Produce,
@@ -178,8 +183,8 @@ mod tests {
     }
 
     /// Returns a fixture that starts streaming a large response just after a Produce.
-    fn streaming() -> OneClient {
-        let mut one = OneClient::new();
+    fn streaming() -> SingleClientFixture {
+        let mut one = SingleClientFixture::new();
         one.client.set_nonblocking(true).unwrap();
         let origin = ask(
             &mut one,
@@ -195,7 +200,7 @@ mod tests {
             partitions,
             ..Default::default()
         }];
-        one.set.respond(
+        one.connection_set.respond(
             origin,
             &FetchResponse {
                 responses,
@@ -208,12 +213,15 @@ mod tests {
 
     /// Runs the loop until all started sends are delivered. Returns the number of new bytes
     /// received.
-    fn drain(one: &mut OneClient, received: &mut Vec<u8>) -> usize {
+    fn drain(one: &mut SingleClientFixture, received: &mut Vec<u8>) -> usize {
         let before = received.len();
         loop {
-            one.turn();
-            let open = one.set.slots[0].open.as_ref().unwrap();
-            let is_done = !open.sending && quorate_ring::delivered(&open.socket).unwrap().is_all;
+            one.run_iteration();
+            let open = one.connection_set.connections[0]
+                .connection
+                .as_ref()
+                .unwrap();
+            let is_done = !open.is_sending && quorate_ring::delivered(&open.socket).unwrap().is_all;
             let _ = one.client.read_to_end(received);
             if is_done {
                 return received.len() - before;
@@ -230,12 +238,12 @@ mod tests {
         assert_eq!(drain(&mut one, &mut received), 0);
         produce(&mut one);
         assert!(piece.contains(&drain(&mut one, &mut received)));
-        one.now = one.set.next_deadline().unwrap();
+        one.now = one.connection_set.next_deadline().unwrap();
         assert!(piece.contains(&drain(&mut one, &mut received)));
         one.now = one.now.plus_ms(100);
         drain(&mut one, &mut received);
         assert!(received.ends_with(&records()));
-        assert_eq!(one.set.answer_bytes(), 0);
+        assert_eq!(one.connection_set.answer_bytes(), 0);
     }
 
     #[test]
@@ -243,7 +251,9 @@ mod tests {
         let mut one = streaming();
         let mut received = Vec::new();
         drain(&mut one, &mut received);
-        one.set.pauses.on_produce(one.now, 3 << 20);
+        one.connection_set
+            .response_pacer
+            .on_produce(one.now, 3 << 20);
         assert!((3 << 20..4 << 20).contains(&drain(&mut one, &mut received)));
     }
 
@@ -252,11 +262,17 @@ mod tests {
         let mut one = streaming();
         drain(&mut one, &mut Vec::new());
         one.client.shutdown(std::net::Shutdown::Both).unwrap();
-        while one.set.open() > 0 {
-            one.turn();
+        while one.connection_set.open() > 0 {
+            one.run_iteration();
         }
         one.now = one.now.plus_ms(2);
-        one.turn();
-        assert_eq!((one.set.answer_bytes(), one.set.next_deadline()), (0, None));
+        one.run_iteration();
+        assert_eq!(
+            (
+                one.connection_set.answer_bytes(),
+                one.connection_set.next_deadline()
+            ),
+            (0, None)
+        );
     }
 }

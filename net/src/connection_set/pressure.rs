@@ -3,112 +3,120 @@
 //!
 //! Every close is counted, and closes under memory pressure are logged as warnings.
 
-use super::{ConnectionId, ConnectionSet, Open};
+use super::{ConnectionId, ConnectionSet, OpenConnection};
 use quorate_raft::Instant;
 use quorate_security::SecurityError;
 
 /// How long a send or a large receive may make no progress under memory pressure.
-const STALLED_MS: u64 = 5_000;
+const STALL_TIMEOUT_MS: u64 = 5_000;
 
 /// How long a large frame may take to arrive under memory pressure.
-const FRAME_MS: u64 = 30_000;
+const LARGE_FRAME_TIMEOUT_MS: u64 = 30_000;
 
 /// How long a request may take to arrive. It matches the request timeout of Kafka's clients.
-const REQUEST_MS: u64 = 30_000;
+const REQUEST_RECEIVE_TIMEOUT_MS: u64 = 30_000;
 
 /// How long a TLS handshake and a login may take.
-const AUTHENTICATION_MS: u64 = 10_000;
+const AUTHENTICATION_TIMEOUT_MS: u64 = 10_000;
 
 /// The minimum transfer rate for large requests. To allow for slow networks, the timeout for
 /// receiving a request grows by one second each time this many bytes arrive.
-const BYTES_PER_SECOND: u64 = 16 * 1024;
+const RECEIVE_BYTES_PER_SECOND_MIN: u64 = 16 * 1024;
 
 /// The idle time after which an admin client's connection is considered unused.
-const UNUSED_MS: u64 = 500;
+const ADMIN_IDLE_THRESHOLD_MS: u64 = 500;
 
 impl ConnectionSet {
     /// Closes connections whose request takes too long to arrive. Otherwise a client that sends a
     /// byte now and then would keep its connection for ever.
     pub(super) fn close_slow_senders(&mut self, now: Instant) {
-        let least_ms = REQUEST_MS.min(self.limits.idle_ms);
-        let is_late = |open: &Open| {
-            let earned_ms = open.protocol.buffered() as u64 * 1000 / BYTES_PER_SECOND;
-            open.receiving
-                && open.protocol.is_request_arriving()
-                && open.frame_wait_ms(now) > least_ms + earned_ms
+        let least_ms = REQUEST_RECEIVE_TIMEOUT_MS.min(self.limits.idle_ms);
+        let is_late = |open: &OpenConnection| {
+            let earned_ms =
+                open.protocol_state.buffered() as u64 * 1000 / RECEIVE_BYTES_PER_SECOND_MIN;
+            open.is_receiving
+                && open.protocol_state.is_request_arriving()
+                && open.partial_request_wait_ms(now) > least_ms + earned_ms
         };
         // A client that has not logged in has less time, and costs little meanwhile.
-        let lingers = |open: &Open| {
-            open.is_authenticating() && now.ms_since(open.accepted_at) > AUTHENTICATION_MS
+        let lingers = |open: &OpenConnection| {
+            open.is_authenticating() && now.ms_since(open.accepted_at) > AUTHENTICATION_TIMEOUT_MS
         };
-        for index in 0..self.slots.len() {
-            let open = self.slots[index].open.as_ref();
-            if open.is_some_and(|open| !open.closing && lingers(open)) {
+        for index in 0..self.connections.len() {
+            let open = self.connections[index].connection.as_ref();
+            if open.is_some_and(|open| !open.is_closing && lingers(open)) {
                 self.stats.late_closed += 1;
                 let words = "it did not finish the TLS handshake or the login within 10 s";
-                self.refuse(index as u32, &SecurityError::new(words));
+                self.close_unauthorized(index as u32, &SecurityError::new(words));
             }
         }
-        let closed = self.close_where(is_late);
+        let closed = self.close_matching_connections(is_late);
         if closed > 0 {
             self.stats.late_closed += closed;
-            self.warnings.log_slow_requests(now, closed);
+            self.warning_throttles.log_slow_requests(now, closed);
         }
     }
 
     /// Closes connections that have exceeded the idle timeout.
     pub(super) fn close_idle(&mut self, now: Instant) {
         let idle_ms = self.limits.idle_ms;
-        let is_idle = |open: &Open| {
-            let is_silent = now.ms_since(open.last_active_at) > idle_ms && open.requests_open == 0;
-            let is_not_reading = open.sending && now.ms_since(open.sent_at) > idle_ms;
+        let is_idle = |open: &OpenConnection| {
+            let is_silent =
+                now.ms_since(open.last_active_at) > idle_ms && open.requests_in_flight == 0;
+            let is_not_reading =
+                open.is_sending && now.ms_since(open.last_send_progress_at) > idle_ms;
             is_silent || is_not_reading
         };
-        let closed = self.close_where(is_idle);
+        let closed = self.close_matching_connections(is_idle);
         self.stats.idle_closed += closed;
     }
 
     /// Closes the connection if it belongs to an idle librdkafka admin client.
-    pub(super) fn close_idle_admin(&mut self, connection: ConnectionId) {
-        let entry = &self.slots[connection.index as usize];
-        let is_idle = |open: &Open| {
-            let is_unused =
-                open.requests_open == 0 && self.now.ms_since(open.last_active_at) > UNUSED_MS;
-            is_unused && !open.sending && open.protocol.is_librdkafka_admin()
+    pub(super) fn close_idle_admin_client(&mut self, connection: ConnectionId) {
+        let entry = &self.connections[connection.index as usize];
+        let is_idle = |open: &OpenConnection| {
+            let is_unused = open.requests_in_flight == 0
+                && self.now.ms_since(open.last_active_at) > ADMIN_IDLE_THRESHOLD_MS;
+            is_unused && !open.is_sending && open.protocol_state.is_librdkafka_admin()
         };
-        if entry.generation == connection.generation && entry.open.as_ref().is_some_and(is_idle) {
+        if entry.generation == connection.generation
+            && entry.connection.as_ref().is_some_and(is_idle)
+        {
             self.stats.idle_closed += 1;
             self.close(connection.index);
         }
     }
 
     /// Closes stalled connections if a memory budget is exhausted.
-    pub(super) fn shed_stalled(&mut self, now: Instant) {
+    pub(super) fn close_stalled_to_free_memory(&mut self, now: Instant) {
         if self.limits.answers.is_exhausted() {
-            let is_not_reading =
-                |open: &Open| open.sending && now.ms_since(open.sent_at) > STALLED_MS;
-            let closed = self.close_where(is_not_reading);
-            self.shed(
+            let is_not_reading = |open: &OpenConnection| {
+                open.is_sending && now.ms_since(open.last_send_progress_at) > STALL_TIMEOUT_MS
+            };
+            let closed = self.close_matching_connections(is_not_reading);
+            self.record_shed_connections(
                 closed,
                 "left their responses unread while the memory for responses was used up \
                  (quorate.answers.max.bytes)",
             );
         }
-        if self.limits.requests.has_waiters() && self.limits.requests.is_used() {
-            let is_stalled = |open: &Open| {
+        if self.limits.requests.has_waiters() && self.limits.requests.is_exhausted() {
+            let is_stalled = |open: &OpenConnection| {
                 let asked_at = open.receive_submitted_at;
-                let late = now.ms_since(open.last_active_at.max(asked_at)) > STALLED_MS
-                    || open.frame_wait_ms(now) > FRAME_MS;
+                let late = now.ms_since(open.last_active_at.max(asked_at)) > STALL_TIMEOUT_MS
+                    || open.partial_request_wait_ms(now) > LARGE_FRAME_TIMEOUT_MS;
                 // Who is not read from, because of others or of its own requests, can do nothing.
-                open.receiving && open.has_large_frame() && late
+                open.is_receiving && open.has_large_frame() && late
             };
-            let favoured = self.budget_exempt.and_then(|index| self.open_at(index));
+            let favoured = self
+                .budget_exempt_connection
+                .and_then(|index| self.connection_by_index(index));
             let is_blocked = favoured.is_some_and(is_stalled);
-            let mut closed = self.close_where(is_stalled);
+            let mut closed = self.close_matching_connections(is_stalled);
             if is_blocked {
-                closed += self.close_starved();
+                closed += self.close_memory_waiters();
             }
-            self.shed(
+            self.record_shed_connections(
                 closed,
                 "left a request unfinished while the memory for requests was used up \
                  (quorate.in.flight.max.bytes)",
@@ -123,18 +131,21 @@ impl ConnectionSet {
     /// that connection stalls, so that the others need not time out one by one. It closes the
     /// longest-waiting connections first, and stops once the budget has free space. Newer ones may
     /// be healthy clients whose data has simply not been read.
-    fn close_starved(&mut self) -> u64 {
+    fn close_memory_waiters(&mut self) -> u64 {
         let mut bytes = self.limits.requests.excess_bytes();
-        bytes = bytes.saturating_sub(self.bytes_held_by_closing());
+        bytes = bytes.saturating_sub(self.closing_connections_bytes());
         let mut due = Vec::new();
         for index in &self.waiting_for_memory {
-            let Some(open) = self.open_at(*index).filter(|open| open.requests_open == 0) else {
+            let Some(open) = self
+                .connection_by_index(*index)
+                .filter(|open| open.requests_in_flight == 0)
+            else {
                 continue;
             };
             if bytes == 0 {
                 break;
             }
-            bytes = bytes.saturating_sub(open.charged_memory.request_excess());
+            bytes = bytes.saturating_sub(open.charged_memory.request_bytes_over_allowance());
             due.push(*index);
         }
         due.iter().for_each(|index| self.close(*index));
@@ -142,15 +153,18 @@ impl ConnectionSet {
     }
 
     /// Returns the request budget still held by closing connections until their I/O completes.
-    fn bytes_held_by_closing(&self) -> usize {
-        let open = self.slots.iter().filter_map(|entry| entry.open.as_ref());
-        let closing = open.filter(|open| open.closing);
+    fn closing_connections_bytes(&self) -> usize {
+        let open = self
+            .connections
+            .iter()
+            .filter_map(|entry| entry.connection.as_ref());
+        let closing = open.filter(|open| open.is_closing);
         closing
-            .map(|open| open.charged_memory.request_excess())
+            .map(|open| open.charged_memory.request_bytes_over_allowance())
             .sum()
     }
 
-    fn shed(&mut self, closed: u64, why: &str) {
+    fn record_shed_connections(&mut self, closed: u64, why: &str) {
         if closed > 0 {
             self.stats.shed += closed;
             tracing::warn!(connections = closed, "closed connections that {why}");
@@ -158,11 +172,11 @@ impl ConnectionSet {
     }
 
     /// Closes all connections that satisfy `is_due`, and returns their number.
-    fn close_where(&mut self, is_due: impl Fn(&Open) -> bool) -> u64 {
+    fn close_matching_connections(&mut self, is_due: impl Fn(&OpenConnection) -> bool) -> u64 {
         let mut closed = 0;
-        for index in 0..self.slots.len() {
-            let open = self.slots[index].open.as_ref();
-            if open.is_some_and(|open| !open.closing && is_due(open)) {
+        for index in 0..self.connections.len() {
+            let open = self.connections[index].connection.as_ref();
+            if open.is_some_and(|open| !open.is_closing && is_due(open)) {
                 self.close(index as u32);
                 closed += 1;
             }
@@ -173,12 +187,16 @@ impl ConnectionSet {
 
 #[cfg(test)]
 mod tests {
-    use crate::connection_set::one_client::OneClient;
+    use crate::connection_set::one_client::SingleClientFixture;
     use std::io::Write;
 
-    impl OneClient {
+    impl SingleClientFixture {
         fn arrived(&self) -> usize {
-            self.set.open_at(0).unwrap().protocol.buffered()
+            self.connection_set
+                .connection_by_index(0)
+                .unwrap()
+                .protocol_state
+                .buffered()
         }
 
         /// Sends `bytes` every second, and returns whether the connection is still open after
@@ -188,11 +206,11 @@ mod tests {
                 let before = self.arrived();
                 self.client.write_all(bytes).unwrap();
                 while self.arrived() < before + bytes.len() {
-                    self.turn();
+                    self.run_iteration();
                 }
                 self.now = self.now.plus_ms(1_000);
-                self.turn();
-                if self.set.stats().late_closed > 0 {
+                self.run_iteration();
+                if self.connection_set.stats().late_closed > 0 {
                     return false;
                 }
             }
@@ -207,7 +225,7 @@ mod tests {
 
     #[test]
     fn a_request_that_comes_byte_by_byte_loses_its_connection_after_30_s() {
-        let mut one = OneClient::new();
+        let mut one = SingleClientFixture::new();
         assert!(one.survives(1, &start()));
         assert!(one.survives(29, &[0]));
         assert!(!one.survives(3, &[0]));
@@ -215,26 +233,26 @@ mod tests {
 
     #[test]
     fn a_large_request_over_a_slow_link_has_the_time_it_needs() {
-        let mut one = OneClient::new();
+        let mut one = SingleClientFixture::new();
         assert!(one.survives(1, &start()));
         assert!(one.survives(200, &[0; 17 * 1024]));
     }
 
     #[test]
     fn reserved_memory_does_not_extend_the_request_timeout() {
-        let mut one = OneClient::new();
+        let mut one = SingleClientFixture::new();
         assert!(one.survives(1, &start()));
         assert!(one.survives(80, &[0; 16 * 1024]));
-        assert!(one.set.request_bytes > 9_000_000);
+        assert!(one.connection_set.buffered_request_bytes > 9_000_000);
         assert!(!one.survives(40, &[0]));
     }
 
     /// Checks that idle time before a request does not count toward the timeout for receiving it.
     #[test]
     fn request_after_a_long_idle_period_gets_its_full_timeout() {
-        let mut one = OneClient::new();
+        let mut one = SingleClientFixture::new();
         one.now = one.now.plus_ms(500_000);
-        one.turn();
+        one.run_iteration();
         assert!(one.survives(1, &start()));
         assert!(one.survives(25, &[0]));
     }

@@ -6,8 +6,8 @@
 use super::{ConnectionSet, Origin};
 use bytes::Bytes;
 use quorate_wire::apis::refusals::denied_records;
-use quorate_wire::frame::LARGE_FRAME_BYTES;
-use quorate_wire::template::Template;
+use quorate_wire::frame::LARGE_FRAME_THRESHOLD_BYTES;
+use quorate_wire::template::MessageTemplate;
 use quorate_wire::{ApiResponse, ListenerKind, Writer};
 use std::borrow::Cow;
 
@@ -19,14 +19,16 @@ impl ConnectionSet {
     pub fn respond(&mut self, origin: Origin, response: &ApiResponse) {
         let index = origin.connection.index;
         let editor = self.editor;
-        let Some(open) = self.finish(origin) else {
+        let Some(open) = self.finish_request(origin) else {
             return;
         };
         let denied = open
-            .denied_groups
+            .denied_group_responses
             .iter()
             .position(|(slot, _)| *slot == origin.slot);
-        let whole = denied.map(|at| with_denied_groups(response, open.denied_groups.remove(at).1));
+        let whole = denied.map(|at| {
+            add_denied_groups_to_response(response, open.denied_group_responses.remove(at).1)
+        });
         let response = whole.as_ref().unwrap_or(response);
         let response = &*match (response, editor) {
             (_, Some((_, edit))) => edit(&open.security, response),
@@ -36,13 +38,13 @@ impl ConnectionSet {
             (ApiResponse::ListGroups(list), _) => Cow::Owned(open.security.visible_groups(list)),
             _ => Cow::Borrowed(response),
         };
-        match open.protocol.respond_with(origin.slot, response) {
+        match open.protocol_state.respond_with(origin.slot, response) {
             Ok(()) => {
                 // A request may have waited for this response.
-                if open.protocol.buffered() > 0 {
+                if open.protocol_state.buffered() > 0 {
                     self.mark_ready(index);
                 }
-                self.account_and_mark_dirty(index);
+                self.charge_memory_and_mark_dirty(index);
             }
             Err(error) => {
                 let api = response.api();
@@ -62,11 +64,16 @@ impl ConnectionSet {
     /// Returns `false` if the caller must use [`Self::respond`] instead.
     #[doc(hidden)]
     #[inline]
-    pub fn respond_like(&mut self, origin: Origin, template: &Template, records: &[Bytes]) -> bool {
+    pub fn respond_from_template(
+        &mut self,
+        origin: Origin,
+        template: &MessageTemplate,
+        records: &[Bytes],
+    ) -> bool {
         // Client responses need the full path, which rechecks permissions.
-        let is_plain = self.kind == ListenerKind::Controller
+        let is_plain = self.listener_kind == ListenerKind::Controller
             && self.editor.is_none()
-            && records.iter().map(Bytes::len).sum::<usize>() < LARGE_FRAME_BYTES;
+            && records.iter().map(Bytes::len).sum::<usize>() < LARGE_FRAME_THRESHOLD_BYTES;
         if is_plain {
             self.respond_encoded(origin, |out| template.write(records, out));
         }
@@ -82,11 +89,11 @@ impl ConnectionSet {
         version: i16,
         response: &ApiResponse,
     ) {
-        self.shared_body.clear();
-        let mut body = Writer::appending_to(std::mem::take(&mut self.shared_body));
+        self.shared_response_buffer.clear();
+        let mut body = Writer::appending_to(std::mem::take(&mut self.shared_response_buffer));
         let is_shared = self.editor.is_none() && response.encode(version, &mut body).is_ok();
         for origin in origins {
-            let open = self.open_at(origin.connection.index);
+            let open = self.connection_by_index(origin.connection.index);
             let may_read = open.is_some_and(|open| !open.security.has_lost_read());
             if is_shared && may_read && origin.version == version {
                 self.respond_encoded(origin, |out| out.put(body.as_bytes()));
@@ -94,29 +101,29 @@ impl ConnectionSet {
                 self.respond(origin, response);
             }
         }
-        self.shared_body = body.into_bytes();
+        self.shared_response_buffer = body.into_bytes();
     }
 
     #[inline]
     fn respond_encoded(&mut self, origin: Origin, write: impl FnOnce(&mut Writer)) {
-        let Some(open) = self.finish(origin) else {
+        let Some(open) = self.finish_request(origin) else {
             return;
         };
-        let written = open.protocol.respond(origin.slot, |out| {
+        let written = open.protocol_state.respond(origin.slot, |out| {
             write(out);
             Ok(())
         });
         written.expect("the body is encoded already");
-        if open.protocol.buffered() > 0 {
+        if open.protocol_state.buffered() > 0 {
             self.mark_ready(origin.connection.index);
         }
-        self.account_and_mark_dirty(origin.connection.index);
+        self.charge_memory_and_mark_dirty(origin.connection.index);
     }
 }
 
 /// Adds the consumer groups that access control has removed from a request to its response.
 #[cold]
-fn with_denied_groups(response: &ApiResponse, denied: ApiResponse) -> ApiResponse {
+fn add_denied_groups_to_response(response: &ApiResponse, denied: ApiResponse) -> ApiResponse {
     use ApiResponse::{DeleteGroups, DescribeGroups, OffsetFetch};
     let mut whole = response.clone();
     match (&mut whole, denied) {

@@ -5,24 +5,24 @@
 //! connection is allowed to finish its frame, one connection at a time, which exceeds the budget by
 //! at most that frame. If it stalls, `pressure` closes it.
 
-use super::{ConnectionSet, Open, SHARE_BYTES};
+use super::{ConnectionSet, OpenConnection, SHARE_BYTES};
 
 impl ConnectionSet {
     /// Pauses reading from a connection until request memory is available.
-    pub(super) fn starve(&mut self, index: u32) {
-        if let Some(open) = self.slots[index as usize].open.as_mut() {
-            open.is_starved = true;
+    pub(super) fn pause_reading_for_memory(&mut self, index: u32) {
+        if let Some(open) = self.connections[index as usize].connection.as_mut() {
+            open.is_waiting_for_memory = true;
             self.waiting_for_memory.push_back(index);
-            self.limits.requests.begin_waiting();
+            self.limits.requests.add_waiter();
         }
     }
 
     /// Resumes reading from a connection that was waiting for memory.
     pub(super) fn resume_reading(&mut self, index: u32) {
-        if let Some(open) = self.slots[index as usize].open.as_mut() {
-            open.is_starved = false;
+        if let Some(open) = self.connections[index as usize].connection.as_mut() {
+            open.is_waiting_for_memory = false;
             self.waiting_for_memory.retain(|starved| *starved != index);
-            self.limits.requests.end_waiting();
+            self.limits.requests.remove_waiter();
             self.mark_dirty(index);
         }
     }
@@ -31,39 +31,43 @@ impl ConnectionSet {
     ///
     /// If the memory budget has free space, all of them resume. Otherwise only one at a time does,
     /// so that it can finish its request.
-    pub(super) fn resume_starved(&mut self) {
-        if !self.limits.requests.is_used() {
-            self.budget_exempt = None;
+    pub(super) fn resume_memory_waiters(&mut self) {
+        if !self.limits.requests.is_exhausted() {
+            self.budget_exempt_connection = None;
             while let Some(index) = self.waiting_for_memory.front() {
                 self.resume_reading(*index);
             }
             return;
         }
-        let is_done = |index: u32| self.open_at(index).is_none_or(is_finished_or_stuck);
-        if self.budget_exempt.is_some_and(is_done) {
-            self.budget_exempt = None;
+        let is_done = |index: u32| {
+            self.connection_by_index(index)
+                .is_none_or(should_lose_budget_exemption)
+        };
+        if self.budget_exempt_connection.is_some_and(is_done) {
+            self.budget_exempt_connection = None;
         }
-        if self.budget_exempt.is_none() {
+        if self.budget_exempt_connection.is_none() {
             let can_only_read = |index: &u32| {
-                let open = self.open_at(*index);
-                open.is_some_and(|open| open.requests_open == 0)
+                let open = self.connection_by_index(*index);
+                open.is_some_and(|open| open.requests_in_flight == 0)
             };
-            self.budget_exempt = self.waiting_for_memory.iter().copied().find(can_only_read);
-            if let Some(index) = self.budget_exempt {
+            self.budget_exempt_connection =
+                self.waiting_for_memory.iter().copied().find(can_only_read);
+            if let Some(index) = self.budget_exempt_connection {
                 self.resume_reading(index);
             }
         }
     }
 
-    pub(super) fn open_at(&self, index: u32) -> Option<&Open> {
-        self.slots[index as usize].open.as_ref()
+    pub(super) fn connection_by_index(&self, index: u32) -> Option<&OpenConnection> {
+        self.connections[index as usize].connection.as_ref()
     }
 }
 
 /// Returns whether a connection should lose its permission to exceed the memory budget, because it
 /// has finished its request or cannot make progress.
-fn is_finished_or_stuck(open: &Open) -> bool {
-    let is_stuck = !open.receiving && !open.is_dirty && !open.is_ready;
-    let has_ended = open.is_starved || is_stuck;
-    open.charged_memory.requests < SHARE_BYTES || (has_ended && open.requests_open == 0)
+fn should_lose_budget_exemption(open: &OpenConnection) -> bool {
+    let is_stuck = !open.is_receiving && !open.needs_flush && !open.is_in_ready_queue;
+    let has_ended = open.is_waiting_for_memory || is_stuck;
+    open.charged_memory.request_bytes < SHARE_BYTES || (has_ended && open.requests_in_flight == 0)
 }

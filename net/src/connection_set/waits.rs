@@ -4,59 +4,66 @@
 use super::{ConnectionId, ConnectionSet};
 use crate::Inbound;
 use quorate_raft::{ErrorCode, Instant};
-use quorate_security::{Listed, Login, Pending, SecurityError, Written};
+use quorate_security::{Login, PendingFileWrite, PendingJob, PendingListResponse, SecurityError};
 use quorate_wire::apis::refusals::with_error;
 use quorate_wire::{ApiResponse, EncodeError};
 use std::sync::mpsc::TryRecvError;
 
 /// The response to a failed login waits this long. It is Kafka's default.
-const FAILED_LOGIN_MS: u64 = 100;
+const FAILED_LOGIN_DELAY_MS: u64 = 100;
 
 /// The interval for polling the results of background jobs.
-const POLL_MS: u64 = 2;
+const JOB_POLL_INTERVAL_MS: u64 = 2;
 
-enum Wait {
+enum DeferredResponse {
     Password,
     Refusal(Instant, SecurityError),
-    Change(Box<(Inbound, ApiResponse)>, Written),
-    List(Box<(Inbound, ApiResponse)>, Listed),
+    Change(Box<(Inbound, ApiResponse)>, PendingFileWrite),
+    List(Box<(Inbound, ApiResponse)>, PendingListResponse),
 }
 
 #[derive(Default)]
-pub(super) struct Waits {
-    waiting: Vec<(ConnectionId, Wait)>,
-    pub(super) due: Option<Instant>,
+pub(super) struct DeferredResponses {
+    entries: Vec<(ConnectionId, DeferredResponse)>,
+    pub(super) next_poll_at: Option<Instant>,
 }
 
 impl ConnectionSet {
-    fn wait(&mut self, index: u32, wait: Wait) {
-        let generation = self.slots[index as usize].generation;
-        self.keep_waiting(ConnectionId { index, generation }, wait);
+    fn defer_response(&mut self, index: u32, wait: DeferredResponse) {
+        let generation = self.connections[index as usize].generation;
+        self.queue_deferred_response(ConnectionId { index, generation }, wait);
     }
 
-    fn keep_waiting(&mut self, id: ConnectionId, wait: Wait) {
+    fn queue_deferred_response(&mut self, id: ConnectionId, wait: DeferredResponse) {
         let due = match wait {
-            Wait::Refusal(until, _) => until.max(self.now.plus_ms(POLL_MS)),
-            _ => self.now.plus_ms(POLL_MS),
+            DeferredResponse::Refusal(until, _) => {
+                until.max(self.now.plus_ms(JOB_POLL_INTERVAL_MS))
+            }
+            _ => self.now.plus_ms(JOB_POLL_INTERVAL_MS),
         };
-        self.waits.due = Instant::earliest([self.waits.due, Some(due)]);
-        self.waits.waiting.push((id, wait));
+        self.deferred_responses.next_poll_at =
+            Instant::earliest([self.deferred_responses.next_poll_at, Some(due)]);
+        self.deferred_responses.entries.push((id, wait));
     }
 
-    pub(super) fn wait_for_password(&mut self, index: u32) {
-        self.wait(index, Wait::Password);
+    pub(super) fn defer_until_password_checked(&mut self, index: u32) {
+        self.defer_response(index, DeferredResponse::Password);
     }
 
     /// Suspends the connection's I/O, and rejects it after the failed-login delay.
-    pub(super) fn refuse_login(&mut self, index: u32, error: SecurityError) {
-        if let Some(open) = self.slots[index as usize].open.as_mut() {
-            open.is_rejection_delayed = true;
-            if !open.protocol.login().is_some_and(Login::is_unsure) {
+    pub(super) fn reject_login_after_delay(&mut self, index: u32, error: SecurityError) {
+        if let Some(open) = self.connections[index as usize].connection.as_mut() {
+            open.is_login_rejection_delayed = true;
+            if !open
+                .protocol_state
+                .login()
+                .is_some_and(Login::may_have_stale_users)
+            {
                 open.security.on_login_failed();
             }
         }
-        let until = self.now.plus_ms(FAILED_LOGIN_MS);
-        self.wait(index, Wait::Refusal(until, error));
+        let until = self.now.plus_ms(FAILED_LOGIN_DELAY_MS);
+        self.defer_response(index, DeferredResponse::Refusal(until, error));
     }
 
     /// Sends a response that the security layer produced instead of the request handler. If the
@@ -68,47 +75,52 @@ impl ConnectionSet {
         inbound: Inbound,
         response: ApiResponse,
     ) {
-        let Some(open) = self.slots[index as usize].open.as_mut() else {
+        let Some(open) = self.connections[index as usize].connection.as_mut() else {
             return;
         };
-        if let Some(pending) = open.security.take_pending() {
+        if let Some(pending) = open.security.take_pending_job() {
             let exchange = Box::new((inbound, response));
             let wait = match pending {
-                Pending::Change(written) => Wait::Change(exchange, written),
-                Pending::List(listed) => Wait::List(exchange, listed),
+                PendingJob::Change(written) => DeferredResponse::Change(exchange, written),
+                PendingJob::List(listed) => DeferredResponse::List(exchange, listed),
             };
-            return self.wait(index, wait);
+            return self.defer_response(index, wait);
         }
-        let said = open.protocol.respond_with(inbound.slot, &response);
-        self.after_response(index, said);
+        let said = open.protocol_state.respond_with(inbound.slot, &response);
+        self.on_security_response_queued(index, said);
     }
 
     /// Sends a listing of users or ACL rules once it is ready and the response budget allows it.
-    fn poll_list(
+    fn poll_user_or_acl_listing(
         &mut self,
         id: ConnectionId,
         exchange: Box<(Inbound, ApiResponse)>,
-        listed: Listed,
+        listed: PendingListResponse,
     ) {
         let body = if self.limits.answers.is_exhausted() {
             Err(TryRecvError::Empty)
         } else {
             listed.try_recv()
         };
-        match (body, self.slots[id.index as usize].open.as_mut()) {
-            (Err(TryRecvError::Empty), _) => self.keep_waiting(id, Wait::List(exchange, listed)),
+        match (
+            body,
+            self.connections[id.index as usize].connection.as_mut(),
+        ) {
+            (Err(TryRecvError::Empty), _) => {
+                self.queue_deferred_response(id, DeferredResponse::List(exchange, listed))
+            }
             (Ok(body), Some(open)) => {
-                let said =
-                    (open.protocol).respond(exchange.0.slot, |out| body.map(|body| out.put(&body)));
-                self.after_response(id.index, said);
+                let said = (open.protocol_state)
+                    .respond(exchange.0.slot, |out| body.map(|body| out.put(&body)));
+                self.on_security_response_queued(id.index, said);
             }
             _ => self.send_security_response(id.index, exchange.0, exchange.1),
         }
     }
 
-    fn after_response(&mut self, index: u32, said: Result<(), EncodeError>) {
+    fn on_security_response_queued(&mut self, index: u32, said: Result<(), EncodeError>) {
         self.mark_ready(index);
-        self.account_and_mark_dirty(index);
+        self.charge_memory_and_mark_dirty(index);
         if let Err(error) = said {
             tracing::error!(%error, "cannot encode a response to a user or ACL request");
             self.close(index);
@@ -117,31 +129,38 @@ impl ConnectionSet {
 
     /// Closes a connection that failed authentication or authorization, after trying to send any
     /// pending error.
-    pub(super) fn refuse(&mut self, index: u32, error: &SecurityError) {
-        let Some(open) = self.slots[index as usize].open.as_mut() else {
+    pub(super) fn close_unauthorized(&mut self, index: u32, error: &SecurityError) {
+        let Some(open) = self.connections[index as usize].connection.as_mut() else {
             return;
         };
         self.stats.broken += 1;
-        self.warnings
+        self.warning_throttles
             .log_access_denied(self.now, &*open.socket, error);
-        open.send_last_output();
+        open.flush_before_close();
         self.close(index);
     }
 
-    pub(super) fn end_waits(&mut self) {
-        for (id, wait) in std::mem::take(&mut self.waits).waiting {
-            let entry = &self.slots[id.index as usize];
-            if entry.generation != id.generation || entry.open.is_none() {
+    pub(super) fn poll_deferred_responses(&mut self) {
+        for (id, wait) in std::mem::take(&mut self.deferred_responses).entries {
+            let entry = &self.connections[id.index as usize];
+            if entry.generation != id.generation || entry.connection.is_none() {
                 continue;
             }
             match wait {
-                Wait::Password => self.mark_ready(id.index),
-                Wait::Refusal(until, error) if until <= self.now => self.refuse(id.index, &error),
-                Wait::Refusal(..) => self.keep_waiting(id, wait),
-                Wait::List(exchange, listed) => self.poll_list(id, exchange, listed),
-                Wait::Change(exchange, written) => match written.try_recv() {
+                DeferredResponse::Password => self.mark_ready(id.index),
+                DeferredResponse::Refusal(until, error) if until <= self.now => {
+                    self.close_unauthorized(id.index, &error)
+                }
+                DeferredResponse::Refusal(..) => self.queue_deferred_response(id, wait),
+                DeferredResponse::List(exchange, listed) => {
+                    self.poll_user_or_acl_listing(id, exchange, listed)
+                }
+                DeferredResponse::Change(exchange, written) => match written.try_recv() {
                     Err(TryRecvError::Empty) => {
-                        self.keep_waiting(id, Wait::Change(exchange, written));
+                        self.queue_deferred_response(
+                            id,
+                            DeferredResponse::Change(exchange, written),
+                        );
                     }
                     result => {
                         let (inbound, response) = *exchange;

@@ -7,28 +7,28 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd;
 
 /// The rate limit window for each kind of log message.
-const INTERVAL_MS: u64 = 10_000;
+const LOG_THROTTLE_INTERVAL_MS: u64 = 10_000;
 
 /// One rate limiter for each kind of connection warning.
-pub(super) struct Warnings {
-    broken: Throttle,
-    refused: Throttle,
-    late: Throttle,
-    entry: Throttle,
+pub(super) struct WarningThrottles {
+    invalid_request: Throttle,
+    connection_limit: Throttle,
+    slow_request: Throttle,
+    access_denied: Throttle,
 }
 
-impl Default for Warnings {
+impl Default for WarningThrottles {
     fn default() -> Self {
         Self {
-            broken: Throttle::new(5, INTERVAL_MS),
-            refused: Throttle::new(1, INTERVAL_MS),
-            late: Throttle::new(1, INTERVAL_MS),
-            entry: Throttle::new(5, INTERVAL_MS),
+            invalid_request: Throttle::new(5, LOG_THROTTLE_INTERVAL_MS),
+            connection_limit: Throttle::new(1, LOG_THROTTLE_INTERVAL_MS),
+            slow_request: Throttle::new(1, LOG_THROTTLE_INTERVAL_MS),
+            access_denied: Throttle::new(5, LOG_THROTTLE_INTERVAL_MS),
         }
     }
 }
 
-impl Warnings {
+impl WarningThrottles {
     /// Logs that a connection is being closed for an invalid request.
     pub(super) fn log_invalid_request(
         &mut self,
@@ -36,9 +36,9 @@ impl Warnings {
         socket: impl AsFd,
         error: &dyn std::fmt::Display,
     ) {
-        match self.broken.admit(now) {
+        match self.invalid_request.admit(now) {
             Some(suppressed) => {
-                let peer = peer_of(socket);
+                let peer = format_peer_address(socket);
                 tracing::info!(
                     %peer,
                     %error,
@@ -58,9 +58,9 @@ impl Warnings {
         error: &SecurityError,
     ) {
         let words = "refusing a connection";
-        match self.entry.admit(now) {
+        match self.access_denied.admit(now) {
             Some(suppressed) => {
-                let peer = peer_of(socket);
+                let peer = format_peer_address(socket);
                 tracing::warn!(%peer, %error, suppressed, "{words}");
             }
             None => tracing::debug!(%error, "{words}"),
@@ -69,7 +69,7 @@ impl Warnings {
 
     /// Logs that connections were closed because their requests arrived too slowly.
     pub(super) fn log_slow_requests(&mut self, now: Instant, connections: u64) {
-        if let Some(suppressed) = self.late.admit(now) {
+        if let Some(suppressed) = self.slow_request.admit(now) {
             let words = "closing connections whose request took too long to arrive";
             tracing::info!(connections, suppressed, "{words}");
         }
@@ -77,8 +77,8 @@ impl Warnings {
 
     /// Logs that a connection was rejected by the connection limit.
     pub(super) fn log_connection_limit(&mut self, now: Instant, socket: impl AsFd, open: usize) {
-        if let Some(suppressed) = self.refused.admit(now) {
-            let peer = peer_of(socket);
+        if let Some(suppressed) = self.connection_limit.admit(now) {
+            let peer = format_peer_address(socket);
             tracing::warn!(
                 %peer,
                 open,
@@ -91,7 +91,7 @@ impl Warnings {
 }
 
 /// Returns the peer's IP address, or `0.0.0.0` if it is unavailable.
-pub(super) fn host_of(socket: impl AsFd) -> IpAddr {
+pub(super) fn peer_ip(socket: impl AsFd) -> IpAddr {
     let name = rustix::net::getpeername(socket).ok().flatten();
     let address = name.and_then(|name| SocketAddr::try_from(name).ok());
     address.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |address| {
@@ -100,7 +100,7 @@ pub(super) fn host_of(socket: impl AsFd) -> IpAddr {
 }
 
 /// Formats the peer's address for logging, or returns "disconnected".
-fn peer_of(socket: impl AsFd) -> String {
+fn format_peer_address(socket: impl AsFd) -> String {
     let name = rustix::net::getpeername(socket).ok().flatten();
     let address = name.and_then(|name| SocketAddr::try_from(name).ok());
     address.map_or_else(|| "disconnected".to_owned(), |address| address.to_string())

@@ -1,7 +1,7 @@
 //! Opens links: resolves the peer's host name and tries each address in order.
 
-use super::link::{Forwards, Link, LinkState, new_socket};
-use super::{CONNECT, OP_SHIFT, Peers, RECEIVE_BYTES};
+use super::link::{ForwardQueue, Link, LinkState, new_socket};
+use super::{OP_CONNECT, Peers, RECEIVE_BUFFER_BYTES, USER_DATA_OP_SHIFT};
 use quorate_client::outbound::Outbound;
 use quorate_raft::{Endpoint, Instant, Peer, RequestFailure};
 use quorate_ring::Ring;
@@ -15,13 +15,13 @@ impl Peers {
     /// Creates the state for a new connection to a peer, without connecting yet, and returns its
     /// index.
     ///
-    /// If `forwards` is set, the connection carries requests forwarded to the leader. Otherwise it
-    /// carries Raft requests.
-    pub(super) fn open(
+    /// If `forward_queue` is set, the connection carries requests forwarded to the leader.
+    /// Otherwise it carries Raft requests.
+    pub(super) fn create_link(
         &mut self,
         now: Instant,
         to: Peer,
-        forwards: Option<Forwards>,
+        forward_queue: Option<ForwardQueue>,
     ) -> Option<usize> {
         let index = self
             .links
@@ -40,7 +40,7 @@ impl Peers {
             .unwrap_or_default();
         if let Some(plain) = security
             .plain()
-            .filter(|_| self.plain_peers.contains(&peer_id))
+            .filter(|_| self.plaintext_peers.contains(&peer_id))
         {
             security = plain;
         }
@@ -57,45 +57,48 @@ impl Peers {
         }
         // Only Raft links identify the process, because the leader treats their closing as its
         // exit.
-        let mut outbound = match self.own.as_ref().filter(|_| forwards.is_none()) {
+        let mut outbound = match self.own.as_ref().filter(|_| forward_queue.is_none()) {
             Some(own) => Outbound::introducing(&self.client_id, own.clone()),
             None => Outbound::new(&self.client_id),
         };
-        outbound.input().share_buffers_of(super::INPUT_BYTES);
+        outbound
+            .input()
+            .set_input_buffer_size(super::RESPONSE_BUFFER_BYTES);
         self.links[index] = Some(Link {
             peer: to,
             state: LinkState::Resolving,
             socket: None,
             addresses: Vec::new(),
-            failure: None,
-            waiting_since: now,
+            connect_failure: None,
+            awaiting_data_since: now,
             channel,
-            outbound: outbound.with_login(security.login().map(ClientLogin::on_loop)),
+            protocol_state: outbound
+                .with_login(security.login().map(ClientLogin::with_background_hashing)),
             login_expires_at: None,
-            requests: VecDeque::new(),
-            forwards,
-            in_flight: VecDeque::new(),
-            directory_request: None,
-            hints_request: None,
-            directory_asked: None,
+            queued_requests: VecDeque::new(),
+            forward_queue,
+            in_flight_requests: VecDeque::new(),
+            describe_cluster_correlation_id: None,
+            address_hints_correlation_id: None,
+            describe_cluster_sent_at: None,
             opened_at: now,
-            next_correlation: 1,
-            records_at: None,
+            next_correlation_id: 1,
+            records_received_at: None,
             has_reported_endpoints: false,
-            is_handshake_handled: false,
+            is_handshake_processed: false,
             fetch_version: None,
-            receive_buffer: Some(Vec::with_capacity(RECEIVE_BYTES)),
-            busy: 0,
-            sending: false,
-            receiving: false,
-            sent: 0,
-            closing: false,
+            receive_buffer: Some(Vec::with_capacity(RECEIVE_BUFFER_BYTES)),
+            io_ops_in_flight: 0,
+            is_sending: false,
+            is_receiving: false,
+            send_buffer_position: 0,
+            is_closing: false,
         });
         Some(index)
     }
 
     /// Connects a new link, requesting a DNS lookup first if needed.
-    pub(super) fn resolve(&mut self, ring: &mut Ring, index: usize) {
+    pub(super) fn resolve_and_connect(&mut self, ring: &mut Ring, index: usize) {
         let link = self.links[index].as_ref().expect("it was just opened");
         let endpoint = link.peer.endpoint.clone();
         match endpoint.host.parse::<IpAddr>() {
@@ -104,8 +107,8 @@ impl Peers {
                 self.connect(ring, index, addresses);
             }
             Err(_) => {
-                self.look_up(endpoint);
-                self.fall_back_if_slow(ring, index);
+                self.request_dns_lookup(endpoint);
+                self.use_cached_address_if_dns_slow(ring, index);
             }
         }
     }
@@ -117,11 +120,11 @@ impl Peers {
         endpoint: &Endpoint,
         result: io::Result<Vec<SocketAddr>>,
     ) {
-        let result = self.names.on_result(endpoint, result);
+        let result = self.dns_cache.on_lookup_result(endpoint, result);
         for index in 0..self.links.len() {
             let waits = |link: &Link| {
                 link.state == LinkState::Resolving
-                    && !link.closing
+                    && !link.is_closing
                     && link.peer.endpoint == *endpoint
             };
             if !self.links[index].as_ref().is_some_and(waits) {
@@ -134,7 +137,7 @@ impl Peers {
                         let why = format!("cannot resolve its host name: {error}");
                         self.reachability.on_unreachable(self.now, &link.peer, why);
                     }
-                    self.fail(index, RequestFailure::Disconnected);
+                    self.fail_link(index, RequestFailure::Disconnected);
                 }
             }
         }
@@ -148,18 +151,18 @@ impl Peers {
     ) {
         let link = self.links[index].as_mut().expect("it is being opened");
         if !addresses.is_empty() {
-            let silent = self.connect_timeouts.get(&link.peer.id).unwrap_or(&0);
+            let silent = self.connect_timeout_counts.get(&link.peer.id).unwrap_or(&0);
             let first = silent % addresses.len();
             addresses.rotate_left(first);
         }
         addresses.reverse();
         link.addresses = addresses;
-        self.connect_next(ring, index);
+        self.connect_to_next_address(ring, index);
     }
 
     /// Tries the next address of the peer; fails the request when there is none left.
-    pub(super) fn connect_next(&mut self, ring: &mut Ring, index: usize) {
-        let user = self.tag | CONNECT << OP_SHIFT | index as u64;
+    pub(super) fn connect_to_next_address(&mut self, ring: &mut Ring, index: usize) {
+        let user = self.completion_tag | OP_CONNECT << USER_DATA_OP_SHIFT | index as u64;
         let link = self.links[index].as_mut().expect("it is being connected");
         while let Some(address) = link.addresses.pop() {
             match new_socket(address) {
@@ -168,14 +171,14 @@ impl Peers {
                     ring.connect(&socket, address, user);
                     link.socket = Some(socket);
                     link.state = LinkState::Connecting;
-                    link.busy += 1;
+                    link.io_ops_in_flight += 1;
                     return;
                 }
                 // A host without IPv6, for one, has no sockets of that family.
                 Err(error) => tracing::warn!(%address, %error, "cannot create a socket"),
             }
         }
-        let failure = link.failure.unwrap_or(RequestFailure::Disconnected);
-        self.fail(index, failure);
+        let failure = link.connect_failure.unwrap_or(RequestFailure::Disconnected);
+        self.fail_link(index, failure);
     }
 }

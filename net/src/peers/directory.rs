@@ -16,9 +16,9 @@ pub struct Directory {
     peer_endpoints: BTreeMap<NodeId, Option<Endpoint>>,
     /// The peers that are Apache Kafka controllers or Raft servers, and therefore serve no
     /// producers or consumers.
-    without_clients: BTreeSet<NodeId>,
+    peers_serving_no_clients: BTreeSet<NodeId>,
     /// The nodes that the leader last reported no contact with.
-    absent: BTreeSet<NodeId>,
+    absent_nodes: BTreeSet<NodeId>,
 }
 
 impl Directory {
@@ -29,17 +29,17 @@ impl Directory {
             own_id,
             own_endpoint,
             peer_endpoints: BTreeMap::new(),
-            without_clients: BTreeSet::new(),
-            absent: BTreeSet::new(),
+            peers_serving_no_clients: BTreeSet::new(),
+            absent_nodes: BTreeSet::new(),
         }
     }
 
     /// Records whether a peer is able to serve clients.
     pub fn meet(&mut self, id: NodeId, may_serve_clients: bool) {
         if may_serve_clients {
-            self.without_clients.remove(&id);
+            self.peers_serving_no_clients.remove(&id);
         } else if id != self.own_id && id >= 0 {
-            self.without_clients.insert(id);
+            self.peers_serving_no_clients.insert(id);
             self.peer_endpoints.remove(&id);
         }
     }
@@ -47,14 +47,14 @@ impl Directory {
     /// Returns whether a peer is an Apache Kafka node.
     #[must_use]
     pub fn is_kafka(&self, id: NodeId) -> bool {
-        self.without_clients.contains(&id)
+        self.peers_serving_no_clients.contains(&id)
     }
 
     /// Returns the node to direct clients to: `leader`, or this node if the leader serves no
     /// clients. Returns `None` if the endpoint is unknown.
     #[must_use]
     pub fn host_of(&self, leader: NodeId) -> Option<NodeId> {
-        let host = if self.without_clients.contains(&leader) {
+        let host = if self.peers_serving_no_clients.contains(&leader) {
             self.own_id
         } else {
             leader
@@ -93,13 +93,13 @@ impl Directory {
             .peer_endpoints
             .keys()
             .filter(|id| !is_listed(id) && **id != leader);
-        self.absent = absent.copied().collect();
+        self.absent_nodes = absent.copied().collect();
     }
 
     /// Returns whether a node was missing from the leader's latest node list.
     #[must_use]
     pub fn is_absent(&self, id: NodeId) -> bool {
-        self.absent.contains(&id)
+        self.absent_nodes.contains(&id)
     }
 
     /// Returns the client endpoint of a node.

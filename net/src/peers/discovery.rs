@@ -4,48 +4,48 @@
 
 use super::Peers;
 use crate::raft_wire::{self, ENDPOINT_TYPE_CONTROLLER, Identity};
-use quorate_raft::{Endpoint, Instant, NodeId, RequestFailure, is_probe};
+use quorate_raft::{Endpoint, Instant, NodeId, RequestFailure, is_probe_peer_id};
 use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
 use std::sync::Arc;
 
 /// Returns whether the response comes from a different cluster. An empty cluster ID does not count
 /// as different: it occurs in error responses and on nodes that have not joined a cluster.
-pub(super) fn is_of_other_cluster(own: &Identity, response: &DescribeClusterResponse) -> bool {
+pub(super) fn is_from_other_cluster(own: &Identity, response: &DescribeClusterResponse) -> bool {
     !response.cluster_id.is_empty() && own.is_other_cluster(&response.cluster_id)
 }
 
 impl Peers {
     /// Takes the addresses of voters that peers named since the last call.
     #[doc(hidden)]
-    pub fn take_hints(&mut self) -> Vec<(NodeId, Endpoint)> {
-        std::mem::take(&mut self.address_hints)
+    pub fn take_voter_address_hints(&mut self) -> Vec<(NodeId, Endpoint)> {
+        std::mem::take(&mut self.voter_address_hints)
     }
 
     /// Returns the cluster ID last reported by a peer. It is tracked only while this node has none.
     #[doc(hidden)]
     #[must_use]
-    pub fn cluster_of(&self, peer: NodeId) -> Option<&str> {
-        self.clusters.get(&peer).map(String::as_str)
+    pub fn peer_cluster_id(&self, peer: NodeId) -> Option<&str> {
+        self.peer_cluster_ids.get(&peer).map(String::as_str)
     }
 
     /// Replaces this node's identity after it has adopted its quorum's cluster ID.
     #[doc(hidden)]
     pub fn set_identity(&mut self, identity: Arc<Identity>) {
         self.identity = identity;
-        self.last_request = Default::default();
-        self.clusters.clear();
+        self.fetch_request_template = Default::default();
+        self.peer_cluster_ids.clear();
     }
 
-    pub(super) fn note_cluster(&mut self, peer: NodeId, cluster_id: String) {
+    pub(super) fn record_peer_cluster_id(&mut self, peer: NodeId, cluster_id: String) {
         // The id goes into meta.properties, which takes one line of visible characters.
         let is_valid = (1..=255).contains(&cluster_id.len())
             && cluster_id.bytes().all(|byte| byte.is_ascii_graphic())
             && cluster_id != raft_wire::CLUSTER_FROM_QUORUM;
         if is_valid && self.identity.known_cluster_id().is_none() {
-            self.clusters.insert(peer, cluster_id);
+            self.peer_cluster_ids.insert(peer, cluster_id);
         } else {
-            self.clusters.remove(&peer);
+            self.peer_cluster_ids.remove(&peer);
         }
     }
 
@@ -56,22 +56,24 @@ impl Peers {
     /// voters' addresses.
     pub(super) fn on_api_versions(&mut self, now: Instant, index: usize) -> bool {
         let link = self.links[index].as_mut().expect("checked by the caller");
-        let serves = |api| link.outbound.version_of(api).is_some();
+        let serves = |api| link.protocol_state.version_of(api).is_some();
         if serves(ApiKey::Produce) && !serves(ApiKey::Vote) {
-            self.reachability.on_client_listener(now, &link.peer);
-            self.fail(index, RequestFailure::Disconnected);
+            self.reachability.report_wrong_listener(now, &link.peer);
+            self.fail_link(index, RequestFailure::Disconnected);
             return false;
         }
-        self.reachability.on_controller_listener(link.peer.id);
+        self.reachability.clear_wrong_listener(link.peer.id);
         // Ahead of the probe, since the link ends with its response.
-        if is_probe(link.peer.id) && link.outbound.peer_has_feature(QUORATE_PEER_FEATURE) {
-            let correlation = link.next_correlation();
+        if is_probe_peer_id(link.peer.id)
+            && link.protocol_state.peer_has_feature(QUORATE_PEER_FEATURE)
+        {
+            let correlation = link.next_correlation_id();
             let request = ApiRequest::DescribeCluster(DescribeClusterRequest {
                 endpoint_type: ENDPOINT_TYPE_CONTROLLER,
                 ..Default::default()
             });
-            if link.outbound.enqueue(&request, correlation).is_ok() {
-                link.hints_request = Some(correlation);
+            if link.protocol_state.enqueue(&request, correlation).is_ok() {
+                link.address_hints_correlation_id = Some(correlation);
                 self.traffic.requests.add(1);
             }
         }
@@ -80,7 +82,7 @@ impl Peers {
 
     /// Handles the response if it belongs to the request for voter addresses, and returns whether
     /// it did.
-    pub(super) fn handle_hint_response(
+    pub(super) fn handle_voter_address_response(
         &mut self,
         index: usize,
         correlation: i32,
@@ -88,16 +90,16 @@ impl Peers {
     ) -> bool {
         let link = self.links[index].as_mut().expect("checked by the caller");
         if link
-            .hints_request
+            .address_hints_correlation_id
             .take_if(|id| *id == correlation)
             .is_none()
         {
             return false;
         }
         if let ApiResponse::DescribeCluster(cluster) = response
-            && !is_of_other_cluster(&self.identity, cluster)
+            && !is_from_other_cluster(&self.identity, cluster)
         {
-            self.address_hints
+            self.voter_address_hints
                 .extend(raft_wire::client_endpoints(cluster));
         }
         true

@@ -6,7 +6,7 @@
 //! client, so that the leader can authorize it.
 
 use super::Peers;
-use super::link::Forwards;
+use super::link::ForwardQueue;
 use quorate_raft::{Instant, Peer, RequestFailure};
 use quorate_ring::Ring;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
@@ -24,74 +24,76 @@ impl Peers {
         request: ApiRequest,
     ) {
         self.now = now;
-        let found = self.link_to_leader(now, &leader, request.api());
-        let Some(index) = found.or_else(|| self.open(now, leader, Some(Forwards::default())))
+        let found = self.find_forwarding_link(now, &leader, request.api());
+        let Some(index) =
+            found.or_else(|| self.create_link(now, leader, Some(ForwardQueue::default())))
         else {
-            return self.forwarded.push((id, None));
+            return self.forwarded_responses.push((id, None));
         };
         let link = self.links[index].as_mut().expect("it was found or opened");
-        let forwards = link.forwards.as_mut().expect("it is for the leader");
+        let forwards = link.forward_queue.as_mut().expect("it is for the leader");
         let shared = [ApiKey::DescribeQuorum, ApiKey::Propose, ApiKey::AskState];
-        forwards.shared_api = shared.into_iter().find(|api| *api == request.api());
+        forwards.pipelined_api_key = shared.into_iter().find(|api| *api == request.api());
         forwards.requests.push_back((id, deadline, Some(request)));
         match found {
             Some(_) => self.mark_dirty(index),
-            None => self.resolve(ring, index),
+            None => self.resolve_and_connect(ring, index),
         }
     }
 
     /// Takes the ID and response of each finished forwarded request. `None` means that it failed.
-    pub fn take_forwarded(&mut self) -> Vec<(u64, Option<ApiResponse>)> {
-        std::mem::take(&mut self.forwarded)
+    pub fn take_forwarded_responses(&mut self) -> Vec<(u64, Option<ApiResponse>)> {
+        std::mem::take(&mut self.forwarded_responses)
     }
 }
 
 impl Peers {
     /// Finds a link to the leader that can carry another `api` request, and closes obsolete links.
-    fn link_to_leader(&mut self, now: Instant, leader: &Peer, api: ApiKey) -> Option<usize> {
+    fn find_forwarding_link(&mut self, now: Instant, leader: &Peer, api: ApiKey) -> Option<usize> {
         let mut found = None;
         for index in 0..self.links.len() {
-            let link = self.links[index].as_ref().filter(|link| !link.closing);
-            let Some((link, forwards)) = link.and_then(|one| Some((one, one.forwards.as_ref()?)))
+            let link = self.links[index].as_ref().filter(|link| !link.is_closing);
+            let Some((link, forwards)) =
+                link.and_then(|one| Some((one, one.forward_queue.as_ref()?)))
             else {
                 continue;
             };
             let is_good = link.peer == *leader
                 && !link.is_login_expiring(now)
-                && forwards.shared_api.is_some();
-            let fits = is_good && forwards.shared_api == Some(api);
+                && forwards.pipelined_api_key.is_some();
+            let fits = is_good && forwards.pipelined_api_key == Some(api);
             match forwards.requests.front() {
                 Some((_, deadline, _)) if *deadline > now => {
                     found = found.or(fits.then_some(index))
                 }
                 None if is_good => found = fits.then_some(index).or(found),
-                _ => self.fail(index, RequestFailure::Disconnected),
+                _ => self.fail_link(index, RequestFailure::Disconnected),
             }
         }
         found
     }
 
     /// Encodes the requests that wait on a link whose versions are negotiated.
-    pub(super) fn enqueue_forwards(&mut self, now: Instant, index: usize) {
+    pub(super) fn encode_forwarded_requests(&mut self, now: Instant, index: usize) {
         let link = self.links[index].as_mut().expect("checked by the caller");
-        if !std::mem::replace(&mut link.is_handshake_handled, true) {
-            link.note_login(now);
+        if !std::mem::replace(&mut link.is_handshake_processed, true) {
+            link.schedule_login_expiry(now);
         }
-        let forwards = link.forwards.as_mut().expect("checked by the caller");
+        let forwards = link.forward_queue.as_mut().expect("checked by the caller");
         forwards.requests.retain_mut(|(id, deadline, request)| {
             let Some(request) = request.take() else {
                 return true;
             };
-            link.next_correlation = link.next_correlation.wrapping_add(1);
+            link.next_correlation_id = link.next_correlation_id.wrapping_add(1);
             let is_sent = now < *deadline
                 && link
-                    .outbound
-                    .enqueue(&request, link.next_correlation)
+                    .protocol_state
+                    .enqueue(&request, link.next_correlation_id)
                     .is_ok();
             if is_sent {
                 self.traffic.requests.add(1);
             } else {
-                self.forwarded.push((*id, None));
+                self.forwarded_responses.push((*id, None));
             }
             is_sent
         });
@@ -100,13 +102,13 @@ impl Peers {
     /// Records the response to a forwarded request. Returns whether the link is still open.
     pub(super) fn on_forward_response(&mut self, index: usize, response: ApiResponse) -> bool {
         let link = self.links[index].as_mut().expect("checked by the caller");
-        let forwards = link.forwards.as_mut().expect("checked by the caller");
+        let forwards = link.forward_queue.as_mut().expect("checked by the caller");
         let (id, ..) = forwards
             .requests
             .pop_front()
             .expect("the outbound side matches responses");
-        self.forwarded.push((id, Some(response)));
-        let is_used_up = forwards.shared_api.is_none() && forwards.requests.is_empty();
+        self.forwarded_responses.push((id, Some(response)));
+        let is_used_up = forwards.pipelined_api_key.is_none() && forwards.requests.is_empty();
         if is_used_up {
             self.drop_link(index);
         }

@@ -2,7 +2,9 @@
 
 use crate::raft_wire::{self, Identity};
 use quorate_client::outbound::Outbound;
-use quorate_raft::{DiskTrouble, Instant, Peer, Request, RequestFailure, RequestId, Stamp};
+use quorate_raft::{
+    DiskTrouble, Instant, Peer, Request, RequestFailure, RequestId, SenderMetadata,
+};
 use quorate_security::Channel;
 use quorate_wire::ApiRequest;
 use std::collections::VecDeque;
@@ -19,54 +21,54 @@ pub(super) struct Link {
     /// The failure to report if none of the peer's addresses accepts the connection. It is
     /// `Refused` only if every address tried has refused, since other errors may have a local
     /// cause.
-    pub(super) failure: Option<RequestFailure>,
+    pub(super) connect_failure: Option<RequestFailure>,
     /// When the current wait for data from the peer began.
-    pub(super) waiting_since: Instant,
+    pub(super) awaiting_data_since: Instant,
     pub(super) channel: Channel,
-    pub(super) outbound: Outbound,
+    pub(super) protocol_state: Outbound,
     /// When to replace the link because its SASL session is about to expire.
     pub(super) login_expires_at: Option<Instant>,
     /// The requests waiting to be encoded.
-    pub(super) requests: VecDeque<(RequestId, Request)>,
+    pub(super) queued_requests: VecDeque<(RequestId, Request)>,
     /// The requests in flight, with their correlation IDs and send times.
-    pub(super) in_flight: VecDeque<(i32, RequestId, Instant)>,
+    pub(super) in_flight_requests: VecDeque<(i32, RequestId, Instant)>,
     /// The queue of forwarded requests, if this link forwards to the leader instead of carrying
     /// Raft traffic.
-    pub(super) forwards: Option<Forwards>,
-    pub(super) directory_request: Option<i32>,
+    pub(super) forward_queue: Option<ForwardQueue>,
+    pub(super) describe_cluster_correlation_id: Option<i32>,
     /// The correlation ID of the pending request for voter addresses.
-    pub(super) hints_request: Option<i32>,
-    pub(super) directory_asked: Option<Instant>,
+    pub(super) address_hints_correlation_id: Option<i32>,
+    pub(super) describe_cluster_sent_at: Option<Instant>,
     /// Whether the peer has reported its client endpoints on this link. They may have changed since
     /// the previous link.
     pub(super) has_reported_endpoints: bool,
     pub(super) opened_at: Instant,
-    pub(super) next_correlation: i32,
+    pub(super) next_correlation_id: i32,
     /// When records last arrived from the leader, used to measure this follower's processing time.
     /// It is cleared when the next request is sent.
-    pub(super) records_at: Option<Instant>,
+    pub(super) records_received_at: Option<Instant>,
     /// Whether the result of the handshake has been processed.
-    pub(super) is_handshake_handled: bool,
+    pub(super) is_handshake_processed: bool,
     /// The negotiated Fetch version, set only for Quorate peers.
     pub(super) fetch_version: Option<i16>,
     /// The reusable receive buffer, or `None` while a receive is using it. Large frames are
     /// received into their own buffer instead.
     pub(super) receive_buffer: Option<Vec<u8>>,
-    pub(super) busy: u8,
-    pub(super) sending: bool,
-    pub(super) receiving: bool,
-    pub(super) sent: usize,
-    pub(super) closing: bool,
+    pub(super) io_ops_in_flight: u8,
+    pub(super) is_sending: bool,
+    pub(super) is_receiving: bool,
+    pub(super) send_buffer_position: usize,
+    pub(super) is_closing: bool,
 }
 
 /// The queue of requests that one connection forwards to the leader, oldest first.
 #[derive(Default)]
-pub(super) struct Forwards {
+pub(super) struct ForwardQueue {
     /// The ID, deadline and body of each request. The body is taken when it is sent.
     pub(super) requests: VecDeque<(u64, Instant, Option<ApiRequest>)>,
     /// The API whose requests may share this link, or `None` if the link is used for a single slow
     /// request.
-    pub(super) shared_api: Option<quorate_wire::ApiKey>,
+    pub(super) pipelined_api_key: Option<quorate_wire::ApiKey>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -83,31 +85,31 @@ impl Link {
     /// extension fields: this node's log compatibility metadata, and the microseconds spent
     /// processing the last fetched records.
     #[inline(never)]
-    pub(super) fn encode(
+    pub(super) fn encode_request(
         &mut self,
         identity: &Identity,
         request: Request,
         correlation: i32,
-        for_quorate: Option<(Option<Stamp>, Option<u64>)>,
+        for_quorate: Option<(Option<SenderMetadata>, Option<u64>)>,
     ) -> bool {
         let request = if for_quorate.is_some() {
             Some(request)
         } else {
-            for_kafka(request)
+            strip_quorate_extensions(request)
         };
         request.is_some_and(|request| {
             let mut wire = raft_wire::request_to_wire(identity, &self.peer, &request);
             let (stamp, worked_us) = for_quorate.unwrap_or_default();
-            raft_wire::stamp_request(&mut wire, stamp);
+            raft_wire::set_request_compatibility_stamp(&mut wire, stamp);
             worked_us.inspect(|us| raft_wire::say_worked(&mut wire, *us));
-            self.outbound.enqueue(&wire, correlation).is_ok()
+            self.protocol_state.enqueue(&wire, correlation).is_ok()
         })
     }
 
     /// Schedules the link's replacement at 80 % of its SASL session lifetime, before the peer would
     /// close it.
-    pub(super) fn note_login(&mut self, now: Instant) {
-        let lifetime_ms = self.outbound.login_lifetime_ms();
+    pub(super) fn schedule_login_expiry(&mut self, now: Instant) {
+        let lifetime_ms = self.protocol_state.login_lifetime_ms();
         self.login_expires_at = (lifetime_ms > 0).then(|| now.plus_ms(lifetime_ms * 4 / 5));
     }
 
@@ -116,15 +118,15 @@ impl Link {
         self.login_expires_at.is_some_and(|end| now >= end)
     }
 
-    pub(super) fn next_correlation(&mut self) -> i32 {
-        let correlation = self.next_correlation;
-        self.next_correlation = self.next_correlation.wrapping_add(1);
+    pub(super) fn next_correlation_id(&mut self) -> i32 {
+        let correlation = self.next_correlation_id;
+        self.next_correlation_id = self.next_correlation_id.wrapping_add(1);
         correlation
     }
 }
 
 /// Strips Quorate extensions from a request. Returns `None` if Kafka has no equivalent request.
-fn for_kafka(mut request: Request) -> Option<Request> {
+fn strip_quorate_extensions(mut request: Request) -> Option<Request> {
     match &mut request {
         Request::Fetch(fetch) => {
             fetch.wants_lag = false;

@@ -16,44 +16,44 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 /// How long links wait for a lookup before they use the last known addresses.
-const LOOKUP_WAIT_MS: u64 = 100;
+const DNS_FALLBACK_DELAY_MS: u64 = 100;
 
 /// The interval between lookups of a voter whose addresses are known.
-const REFRESH_MS: u64 = 10_000;
+const DNS_REFRESH_INTERVAL_MS: u64 = 10_000;
 
 /// The interval at which new voters, and voters without a known address, are looked up.
-const CHECK_MS: u64 = 1_000;
+const DNS_CHECK_INTERVAL_MS: u64 = 1_000;
 
 /// The lookups in progress and the results of earlier ones.
 #[derive(Default)]
-pub(super) struct Names {
-    entries: HashMap<Endpoint, Entry>,
-    /// When [`Peers::check_names`] must run next. It is never later than `fallback_at`.
-    next_check: Instant,
+pub(super) struct DnsCache {
+    entries: HashMap<Endpoint, DnsCacheEntry>,
+    /// When [`Peers::refresh_dns`] must run next. It is never later than `next_lookup_timeout_at`.
+    next_check_at: Instant,
     /// When the first waiting link stops waiting for its lookup.
-    fallback_at: Option<Instant>,
+    next_lookup_timeout_at: Option<Instant>,
 }
 
 #[derive(Default)]
-struct Entry {
+struct DnsCacheEntry {
     addresses: Vec<SocketAddr>,
     /// When the latest lookup began.
     lookup_started_at: Instant,
-    is_pending: bool,
+    is_lookup_pending: bool,
 }
 
-impl Names {
+impl DnsCache {
     /// Records the result of a lookup, and returns the addresses to connect to.
-    pub(super) fn on_result(
+    pub(super) fn on_lookup_result(
         &mut self,
         endpoint: &Endpoint,
         result: io::Result<Vec<SocketAddr>>,
     ) -> io::Result<Vec<SocketAddr>> {
         let entry = self.entries.entry(endpoint.clone()).or_default();
-        entry.is_pending = false;
+        entry.is_lookup_pending = false;
         match result {
             Ok(addresses) => entry.addresses = addresses,
-            Err(error) if entry.addresses.is_empty() || is_unknown_name(&error) => {
+            Err(error) if entry.addresses.is_empty() || is_host_not_found(&error) => {
                 entry.addresses.clear();
                 return Err(error);
             }
@@ -65,7 +65,7 @@ impl Names {
 
 /// Returns whether a lookup failed with `EAI_NONAME` or `EAI_NODATA`. The standard library exposes
 /// only the text of these errors, which differs between glibc and musl.
-fn is_unknown_name(error: &io::Error) -> bool {
+fn is_host_not_found(error: &io::Error) -> bool {
     const TEXTS: [&str; 4] = [
         "Name or service not known",
         "No address associated with hostname",
@@ -77,12 +77,12 @@ fn is_unknown_name(error: &io::Error) -> bool {
 }
 
 impl Peers {
-    /// Returns whether the loop must call [`Self::check_names`].
+    /// Returns whether the loop must call [`Self::refresh_dns`].
     #[doc(hidden)]
     #[inline]
     #[must_use]
-    pub fn are_names_due(&self, now: Instant) -> bool {
-        now >= self.names.next_check
+    pub fn is_dns_refresh_due(&self, now: Instant) -> bool {
+        now >= self.dns_cache.next_check_at
     }
 
     /// Returns when the loop must wake up for a link that is waiting for a lookup.
@@ -90,63 +90,70 @@ impl Peers {
     #[inline]
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.names.fallback_at
+        self.dns_cache.next_lookup_timeout_at
     }
 
     /// Resolves the names of `voters` ahead of need, and connects the links whose lookup is slow.
     #[doc(hidden)]
     #[cold]
-    pub fn check_names(&mut self, ring: &mut Ring, now: Instant, voters: &VoterSet) {
+    pub fn refresh_dns(&mut self, ring: &mut Ring, now: Instant, voters: &VoterSet) {
         self.now = now;
-        self.names.next_check = now.plus_ms(CHECK_MS);
-        self.names.fallback_at = None;
+        self.dns_cache.next_check_at = now.plus_ms(DNS_CHECK_INTERVAL_MS);
+        self.dns_cache.next_lookup_timeout_at = None;
         for index in 0..self.links.len() {
-            self.fall_back_if_slow(ring, index);
+            self.use_cached_address_if_dns_slow(ring, index);
         }
         for voter in voters.voters() {
             let is_name = voter.endpoint.host.parse::<IpAddr>().is_err();
-            let is_due = self.names.entries.get(&voter.endpoint).is_none_or(|entry| {
-                entry.addresses.is_empty() || now.ms_since(entry.lookup_started_at) >= REFRESH_MS
-            });
+            let is_due = self
+                .dns_cache
+                .entries
+                .get(&voter.endpoint)
+                .is_none_or(|entry| {
+                    entry.addresses.is_empty()
+                        || now.ms_since(entry.lookup_started_at) >= DNS_REFRESH_INTERVAL_MS
+                });
             if is_name && is_due && voter.key.id != self.identity.node_id {
-                self.look_up(voter.endpoint.clone());
+                self.request_dns_lookup(voter.endpoint.clone());
             }
         }
         // Only the names of voters are refreshed, so all other entries expire here.
-        self.names.entries.retain(|_, entry| {
-            entry.is_pending || now.ms_since(entry.lookup_started_at) < REFRESH_MS
+        self.dns_cache.entries.retain(|_, entry| {
+            entry.is_lookup_pending
+                || now.ms_since(entry.lookup_started_at) < DNS_REFRESH_INTERVAL_MS
         });
     }
 
     /// Requests a lookup unless one is pending, so that lookups that hang cannot pile up.
-    pub(super) fn look_up(&mut self, endpoint: Endpoint) {
-        let entry = self.names.entries.entry(endpoint.clone()).or_default();
-        if !entry.is_pending {
-            entry.is_pending = true;
+    pub(super) fn request_dns_lookup(&mut self, endpoint: Endpoint) {
+        let entry = self.dns_cache.entries.entry(endpoint.clone()).or_default();
+        if !entry.is_lookup_pending {
+            entry.is_lookup_pending = true;
             entry.lookup_started_at = self.now;
-            self.events.push(PeerEvent::Resolve { endpoint });
+            self.pending_events.push(PeerEvent::Resolve { endpoint });
         }
     }
 
     /// Connects a link to its peer's last known addresses if the lookup has taken too long.
     /// Otherwise, schedules a check for the time at which it will have.
-    pub(super) fn fall_back_if_slow(&mut self, ring: &mut Ring, index: usize) {
-        let names = &mut self.names;
+    pub(super) fn use_cached_address_if_dns_slow(&mut self, ring: &mut Ring, index: usize) {
+        let names = &mut self.dns_cache;
         let Some(entry) = self.links[index]
             .as_ref()
-            .filter(|link| link.state == LinkState::Resolving && !link.closing)
+            .filter(|link| link.state == LinkState::Resolving && !link.is_closing)
             .and_then(|link| names.entries.get(&link.peer.endpoint))
             .filter(|entry| !entry.addresses.is_empty())
         else {
             return;
         };
-        let due = entry.lookup_started_at.plus_ms(LOOKUP_WAIT_MS);
+        let due = entry.lookup_started_at.plus_ms(DNS_FALLBACK_DELAY_MS);
         if self.now >= due {
             let addresses = entry.addresses.clone();
             self.connect(ring, index, addresses);
         } else {
-            names.next_check = names.next_check.min(due);
-            names.fallback_at = Instant::earliest([names.fallback_at, Some(due)]);
+            names.next_check_at = names.next_check_at.min(due);
+            names.next_lookup_timeout_at =
+                Instant::earliest([names.next_lookup_timeout_at, Some(due)]);
         }
     }
 }

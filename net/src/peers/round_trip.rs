@@ -13,12 +13,12 @@ use quorate_raft::Instant;
 use quorate_wire::ApiResponse;
 
 /// The minimum duration of a measurement period.
-const PERIOD_MS: u64 = 1_000;
-const RESPONSES_MIN: u32 = 16;
+const MEASUREMENT_PERIOD_MS: u64 = 1_000;
+const SAMPLES_PER_PERIOD_MIN: u32 = 16;
 
 /// The approximate rate at which the leader processes small records. It is used to subtract
 /// processing time when all responses are large.
-const BYTES_PER_US: u64 = 50;
+const LEADER_PROCESSING_BYTES_PER_US: u64 = 50;
 
 /// Lower bounds on the reported round-trip time when Fetch responses are often large. Each entry is
 /// `(response size in bytes, lower bound in microseconds)`.
@@ -26,41 +26,53 @@ const BYTES_PER_US: u64 = 50;
 /// The round-trip time decides whether Fetches are pipelined. Large responses benefit from
 /// pipelining just as a slow network does, because the disk idles while they are built, sent and
 /// verified. The first bound is high enough to keep pipelining on, but not to turn it on.
-const LARGE_AS_US: [(u64, u64); 2] = [(64 << 10, 400), (128 << 10, 800)];
+const RTT_FLOOR_US_BY_RESPONSE_SIZE: [(u64, u64); 2] = [(64 << 10, 400), (128 << 10, 800)];
 
 #[derive(Default)]
-pub(crate) struct RoundTrip {
-    since: Instant,
-    responses: u32,
-    shortest_us: u64,
-    fewest_bytes: u64,
-    /// The number of responses that reached each size in [`LARGE_AS_US`].
-    large: [u32; 2],
+pub(crate) struct RoundTripEstimator {
+    period_started_at: Instant,
+    response_count: u32,
+    shortest_round_trip_us: u64,
+    smallest_response_bytes: u64,
+    /// The number of responses that reached each size in [`RTT_FLOOR_US_BY_RESPONSE_SIZE`].
+    large_response_counts: [u32; 2],
 }
 
-impl RoundTrip {
+impl RoundTripEstimator {
     pub(super) fn on_response(&mut self, sent: Instant, now: Instant, response: &ApiResponse) {
         if let ApiResponse::Fetch(fetch) = response
             && let Ok(held_us) = u64::try_from(fetch.held_us)
         {
-            if self.responses == 0 {
-                (self.since, self.shortest_us, self.fewest_bytes) = (now, u64::MAX, u64::MAX);
+            if self.response_count == 0 {
+                (
+                    self.period_started_at,
+                    self.shortest_round_trip_us,
+                    self.smallest_response_bytes,
+                ) = (now, u64::MAX, u64::MAX);
             }
             let us = (now.0.saturating_sub(sent.0) / 1000).saturating_sub(held_us);
-            self.shortest_us = self.shortest_us.min(us);
+            self.shortest_round_trip_us = self.shortest_round_trip_us.min(us);
             let bytes = response.record_bytes() as u64;
-            self.fewest_bytes = self.fewest_bytes.min(bytes);
-            for (count, (least, _)) in self.large.iter_mut().zip(LARGE_AS_US) {
+            self.smallest_response_bytes = self.smallest_response_bytes.min(bytes);
+            for (count, (least, _)) in self
+                .large_response_counts
+                .iter_mut()
+                .zip(RTT_FLOOR_US_BY_RESPONSE_SIZE)
+            {
                 *count += u32::from(bytes >= least);
             }
-            self.responses = self.responses.saturating_add(1);
+            self.response_count = self.response_count.saturating_add(1);
         }
     }
 
-    fn us(&self) -> u64 {
-        let us = (self.shortest_us).saturating_sub(self.fewest_bytes / BYTES_PER_US);
-        let sizes = self.large.iter().zip(LARGE_AS_US);
-        let frequent = sizes.filter(|(count, _)| **count >= RESPONSES_MIN);
+    fn estimate_us(&self) -> u64 {
+        let us = (self.shortest_round_trip_us)
+            .saturating_sub(self.smallest_response_bytes / LEADER_PROCESSING_BYTES_PER_US);
+        let sizes = self
+            .large_response_counts
+            .iter()
+            .zip(RTT_FLOOR_US_BY_RESPONSE_SIZE);
+        let frequent = sizes.filter(|(count, _)| **count >= SAMPLES_PER_PERIOD_MIN);
         frequent.map(|(_, (_, as_us))| as_us).fold(us, u64::max)
     }
 }
@@ -70,9 +82,9 @@ impl Peers {
     /// responses raise the estimate.
     pub fn take_round_trip_us(&mut self) -> Option<u64> {
         let period = self.round_trip.as_mut()?;
-        let is_over =
-            period.responses >= RESPONSES_MIN && self.now.ms_since(period.since) >= PERIOD_MS;
-        is_over.then(|| std::mem::take(period).us())
+        let is_over = period.response_count >= SAMPLES_PER_PERIOD_MIN
+            && self.now.ms_since(period.period_started_at) >= MEASUREMENT_PERIOD_MS;
+        is_over.then(|| std::mem::take(period).estimate_us())
     }
 }
 
@@ -82,18 +94,18 @@ mod tests {
 
     #[test]
     fn only_frequent_large_responses_count_as_a_longer_round_trip() {
-        for (shortest_us, large, expected_us) in [
+        for (shortest_round_trip_us, large_response_counts, expected_us) in [
             (90, [15, 15], 90),
             (90, [99, 15], 400),
             (90, [99, 16], 800),
             (5000, [99, 99], 5000),
         ] {
-            let period = RoundTrip {
-                shortest_us,
-                large,
-                ..RoundTrip::default()
+            let period = RoundTripEstimator {
+                shortest_round_trip_us,
+                large_response_counts,
+                ..RoundTripEstimator::default()
             };
-            assert_eq!(period.us(), expected_us);
+            assert_eq!(period.estimate_us(), expected_us);
         }
     }
 }

@@ -1,35 +1,43 @@
 //! The sends and receives of a link.
 
-use super::{OP_SHIFT, PeerEvent, Peers, RECEIVE, SEND};
+use super::{OP_RECEIVE, OP_SEND, PeerEvent, Peers, USER_DATA_OP_SHIFT};
 use quorate_raft::{Instant, RequestFailure};
 use quorate_ring::Ring;
 use std::io;
 
 impl Peers {
     pub(super) fn start_io(&mut self, ring: &mut Ring, index: usize) {
-        let tag = self.tag;
+        let tag = self.completion_tag;
         let Some(link) = self.links[index].as_mut() else {
             return;
         };
         let socket = link.socket.as_ref().expect("it is connected");
-        if !link.sending
-            && let Some(output) = link.channel.take_output(&mut link.outbound)
+        if !link.is_sending
+            && let Some(output) = link.channel.take_output(&mut link.protocol_state)
         {
-            link.sent = 0;
-            link.sending = true;
-            link.busy += 1;
-            ring.send_quietly(socket, output, tag | SEND << OP_SHIFT | index as u64);
+            link.send_buffer_position = 0;
+            link.is_sending = true;
+            link.io_ops_in_flight += 1;
+            ring.send_quietly(
+                socket,
+                output,
+                tag | OP_SEND << USER_DATA_OP_SHIFT | index as u64,
+            );
         }
-        if !link.receiving
+        if !link.is_receiving
             && let Some(buf) = (link
-                .outbound
+                .protocol_state
                 .input()
-                .lend(|_, _| !link.channel.is_encrypted()))
+                .take_large_frame_buffer(|_, _| !link.channel.is_encrypted()))
             .or_else(|| link.receive_buffer.take())
         {
-            link.receiving = true;
-            link.busy += 1;
-            ring.recv(socket, buf, tag | RECEIVE << OP_SHIFT | index as u64);
+            link.is_receiving = true;
+            link.io_ops_in_flight += 1;
+            ring.recv(
+                socket,
+                buf,
+                tag | OP_RECEIVE << USER_DATA_OP_SHIFT | index as u64,
+            );
         }
     }
 
@@ -43,30 +51,30 @@ impl Peers {
         let link = self.links[index].as_mut().expect("checked by the caller");
         let Ok(bytes @ 1..) = result else {
             self.reachability.on_connection_closed(now, link, result);
-            self.fail(index, RequestFailure::Disconnected);
+            self.fail_link(index, RequestFailure::Disconnected);
             return;
         };
-        link.waiting_since = now;
+        link.awaiting_data_since = now;
         self.traffic.received_bytes.add(bytes);
         if link.receive_buffer.is_some() {
-            link.outbound.input().give_back(buf);
-        } else if let Err(error) = link.channel.received(&buf, &mut link.outbound) {
+            link.protocol_state.input().return_large_frame_buffer(buf);
+        } else if let Err(error) = link.channel.received(&buf, &mut link.protocol_state) {
             self.reachability
                 .on_unreachable(now, &link.peer, error.to_string());
-            self.fail(index, RequestFailure::Disconnected);
+            self.fail_link(index, RequestFailure::Disconnected);
             return;
         } else {
             buf.clear();
             link.receive_buffer = Some(buf);
         }
         // Before the handshake is complete, the bytes may belong to another protocol.
-        if link.outbound.is_ready() {
-            self.reachability.on_reached(link.peer.id);
+        if link.protocol_state.is_ready() {
+            self.reachability.mark_reachable(link.peer.id);
         }
-        let mut last = self.last_response.take().unwrap_or_default();
+        let mut last = self.response_decode_cache.take().unwrap_or_default();
         loop {
             let link = self.links[index].as_mut().expect("still there");
-            match link.outbound.read_response(&mut last) {
+            match link.protocol_state.read_response(&mut last) {
                 Ok(Some(correlation)) => {
                     self.traffic.responses.add(1);
                     if !self.on_response(now, index, correlation, &mut last.response) {
@@ -74,14 +82,15 @@ impl Peers {
                     }
                 }
                 Ok(None) => {
-                    if link.outbound.is_receiving() && link.forwards.is_none() {
+                    if link.protocol_state.is_receiving() && link.forward_queue.is_none() {
                         let from = link.peer.id;
-                        self.events.push(PeerEvent::Arriving { from, bytes });
+                        self.pending_events
+                            .push(PeerEvent::Arriving { from, bytes });
                     }
                     break;
                 }
-                Err(_) if link.outbound.lacks_hash() => {
-                    return self.fail(index, RequestFailure::Disconnected);
+                Err(_) if link.protocol_state.is_password_hash_pending() => {
+                    return self.fail_link(index, RequestFailure::Disconnected);
                 }
                 Err(error) => {
                     tracing::warn!(
@@ -94,12 +103,12 @@ impl Peers {
                          and login settings of both nodes (listener.security.protocol.map)"
                     );
                     self.reachability.on_unreachable(now, &link.peer, why);
-                    self.fail(index, RequestFailure::Disconnected);
+                    self.fail_link(index, RequestFailure::Disconnected);
                     return;
                 }
             }
         }
-        self.last_response = Some(last);
+        self.response_decode_cache = Some(last);
         self.mark_dirty(index);
     }
 
@@ -110,23 +119,23 @@ impl Peers {
         buf: Vec<u8>,
         result: io::Result<usize>,
     ) {
-        let user = self.tag | SEND << OP_SHIFT | index as u64;
+        let user = self.completion_tag | OP_SEND << USER_DATA_OP_SHIFT | index as u64;
         let link = self.links[index].as_mut().expect("checked by the caller");
         match result {
             Ok(count) if count > 0 => {
-                link.sent += count;
+                link.send_buffer_position += count;
                 self.traffic.sent_bytes.add(count);
-                if link.sent < buf.len() {
+                if link.send_buffer_position < buf.len() {
                     let socket = link.socket.as_ref().expect("it is connected");
-                    ring.send(socket, buf, link.sent, user);
-                    link.sending = true;
-                    link.busy += 1;
+                    ring.send(socket, buf, link.send_buffer_position, user);
+                    link.is_sending = true;
+                    link.io_ops_in_flight += 1;
                 } else {
-                    link.channel.recycle(buf, &mut link.outbound);
+                    link.channel.recycle(buf, &mut link.protocol_state);
                     self.mark_dirty(index);
                 }
             }
-            _ => self.fail(index, RequestFailure::Disconnected),
+            _ => self.fail_link(index, RequestFailure::Disconnected),
         }
     }
 }

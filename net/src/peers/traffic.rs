@@ -17,18 +17,18 @@ pub struct Traffic {
     pub responses: Total,
     /// Bytes that the controller listeners received.
     #[doc(hidden)]
-    pub accepted_received_bytes: Total,
+    pub listener_received_bytes: Total,
     /// Bytes that the controller listeners sent.
     #[doc(hidden)]
-    pub accepted_sent_bytes: Total,
+    pub listener_sent_bytes: Total,
 }
 
 impl super::Peers {
     /// Publishes the byte totals of connections accepted on controller listeners.
     #[doc(hidden)]
-    pub fn count_accepted(&self, (received, sent): (u64, u64)) {
-        (self.traffic.accepted_received_bytes.0).store(received, Ordering::Relaxed);
-        (self.traffic.accepted_sent_bytes.0).store(sent, Ordering::Relaxed);
+    pub fn publish_listener_traffic(&self, (received, sent): (u64, u64)) {
+        (self.traffic.listener_received_bytes.0).store(received, Ordering::Relaxed);
+        (self.traffic.listener_sent_bytes.0).store(sent, Ordering::Relaxed);
     }
 }
 

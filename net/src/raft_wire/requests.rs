@@ -34,7 +34,7 @@ pub enum FromWire {
 /// Validates a protocol request and converts it for the Raft core.
 #[must_use]
 pub fn request_from_wire(identity: &Identity, request: ApiRequest) -> FromWire {
-    match raft_request(identity, &request) {
+    match to_raft_request(identity, &request) {
         Some(Ok(request)) => FromWire::Raft(request),
         Some(Err(refusal)) => FromWire::Refused(*refusal),
         None => FromWire::Other(request),
@@ -45,22 +45,24 @@ pub fn request_from_wire(identity: &Identity, request: ApiRequest) -> FromWire {
 /// not a Raft request.
 #[inline]
 #[must_use]
-pub fn raft_request(
+pub fn to_raft_request(
     identity: &Identity,
     request: &ApiRequest,
 ) -> Option<Result<Request, Box<ApiResponse>>> {
     let checked: Result<Request, Box<ApiResponse>> = match request {
-        ApiRequest::Vote(request) => vote_request(identity, request).map_err(|error_code| {
-            Box::new(
-                vote::VoteResponse {
-                    error_code,
-                    ..Default::default()
-                }
-                .into(),
-            )
-        }),
-        ApiRequest::BeginQuorumEpoch(request) => {
-            begin_request(identity, request).map_err(|error_code| {
+        ApiRequest::Vote(request) => {
+            vote_request_from_wire(identity, request).map_err(|error_code| {
+                Box::new(
+                    vote::VoteResponse {
+                        error_code,
+                        ..Default::default()
+                    }
+                    .into(),
+                )
+            })
+        }
+        ApiRequest::BeginQuorumEpoch(request) => begin_quorum_epoch_from_wire(identity, request)
+            .map_err(|error_code| {
                 Box::new(
                     begin::BeginQuorumEpochResponse {
                         error_code,
@@ -68,10 +70,9 @@ pub fn raft_request(
                     }
                     .into(),
                 )
-            })
-        }
-        ApiRequest::EndQuorumEpoch(request) => {
-            end_request(identity, request).map_err(|error_code| {
+            }),
+        ApiRequest::EndQuorumEpoch(request) => end_quorum_epoch_from_wire(identity, request)
+            .map_err(|error_code| {
                 Box::new(
                     end::EndQuorumEpochResponse {
                         error_code,
@@ -79,30 +80,36 @@ pub fn raft_request(
                     }
                     .into(),
                 )
-            })
-        }
+            }),
         ApiRequest::Fetch(request) if repairs(request) => {
             return None;
         }
-        ApiRequest::Fetch(request) => fetch_request(identity, request).map_err(|error_code| {
-            Box::new(
-                fetch::FetchResponse {
-                    error_code,
-                    ..Default::default()
-                }
-                .into(),
-            )
-        }),
-        ApiRequest::FetchSnapshot(request) => snapshot_request(identity, request).map_err(Box::new),
+        ApiRequest::Fetch(request) => {
+            fetch_request_from_wire(identity, request).map_err(|error_code| {
+                Box::new(
+                    fetch::FetchResponse {
+                        error_code,
+                        ..Default::default()
+                    }
+                    .into(),
+                )
+            })
+        }
+        ApiRequest::FetchSnapshot(request) => {
+            snapshot_request_from_wire(identity, request).map_err(Box::new)
+        }
         _ => return None,
     };
     Some(checked)
 }
 
 #[inline(never)]
-fn vote_request(identity: &Identity, request: &vote::VoteRequest) -> Result<Request, ErrorCode> {
+fn vote_request_from_wire(
+    identity: &Identity,
+    request: &vote::VoteRequest,
+) -> Result<Request, ErrorCode> {
     let topics = request.topics.iter();
-    let partition = identity.single_partition(
+    let partition = identity.validate_single_partition(
         request.cluster_id.as_deref(),
         topics.map(|topic| (topic.topic_name.as_str(), &topic.partitions[..])),
         |partition| partition.partition_index,
@@ -117,12 +124,12 @@ fn vote_request(identity: &Identity, request: &vote::VoteRequest) -> Result<Requ
 }
 
 #[inline(never)]
-fn begin_request(
+fn begin_quorum_epoch_from_wire(
     identity: &Identity,
     request: &begin::BeginQuorumEpochRequest,
 ) -> Result<Request, ErrorCode> {
     let topics = request.topics.iter();
-    let partition = identity.single_partition(
+    let partition = identity.validate_single_partition(
         request.cluster_id.as_deref(),
         topics.map(|topic| (topic.topic_name.as_str(), &topic.partitions[..])),
         |partition| partition.partition_index,
@@ -132,17 +139,21 @@ fn begin_request(
         leader_id: partition.leader_id,
         epoch: partition.leader_epoch,
         endpoint: leader_endpoint(identity, &request.leader_endpoints),
-        holders: request.holders.iter().map(holder_from_wire).collect(),
+        holders: request
+            .holders
+            .iter()
+            .map(voter_process_from_wire)
+            .collect(),
     }))
 }
 
 #[inline(never)]
-fn end_request(
+fn end_quorum_epoch_from_wire(
     identity: &Identity,
     request: &end::EndQuorumEpochRequest,
 ) -> Result<Request, ErrorCode> {
     let topics = request.topics.iter();
-    let partition = identity.single_partition(
+    let partition = identity.validate_single_partition(
         request.cluster_id.as_deref(),
         topics.map(|topic| (topic.topic_name.as_str(), &topic.partitions[..])),
         |partition| partition.partition_index,
@@ -195,8 +206,11 @@ pub fn repair_request(identity: &Identity, from: Offset) -> ApiRequest {
 }
 
 #[inline]
-fn fetch_request(identity: &Identity, request: &fetch::FetchRequest) -> Result<Request, ErrorCode> {
-    if identity.refuses_cluster(request.cluster_id.as_deref()) {
+fn fetch_request_from_wire(
+    identity: &Identity,
+    request: &fetch::FetchRequest,
+) -> Result<Request, ErrorCode> {
+    if identity.rejects_cluster_id(request.cluster_id.as_deref()) {
         return Err(ErrorCode::INCONSISTENT_CLUSTER_ID);
     }
     let [topic] = &request.topics[..] else {
@@ -233,14 +247,14 @@ fn fetch_request(identity: &Identity, request: &fetch::FetchRequest) -> Result<R
         }),
         trouble: DiskTrouble {
             is_full: partition.is_disk_full,
-            damaged: offset_range(partition.damaged_from, partition.damaged_end),
+            damaged: offset_range_from_wire(partition.damaged_from, partition.damaged_end),
         },
         connection: 0,
     }))
 }
 
 #[inline(never)]
-fn snapshot_request(
+fn snapshot_request_from_wire(
     identity: &Identity,
     request: &snapshot::FetchSnapshotRequest,
 ) -> Result<Request, ApiResponse> {
@@ -251,7 +265,7 @@ fn snapshot_request(
         };
         Err(response.into())
     };
-    if identity.refuses_cluster(request.cluster_id.as_deref()) {
+    if identity.rejects_cluster_id(request.cluster_id.as_deref()) {
         return refuse(ErrorCode::INCONSISTENT_CLUSTER_ID);
     }
     let [topic] = &request.topics[..] else {
@@ -371,8 +385,8 @@ pub fn request_to_wire(identity: &Identity, peer: &Peer, request: &Request) -> A
                         leader_epoch: request.epoch,
                     }],
                 }],
-                leader_endpoints: named_endpoint(identity, request.endpoint.as_ref()),
-                holders: request.holders.iter().map(holder_to_wire).collect(),
+                leader_endpoints: leader_endpoint_to_wire(identity, request.endpoint.as_ref()),
+                holders: request.holders.iter().map(voter_process_to_wire).collect(),
                 ..Default::default()
             })
         }
@@ -396,7 +410,7 @@ pub fn request_to_wire(identity: &Identity, peer: &Peer, request: &Request) -> A
                             .collect(),
                     }],
                 }],
-                leader_endpoints: named_endpoint(identity, request.endpoint.as_ref()),
+                leader_endpoints: leader_endpoint_to_wire(identity, request.endpoint.as_ref()),
                 has_slow_disk: request.has_slow_disk,
                 ..Default::default()
             })
@@ -426,7 +440,7 @@ pub fn request_to_wire(identity: &Identity, peer: &Peer, request: &Request) -> A
     }
 }
 
-fn holder_to_wire(holder: &Holder) -> begin::VoterHolder {
+fn voter_process_to_wire(holder: &Holder) -> begin::VoterHolder {
     begin::VoterHolder {
         voter_id: holder.id,
         voter_directory_id: holder.directory_id,
@@ -434,7 +448,7 @@ fn holder_to_wire(holder: &Holder) -> begin::VoterHolder {
     }
 }
 
-fn holder_from_wire(holder: &begin::VoterHolder) -> Holder {
+fn voter_process_from_wire(holder: &begin::VoterHolder) -> Holder {
     Holder {
         id: holder.voter_id,
         directory_id: holder.voter_directory_id,
@@ -442,7 +456,10 @@ fn holder_from_wire(holder: &begin::VoterHolder) -> Holder {
     }
 }
 
-fn named_endpoint(identity: &Identity, endpoint: Option<&Endpoint>) -> Vec<LeaderEndpoint> {
+fn leader_endpoint_to_wire(
+    identity: &Identity,
+    endpoint: Option<&Endpoint>,
+) -> Vec<LeaderEndpoint> {
     endpoint
         .map(|endpoint| LeaderEndpoint {
             name: identity.listener_name.clone(),
@@ -454,17 +471,17 @@ fn named_endpoint(identity: &Identity, endpoint: Option<&Endpoint>) -> Vec<Leade
 }
 
 /// Converts two wire offsets to a range, or `None` if they are unset (-1) or the range is empty.
-fn offset_range(first: Offset, end: Offset) -> Option<OffsetRange> {
+fn offset_range_from_wire(first: Offset, end: Offset) -> Option<OffsetRange> {
     (first >= Offset(0) && end > first).then_some(OffsetRange { first, end })
 }
 
 /// Converts a range to two wire offsets, both -1 for `None`.
-fn range_to_wire(range: Option<OffsetRange>) -> (Offset, Offset) {
+fn offset_range_to_wire(range: Option<OffsetRange>) -> (Offset, Offset) {
     range.map_or((Offset(-1), Offset(-1)), |range| (range.first, range.end))
 }
 
 fn fetch_to_wire(identity: &Identity, request: &FetchRequest) -> fetch::FetchRequest {
-    let damaged = range_to_wire(request.trouble.damaged);
+    let damaged = offset_range_to_wire(request.trouble.damaged);
     fetch::FetchRequest {
         cluster_id: identity.known_cluster_id().map(str::to_owned),
         replica_state: fetch::ReplicaState {

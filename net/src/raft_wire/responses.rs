@@ -17,39 +17,39 @@ use quorate_wire::{
 /// top-level error or exactly one partition.
 #[must_use]
 pub fn response_from_wire(mut response: ApiResponse) -> Option<(Response, Bytes)> {
-    raft_response(&mut response, &mut None)
+    take_raft_response(&mut response, &mut None)
 }
 
 /// Like [`response_from_wire`], but moves only the payload out of `response`. `named` caches the
 /// leader's endpoint between calls.
 #[inline]
-pub fn raft_response(
+pub fn take_raft_response(
     response: &mut ApiResponse,
     named: &mut Option<Endpoint>,
 ) -> Option<(Response, Bytes)> {
     match response {
-        ApiResponse::Vote(response) => vote_response(response).map(without_records),
+        ApiResponse::Vote(response) => vote_response_from_wire(response).map(with_empty_payload),
         ApiResponse::BeginQuorumEpoch(response) => {
             let one = exactly_one(response.topics.iter().flat_map(|topic| &topic.partitions));
             let one = one.map(|one| (one.error_code, one.leader_id, one.leader_epoch));
-            epoch_response(response.error_code, one, &response.node_endpoints)
+            epoch_response_from_wire(response.error_code, one, &response.node_endpoints)
                 .map(Response::BeginQuorumEpoch)
-                .map(without_records)
+                .map(with_empty_payload)
         }
         ApiResponse::EndQuorumEpoch(response) => {
             let one = exactly_one(response.topics.iter().flat_map(|topic| &topic.partitions));
             let one = one.map(|one| (one.error_code, one.leader_id, one.leader_epoch));
-            epoch_response(response.error_code, one, &response.node_endpoints)
+            epoch_response_from_wire(response.error_code, one, &response.node_endpoints)
                 .map(Response::EndQuorumEpoch)
-                .map(without_records)
+                .map(with_empty_payload)
         }
-        ApiResponse::Fetch(response) => fetch_response(response, named),
-        ApiResponse::FetchSnapshot(response) => snapshot_response(response),
+        ApiResponse::Fetch(response) => fetch_response_from_wire(response, named),
+        ApiResponse::FetchSnapshot(response) => snapshot_response_from_wire(response),
         _ => None,
     }
 }
 
-fn without_records(response: Response) -> (Response, Bytes) {
+fn with_empty_payload(response: Response) -> (Response, Bytes) {
     (response, Bytes::new())
 }
 
@@ -58,7 +58,7 @@ fn exactly_one<T>(mut of: impl Iterator<Item = T>) -> Option<T> {
     if of.next().is_some() { None } else { first }
 }
 
-fn vote_response(response: &vote::VoteResponse) -> Option<Response> {
+fn vote_response_from_wire(response: &vote::VoteResponse) -> Option<Response> {
     if !response.error_code.is_none() {
         return Some(Response::Vote(VoteResponse {
             error: response.error_code,
@@ -74,7 +74,7 @@ fn vote_response(response: &vote::VoteResponse) -> Option<Response> {
     }))
 }
 
-fn epoch_response(
+fn epoch_response_from_wire(
     error: ErrorCode,
     partition: Option<(ErrorCode, NodeId, Epoch)>,
     endpoints: &[NodeEndpoint],
@@ -104,12 +104,12 @@ fn leader_info(leader_id: NodeId, epoch: Epoch, endpoints: &[NodeEndpoint]) -> L
 }
 
 #[inline]
-fn fetch_response(
+fn fetch_response_from_wire(
     response: &mut fetch::FetchResponse,
     named: &mut Option<Endpoint>,
 ) -> Option<(Response, Bytes)> {
     if !response.error_code.is_none() {
-        return Some(without_records(Response::Fetch(FetchResponse {
+        return Some(with_empty_payload(Response::Fetch(FetchResponse {
             error: response.error_code,
             leader: LeaderInfo::default(),
             high_watermark: None,
@@ -172,20 +172,22 @@ fn fetch_response(
         snapshot: (named.end_offset.0 >= 0 || named.epoch.0 >= 0)
             .then_some(OffsetAndEpoch::new(named.end_offset, named.epoch)),
     };
-    let records = concat_parts(&mut partition.records);
+    let records = concat_buffers(&mut partition.records);
     Some((Response::Fetch(message), records))
 }
 
-fn concat_parts(parts: &mut Vec<Bytes>) -> Bytes {
+fn concat_buffers(parts: &mut Vec<Bytes>) -> Bytes {
     match parts.len() {
         ..2 => parts.pop().unwrap_or_default(),
         _ => parts.concat().into(),
     }
 }
 
-fn snapshot_response(response: &mut snapshot::FetchSnapshotResponse) -> Option<(Response, Bytes)> {
+fn snapshot_response_from_wire(
+    response: &mut snapshot::FetchSnapshotResponse,
+) -> Option<(Response, Bytes)> {
     if !response.error_code.is_none() {
-        return Some(without_records(Response::FetchSnapshot(
+        return Some(with_empty_payload(Response::FetchSnapshot(
             FetchSnapshotResponse {
                 error: response.error_code,
                 leader: LeaderInfo::default(),
@@ -203,7 +205,7 @@ fn snapshot_response(response: &mut snapshot::FetchSnapshotResponse) -> Option<(
             .flat_map(|topic| &mut topic.partitions),
     )?;
     let leader = &partition.current_leader;
-    let bytes = concat_parts(&mut partition.unaligned_records);
+    let bytes = concat_buffers(&mut partition.unaligned_records);
     let message = FetchSnapshotResponse {
         error: partition.error_code,
         leader: leader_info(
@@ -247,7 +249,7 @@ pub fn response_to_wire(
                     vote_granted: response.granted,
                 }],
             }],
-            node_endpoints: node_endpoint(&response.leader),
+            node_endpoints: leader_endpoint_to_wire(&response.leader),
             ..Default::default()
         }),
         Response::BeginQuorumEpoch(response) => {
@@ -262,7 +264,7 @@ pub fn response_to_wire(
                         leader_epoch: response.leader.epoch,
                     }],
                 }],
-                node_endpoints: node_endpoint(&response.leader),
+                node_endpoints: leader_endpoint_to_wire(&response.leader),
                 ..Default::default()
             })
         }
@@ -278,7 +280,7 @@ pub fn response_to_wire(
                         leader_epoch: response.leader.epoch,
                     }],
                 }],
-                node_endpoints: node_endpoint(&response.leader),
+                node_endpoints: leader_endpoint_to_wire(&response.leader),
                 ..Default::default()
             })
         }
@@ -315,12 +317,12 @@ fn snapshot_response_to_wire(
                 unaligned_records: bytes,
             }],
         }],
-        node_endpoints: node_endpoint(&response.leader),
+        node_endpoints: leader_endpoint_to_wire(&response.leader),
         ..Default::default()
     }
 }
 
-fn node_endpoint(leader: &LeaderInfo) -> Vec<NodeEndpoint> {
+fn leader_endpoint_to_wire(leader: &LeaderInfo) -> Vec<NodeEndpoint> {
     let endpoint = leader.leader_id.zip(leader.endpoint.as_ref());
     let endpoint = endpoint.map(|(node_id, endpoint)| NodeEndpoint {
         node_id,

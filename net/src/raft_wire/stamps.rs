@@ -3,7 +3,8 @@
 
 use quorate_client::outbound::SOFTWARE_NAME;
 use quorate_raft::{
-    Epoch, FirstBatch, Gap, HistoryId, Landmarks, Names, Offset, OffsetAndEpoch, Stamp,
+    Epoch, FirstBatchFingerprint, HistoryId, LogLineage, Offset, OffsetAndEpoch, QuorumNameHashes,
+    RestoreGapState, SenderMetadata,
 };
 use quorate_wire::api_versions::ApiVersionsRequest;
 use quorate_wire::{ApiRequest, ApiResponse, NodeStamp};
@@ -11,7 +12,7 @@ use quorate_wire::{ApiRequest, ApiResponse, NodeStamp};
 /// The software version prefixes of the Quorate releases whose ApiVersions request may lack the
 /// `process` field. Such a node is recognized by its software name and version instead, and is
 /// assumed to read only log format version 0.
-const FIRST_RELEASES: [&str; 2] = ["0.1.", "0.2."];
+const LEGACY_VERSION_PREFIXES: [&str; 2] = ["0.1.", "0.2."];
 
 /// Borrows the `stamp` field (the sender's log compatibility metadata) of a Raft request or
 /// response, mutably or immutably.
@@ -32,117 +33,120 @@ macro_rules! stamp_of {
 /// set.
 const NO_OFFSET: Offset = Offset(-2);
 
-fn to_wire(stamp: Stamp) -> NodeStamp {
+fn compatibility_stamp_to_wire(stamp: SenderMetadata) -> NodeStamp {
     let first = stamp.first_batch;
-    let marks = stamp.landmarks;
+    let marks = stamp.log_lineage;
     NodeStamp {
-        origin_epoch: marks.origin_epoch.unwrap_or_default(),
-        alone_since: marks.alone_since.unwrap_or(NO_OFFSET),
+        origin_epoch: marks.restore_epoch.unwrap_or_default(),
+        alone_since: marks.sole_voter_since_offset.unwrap_or(NO_OFFSET),
         last_epoch: marks.last_epoch.unwrap_or_default(),
-        several_since: marks.several_since.unwrap_or(NO_OFFSET),
+        several_since: marks.multi_voter_record_offset.unwrap_or(NO_OFFSET),
         first_state: first.map_or(0, |first| 1 + i8::from(first.is_committed)),
         first_epoch: first.map(|first| first.epoch).unwrap_or_default(),
         first_crc: first.map_or(0, |first| first.crc.cast_signed()),
-        origin: stamp.history.origin.cast_signed(),
-        history: stamp.history.id.cast_signed(),
-        is_founding: stamp.is_founding,
-        readable_version: stamp.readable_version.cast_signed(),
-        stored_version: stamp.stored_version.cast_signed(),
-        wanted_version: stamp.wanted_version.cast_signed(),
-        locates_retries: stamp.locates_retries,
+        origin: stamp.history_id.restore_origin_id.cast_signed(),
+        history: stamp.history_id.id.cast_signed(),
+        is_founding: stamp.is_bootstrapping,
+        readable_version: stamp.readable_log_version.cast_signed(),
+        stored_version: stamp.stored_log_version.cast_signed(),
+        wanted_version: stamp.requested_log_version.cast_signed(),
+        locates_retries: stamp.supports_retry_offset_lookup,
         committed_voters_end: stamp
-            .committed_voters
+            .committed_voters_position
             .map_or(0, |record| record.offset.0 + 1),
-        committed_voters_epoch: stamp.committed_voters.map_or(0, |record| record.epoch.0),
-        is_locked: stamp.is_locked,
-        names_voters: stamp.names_voters,
-        founding_list: stamp.founding_list.cast_signed(),
-        stored_name: stamp.names.stored.cast_signed(),
-        configured_name: stamp.names.configured.cast_signed(),
-        is_new: stamp.names.is_new,
-        clock_s: stamp.clock_s,
-        gap: match stamp.gap {
-            Gap::Settled => 0,
-            Gap::Open => 1,
-            Gap::Agreed => 2,
+        committed_voters_epoch: stamp
+            .committed_voters_position
+            .map_or(0, |record| record.epoch.0),
+        is_locked: stamp.is_ineligible_to_lead,
+        names_voters: stamp.has_voters_in_log,
+        founding_list: stamp.bootstrap_voters_checksum.cast_signed(),
+        stored_name: stamp.quorum_name_hashes.stored_hash.cast_signed(),
+        configured_name: stamp.quorum_name_hashes.configured_hash.cast_signed(),
+        is_new: stamp.quorum_name_hashes.is_new_node,
+        clock_s: stamp.unix_time_s,
+        gap: match stamp.restore_gap {
+            RestoreGapState::Settled => 0,
+            RestoreGapState::Open => 1,
+            RestoreGapState::Agreed => 2,
         },
     }
 }
 
-fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
-    (wire.readable_version > 0).then_some(Stamp {
-        history: HistoryId {
-            origin: wire.origin.cast_unsigned(),
+fn compatibility_stamp_from_wire(wire: &NodeStamp) -> Option<SenderMetadata> {
+    (wire.readable_version > 0).then_some(SenderMetadata {
+        history_id: HistoryId {
+            restore_origin_id: wire.origin.cast_unsigned(),
             id: wire.history.cast_unsigned(),
         },
-        is_founding: wire.is_founding,
-        first_batch: (wire.first_state > 0).then_some(FirstBatch {
+        is_bootstrapping: wire.is_founding,
+        first_batch: (wire.first_state > 0).then_some(FirstBatchFingerprint {
             epoch: wire.first_epoch,
             crc: wire.first_crc.cast_unsigned(),
             is_committed: wire.first_state > 1,
         }),
-        landmarks: Landmarks {
-            origin_epoch: Some(wire.origin_epoch).filter(|epoch| *epoch > Epoch(0)),
-            alone_since: Some(wire.alone_since).filter(|offset| *offset > NO_OFFSET),
+        log_lineage: LogLineage {
+            restore_epoch: Some(wire.origin_epoch).filter(|epoch| *epoch > Epoch(0)),
+            sole_voter_since_offset: Some(wire.alone_since).filter(|offset| *offset > NO_OFFSET),
             last_epoch: Some(wire.last_epoch).filter(|epoch| *epoch > Epoch(0)),
-            several_since: Some(wire.several_since).filter(|offset| *offset > NO_OFFSET),
+            multi_voter_record_offset: Some(wire.several_since)
+                .filter(|offset| *offset > NO_OFFSET),
         },
-        is_older: false,
-        readable_version: wire.readable_version.cast_unsigned(),
-        stored_version: wire.stored_version.cast_unsigned(),
-        wanted_version: wire.wanted_version.cast_unsigned(),
-        locates_retries: wire.locates_retries,
-        committed_voters: (wire.committed_voters_end > 0).then(|| {
+        is_older_release: false,
+        readable_log_version: wire.readable_version.cast_unsigned(),
+        stored_log_version: wire.stored_version.cast_unsigned(),
+        requested_log_version: wire.wanted_version.cast_unsigned(),
+        supports_retry_offset_lookup: wire.locates_retries,
+        committed_voters_position: (wire.committed_voters_end > 0).then(|| {
             OffsetAndEpoch::new(
                 Offset(wire.committed_voters_end - 1),
                 Epoch(wire.committed_voters_epoch),
             )
         }),
-        is_locked: wire.is_locked,
-        names_voters: wire.names_voters,
-        founding_list: wire.founding_list.cast_unsigned(),
-        names: Names {
-            stored: wire.stored_name.cast_unsigned(),
-            configured: wire.configured_name.cast_unsigned(),
-            is_new: wire.is_new,
+        is_ineligible_to_lead: wire.is_locked,
+        has_voters_in_log: wire.names_voters,
+        bootstrap_voters_checksum: wire.founding_list.cast_unsigned(),
+        quorum_name_hashes: QuorumNameHashes {
+            stored_hash: wire.stored_name.cast_unsigned(),
+            configured_hash: wire.configured_name.cast_unsigned(),
+            is_new_node: wire.is_new,
         },
-        clock_s: wire.clock_s,
-        gap: match wire.gap {
-            0 => Gap::Settled,
-            1 => Gap::Open,
-            _ => Gap::Agreed,
+        unix_time_s: wire.clock_s,
+        restore_gap: match wire.gap {
+            0 => RestoreGapState::Settled,
+            1 => RestoreGapState::Open,
+            _ => RestoreGapState::Agreed,
         },
     })
 }
 
 /// Attaches `stamp` to a Raft request. This metadata identifies the sender's log and its supported
 /// format versions.
-pub fn stamp_request(request: &mut ApiRequest, stamp: Option<Stamp>) {
+pub fn set_request_compatibility_stamp(request: &mut ApiRequest, stamp: Option<SenderMetadata>) {
     if let (Some(field), Some(stamp)) = (stamp_of!(ApiRequest, request, &mut), stamp) {
-        *field = to_wire(stamp);
+        *field = compatibility_stamp_to_wire(stamp);
     }
 }
 
 /// Attaches `stamp` to a Raft response. This metadata identifies the sender's log and its supported
 /// format versions.
-pub fn stamp_response(response: &mut ApiResponse, stamp: Option<Stamp>) {
+pub fn set_response_compatibility_stamp(response: &mut ApiResponse, stamp: Option<SenderMetadata>) {
     if let (Some(field), Some(stamp)) = (stamp_of!(ApiResponse, response, &mut), stamp) {
-        *field = to_wire(stamp);
+        *field = compatibility_stamp_to_wire(stamp);
     }
 }
 
 /// Returns the metadata in a Raft request that identifies the sender's log and its supported format
 /// versions, if present.
 #[must_use]
-pub fn request_stamp(request: &ApiRequest) -> Option<Stamp> {
-    stamp_of!(ApiRequest, request, &).and_then(from_wire)
+pub fn request_compatibility_stamp(request: &ApiRequest) -> Option<SenderMetadata> {
+    stamp_of!(ApiRequest, request, &).and_then(compatibility_stamp_from_wire)
 }
 
 /// Returns the metadata in a Raft response that identifies the sender's log and its supported
 /// format versions, if present.
 #[must_use]
-pub fn response_stamp(response: &ApiResponse) -> Option<Stamp> {
-    stamp_of!(ApiResponse, response, &).and_then(from_wire)
+pub fn response_compatibility_stamp(response: &ApiResponse) -> Option<SenderMetadata> {
+    stamp_of!(ApiResponse, response, &).and_then(compatibility_stamp_from_wire)
 }
 
 /// Infers an older Quorate node's log compatibility metadata from its ApiVersions request. Older
@@ -150,11 +154,16 @@ pub fn response_stamp(response: &ApiResponse) -> Option<Stamp> {
 ///
 /// Returns `None` if the sender is not recognized as a Quorate node.
 #[must_use]
-pub fn implied_stamp(request: &ApiVersionsRequest) -> Option<Stamp> {
+pub fn infer_compatibility_stamp(request: &ApiVersionsRequest) -> Option<SenderMetadata> {
     if let Some(process) = request.process.first() {
-        return Some(Stamp::of_older_release(u8::from(process.kraft_version > 0)));
+        return Some(SenderMetadata::for_older_release(u8::from(
+            process.kraft_version > 0,
+        )));
     }
     let version = &request.client_software_version;
-    let is_first = FIRST_RELEASES.iter().any(|old| version.starts_with(old));
-    (request.client_software_name == SOFTWARE_NAME && is_first).then(|| Stamp::of_older_release(0))
+    let is_first = LEGACY_VERSION_PREFIXES
+        .iter()
+        .any(|old| version.starts_with(old));
+    (request.client_software_name == SOFTWARE_NAME && is_first)
+        .then(|| SenderMetadata::for_older_release(0))
 }

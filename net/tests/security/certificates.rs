@@ -89,7 +89,10 @@ fn trusted_certificate_gets_a_warning_before_expiry_unless_renewed() {
         trusted += &authority.self_signed(&key).unwrap().pem();
     }
     fs::write(&all, trusted).unwrap();
-    let state = open(&ours, &stores(&node, &all)).unwrap().guard.state();
+    let state = open(&ours, &stores(&node, &all))
+        .unwrap()
+        .guard
+        .loaded_config();
     let warnings = Vec::from_iter(state.listeners.expiry_warnings());
     assert!(
         matches!(&warnings[..], [only] if only.contains("\"CN=soon\" expires soon")),
@@ -194,14 +197,18 @@ fn openssl_files_load_or_the_error_gives_a_conversion_command() {
 fn acls_match_both_the_current_and_the_former_name_of_a_subject() {
     let user = principal::Principal {
         name: "User:CN=a_b".to_owned(),
-        former: Some("User:2.5.4.3=#1403615f62".to_owned()),
+        legacy_name: Some("User:2.5.4.3=#1403615f62".to_owned()),
     };
     let text = "allow ALL topic * 2.5.4.3=#1403615f62\ndeny WRITE topic * CN=a_b";
     let rules = Rules {
         rules: parse_rules(text).unwrap(),
         ..Rules::default()
     };
-    let may = |operation| rules.rights_of(&user, HERE).has(Resource::Topic, operation);
+    let may = |operation| {
+        rules
+            .principal_permissions(&user, HERE)
+            .has(Resource::Topic, operation)
+    };
     assert!(may(Operation::Read) && !may(Operation::Write));
 }
 

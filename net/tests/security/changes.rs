@@ -32,14 +32,14 @@ fn invalid_file_does_not_block_reloading_others_and_a_lost_file_locks_the_node()
     let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
     let file = |name: &str| dir.path().join(name);
     let guard = Guard::load(settings, Problems::default(), None).unwrap();
-    let rules = |guard: &Guard| guard.state().rules().unwrap().rules.len();
+    let rules = |guard: &Guard| guard.loaded_config().rules().unwrap().rules.len();
     fs::write(file("acls.txt"), "allow nonsense").unwrap();
     fs::write(file("users.txt"), "").unwrap();
     let faults = guard.reload();
     assert_eq!(faults.len(), 1, "{faults:?}");
     assert!(faults[0].to_string().contains("acls.txt"), "{faults:?}");
     assert_eq!(rules(&guard), 1, "the previous ones");
-    assert_eq!(guard.state().users().iter().count(), 0);
+    assert_eq!(guard.loaded_config().users().iter().count(), 0);
 
     fs::write(file("acls.txt"), "").unwrap();
     assert!(guard.reload().is_empty());
@@ -49,12 +49,17 @@ fn invalid_file_does_not_block_reloading_others_and_a_lost_file_locks_the_node()
     fs::remove_file(file("acls.txt")).unwrap();
     for _ in 0..2 {
         guard.reload();
-        assert!(guard.lock_reason().unwrap().contains("acls.txt is missing"));
+        assert!(
+            guard
+                .lockout_reason()
+                .unwrap()
+                .contains("acls.txt is missing")
+        );
         assert_eq!(rules(&guard), 1);
     }
     fs::write(file("acls.txt"), "").unwrap();
     guard.reload();
-    assert!(!guard.is_locked());
+    assert!(!guard.is_locked_out());
 }
 
 #[test]
@@ -135,10 +140,10 @@ fn entry_that_cannot_be_written_as_one_file_line_is_refused() {
         }],
         ..Default::default()
     };
-    assert!(change::user_changes(&upsert("Bob the builder", 4096)).is_ok());
+    assert!(change::user_changes_from_request(&upsert("Bob the builder", 4096)).is_ok());
     let mut unsalted = upsert("a", 4096);
     unsalted.upsertions[0].salt = None;
-    assert!(change::user_changes(&unsalted).is_err());
+    assert!(change::user_changes_from_request(&unsalted).is_err());
     for (name, iterations) in [
         ("", 4096),
         ("a\nb", 4096),
@@ -146,16 +151,16 @@ fn entry_that_cannot_be_written_as_one_file_line_is_refused() {
         ("a", 1),
         ("a", 1 << 20),
     ] {
-        let changes = change::user_changes(&upsert(name, iterations));
+        let changes = change::user_changes_from_request(&upsert(name, iterations));
         assert!(changes.is_err(), "{name:?} {iterations}");
     }
     let rule = |principal: &str| AclCreation {
-        resource_type: change::TOPIC,
+        resource_type: change::RESOURCE_TYPE_TOPIC,
         resource_name: "log".to_owned(),
         principal: principal.to_owned(),
         host: "*".to_owned(),
         operation: Operation::Read as i8,
-        permission_type: change::ALLOW,
+        permission_type: change::PERMISSION_TYPE_ALLOW,
         ..Default::default()
     };
     assert!(Rule::from_wire(&rule("User:a")).is_ok());
@@ -185,7 +190,7 @@ fn voter_permission_does_not_allow_acl_changes() {
             assert_eq!(passes, is_passed_on, "{api}: {verdict:?}");
         }
     }
-    let state = guard.state();
+    let state = guard.loaded_config();
     let rights = state.rules().unwrap().rights("User:ANONYMOUS", HERE);
     assert!(rights.has(Resource::Cluster, Operation::ClusterAction));
 }
@@ -221,20 +226,24 @@ fn no_change_of_a_user_locks_the_nodes_out() {
     let (_dir, settings) = with_files(Protocol::SaslPlaintext, "");
     let guard = Guard::load(settings, Problems::default(), None).unwrap();
     let remove = |user: &str| UserChange::Remove(user.to_owned(), Hash::Sha256);
-    let refused = guard.check_user_change(&remove("alice"));
+    let refused = guard.check_change_keeps_peer_logins(&remove("alice"));
     assert_error_contains(
         &refused.map_err(|error| error.to_string()),
         "node 1 logs in as",
     );
-    assert_eq!(guard.check_user_change(&remove("bob")), Ok(()));
+    assert_eq!(guard.check_change_keeps_peer_logins(&remove("bob")), Ok(()));
 
     let set = |password| {
         let credential = Credential::of_password(Hash::Sha256, password);
-        guard.check_user_change(&UserChange::Set("alice".into(), Hash::Sha256, credential))
+        guard.check_change_keeps_peer_logins(&UserChange::Set(
+            "alice".into(),
+            Hash::Sha256,
+            credential,
+        ))
     };
     assert_eq!(set("other"), Ok(()), "only this node needs it");
     guard.know_voters([1, 2].into_iter());
-    guard.note_node(2, &Principal::user("alice"), HERE);
+    guard.record_peer_identity(2, &Principal::from_user_name("alice"), HERE);
     assert!(set("other").is_err());
     assert_eq!(set("secret"), Ok(()));
 }
@@ -250,7 +259,7 @@ fn refused_file_is_a_problem_until_it_is_corrected() {
         guard.reload();
         guard.on_tick(now, Some(1));
         assert_eq!(problems.current(now).len(), count);
-        assert_eq!(guard.load_fault().iter().len(), count);
+        assert_eq!(guard.security_file_error().iter().len(), count);
     }
 }
 
@@ -285,9 +294,9 @@ fn restored_node_that_would_be_unprotected_waits_for_its_acls() {
             Some(dir.path().into()),
         )
     };
-    assert!(!open().unwrap().is_locked());
-    assert!(demand_rules(&settings, dir.path()).unwrap().is_some());
-    assert!(open().unwrap().is_locked());
+    assert!(!open().unwrap().is_locked_out());
+    assert!(require_acl_file(&settings, dir.path()).unwrap().is_some());
+    assert!(open().unwrap().is_locked_out());
 }
 
 #[test]
@@ -300,7 +309,7 @@ fn one_of_two_client_listeners_cannot_drop_authentication() {
     let load = |settings| Guard::load(settings, Problems::default(), Some(dir.path().into()));
     load(settings.clone())
         .unwrap()
-        .begin_enforcing(None, false)
+        .begin_enforcing_access_control(None, false)
         .unwrap();
     settings.listeners[2].protocol = Protocol::Plaintext;
     let error = load(settings).map(drop).unwrap_err().to_string();

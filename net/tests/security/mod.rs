@@ -561,7 +561,7 @@ fn acl_file_that_would_lock_out_a_voter_is_refused_entirely() {
     let (dir, guard) = guard_with_rules(NODE_RULE);
     let path = dir.path().join("acls.txt");
     let load = || guard.reload().pop().map_or(Ok(()), Err);
-    guard.note_node(2, &principal::Principal::user("two"), HERE);
+    guard.record_peer_identity(2, &principal::Principal::from_user_name("two"), HERE);
     fs::write(&path, format!("{NODE_RULE}allow READ topic * User:x")).unwrap();
     load().expect("node 2 is no voter");
     guard.know_voters([1, 2].into_iter());

@@ -229,7 +229,7 @@ fn handshake_begun_before_its_ca_was_removed_gains_no_access() {
     let gate = guard.gates(ListenerKind::Client).remove(0);
     let (mut security, _) = ConnectionSecurity::enter(&gate, HERE).unwrap();
     all.remove_old(&guard);
-    security.review(None).unwrap();
+    security.revalidate(None).unwrap();
 
     let client = all.client(&all.old.issue("ann", &[], NOW));
     let mut channel = client.channel("localhost").unwrap();
@@ -241,7 +241,7 @@ fn handshake_begun_before_its_ca_was_removed_gains_no_access() {
         let bytes = security.channel.take_output(&mut node).unwrap_or_default();
         channel.received(&bytes, &mut outbound).unwrap();
     }
-    let end = security.review(None).map_err(|error| error.to_string());
+    let end = security.revalidate(None).map_err(|error| error.to_string());
     assert_error_contains(&end, "no longer trusted: no certificate in ssl.truststore");
 }
 
@@ -262,7 +262,7 @@ fn a_link_ends_when_the_ca_of_its_peer_is_removed() {
         voters: VoterSet::default(),
     };
     let options = PeerOptions {
-        guard: Some(Arc::clone(&guard)),
+        node_security: Some(Arc::clone(&guard)),
         ..PeerOptions::default()
     };
     let mut peers = Peers::start(2, Arc::new(identity), options);

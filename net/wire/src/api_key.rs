@@ -19,19 +19,19 @@ pub enum ListenerKind {
 }
 
 // Shorthands used in the API table.
-const NEVER: i16 = i16::MAX;
-const CLIENT: &[ListenerKind] = &[ListenerKind::Client];
-const CONTROLLER: &[ListenerKind] = &[ListenerKind::Controller];
-const BOTH: &[ListenerKind] = &[ListenerKind::Client, ListenerKind::Controller];
-const TOPIC: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
-const GROUP: ErrorCode = ErrorCode::GROUP_AUTHORIZATION_FAILED;
-const CLUSTER: ErrorCode = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+const NO_FLEXIBLE_VERSION: i16 = i16::MAX;
+const CLIENT_LISTENER: &[ListenerKind] = &[ListenerKind::Client];
+const CONTROLLER_LISTENER: &[ListenerKind] = &[ListenerKind::Controller];
+const BOTH_LISTENERS: &[ListenerKind] = &[ListenerKind::Client, ListenerKind::Controller];
+const TOPIC_AUTH_ERROR: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+const GROUP_AUTH_ERROR: ErrorCode = ErrorCode::GROUP_AUTHORIZATION_FAILED;
+const CLUSTER_AUTH_ERROR: ErrorCode = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
 
-const fn topic(operation: Operation) -> Option<Right> {
+const fn topic_permission(operation: Operation) -> Option<Right> {
     Some((Resource::Topic, operation))
 }
 
-const fn cluster(operation: Operation) -> Option<Right> {
+const fn cluster_permission(operation: Operation) -> Option<Right> {
     Some((Resource::Cluster, operation))
 }
 

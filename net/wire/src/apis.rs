@@ -8,7 +8,7 @@ mod senders;
 
 use crate::api_versions::{ApiVersion, SupportedFeature};
 use crate::codec::message::{decode_message, whole_message};
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use crate::messages::{self, api_table};
 use crate::{ApiKey, DecodeError, EncodeError, ListenerKind, Reader, RequestHeader, Writer};
 use bytes::Bytes;
@@ -32,7 +32,7 @@ pub const KRAFT_VERSIONS: RangeInclusive<i16> = 0..=1;
 
 /// The first ApiVersions version in which a feature may be advertised with a minimum level of 0.
 /// Older clients cannot read such a feature (KAFKA-17011).
-const FEATURE_MIN_ZERO_SINCE: i16 = 4;
+const FEATURE_LEVEL_0_API_VERSION_MIN: i16 = 4;
 
 impl ListenerKind {
     /// Returns the APIs and versions that this kind of listener serves, sorted by key.
@@ -66,12 +66,12 @@ macro_rules! refused {
     (code_and_message, $response:ident, $request:ident, $refusal:ident) => {
         $response {
             error_code: $refusal.error,
-            error_message: $refusal.message(),
+            error_message: $refusal.error_message(),
             ..Default::default()
         }
     };
     (own, $response:ident, $request:ident, $refusal:ident) => {
-        $request.refused($refusal)
+        $request.error_response($refusal)
     };
     (never, $response:ident, $request:ident, $refusal:ident) => {
         unreachable!("this request is never refused as a whole")
@@ -109,7 +109,7 @@ macro_rules! api_enums {
 
             #[allow(unreachable_code, unused_variables, clippy::needless_update)] // by the row
             #[allow(clippy::diverging_sub_expression)]
-            fn refused(&self, refusal: &Refusal<'_>) -> ApiResponse {
+            fn refused(&self, refusal: &RequestRejection<'_>) -> ApiResponse {
                 match self {
                     $(Self::$api(request) => {
                         ApiResponse::$api(refused!($refusal, $response, request, refusal))
@@ -148,8 +148,8 @@ macro_rules! api_enums {
                 if self.api() != api {
                     *self = Self::empty(api);
                 }
-                if api.changes_access() {
-                    reader.allow_elements(ACCESS_CHANGE_ELEMENTS_MAX);
+                if api.changes_users_or_acls() {
+                    reader.set_array_element_budget(USER_ACL_CHANGE_ELEMENTS_MAX);
                 }
                 match self { $(Self::$api(body) => decode_message(body, version, reader),)* }
             }
@@ -202,8 +202,8 @@ macro_rules! api_enums {
                 if self.api() != api {
                     *self = Self::empty(api);
                 }
-                if api.is_about_access() {
-                    reader.allow_elements(ACCESS_LIST_ELEMENTS_MAX);
+                if api.is_user_or_acl_api() {
+                    reader.set_array_element_budget(USER_ACL_LIST_ELEMENTS_MAX);
                 }
                 match self { $(Self::$api(body) => decode_message(body, version, reader),)* }
             }
@@ -251,16 +251,16 @@ api_table!(api_enums);
 ///
 /// It is higher than the number of changes that the leader accepts, so that an oversized request
 /// gets a helpful error instead of failing to decode.
-const ACCESS_CHANGE_ELEMENTS_MAX: usize = 100_000;
+const USER_ACL_CHANGE_ELEMENTS_MAX: usize = 100_000;
 
 /// The array element limit for responses that may list all users or ACL rules.
-const ACCESS_LIST_ELEMENTS_MAX: usize = 1_000_000;
+const USER_ACL_LIST_ELEMENTS_MAX: usize = 1_000_000;
 
 #[doc(hidden)]
 impl ApiKey {
     /// Returns whether this API changes users or ACL rules.
     #[must_use]
-    pub fn changes_access(self) -> bool {
+    pub fn changes_users_or_acls(self) -> bool {
         matches!(
             self,
             Self::CreateAcls | Self::DeleteAcls | Self::AlterUserScramCredentials
@@ -269,8 +269,8 @@ impl ApiKey {
 
     /// Returns whether this API changes or lists users or ACL rules.
     #[must_use]
-    pub fn is_about_access(self) -> bool {
-        self.changes_access()
+    pub fn is_user_or_acl_api(self) -> bool {
+        self.changes_users_or_acls()
             || matches!(
                 self,
                 Self::DescribeAcls | Self::DescribeUserScramCredentials
@@ -404,7 +404,7 @@ fn to_api_version((api, versions): &ServedApi) -> ApiVersion {
 
 fn supported_features(version: i16) -> Vec<SupportedFeature> {
     let mut features = Vec::new();
-    if version >= FEATURE_MIN_ZERO_SINCE {
+    if version >= FEATURE_LEVEL_0_API_VERSION_MIN {
         features.push(supported_feature(KRAFT_VERSION_FEATURE, KRAFT_VERSIONS));
     }
     features.push(supported_feature(QUORATE_PEER_FEATURE, 1..=1));

@@ -14,12 +14,12 @@ pub const LENGTH_SIZE: usize = 4;
 pub const FRAME_BYTES_MAX: usize = 9 << 20;
 
 /// The initial size of the input buffer, which small frames share.
-const INPUT_BYTES_MIN: usize = 16 << 10;
+const INPUT_BUFFER_BYTES_MIN: usize = 16 << 10;
 
 /// The size from which a frame gets its own allocation, so that its records can be kept without
 /// copying.
 #[doc(hidden)]
-pub const LARGE_FRAME_BYTES: usize = 64 << 10;
+pub const LARGE_FRAME_THRESHOLD_BYTES: usize = 64 << 10;
 
 /// An invalid frame length, after which the stream cannot be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,7 +31,7 @@ pub enum FrameError {
         length: i32,
     },
     /// The frame exceeds the size limit.
-    #[error("{}", too_large(*length, *bytes_max))]
+    #[error("{}", frame_too_large_message(*length, *bytes_max))]
     TooLarge {
         /// The length declared in the input.
         length: usize,
@@ -40,7 +40,7 @@ pub enum FrameError {
     },
 }
 
-fn too_large(length: usize, bytes_max: usize) -> String {
+fn frame_too_large_message(length: usize, bytes_max: usize) -> String {
     // These are the first bytes of a TLS handshake or alert.
     match length >> 16 {
         0x1603 | 0x1503 => "the bytes belong to TLS: the other side encrypts this connection, and \
@@ -65,33 +65,33 @@ pub struct FrameStart {
 #[derive(Debug)]
 pub struct FrameReader {
     /// The next frame, if it is a large one.
-    large: Option<Large>,
+    large_frame: Option<LargeFrame>,
     /// The buffered input, following the large frame if there is one.
     input: BytesMut,
-    input_bytes_min: usize,
+    input_buffer_bytes_min: usize,
     /// Bytes of a discarded frame that are still to come.
-    discarding: usize,
+    bytes_to_discard: usize,
     frame_bytes_max: usize,
 }
 
 #[derive(Debug)]
-struct Large {
+struct LargeFrame {
     length: usize,
     first_int16: i16,
     /// The bytes of the frame received so far. Empty while the caller has taken the buffer to
     /// receive directly into it.
     bytes: Vec<u8>,
     /// Whether the buffer has been preallocated to the full frame length.
-    is_reserved: bool,
-    /// How many bytes of the frame had arrived when [`FrameReader::lend`] last handed its buffer to
-    /// the caller.
-    lent_bytes: usize,
+    is_preallocated: bool,
+    /// How many bytes of the frame had arrived when [`FrameReader::take_large_frame_buffer`] last
+    /// handed its buffer to the caller.
+    bytes_in_taken_buffer: usize,
 }
 
-impl Large {
+impl LargeFrame {
     /// Appends the bytes that belong to this frame and returns the rest. Capacity grows to at most
     /// twice the received size.
-    fn fill<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
+    fn append_bytes<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
         let (own, rest) = bytes.split_at(bytes.len().min(self.length - self.bytes.len()));
         let needed = self.bytes.len() + own.len();
         if needed > self.bytes.capacity() {
@@ -106,7 +106,7 @@ impl Large {
 impl FrameReader {
     /// Raises the frame size limit to at least `frame_bytes_max`.
     #[doc(hidden)]
-    pub fn raise_limit(&mut self, frame_bytes_max: usize) {
+    pub fn raise_frame_size_limit(&mut self, frame_bytes_max: usize) {
         self.frame_bytes_max = self.frame_bytes_max.max(frame_bytes_max);
     }
 
@@ -115,24 +115,27 @@ impl FrameReader {
     #[must_use]
     pub fn new(frame_bytes_max: usize) -> Self {
         Self {
-            large: None,
+            large_frame: None,
             input: BytesMut::new(),
-            input_bytes_min: INPUT_BYTES_MIN,
-            discarding: 0,
+            input_buffer_bytes_min: INPUT_BUFFER_BYTES_MIN,
+            bytes_to_discard: 0,
             frame_bytes_max,
         }
     }
 
     /// Buffers bytes received from the stream.
     pub fn received(&mut self, bytes: &[u8]) {
-        let (discarded, bytes) = bytes.split_at(self.discarding.min(bytes.len()));
-        self.discarding -= discarded.len();
-        let bytes = self.large.as_mut().map_or(bytes, |large| large.fill(bytes));
+        let (discarded, bytes) = bytes.split_at(self.bytes_to_discard.min(bytes.len()));
+        self.bytes_to_discard -= discarded.len();
+        let bytes = self
+            .large_frame
+            .as_mut()
+            .map_or(bytes, |large| large.append_bytes(bytes));
         if bytes.len() > self.input.capacity() - self.input.len() {
             self.input.reserve(
                 bytes
                     .len()
-                    .max(self.input_bytes_min.saturating_sub(self.input.len())),
+                    .max(self.input_buffer_bytes_min.saturating_sub(self.input.len())),
             );
         }
         self.input.extend_from_slice(bytes);
@@ -142,54 +145,58 @@ impl FrameReader {
     /// Sets the size of the buffers that small frames share. Larger buffers help if frames are
     /// retained.
     #[doc(hidden)]
-    pub fn share_buffers_of(&mut self, bytes: usize) {
-        self.input_bytes_min = bytes;
+    pub fn set_input_buffer_size(&mut self, bytes: usize) {
+        self.input_buffer_bytes_min = bytes;
     }
 
     /// Moves the next frame to memory of its own, if it is large.
     #[inline]
     fn detach_large_frame(&mut self) {
-        if self.large.is_none()
+        if self.large_frame.is_none()
             && let Ok(Some(start)) = self.peek()
-            && start.length >= LARGE_FRAME_BYTES
+            && start.length >= LARGE_FRAME_THRESHOLD_BYTES
         {
             let end = self.input.len().min(LENGTH_SIZE + start.length);
-            self.large = Some(Large {
+            self.large_frame = Some(LargeFrame {
                 length: start.length,
                 first_int16: start.first_int16,
                 bytes: self.input[LENGTH_SIZE..end].to_vec(),
-                is_reserved: false,
-                lent_bytes: 0,
+                is_preallocated: false,
+                bytes_in_taken_buffer: 0,
             });
             self.input.advance(end);
         }
     }
 
     /// Lends out the buffer of an incomplete large frame, preallocated to its full size. Receive
-    /// into it, then call [`Self::give_back`].
+    /// into it, then call [`Self::return_large_frame_buffer`].
     ///
     /// `may_reserve(received, length)` decides whether preallocation is allowed.
     #[doc(hidden)]
     #[inline]
-    pub fn lend(&mut self, may_reserve: impl FnOnce(usize, usize) -> bool) -> Option<Vec<u8>> {
-        let large = self.large.as_mut()?;
+    pub fn take_large_frame_buffer(
+        &mut self,
+        may_reserve: impl FnOnce(usize, usize) -> bool,
+    ) -> Option<Vec<u8>> {
+        let large = self.large_frame.as_mut()?;
         let arrived = large.bytes.len();
         let length = large.length;
-        (arrived < length && (large.is_reserved || may_reserve(arrived, length))).then(|| {
-            (large.is_reserved, large.lent_bytes) = (true, arrived);
+        (arrived < length && (large.is_preallocated || may_reserve(arrived, length))).then(|| {
+            (large.is_preallocated, large.bytes_in_taken_buffer) = (true, arrived);
             large.bytes.reserve_exact(length - arrived);
             std::mem::take(&mut large.bytes)
         })
     }
 
-    /// Accepts the buffer that [`Self::lend`] handed out, with the newly received bytes.
+    /// Accepts the buffer that [`Self::take_large_frame_buffer`] handed out, with the newly
+    /// received bytes.
     ///
     /// # Panics
     /// Panics if no buffer is lent out.
     #[doc(hidden)]
-    pub fn give_back(&mut self, mut bytes: Vec<u8>) {
+    pub fn return_large_frame_buffer(&mut self, mut bytes: Vec<u8>) {
         let large = self
-            .large
+            .large_frame
             .as_mut()
             .filter(|large| large.bytes.is_empty())
             .expect("a frame is lent");
@@ -205,12 +212,12 @@ impl FrameReader {
     /// # Errors
     /// Fails as soon as an invalid length is received.
     pub fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
-        let frame = if self.large.is_some() {
-            self.large
+        let frame = if self.large_frame.is_some() {
+            self.large_frame
                 .take_if(|large| large.bytes.len() == large.length)
                 .map(|large| large.bytes.into())
         } else {
-            self.announced_length()?
+            self.peek_length_prefix()?
                 .filter(|length| self.input.len() >= LENGTH_SIZE + length)
                 .map(|length| {
                     self.input.advance(LENGTH_SIZE);
@@ -227,14 +234,14 @@ impl FrameReader {
     /// See [`FrameReader::next_frame`].
     #[inline]
     pub fn peek(&self) -> Result<Option<FrameStart>, FrameError> {
-        if let Some(large) = &self.large {
+        if let Some(large) = &self.large_frame {
             return Ok(Some(FrameStart {
                 length: large.length,
                 first_int16: large.first_int16,
                 is_whole: large.bytes.len() == large.length,
             }));
         }
-        let Some(length) = self.announced_length()? else {
+        let Some(length) = self.peek_length_prefix()? else {
             return Ok(None);
         };
         let head = self.input.get(LENGTH_SIZE..LENGTH_SIZE + 2);
@@ -249,16 +256,17 @@ impl FrameReader {
     /// Returns the number of received bytes not yet returned as frames.
     #[must_use]
     pub fn buffered(&self) -> usize {
-        let arrived = |large: &Large| LENGTH_SIZE + large.bytes.len().max(large.lent_bytes);
-        self.large.as_ref().map_or(0, arrived) + self.input.len()
+        let arrived =
+            |large: &LargeFrame| LENGTH_SIZE + large.bytes.len().max(large.bytes_in_taken_buffer);
+        self.large_frame.as_ref().map_or(0, arrived) + self.input.len()
     }
 
     /// Like [`Self::buffered`], but counts a preallocated frame at its full size.
     #[doc(hidden)]
     #[must_use]
-    pub fn held(&self) -> usize {
-        match &self.large {
-            Some(large) if large.is_reserved => LENGTH_SIZE + large.length + self.input.len(),
+    pub fn memory_usage_bytes(&self) -> usize {
+        match &self.large_frame {
+            Some(large) if large.is_preallocated => LENGTH_SIZE + large.length + self.input.len(),
             _ => self.buffered(),
         }
     }
@@ -266,31 +274,31 @@ impl FrameReader {
     /// Returns whether the reader is at a frame boundary with nothing buffered.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.large.is_none() && self.input.is_empty() && !self.is_discarding()
+        self.large_frame.is_none() && self.input.is_empty() && !self.is_discarding()
     }
 
     /// Returns the bytes received so far of an oversized frame, without its length prefix.
     #[doc(hidden)]
-    pub fn arrived(&self) -> &[u8] {
+    pub fn oversized_frame_prefix(&self) -> &[u8] {
         self.input.get(LENGTH_SIZE..).unwrap_or_default()
     }
 
     /// Discards the next frame of `length` bytes, including bytes that have yet to arrive.
     #[doc(hidden)]
-    pub fn discard(&mut self, length: usize) {
+    pub fn discard_frame(&mut self, length: usize) {
         let there = self.input.len().min(LENGTH_SIZE + length);
         self.input.advance(there);
-        self.discarding = LENGTH_SIZE + length - there;
+        self.bytes_to_discard = LENGTH_SIZE + length - there;
         self.detach_large_frame();
     }
 
     #[doc(hidden)]
     pub fn is_discarding(&self) -> bool {
-        self.discarding > 0
+        self.bytes_to_discard > 0
     }
 
     /// Returns the validated length prefix of the next frame, if it has arrived.
-    fn announced_length(&self) -> Result<Option<usize>, FrameError> {
+    fn peek_length_prefix(&self) -> Result<Option<usize>, FrameError> {
         let Some(length) = self.input.first_chunk::<LENGTH_SIZE>() else {
             return Ok(None);
         };
@@ -321,13 +329,13 @@ pub fn write_frame<E>(
     write: impl FnOnce(&mut Writer) -> Result<(), E>,
 ) -> Result<(), E> {
     let start = out.len();
-    out.int32(0);
+    out.write_int32(0);
     if let Err(error) = write(out) {
         out.truncate(start);
         return Err(error);
     }
     let length = out.len() - start - LENGTH_SIZE;
-    out.int32_at(start, i32::try_from(length).expect("frames are bounded"));
+    out.overwrite_int32(start, i32::try_from(length).expect("frames are bounded"));
     Ok(())
 }
 
@@ -342,17 +350,17 @@ mod tests {
         reader.received(&i32::try_from(frame.len()).unwrap().to_be_bytes());
         assert_eq!(reader.next_frame(), Ok(None));
         for chunk in frame.chunks(10_000) {
-            let bound = INPUT_BYTES_MIN.max(2 * (reader.buffered() + chunk.len()));
+            let bound = INPUT_BUFFER_BYTES_MIN.max(2 * (reader.buffered() + chunk.len()));
             reader.received(chunk);
             assert!(
                 reader
-                    .large
+                    .large_frame
                     .as_ref()
                     .map_or(0, |large| large.bytes.capacity())
                     <= bound,
                 "{} bytes",
                 reader
-                    .large
+                    .large_frame
                     .as_ref()
                     .map_or(0, |large| large.bytes.capacity())
             );
@@ -432,15 +440,25 @@ mod tests {
             .concat(),
         );
         assert_eq!(reader.next_frame(), Ok(Some(vec![7].into())));
-        assert_eq!((reader.lend(|_, _| false), reader.buffered()), (None, 104));
-        let mut buffer = reader.lend(|_, _| true).unwrap();
         assert_eq!(
-            (reader.next_frame(), reader.buffered(), reader.held()),
+            (
+                reader.take_large_frame_buffer(|_, _| false),
+                reader.buffered()
+            ),
+            (None, 104)
+        );
+        let mut buffer = reader.take_large_frame_buffer(|_, _| true).unwrap();
+        assert_eq!(
+            (
+                reader.next_frame(),
+                reader.buffered(),
+                reader.memory_usage_bytes()
+            ),
             (Ok(None), 104, 300_004)
         );
         let address = buffer.as_ptr();
         buffer.extend_from_slice(&body[100..]);
-        reader.give_back(buffer);
+        reader.return_large_frame_buffer(buffer);
         let frame = reader.next_frame().unwrap().unwrap();
         assert!(
             frame == body && frame.as_ptr() == address && frame.is_unique() && reader.is_empty()

@@ -11,15 +11,16 @@ use quorate_raft::{ErrorCode, Offset};
 /// The name under which Quorate's client introduces itself (KIP-511).
 pub const SOFTWARE_NAME: &str = "quorate";
 
-/// Kafka's UNKNOWN_PRODUCER_ID. For a batch with a floor (`quorate_format::set_floor`), it means
-/// that the leader has not appended the batch, and cannot tell whether the log already has it. The
-/// response's base offset is then a committed offset.
+/// Kafka's UNKNOWN_PRODUCER_ID. For a batch with a floor
+/// (`quorate_format::set_dedup_floor_offset`), it means that the leader has not appended the batch,
+/// and cannot tell whether the log already has it. The response's base offset is then a committed
+/// offset.
 pub const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode::UNKNOWN_PRODUCER_ID;
 
 /// Returns whether a batch with a floor was refused for good, so that no attempt has stored it or
 /// will. The response's base offset is then that of the committed record of the refusal.
 #[must_use]
-pub fn is_logged_refusal(response: &ProduceResponse) -> bool {
+pub fn is_committed_rejection(response: &ProduceResponse) -> bool {
     let mut partitions = response
         .responses
         .iter()
@@ -34,36 +35,39 @@ pub fn is_logged_refusal(response: &ProduceResponse) -> bool {
 /// the offset of a retry that is older than its producer's last five batches. The client may then
 /// have more than five in flight. Each acknowledgement repeats this hint, because a voter can be
 /// downgraded while the connection lasts.
-pub const WIDE_WINDOW: i64 = -2;
+pub const EXTENDED_DEDUP_WINDOW_MARKER: i64 = -2;
 
-const MERGE: &str = "quorate.merge";
-const COMMITTED: &str = "quorate.committed@";
-const NOTICE: &str = "quorate.notice@";
+const MERGE_APPENDS_HINT_NAME: &str = "quorate.merge";
+const COMMITTED_OFFSET_HINT_PREFIX: &str = "quorate.committed@";
+const CLOSE_REASON_HINT_PREFIX: &str = "quorate.notice@";
 
 /// A node's hints for one connection. Releases before 0.5.0 give none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientHints {
     /// Whether unrelated appends may share a batch, because the log has no state machine.
-    pub may_merge: bool,
+    pub may_merge_appends: bool,
     /// A committed offset, or 0 if the client may not know one. It is set if the node checks
     /// floors.
-    pub committed: Option<Offset>,
+    pub committed_offset: Option<Offset>,
     /// The reason why the node may be about to close the connection.
-    pub notice: Option<String>,
+    pub close_reason: Option<String>,
 }
 
 impl ClientHints {
     /// Returns whether `request` comes from Quorate's client.
     #[must_use]
-    pub fn are_understood_by(request: &ApiVersionsRequest) -> bool {
+    pub fn are_supported_by_client(request: &ApiVersionsRequest) -> bool {
         request.client_software_name == SOFTWARE_NAME
     }
 
-    pub fn add_to(self, response: &mut ApiVersionsResponse) {
+    pub fn add_to_response(self, response: &mut ApiVersionsResponse) {
         let names = [
-            self.may_merge.then(|| MERGE.to_owned()),
-            self.committed.map(|offset| format!("{COMMITTED}{offset}")),
-            self.notice.map(|text| format!("{NOTICE}{text}")),
+            self.may_merge_appends
+                .then(|| MERGE_APPENDS_HINT_NAME.to_owned()),
+            self.committed_offset
+                .map(|offset| format!("{COMMITTED_OFFSET_HINT_PREFIX}{offset}")),
+            self.close_reason
+                .map(|text| format!("{CLOSE_REASON_HINT_PREFIX}{text}")),
         ];
         let features = names.into_iter().flatten().map(|name| SupportedFeature {
             name,
@@ -74,15 +78,16 @@ impl ClientHints {
     }
 
     #[must_use]
-    pub fn of(response: &ApiVersionsResponse) -> Self {
+    pub fn from_response(response: &ApiVersionsResponse) -> Self {
         let value = |prefix| {
             let mut features = response.supported_features.iter();
             features.find_map(|feature| feature.name.strip_prefix(prefix))
         };
         Self {
-            may_merge: value(MERGE) == Some(""),
-            committed: value(COMMITTED).and_then(|text| text.parse().ok()),
-            notice: value(NOTICE).map(str::to_owned),
+            may_merge_appends: value(MERGE_APPENDS_HINT_NAME) == Some(""),
+            committed_offset: value(COMMITTED_OFFSET_HINT_PREFIX)
+                .and_then(|text| text.parse().ok()),
+            close_reason: value(CLOSE_REASON_HINT_PREFIX).map(str::to_owned),
         }
     }
 }

@@ -54,7 +54,7 @@ impl Operation {
     /// Looks up an operation by name, ignoring case and underscores.
     #[doc(hidden)]
     #[must_use]
-    pub fn find(word: &str) -> Option<Self> {
+    pub fn from_name(word: &str) -> Option<Self> {
         let plain = |word: &str| word.replace('_', "").to_uppercase();
         let is_it = |one: &&Self| plain(one.name()) == plain(word);
         Self::EACH.iter().find(is_it).copied()

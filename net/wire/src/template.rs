@@ -6,39 +6,41 @@
 //! The regular codec produces each template and records the positions of its `[varies]` fields. Any
 //! other difference falls back to the codec. `tests/templates.rs` checks that both paths agree.
 
-use crate::codec::places::{CORRELATION, NUMBERS, Places, RECORDS};
+use crate::codec::places::{
+    CORRELATION_ID_INDEX, PATCHABLE_INTEGERS_MAX, PatchableFieldRanges, RECORDS_FIELD_INDEX,
+};
 use crate::{ApiRequest, ApiResponse, Reader, RequestHeader, Writer};
 use bytes::Bytes;
 
 /// The maximum size of a message whose encoding is cached for reuse, excluding its records.
-const BYTES_MAX: usize = 512;
+const CACHED_MESSAGE_BYTES_MAX: usize = 512;
 
 /// The cached encoding of a message, used to encode or decode similar messages quickly.
 ///
 /// Consecutive Fetch or Produce messages usually differ only in their records and in a few integer
 /// fields, such as offsets. Those parts are replaced, and all other bytes are reused.
 #[derive(Debug, Default)]
-pub struct Template {
+pub struct MessageTemplate {
     /// The cached bytes, or empty if nothing is cached.
     bytes: Vec<u8>,
     /// The end position in `bytes` of each integer field that may be overwritten, or 0 if the
     /// cached message lacks that field.
-    ends: [u16; NUMBERS],
+    field_end_positions: [u16; PATCHABLE_INTEGERS_MAX],
     /// The position in `bytes` at which the records belong, or the end if there are none.
-    records_at: usize,
+    records_position: usize,
     has_records: bool,
     is_flexible: bool,
 }
 
-impl Template {
+impl MessageTemplate {
     /// Discards the cached message.
     pub fn clear(&mut self) {
         self.bytes.clear();
     }
 
-    fn keep(&mut self, message: &[u8], places: &Places, is_flexible: bool) {
-        (self.has_records, self.is_flexible) = (places[RECORDS][1] > 0, is_flexible);
-        let [start, end] = places[RECORDS].map(|at| {
+    fn cache_message(&mut self, message: &[u8], places: &PatchableFieldRanges, is_flexible: bool) {
+        (self.has_records, self.is_flexible) = (places[RECORDS_FIELD_INDEX][1] > 0, is_flexible);
+        let [start, end] = places[RECORDS_FIELD_INDEX].map(|at| {
             if self.has_records {
                 at as usize
             } else {
@@ -46,11 +48,11 @@ impl Template {
             }
         });
         self.clear();
-        if message.len() - (end - start) <= BYTES_MAX {
+        if message.len() - (end - start) <= CACHED_MESSAGE_BYTES_MAX {
             self.bytes.extend_from_slice(&message[..start]);
             self.bytes.extend_from_slice(&message[end..]);
-            self.records_at = start;
-            self.ends = std::array::from_fn(|place| {
+            self.records_position = start;
+            self.field_end_positions = std::array::from_fn(|place| {
                 let at = places[place][1] as usize;
                 (if at > start { at - (end - start) } else { at }) as u16
             });
@@ -59,7 +61,7 @@ impl Template {
 
     /// Caches `frame` if it is a Fetch or Produce request. `reader` must have just decoded it into
     /// `request`.
-    pub fn keep_request(
+    pub fn cache_request(
         &mut self,
         frame: &[u8],
         reader: &Reader,
@@ -68,12 +70,12 @@ impl Template {
     ) {
         match request {
             ApiRequest::Fetch(_) | ApiRequest::Produce(_) => {
-                self.keep(
+                self.cache_message(
                     frame,
                     &reader.places,
                     version >= request.api().flexible_since(),
                 );
-                self.ends[CORRELATION] = 8;
+                self.field_end_positions[CORRELATION_ID_INDEX] = 8;
             }
             _ => self.clear(),
         }
@@ -81,7 +83,7 @@ impl Template {
 
     /// Caches `frame` if it is a Fetch response. `reader` must have just decoded it into
     /// `response`.
-    pub fn keep_response(
+    pub fn cache_response(
         &mut self,
         frame: &[u8],
         reader: &Reader,
@@ -90,12 +92,12 @@ impl Template {
     ) {
         match response {
             ApiResponse::Fetch(_) => {
-                self.keep(
+                self.cache_message(
                     frame,
                     &reader.places,
                     version >= response.api().flexible_since(),
                 );
-                self.ends[CORRELATION] = 4;
+                self.field_end_positions[CORRELATION_ID_INDEX] = 4;
             }
             _ => self.clear(),
         }
@@ -103,39 +105,39 @@ impl Template {
 
     /// Caches the body that `encode` writes, which must be a single-partition Fetch request or
     /// response of version 12 or later.
-    pub fn keep_body<E>(
+    pub fn cache_encoded_body<E>(
         &mut self,
         encode: impl FnOnce(&mut Writer) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut out = Writer::new();
         self.clear();
-        encode(&mut out).map(|()| self.keep(out.as_bytes(), &out.places, true))
+        encode(&mut out).map(|()| self.cache_message(out.as_bytes(), &out.places, true))
     }
 
     /// Decodes `frame` by updating the previous request in place. Returns `None` if the regular
     /// decoder must be used.
     #[inline]
-    pub fn read_request(
+    pub fn try_decode_request(
         &mut self,
         frame: &Bytes,
         header: &mut RequestHeader,
         request: &mut ApiRequest,
     ) -> Option<()> {
-        let gap = self.omitted_bytes(frame)?;
-        self.read(frame, gap, CORRELATION, &mut header.correlation_id);
+        let gap = self.bytes_beyond_template(frame)?;
+        self.read_integer_field(frame, gap, CORRELATION_ID_INDEX, &mut header.correlation_id);
         match request {
             ApiRequest::Fetch(fetch) => {
-                let partition = only(&mut only(&mut fetch.topics)?.partitions)?;
-                self.read(frame, gap, 0, &mut partition.fetch_offset.0);
-                self.read(frame, gap, 1, &mut partition.high_watermark.0);
-                self.read(frame, gap, 2, &mut partition.worked_us);
-                self.read(frame, gap, 3, &mut partition.session_answers);
-                self.read(frame, gap, 4, &mut partition.wall_ms);
+                let partition = single_element(&mut single_element(&mut fetch.topics)?.partitions)?;
+                self.read_integer_field(frame, gap, 0, &mut partition.fetch_offset.0);
+                self.read_integer_field(frame, gap, 1, &mut partition.high_watermark.0);
+                self.read_integer_field(frame, gap, 2, &mut partition.worked_us);
+                self.read_integer_field(frame, gap, 3, &mut partition.session_answers);
+                self.read_integer_field(frame, gap, 4, &mut partition.wall_ms);
                 (self.bytes == frame[..]).then_some(())
             }
             ApiRequest::Produce(produce) => {
-                only(&mut only(&mut produce.topic_data)?.partition_data)?.records =
-                    Some(self.records(frame, gap)?);
+                single_element(&mut single_element(&mut produce.topic_data)?.partition_data)?
+                    .records = Some(self.records_if_frame_matches(frame, gap)?);
                 Some(())
             }
             _ => None,
@@ -145,17 +147,22 @@ impl Template {
     /// Decodes `frame` by updating the previous response, which must have the same version. Returns
     /// the correlation ID, or `None` if the regular decoder must be used.
     #[inline]
-    pub fn read_response(&mut self, frame: &Bytes, response: &mut ApiResponse) -> Option<i32> {
-        let (ApiResponse::Fetch(fetch), gap, mut id) = (response, self.omitted_bytes(frame)?, 0)
+    pub fn try_decode_response(
+        &mut self,
+        frame: &Bytes,
+        response: &mut ApiResponse,
+    ) -> Option<i32> {
+        let (ApiResponse::Fetch(fetch), gap, mut id) =
+            (response, self.bytes_beyond_template(frame)?, 0)
         else {
             return None;
         };
-        let partition = only(&mut only(&mut fetch.responses)?.partitions)?;
-        self.read(frame, gap, CORRELATION, &mut id);
-        self.read(frame, gap, 0, &mut partition.high_watermark.0);
-        self.read(frame, gap, 1, &mut partition.next_offset.0);
-        self.read(frame, gap, 2, &mut fetch.held_us);
-        let records = self.records(frame, gap)?;
+        let partition = single_element(&mut single_element(&mut fetch.responses)?.partitions)?;
+        self.read_integer_field(frame, gap, CORRELATION_ID_INDEX, &mut id);
+        self.read_integer_field(frame, gap, 0, &mut partition.high_watermark.0);
+        self.read_integer_field(frame, gap, 1, &mut partition.next_offset.0);
+        self.read_integer_field(frame, gap, 2, &mut fetch.held_us);
+        let records = self.records_if_frame_matches(frame, gap)?;
         partition.records.clear();
         if !records.is_empty() {
             partition.records.push(records);
@@ -166,7 +173,7 @@ impl Template {
     /// Returns how many bytes longer `frame` is than the cached message, which is stored without
     /// its records. Returns `None` if `frame` is shorter or nothing is cached.
     #[inline(always)]
-    fn omitted_bytes(&self, frame: &[u8]) -> Option<usize> {
+    fn bytes_beyond_template(&self, frame: &[u8]) -> Option<usize> {
         frame
             .len()
             .checked_sub(self.bytes.len())
@@ -176,37 +183,37 @@ impl Template {
     /// Reads an integer field from `frame` into `number`. Also copies the field into the cached
     /// message, so that a later bytewise comparison with `frame` ignores it.
     #[inline(always)]
-    fn read<const N: usize, T: Number<N>>(
+    fn read_integer_field<const N: usize, T: WireInteger<N>>(
         &mut self,
         frame: &[u8],
         gap: usize,
         place: usize,
         number: &mut T,
     ) {
-        let end = usize::from(self.ends[place]);
+        let end = usize::from(self.field_end_positions[place]);
         if let Some(own) = self.bytes[..end].last_chunk_mut::<N>() {
-            let end = if end > self.records_at {
+            let end = if end > self.records_position {
                 end + gap
             } else {
                 end
             };
             own.copy_from_slice(&frame[end - N..end]);
-            *number = T::of(*own);
+            *number = T::from_wire_bytes(*own);
         }
     }
 
     /// Returns the records of `frame` if the rest of the frame is identical to the cached message.
     #[inline]
-    fn records(&self, frame: &Bytes, gap: usize) -> Option<Bytes> {
-        let (before, after) = self.bytes.split_at(self.records_at);
+    fn records_if_frame_matches(&self, frame: &Bytes, gap: usize) -> Option<Bytes> {
+        let (before, after) = self.bytes.split_at(self.records_position);
         let mut reader = Reader::new(frame);
         let is_same = self.has_records
-            && reader.take(before.len(), "").ok()? == before
+            && reader.take_bytes(before.len(), "").ok()? == before
             && frame[before.len() + gap..] == *after;
         let length = if self.is_flexible {
-            reader.compact_length("").ok()??
+            reader.read_compact_length("").ok()??
         } else {
-            usize::try_from(reader.int32("").ok()?).ok()?
+            usize::try_from(reader.read_int32("").ok()?).ok()?
         };
         (is_same && reader.remaining() == length + after.len())
             .then(|| frame.slice(reader.position()..before.len() + gap))
@@ -217,7 +224,7 @@ impl Template {
     /// If the cached message omits that field, it can only represent `default`. Any other value
     /// then returns `None`.
     #[inline(always)]
-    fn set<const N: usize, T: Number<N>>(
+    fn patch_integer_field<const N: usize, T: WireInteger<N>>(
         &mut self,
         place: usize,
         number: T,
@@ -225,11 +232,11 @@ impl Template {
     ) -> Option<()> {
         match self
             .bytes
-            .get_mut(..self.ends[place].into())?
+            .get_mut(..self.field_end_positions[place].into())?
             .last_chunk_mut()
         {
             Some(own) => {
-                *own = number.bytes();
+                *own = number.to_wire_bytes();
                 Some(())
             }
             None => (Some(number) == default).then_some(()),
@@ -239,29 +246,31 @@ impl Template {
     /// Overwrites the frequently changing fields of the cached Fetch request. Returns `None` if the
     /// regular encoder must be used.
     #[inline]
-    pub fn set_request(
+    pub fn patch_fetch_request(
         &mut self,
         [fetch_offset, high_watermark, session_answers, wall_ms]: [i64; 4],
         worked_us: i32,
     ) -> Option<&Self> {
-        self.set(0, fetch_offset, None)?;
-        self.set(1, high_watermark, Some(i64::MAX))?;
-        self.set(2, worked_us, Some(-1))?;
-        self.set(3, session_answers, Some(0))?;
-        self.set(4, wall_ms, Some(0)).map(|()| &*self)
+        self.patch_integer_field(0, fetch_offset, None)?;
+        self.patch_integer_field(1, high_watermark, Some(i64::MAX))?;
+        self.patch_integer_field(2, worked_us, Some(-1))?;
+        self.patch_integer_field(3, session_answers, Some(0))?;
+        self.patch_integer_field(4, wall_ms, Some(0))
+            .map(|()| &*self)
     }
 
     /// Overwrites the frequently changing fields of the cached Fetch response. Returns `None` if
     /// the regular encoder must be used.
     #[inline]
-    pub fn set_response(
+    pub fn patch_fetch_response(
         &mut self,
         [high_watermark, next_offset]: [i64; 2],
         held_us: i32,
     ) -> Option<&Self> {
-        self.set(0, high_watermark, None)?;
-        self.set(1, next_offset, Some(-1))?;
-        self.set(2, held_us, Some(-1)).map(|()| &*self)
+        self.patch_integer_field(0, high_watermark, None)?;
+        self.patch_integer_field(1, next_offset, Some(-1))?;
+        self.patch_integer_field(2, held_us, Some(-1))
+            .map(|()| &*self)
     }
 
     /// Appends the cached message to `out`. If the message is a Fetch response, `records` is
@@ -271,10 +280,10 @@ impl Template {
     /// Panics if the records total 2 GiB or more.
     #[inline]
     pub fn write(&self, records: &[Bytes], out: &mut Writer) {
-        let (before, after) = self.bytes.split_at(self.records_at);
+        let (before, after) = self.bytes.split_at(self.records_position);
         out.put(before);
         if self.has_records {
-            out.compact_length(Some(records.iter().map(Bytes::len).sum()), "")
+            out.write_compact_length(Some(records.iter().map(Bytes::len).sum()), "")
                 .expect("frames are bounded");
             records.iter().for_each(|part| out.put(part));
             out.put(after);
@@ -284,29 +293,29 @@ impl Template {
 
 /// Returns the only element of `list`, or `None` if it does not have exactly one.
 #[inline(always)]
-fn only<T>(list: &mut [T]) -> Option<&mut T> {
+fn single_element<T>(list: &mut [T]) -> Option<&mut T> {
     if let [only] = list { Some(only) } else { None }
 }
 
-trait Number<const N: usize>: Copy + PartialEq {
-    fn of(bytes: [u8; N]) -> Self;
-    fn bytes(self) -> [u8; N];
+trait WireInteger<const N: usize>: Copy + PartialEq {
+    fn from_wire_bytes(bytes: [u8; N]) -> Self;
+    fn to_wire_bytes(self) -> [u8; N];
 }
 
-impl Number<4> for i32 {
-    fn of(bytes: [u8; 4]) -> Self {
+impl WireInteger<4> for i32 {
+    fn from_wire_bytes(bytes: [u8; 4]) -> Self {
         Self::from_be_bytes(bytes)
     }
-    fn bytes(self) -> [u8; 4] {
+    fn to_wire_bytes(self) -> [u8; 4] {
         self.to_be_bytes()
     }
 }
 
-impl Number<8> for i64 {
-    fn of(bytes: [u8; 8]) -> Self {
+impl WireInteger<8> for i64 {
+    fn from_wire_bytes(bytes: [u8; 8]) -> Self {
         Self::from_be_bytes(bytes)
     }
-    fn bytes(self) -> [u8; 8] {
+    fn to_wire_bytes(self) -> [u8; 8] {
         self.to_be_bytes()
     }
 }

@@ -15,20 +15,20 @@
 //! In a snapshot, the first batch holds all the tables, so it can be as large as 64 MiB.
 
 use crate::batch::BatchHeader;
-use crate::control::{control_batch, filler_at, first_value};
+use crate::control::{control_batch, first_control_record_value, no_op_batch_at_offset};
 use bytes::{Buf, BufMut, Bytes};
 use quorate_raft::{Epoch, Offset};
 
-const ACCESS: i16 = 10_008;
+const ACCESS_RECORD_TYPE: i16 = 10_008;
 
-const CLEAR: u8 = 0;
-const PUT: u8 = 1;
-const DELETE: u8 = 2;
+const CLEAR_EDIT_TAG: u8 = 0;
+const PUT_EDIT_TAG: u8 = 1;
+const DELETE_EDIT_TAG: u8 = 2;
 
 /// The identifier of an access control table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
-pub enum AccessTable {
+pub enum AccessControlTable {
     Users,
     Rules,
     /// The number of rules for each kind of resource.
@@ -37,30 +37,30 @@ pub enum AccessTable {
     Facts,
 }
 
-impl AccessTable {
+impl AccessControlTable {
     pub const ALL: [Self; 4] = [Self::Users, Self::Rules, Self::Resources, Self::Facts];
 }
 
 /// One edit of the access control tables.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[doc(hidden)]
-pub enum AccessEdit<'a> {
+pub enum AccessControlEdit<'a> {
     Clear,
     /// Sets a key in a row, or deletes it if `value` is `None`.
     Set {
-        table: AccessTable,
+        table: AccessControlTable,
         row: &'a [u8],
         key: &'a [u8],
         value: Option<&'a [u8]>,
     },
 }
 
-impl<'a> AccessEdit<'a> {
+impl<'a> AccessControlEdit<'a> {
     /// Appends the encoded edit to `out`.
     ///
     /// # Panics
     /// Panics if a field exceeds 65,535 bytes.
-    pub fn put(self, out: &mut Vec<u8>) {
+    pub fn encode_into(self, out: &mut Vec<u8>) {
         let Self::Set {
             table,
             row,
@@ -68,21 +68,21 @@ impl<'a> AccessEdit<'a> {
             value,
         } = self
         else {
-            return out.put_u8(CLEAR);
+            return out.put_u8(CLEAR_EDIT_TAG);
         };
-        out.put_slice(&[value.map_or(DELETE, |_| PUT), table as u8]);
+        out.put_slice(&[value.map_or(DELETE_EDIT_TAG, |_| PUT_EDIT_TAG), table as u8]);
         for field in [row, key].into_iter().chain(value) {
             out.put_u16(u16::try_from(field.len()).expect("the leader has checked the length"));
             out.put_slice(field);
         }
     }
 
-    pub fn take(rest: &mut &'a [u8]) -> Option<Self> {
+    pub fn decode_from(rest: &mut &'a [u8]) -> Option<Self> {
         let kind = rest.try_get_u8().ok()?;
-        if kind == CLEAR {
+        if kind == CLEAR_EDIT_TAG {
             return Some(Self::Clear);
         }
-        let table = *AccessTable::ALL.get(usize::from(rest.try_get_u8().ok()?))?;
+        let table = *AccessControlTable::ALL.get(usize::from(rest.try_get_u8().ok()?))?;
         let mut field = || {
             let length = usize::from(rest.try_get_u16().ok()?);
             rest.split_off(..length)
@@ -92,8 +92,8 @@ impl<'a> AccessEdit<'a> {
             row: field()?,
             key: field()?,
             value: match kind {
-                PUT => Some(field()?),
-                DELETE => None,
+                PUT_EDIT_TAG => Some(field()?),
+                DELETE_EDIT_TAG => None,
                 _ => return None,
             },
         })
@@ -103,34 +103,37 @@ impl<'a> AccessEdit<'a> {
 /// Builds a control batch of encoded access control edits, with no offset assigned yet.
 #[doc(hidden)]
 #[must_use]
-pub fn access_batch(edits: &[u8], time_ms: i64) -> Vec<u8> {
+pub fn build_access_edits_batch(edits: &[u8], time_ms: i64) -> Vec<u8> {
     let value = [&[0, 0], edits].concat();
-    control_batch((Offset(0), Epoch(0)), time_ms, ACCESS, &value)
+    control_batch((Offset(0), Epoch(0)), time_ms, ACCESS_RECORD_TYPE, &value)
 }
 
-/// Returns the encoded edits if `batch` was built by [`access_batch`].
+/// Returns the encoded edits if `batch` was built by [`build_access_edits_batch`].
 #[doc(hidden)]
 #[must_use]
-pub fn access_edits_in(batch: &[u8]) -> Option<&[u8]> {
-    first_value(batch, ACCESS)?.strip_prefix(&[0, 0])
+pub fn access_edits_in_batch(batch: &[u8]) -> Option<&[u8]> {
+    first_control_record_value(batch, ACCESS_RECORD_TYPE)?.strip_prefix(&[0, 0])
 }
 
 /// Redacts users and ACL rules by replacing their batches with no-op batches at the same offsets.
 /// If the input ends with an incomplete control batch, that batch is dropped.
 #[doc(hidden)]
 #[must_use]
-pub fn without_access(batches: Bytes) -> Bytes {
+pub fn redact_access_batches(batches: Bytes) -> Bytes {
     let mut shown = Vec::new();
     let mut copied = 0;
     let mut at = 0;
     while let Some(Ok(header)) = batches.get(at..).map(BatchHeader::parse) {
         let end = at + header.size;
         let batch = batches.get(at..end);
-        if header.is_control() && batch.is_none_or(|batch| first_value(batch, ACCESS).is_some()) {
+        if header.is_control()
+            && batch
+                .is_none_or(|batch| first_control_record_value(batch, ACCESS_RECORD_TYPE).is_some())
+        {
             shown.extend_from_slice(&batches[copied..at]);
             if batch.is_some() {
                 let place = (header.base_offset, header.epoch);
-                shown.extend(filler_at(place, header.max_timestamp));
+                shown.extend(no_op_batch_at_offset(place, header.max_timestamp));
             }
             copied = end.min(batches.len());
         }
@@ -146,15 +149,15 @@ pub fn without_access(batches: Bytes) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{batches, filler_batch, stamp};
+    use crate::{batches, no_op_batch, stamp};
 
     #[test]
     fn redacted_access_record_keeps_its_offset_but_none_of_its_content() {
-        let mut secret = access_batch(b"secret", 7);
+        let mut secret = build_access_edits_batch(b"secret", 7);
         stamp(&mut secret, Offset(5), Epoch(2));
-        let other = filler_batch(1);
+        let other = no_op_batch(1);
         let all = [&other[..], &secret, &other, &secret[..secret.len() - 1]].concat();
-        let shown = without_access(all.into());
+        let shown = redact_access_batches(all.into());
         assert!(!shown.windows(5).any(|part| part == b"secre"));
         let places = batches(&shown).map(|found| found.unwrap().0.base_offset.0);
         assert_eq!(places.collect::<Vec<_>>(), [0, 5, 0]);
@@ -163,16 +166,19 @@ mod tests {
     #[test]
     fn edit_round_trips_and_a_truncated_edit_is_refused() {
         for value in [None, Some(&b"value"[..])] {
-            let edit = AccessEdit::Set {
-                table: AccessTable::Rules,
+            let edit = AccessControlEdit::Set {
+                table: AccessControlTable::Rules,
                 row: b"row",
                 key: b"",
                 value,
             };
             let mut bytes = Vec::new();
-            edit.put(&mut bytes);
-            assert!(AccessEdit::take(&mut &bytes[..]) == Some(edit));
-            assert!((0..bytes.len()).all(|end| AccessEdit::take(&mut &bytes[..end]).is_none()));
+            edit.encode_into(&mut bytes);
+            assert!(AccessControlEdit::decode_from(&mut &bytes[..]) == Some(edit));
+            assert!(
+                (0..bytes.len())
+                    .all(|end| AccessControlEdit::decode_from(&mut &bytes[..end]).is_none())
+            );
         }
     }
 }

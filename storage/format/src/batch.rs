@@ -36,13 +36,13 @@ pub const BATCH_BYTES_LIMIT: usize = BATCH_BYTES_MAX + 64 * 1024;
 
 /// The size of the base offset and length fields, which the batch length excludes.
 const LOG_OVERHEAD_BYTES: usize = 12;
-const EPOCH_AT: usize = 12;
-const MAGIC_AT: usize = 16;
-const CRC_AT: usize = 17;
-const CRC_COVERS_FROM: usize = 21;
+const EPOCH_FIELD_POSITION: usize = 12;
+const MAGIC_FIELD_POSITION: usize = 16;
+const CRC_FIELD_POSITION: usize = 17;
+const CRC_COVERAGE_START: usize = 21;
 const MAGIC: i8 = 2;
 /// The field name in a [`BatchError::Field`] that maps to `INVALID_TIMESTAMP`.
-pub(super) const TIMESTAMP_TYPE: &str = "timestamp type";
+pub(super) const TIMESTAMP_TYPE_FIELD_NAME: &str = "timestamp type";
 
 /// A batch validation error. [`BatchError::error_code`] maps it to a Kafka error code.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -120,7 +120,7 @@ impl BatchError {
             Self::TooLarge { .. } | Self::Decompressed(_) => ErrorCode::MESSAGE_TOO_LARGE,
             Self::UnknownCodec(_) => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
             Self::Field {
-                field: TIMESTAMP_TYPE,
+                field: TIMESTAMP_TYPE_FIELD_NAME,
                 ..
             } => ErrorCode::INVALID_TIMESTAMP,
             Self::Magic(_)
@@ -201,7 +201,7 @@ impl BatchHeader {
     /// `Magic` or `Field` for an invalid value.
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let size = batch_size(bytes)?;
-        if let Some(&magic) = bytes.get(MAGIC_AT)
+        if let Some(&magic) = bytes.get(MAGIC_FIELD_POSITION)
             && magic.cast_signed() != MAGIC
         {
             return Err(BatchError::Magic(magic.cast_signed()));
@@ -215,29 +215,32 @@ impl BatchHeader {
                 found: bytes.len(),
             });
         };
-        let parsed = Self::read(header, size);
-        parsed.check_ranges()?;
+        let parsed = Self::decode_fields(header, size);
+        parsed.check_field_ranges()?;
         Ok(parsed)
     }
 
-    fn read(bytes: &[u8; BATCH_HEADER_BYTES], size: usize) -> Self {
+    fn decode_fields(bytes: &[u8; BATCH_HEADER_BYTES], size: usize) -> Self {
         Self {
-            base_offset: Offset(i64::from_be_bytes(array(bytes, 0))),
+            base_offset: Offset(i64::from_be_bytes(read_byte_array(bytes, 0))),
             size,
-            epoch: Epoch(i32::from_be_bytes(array(bytes, EPOCH_AT))),
-            crc: u32::from_be_bytes(array(bytes, CRC_AT)),
-            attributes: i16::from_be_bytes(array(bytes, 21)),
-            last_offset_delta: i32::from_be_bytes(array(bytes, 23)),
-            base_timestamp: i64::from_be_bytes(array(bytes, 27)),
-            max_timestamp: i64::from_be_bytes(array(bytes, 35)),
-            producer_id: i64::from_be_bytes(array(bytes, 43)),
-            producer_epoch: i16::from_be_bytes(array(bytes, 51)),
-            base_sequence: i32::from_be_bytes(array(bytes, 53)),
-            count: i32::from_be_bytes(array(bytes, 57)),
+            epoch: Epoch(i32::from_be_bytes(read_byte_array(
+                bytes,
+                EPOCH_FIELD_POSITION,
+            ))),
+            crc: u32::from_be_bytes(read_byte_array(bytes, CRC_FIELD_POSITION)),
+            attributes: i16::from_be_bytes(read_byte_array(bytes, 21)),
+            last_offset_delta: i32::from_be_bytes(read_byte_array(bytes, 23)),
+            base_timestamp: i64::from_be_bytes(read_byte_array(bytes, 27)),
+            max_timestamp: i64::from_be_bytes(read_byte_array(bytes, 35)),
+            producer_id: i64::from_be_bytes(read_byte_array(bytes, 43)),
+            producer_epoch: i16::from_be_bytes(read_byte_array(bytes, 51)),
+            base_sequence: i32::from_be_bytes(read_byte_array(bytes, 53)),
+            count: i32::from_be_bytes(read_byte_array(bytes, 57)),
         }
     }
 
-    fn check_ranges(&self) -> Result<(), BatchError> {
+    fn check_field_ranges(&self) -> Result<(), BatchError> {
         let offset = self.base_offset.0;
         let delta = self.last_offset_delta;
         // The end must be an offset too: below the largest number.
@@ -278,19 +281,19 @@ impl BatchHeader {
                 found: bytes.len(),
             });
         };
-        let found = crc32c(&batch[CRC_COVERS_FROM..]);
+        let found = crc32c(&batch[CRC_COVERAGE_START..]);
         if found != self.crc {
             return Err(BatchError::Crc {
                 expected: self.crc,
                 found,
             });
         }
-        self.check_readable()
+        self.check_codec_and_record_count()
     }
 
     /// Checks the codec and record count. This runs after the CRC check, so that bit flips are
     /// reported as corruption.
-    fn check_readable(&self) -> Result<(), BatchError> {
+    fn check_codec_and_record_count(&self) -> Result<(), BatchError> {
         if let Codec::Unknown(id) = self.codec() {
             return Err(BatchError::UnknownCodec(id));
         }
@@ -364,9 +367,11 @@ impl BatchHeader {
 /// Returns whether an oversized batch could be a snapshot header, which may be larger because it
 /// holds all users and ACL rules.
 #[cold]
-fn may_begin_snapshot(bytes: &[u8], size: usize) -> bool {
+fn may_be_snapshot_header(bytes: &[u8], size: usize) -> bool {
     const BYTES_MAX: usize = 64 * 1024 * 1024;
-    let header = bytes.first_chunk().map(|it| BatchHeader::read(it, size));
+    let header = bytes
+        .first_chunk()
+        .map(|it| BatchHeader::decode_fields(it, size));
     size <= BYTES_MAX && header.is_some_and(|it| it.is_control() && it.base_offset == Offset(0))
 }
 
@@ -378,12 +383,12 @@ fn batch_size(bytes: &[u8]) -> Result<usize, BatchError> {
             found: bytes.len(),
         });
     }
-    let length = i32::from_be_bytes(array(bytes, 8));
+    let length = i32::from_be_bytes(read_byte_array(bytes, 8));
     let Ok(length) = usize::try_from(length) else {
         return Err(BatchError::Length(length.into()));
     };
     let size = length + LOG_OVERHEAD_BYTES;
-    if size > BATCH_BYTES_LIMIT && !may_begin_snapshot(bytes, size) {
+    if size > BATCH_BYTES_LIMIT && !may_be_snapshot_header(bytes, size) {
         return Err(BatchError::TooLarge {
             bytes: size,
             limit: BATCH_BYTES_LIMIT,
@@ -396,7 +401,7 @@ fn batch_size(bytes: &[u8]) -> Result<usize, BatchError> {
 ///
 /// # Panics
 /// Panics if the range is out of bounds.
-pub(crate) fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
+pub(crate) fn read_byte_array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     let mut out = [0; N];
     out.copy_from_slice(&bytes[at..at + N]);
     out
@@ -413,7 +418,7 @@ pub fn stamp(batch: &mut [u8], base_offset: Offset, epoch: Epoch) {
         batch.len()
     );
     batch[..8].copy_from_slice(&base_offset.0.to_be_bytes());
-    batch[EPOCH_AT..EPOCH_AT + 4].copy_from_slice(&epoch.0.to_be_bytes());
+    batch[EPOCH_FIELD_POSITION..EPOCH_FIELD_POSITION + 4].copy_from_slice(&epoch.0.to_be_bytes());
 }
 
 /// Iterates over the batches in `bytes`, checking each CRC.
@@ -421,28 +426,28 @@ pub fn stamp(batch: &mut [u8], base_offset: Offset, epoch: Epoch) {
 /// A truncated last batch is ignored, as in Kafka's Fetch responses. Iteration stops after an
 /// error.
 pub fn batches(bytes: &[u8]) -> Batches<'_> {
-    Batches { bytes, at: 0 }
+    Batches { bytes, position: 0 }
 }
 
 /// The iterator returned by [`batches`].
 #[derive(Clone, Debug)]
 pub struct Batches<'a> {
     bytes: &'a [u8],
-    at: usize,
+    position: usize,
 }
 
 impl Iterator for Batches<'_> {
     type Item = Result<(BatchHeader, Range<usize>), BatchError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let start = self.at;
+        let start = self.position;
         match BatchHeader::parse_whole(&self.bytes[start..]) {
             Ok(header) => {
-                self.at += header.size;
-                Some(Ok((header, start..self.at)))
+                self.position += header.size;
+                Some(Ok((header, start..self.position)))
             }
             Err(error) => {
-                self.at = self.bytes.len();
+                self.position = self.bytes.len();
                 match error {
                     BatchError::Cut { .. } => None,
                     other => Some(Err(other)),
@@ -481,7 +486,7 @@ pub(crate) mod tests {
     #[test]
     fn every_changed_bit_under_the_crc_is_noticed() {
         let first = &GOLDEN_LOG[..91];
-        for at in CRC_AT..first.len() {
+        for at in CRC_FIELD_POSITION..first.len() {
             for bit in 0..8 {
                 let mut changed = first.to_vec();
                 changed[at] ^= 1 << bit;
@@ -497,8 +502,8 @@ pub(crate) mod tests {
         let with = |at: usize, bytes: &[u8]| {
             let mut changed = GOLDEN_LOG[..91].to_vec();
             changed[at..at + bytes.len()].copy_from_slice(bytes);
-            let crc = crc32c(&changed[CRC_COVERS_FROM..]);
-            changed[CRC_AT..CRC_COVERS_FROM].copy_from_slice(&crc.to_be_bytes());
+            let crc = crc32c(&changed[CRC_COVERAGE_START..]);
+            changed[CRC_FIELD_POSITION..CRC_COVERAGE_START].copy_from_slice(&crc.to_be_bytes());
             BatchHeader::parse_whole(&changed)
         };
         for count in [-1, i32::MIN, 2, i32::MAX] {

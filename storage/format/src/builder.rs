@@ -2,7 +2,9 @@
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchHeader, stamp};
 use crate::crc::crc32c;
-use crate::varint::{put_signed, put_unsigned, signed_bytes, take_i32, take_i64};
+use crate::varint::{
+    put_signed, put_unsigned, read_zigzag_i32, read_zigzag_i64, signed_encoded_len,
+};
 use quorate_raft::{Epoch, Offset};
 
 /// A record header: a key and an optional value.
@@ -35,21 +37,21 @@ impl<'a> NewRecord<'a> {
     /// Returns the size of a batch that has only this record.
     #[doc(hidden)]
     #[must_use]
-    pub fn batch_bytes(&self) -> usize {
+    pub fn single_record_batch_bytes(&self) -> usize {
         let length = self.encoded_length(0, 0);
-        BATCH_HEADER_BYTES + signed_bytes(length as i64) + length
+        BATCH_HEADER_BYTES + signed_encoded_len(length as i64) + length
     }
 
     /// Returns the value of the record's length field.
     fn encoded_length(&self, timestamp_delta: i64, offset_delta: i32) -> usize {
         let header_bytes = |(key, value): &Header<'_>| {
-            nullable_bytes(Some(key.as_bytes())) + nullable_bytes(*value)
+            nullable_field_size(Some(key.as_bytes())) + nullable_field_size(*value)
         };
-        1 + signed_bytes(timestamp_delta)
-            + signed_bytes(offset_delta.into())
-            + nullable_bytes(self.key)
-            + nullable_bytes(self.value)
-            + signed_bytes(self.headers.len() as i64)
+        1 + signed_encoded_len(timestamp_delta)
+            + signed_encoded_len(offset_delta.into())
+            + nullable_field_size(self.key)
+            + nullable_field_size(self.value)
+            + signed_encoded_len(self.headers.len() as i64)
             + self.headers.iter().map(header_bytes).sum::<usize>()
     }
 }
@@ -128,18 +130,18 @@ impl BatchBuilder {
         // The length comes first, so it is computed, and each byte is copied once.
         let length = record.encoded_length(time, self.count);
         let out = &mut self.bytes;
-        let end = out.len() + signed_bytes(length as i64) + length;
+        let end = out.len() + signed_encoded_len(length as i64) + length;
         out.reserve(end - out.len());
         put_length(out, length);
         out.push(0);
         put_signed(out, time);
         put_signed(out, self.count.into());
-        put_nullable(out, record.key);
-        put_nullable(out, record.value);
+        put_nullable_bytes(out, record.key);
+        put_nullable_bytes(out, record.value);
         put_length(out, record.headers.len());
         for (key, value) in record.headers {
-            put_nullable(out, Some(key.as_bytes()));
-            put_nullable(out, *value);
+            put_nullable_bytes(out, Some(key.as_bytes()));
+            put_nullable_bytes(out, *value);
         }
         assert_eq!(out.len(), end, "the computed length of a record");
         self.count = self.count.checked_add(1).expect("records of one batch");
@@ -179,15 +181,15 @@ impl BatchBuilder {
 
     /// Moves the first record of `rest` into this batch, with new timestamp and offset deltas.
     fn copy_record(&mut self, base_timestamp: i64, rest: &mut &[u8]) -> Option<()> {
-        let length = usize::try_from(take_i32(rest)?).ok()?;
+        let length = usize::try_from(read_zigzag_i32(rest)?).ok()?;
         let (attributes, mut fields) = rest.split_off(..length)?.split_first()?;
-        let time = self.timestamp_delta(base_timestamp.wrapping_add(take_i64(&mut fields)?));
-        take_i32(&mut fields)?;
+        let time = self.timestamp_delta(base_timestamp.wrapping_add(read_zigzag_i64(&mut fields)?));
+        read_zigzag_i32(&mut fields)?;
         let out = &mut self.bytes;
         let index = self.count.into();
         put_length(
             out,
-            1 + signed_bytes(time) + signed_bytes(index) + fields.len(),
+            1 + signed_encoded_len(time) + signed_encoded_len(index) + fields.len(),
         );
         out.push(*attributes);
         put_signed(out, time);
@@ -254,11 +256,13 @@ impl BatchBuilder {
     }
 }
 
-fn nullable_bytes(bytes: Option<&[u8]>) -> usize {
-    bytes.map_or(1, |bytes| signed_bytes(bytes.len() as i64) + bytes.len())
+fn nullable_field_size(bytes: Option<&[u8]>) -> usize {
+    bytes.map_or(1, |bytes| {
+        signed_encoded_len(bytes.len() as i64) + bytes.len()
+    })
 }
 
-fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
+fn put_nullable_bytes(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     match bytes {
         Some(bytes) => {
             put_length(out, bytes.len());

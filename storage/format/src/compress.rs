@@ -24,7 +24,7 @@ pub(crate) fn compress(codec: Codec, records: &[u8]) -> io::Result<Vec<u8>> {
             encoder.write_all(records)?;
             encoder.finish()
         }
-        Codec::Snappy => snappy(records),
+        Codec::Snappy => compress_snappy(records),
         Codec::Lz4 => {
             let info = FrameInfo::new().block_size(BlockSize::Max64KB);
             let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
@@ -37,7 +37,7 @@ pub(crate) fn compress(codec: Codec, records: &[u8]) -> io::Result<Vec<u8>> {
     }
 }
 
-fn snappy(records: &[u8]) -> io::Result<Vec<u8>> {
+fn compress_snappy(records: &[u8]) -> io::Result<Vec<u8>> {
     let mut out = SNAPPY_HEADER.to_vec();
     for block in records.chunks(SNAPPY_BLOCK_BYTES) {
         let block = snap::raw::Encoder::new()

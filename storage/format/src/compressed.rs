@@ -11,7 +11,7 @@
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec};
 use crate::record::{Records, records};
-use crate::record_check::{CheckedRecords, RecordsFault, check_records};
+use crate::record_check::{CheckedRecords, RecordsError, check_records};
 use flate2::bufread::GzDecoder;
 use lz4_flex::frame::FrameDecoder;
 use std::fmt;
@@ -22,10 +22,10 @@ use zstd::stream::raw::{DParameter, Decoder as ZstdDecoder, InBuffer, Operation,
 const BUFFER_BYTES: usize = 64 * 1024;
 
 /// The largest allowed value of the `produce.decompressed.max.bytes` setting.
-const RECORDS_BYTES_MAX: u64 = 1 << 30;
+const DECOMPRESSED_BYTES_MAX: u64 = 1 << 30;
 
 /// The largest buffer that is kept for reuse.
-const KEPT_BYTES_MAX: usize = 1024 * 1024;
+const REUSED_BUFFER_BYTES_MAX: usize = 1024 * 1024;
 
 /// Greatest window of a Zstandard frame, as a power of two (Kafka's reader: zstd-jni's default).
 const ZSTD_WINDOW_LOG_MAX: u32 = 27;
@@ -35,7 +35,7 @@ const XERIAL_MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER_BYTES: usize = 16;
 
 /// Snappy's maximum expansion ratio: a 3-byte element yields at most 64 bytes.
-const SNAPPY_RATIO_MAX: usize = 22;
+const SNAPPY_EXPANSION_RATIO_MAX: usize = 22;
 
 const LZ4_MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 
@@ -48,7 +48,7 @@ pub struct Decompressor {
     buffer: Vec<u8>,
     /// The most recently decompressed records.
     records: Vec<u8>,
-    zstd: Option<ZstdDecoder<'static>>,
+    zstd_decoder: Option<ZstdDecoder<'static>>,
 }
 
 impl fmt::Debug for Decompressor {
@@ -71,14 +71,20 @@ impl Decompressor {
     /// Returns `Record` for a malformed record, `Compression` for an invalid stream, and
     /// `Decompressed` if the size exceeds `bytes_max`.
     pub fn check(&mut self, batch: &[u8], bytes_max: u64) -> Result<u64, BatchError> {
-        Ok(self.inspect(batch, bytes_max)?.bytes)
+        Ok(self
+            .validate_and_summarize(batch, bytes_max)?
+            .uncompressed_bytes)
     }
 
     /// Validates like [`Self::check`], and also reports whether any record has a conditional-append
     /// header (`quorate.if.*`).
     #[doc(hidden)]
-    pub fn inspect(&mut self, batch: &[u8], bytes_max: u64) -> Result<CheckedRecords, BatchError> {
-        self.look_at(batch, bytes_max, None)
+    pub fn validate_and_summarize(
+        &mut self,
+        batch: &[u8],
+        bytes_max: u64,
+    ) -> Result<CheckedRecords, BatchError> {
+        self.validate_with_output(batch, bytes_max, None)
     }
 
     /// Iterates over a batch's records, decompressing them if needed. The CRC is not checked.
@@ -90,12 +96,15 @@ impl Decompressor {
         if header.codec() == Codec::None {
             return records(batch);
         }
-        Ok(Records::new(header, self.plain(&header, batch, u64::MAX)?))
+        Ok(Records::new(
+            header,
+            self.uncompressed_record_bytes(&header, batch, u64::MAX)?,
+        ))
     }
 
     /// Returns a batch's uncompressed record bytes, decompressing at most `bytes_max`.
     #[doc(hidden)]
-    pub fn plain<'a>(
+    pub fn uncompressed_record_bytes<'a>(
         &'a mut self,
         header: &BatchHeader,
         batch: &'a [u8],
@@ -106,7 +115,11 @@ impl Decompressor {
         }
         let mut plain = std::mem::take(&mut self.records);
         plain.clear();
-        let decompressed = self.look_at(batch, bytes_max.min(RECORDS_BYTES_MAX), Some(&mut plain));
+        let decompressed = self.validate_with_output(
+            batch,
+            bytes_max.min(DECOMPRESSED_BYTES_MAX),
+            Some(&mut plain),
+        );
         self.records = plain;
         decompressed?;
         Ok(&self.records)
@@ -114,9 +127,9 @@ impl Decompressor {
 
     /// Releases excess memory after a large batch.
     #[doc(hidden)]
-    pub fn shrink(&mut self) {
+    pub fn shrink_buffers(&mut self) {
         self.records.clear();
-        self.records.shrink_to(KEPT_BYTES_MAX);
+        self.records.shrink_to(REUSED_BUFFER_BYTES_MAX);
     }
 
     /// Validates a batch and appends its decompressed records to `into`.
@@ -129,10 +142,10 @@ impl Decompressor {
         bytes_max: u64,
         into: &mut Vec<u8>,
     ) -> Result<CheckedRecords, BatchError> {
-        self.look_at(batch, bytes_max, Some(into))
+        self.validate_with_output(batch, bytes_max, Some(into))
     }
 
-    fn look_at(
+    fn validate_with_output(
         &mut self,
         batch: &[u8],
         bytes_max: u64,
@@ -144,87 +157,88 @@ impl Decompressor {
             let found = batch.len();
             return Err(BatchError::Cut { needed, found });
         };
-        let checked = self.check_stream(&header, bytes, bytes_max, keep);
-        self.release_large_buffers(checked.map_or(u64::MAX, |checked| checked.bytes));
+        let checked = self.validate_compressed_stream(&header, bytes, bytes_max, keep);
+        self.release_large_buffers(checked.map_or(u64::MAX, |checked| checked.uncompressed_bytes));
         checked.map_err(|fault| match fault {
-            RecordsFault::Record { index, fault } => BatchError::Record { index, fault },
-            RecordsFault::TooLarge => BatchError::Decompressed(bytes_max),
-            RecordsFault::Source => BatchError::Compression(header.codec()),
+            RecordsError::Record { index, fault } => BatchError::Record { index, fault },
+            RecordsError::TooLarge => BatchError::Decompressed(bytes_max),
+            RecordsError::Source => BatchError::Compression(header.codec()),
         })
     }
 
     /// Frees the buffer and the Zstandard decoder if a large batch has made them grow.
     fn release_large_buffers(&mut self, decompressed_bytes: u64) {
-        if self.buffer.len() > KEPT_BYTES_MAX {
+        if self.buffer.len() > REUSED_BUFFER_BYTES_MAX {
             self.buffer = Vec::new();
         }
         // Its window is as large as what it has seen, at most.
-        if decompressed_bytes > KEPT_BYTES_MAX as u64 {
-            self.zstd = None;
+        if decompressed_bytes > REUSED_BUFFER_BYTES_MAX as u64 {
+            self.zstd_decoder = None;
         }
     }
 
-    fn check_stream(
+    fn validate_compressed_stream(
         &mut self,
         header: &BatchHeader,
         bytes: &[u8],
         bytes_max: u64,
         keep: OutputBuffer<'_>,
-    ) -> Result<CheckedRecords, RecordsFault> {
+    ) -> Result<CheckedRecords, RecordsError> {
         match header.codec() {
-            Codec::None => check_or_keep(&mut &*bytes, header, bytes_max, keep),
-            Codec::Gzip => self.gzip(header, bytes, bytes_max, keep),
-            Codec::Snappy => self.snappy(header, bytes, bytes_max, keep),
-            Codec::Lz4 => lz4(header, bytes, bytes_max, keep),
-            Codec::Zstd => self.zstd(header, bytes, bytes_max, keep),
-            Codec::Unknown(_) => Err(RecordsFault::Source),
+            Codec::None => validate_and_copy_records(&mut &*bytes, header, bytes_max, keep),
+            Codec::Gzip => self.validate_gzip(header, bytes, bytes_max, keep),
+            Codec::Snappy => self.validate_snappy(header, bytes, bytes_max, keep),
+            Codec::Lz4 => validate_lz4(header, bytes, bytes_max, keep),
+            Codec::Zstd => self.validate_zstd(header, bytes, bytes_max, keep),
+            Codec::Unknown(_) => Err(RecordsError::Source),
         }
     }
 
-    fn gzip(
+    fn validate_gzip(
         &mut self,
         header: &BatchHeader,
         bytes: &[u8],
         bytes_max: u64,
         keep: OutputBuffer<'_>,
-    ) -> Result<CheckedRecords, RecordsFault> {
-        let mut source = Buffered::new(GzDecoder::new(bytes), &mut self.buffer);
-        let checked = check_or_keep(&mut source, header, bytes_max, keep)?;
-        nothing_follows(source.reader.into_inner())?;
+    ) -> Result<CheckedRecords, RecordsError> {
+        let mut source = BorrowedBufReader::new(GzDecoder::new(bytes), &mut self.buffer);
+        let checked = validate_and_copy_records(&mut source, header, bytes_max, keep)?;
+        check_no_trailing_bytes(source.reader.into_inner())?;
         Ok(checked)
     }
 
-    fn snappy(
+    fn validate_snappy(
         &mut self,
         header: &BatchHeader,
         bytes: &[u8],
         bytes_max: u64,
         keep: OutputBuffer<'_>,
-    ) -> Result<CheckedRecords, RecordsFault> {
-        let (blocks, is_framed) = match bytes.split_at_checked(XERIAL_HEADER_BYTES) {
-            Some((start, blocks)) if start.starts_with(XERIAL_MAGIC) => (blocks, true),
-            _ => (bytes, false),
+    ) -> Result<CheckedRecords, RecordsError> {
+        let (compressed_blocks, has_block_length_prefixes) =
+            match bytes.split_at_checked(XERIAL_HEADER_BYTES) {
+                Some((start, blocks)) if start.starts_with(XERIAL_MAGIC) => (blocks, true),
+                _ => (bytes, false),
+            };
+        let mut source = SnappyReader {
+            compressed_blocks,
+            has_block_length_prefixes,
+            decompressed_block: &mut self.buffer,
+            read_position: 0,
+            filled_len: 0,
+            output_budget_bytes: bytes_max,
         };
-        let mut source = Snappy {
-            blocks,
-            is_framed,
-            block: &mut self.buffer,
-            at: 0,
-            end: 0,
-            remaining_bytes: bytes_max,
-        };
-        check_or_keep(&mut source, header, bytes_max, keep)
+        validate_and_copy_records(&mut source, header, bytes_max, keep)
     }
 
-    fn zstd(
+    fn validate_zstd(
         &mut self,
         header: &BatchHeader,
         bytes: &[u8],
         bytes_max: u64,
         keep: OutputBuffer<'_>,
-    ) -> Result<CheckedRecords, RecordsFault> {
-        let source = |_| RecordsFault::Source;
-        let decoder = match &mut self.zstd {
+    ) -> Result<CheckedRecords, RecordsError> {
+        let source = |_| RecordsError::Source;
+        let decoder = match &mut self.zstd_decoder {
             Some(decoder) => decoder,
             none => none.insert(zstd_decoder().map_err(source)?),
         };
@@ -232,22 +246,22 @@ impl Decompressor {
         let frame = ZstdFrame {
             decoder,
             bytes,
-            is_over: false,
+            is_finished: false,
         };
-        let mut source = Buffered::new(frame, &mut self.buffer);
-        let checked = check_or_keep(&mut source, header, bytes_max, keep)?;
-        nothing_follows(source.reader.bytes)?;
+        let mut source = BorrowedBufReader::new(frame, &mut self.buffer);
+        let checked = validate_and_copy_records(&mut source, header, bytes_max, keep)?;
+        check_no_trailing_bytes(source.reader.bytes)?;
         Ok(checked)
     }
 }
 
 /// Validates the records read from `source`. If `keep` is a buffer, also appends them to it.
-fn check_or_keep(
+fn validate_and_copy_records(
     source: &mut impl BufRead,
     header: &BatchHeader,
     bytes_max: u64,
     keep: OutputBuffer<'_>,
-) -> Result<CheckedRecords, RecordsFault> {
+) -> Result<CheckedRecords, RecordsError> {
     let Some(into) = keep else {
         return check_records(source, header, bytes_max);
     };
@@ -255,41 +269,41 @@ fn check_or_keep(
     // One more, which tells that there is too much.
     let read = source.take(bytes_max.saturating_add(1)).read_to_end(into);
     read.map_err(|error| match error.kind() {
-        io::ErrorKind::FileTooLarge => RecordsFault::TooLarge,
-        _ => RecordsFault::Source,
+        io::ErrorKind::FileTooLarge => RecordsError::TooLarge,
+        _ => RecordsError::Source,
     })?;
     check_records(&mut &into[start..], header, bytes_max)
 }
 
-fn nothing_follows(rest: &[u8]) -> Result<(), RecordsFault> {
+fn check_no_trailing_bytes(rest: &[u8]) -> Result<(), RecordsError> {
     if rest.is_empty() {
         Ok(())
     } else {
-        Err(RecordsFault::Source)
+        Err(RecordsError::Source)
     }
 }
 
 /// A buffered reader that borrows its buffer.
-struct Buffered<'a, R> {
+struct BorrowedBufReader<'a, R> {
     reader: R,
     buffer: &'a mut [u8],
-    at: usize,
-    end: usize,
+    read_position: usize,
+    filled_len: usize,
 }
 
-impl<'a, R> Buffered<'a, R> {
+impl<'a, R> BorrowedBufReader<'a, R> {
     fn new(reader: R, buffer: &'a mut Vec<u8>) -> Self {
         buffer.resize(BUFFER_BYTES, 0);
         Self {
             reader,
             buffer,
-            at: 0,
-            end: 0,
+            read_position: 0,
+            filled_len: 0,
         }
     }
 }
 
-impl<R: Read> Read for Buffered<'_, R> {
+impl<R: Read> Read for BorrowedBufReader<'_, R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = self.fill_buf()?.read(into)?;
         self.consume(count);
@@ -297,65 +311,71 @@ impl<R: Read> Read for Buffered<'_, R> {
     }
 }
 
-impl<R: Read> BufRead for Buffered<'_, R> {
+impl<R: Read> BufRead for BorrowedBufReader<'_, R> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        if self.at == self.end {
-            self.at = 0;
-            self.end = self.reader.read(self.buffer)?;
+        if self.read_position == self.filled_len {
+            self.read_position = 0;
+            self.filled_len = self.reader.read(self.buffer)?;
         }
-        Ok(&self.buffer[self.at..self.end])
+        Ok(&self.buffer[self.read_position..self.filled_len])
     }
 
     fn consume(&mut self, count: usize) {
-        self.at += count;
-        assert!(self.at <= self.end, "took more than there was");
+        self.read_position += count;
+        assert!(
+            self.read_position <= self.filled_len,
+            "took more than there was"
+        );
     }
 }
 
 /// Snappy blocks, decompressed one at a time.
-struct Snappy<'a> {
-    blocks: &'a [u8],
+struct SnappyReader<'a> {
+    compressed_blocks: &'a [u8],
     /// Whether each block has a length prefix.
-    is_framed: bool,
-    block: &'a mut Vec<u8>,
-    at: usize,
-    end: usize,
+    has_block_length_prefixes: bool,
+    decompressed_block: &'a mut Vec<u8>,
+    read_position: usize,
+    filled_len: usize,
     /// The remaining budget of decompressed bytes.
-    remaining_bytes: u64,
+    output_budget_bytes: u64,
 }
 
-impl Snappy<'_> {
+impl SnappyReader<'_> {
     fn next_block(&mut self) -> io::Result<()> {
-        let block = if self.is_framed {
-            let (size, rest) = self.blocks.split_first_chunk().ok_or_else(invalid)?;
+        let block = if self.has_block_length_prefixes {
+            let (size, rest) = self
+                .compressed_blocks
+                .split_first_chunk()
+                .ok_or_else(invalid_data_error)?;
             let size = u32::from_be_bytes(*size) as usize;
-            let (block, rest) = rest.split_at_checked(size).ok_or_else(invalid)?;
-            self.blocks = rest;
+            let (block, rest) = rest.split_at_checked(size).ok_or_else(invalid_data_error)?;
+            self.compressed_blocks = rest;
             block
         } else {
-            std::mem::take(&mut self.blocks)
+            std::mem::take(&mut self.compressed_blocks)
         };
-        let size = snap::raw::decompress_len(block).map_err(|_| invalid())?;
-        if size > block.len().saturating_mul(SNAPPY_RATIO_MAX) {
-            return Err(invalid());
+        let size = snap::raw::decompress_len(block).map_err(|_| invalid_data_error())?;
+        if size > block.len().saturating_mul(SNAPPY_EXPANSION_RATIO_MAX) {
+            return Err(invalid_data_error());
         }
-        if size as u64 > self.remaining_bytes {
+        if size as u64 > self.output_budget_bytes {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        self.remaining_bytes -= size as u64;
-        self.block.resize(size, 0);
-        let made = snap::raw::Decoder::new().decompress(block, self.block);
-        self.at = 0;
-        self.end = made.map_err(|_| invalid())?;
+        self.output_budget_bytes -= size as u64;
+        self.decompressed_block.resize(size, 0);
+        let made = snap::raw::Decoder::new().decompress(block, self.decompressed_block);
+        self.read_position = 0;
+        self.filled_len = made.map_err(|_| invalid_data_error())?;
         Ok(())
     }
 }
 
-fn invalid() -> io::Error {
+fn invalid_data_error() -> io::Error {
     io::ErrorKind::InvalidData.into()
 }
 
-impl Read for Snappy<'_> {
+impl Read for SnappyReader<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = self.fill_buf()?.read(into)?;
         self.consume(count);
@@ -363,55 +383,58 @@ impl Read for Snappy<'_> {
     }
 }
 
-impl BufRead for Snappy<'_> {
+impl BufRead for SnappyReader<'_> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        while self.at == self.end && !self.blocks.is_empty() {
+        while self.read_position == self.filled_len && !self.compressed_blocks.is_empty() {
             self.next_block()?;
         }
-        Ok(&self.block[self.at..self.end])
+        Ok(&self.decompressed_block[self.read_position..self.filled_len])
     }
 
     fn consume(&mut self, count: usize) {
-        self.at += count;
-        assert!(self.at <= self.end, "took more than there was");
+        self.read_position += count;
+        assert!(
+            self.read_position <= self.filled_len,
+            "took more than there was"
+        );
     }
 }
 
-fn lz4(
+fn validate_lz4(
     header: &BatchHeader,
     bytes: &[u8],
     bytes_max: u64,
     keep: OutputBuffer<'_>,
-) -> Result<CheckedRecords, RecordsFault> {
+) -> Result<CheckedRecords, RecordsError> {
     // Version 1, independent blocks, no dictionary, nothing reserved. The rest the decoder checks.
     match bytes.split_first_chunk() {
         Some((&LZ4_MAGIC, [flags, ..])) if flags & 0b1110_0011 == 0b0110_0000 => {}
-        _ => return Err(RecordsFault::Source),
+        _ => return Err(RecordsError::Source),
     }
-    let input = Input {
+    let input = EofDetectingReader {
         bytes,
-        is_short: false,
+        has_read_past_end: false,
     };
     let mut source = FrameDecoder::new(input);
-    let checked = check_or_keep(&mut source, header, bytes_max, keep)?;
+    let checked = validate_and_copy_records(&mut source, header, bytes_max, keep)?;
     let input = source.into_inner();
-    if input.is_short {
-        return Err(RecordsFault::Source);
+    if input.has_read_past_end {
+        return Err(RecordsError::Source);
     }
-    nothing_follows(input.bytes)?;
+    check_no_trailing_bytes(input.bytes)?;
     Ok(checked)
 }
 
 /// A reader that notes any attempt to read past its end. This detects a truncated LZ4 frame, which
 /// the LZ4 decoder does not report.
-struct Input<'a> {
+struct EofDetectingReader<'a> {
     bytes: &'a [u8],
-    is_short: bool,
+    has_read_past_end: bool,
 }
 
-impl Read for Input<'_> {
+impl Read for EofDetectingReader<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        self.is_short |= self.bytes.is_empty() && !into.is_empty();
+        self.has_read_past_end |= self.bytes.is_empty() && !into.is_empty();
         self.bytes.read(into)
     }
 }
@@ -427,13 +450,13 @@ struct ZstdFrame<'a> {
     decoder: &'a mut ZstdDecoder<'static>,
     /// The remaining compressed input.
     bytes: &'a [u8],
-    is_over: bool,
+    is_finished: bool,
 }
 
 impl Read for ZstdFrame<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         loop {
-            if self.is_over || into.is_empty() {
+            if self.is_finished || into.is_empty() {
                 return Ok(0);
             }
             let mut input = InBuffer::around(self.bytes);
@@ -442,11 +465,11 @@ impl Read for ZstdFrame<'_> {
             let taken = input.pos();
             let made = output.pos();
             self.bytes = &self.bytes[taken..];
-            self.is_over = wanted == 0;
+            self.is_finished = wanted == 0;
             if made > 0 {
                 return Ok(made);
             }
-            if taken == 0 && !self.is_over {
+            if taken == 0 && !self.is_finished {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }

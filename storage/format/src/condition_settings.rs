@@ -6,57 +6,57 @@
 //! | 1 | `conditions`: 0 off, 1 end, 2 on |
 //! | 8 | `conditions.keys.max` |
 
-use crate::control::{control_batch, first_value};
-use crate::policy::{PolicyError, number};
+use crate::control::{control_batch, first_control_record_value};
+use crate::policy::{PolicyError, parse_numeric_setting};
 use bytes::{Buf, BufMut};
 use quorate_raft::{Epoch, Offset};
 
-const CONDITION_SETTINGS: i16 = 10_002;
+const CONDITION_SETTINGS_RECORD_TYPE: i16 = 10_002;
 
 /// The level of support for conditional appends, as chosen by the `conditions` setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[doc(hidden)]
-pub enum Conditions {
+pub enum ConditionSupport {
     Off,
     /// Only conditions that need no key index are supported.
     End,
     On,
 }
 
-const VALUES: [(Conditions, &str); 3] = [
-    (Conditions::Off, "off"),
-    (Conditions::End, "end"),
-    (Conditions::On, "on"),
+const SUPPORT_LEVEL_NAMES: [(ConditionSupport, &str); 3] = [
+    (ConditionSupport::Off, "off"),
+    (ConditionSupport::End, "end"),
+    (ConditionSupport::On, "on"),
 ];
 
 /// A log's settings for conditional appends and reads by key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct ConditionSettings {
-    pub conditions: Conditions,
+    pub support_level: ConditionSupport,
     /// The maximum number of live (not deleted) keys in the log.
-    pub keys_max: i64,
+    pub live_keys_max: i64,
 }
 
 impl Default for ConditionSettings {
     fn default() -> Self {
         Self {
-            conditions: Conditions::Off,
-            keys_max: 16_000_000,
+            support_level: ConditionSupport::Off,
+            live_keys_max: 16_000_000,
         }
     }
 }
 
 impl ConditionSettings {
-    pub const NAMES: [&str; 2] = ["conditions", "conditions.keys.max"];
+    pub const SETTING_NAMES: [&str; 2] = ["conditions", "conditions.keys.max"];
 
     /// Changes one setting, like [`CleanupPolicy::set`](crate::CleanupPolicy::set).
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), PolicyError> {
         let value = value.map(str::trim);
-        let [conditions, keys_max] = Self::NAMES;
+        let [conditions, keys_max] = Self::SETTING_NAMES;
         if name.trim() == conditions {
             let text = value.unwrap_or("off");
-            let known = VALUES
+            let known = SUPPORT_LEVEL_NAMES
                 .iter()
                 .find(|(_, known)| known.eq_ignore_ascii_case(text));
             let invalid = || PolicyError::InvalidValue {
@@ -64,9 +64,10 @@ impl ConditionSettings {
                 value: text.to_owned(),
                 allowed: "on, end or off",
             };
-            self.conditions = known.ok_or_else(invalid)?.0;
+            self.support_level = known.ok_or_else(invalid)?.0;
         } else if name.trim() == keys_max {
-            self.keys_max = number(keys_max, value, 0, Self::default().keys_max)?;
+            self.live_keys_max =
+                parse_numeric_setting(keys_max, value, 0, Self::default().live_keys_max)?;
         } else {
             return Err(PolicyError::UnknownSetting {
                 name: name.to_owned(),
@@ -77,38 +78,53 @@ impl ConditionSettings {
 
     /// Returns the settings and their values.
     #[must_use]
-    pub fn settings(&self) -> [(&'static str, String); 2] {
-        let [conditions, keys_max] = Self::NAMES;
+    pub fn to_name_value_pairs(&self) -> [(&'static str, String); 2] {
+        let [conditions, keys_max] = Self::SETTING_NAMES;
         [
-            (conditions, VALUES[self.conditions as usize].1.to_owned()),
-            (keys_max, self.keys_max.to_string()),
+            (
+                conditions,
+                SUPPORT_LEVEL_NAMES[self.support_level as usize]
+                    .1
+                    .to_owned(),
+            ),
+            (keys_max, self.live_keys_max.to_string()),
         ]
     }
 
     /// Builds the control batch for these settings, with no offset assigned yet.
     #[must_use]
-    pub fn batch(&self, time_ms: i64) -> Vec<u8> {
+    pub fn to_control_batch(&self, time_ms: i64) -> Vec<u8> {
         let mut value = vec![0, 0];
-        self.put(&mut value);
-        control_batch((Offset(0), Epoch(0)), time_ms, CONDITION_SETTINGS, &value)
+        self.encode_into(&mut value);
+        control_batch(
+            (Offset(0), Epoch(0)),
+            time_ms,
+            CONDITION_SETTINGS_RECORD_TYPE,
+            &value,
+        )
     }
 
-    /// Decodes a batch built by [`Self::batch`]. Returns `None` for any other batch.
+    /// Decodes a batch built by [`Self::to_control_batch`]. Returns `None` for any other batch.
     #[must_use]
-    pub fn in_batch(batch: &[u8]) -> Option<Self> {
-        Self::take(&mut first_value(batch, CONDITION_SETTINGS)?.strip_prefix(&[0, 0])?)
+    pub fn from_control_batch(batch: &[u8]) -> Option<Self> {
+        Self::decode_from(
+            &mut first_control_record_value(batch, CONDITION_SETTINGS_RECORD_TYPE)?
+                .strip_prefix(&[0, 0])?,
+        )
     }
 
-    pub fn put(&self, out: &mut Vec<u8>) {
-        out.put_u8(self.conditions as u8);
-        out.put_i64(self.keys_max);
+    pub fn encode_into(&self, out: &mut Vec<u8>) {
+        out.put_u8(self.support_level as u8);
+        out.put_i64(self.live_keys_max);
     }
 
-    pub fn take(rest: &mut &[u8]) -> Option<Self> {
-        let conditions = VALUES.get(usize::from(rest.try_get_u8().ok()?))?.0;
+    pub fn decode_from(rest: &mut &[u8]) -> Option<Self> {
+        let support_level = SUPPORT_LEVEL_NAMES
+            .get(usize::from(rest.try_get_u8().ok()?))?
+            .0;
         Some(Self {
-            conditions,
-            keys_max: rest.try_get_i64().ok()?,
+            support_level,
+            live_keys_max: rest.try_get_i64().ok()?,
         })
     }
 }

@@ -8,26 +8,32 @@ use std::{fmt, str};
 
 /// The name prefix of record headers that make an append conditional. Matching ignores case, so
 /// that a header with the wrong case is rejected instead of silently ignored.
-pub(crate) const CONDITION_PREFIX: &[u8; 11] = b"quorate.if.";
+pub(crate) const CONDITION_HEADER_PREFIX: &[u8; 11] = b"quorate.if.";
 
 /// The condition header names. The log stores indexes into this list, so its order is fixed.
-pub(crate) const NAMES: [&str; 5] = [OFFSET, ABSENT, OTHER_KEY_HEADER, END, PART];
-const OFFSET: &str = "quorate.if.offset";
-const ABSENT: &str = "quorate.if.absent";
-const OTHER_KEY_HEADER: &str = "quorate.if.other";
-const END: &str = "quorate.if.end";
-const PART: &str = "quorate.if.part";
+pub(crate) const CONDITION_HEADER_NAMES: [&str; 5] = [
+    IF_OFFSET_HEADER,
+    IF_ABSENT_HEADER,
+    IF_OTHER_KEY_HEADER,
+    IF_END_HEADER,
+    IF_PART_HEADER,
+];
+const IF_OFFSET_HEADER: &str = "quorate.if.offset";
+const IF_ABSENT_HEADER: &str = "quorate.if.absent";
+const IF_OTHER_KEY_HEADER: &str = "quorate.if.other";
+const IF_END_HEADER: &str = "quorate.if.end";
+const IF_PART_HEADER: &str = "quorate.if.part";
 
 /// The longest header name that is checked for being a misspelt condition.
-pub(crate) const MISSPELT_BYTES_MAX: usize = 32;
+pub(crate) const TYPO_CHECK_NAME_BYTES_MAX: usize = 32;
 
 /// Returns whether the leader examines a header with this name as a condition, valid or misspelt.
 #[doc(hidden)]
 #[must_use]
 #[inline]
 pub fn is_condition_header(name: &[u8]) -> bool {
-    let prefix = name.get(..CONDITION_PREFIX.len());
-    prefix.is_some_and(|prefix| prefix.eq_ignore_ascii_case(CONDITION_PREFIX))
+    let prefix = name.get(..CONDITION_HEADER_PREFIX.len());
+    prefix.is_some_and(|prefix| prefix.eq_ignore_ascii_case(CONDITION_HEADER_PREFIX))
         || is_misspelt_condition(name)
 }
 
@@ -38,14 +44,14 @@ pub fn is_condition_header(name: &[u8]) -> bool {
 #[inline]
 pub fn is_misspelt_condition(name: &[u8]) -> bool {
     let is_near = |byte: &u8| matches!(byte.to_ascii_lowercase(), b'q' | b'u');
-    (CONDITION_PREFIX.len()..=MISSPELT_BYTES_MAX).contains(&name.len())
+    (CONDITION_HEADER_PREFIX.len()..=TYPO_CHECK_NAME_BYTES_MAX).contains(&name.len())
         && name[..5].iter().any(is_near)
-        && !name[..CONDITION_PREFIX.len()].eq_ignore_ascii_case(CONDITION_PREFIX)
-        && resembles_condition(name)
+        && !name[..CONDITION_HEADER_PREFIX.len()].eq_ignore_ascii_case(CONDITION_HEADER_PREFIX)
+        && resembles_condition_header(name)
 }
 
-fn resembles_condition(name: &[u8]) -> bool {
-    let mut letters = [0; MISSPELT_BYTES_MAX];
+fn resembles_condition_header(name: &[u8]) -> bool {
+    let mut letters = [0; TYPO_CHECK_NAME_BYTES_MAX];
     let mut count = 0;
     for letter in name.iter().filter(|byte| byte.is_ascii_alphabetic()) {
         letters[count] = letter.to_ascii_lowercase();
@@ -54,18 +60,18 @@ fn resembles_condition(name: &[u8]) -> bool {
     let letters = &letters[..count];
     let letters = letters.strip_prefix(b"x").unwrap_or(letters);
     let without_if = letters.strip_prefix(b"quorate");
-    NAMES.iter().any(|known| {
-        let word = &known.as_bytes()[CONDITION_PREFIX.len()..];
+    CONDITION_HEADER_NAMES.iter().any(|known| {
+        let word = &known.as_bytes()[CONDITION_HEADER_PREFIX.len()..];
         let start = letters.strip_suffix(word);
         let end = letters.strip_prefix(b"quorateif");
         without_if == Some(word)
-            || start.is_some_and(|start| is_one_edit_apart(start, b"quorateif"))
-            || end.is_some_and(|end| is_one_edit_apart(end, word))
+            || start.is_some_and(|start| is_within_edit_distance_one(start, b"quorateif"))
+            || end.is_some_and(|end| is_within_edit_distance_one(end, word))
     })
 }
 
 /// Returns whether at most one letter is wrong, missing, added, or swapped with the next.
-fn is_one_edit_apart(one: &[u8], other: &[u8]) -> bool {
+fn is_within_edit_distance_one(one: &[u8], other: &[u8]) -> bool {
     let same = one.iter().zip(other).take_while(|(a, b)| a == b).count();
     match (&one[same..], &other[same..]) {
         ([a, b, one @ ..], [c, d, other @ ..]) if (a, b, one) == (d, c, other) => true,
@@ -103,11 +109,11 @@ impl<K> Condition<K> {
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
-            Self::Offset(_) => OFFSET,
-            Self::Absent => ABSENT,
-            Self::Other(..) => OTHER_KEY_HEADER,
-            Self::End(_) => END,
-            Self::Part { .. } => PART,
+            Self::Offset(_) => IF_OFFSET_HEADER,
+            Self::Absent => IF_ABSENT_HEADER,
+            Self::Other(..) => IF_OTHER_KEY_HEADER,
+            Self::End(_) => IF_END_HEADER,
+            Self::Part { .. } => IF_PART_HEADER,
         }
     }
 
@@ -136,27 +142,27 @@ impl<K> Condition<K> {
         key: impl FnOnce(&'a [u8]) -> K,
     ) -> Option<Result<Self, &'static str>> {
         if !name
-            .get(..CONDITION_PREFIX.len())?
-            .eq_ignore_ascii_case(CONDITION_PREFIX)
+            .get(..CONDITION_HEADER_PREFIX.len())?
+            .eq_ignore_ascii_case(CONDITION_HEADER_PREFIX)
         {
             return None;
         }
-        let offset = |text| decimal(text).map(Offset);
+        let offset = |text| parse_decimal(text).map(Offset);
         Some(match str::from_utf8(name).unwrap_or_default() {
-            OFFSET => offset(value)
+            IF_OFFSET_HEADER => offset(value)
                 .map(Self::Offset)
                 .ok_or("quorate.if.offset needs an offset in decimal text, such as 17"),
-            END => offset(value)
+            IF_END_HEADER => offset(value)
                 .map(Self::End)
                 .ok_or("quorate.if.end needs an offset in decimal text, such as 17"),
-            ABSENT => matches!(value, b"" | b"1" | b"true")
+            IF_ABSENT_HEADER => matches!(value, b"" | b"1" | b"true")
                 .then_some(Self::Absent)
                 .ok_or("quorate.if.absent needs an empty value"),
-            OTHER_KEY_HEADER => split(value, b':')
+            IF_OTHER_KEY_HEADER => split_at_separator(value, b':')
                 .and_then(|(at, other)| Some(Self::Other(key(other), offset(at)?)))
                 .ok_or("quorate.if.other needs an offset and a key, such as 17:leader"),
-            PART => split(value, b'/')
-                .and_then(|(number, count)| decimal(number).zip(decimal(count)))
+            IF_PART_HEADER => split_at_separator(value, b'/')
+                .and_then(|(number, count)| parse_decimal(number).zip(parse_decimal(count)))
                 .filter(|(number, count)| (1..=*count).contains(number))
                 .map(|(number, count)| Self::Part { number, count })
                 .ok_or(
@@ -171,12 +177,12 @@ impl<K> Condition<K> {
     }
 }
 
-fn split(value: &[u8], separator: u8) -> Option<(&[u8], &[u8])> {
+fn split_at_separator(value: &[u8], separator: u8) -> Option<(&[u8], &[u8])> {
     let at = value.iter().position(|byte| *byte == separator)?;
     Some((&value[..at], &value[at + 1..]))
 }
 
-fn decimal<T: str::FromStr>(text: &[u8]) -> Option<T> {
+fn parse_decimal<T: str::FromStr>(text: &[u8]) -> Option<T> {
     text.first().filter(|first| first.is_ascii_digit())?;
     str::from_utf8(text).ok()?.parse().ok()
 }
@@ -215,7 +221,9 @@ impl FailedCondition {
             Some(offset) => Some(Offset(offset.parse().ok()?)),
             None => None,
         };
-        let name = NAMES.into_iter().find(|known| *known == name)?;
+        let name = CONDITION_HEADER_NAMES
+            .into_iter()
+            .find(|known| *known == name)?;
         Some(Self::new(record.parse().ok()?, name, actual))
     }
 }
@@ -225,8 +233,10 @@ impl fmt::Display for FailedCondition {
         write!(f, "record {} fails {}: ", self.record, self.name)?;
         match (self.actual, self.name) {
             (Some(actual), _) => write!(f, "the actual offset is {}", actual.0),
-            (None, PART) => f.write_str("the batch lacks a part. Send all parts in one batch"),
-            (None, ABSENT) => f.write_str("an earlier record of the batch sets the key"),
+            (None, IF_PART_HEADER) => {
+                f.write_str("the batch lacks a part. Send all parts in one batch")
+            }
+            (None, IF_ABSENT_HEADER) => f.write_str("an earlier record of the batch sets the key"),
             (None, _) => f.write_str("the key is absent"),
         }
     }
@@ -271,12 +281,12 @@ mod tests {
             |name: &str, value: &str| Condition::parse(name.as_bytes(), value.as_bytes(), drop);
         for (name, values) in [
             (
-                OFFSET,
+                IF_OFFSET_HEADER,
                 &["", "-1", "+1", "1 ", "0x1", "9223372036854775808"][..],
             ),
-            (ABSENT, &["false", "0"]),
-            (OTHER_KEY_HEADER, &["17", ":key", "key:17"]),
-            (PART, &["0/1", "2/1", "1", "1/"]),
+            (IF_ABSENT_HEADER, &["false", "0"]),
+            (IF_OTHER_KEY_HEADER, &["17", ":key", "key:17"]),
+            (IF_PART_HEADER, &["0/1", "2/1", "1", "1/"]),
             ("quorate.if.", &[""]),
             ("quorate.if.ofset", &["1"]),
             ("Quorate.If.Offset", &["1"]),

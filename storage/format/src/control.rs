@@ -15,20 +15,20 @@
 use crate::batch::BatchHeader;
 use crate::builder::{BatchBuilder, NewRecord};
 use crate::record::{Record, records};
-use crate::varint::{put_unsigned, take_unsigned};
+use crate::varint::{put_unsigned, read_unsigned};
 use quorate_raft::{Epoch, NodeId, Offset};
 
-const LEADER_CHANGE: i16 = 2;
-const SNAPSHOT_HEADER: i16 = 3;
-const SNAPSHOT_FOOTER: i16 = 4;
+const LEADER_CHANGE_RECORD_TYPE: i16 = 2;
+const SNAPSHOT_HEADER_RECORD_TYPE: i16 = 3;
+const SNAPSHOT_FOOTER_RECORD_TYPE: i16 = 4;
 
 /// The type of a control record that only takes up an offset.
 #[doc(hidden)]
-pub const FILLER: i16 = 10_060;
+pub const NO_OP_RECORD_TYPE: i16 = 10_060;
 
 /// The encoded tagged fields (an empty tag 10000) of a LeaderChange record that preserves consumer
 /// group membership.
-const KEEP_MEMBERS_TAG: [u8; 4] = [1, 0x90, 0x4e, 0];
+const KEEP_GROUP_MEMBERS_TAG: [u8; 4] = [1, 0x90, 0x4e, 0];
 
 /// The record that announces an epoch's leader (KIP-595, `LeaderChangeMessage`).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,22 +84,27 @@ pub fn leader_change_batch(
     timestamp: i64,
     change: &LeaderChange,
 ) -> Vec<u8> {
-    leader_change((base_offset, epoch), timestamp, change, &[0])
+    leader_change_batch_with_tags((base_offset, epoch), timestamp, change, &[0])
 }
 
 /// Builds a LeaderChange batch that preserves the stored consumer group membership.
 #[doc(hidden)]
 #[must_use]
-pub fn leader_change_keeping_members(
+pub fn leader_change_batch_keeping_groups(
     base_offset: Offset,
     epoch: Epoch,
     timestamp: i64,
     change: &LeaderChange,
 ) -> Vec<u8> {
-    leader_change((base_offset, epoch), timestamp, change, &KEEP_MEMBERS_TAG)
+    leader_change_batch_with_tags(
+        (base_offset, epoch),
+        timestamp,
+        change,
+        &KEEP_GROUP_MEMBERS_TAG,
+    )
 }
 
-fn leader_change(
+fn leader_change_batch_with_tags(
     at: (Offset, Epoch),
     timestamp: i64,
     change: &LeaderChange,
@@ -107,18 +112,19 @@ fn leader_change(
 ) -> Vec<u8> {
     let mut value = vec![0, 0];
     value.extend_from_slice(&change.leader_id.to_be_bytes());
-    put_voters(&mut value, &change.voters);
-    put_voters(&mut value, &change.granting_voters);
+    encode_voter_ids(&mut value, &change.voters);
+    encode_voter_ids(&mut value, &change.granting_voters);
     value.extend_from_slice(tags);
-    control_batch(at, timestamp, LEADER_CHANGE, &value)
+    control_batch(at, timestamp, LEADER_CHANGE_RECORD_TYPE, &value)
 }
 
 /// Returns whether `batch` is a LeaderChange that clears consumer group membership, as those of
 /// older releases do.
 #[doc(hidden)]
-pub fn ends_memberships(batch: &[u8]) -> bool {
-    first_value(batch, LEADER_CHANGE).is_some_and(|mut value| {
-        decode_value(LEADER_CHANGE, &mut value).is_none() || value != KEEP_MEMBERS_TAG
+pub fn clears_group_memberships(batch: &[u8]) -> bool {
+    first_control_record_value(batch, LEADER_CHANGE_RECORD_TYPE).is_some_and(|mut value| {
+        decode_value(LEADER_CHANGE_RECORD_TYPE, &mut value).is_none()
+            || value != KEEP_GROUP_MEMBERS_TAG
     })
 }
 
@@ -127,25 +133,35 @@ pub fn ends_memberships(batch: &[u8]) -> bool {
 #[must_use]
 pub fn snapshot_header_batch(timestamp: i64) -> Vec<u8> {
     let value = [&[0, 0][..], &timestamp.to_be_bytes(), &[0]].concat();
-    control_batch((Offset(0), Epoch(0)), timestamp, SNAPSHOT_HEADER, &value)
+    control_batch(
+        (Offset(0), Epoch(0)),
+        timestamp,
+        SNAPSHOT_HEADER_RECORD_TYPE,
+        &value,
+    )
 }
 
 /// Returns the last batch of a snapshot, at offset 0 of epoch 0.
 #[must_use]
 pub fn snapshot_footer_batch(timestamp: i64) -> Vec<u8> {
-    control_batch((Offset(0), Epoch(0)), timestamp, SNAPSHOT_FOOTER, &[0; 3])
+    control_batch(
+        (Offset(0), Epoch(0)),
+        timestamp,
+        SNAPSHOT_FOOTER_RECORD_TYPE,
+        &[0; 3],
+    )
 }
 
 /// Builds a no-op batch that advances the log by one offset, which allows a snapshot with a higher
 /// end offset. The batch has no offset assigned yet. `timestamp` is in milliseconds.
 #[doc(hidden)]
 #[must_use]
-pub fn filler_batch(timestamp: i64) -> Vec<u8> {
-    filler_at((Offset(0), Epoch(0)), timestamp)
+pub fn no_op_batch(timestamp: i64) -> Vec<u8> {
+    no_op_batch_at_offset((Offset(0), Epoch(0)), timestamp)
 }
 
-pub(super) fn filler_at(at: (Offset, Epoch), timestamp: i64) -> Vec<u8> {
-    control_batch(at, timestamp, FILLER, &[0, 0])
+pub(super) fn no_op_batch_at_offset(at: (Offset, Epoch), timestamp: i64) -> Vec<u8> {
+    control_batch(at, timestamp, NO_OP_RECORD_TYPE, &[0, 0])
 }
 
 pub(super) fn control_batch(
@@ -166,7 +182,7 @@ pub(super) fn control_batch(
 }
 
 /// Returns the value of the first record of a control batch, if it is of this kind.
-pub(super) fn first_value(batch: &[u8], kind: i16) -> Option<&[u8]> {
+pub(super) fn first_control_record_value(batch: &[u8], kind: i16) -> Option<&[u8]> {
     BatchHeader::parse(batch)
         .ok()
         .filter(BatchHeader::is_control)?;
@@ -175,7 +191,7 @@ pub(super) fn first_value(batch: &[u8], kind: i16) -> Option<&[u8]> {
     record.value.filter(|_| is_it)
 }
 
-fn put_voters(out: &mut Vec<u8>, voters: &[NodeId]) {
+fn encode_voter_ids(out: &mut Vec<u8>, voters: &[NodeId]) {
     put_unsigned(out, voters.len() as u64 + 1);
     for id in voters {
         out.extend_from_slice(&id.to_be_bytes());
@@ -201,53 +217,53 @@ fn decode_value(kind: i16, value: &mut &[u8]) -> Option<ControlRecord> {
     if !(2..=6).contains(&kind) {
         return Some(ControlRecord::Unknown(kind));
     }
-    let _version = take_i16(value)?;
+    let _version = read_i16(value)?;
     Some(match kind {
-        LEADER_CHANGE => ControlRecord::LeaderChange(LeaderChange {
-            leader_id: take_id(value)?,
-            voters: take_voters(value)?,
-            granting_voters: take_voters(value)?,
+        LEADER_CHANGE_RECORD_TYPE => ControlRecord::LeaderChange(LeaderChange {
+            leader_id: read_node_id(value)?,
+            voters: decode_voter_ids(value)?,
+            granting_voters: decode_voter_ids(value)?,
         }),
-        SNAPSHOT_HEADER => ControlRecord::SnapshotHeader {
-            last_contained_log_timestamp: i64::from_be_bytes(take_array(value)?),
+        SNAPSHOT_HEADER_RECORD_TYPE => ControlRecord::SnapshotHeader {
+            last_contained_log_timestamp: i64::from_be_bytes(read_byte_array(value)?),
         },
-        SNAPSHOT_FOOTER => ControlRecord::SnapshotFooter,
-        5 => ControlRecord::KRaftVersion(take_i16(value)?),
+        SNAPSHOT_FOOTER_RECORD_TYPE => ControlRecord::SnapshotFooter,
+        5 => ControlRecord::KRaftVersion(read_i16(value)?),
         _ => ControlRecord::KRaftVoters {
-            count: take_unsigned(value)?.checked_sub(1)?,
+            count: read_unsigned(value)?.checked_sub(1)?,
         },
     })
 }
 
-fn take_voters(value: &mut &[u8]) -> Option<Vec<NodeId>> {
-    let count = take_unsigned(value)?.checked_sub(1)?;
+fn decode_voter_ids(value: &mut &[u8]) -> Option<Vec<NodeId>> {
+    let count = read_unsigned(value)?.checked_sub(1)?;
     let mut voters = Vec::new();
     for _ in 0..count {
         // Each takes bytes, so the value's length bounds the loop.
-        voters.push(take_id(value)?);
-        skip_tags(value)?;
+        voters.push(read_node_id(value)?);
+        skip_tagged_fields(value)?;
     }
     Some(voters)
 }
 
-pub(super) fn skip_tags(value: &mut &[u8]) -> Option<()> {
-    for _ in 0..take_unsigned(value)? {
-        take_unsigned(value)?;
-        let size = usize::try_from(take_unsigned(value)?).ok()?;
+pub(super) fn skip_tagged_fields(value: &mut &[u8]) -> Option<()> {
+    for _ in 0..read_unsigned(value)? {
+        read_unsigned(value)?;
+        let size = usize::try_from(read_unsigned(value)?).ok()?;
         *value = value.get(size..)?;
     }
     Some(())
 }
 
-fn take_id(value: &mut &[u8]) -> Option<NodeId> {
-    Some(NodeId::from_be_bytes(take_array(value)?))
+fn read_node_id(value: &mut &[u8]) -> Option<NodeId> {
+    Some(NodeId::from_be_bytes(read_byte_array(value)?))
 }
 
-fn take_i16(value: &mut &[u8]) -> Option<i16> {
-    Some(i16::from_be_bytes(take_array(value)?))
+fn read_i16(value: &mut &[u8]) -> Option<i16> {
+    Some(i16::from_be_bytes(read_byte_array(value)?))
 }
 
-fn take_array<const N: usize>(value: &mut &[u8]) -> Option<[u8; N]> {
+fn read_byte_array<const N: usize>(value: &mut &[u8]) -> Option<[u8; N]> {
     let (taken, rest) = value.split_first_chunk::<N>()?;
     *value = rest;
     Some(*taken)

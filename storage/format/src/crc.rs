@@ -2,21 +2,21 @@
 
 /// The largest input that `crc_fast` handles without a setup cost. Slightly larger inputs are
 /// faster to checksum in pieces of this size.
-const PIECE_BYTES: usize = 256;
+const FAST_CRC_CHUNK_BYTES: usize = 256;
 
-static PIECE_SHIFT: ZeroRunTables = ZeroRunTables::new(PIECE_BYTES);
+static CHUNK_CRC_SHIFT_TABLES: CrcShiftTables = CrcShiftTables::new(FAST_CRC_CHUNK_BYTES);
 
 /// Computes the CRC-32C (Castagnoli) of `bytes`, the checksum that record batches use.
 #[must_use]
 pub fn crc32c(bytes: &[u8]) -> u32 {
-    if bytes.len() > 3 * PIECE_BYTES {
+    if bytes.len() > 3 * FAST_CRC_CHUNK_BYTES {
         return crc_fast::crc32_iscsi(bytes);
     }
-    let (first, pieces) = bytes.as_rchunks::<PIECE_BYTES>();
+    let (first, pieces) = bytes.as_rchunks::<FAST_CRC_CHUNK_BYTES>();
     pieces
         .iter()
         .fold(crc_fast::crc32_iscsi(first), |crc, piece| {
-            PIECE_SHIFT.after(crc) ^ crc_fast::crc32_iscsi(piece)
+            CHUNK_CRC_SHIFT_TABLES.advance_over_zeros(crc) ^ crc_fast::crc32_iscsi(piece)
         })
 }
 
@@ -24,9 +24,9 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
 /// Lookup tables that advance a CRC over a fixed number of zero bytes.
-pub(crate) struct ZeroRunTables([[u32; 256]; 4]);
+pub(crate) struct CrcShiftTables([[u32; 256]; 4]);
 
-impl ZeroRunTables {
+impl CrcShiftTables {
     pub(crate) const fn new(bytes: usize) -> Self {
         let mut table = [[0; 256]; 4];
         let mut state = 1 << 31;
@@ -43,7 +43,7 @@ impl ZeroRunTables {
         Self(table)
     }
 
-    pub(crate) fn after(&self, state: u32) -> u32 {
+    pub(crate) fn advance_over_zeros(&self, state: u32) -> u32 {
         let bytes = self.0.iter().zip(state.to_le_bytes());
         bytes.fold(0, |sum, (table, byte)| sum ^ table[usize::from(byte)])
     }
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn combined_crc_of_parts_equals_the_crc_of_the_whole() {
-        let bytes: Vec<u8> = (0..4 * PIECE_BYTES)
+        let bytes: Vec<u8> = (0..4 * FAST_CRC_CHUNK_BYTES)
             .map(|at| (at * at % 251) as u8)
             .collect();
         for length in 0..bytes.len() {

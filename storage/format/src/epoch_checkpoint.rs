@@ -3,7 +3,7 @@
 //! Text, one item a line: version `0`, number of entries, then `epoch startOffset` per entry, both
 //! ascending (Kafka's `LeaderEpochCheckpointFile`).
 
-use crate::{FileFormatError, malformed};
+use crate::{FileFormatError, malformed_file_error};
 use quorate_raft::{Epoch, EpochStart, Offset};
 use std::fmt::Write;
 
@@ -23,17 +23,20 @@ pub fn encode_epoch_checkpoint(epochs: &[EpochStart]) -> Vec<u8> {
 /// # Errors
 /// Fails if it is malformed, unordered, or has the wrong version or entry count.
 pub fn decode_epoch_checkpoint(bytes: &[u8]) -> Result<Vec<EpochStart>, FileFormatError> {
-    let text = std::str::from_utf8(bytes).map_err(|_| malformed("it is not UTF-8 text"))?;
+    let text =
+        std::str::from_utf8(bytes).map_err(|_| malformed_file_error("it is not UTF-8 text"))?;
     let mut lines = text.lines();
-    let version: i64 = number(lines.next(), "version")?;
+    let version: i64 = parse_number(lines.next(), "version")?;
     if version != 0 {
         return Err(FileFormatError::Version(version));
     }
-    let count: usize = number(lines.next(), "number of entries")?;
-    let epochs = lines.map(entry).collect::<Result<Vec<_>, _>>()?;
+    let count: usize = parse_number(lines.next(), "number of entries")?;
+    let epochs = lines
+        .map(parse_epoch_entry)
+        .collect::<Result<Vec<_>, _>>()?;
     if epochs.len() != count {
         let found = epochs.len();
-        return Err(malformed(format!(
+        return Err(malformed_file_error(format!(
             "it has {found} entries instead of {count}"
         )));
     }
@@ -41,21 +44,21 @@ pub fn decode_epoch_checkpoint(bytes: &[u8]) -> Result<Vec<EpochStart>, FileForm
         pair[0].epoch < pair[1].epoch && pair[0].start_offset < pair[1].start_offset
     };
     if !epochs.windows(2).all(ascends) {
-        return Err(malformed(
+        return Err(malformed_file_error(
             "its epochs or offsets are not in ascending order",
         ));
     }
     Ok(epochs)
 }
 
-fn entry(line: &str) -> Result<EpochStart, FileFormatError> {
-    let (epoch, offset) = line
-        .split_once(' ')
-        .ok_or_else(|| malformed(format!("'{line}' is not an epoch with its start offset")))?;
-    let epoch: i32 = number(Some(epoch), "epoch")?;
-    let offset: i64 = number(Some(offset), "offset")?;
+fn parse_epoch_entry(line: &str) -> Result<EpochStart, FileFormatError> {
+    let (epoch, offset) = line.split_once(' ').ok_or_else(|| {
+        malformed_file_error(format!("'{line}' is not an epoch with its start offset"))
+    })?;
+    let epoch: i32 = parse_number(Some(epoch), "epoch")?;
+    let offset: i64 = parse_number(Some(offset), "offset")?;
     if epoch < 0 || offset < 0 {
-        return Err(malformed(format!(
+        return Err(malformed_file_error(format!(
             "'{line}' is not an epoch with its start offset"
         )));
     }
@@ -65,10 +68,13 @@ fn entry(line: &str) -> Result<EpochStart, FileFormatError> {
     })
 }
 
-fn number<T: std::str::FromStr>(text: Option<&str>, what: &str) -> Result<T, FileFormatError> {
-    let text = text.ok_or_else(|| malformed(format!("it has no {what}")))?;
+fn parse_number<T: std::str::FromStr>(
+    text: Option<&str>,
+    what: &str,
+) -> Result<T, FileFormatError> {
+    let text = text.ok_or_else(|| malformed_file_error(format!("it has no {what}")))?;
     text.parse()
-        .map_err(|_| malformed(format!("its {what} '{text}' is not a valid number")))
+        .map_err(|_| malformed_file_error(format!("its {what} '{text}' is not a valid number")))
 }
 
 #[cfg(test)]

@@ -11,12 +11,12 @@
 //! their assignments only after it is committed. A LeaderChange record without the tagged field
 //! 10000 discards the members, because the groups start over under such a leader.
 
-use crate::control::{control_batch, first_value};
-use crate::group_offset::{put_text, take_text};
+use crate::control::{control_batch, first_control_record_value};
+use crate::group_offset::{decode_string, encode_string};
 use bytes::{Buf, BufMut};
 use quorate_raft::{Epoch, Offset};
 
-const GROUP_MEMBERS: i16 = 10_001;
+const GROUP_MEMBERS_RECORD_TYPE: i16 = 10_001;
 
 /// Builds the control batch that stores a group's members, with no offset assigned yet.
 ///
@@ -26,26 +26,33 @@ const GROUP_MEMBERS: i16 = 10_001;
 #[must_use]
 pub fn group_members_batch(group: &str, members: &[u8], time_ms: i64) -> Vec<u8> {
     let mut value = vec![0, 0];
-    put_group_members(&mut value, group, members);
-    control_batch((Offset(0), Epoch(0)), time_ms, GROUP_MEMBERS, &value)
+    encode_group_members(&mut value, group, members);
+    control_batch(
+        (Offset(0), Epoch(0)),
+        time_ms,
+        GROUP_MEMBERS_RECORD_TYPE,
+        &value,
+    )
 }
 
 /// Returns the group name and members if `batch` was built by [`group_members_batch`].
 #[doc(hidden)]
-pub fn group_members_in(batch: &[u8]) -> Option<(String, &[u8])> {
-    take_group_members(&mut first_value(batch, GROUP_MEMBERS)?.strip_prefix(&[0, 0])?)
+pub fn decode_group_members_batch(batch: &[u8]) -> Option<(String, &[u8])> {
+    decode_group_members(
+        &mut first_control_record_value(batch, GROUP_MEMBERS_RECORD_TYPE)?.strip_prefix(&[0, 0])?,
+    )
 }
 
 #[doc(hidden)]
-pub fn put_group_members(out: &mut Vec<u8>, group: &str, members: &[u8]) {
-    put_text(out, group);
+pub fn encode_group_members(out: &mut Vec<u8>, group: &str, members: &[u8]) {
+    encode_string(out, group);
     out.put_u32(u32::try_from(members.len()).expect("the coordinator limits members"));
     out.put_slice(members);
 }
 
 #[doc(hidden)]
-pub fn take_group_members<'a>(rest: &mut &'a [u8]) -> Option<(String, &'a [u8])> {
-    let group = take_text(rest)?;
+pub fn decode_group_members<'a>(rest: &mut &'a [u8]) -> Option<(String, &'a [u8])> {
+    let group = decode_string(rest)?;
     let length = usize::try_from(rest.try_get_u32().ok()?).ok()?;
     Some((group, rest.split_off(..length)?))
 }

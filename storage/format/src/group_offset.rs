@@ -13,11 +13,11 @@
 //! Consumers see no control record at the very end of the log. Otherwise each commit would advance
 //! the consumer's position, and so cause another commit.
 
-use crate::control::{control_batch, first_value};
+use crate::control::{control_batch, first_control_record_value};
 use bytes::{Buf, BufMut};
 use quorate_raft::{Epoch, Offset};
 
-const GROUP_OFFSET: i16 = 10_000;
+const GROUP_OFFSET_RECORD_TYPE: i16 = 10_000;
 
 /// The position of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,31 +40,38 @@ pub struct CommittedOffset {
 #[must_use]
 pub fn group_offset_batch(group: &str, offset: Option<&CommittedOffset>, time_ms: i64) -> Vec<u8> {
     let mut value = vec![0, 0];
-    put_group_offset(&mut value, group, offset);
-    control_batch((Offset(0), Epoch(0)), time_ms, GROUP_OFFSET, &value)
+    encode_group_offset(&mut value, group, offset);
+    control_batch(
+        (Offset(0), Epoch(0)),
+        time_ms,
+        GROUP_OFFSET_RECORD_TYPE,
+        &value,
+    )
 }
 
 /// Returns the group name and offset if `batch` was built by [`group_offset_batch`].
 #[must_use]
 pub fn group_offset_in(batch: &[u8]) -> Option<(String, Option<CommittedOffset>)> {
-    take_group_offset(&mut first_value(batch, GROUP_OFFSET)?.strip_prefix(&[0, 0])?)
+    decode_group_offset(
+        &mut first_control_record_value(batch, GROUP_OFFSET_RECORD_TYPE)?.strip_prefix(&[0, 0])?,
+    )
 }
 
 #[doc(hidden)]
-pub fn put_group_offset(out: &mut Vec<u8>, group: &str, offset: Option<&CommittedOffset>) {
-    put_text(out, group);
+pub fn encode_group_offset(out: &mut Vec<u8>, group: &str, offset: Option<&CommittedOffset>) {
+    encode_string(out, group);
     out.put_u8(offset.is_some().into());
     if let Some(committed) = offset {
         out.put_i64(committed.offset.0);
         out.put_i32(committed.epoch.0);
         out.put_i64(committed.time_ms);
-        put_text(out, &committed.metadata);
+        encode_string(out, &committed.metadata);
     }
 }
 
 #[doc(hidden)]
-pub fn take_group_offset(rest: &mut &[u8]) -> Option<(String, Option<CommittedOffset>)> {
-    let group = take_text(rest)?;
+pub fn decode_group_offset(rest: &mut &[u8]) -> Option<(String, Option<CommittedOffset>)> {
+    let group = decode_string(rest)?;
     if rest.try_get_u8().ok()? == 0 {
         return Some((group, None));
     }
@@ -72,17 +79,17 @@ pub fn take_group_offset(rest: &mut &[u8]) -> Option<(String, Option<CommittedOf
         offset: Offset(rest.try_get_i64().ok()?),
         epoch: Epoch(rest.try_get_i32().ok()?),
         time_ms: rest.try_get_i64().ok()?,
-        metadata: take_text(rest)?,
+        metadata: decode_string(rest)?,
     };
     Some((group, Some(committed)))
 }
 
-pub(super) fn put_text(out: &mut Vec<u8>, text: &str) {
+pub(super) fn encode_string(out: &mut Vec<u8>, text: &str) {
     out.put_u16(u16::try_from(text.len()).expect("the coordinator limits texts"));
     out.put_slice(text.as_bytes());
 }
 
-pub(super) fn take_text(rest: &mut &[u8]) -> Option<String> {
+pub(super) fn decode_string(rest: &mut &[u8]) -> Option<String> {
     let length = rest.try_get_u16().ok()?;
     let text = rest.split_off(..usize::from(length))?;
     str::from_utf8(text).ok().map(str::to_owned)

@@ -8,7 +8,7 @@ use crate::batch::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, Codec};
 use crate::compressed::Decompressor;
 use crate::crc::crc32c;
 use crate::produced::check_produced;
-use crate::varint::take_i64;
+use crate::varint::read_zigzag_i64;
 
 /// Validates a batch with [`check_produced`] and rewrites it for Kafka's Raft nodes: uncompressed,
 /// with the batch's timestamp on every record.
@@ -47,22 +47,22 @@ pub fn for_kraft(
 /// remaining records.
 fn zero_timestamp_delta(records: &mut [u8]) -> Result<&mut [u8], &'static str> {
     let mut rest = &*records;
-    let length = take(&mut rest);
+    let length = read_varint(&mut rest);
     let end = records.len() - rest.len() + usize::try_from(length).expect("checked");
     let (record, others) = records.split_at_mut(end);
     let mut rest = &record[record.len() - length as usize + 1..]; // behind the attributes
     let delta_at = record.len() - rest.len();
-    take(&mut rest);
+    read_varint(&mut rest);
     let delta_end = record.len() - rest.len();
-    take(&mut rest); // offset delta
-    if take(&mut rest) >= 0 {
+    read_varint(&mut rest); // offset delta
+    if read_varint(&mut rest) >= 0 {
         return Err("it has a key, which Kafka's raft nodes cannot read (records=kraft)");
     }
-    let value = usize::try_from(take(&mut rest)).unwrap_or(0);
+    let value = usize::try_from(read_varint(&mut rest)).unwrap_or(0);
     if value == 0 {
         return Err("it has no value, which Kafka's raft nodes cannot read (records=kraft)");
     }
-    if take(&mut &rest[value..]) > 0 {
+    if read_varint(&mut &rest[value..]) > 0 {
         return Err("it has headers, which Kafka's raft nodes cannot read (records=kraft)");
     }
     // Encode zero as a padded varint of the same length, so that no bytes move.
@@ -71,8 +71,8 @@ fn zero_timestamp_delta(records: &mut [u8]) -> Result<&mut [u8], &'static str> {
     Ok(others)
 }
 
-fn take(from: &mut &[u8]) -> i64 {
-    take_i64(from).expect("the record is well formed")
+fn read_varint(from: &mut &[u8]) -> i64 {
+    read_zigzag_i64(from).expect("the record is well formed")
 }
 
 #[cfg(test)]

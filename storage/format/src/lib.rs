@@ -41,7 +41,10 @@ mod voter_holders;
 mod voters;
 
 #[doc(hidden)]
-pub use access::{AccessEdit, AccessTable, access_batch, access_edits_in, without_access};
+pub use access::{
+    AccessControlEdit, AccessControlTable, access_edits_in_batch, build_access_edits_batch,
+    redact_access_batches,
+};
 pub use batch::{
     BATCH_BYTES_LIMIT, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Batches,
     Codec, batches, stamp,
@@ -49,23 +52,22 @@ pub use batch::{
 pub use builder::{BatchBuilder, Header, NewRecord};
 pub use compressed::Decompressor;
 #[doc(hidden)]
-pub use condition_settings::{ConditionSettings, Conditions};
+pub use condition_settings::{ConditionSettings, ConditionSupport};
 pub use conditions::{Condition, FailedCondition, is_condition_header, is_misspelt_condition};
 pub use control::{
-    ControlError, ControlRecord, LeaderChange, decode_control_record, filler_batch,
-    leader_change_batch, leader_change_keeping_members, snapshot_footer_batch,
-    snapshot_header_batch,
+    ControlError, ControlRecord, LeaderChange, decode_control_record, leader_change_batch,
+    leader_change_batch_keeping_groups, no_op_batch, snapshot_footer_batch, snapshot_header_batch,
 };
 #[doc(hidden)]
-pub use control::{FILLER, ends_memberships};
+pub use control::{NO_OP_RECORD_TYPE, clears_group_memberships};
 pub use crc::crc32c;
 pub use epoch_checkpoint::{decode_epoch_checkpoint, encode_epoch_checkpoint};
 pub use group_members::group_members_batch;
 #[doc(hidden)]
-pub use group_members::{group_members_in, put_group_members, take_group_members};
+pub use group_members::{decode_group_members, decode_group_members_batch, encode_group_members};
 pub use group_offset::{CommittedOffset, group_offset_batch, group_offset_in};
 #[doc(hidden)]
-pub use group_offset::{put_group_offset, take_group_offset};
+pub use group_offset::{decode_group_offset, encode_group_offset};
 pub use kraft::for_kraft;
 #[doc(hidden)]
 pub use log_identity::LogFormat;
@@ -74,38 +76,48 @@ pub use log_identity::{
     encode_log_identity_with_voters,
 };
 pub use machine::{
-    LoggedMachine, STATE_NAME, SavedState, StateBatch, describe_machine_batch, is_state_check,
-    state_check_batch,
+    STATE_MACHINE_NAME_SETTING, StateImageMetadata, StateMachineBatch, StateMachineRecord,
+    describe_state_machine_batch, is_state_hash_check_batch, state_hash_check_batch,
 };
 #[doc(hidden)]
-pub use mark::{BLOCK, BLOCK_BYTES, MARK_SLOTS};
+pub use mark::{BLOCK_BYTES, BLOCK_BYTES_U64, RECOVERY_MARKS_PER_SEGMENT};
 #[doc(hidden)]
-pub use mark::{ChunkState, GROUP_BLOCKS_MAX, RunningSums, identity_of_mark, is_mark};
+pub use mark::{
+    ChunkIntegrity, RunningChecksums, WRITE_GROUP_BLOCKS_MAX, is_recovery_mark,
+    log_identity_in_mark,
+};
 pub use mark::{GroupSums, MARK_BYTES, Mark};
 pub use metadata_record::{MetadataRecord, decode_metadata_record};
 pub use partition_metadata::{decode_partition_metadata, encode_partition_metadata};
 pub use policy::{Cleanup, CleanupPolicy, POLICY_SETTINGS, PolicyError};
 pub use produced::{
-    BatchInfo, check_produced, floor_of, inspect_produced, inspect_proposed, mark_proposed,
-    set_floor, with_max_timestamp, with_producer,
+    BatchInfo, check_produced, copy_with_producer_fields, dedup_floor_offset,
+    mark_batch_as_proposal, set_dedup_floor_offset, validate_and_detect_conditions,
+    validate_proposed_batch, with_max_timestamp,
 };
 pub use quorum_state_file::{
-    decode_quorum_state, decode_quorum_state_voters, encode_quorum_state_v0,
-    encode_quorum_state_v1, with_quorum_state_sum,
+    add_quorum_state_checksum, decode_quorum_state, decode_quorum_state_voters,
+    encode_quorum_state_v0, encode_quorum_state_v1,
 };
 pub use record::{Record, Records, records};
 #[doc(hidden)]
 pub use record_check::CheckedRecords;
 #[doc(hidden)]
-pub use refusal::LoggedRefusal;
+pub use refusal::RefusedBatchRecord;
 #[doc(hidden)]
-pub use retained::{KeyedRecord, Retainer, compress_batch, keyed_records, select_records};
-#[doc(hidden)]
-pub use snapshot::{
-    SnapshotFooter, SnapshotHeader, SnapshotPlace, place_sum, snapshot_footer, snapshot_header,
+pub use retained::{
+    BatchRecordFilter, KeyedRecord, compress_batch, copy_matching_records, keyed_records,
 };
 #[doc(hidden)]
-pub use stored_states::{HAS_ACCESS, HAS_CONDITIONS, join_states, split_states};
+pub use snapshot::{
+    SnapshotFooter, SnapshotHeader, SnapshotLogRange, encode_snapshot_footer,
+    encode_snapshot_header, offset_and_epoch_checksum,
+};
+#[doc(hidden)]
+pub use stored_states::{
+    ACCESS_TABLES_SECTION_TAG, CONDITIONS_SECTION_TAG, join_derived_state_sections,
+    split_derived_state_sections,
+};
 pub use voter_holders::{decode_voter_holders, encode_voter_holders};
 pub use voters::{LoggedVoter, LoggedVoters, VoterListener, decode_voters, voters_batch};
 
@@ -120,6 +132,6 @@ pub enum FileFormatError {
     Version(i64),
 }
 
-pub(crate) fn malformed(reason: impl Into<String>) -> FileFormatError {
+pub(crate) fn malformed_file_error(reason: impl Into<String>) -> FileFormatError {
     FileFormatError::Malformed(reason.into())
 }

@@ -10,7 +10,7 @@
 //! before the leader switches to it.
 
 use crate::partition_metadata::{decode_uuid, encode_uuid};
-use crate::{FileFormatError, malformed};
+use crate::{FileFormatError, malformed_file_error};
 use quorate_raft::LOG_VERSION_MAX;
 use serde::{Deserialize, Serialize};
 
@@ -32,7 +32,7 @@ struct Json {
 pub struct LogFormat {
     pub identity: LogIdentity,
     pub version: u8,
-    pub names_voters: bool,
+    pub stores_voter_set: bool,
 }
 
 /// Encodes the `quorate-log` file for a log with statically configured voters.
@@ -51,7 +51,7 @@ fn encode(version: u8, identity: LogIdentity) -> Vec<u8> {
     let format = LogFormat {
         identity,
         version,
-        names_voters: version > 0,
+        stores_voter_set: version > 0,
     };
     format.encode()
 }
@@ -69,7 +69,7 @@ pub fn decode_log_identity(bytes: &[u8]) -> Result<LogIdentity, FileFormatError>
 /// # Errors
 /// See [`decode_log_identity`].
 pub fn decode_names_voters(bytes: &[u8]) -> Result<bool, FileFormatError> {
-    LogFormat::decode(bytes).map(|format| format.names_voters)
+    LogFormat::decode(bytes).map(|format| format.stores_voter_set)
 }
 
 impl LogFormat {
@@ -78,7 +78,7 @@ impl LogFormat {
         let json = Json {
             version: self.version.into(),
             log_id: encode_uuid(self.identity.0),
-            fixed_voters: self.version > 0 && !self.names_voters,
+            fixed_voters: self.version > 0 && !self.stores_voter_set,
         };
         let text = serde_json::to_string(&json).expect("numbers and strings");
         (text + "\n").into_bytes()
@@ -86,15 +86,17 @@ impl LogFormat {
 
     #[doc(hidden)]
     pub fn decode(bytes: &[u8]) -> Result<Self, FileFormatError> {
-        let json: Json = serde_json::from_slice(bytes).map_err(|e| malformed(e.to_string()))?;
+        let json: Json =
+            serde_json::from_slice(bytes).map_err(|e| malformed_file_error(e.to_string()))?;
         let version = u8::try_from(json.version).ok();
         let version = version.filter(|version| *version <= LOG_VERSION_MAX);
         let version = version.ok_or(FileFormatError::Version(json.version))?;
-        let invalid = || malformed(format!("log_id '{}' is not a valid id", json.log_id));
+        let invalid =
+            || malformed_file_error(format!("log_id '{}' is not a valid id", json.log_id));
         Ok(Self {
             identity: LogIdentity(decode_uuid(&json.log_id).ok_or_else(invalid)?),
             version,
-            names_voters: version > 0 && !json.fixed_voters,
+            stores_voter_set: version > 0 && !json.fixed_voters,
         })
     }
 }
@@ -118,7 +120,7 @@ mod tests {
         let locked = LogFormat {
             identity,
             version: 1,
-            names_voters: false,
+            stores_voter_set: false,
         };
         assert_eq!(LogFormat::decode(&locked.encode()), Ok(locked));
         let later = decode_log_identity(b"{\"version\":4,\"log_id\":\"\"}");

@@ -50,49 +50,52 @@
 
 mod seal;
 
-use crate::batch::{BATCH_BYTES_LIMIT, array};
+use crate::batch::{BATCH_BYTES_LIMIT, read_byte_array};
 use crate::crc::crc32c;
 use crate::log_identity::LogIdentity;
 use quorate_raft::{Epoch, Offset};
-use seal::seal;
+use seal::write_block_crc;
 
 /// The block size for segment writes, in bytes. It satisfies the direct I/O alignment of all common
 /// disks; `check_data_dir` rejects other disks.
 pub const BLOCK_BYTES: usize = 4096;
 /// [`BLOCK_BYTES`] as a `u64`, for arithmetic on file positions.
-pub const BLOCK: u64 = BLOCK_BYTES as u64;
+pub const BLOCK_BYTES_U64: u64 = BLOCK_BYTES as u64;
 
 /// The number of blocks at the end of an active segment that hold marks (per-write recovery
 /// metadata), one mark each.
 ///
 /// A crash may tear the marks of the two writes in flight. Verifying the last durable write takes
 /// two more: its own mark and the previous one.
-pub const MARK_SLOTS: u64 = 4;
+pub const RECOVERY_MARKS_PER_SEGMENT: u64 = 4;
 
 /// The placeholder base offset recorded in a preallocated segment that is not yet part of the log.
-const SPARE_BASE_OFFSET: Offset = Offset(-1);
+const SPARE_SEGMENT_BASE_OFFSET: Offset = Offset(-1);
 
 /// The encoded size of a [`Mark`]. It is a full block, so that it never shares one with other data.
 pub const MARK_BYTES: usize = BLOCK_BYTES;
 
 const MAGIC: [u8; 8] = *b"QRTMARK\0";
 const VERSION: [u8; 4] = 1_u32.to_be_bytes();
-const OLD_VERSION: [u8; 4] = [0; 4];
+const FORMAT_VERSION_0: [u8; 4] = [0; 4];
 /// The size of the start position field, which version 0 of the [`Mark`] format lacks. In that
 /// version, all following fields are this many bytes earlier.
-const START_FIELD_BYTES: usize = 8;
-const COUNTS_AT: usize = 96;
-const SUMS_AT: usize = 104;
-const CRC_AT: usize = MARK_BYTES - 4;
-const SUM_BYTES: usize = 8;
+const START_POSITION_FIELD_BYTES: usize = 8;
+const BLOCK_COUNTS_FIELD_POSITION: usize = 96;
+const CHECKSUMS_FIELD_POSITION: usize = 104;
+const CRC_FIELD_POSITION: usize = MARK_BYTES - 4;
+const CHUNK_CHECKSUM_BYTES: usize = 8;
 /// The smallest unit that a disk writes atomically. Larger sectors are multiples of this size.
 const SECTOR_BYTES: usize = 512;
 
 /// The maximum number of blocks in a write group: the largest batch plus two partial blocks.
 #[doc(hidden)]
-pub const GROUP_BLOCKS_MAX: usize = BATCH_BYTES_LIMIT / BLOCK_BYTES + 2;
+pub const WRITE_GROUP_BLOCKS_MAX: usize = BATCH_BYTES_LIMIT / BLOCK_BYTES + 2;
 const _: () = assert!(
-    SUMS_AT + GROUP_BLOCKS_MAX.div_ceil(16) * SUM_BYTES + GROUP_BLOCKS_MAX <= CRC_AT,
+    CHECKSUMS_FIELD_POSITION
+        + WRITE_GROUP_BLOCKS_MAX.div_ceil(16) * CHUNK_CHECKSUM_BYTES
+        + WRITE_GROUP_BLOCKS_MAX
+        <= CRC_FIELD_POSITION,
     "sums of the largest group fit into a mark"
 );
 const _: () = assert!(BATCH_BYTES_LIMIT.is_multiple_of(BLOCK_BYTES));
@@ -100,7 +103,8 @@ const _: () = assert!(BLOCK_BYTES / SECTOR_BYTES == 8, "a byte of bits per block
 
 /// The size, in blocks, of the largest write that gets one checksum per block. More checksums would
 /// not fit in a [`Mark`], so larger writes use one checksum for several blocks.
-const SINGLE_BLOCKS_MAX: usize = (CRC_AT - SUMS_AT) / (SUM_BYTES + 1);
+const PER_BLOCK_CHECKSUMS_MAX: usize =
+    (CRC_FIELD_POSITION - CHECKSUMS_FIELD_POSITION) / (CHUNK_CHECKSUM_BYTES + 1);
 
 /// Recovery metadata stored with each write group (the batches that share one fsync).
 ///
@@ -136,35 +140,35 @@ pub struct Mark {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupSums {
     blocks_per_chunk: usize,
-    chunks: Vec<ChunkSum>,
+    chunks: Vec<ChunkChecksum>,
     /// One bitmap per block. A bit is set if the write put non-zero data into that sector.
-    sectors: Vec<u8>,
+    nonzero_sector_bitmaps: Vec<u8>,
     /// Whether the checksums use format version 0, which covers whole blocks instead of only the
     /// newly written bytes.
     is_version_0: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct ChunkSum {
+struct ChunkChecksum {
     crc: u32,
     /// The chunk's length without trailing zeros.
-    content_end: u32,
+    len_without_trailing_zeros: u32,
 }
 
 /// Checksums of the write group being filled. They are computed as each block fills, so little work
 /// remains at submission.
 #[derive(Debug)]
 #[doc(hidden)]
-pub struct RunningSums {
+pub struct RunningChecksums {
     /// The checksum and non-zero sector bitmap of each full block.
-    blocks: Vec<(ChunkSum, u8)>,
+    block_checksums: Vec<(ChunkChecksum, u8)>,
 }
 
 /// The result of comparing a chunk (one or more blocks) on disk with the checksum recorded when it
 /// was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
-pub enum ChunkState {
+pub enum ChunkIntegrity {
     /// The chunk matches what was submitted.
     Landed,
     /// The write was interrupted: part of the chunk still has its previous content.
@@ -184,14 +188,14 @@ impl Mark {
     #[must_use]
     pub fn of_spare() -> Self {
         Self {
-            segment_base: SPARE_BASE_OFFSET,
+            segment_base: SPARE_SEGMENT_BASE_OFFSET,
             sequence: 0,
             durable_position: 0,
-            durable_offset: SPARE_BASE_OFFSET,
+            durable_offset: SPARE_SEGMENT_BASE_OFFSET,
             durable_epoch: Epoch(-1),
             start_position: 0,
             end_position: 0,
-            end_offset: SPARE_BASE_OFFSET,
+            end_offset: SPARE_SEGMENT_BASE_OFFSET,
             end_epoch: Epoch(-1),
             sums: GroupSums::default(),
         }
@@ -205,7 +209,7 @@ impl Mark {
         block.fill(0);
         self.encode_fields(identity, block);
         self.sums.encode(block);
-        seal(block, CRC_AT);
+        write_block_crc(block, CRC_FIELD_POSITION);
     }
 
     /// Encodes this recovery metadata into `block` without allocating, using the checksums of
@@ -217,19 +221,19 @@ impl Mark {
     /// # Panics
     /// See [`Self::encode`] and [`GroupSums::of`].
     #[doc(hidden)]
-    pub fn encode_group(
+    pub fn encode_with_data_checksums(
         &self,
         identity: LogIdentity,
         data: &[u8],
         prefix: usize,
-        sums: &mut RunningSums,
+        sums: &mut RunningChecksums,
         block: &mut [u8],
     ) {
-        let before = used_bytes(block);
+        let before = encoded_len_upper_bound(block);
         block[..before].fill(0);
         self.encode_fields(identity, block);
         sums.encode(data, prefix, block);
-        seal(block, used_bytes(block));
+        write_block_crc(block, encoded_len_upper_bound(block));
     }
 
     fn encode_fields(&self, identity: LogIdentity, block: &mut [u8]) {
@@ -254,36 +258,40 @@ impl Mark {
     /// segment.
     #[must_use]
     pub fn decode(block: &[u8], identity: LogIdentity, segment_base: Offset) -> Option<Self> {
-        if identity_of_mark(block) != Some(identity) {
+        if log_identity_in_mark(block) != Some(identity) {
             return None;
         }
-        let is_old = block[8..12] == OLD_VERSION;
-        let shift = if is_old { START_FIELD_BYTES } else { 0 };
-        let durable_position = u64::from_be_bytes(array(block, 48));
+        let is_old = block[8..12] == FORMAT_VERSION_0;
+        let shift = if is_old {
+            START_POSITION_FIELD_BYTES
+        } else {
+            0
+        };
+        let durable_position = u64::from_be_bytes(read_byte_array(block, 48));
         let start_position = if is_old {
             durable_position
         } else {
-            u64::from_be_bytes(array(block, 72))
+            u64::from_be_bytes(read_byte_array(block, 72))
         };
         let mark = Self {
-            segment_base: Offset(i64::from_be_bytes(array(block, 32))),
-            sequence: u64::from_be_bytes(array(block, 40)),
+            segment_base: Offset(i64::from_be_bytes(read_byte_array(block, 32))),
+            sequence: u64::from_be_bytes(read_byte_array(block, 40)),
             durable_position,
-            durable_offset: Offset(i64::from_be_bytes(array(block, 56))),
-            durable_epoch: Epoch(i32::from_be_bytes(array(block, 64))),
-            end_epoch: Epoch(i32::from_be_bytes(array(block, 68))),
+            durable_offset: Offset(i64::from_be_bytes(read_byte_array(block, 56))),
+            durable_epoch: Epoch(i32::from_be_bytes(read_byte_array(block, 64))),
+            end_epoch: Epoch(i32::from_be_bytes(read_byte_array(block, 68))),
             start_position,
-            end_position: u64::from_be_bytes(array(block, 80 - shift)),
-            end_offset: Offset(i64::from_be_bytes(array(block, 88 - shift))),
+            end_position: u64::from_be_bytes(read_byte_array(block, 80 - shift)),
+            end_offset: Offset(i64::from_be_bytes(read_byte_array(block, 88 - shift))),
             sums: GroupSums::decode(block, is_old)?,
         };
         let ordered = mark.durable_position <= mark.start_position
             && mark.start_position <= mark.end_position
             && mark.durable_offset <= mark.end_offset
             && mark.end_position < u64::MAX / 2;
-        let is_spares = mark.sequence == 0 && mark.segment_base == SPARE_BASE_OFFSET;
+        let is_spares = mark.sequence == 0 && mark.segment_base == SPARE_SEGMENT_BASE_OFFSET;
         let belongs = mark.segment_base == segment_base || is_spares;
-        (belongs && ordered && mark.covers_its_group()).then_some(mark)
+        (belongs && ordered && mark.checksums_cover_write_group()).then_some(mark)
     }
 
     /// Returns the number of blocks that this format version reserves for recovery metadata at the
@@ -293,93 +301,95 @@ impl Mark {
         if self.sums.is_version_0 {
             2
         } else {
-            MARK_SLOTS
+            RECOVERY_MARKS_PER_SEGMENT
         }
     }
 
     /// Returns the file position of the write group's first block.
     #[must_use]
     pub fn first_block_position(&self) -> u64 {
-        self.start_position / BLOCK * BLOCK
+        self.start_position / BLOCK_BYTES_U64 * BLOCK_BYTES_U64
     }
 
-    fn covers_its_group(&self) -> bool {
+    fn checksums_cover_write_group(&self) -> bool {
         let blocks = if self.end_position == self.start_position {
             0
         } else {
-            self.end_position.div_ceil(BLOCK) - self.start_position / BLOCK
+            self.end_position.div_ceil(BLOCK_BYTES_U64) - self.start_position / BLOCK_BYTES_U64
         };
-        blocks == self.sums.sectors.len() as u64
+        blocks == self.sums.nonzero_sector_bitmaps.len() as u64
     }
 }
 
 /// Returns whether `block` is an encoded [`Mark`] (per-write recovery metadata) of any log. Checks
 /// the magic bytes, version and checksum.
 #[doc(hidden)]
-pub fn is_mark(block: &[u8]) -> bool {
+pub fn is_recovery_mark(block: &[u8]) -> bool {
     block.len() == MARK_BYTES
         && block[..8] == MAGIC
-        && [VERSION, OLD_VERSION].contains(&array(block, 8))
-        && crc32c(&block[..CRC_AT]).to_be_bytes() == block[CRC_AT..]
+        && [VERSION, FORMAT_VERSION_0].contains(&read_byte_array(block, 8))
+        && crc32c(&block[..CRC_FIELD_POSITION]).to_be_bytes() == block[CRC_FIELD_POSITION..]
 }
 
 /// Returns the ID of the log that wrote `block`, if the block is a valid encoded [`Mark`].
 #[doc(hidden)]
 #[must_use]
-pub fn identity_of_mark(block: &[u8]) -> Option<LogIdentity> {
-    is_mark(block).then(|| LogIdentity(array(block, 16)))
+pub fn log_identity_in_mark(block: &[u8]) -> Option<LogIdentity> {
+    is_recovery_mark(block).then(|| LogIdentity(read_byte_array(block, 16)))
 }
 
-impl RunningSums {
+impl RunningChecksums {
     /// Creates an empty set of checksums, allocating all memory up front.
     #[doc(hidden)]
     pub fn new() -> Self {
         Self {
-            blocks: Vec::with_capacity(SINGLE_BLOCKS_MAX),
+            block_checksums: Vec::with_capacity(PER_BLOCK_CHECKSUMS_MAX),
         }
     }
 
     /// Resets the checksums for the next write group.
     #[doc(hidden)]
     pub fn clear(&mut self) {
-        self.blocks.clear();
+        self.block_checksums.clear();
     }
 
     /// Checksums the blocks of `data` that have filled since the last call. `data` may only grow
     /// between calls. See [`GroupSums::of`] for the arguments.
     #[doc(hidden)]
-    pub fn extend(&mut self, data: &[u8], prefix: usize) {
-        let full = data.chunks_exact(BLOCK_BYTES).take(SINGLE_BLOCKS_MAX);
-        for (index, block) in full.enumerate().skip(self.blocks.len()) {
-            self.add(block, prefix.saturating_sub(index * BLOCK_BYTES));
+    pub fn add_filled_blocks(&mut self, data: &[u8], prefix: usize) {
+        let full = data.chunks_exact(BLOCK_BYTES).take(PER_BLOCK_CHECKSUMS_MAX);
+        for (index, block) in full.enumerate().skip(self.block_checksums.len()) {
+            self.add_block(block, prefix.saturating_sub(index * BLOCK_BYTES));
         }
     }
 
-    fn add(&mut self, block: &[u8], prefix: usize) {
+    fn add_block(&mut self, block: &[u8], prefix: usize) {
         let mut bits = [0];
-        put_sector_bits(block, prefix, &mut bits);
-        self.blocks.push((ChunkSum::of(block, prefix), bits[0]));
+        set_nonzero_sector_bits(block, prefix, &mut bits);
+        self.block_checksums
+            .push((ChunkChecksum::compute(block, prefix), bits[0]));
     }
 
     /// Writes the checksums of `data` into `block`, which holds an encoded [`Mark`].
     fn encode(&mut self, data: &[u8], prefix: usize, block: &mut [u8]) {
         let count = data.len().div_ceil(BLOCK_BYTES);
-        if count > SINGLE_BLOCKS_MAX {
-            return encode_sums(data, prefix, block);
+        if count > PER_BLOCK_CHECKSUMS_MAX {
+            return encode_checksums(data, prefix, block);
         }
-        self.extend(data, prefix);
-        let full = self.blocks.len() * BLOCK_BYTES;
+        self.add_filled_blocks(data, prefix);
+        let full = self.block_checksums.len() * BLOCK_BYTES;
         if full < data.len() {
-            self.add(&data[full..], prefix.saturating_sub(full));
+            self.add_block(&data[full..], prefix.saturating_sub(full));
         }
-        assert_eq!(self.blocks.len(), count, "blocks of a group");
-        let (sums, bits) = block[SUMS_AT..].split_at_mut(count * SUM_BYTES);
-        let places = sums.chunks_exact_mut(SUM_BYTES).zip(bits);
-        for ((sum, sectors), (place, bits)) in self.blocks.iter().zip(places) {
+        assert_eq!(self.block_checksums.len(), count, "blocks of a group");
+        let (sums, bits) =
+            block[CHECKSUMS_FIELD_POSITION..].split_at_mut(count * CHUNK_CHECKSUM_BYTES);
+        let places = sums.chunks_exact_mut(CHUNK_CHECKSUM_BYTES).zip(bits);
+        for ((sum, sectors), (place, bits)) in self.block_checksums.iter().zip(places) {
             sum.encode(place);
             *bits = *sectors;
         }
-        put_counts(block, count, 1);
+        encode_block_counts(block, count, 1);
     }
 }
 
@@ -392,7 +402,7 @@ impl GroupSums {
     #[must_use]
     pub fn of(data: &[u8], prefix: usize) -> Self {
         let mut block = [0; MARK_BYTES];
-        encode_sums(data, prefix, &mut block);
+        encode_checksums(data, prefix, &mut block);
         Self::decode(&block, false).expect("just encoded")
     }
 
@@ -406,14 +416,14 @@ impl GroupSums {
     #[doc(hidden)]
     pub fn chunk_range(&self, index: usize) -> std::ops::Range<usize> {
         let first = index * self.blocks_per_chunk;
-        let end = (first + self.blocks_per_chunk).min(self.sectors.len());
+        let end = (first + self.blocks_per_chunk).min(self.nonzero_sector_bitmaps.len());
         first * BLOCK_BYTES..end * BLOCK_BYTES
     }
 
     /// Returns whether the checksums use format version 0, which covers whole blocks instead of
     /// only the newly written bytes.
     #[doc(hidden)]
-    pub fn are_of_whole_blocks(&self) -> bool {
+    pub fn covers_whole_blocks(&self) -> bool {
         self.is_version_0
     }
 
@@ -424,89 +434,104 @@ impl GroupSums {
     /// expected. A write that stopped inside a sector shows as extra trailing zeros. Disks write
     /// sectors atomically, but a copied file can look like that.
     #[doc(hidden)]
-    pub fn judge(&self, index: usize, bytes: &[u8], prefix: usize) -> ChunkState {
+    pub fn check_chunk_integrity(
+        &self,
+        index: usize,
+        bytes: &[u8],
+        prefix: usize,
+    ) -> ChunkIntegrity {
         let expected = self.chunks[index];
-        let found = ChunkSum::of(bytes, if self.is_version_0 { 0 } else { prefix });
+        let found = ChunkChecksum::compute(bytes, if self.is_version_0 { 0 } else { prefix });
         if found.crc == expected.crc {
-            return ChunkState::Landed;
+            return ChunkIntegrity::Landed;
         }
         let first = index * self.blocks_per_chunk;
-        let now = sector_bits(bytes, prefix);
-        let submitted = &self.sectors[first..first + now.len()];
+        let now = nonzero_sector_bitmaps(bytes, prefix);
+        let submitted = &self.nonzero_sector_bitmaps[first..first + now.len()];
         let has_old_sector = submitted
             .iter()
             .zip(&now)
             .any(|(then, now)| then & !now != 0);
-        if has_old_sector || found.content_end < expected.content_end {
-            return ChunkState::Torn;
+        if has_old_sector || found.len_without_trailing_zeros < expected.len_without_trailing_zeros
+        {
+            return ChunkIntegrity::Torn;
         }
-        ChunkState::Damaged {
+        ChunkIntegrity::Damaged {
             expected: expected.crc,
             found: found.crc,
         }
     }
 
     fn encode(&self, block: &mut [u8]) {
-        let mut at = SUMS_AT;
+        let mut at = CHECKSUMS_FIELD_POSITION;
         for chunk in &self.chunks {
-            chunk.encode(&mut block[at..at + SUM_BYTES]);
-            at += SUM_BYTES;
+            chunk.encode(&mut block[at..at + CHUNK_CHECKSUM_BYTES]);
+            at += CHUNK_CHECKSUM_BYTES;
         }
-        block[at..at + self.sectors.len()].copy_from_slice(&self.sectors);
-        put_counts(block, self.sectors.len(), self.blocks_per_chunk);
+        block[at..at + self.nonzero_sector_bitmaps.len()]
+            .copy_from_slice(&self.nonzero_sector_bitmaps);
+        encode_block_counts(
+            block,
+            self.nonzero_sector_bitmaps.len(),
+            self.blocks_per_chunk,
+        );
     }
 
     fn decode(block: &[u8], is_version_0: bool) -> Option<Self> {
-        let shift = if is_version_0 { START_FIELD_BYTES } else { 0 };
-        let counts_at = COUNTS_AT - shift;
-        let sums_at = SUMS_AT - shift;
-        let blocks = u32::from_be_bytes(array(block, counts_at)) as usize;
-        let per_chunk = u32::from_be_bytes(array(block, counts_at + 4)) as usize;
+        let shift = if is_version_0 {
+            START_POSITION_FIELD_BYTES
+        } else {
+            0
+        };
+        let counts_at = BLOCK_COUNTS_FIELD_POSITION - shift;
+        let sums_at = CHECKSUMS_FIELD_POSITION - shift;
+        let blocks = u32::from_be_bytes(read_byte_array(block, counts_at)) as usize;
+        let per_chunk = u32::from_be_bytes(read_byte_array(block, counts_at + 4)) as usize;
         if blocks == 0 {
             return Some(Self {
                 is_version_0,
                 ..Self::default()
             });
         }
-        if blocks > GROUP_BLOCKS_MAX || per_chunk != blocks_per_chunk(blocks) {
+        if blocks > WRITE_GROUP_BLOCKS_MAX || per_chunk != blocks_per_chunk(blocks) {
             return None;
         }
-        let sums_end = sums_at + blocks.div_ceil(per_chunk) * SUM_BYTES;
-        let chunks = block[sums_at..sums_end].chunks_exact(SUM_BYTES);
+        let sums_end = sums_at + blocks.div_ceil(per_chunk) * CHUNK_CHECKSUM_BYTES;
+        let chunks = block[sums_at..sums_end].chunks_exact(CHUNK_CHECKSUM_BYTES);
         Some(Self {
             blocks_per_chunk: per_chunk,
             chunks: chunks
-                .map(|sum| ChunkSum {
-                    crc: u32::from_be_bytes(array(sum, 0)),
-                    content_end: u32::from_be_bytes(array(sum, 4)),
+                .map(|sum| ChunkChecksum {
+                    crc: u32::from_be_bytes(read_byte_array(sum, 0)),
+                    len_without_trailing_zeros: u32::from_be_bytes(read_byte_array(sum, 4)),
                 })
                 .collect(),
-            sectors: block[sums_end..sums_end + blocks].to_vec(),
+            nonzero_sector_bitmaps: block[sums_end..sums_end + blocks].to_vec(),
             is_version_0,
         })
     }
 }
 
-impl ChunkSum {
+impl ChunkChecksum {
     /// Computes the checksum of `bytes`, skipping the first `prefix` bytes.
-    fn of(bytes: &[u8], prefix: usize) -> Self {
+    fn compute(bytes: &[u8], prefix: usize) -> Self {
         let own = &bytes[prefix.min(bytes.len())..];
         Self {
             crc: crc32c(own),
             // A chunk is far below 4 GiB.
-            content_end: content_end(own) as u32,
+            len_without_trailing_zeros: len_without_trailing_zeros(own) as u32,
         }
     }
 
     fn encode(self, place: &mut [u8]) {
         place[..4].copy_from_slice(&self.crc.to_be_bytes());
-        place[4..].copy_from_slice(&self.content_end.to_be_bytes());
+        place[4..].copy_from_slice(&self.len_without_trailing_zeros.to_be_bytes());
     }
 }
 
 /// Returns the length of `bytes` without trailing zeros. Long zero runs are common, so it compares
 /// 64 bytes at a time.
-fn content_end(bytes: &[u8]) -> usize {
+fn len_without_trailing_zeros(bytes: &[u8]) -> usize {
     let (_, parts) = bytes.as_rchunks::<64>();
     let zeros = parts.iter().rev().take_while(|part| **part == [0; 64]);
     let rest = &bytes[..bytes.len() - 64 * zeros.count()];
@@ -515,47 +540,52 @@ fn content_end(bytes: &[u8]) -> usize {
 }
 
 /// Computes the checksums of `data` and writes them into `block`, which holds an encoded [`Mark`].
-fn encode_sums(data: &[u8], prefix: usize, block: &mut [u8]) {
+fn encode_checksums(data: &[u8], prefix: usize, block: &mut [u8]) {
     let blocks = data.len().div_ceil(BLOCK_BYTES);
-    assert!(blocks <= GROUP_BLOCKS_MAX, "a group of {blocks} blocks");
+    assert!(
+        blocks <= WRITE_GROUP_BLOCKS_MAX,
+        "a group of {blocks} blocks"
+    );
     let per_chunk = blocks_per_chunk(blocks);
-    let mut at = SUMS_AT;
+    let mut at = CHECKSUMS_FIELD_POSITION;
     for (index, chunk) in data.chunks(per_chunk * BLOCK_BYTES).enumerate() {
         let prefix = if index == 0 { prefix } else { 0 };
-        ChunkSum::of(chunk, prefix).encode(&mut block[at..at + SUM_BYTES]);
-        at += SUM_BYTES;
+        ChunkChecksum::compute(chunk, prefix).encode(&mut block[at..at + CHUNK_CHECKSUM_BYTES]);
+        at += CHUNK_CHECKSUM_BYTES;
     }
-    put_sector_bits(data, prefix, &mut block[at..at + blocks]);
-    put_counts(block, blocks, per_chunk);
+    set_nonzero_sector_bits(data, prefix, &mut block[at..at + blocks]);
+    encode_block_counts(block, blocks, per_chunk);
 }
 
 /// Writes the block count and chunk size into an encoded [`Mark`]. Both are at most
-/// `GROUP_BLOCKS_MAX`.
-fn put_counts(block: &mut [u8], blocks: usize, per_chunk: usize) {
-    let counts = &mut block[COUNTS_AT..SUMS_AT];
+/// `WRITE_GROUP_BLOCKS_MAX`.
+fn encode_block_counts(block: &mut [u8], blocks: usize, per_chunk: usize) {
+    let counts = &mut block[BLOCK_COUNTS_FIELD_POSITION..CHECKSUMS_FIELD_POSITION];
     counts[..4].copy_from_slice(&(blocks as u32).to_be_bytes());
     counts[4..].copy_from_slice(&(per_chunk as u32).to_be_bytes());
 }
 
 /// Returns an upper bound on the length of the [`Mark`] encoded in `block`. Only zero padding and
 /// the CRC follow.
-fn used_bytes(block: &[u8]) -> usize {
-    let blocks = u32::from_be_bytes(array(block, COUNTS_AT)) as usize;
-    CRC_AT.min(SUMS_AT + blocks * (SUM_BYTES + 1))
+fn encoded_len_upper_bound(block: &[u8]) -> usize {
+    let blocks = u32::from_be_bytes(read_byte_array(block, BLOCK_COUNTS_FIELD_POSITION)) as usize;
+    CRC_FIELD_POSITION.min(CHECKSUMS_FIELD_POSITION + blocks * (CHUNK_CHECKSUM_BYTES + 1))
 }
 
 /// Returns how many blocks each checksum covers in a write of `blocks` blocks. This is the smallest
 /// power of two for which all checksums fit in a [`Mark`].
 fn blocks_per_chunk(blocks: usize) -> usize {
     let mut per_chunk = 1;
-    while SUMS_AT + blocks.div_ceil(per_chunk) * SUM_BYTES + blocks > CRC_AT {
+    while CHECKSUMS_FIELD_POSITION + blocks.div_ceil(per_chunk) * CHUNK_CHECKSUM_BYTES + blocks
+        > CRC_FIELD_POSITION
+    {
         per_chunk *= 2;
     }
     per_chunk
 }
 
 /// Sets a bit for each sector that has a non-zero byte, ignoring the first `prefix` bytes.
-fn put_sector_bits(data: &[u8], prefix: usize, bits: &mut [u8]) {
+fn set_nonzero_sector_bits(data: &[u8], prefix: usize, bits: &mut [u8]) {
     for (index, sector) in data
         .chunks(SECTOR_BYTES)
         .enumerate()
@@ -565,15 +595,17 @@ fn put_sector_bits(data: &[u8], prefix: usize, bits: &mut [u8]) {
             .saturating_sub(index * SECTOR_BYTES)
             .min(sector.len());
         let own = &sector[skip..];
-        if own.first_chunk().is_some_and(|first| *first != [0; 8]) || content_end(own) > 0 {
+        if own.first_chunk().is_some_and(|first| *first != [0; 8])
+            || len_without_trailing_zeros(own) > 0
+        {
             bits[index / 8] |= 1 << (index % 8);
         }
     }
 }
 
-fn sector_bits(data: &[u8], prefix: usize) -> Vec<u8> {
+fn nonzero_sector_bitmaps(data: &[u8], prefix: usize) -> Vec<u8> {
     let mut bits = vec![0; data.len().div_ceil(BLOCK_BYTES)];
-    put_sector_bits(data, prefix, &mut bits);
+    set_nonzero_sector_bits(data, prefix, &mut bits);
     bits
 }
 
@@ -587,10 +619,10 @@ mod tests {
     fn content_end_is_after_the_last_nonzero_byte() {
         for bytes in [0, 1, 63, 64, 65, 500] {
             let mut data = vec![0; bytes];
-            assert_eq!(content_end(&data), 0);
+            assert_eq!(len_without_trailing_zeros(&data), 0);
             for at in 0..bytes {
                 data[at] = 1;
-                assert_eq!(content_end(&data), at + 1, "of {bytes}");
+                assert_eq!(len_without_trailing_zeros(&data), at + 1, "of {bytes}");
             }
         }
     }
@@ -618,7 +650,7 @@ mod tests {
 
     #[test]
     fn marks_of_the_smallest_and_largest_write_group_round_trip() {
-        for blocks in [1, 2, 257, 1000, GROUP_BLOCKS_MAX] {
+        for blocks in [1, 2, 257, 1000, WRITE_GROUP_BLOCKS_MAX] {
             let mut block = vec![0; MARK_BYTES];
             mark(blocks).encode(ID, &mut block);
             assert_eq!(Mark::decode(&block, ID, Offset(100)), Some(mark(blocks)));
@@ -628,7 +660,13 @@ mod tests {
         without.encode(ID, &mut with_sums);
         without.sums = GroupSums::default();
         let mut block = vec![0xff; MARK_BYTES];
-        without.encode_group(ID, &data(257), 0, &mut RunningSums::new(), &mut block);
+        without.encode_with_data_checksums(
+            ID,
+            &data(257),
+            0,
+            &mut RunningChecksums::new(),
+            &mut block,
+        );
         assert!(block == with_sums);
         let mut block = vec![0; MARK_BYTES];
         Mark::of_spare().encode(ID, &mut block);
@@ -659,19 +697,22 @@ mod tests {
         for sector in 0..8 {
             let mut torn = submitted[..BLOCK_BYTES].to_vec();
             torn[sector * SECTOR_BYTES..][..SECTOR_BYTES].fill(0);
-            assert_eq!(sums.judge(0, &torn, 0), ChunkState::Torn);
+            assert_eq!(
+                sums.check_chunk_integrity(0, &torn, 0),
+                ChunkIntegrity::Torn
+            );
         }
         for at in 1..BLOCK_BYTES {
             let mut changed = submitted[..BLOCK_BYTES].to_vec();
             changed[at] ^= 0x80;
             assert!(matches!(
-                sums.judge(0, &changed, 0),
-                ChunkState::Damaged { .. }
+                sums.check_chunk_integrity(0, &changed, 0),
+                ChunkIntegrity::Damaged { .. }
             ));
         }
         assert_eq!(
-            sums.judge(1, &submitted[BLOCK_BYTES..], 0),
-            ChunkState::Landed
+            sums.check_chunk_integrity(1, &submitted[BLOCK_BYTES..], 0),
+            ChunkIntegrity::Landed
         );
     }
 
@@ -690,12 +731,12 @@ mod tests {
                 .iter_mut()
                 .step_by(3000)
                 .for_each(|byte| *byte = 0);
-            let mut sums = RunningSums::new();
+            let mut sums = RunningChecksums::new();
             for filled in (prefix..submitted.len()).step_by(1777) {
-                sums.extend(&submitted[..filled], prefix);
+                sums.add_filled_blocks(&submitted[..filled], prefix);
             }
             let mut block = vec![0; MARK_BYTES];
-            mark(1).encode_group(ID, &submitted, prefix, &mut sums, &mut block);
+            mark(1).encode_with_data_checksums(ID, &submitted, prefix, &mut sums, &mut block);
             let found = GroupSums::decode(&block, false);
             assert_eq!(
                 found,
@@ -703,8 +744,8 @@ mod tests {
                 "{blocks} blocks"
             );
             sums.clear();
-            sums.extend(&submitted, prefix);
-            assert!(sums.blocks.len() <= SINGLE_BLOCKS_MAX);
+            sums.add_filled_blocks(&submitted, prefix);
+            assert!(sums.block_checksums.len() <= PER_BLOCK_CHECKSUMS_MAX);
         }
     }
 
@@ -715,8 +756,8 @@ mod tests {
         let sums = GroupSums::of(&submitted, 0);
         submitted[0] ^= 1;
         assert!(matches!(
-            sums.judge(0, &submitted, 0),
-            ChunkState::Damaged { .. }
+            sums.check_chunk_integrity(0, &submitted, 0),
+            ChunkIntegrity::Damaged { .. }
         ));
     }
 
@@ -727,6 +768,9 @@ mod tests {
         let sums = GroupSums::of(&submitted, prefix);
         let mut torn = submitted.clone();
         torn[prefix..1024].fill(0);
-        assert_eq!(sums.judge(0, &torn, prefix), ChunkState::Torn);
+        assert_eq!(
+            sums.check_chunk_integrity(0, &torn, prefix),
+            ChunkIntegrity::Torn
+        );
     }
 }

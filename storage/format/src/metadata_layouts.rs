@@ -2,9 +2,9 @@
 //! name is that in Kafka's JSON.
 
 /// The layout of one type of record.
-pub(super) struct Layout {
+pub(super) struct RecordLayout {
     /// The record type's numeric ID.
-    pub number: u64,
+    pub record_type_id: u64,
     /// The record type's display name.
     pub name: &'static str,
     /// Newest version; the oldest is 0.
@@ -16,7 +16,7 @@ pub(super) struct Layout {
 /// A field of a record.
 pub(super) struct Field {
     pub name: &'static str,
-    pub kind: Kind,
+    pub kind: FieldType,
     /// The first record version that includes the field.
     pub min_version: i16,
     /// The tag number, if this is an optional tagged field.
@@ -24,7 +24,7 @@ pub(super) struct Field {
 }
 
 /// The type of a field. Strings and lists are nullable.
-pub(super) enum Kind {
+pub(super) enum FieldType {
     Bool,
     /// A signed integer with the given width in bytes.
     Int(u32),
@@ -34,13 +34,13 @@ pub(super) enum Kind {
     Text,
     /// A byte string with credentials, which is redacted in the output.
     Secret,
-    List(&'static Kind),
+    List(&'static FieldType),
     Struct(&'static [Field]),
 }
 
-use Kind::{Bool, Float, Int, List, Port, Secret, Struct, Text, Uuid};
+use FieldType::{Bool, Float, Int, List, Port, Secret, Struct, Text, Uuid};
 
-const fn field(name: &'static str, kind: Kind) -> Field {
+const fn field(name: &'static str, kind: FieldType) -> Field {
     Field {
         name,
         kind,
@@ -50,14 +50,14 @@ const fn field(name: &'static str, kind: Kind) -> Field {
 }
 
 impl Field {
-    const fn since(self, since: i16) -> Self {
+    const fn since_version(self, since: i16) -> Self {
         Self {
             min_version: since,
             ..self
         }
     }
 
-    const fn tagged(self, tag: u64) -> Self {
+    const fn with_tag(self, tag: u64) -> Self {
         Self {
             tag: Some(tag),
             ..self
@@ -65,68 +65,70 @@ impl Field {
     }
 }
 
-const fn layout(
-    number: u64,
+const fn record_layout(
+    record_type_id: u64,
     name: &'static str,
     version_max: i16,
     fields: &'static [Field],
-) -> Layout {
-    Layout {
-        number,
+) -> RecordLayout {
+    RecordLayout {
+        record_type_id,
         name,
         version_max,
         fields,
     }
 }
 
-const ENDPOINT: &[Field] = &[
+const ENDPOINT_FIELDS: &[Field] = &[
     field("name", Text),
     field("host", Text),
     field("port", Port),
     field("securityProtocol", Int(2)),
 ];
 
-const FEATURE: &[Field] = &[
+const FEATURE_FIELDS: &[Field] = &[
     field("name", Text),
     field("minSupportedVersion", Int(2)),
     field("maxSupportedVersion", Int(2)),
 ];
 
-const ENTITY: &[Field] = &[field("entityType", Text), field("entityName", Text)];
+const QUOTA_ENTITY_FIELDS: &[Field] = &[field("entityType", Text), field("entityName", Text)];
 
 /// The layouts of all known metadata record types.
-pub(super) const LAYOUTS: &[Layout] = &[
-    layout(
+pub(super) const LAYOUTS: &[RecordLayout] = &[
+    record_layout(
         0,
         "REGISTER_BROKER_RECORD",
         4,
         &[
             field("brokerId", Int(4)),
-            field("isMigratingZkBroker", Bool).since(2),
+            field("isMigratingZkBroker", Bool).since_version(2),
             field("incarnationId", Uuid),
             field("brokerEpoch", Int(8)),
-            field("endPoints", List(&Struct(ENDPOINT))),
-            field("features", List(&Struct(FEATURE))),
+            field("endPoints", List(&Struct(ENDPOINT_FIELDS))),
+            field("features", List(&Struct(FEATURE_FIELDS))),
             field("rack", Text),
             field("fenced", Bool),
-            field("inControlledShutdown", Bool).since(1),
-            field("logDirs", List(&Uuid)).since(3).tagged(0),
-            field("cordonedLogDirs", List(&Uuid)).since(4).tagged(1),
+            field("inControlledShutdown", Bool).since_version(1),
+            field("logDirs", List(&Uuid)).since_version(3).with_tag(0),
+            field("cordonedLogDirs", List(&Uuid))
+                .since_version(4)
+                .with_tag(1),
         ],
     ),
-    layout(
+    record_layout(
         1,
         "UNREGISTER_BROKER_RECORD",
         0,
         &[field("brokerId", Int(4)), field("brokerEpoch", Int(8))],
     ),
-    layout(
+    record_layout(
         2,
         "TOPIC_RECORD",
         0,
         &[field("name", Text), field("topicId", Uuid)],
     ),
-    layout(
+    record_layout(
         3,
         "PARTITION_RECORD",
         2,
@@ -138,17 +140,19 @@ pub(super) const LAYOUTS: &[Layout] = &[
             field("removingReplicas", List(&Int(4))),
             field("addingReplicas", List(&Int(4))),
             field("leader", Int(4)),
-            field("leaderRecoveryState", Int(1)).tagged(0),
+            field("leaderRecoveryState", Int(1)).with_tag(0),
             field("leaderEpoch", Int(4)),
             field("partitionEpoch", Int(4)),
-            field("directories", List(&Uuid)).since(1),
+            field("directories", List(&Uuid)).since_version(1),
             field("eligibleLeaderReplicas", List(&Int(4)))
-                .since(2)
-                .tagged(1),
-            field("lastKnownElr", List(&Int(4))).since(2).tagged(2),
+                .since_version(2)
+                .with_tag(1),
+            field("lastKnownElr", List(&Int(4)))
+                .since_version(2)
+                .with_tag(2),
         ],
     ),
-    layout(
+    record_layout(
         4,
         "CONFIG_RECORD",
         0,
@@ -159,40 +163,44 @@ pub(super) const LAYOUTS: &[Layout] = &[
             field("value", Text),
         ],
     ),
-    layout(
+    record_layout(
         5,
         "PARTITION_CHANGE_RECORD",
         2,
         &[
             field("partitionId", Int(4)),
             field("topicId", Uuid),
-            field("isr", List(&Int(4))).tagged(0),
-            field("leader", Int(4)).tagged(1),
-            field("replicas", List(&Int(4))).tagged(2),
-            field("removingReplicas", List(&Int(4))).tagged(3),
-            field("addingReplicas", List(&Int(4))).tagged(4),
-            field("leaderRecoveryState", Int(1)).tagged(5),
-            field("directories", List(&Uuid)).since(1).tagged(8),
+            field("isr", List(&Int(4))).with_tag(0),
+            field("leader", Int(4)).with_tag(1),
+            field("replicas", List(&Int(4))).with_tag(2),
+            field("removingReplicas", List(&Int(4))).with_tag(3),
+            field("addingReplicas", List(&Int(4))).with_tag(4),
+            field("leaderRecoveryState", Int(1)).with_tag(5),
+            field("directories", List(&Uuid))
+                .since_version(1)
+                .with_tag(8),
             field("eligibleLeaderReplicas", List(&Int(4)))
-                .since(2)
-                .tagged(6),
-            field("lastKnownElr", List(&Int(4))).since(2).tagged(7),
+                .since_version(2)
+                .with_tag(6),
+            field("lastKnownElr", List(&Int(4)))
+                .since_version(2)
+                .with_tag(7),
         ],
     ),
-    layout(
+    record_layout(
         7,
         "FENCE_BROKER_RECORD",
         0,
         &[field("id", Int(4)), field("epoch", Int(8))],
     ),
-    layout(
+    record_layout(
         8,
         "UNFENCE_BROKER_RECORD",
         0,
         &[field("id", Int(4)), field("epoch", Int(8))],
     ),
-    layout(9, "REMOVE_TOPIC_RECORD", 0, &[field("topicId", Uuid)]),
-    layout(
+    record_layout(9, "REMOVE_TOPIC_RECORD", 0, &[field("topicId", Uuid)]),
+    record_layout(
         10,
         "DELEGATION_TOKEN_RECORD",
         0,
@@ -206,7 +214,7 @@ pub(super) const LAYOUTS: &[Layout] = &[
             field("tokenId", Text),
         ],
     ),
-    layout(
+    record_layout(
         11,
         "USER_SCRAM_CREDENTIAL_RECORD",
         0,
@@ -219,24 +227,24 @@ pub(super) const LAYOUTS: &[Layout] = &[
             field("iterations", Int(4)),
         ],
     ),
-    layout(
+    record_layout(
         12,
         "FEATURE_LEVEL_RECORD",
         0,
         &[field("name", Text), field("featureLevel", Int(2))],
     ),
-    layout(
+    record_layout(
         14,
         "CLIENT_QUOTA_RECORD",
         0,
         &[
-            field("entity", List(&Struct(ENTITY))),
+            field("entity", List(&Struct(QUOTA_ENTITY_FIELDS))),
             field("key", Text),
             field("value", Float),
             field("remove", Bool),
         ],
     ),
-    layout(
+    record_layout(
         15,
         "PRODUCER_IDS_RECORD",
         0,
@@ -246,20 +254,24 @@ pub(super) const LAYOUTS: &[Layout] = &[
             field("nextProducerId", Int(8)),
         ],
     ),
-    layout(
+    record_layout(
         17,
         "BROKER_REGISTRATION_CHANGE_RECORD",
         3,
         &[
             field("brokerId", Int(4)),
             field("brokerEpoch", Int(8)),
-            field("fenced", Int(1)).tagged(0),
-            field("inControlledShutdown", Int(1)).since(1).tagged(1),
-            field("logDirs", List(&Uuid)).since(2).tagged(2),
-            field("cordonedLogDirs", List(&Uuid)).since(3).tagged(3),
+            field("fenced", Int(1)).with_tag(0),
+            field("inControlledShutdown", Int(1))
+                .since_version(1)
+                .with_tag(1),
+            field("logDirs", List(&Uuid)).since_version(2).with_tag(2),
+            field("cordonedLogDirs", List(&Uuid))
+                .since_version(3)
+                .with_tag(3),
         ],
     ),
-    layout(
+    record_layout(
         18,
         "ACCESS_CONTROL_ENTRY_RECORD",
         0,
@@ -274,45 +286,45 @@ pub(super) const LAYOUTS: &[Layout] = &[
             field("permissionType", Int(1)),
         ],
     ),
-    layout(
+    record_layout(
         19,
         "REMOVE_ACCESS_CONTROL_ENTRY_RECORD",
         0,
         &[field("id", Uuid)],
     ),
-    layout(20, "NO_OP_RECORD", 0, &[]),
-    layout(
+    record_layout(20, "NO_OP_RECORD", 0, &[]),
+    record_layout(
         21,
         "ZK_MIGRATION_STATE_RECORD",
         0,
         &[field("zkMigrationState", Int(1))],
     ),
-    layout(
+    record_layout(
         22,
         "REMOVE_USER_SCRAM_CREDENTIAL_RECORD",
         0,
         &[field("name", Text), field("mechanism", Int(1))],
     ),
-    layout(
+    record_layout(
         23,
         "BEGIN_TRANSACTION_RECORD",
         0,
-        &[field("name", Text).tagged(0)],
+        &[field("name", Text).with_tag(0)],
     ),
-    layout(24, "END_TRANSACTION_RECORD", 0, &[]),
-    layout(
+    record_layout(24, "END_TRANSACTION_RECORD", 0, &[]),
+    record_layout(
         25,
         "ABORT_TRANSACTION_RECORD",
         0,
-        &[field("reason", Text).tagged(0)],
+        &[field("reason", Text).with_tag(0)],
     ),
-    layout(
+    record_layout(
         26,
         "REMOVE_DELEGATION_TOKEN_RECORD",
         0,
         &[field("tokenId", Text)],
     ),
-    layout(
+    record_layout(
         27,
         "REGISTER_CONTROLLER_RECORD",
         0,
@@ -320,12 +332,12 @@ pub(super) const LAYOUTS: &[Layout] = &[
             field("controllerId", Int(4)),
             field("incarnationId", Uuid),
             field("zkMigrationReady", Bool),
-            field("endPoints", List(&Struct(ENDPOINT))),
-            field("features", List(&Struct(FEATURE))),
+            field("endPoints", List(&Struct(ENDPOINT_FIELDS))),
+            field("features", List(&Struct(FEATURE_FIELDS))),
         ],
     ),
-    layout(28, "CLEAR_ELR_RECORD", 0, &[field("topicName", Text)]),
-    layout(
+    record_layout(28, "CLEAR_ELR_RECORD", 0, &[field("topicName", Text)]),
+    record_layout(
         29,
         "UNREGISTER_CONTROLLER_RECORD",
         0,

@@ -5,9 +5,9 @@
 //! flexible encoding (`org.apache.kafka.server.common.serialization.AbstractApiMessageSerde`). The
 //! layouts are in `metadata_layouts.rs`.
 
-use crate::metadata_layouts::{Field, Kind, LAYOUTS};
+use crate::metadata_layouts::{Field, FieldType, LAYOUTS};
 use crate::partition_metadata::encode_uuid;
-use crate::varint::take_unsigned;
+use crate::varint::read_unsigned;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use std::fmt;
@@ -36,7 +36,7 @@ impl fmt::Display for MetadataRecord {
 
 /// The field names and values of a metadata record, in encoding order.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Fields(Vec<(&'static str, Value)>);
+pub struct Fields(Vec<(&'static str, FieldValue)>);
 
 impl Serialize for Fields {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -50,13 +50,13 @@ impl Serialize for Fields {
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
-enum Value {
+enum FieldValue {
     Null,
     Bool(bool),
     Int(i64),
     Float(f64),
     Text(String),
-    List(Vec<Value>),
+    List(Vec<FieldValue>),
     Struct(Fields),
 }
 
@@ -65,16 +65,18 @@ enum Value {
 #[must_use]
 pub fn decode_metadata_record(value: &[u8]) -> Option<MetadataRecord> {
     let mut rest = value;
-    if take_unsigned(&mut rest)? != FRAME_VERSION {
+    if read_unsigned(&mut rest)? != FRAME_VERSION {
         return None;
     }
-    let number = take_unsigned(&mut rest)?;
-    let version = i16::try_from(take_unsigned(&mut rest)?).ok()?;
-    let layout = LAYOUTS.iter().find(|layout| layout.number == number)?;
+    let number = read_unsigned(&mut rest)?;
+    let version = i16::try_from(read_unsigned(&mut rest)?).ok()?;
+    let layout = LAYOUTS
+        .iter()
+        .find(|layout| layout.record_type_id == number)?;
     if version > layout.version_max {
         return None;
     }
-    let data = take_fields(&mut rest, layout.fields, version)?;
+    let data = decode_fields(&mut rest, layout.fields, version)?;
     rest.is_empty().then_some(MetadataRecord {
         kind: layout.name,
         version,
@@ -82,7 +84,7 @@ pub fn decode_metadata_record(value: &[u8]) -> Option<MetadataRecord> {
     })
 }
 
-fn take_fields(bytes: &mut &[u8], fields: &[Field], version: i16) -> Option<Fields> {
+fn decode_fields(bytes: &mut &[u8], fields: &[Field], version: i16) -> Option<Fields> {
     let mut found = Vec::new();
     let there = |field: &&Field| field.min_version <= version;
     for field in fields
@@ -90,19 +92,22 @@ fn take_fields(bytes: &mut &[u8], fields: &[Field], version: i16) -> Option<Fiel
         .filter(there)
         .filter(|field| field.tag.is_none())
     {
-        found.push((field.name, take_value(bytes, &field.kind, version)?));
+        found.push((field.name, decode_field_value(bytes, &field.kind, version)?));
     }
     // Those that have a tag are left out where they have their default.
-    for _ in 0..take_unsigned(bytes)? {
-        let tag = take_unsigned(bytes)?;
-        let size = take_unsigned(bytes)?;
-        let mut content = take_bytes(bytes, size)?;
+    for _ in 0..read_unsigned(bytes)? {
+        let tag = read_unsigned(bytes)?;
+        let size = read_unsigned(bytes)?;
+        let mut content = read_bytes(bytes, size)?;
         let known = fields
             .iter()
             .filter(there)
             .find(|field| field.tag == Some(tag));
         if let Some(field) = known {
-            found.push((field.name, take_value(&mut content, &field.kind, version)?));
+            found.push((
+                field.name,
+                decode_field_value(&mut content, &field.kind, version)?,
+            ));
             if !content.is_empty() {
                 return None;
             }
@@ -111,44 +116,50 @@ fn take_fields(bytes: &mut &[u8], fields: &[Field], version: i16) -> Option<Fiel
     Some(Fields(found))
 }
 
-fn take_value(bytes: &mut &[u8], kind: &Kind, version: i16) -> Option<Value> {
+fn decode_field_value(bytes: &mut &[u8], kind: &FieldType, version: i16) -> Option<FieldValue> {
     Some(match kind {
-        Kind::Bool => Value::Bool(take_number(bytes, 1)? != 0),
-        Kind::Int(size) => Value::Int(take_number(bytes, *size)?),
-        Kind::Port => Value::Int(take_number(bytes, 2)? & 0xffff),
-        Kind::Float => Value::Float(f64::from_bits(take_number(bytes, 8)?.cast_unsigned())),
-        Kind::Uuid => Value::Text(encode_uuid(take_bytes(bytes, 16)?.try_into().ok()?)),
-        Kind::Text => match take_unsigned(bytes)?.checked_sub(1) {
-            Some(size) => Value::Text(String::from_utf8(take_bytes(bytes, size)?.to_vec()).ok()?),
-            None => Value::Null,
+        FieldType::Bool => FieldValue::Bool(read_big_endian_int(bytes, 1)? != 0),
+        FieldType::Int(size) => FieldValue::Int(read_big_endian_int(bytes, *size)?),
+        FieldType::Port => FieldValue::Int(read_big_endian_int(bytes, 2)? & 0xffff),
+        FieldType::Float => FieldValue::Float(f64::from_bits(
+            read_big_endian_int(bytes, 8)?.cast_unsigned(),
+        )),
+        FieldType::Uuid => FieldValue::Text(encode_uuid(read_bytes(bytes, 16)?.try_into().ok()?)),
+        FieldType::Text => match read_unsigned(bytes)?.checked_sub(1) {
+            Some(size) => {
+                FieldValue::Text(String::from_utf8(read_bytes(bytes, size)?.to_vec()).ok()?)
+            }
+            None => FieldValue::Null,
         },
         // Redact credentials.
-        Kind::Secret => {
-            let size = take_unsigned(bytes)?.checked_sub(1)?;
-            take_bytes(bytes, size)?;
-            Value::Text(format!("({size} bytes)"))
+        FieldType::Secret => {
+            let size = read_unsigned(bytes)?.checked_sub(1)?;
+            read_bytes(bytes, size)?;
+            FieldValue::Text(format!("({size} bytes)"))
         }
-        Kind::List(of) => match take_unsigned(bytes)?.checked_sub(1) {
+        FieldType::List(of) => match read_unsigned(bytes)?.checked_sub(1) {
             // Each takes bytes, so the length of the record bounds them.
             Some(count) => {
-                let list: Option<_> = (0..count).map(|_| take_value(bytes, of, version)).collect();
-                Value::List(list?)
+                let list: Option<_> = (0..count)
+                    .map(|_| decode_field_value(bytes, of, version))
+                    .collect();
+                FieldValue::List(list?)
             }
-            None => Value::Null,
+            None => FieldValue::Null,
         },
-        Kind::Struct(fields) => Value::Struct(take_fields(bytes, fields, version)?),
+        FieldType::Struct(fields) => FieldValue::Struct(decode_fields(bytes, fields, version)?),
     })
 }
 
-fn take_bytes<'a>(bytes: &mut &'a [u8], size: u64) -> Option<&'a [u8]> {
+fn read_bytes<'a>(bytes: &mut &'a [u8], size: u64) -> Option<&'a [u8]> {
     let (taken, rest) = bytes.split_at_checked(usize::try_from(size).ok()?)?;
     *bytes = rest;
     Some(taken)
 }
 
 /// Reads a big-endian signed integer of `size` bytes and advances `bytes`.
-fn take_number(bytes: &mut &[u8], size: u32) -> Option<i64> {
-    let taken = take_bytes(bytes, size.into())?;
+fn read_big_endian_int(bytes: &mut &[u8], size: u32) -> Option<i64> {
+    let taken = read_bytes(bytes, size.into())?;
     let number = taken
         .iter()
         .fold(0, |number, byte| number << 8 | i64::from(*byte));

@@ -3,7 +3,7 @@
 //! Two lines: `version: 0` and `topic_id: <base64url of 16 bytes>`, no newline at the end
 //! (Kafka's `PartitionMetadataFile`).
 
-use crate::{FileFormatError, malformed};
+use crate::{FileFormatError, malformed_file_error};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
@@ -19,23 +19,29 @@ pub fn encode_partition_metadata(topic_id: [u8; 16]) -> Vec<u8> {
 /// # Errors
 /// Fails if a line is missing or malformed, or the version is not 0.
 pub fn decode_partition_metadata(bytes: &[u8]) -> Result<[u8; 16], FileFormatError> {
-    let text = std::str::from_utf8(bytes).map_err(|_| malformed("it is not UTF-8 text"))?;
+    let text =
+        std::str::from_utf8(bytes).map_err(|_| malformed_file_error("it is not UTF-8 text"))?;
     let mut lines = text.lines();
-    let version = field(lines.next(), "version")?;
+    let version = parse_field_value(lines.next(), "version")?;
     match version.parse() {
         Ok(0) => {}
         Ok(other) => return Err(FileFormatError::Version(other)),
-        Err(_) => return Err(malformed(format!("version '{version}' is not a number"))),
+        Err(_) => {
+            return Err(malformed_file_error(format!(
+                "version '{version}' is not a number"
+            )));
+        }
     }
-    let id = field(lines.next(), "topic_id")?;
-    decode_uuid(id).ok_or_else(|| malformed(format!("topic_id '{id}' is not a valid id")))
+    let id = parse_field_value(lines.next(), "topic_id")?;
+    decode_uuid(id)
+        .ok_or_else(|| malformed_file_error(format!("topic_id '{id}' is not a valid id")))
 }
 
-fn field<'a>(line: Option<&'a str>, key: &str) -> Result<&'a str, FileFormatError> {
+fn parse_field_value<'a>(line: Option<&'a str>, key: &str) -> Result<&'a str, FileFormatError> {
     line.and_then(|line| line.split_once(": "))
         .filter(|(name, _)| *name == key)
         .map(|(_, value)| value.trim())
-        .ok_or_else(|| malformed(format!("it has no {key}")))
+        .ok_or_else(|| malformed_file_error(format!("it has no {key}")))
 }
 
 /// Parses a UUID in Kafka's base64url form.

@@ -115,15 +115,17 @@ impl CleanupPolicy {
             }
             "delete.retention.ms" => {
                 let name = POLICY_SETTINGS[1];
-                self.delete_retention_ms = number(name, value, 0, default.delete_retention_ms)?;
+                self.delete_retention_ms =
+                    parse_numeric_setting(name, value, 0, default.delete_retention_ms)?;
             }
             "retention.bytes" => {
                 let name = POLICY_SETTINGS[2];
-                self.retention_bytes = number(name, value, -1, default.retention_bytes)?;
+                self.retention_bytes =
+                    parse_numeric_setting(name, value, -1, default.retention_bytes)?;
             }
             "retention.ms" => {
                 let name = POLICY_SETTINGS[3];
-                self.retention_ms = number(name, value, -1, default.retention_ms)?;
+                self.retention_ms = parse_numeric_setting(name, value, -1, default.retention_ms)?;
             }
             other => {
                 let name = other.to_owned();
@@ -182,7 +184,7 @@ impl CleanupPolicy {
     }
 }
 
-pub(crate) fn number(
+pub(crate) fn parse_numeric_setting(
     name: &'static str,
     value: Option<&str>,
     least: i64,

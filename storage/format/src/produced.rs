@@ -2,15 +2,16 @@
 //! valid CRC would be committed and then block every consumer.
 
 use crate::batch::{
-    BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, TIMESTAMP_TYPE, stamp,
+    BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, TIMESTAMP_TYPE_FIELD_NAME,
+    stamp,
 };
 use crate::compressed::Decompressor;
 use crate::crc::crc32c;
-use crate::record_check::{RecordsFault, check_records};
+use crate::record_check::{RecordsError, check_records};
 use quorate_raft::{Epoch, Offset};
 
 /// The leader epoch of a produced batch whose base offset is a floor. Kafka's clients send -1 or 0.
-const HAS_FLOOR: Epoch = Epoch(-10_000);
+const DEDUP_FLOOR_SENTINEL_EPOCH: Epoch = Epoch(-10_000);
 
 /// The metadata of a validated producer batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,13 +44,13 @@ pub struct BatchInfo {
 /// # Errors
 /// Returns the first violation. Its `error_code` goes into the response.
 pub fn check_produced(bytes: &[u8]) -> Result<BatchInfo, BatchError> {
-    Ok(inspect_produced(bytes)?.0)
+    Ok(validate_and_detect_conditions(bytes)?.0)
 }
 
 /// Validates like [`check_produced`], and also returns whether any record has a conditional-append
 /// header (`quorate.if.*`). The flag is always false for a compressed batch.
 #[doc(hidden)]
-pub fn inspect_produced(bytes: &[u8]) -> Result<(BatchInfo, bool), BatchError> {
+pub fn validate_and_detect_conditions(bytes: &[u8]) -> Result<(BatchInfo, bool), BatchError> {
     if bytes.len() > BATCH_BYTES_MAX {
         return Err(BatchError::TooLarge {
             bytes: bytes.len(),
@@ -60,9 +61,9 @@ pub fn inspect_produced(bytes: &[u8]) -> Result<(BatchInfo, bool), BatchError> {
     if header.size < bytes.len() {
         return Err(BatchError::TrailingBytes(bytes.len() - header.size));
     }
-    check_fields(&header)?;
-    let has_conditions =
-        header.codec() == Codec::None && check_plain(&header, &bytes[BATCH_HEADER_BYTES..])?;
+    check_header_fields(&header)?;
+    let has_conditions = header.codec() == Codec::None
+        && check_uncompressed_records(&header, &bytes[BATCH_HEADER_BYTES..])?;
     let info = BatchInfo {
         count: header.count,
         size: header.size,
@@ -79,9 +80,9 @@ pub fn inspect_produced(bytes: &[u8]) -> Result<(BatchInfo, bool), BatchError> {
 /// Returns a copy of `batch` with the given producer ID, epoch and base sequence.
 #[doc(hidden)]
 #[must_use]
-pub fn with_producer(batch: &[u8], id: i64, epoch: i16, sequence: i32) -> Vec<u8> {
+pub fn copy_with_producer_fields(batch: &[u8], id: i64, epoch: i16, sequence: i32) -> Vec<u8> {
     let mut copy = batch.to_vec();
-    set_producer(&mut copy, id, epoch, sequence);
+    set_producer_fields(&mut copy, id, epoch, sequence);
     copy
 }
 
@@ -92,21 +93,21 @@ pub fn with_producer(batch: &[u8], id: i64, epoch: i16, sequence: i32) -> Vec<u8
 /// batch is a duplicate. The floor travels in two header fields that the checksum does not cover
 /// and the leader overwrites, so it never reaches the log.
 #[doc(hidden)]
-pub fn set_floor(batch: &mut [u8], floor: Option<Offset>) {
+pub fn set_dedup_floor_offset(batch: &mut [u8], floor: Option<Offset>) {
     match floor {
-        Some(floor) => stamp(batch, floor, HAS_FLOOR),
+        Some(floor) => stamp(batch, floor, DEDUP_FLOOR_SENTINEL_EPOCH),
         None => stamp(batch, Offset(0), Epoch(-1)),
     }
 }
 
-/// Returns the floor that [`set_floor`] has given a produced batch.
+/// Returns the floor that [`set_dedup_floor_offset`] has given a produced batch.
 #[doc(hidden)]
 #[must_use]
-pub fn floor_of(header: &BatchHeader) -> Option<Offset> {
-    (header.epoch == HAS_FLOOR).then_some(header.base_offset)
+pub fn dedup_floor_offset(header: &BatchHeader) -> Option<Offset> {
+    (header.epoch == DEDUP_FLOOR_SENTINEL_EPOCH).then_some(header.base_offset)
 }
 
-fn set_producer(batch: &mut [u8], id: i64, epoch: i16, sequence: i32) {
+fn set_producer_fields(batch: &mut [u8], id: i64, epoch: i16, sequence: i32) {
     batch[43..51].copy_from_slice(&id.to_be_bytes());
     batch[51..53].copy_from_slice(&epoch.to_be_bytes());
     batch[53..57].copy_from_slice(&sequence.to_be_bytes());
@@ -119,8 +120,8 @@ fn set_producer(batch: &mut [u8], id: i64, epoch: i16, sequence: i32) {
 /// The session is stored as the producer ID, with producer epoch -1. Ordinary producers are not
 /// allowed to send that combination.
 #[doc(hidden)]
-pub fn mark_proposed(batch: &mut [u8], session: i64, sequence: i32) {
-    set_producer(batch, session, -1, sequence);
+pub fn mark_batch_as_proposal(batch: &mut [u8], session: i64, sequence: i32) {
+    set_producer_fields(batch, session, -1, sequence);
 }
 
 /// Checks the first batch of `bytes`, which another node has proposed.
@@ -128,9 +129,9 @@ pub fn mark_proposed(batch: &mut [u8], session: i64, sequence: i32) {
 /// # Errors
 /// Fails if it is malformed, compressed or not marked as a proposal.
 #[doc(hidden)]
-pub fn inspect_proposed(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
+pub fn validate_proposed_batch(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse_whole(bytes)?;
-    check_fields(&BatchHeader {
+    check_header_fields(&BatchHeader {
         producer_id: -1,
         ..header
     })?;
@@ -143,7 +144,7 @@ pub fn inspect_proposed(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
             value: header.producer_epoch.into(),
         });
     }
-    check_plain(&header, &bytes[BATCH_HEADER_BYTES..header.size])?;
+    check_uncompressed_records(&header, &bytes[BATCH_HEADER_BYTES..header.size])?;
     Ok(header)
 }
 
@@ -168,18 +169,18 @@ pub fn with_max_timestamp(
     Ok(copy)
 }
 
-fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<bool, BatchError> {
+fn check_uncompressed_records(header: &BatchHeader, records: &[u8]) -> Result<bool, BatchError> {
     match check_records(&mut &*records, header, records.len() as u64) {
-        Ok(checked) => Ok(checked.has_conditions),
-        Err(RecordsFault::Record { index, fault }) => Err(BatchError::Record { index, fault }),
+        Ok(checked) => Ok(checked.has_condition_headers),
+        Err(RecordsError::Record { index, fault }) => Err(BatchError::Record { index, fault }),
         Err(fault) => unreachable!("reading memory: {fault:?}"),
     }
 }
 
-fn check_fields(header: &BatchHeader) -> Result<(), BatchError> {
+fn check_header_fields(header: &BatchHeader) -> Result<(), BatchError> {
     let refuse = |field, value| Err(BatchError::Field { field, value });
     if header.attributes & 0x08 != 0 {
-        return refuse(TIMESTAMP_TYPE, 1);
+        return refuse(TIMESTAMP_TYPE_FIELD_NAME, 1);
     }
     // Codec bits only: control, transactional and delete horizon are the log's.
     if header.attributes & !0x07 != 0 {
@@ -189,7 +190,7 @@ fn check_fields(header: &BatchHeader) -> Result<(), BatchError> {
         return Err(BatchError::UnknownCodec(number));
     }
     // Kafka's LogValidator.validateBatch asks for 0.
-    if header.base_offset.0 != 0 && floor_of(header).is_none() {
+    if header.base_offset.0 != 0 && dedup_floor_offset(header).is_none() {
         return refuse("base offset", header.base_offset.0);
     }
     if header.count < 1 {

@@ -6,12 +6,12 @@
 //! A last key has the CRC-32C of the text before it. Kafka and release 0.3.0 ignore and drop it.
 
 use crate::partition_metadata::{decode_uuid, encode_uuid};
-use crate::{FileFormatError, crc32c, malformed};
+use crate::{FileFormatError, crc32c, malformed_file_error};
 use quorate_raft::{DirectoryId, ElectionState, Epoch, NodeId, ReplicaKey};
 use serde::Deserialize;
 use std::fmt::Write;
 
-const SUM_KEY: &str = ",\"quorateSum\":";
+const CHECKSUM_JSON_KEY: &str = ",\"quorateSum\":";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -74,18 +74,19 @@ pub fn encode_quorum_state_v1(election: &ElectionState) -> Vec<u8> {
 /// Adds a checksum field to an encoded `quorum-state` file.
 #[doc(hidden)]
 #[must_use]
-pub fn with_quorum_state_sum(mut content: Vec<u8>) -> Vec<u8> {
+pub fn add_quorum_state_checksum(mut content: Vec<u8>) -> Vec<u8> {
     assert_eq!(content.pop(), Some(b'}'));
     let sum = crc32c(&content);
-    content.extend(format!("{SUM_KEY}{sum}}}").bytes());
+    content.extend(format!("{CHECKSUM_JSON_KEY}{sum}}}").bytes());
     content
 }
 
-fn has_wrong_sum(bytes: &[u8]) -> bool {
+fn has_wrong_checksum(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
-    text.rsplit_once(SUM_KEY).is_some_and(|(before, sum)| {
-        sum.trim_end().trim_end_matches('}').parse() != Ok(crc32c(before.as_bytes()))
-    })
+    text.rsplit_once(CHECKSUM_JSON_KEY)
+        .is_some_and(|(before, sum)| {
+            sum.trim_end().trim_end_matches('}').parse() != Ok(crc32c(before.as_bytes()))
+        })
 }
 
 /// Decodes a `quorum-state` file of version 0 or 1.
@@ -94,19 +95,19 @@ fn has_wrong_sum(bytes: &[u8]) -> bool {
 /// Fails if the JSON is malformed, `data_version` is missing or unsupported, a number is out of
 /// range, or the checksum is wrong.
 pub fn decode_quorum_state(bytes: &[u8]) -> Result<ElectionState, FileFormatError> {
-    let json_error = |e: serde_json::Error| malformed(e.to_string());
+    let json_error = |e: serde_json::Error| malformed_file_error(e.to_string());
     let version: VersionJson = serde_json::from_slice(bytes).map_err(json_error)?;
     match version.data_version {
-        None => return Err(malformed("it has no data_version")),
+        None => return Err(malformed_file_error("it has no data_version")),
         Some(0 | 1) => {}
         Some(other) => return Err(FileFormatError::Version(other)),
     }
-    if has_wrong_sum(bytes) {
-        return Err(malformed("its checksum is wrong"));
+    if has_wrong_checksum(bytes) {
+        return Err(malformed_file_error("its checksum is wrong"));
     }
     let json: Json = serde_json::from_slice(bytes).map_err(json_error)?;
     if json.leader_epoch < 0 || json.leader_id < -1 || json.voted_id < -1 {
-        return Err(malformed("an epoch or a node id is negative"));
+        return Err(malformed_file_error("an epoch or a node id is negative"));
     }
     let directory_id = voted_directory(&json)?;
     Ok(ElectionState {
@@ -121,7 +122,8 @@ pub fn decode_quorum_state(bytes: &[u8]) -> Result<ElectionState, FileFormatErro
 /// # Errors
 /// Fails if the JSON is malformed.
 pub fn decode_quorum_state_voters(bytes: &[u8]) -> Result<Option<Vec<NodeId>>, FileFormatError> {
-    let json: Json = serde_json::from_slice(bytes).map_err(|error| malformed(error.to_string()))?;
+    let json: Json =
+        serde_json::from_slice(bytes).map_err(|error| malformed_file_error(error.to_string()))?;
     let voters = json.current_voters.unwrap_or_default();
     let ids: Vec<_> = voters.iter().map(|voter| voter.voter_id).collect();
     Ok((!ids.is_empty()).then_some(ids))
@@ -129,9 +131,11 @@ pub fn decode_quorum_state_voters(bytes: &[u8]) -> Result<Option<Vec<NodeId>>, F
 
 fn voted_directory(json: &Json) -> Result<DirectoryId, FileFormatError> {
     match &json.voted_directory_id {
-        Some(text) if json.data_version == 1 => decode_uuid(text)
-            .map(DirectoryId)
-            .ok_or_else(|| malformed(format!("votedDirectoryId '{text}' is not a valid id"))),
+        Some(text) if json.data_version == 1 => {
+            decode_uuid(text).map(DirectoryId).ok_or_else(|| {
+                malformed_file_error(format!("votedDirectoryId '{text}' is not a valid id"))
+            })
+        }
         _ => Ok(DirectoryId::UNDEFINED),
     }
 }
@@ -175,7 +179,7 @@ mod tests {
             leader_id: Some(2),
             voted: Some(ReplicaKey::new(3, DirectoryId([5; 16]))),
         };
-        let content = with_quorum_state_sum(encode_quorum_state_v1(&election));
+        let content = add_quorum_state_checksum(encode_quorum_state_v1(&election));
         assert_eq!(decode_quorum_state(&content), Ok(election));
         for bit in 0..8 * content.len() {
             let mut damaged = content.clone();

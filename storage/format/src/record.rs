@@ -12,7 +12,7 @@
 //! | per header: key length, key, value length, value | zigzag varints; the key is always there |
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec};
-use crate::varint::{take_i32, take_i64};
+use crate::varint::{read_zigzag_i32, read_zigzag_i64};
 use quorate_raft::Offset;
 
 /// One record, pointing into its batch.
@@ -54,29 +54,30 @@ pub fn records(batch: &[u8]) -> Result<Records<'_>, BatchError> {
 pub struct Records<'a> {
     header: BatchHeader,
     bytes: &'a [u8],
-    index: i32,
+    next_record_index: i32,
     /// The next record has at least this offset delta.
-    next_delta: i32,
+    next_offset_delta_min: i32,
 }
 
 impl<'a> Iterator for Records<'a> {
     type Item = Result<Record<'a>, BatchError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.index >= self.header.count {
+        if self.next_record_index >= self.header.count {
             let left_over = !self.bytes.is_empty();
             self.bytes = &[];
-            return left_over.then(|| self.fault("unexpected bytes follow the last record"));
+            return left_over
+                .then(|| self.malformed_record_error("unexpected bytes follow the last record"));
         }
-        match self.take_record() {
+        match self.decode_next_record() {
             Ok(record) => {
-                self.index += 1;
+                self.next_record_index += 1;
                 Some(Ok(record))
             }
             Err(fault) => {
-                let error = self.fault(fault);
+                let error = self.malformed_record_error(fault);
                 self.bytes = &[];
-                self.index = i32::MAX;
+                self.next_record_index = i32::MAX;
                 Some(error)
             }
         }
@@ -89,45 +90,45 @@ impl<'a> Records<'a> {
         Self {
             header,
             bytes,
-            index: 0,
-            next_delta: 0,
+            next_record_index: 0,
+            next_offset_delta_min: 0,
         }
     }
 
-    fn fault<T>(&self, fault: &'static str) -> Result<T, BatchError> {
+    fn malformed_record_error<T>(&self, fault: &'static str) -> Result<T, BatchError> {
         Err(BatchError::Record {
-            index: self.index,
+            index: self.next_record_index,
             fault,
         })
     }
 
-    fn take_record(&mut self) -> Result<Record<'a>, &'static str> {
-        let length = take_i32(&mut self.bytes).ok_or("its length is missing")?;
+    fn decode_next_record(&mut self) -> Result<Record<'a>, &'static str> {
+        let length = read_zigzag_i32(&mut self.bytes).ok_or("its length is missing")?;
         let length = usize::try_from(length).map_err(|_| "its length is negative")?;
         let (mut bytes, rest) = self
             .bytes
             .split_at_checked(length)
             .ok_or("it is longer than the batch")?;
         self.bytes = rest;
-        let record = self.read_record(&mut bytes)?;
+        let record = self.decode_record_body(&mut bytes)?;
         if !bytes.is_empty() {
             return Err("it is shorter than its length field");
         }
         Ok(record)
     }
 
-    fn read_record(&mut self, bytes: &mut &'a [u8]) -> Result<Record<'a>, &'static str> {
+    fn decode_record_body(&mut self, bytes: &mut &'a [u8]) -> Result<Record<'a>, &'static str> {
         let (_attributes, rest) = bytes.split_first().ok_or("its attributes are missing")?;
         *bytes = rest;
-        let timestamp_delta = take_i64(bytes).ok_or("its timestamp is missing")?;
-        let offset_delta = take_i32(bytes).ok_or("its offset is missing")?;
+        let timestamp_delta = read_zigzag_i64(bytes).ok_or("its timestamp is missing")?;
+        let offset_delta = read_zigzag_i32(bytes).ok_or("its offset is missing")?;
         let is_next = self
             .header
-            .is_valid_offset_delta(self.index, offset_delta.into());
-        if !is_next || offset_delta < self.next_delta {
+            .is_valid_offset_delta(self.next_record_index, offset_delta.into());
+        if !is_next || offset_delta < self.next_offset_delta_min {
             return Err("its offset is not the next one");
         }
-        self.next_delta = offset_delta.saturating_add(1);
+        self.next_offset_delta_min = offset_delta.saturating_add(1);
         Ok(Record {
             offset: Offset(self.header.base_offset.0 + i64::from(offset_delta)),
             timestamp: self
@@ -135,18 +136,18 @@ impl<'a> Records<'a> {
                 .base_timestamp
                 .checked_add(timestamp_delta)
                 .ok_or("its timestamp is out of range")?,
-            key: take_nullable(bytes, "its key is truncated")?,
-            value: take_nullable(bytes, "its value is truncated")?,
-            headers: take_headers(bytes)?,
+            key: read_nullable_bytes(bytes, "its key is truncated")?,
+            value: read_nullable_bytes(bytes, "its value is truncated")?,
+            headers: decode_headers(bytes)?,
         })
     }
 }
 
-pub(crate) fn take_nullable<'a>(
+pub(crate) fn read_nullable_bytes<'a>(
     bytes: &mut &'a [u8],
     fault: &'static str,
 ) -> Result<Option<&'a [u8]>, &'static str> {
-    let length = take_i32(bytes).ok_or(fault)?;
+    let length = read_zigzag_i32(bytes).ok_or(fault)?;
     if length == -1 {
         return Ok(None);
     }
@@ -157,10 +158,10 @@ pub(crate) fn take_nullable<'a>(
 }
 
 #[allow(clippy::type_complexity)] // the shape of Record::headers
-fn take_headers<'a>(
+fn decode_headers<'a>(
     bytes: &mut &'a [u8],
 ) -> Result<Vec<(&'a [u8], Option<&'a [u8]>)>, &'static str> {
-    let count = take_i32(bytes).ok_or("its header count is missing")?;
+    let count = read_zigzag_i32(bytes).ok_or("its header count is missing")?;
     let count = usize::try_from(count).map_err(|_| "its header count is negative")?;
     // A header takes two bytes or more: no count makes us reserve more than the record is long.
     if count > bytes.len() / 2 {
@@ -168,9 +169,12 @@ fn take_headers<'a>(
     }
     let mut headers = Vec::with_capacity(count);
     for _ in 0..count {
-        let key =
-            take_nullable(bytes, "a header key is truncated")?.ok_or("a header has no key")?;
-        headers.push((key, take_nullable(bytes, "a header value is truncated")?));
+        let key = read_nullable_bytes(bytes, "a header key is truncated")?
+            .ok_or("a header has no key")?;
+        headers.push((
+            key,
+            read_nullable_bytes(bytes, "a header value is truncated")?,
+        ));
     }
     Ok(headers)
 }

@@ -2,8 +2,8 @@
 //! for the layout.
 
 use crate::batch::BatchHeader;
-use crate::conditions::{CONDITION_PREFIX, MISSPELT_BYTES_MAX, is_condition_header};
-use crate::varint::take_i64;
+use crate::conditions::{CONDITION_HEADER_PREFIX, TYPO_CHECK_NAME_BYTES_MAX, is_condition_header};
+use crate::varint::read_zigzag_i64;
 use std::io::{BufRead, ErrorKind};
 
 /// A summary of a batch's validated records.
@@ -11,14 +11,14 @@ use std::io::{BufRead, ErrorKind};
 #[doc(hidden)]
 pub struct CheckedRecords {
     /// The uncompressed size of the records.
-    pub bytes: u64,
+    pub uncompressed_bytes: u64,
     /// Whether any record has a `quorate.if.` header or a likely misspelling of one.
-    pub has_conditions: bool,
+    pub has_condition_headers: bool,
 }
 
 /// An error from validating the records of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RecordsFault {
+pub(crate) enum RecordsError {
     /// A record is malformed, or there are more or fewer than the batch says.
     Record {
         /// The zero-based index of the record in its batch.
@@ -33,7 +33,7 @@ pub(crate) enum RecordsFault {
 }
 
 /// Why a field can't be read.
-enum Fault {
+enum FieldError {
     Malformed(&'static str),
     TooLarge,
     Source,
@@ -47,50 +47,50 @@ pub(crate) fn check_records(
     source: &mut impl BufRead,
     header: &BatchHeader,
     bytes_max: u64,
-) -> Result<CheckedRecords, RecordsFault> {
-    let mut stream = Stream {
+) -> Result<CheckedRecords, RecordsError> {
+    let mut stream = StreamSource {
         source,
         position: 0,
         bytes_max,
     };
-    let mut has_conditions = false;
+    let mut has_condition_headers = false;
     for index in 0..header.count {
-        has_conditions |=
-            next_record(&mut stream, header, index).map_err(|fault| fault.in_record(index))?;
+        has_condition_headers |= check_next_record(&mut stream, header, index)
+            .map_err(|fault| fault.into_records_error(index))?;
     }
     let rest = stream.peek();
     if !rest
-        .map_err(|fault| fault.in_record(header.count))?
+        .map_err(|fault| fault.into_records_error(header.count))?
         .is_empty()
     {
-        let fault = Fault::Malformed("unexpected bytes follow the last record");
-        return Err(fault.in_record(header.count));
+        let fault = FieldError::Malformed("unexpected bytes follow the last record");
+        return Err(fault.into_records_error(header.count));
     }
     Ok(CheckedRecords {
-        bytes: stream.position,
-        has_conditions,
+        uncompressed_bytes: stream.position,
+        has_condition_headers,
     })
 }
 
-impl Fault {
-    fn in_record(self, index: i32) -> RecordsFault {
+impl FieldError {
+    fn into_records_error(self, index: i32) -> RecordsError {
         match self {
-            Self::Malformed(fault) => RecordsFault::Record { index, fault },
-            Self::TooLarge => RecordsFault::TooLarge,
-            Self::Source => RecordsFault::Source,
+            Self::Malformed(fault) => RecordsError::Record { index, fault },
+            Self::TooLarge => RecordsError::TooLarge,
+            Self::Source => RecordsError::Source,
         }
     }
 }
 
 /// Validates one record, in place if it is fully buffered and by streaming otherwise.
-fn next_record<B: BufRead>(
-    stream: &mut Stream<'_, B>,
+fn check_next_record<B: BufRead>(
+    stream: &mut StreamSource<'_, B>,
     header: &BatchHeader,
     index: i32,
-) -> Result<bool, Fault> {
+) -> Result<bool, FieldError> {
     let there = stream.peek()?;
     let mut rest = there;
-    if let Some(length) = take_i64(&mut rest).and_then(length_of)
+    if let Some(length) = read_zigzag_i64(&mut rest).and_then(validate_length)
         && let Some(mut record) = usize::try_from(length).ok().and_then(|end| rest.get(..end))
     {
         let count = there.len() - rest.len() + record.len();
@@ -98,155 +98,160 @@ fn next_record<B: BufRead>(
         stream.advance(count);
         return Ok(has_conditions);
     }
-    let length = length(stream, "its length is missing", "its length is negative")?;
+    let length = read_length(stream, "its length is missing", "its length is negative")?;
     check_record(stream, length, header, index)
 }
 
 /// Validates a record's body. Returns whether it has a conditional-append header (`quorate.if.*`)
 /// or a likely misspelling of one.
 fn check_record(
-    source: &mut impl Source,
+    source: &mut impl RecordByteSource,
     length: u64,
     header: &BatchHeader,
     index: i32,
-) -> Result<bool, Fault> {
+) -> Result<bool, FieldError> {
     let end = source.position() + length;
-    skip_within(source, 1, end, "its attributes are missing")?;
-    let timestamp_delta = source.signed("its timestamp is missing")?;
+    skip_within_record(source, 1, end, "its attributes are missing")?;
+    let timestamp_delta = source.read_signed_varint("its timestamp is missing")?;
     if header.base_timestamp.checked_add(timestamp_delta).is_none() {
-        return Err(Fault::Malformed("its timestamp is out of range"));
+        return Err(FieldError::Malformed("its timestamp is out of range"));
     }
-    if !header.is_valid_offset_delta(index, source.signed("its offset is missing")?) {
-        return Err(Fault::Malformed("its offset is not the next one"));
+    if !header.is_valid_offset_delta(index, source.read_signed_varint("its offset is missing")?) {
+        return Err(FieldError::Malformed("its offset is not the next one"));
     }
-    nullable(source, end, "its key is truncated")?;
-    nullable(source, end, "its value is truncated")?;
-    let headers = self::length(
+    skip_nullable_field(source, end, "its key is truncated")?;
+    skip_nullable_field(source, end, "its value is truncated")?;
+    let headers = read_length(
         source,
         "its header count is missing",
         "its header count is negative",
     )?;
     let mut has_conditions = false;
     for _ in 0..headers {
-        let mut length = self::length(source, "a header key is truncated", "a header has no key")?;
-        if length >= CONDITION_PREFIX.len() as u64 {
+        let mut length = read_length(source, "a header key is truncated", "a header has no key")?;
+        if length >= CONDITION_HEADER_PREFIX.len() as u64 {
             // One byte more tells a longer name from the longest misspelling.
-            let mut start = [0; MISSPELT_BYTES_MAX + 1];
-            let start = &mut start[..length.min(MISSPELT_BYTES_MAX as u64 + 1) as usize];
+            let mut start = [0; TYPO_CHECK_NAME_BYTES_MAX + 1];
+            let start = &mut start[..length.min(TYPO_CHECK_NAME_BYTES_MAX as u64 + 1) as usize];
             source.fill(start, "a header key is truncated")?;
             has_conditions |= is_condition_header(start);
             length -= start.len() as u64;
         }
-        skip_within(source, length, end, "a header key is truncated")?;
-        nullable(source, end, "a header value is truncated")?;
+        skip_within_record(source, length, end, "a header key is truncated")?;
+        skip_nullable_field(source, end, "a header value is truncated")?;
     }
     if source.position() == end {
         Ok(has_conditions)
     } else {
-        Err(Fault::Malformed(
+        Err(FieldError::Malformed(
             "it is shorter or longer than its length field",
         ))
     }
 }
 
 /// Skips a nullable, length-prefixed field.
-fn nullable(source: &mut impl Source, end: u64, fault: &'static str) -> Result<(), Fault> {
-    match source.signed(fault)? {
+fn skip_nullable_field(
+    source: &mut impl RecordByteSource,
+    end: u64,
+    fault: &'static str,
+) -> Result<(), FieldError> {
+    match source.read_signed_varint(fault)? {
         -1 => Ok(()),
         length => {
-            let length = length_of(length).ok_or(Fault::Malformed(fault))?;
-            skip_within(source, length, end, fault)
+            let length = validate_length(length).ok_or(FieldError::Malformed(fault))?;
+            skip_within_record(source, length, end, fault)
         }
     }
 }
 
 /// Reads a length or count, which must be a non-negative `i32`.
-fn length(
-    source: &mut impl Source,
+fn read_length(
+    source: &mut impl RecordByteSource,
     missing: &'static str,
     negative: &'static str,
-) -> Result<u64, Fault> {
-    let length = source.signed(missing)?;
-    length_of(length).ok_or(Fault::Malformed(negative))
+) -> Result<u64, FieldError> {
+    let length = source.read_signed_varint(missing)?;
+    validate_length(length).ok_or(FieldError::Malformed(negative))
 }
 
-fn length_of(length: i64) -> Option<u64> {
+fn validate_length(length: i64) -> Option<u64> {
     i32::try_from(length).ok()?;
     u64::try_from(length).ok()
 }
 
 /// Passes over `count` bytes, which must end at or before `end`.
-fn skip_within(
-    source: &mut impl Source,
+fn skip_within_record(
+    source: &mut impl RecordByteSource,
     count: u64,
     end: u64,
     fault: &'static str,
-) -> Result<(), Fault> {
+) -> Result<(), FieldError> {
     if source.position() + count > end {
-        return Err(Fault::Malformed(fault));
+        return Err(FieldError::Malformed(fault));
     }
     source.skip(count, fault)
 }
 
 /// A source of record bytes: a slice or a stream.
-trait Source {
+trait RecordByteSource {
     /// Returns a counter that advances with each consumed byte.
     fn position(&self) -> u64;
 
     /// Reads a zigzag-encoded varint of up to 64 bits (at most ten bytes).
-    fn signed(&mut self, fault: &'static str) -> Result<i64, Fault>;
+    fn read_signed_varint(&mut self, fault: &'static str) -> Result<i64, FieldError>;
 
     /// Reads exactly enough bytes to fill `into`.
-    fn fill(&mut self, into: &mut [u8], fault: &'static str) -> Result<(), Fault>;
+    fn fill(&mut self, into: &mut [u8], fault: &'static str) -> Result<(), FieldError>;
 
     /// Skips `count` bytes.
-    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault>;
+    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), FieldError>;
 }
 
-/// Reads records from memory. The position is `MEMORY_END` minus the number of unread bytes.
-impl Source for &[u8] {
+/// Reads records from memory. The position is `SLICE_VIRTUAL_END_POSITION` minus the number of
+/// unread bytes.
+impl RecordByteSource for &[u8] {
     fn position(&self) -> u64 {
-        MEMORY_END - self.len() as u64
+        SLICE_VIRTUAL_END_POSITION - self.len() as u64
     }
 
-    fn signed(&mut self, fault: &'static str) -> Result<i64, Fault> {
-        take_i64(self).ok_or(Fault::Malformed(fault))
+    fn read_signed_varint(&mut self, fault: &'static str) -> Result<i64, FieldError> {
+        read_zigzag_i64(self).ok_or(FieldError::Malformed(fault))
     }
 
-    fn fill(&mut self, into: &mut [u8], fault: &'static str) -> Result<(), Fault> {
+    fn fill(&mut self, into: &mut [u8], fault: &'static str) -> Result<(), FieldError> {
         into.copy_from_slice(
             self.split_off(..into.len())
-                .ok_or(Fault::Malformed(fault))?,
+                .ok_or(FieldError::Malformed(fault))?,
         );
         Ok(())
     }
 
-    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault> {
+    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), FieldError> {
         let rest = usize::try_from(count).ok().and_then(|at| self.get(at..));
-        *self = rest.ok_or(Fault::Malformed(fault))?;
+        *self = rest.ok_or(FieldError::Malformed(fault))?;
         Ok(())
     }
 }
 
 /// The virtual end position of a slice source, small enough that adding a length cannot overflow.
-const MEMORY_END: u64 = 1 << 62;
+const SLICE_VIRTUAL_END_POSITION: u64 = 1 << 62;
 
-struct Stream<'a, B> {
+struct StreamSource<'a, B> {
     source: &'a mut B,
     /// Bytes taken so far.
     position: u64,
     bytes_max: u64,
 }
 
-impl<B: BufRead> Stream<'_, B> {
+impl<B: BufRead> StreamSource<'_, B> {
     /// Returns the buffered bytes without consuming them, or an empty slice at the end.
-    fn peek(&mut self) -> Result<&[u8], Fault> {
+    fn peek(&mut self) -> Result<&[u8], FieldError> {
         let bytes = self.source.fill_buf().map_err(|error| match error.kind() {
-            ErrorKind::FileTooLarge => Fault::TooLarge,
-            _ => Fault::Source,
+            ErrorKind::FileTooLarge => FieldError::TooLarge,
+            _ => FieldError::Source,
         })?;
         if self.position + bytes.len() as u64 > self.bytes_max {
-            return Err(Fault::TooLarge);
+            return Err(FieldError::TooLarge);
         }
         Ok(bytes)
     }
@@ -257,38 +262,38 @@ impl<B: BufRead> Stream<'_, B> {
     }
 }
 
-impl<B: BufRead> Source for Stream<'_, B> {
+impl<B: BufRead> RecordByteSource for StreamSource<'_, B> {
     fn position(&self) -> u64 {
         self.position
     }
 
-    fn signed(&mut self, fault: &'static str) -> Result<i64, Fault> {
+    fn read_signed_varint(&mut self, fault: &'static str) -> Result<i64, FieldError> {
         let mut bytes = [0; 10];
         for index in 0..bytes.len() {
-            let byte = *self.peek()?.first().ok_or(Fault::Malformed(fault))?;
+            let byte = *self.peek()?.first().ok_or(FieldError::Malformed(fault))?;
             self.advance(1);
             bytes[index] = byte;
             if byte & 0x80 == 0 {
-                return take_i64(&mut &bytes[..=index]).ok_or(Fault::Malformed(fault));
+                return read_zigzag_i64(&mut &bytes[..=index]).ok_or(FieldError::Malformed(fault));
             }
         }
-        Err(Fault::Malformed(fault))
+        Err(FieldError::Malformed(fault))
     }
 
-    fn fill(&mut self, into: &mut [u8], fault: &'static str) -> Result<(), Fault> {
+    fn fill(&mut self, into: &mut [u8], fault: &'static str) -> Result<(), FieldError> {
         for byte in into {
-            *byte = *self.peek()?.first().ok_or(Fault::Malformed(fault))?;
+            *byte = *self.peek()?.first().ok_or(FieldError::Malformed(fault))?;
             self.advance(1);
         }
         Ok(())
     }
 
-    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault> {
+    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), FieldError> {
         let mut left = count;
         while left > 0 {
             let there = self.peek()?.len();
             if there == 0 {
-                return Err(Fault::Malformed(fault));
+                return Err(FieldError::Malformed(fault));
             }
             let step = usize::try_from(left).map_or(there, |left| left.min(there));
             self.advance(step);
@@ -357,13 +362,13 @@ mod tests {
         let bytes = &good[BATCH_HEADER_BYTES..];
         let limit = bytes.len() as u64;
         assert_eq!(
-            check_records(&mut &*bytes, &header, limit).map(|checked| checked.bytes),
+            check_records(&mut &*bytes, &header, limit).map(|checked| checked.uncompressed_bytes),
             Ok(limit)
         );
         for limit in 0..limit {
             let mut pieces = BufReader::with_capacity(5, bytes);
             let found = check_records(&mut pieces, &header, limit);
-            assert_eq!(found, Err(RecordsFault::TooLarge), "{limit}");
+            assert_eq!(found, Err(RecordsError::TooLarge), "{limit}");
         }
     }
 }

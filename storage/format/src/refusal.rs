@@ -10,80 +10,88 @@
 //! | 1 | the failed condition: 0 offset, 1 absent, 2 other, 3 end, 4 part, 255 none |
 //! | 4, 8 | its record, and the actual offset or -1 |
 
-use crate::conditions::{FailedCondition, NAMES};
-use crate::control::{control_batch, first_value};
+use crate::conditions::{CONDITION_HEADER_NAMES, FailedCondition};
+use crate::control::{control_batch, first_control_record_value};
 use bytes::{Buf, BufMut};
 use quorate_raft::{Epoch, ErrorCode, Offset};
 
-const REFUSAL: i16 = 10_003;
+const REFUSAL_RECORD_TYPE: i16 = 10_003;
 
 /// A logged rejection of a batch, which lets a later leader reject a retry in the same way.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
-pub struct LoggedRefusal {
+pub struct RefusedBatchRecord {
     pub producer_id: i64,
     pub producer_epoch: i16,
     pub first_sequence: i32,
     pub last_sequence: i32,
     pub crc: u32,
     /// The first sequence number in the producer's current run of consecutively rejected batches.
-    pub gap_start: i32,
-    /// The CRC of the refused batch at `gap_start`.
-    pub gap_crc: u32,
+    pub refused_run_first_sequence: i32,
+    /// The CRC of the refused batch at `refused_run_first_sequence`.
+    pub refused_run_first_crc: u32,
     pub error: ErrorCode,
-    pub failed: Option<FailedCondition>,
+    pub failed_condition: Option<FailedCondition>,
 }
 
-impl LoggedRefusal {
+impl RefusedBatchRecord {
     /// The encoded size of a refusal.
-    pub const BYTES: usize = 45;
+    pub const ENCODED_BYTES: usize = 45;
 
     /// Builds the control batch for this refusal, with no offset assigned yet.
     #[must_use]
-    pub fn batch(&self, time_ms: i64) -> Vec<u8> {
+    pub fn to_control_batch(&self, time_ms: i64) -> Vec<u8> {
         let mut value = vec![0, 0];
-        self.put(&mut value);
-        control_batch((Offset(0), Epoch(0)), time_ms, REFUSAL, &value)
+        self.encode_into(&mut value);
+        control_batch((Offset(0), Epoch(0)), time_ms, REFUSAL_RECORD_TYPE, &value)
     }
 
-    /// Decodes a batch built by [`Self::batch`]. Returns `None` for any other batch.
+    /// Decodes a batch built by [`Self::to_control_batch`]. Returns `None` for any other batch.
     #[must_use]
-    pub fn in_batch(batch: &[u8]) -> Option<Self> {
-        Self::take(&mut first_value(batch, REFUSAL)?.strip_prefix(&[0, 0])?)
+    pub fn from_control_batch(batch: &[u8]) -> Option<Self> {
+        Self::decode_from(
+            &mut first_control_record_value(batch, REFUSAL_RECORD_TYPE)?.strip_prefix(&[0, 0])?,
+        )
     }
 
-    pub fn put(&self, out: &mut Vec<u8>) {
+    pub fn encode_into(&self, out: &mut Vec<u8>) {
         out.put_i64(self.producer_id);
         out.put_i16(self.producer_epoch);
         out.put_i32(self.first_sequence);
         out.put_i32(self.last_sequence);
         out.put_u32(self.crc);
-        out.put_i32(self.gap_start);
-        out.put_u32(self.gap_crc);
+        out.put_i32(self.refused_run_first_sequence);
+        out.put_u32(self.refused_run_first_crc);
         out.put_i16(self.error.0);
-        let failed = self.failed.unwrap_or(FailedCondition::new(0, "", None));
-        let kind = NAMES.iter().position(|name| *name == failed.name);
+        let failed = self
+            .failed_condition
+            .unwrap_or(FailedCondition::new(0, "", None));
+        let kind = CONDITION_HEADER_NAMES
+            .iter()
+            .position(|name| *name == failed.name);
         out.put_u8(kind.map_or(u8::MAX, |kind| kind as u8));
         out.put_u32(failed.record);
         out.put_i64(failed.actual.map_or(-1, |actual| actual.0));
     }
 
-    pub fn take(rest: &mut &[u8]) -> Option<Self> {
-        let mut fields = rest.split_off(..Self::BYTES)?;
+    pub fn decode_from(rest: &mut &[u8]) -> Option<Self> {
+        let mut fields = rest.split_off(..Self::ENCODED_BYTES)?;
         Some(Self {
             producer_id: fields.get_i64(),
             producer_epoch: fields.get_i16(),
             first_sequence: fields.get_i32(),
             last_sequence: fields.get_i32(),
             crc: fields.get_u32(),
-            gap_start: fields.get_i32(),
-            gap_crc: fields.get_u32(),
+            refused_run_first_sequence: fields.get_i32(),
+            refused_run_first_crc: fields.get_u32(),
             error: ErrorCode(fields.get_i16()),
-            failed: NAMES.get(usize::from(fields.get_u8())).map(|name| {
-                let record = fields.get_u32();
-                let actual = fields.get_i64();
-                FailedCondition::new(record, name, (actual >= 0).then_some(Offset(actual)))
-            }),
+            failed_condition: CONDITION_HEADER_NAMES
+                .get(usize::from(fields.get_u8()))
+                .map(|name| {
+                    let record = fields.get_u32();
+                    let actual = fields.get_i64();
+                    FailedCondition::new(record, name, (actual >= 0).then_some(Offset(actual)))
+                }),
         })
     }
 }

@@ -7,8 +7,8 @@ use crate::batch::{
 use crate::compress::compress;
 use crate::compressed::Decompressor;
 use crate::crc::crc32c;
-use crate::record::take_nullable;
-use crate::varint::{put_signed, take_i32, take_i64};
+use crate::record::read_nullable_bytes;
+use crate::varint::{put_signed, read_zigzag_i32, read_zigzag_i64};
 use quorate_raft::Offset;
 use std::borrow::Cow;
 
@@ -27,18 +27,21 @@ pub struct KeyedRecord<'a> {
 impl<'a> KeyedRecord<'a> {
     #[must_use]
     pub fn value(&self) -> Option<&'a [u8]> {
-        take_nullable(&mut &*self.value_and_headers, "").ok()?
+        read_nullable_bytes(&mut &*self.value_and_headers, "").ok()?
     }
 
     /// Returns the names and values of the headers of a checked record. A missing value is empty.
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + use<'a> {
         let mut rest = self.value_and_headers;
-        let count = take_nullable(&mut rest, "")
+        let count = read_nullable_bytes(&mut rest, "")
             .ok()
-            .and_then(|_| take_i32(&mut rest));
+            .and_then(|_| read_zigzag_i32(&mut rest));
         (0..count.unwrap_or(0)).map_while(move |_| {
-            let name = take_nullable(&mut rest, "").ok()??;
-            Some((name, take_nullable(&mut rest, "").ok()?.unwrap_or_default()))
+            let name = read_nullable_bytes(&mut rest, "").ok()??;
+            Some((
+                name,
+                read_nullable_bytes(&mut rest, "").ok()?.unwrap_or_default(),
+            ))
         })
     }
 }
@@ -52,24 +55,28 @@ struct ParsedRecord<'a> {
 /// A record filter for batches, with reusable buffers.
 #[derive(Debug, Default)]
 #[doc(hidden)]
-pub struct Retainer {
+pub struct BatchRecordFilter {
     decompressor: Decompressor,
-    kept: Vec<u8>,
+    retained_records: Vec<u8>,
 }
 
-impl Retainer {
+impl BatchRecordFilter {
     /// Calls `see` for each record of a whole batch whose CRC was checked.
     ///
     /// # Errors
     /// Fails if a record is malformed.
     #[doc(hidden)]
-    pub fn look_at(
+    pub fn for_each_record(
         &mut self,
         header: &BatchHeader,
         batch: &[u8],
         mut see: impl FnMut(KeyedRecord<'_>),
     ) -> Result<(), BatchError> {
-        for record in keyed_records(header, self.decompressor.plain(header, batch, u64::MAX)?) {
+        for record in keyed_records(
+            header,
+            self.decompressor
+                .uncompressed_record_bytes(header, batch, u64::MAX)?,
+        ) {
             see(record?);
         }
         Ok(())
@@ -87,13 +94,15 @@ impl Retainer {
         batch: &'b [u8],
         mut stays: impl FnMut(KeyedRecord<'_>) -> bool,
     ) -> Result<Option<Cow<'b, [u8]>>, BatchError> {
-        let mut rest = self.decompressor.plain(header, batch, u64::MAX)?;
-        self.kept.clear();
+        let mut rest = self
+            .decompressor
+            .uncompressed_record_bytes(header, batch, u64::MAX)?;
+        self.retained_records.clear();
         let mut count = 0;
         for index in 0..header.count {
-            let found = take_record(header, &mut rest, index)?;
+            let found = parse_next_record(header, &mut rest, index)?;
             if stays(found.record) {
-                self.kept.extend_from_slice(found.bytes);
+                self.retained_records.extend_from_slice(found.bytes);
                 count += 1;
             }
         }
@@ -104,7 +113,12 @@ impl Retainer {
             return Ok(Some(batch.into()));
         }
         let mut out = Vec::new();
-        pack(&batch[..BATCH_HEADER_BYTES], count, &self.kept, &mut out)?;
+        pack_records_into_batches(
+            &batch[..BATCH_HEADER_BYTES],
+            count,
+            &self.retained_records,
+            &mut out,
+        )?;
         Ok(Some(out.into()))
     }
 }
@@ -115,7 +129,7 @@ impl Retainer {
 /// The copy is uncompressed. The original batch is appended instead if the copy would not be
 /// smaller, or if a record is malformed.
 #[doc(hidden)]
-pub fn select_records(
+pub fn copy_matching_records(
     header: &BatchHeader,
     batch: &[u8],
     mut plain: &[u8],
@@ -125,7 +139,7 @@ pub fn select_records(
     let start = out.len();
     let mut count = 0;
     for index in 0..header.count {
-        let found = match take_record(header, &mut plain, index) {
+        let found = match parse_next_record(header, &mut plain, index) {
             Ok(found) if !wanted(found.record) => continue,
             found => found.ok(),
         };
@@ -143,7 +157,7 @@ pub fn select_records(
     if count > 0 {
         // The lowest three bits of the attributes name the codec.
         out[start + 22] &= !0b111;
-        complete_header(&mut out[start..], count);
+        update_length_count_and_crc(&mut out[start..], count);
     }
 }
 
@@ -153,36 +167,36 @@ pub fn keyed_records<'a>(
     header: &BatchHeader,
     mut plain: &'a [u8],
 ) -> impl Iterator<Item = Result<KeyedRecord<'a>, BatchError>> {
-    (0..header.count).map(move |index| Ok(take_record(header, &mut plain, index)?.record))
+    (0..header.count).map(move |index| Ok(parse_next_record(header, &mut plain, index)?.record))
 }
 
-fn take_record<'a>(
+fn parse_next_record<'a>(
     header: &BatchHeader,
     rest: &mut &'a [u8],
     index: i32,
 ) -> Result<ParsedRecord<'a>, BatchError> {
     let all = *rest;
-    let taken = take_body(rest).and_then(|body| {
+    let taken = read_record_body(rest).and_then(|body| {
         let used = all.len() - rest.len();
-        Some((read(header, body)?, &all[..used]))
+        Some((parse_keyed_record(header, body)?, &all[..used]))
     });
     let fault = "it is not a complete record";
     let (record, bytes) = taken.ok_or(BatchError::Record { index, fault })?;
     Ok(ParsedRecord { record, bytes })
 }
 
-fn take_body<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let length = usize::try_from(take_i32(rest)?).ok()?;
+fn read_record_body<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(read_zigzag_i32(rest)?).ok()?;
     let (body, after) = rest.split_at_checked(length)?;
     *rest = after;
     Some(body)
 }
 
-fn read<'a>(header: &BatchHeader, body: &'a [u8]) -> Option<KeyedRecord<'a>> {
+fn parse_keyed_record<'a>(header: &BatchHeader, body: &'a [u8]) -> Option<KeyedRecord<'a>> {
     let mut body = body.get(1..)?; // behind the attributes
-    take_i64(&mut body)?; // timestamp
-    let delta = take_i32(&mut body).filter(|delta| *delta >= 0)?;
-    let key = match take_i32(&mut body)? {
+    read_zigzag_i64(&mut body)?; // timestamp
+    let delta = read_zigzag_i32(&mut body).filter(|delta| *delta >= 0)?;
+    let key = match read_zigzag_i32(&mut body)? {
         -1 => None,
         length => {
             let (key, after) = body.split_at_checked(usize::try_from(length).ok()?)?;
@@ -191,7 +205,7 @@ fn read<'a>(header: &BatchHeader, body: &'a [u8]) -> Option<KeyedRecord<'a>> {
         }
     };
     let value_and_headers = body;
-    let has_value = take_i32(&mut body)? >= 0;
+    let has_value = read_zigzag_i32(&mut body)? >= 0;
     Some(KeyedRecord {
         offset: Offset(header.base_offset.0 + i64::from(delta)),
         key,
@@ -201,7 +215,12 @@ fn read<'a>(header: &BatchHeader, body: &'a [u8]) -> Option<KeyedRecord<'a>> {
 }
 
 /// Appends a batch with the header `head` and these records, or several if one would be too large.
-fn pack(head: &[u8], count: i32, records: &[u8], out: &mut Vec<u8>) -> Result<(), BatchError> {
+fn pack_records_into_batches(
+    head: &[u8],
+    count: i32,
+    records: &[u8],
+    out: &mut Vec<u8>,
+) -> Result<(), BatchError> {
     let header = BatchHeader::parse(head)?;
     let packed = match header.codec() {
         Codec::None => Cow::from(records),
@@ -212,7 +231,7 @@ fn pack(head: &[u8], count: i32, records: &[u8], out: &mut Vec<u8>) -> Result<()
     let bytes = BATCH_HEADER_BYTES + packed.len();
     let limit = BATCH_BYTES_LIMIT;
     if bytes <= header.size.max(BATCH_BYTES_MAX) || count == 1 && bytes <= limit {
-        out.extend(with_records(head, count, &packed));
+        out.extend(rebuild_batch_with_records(head, count, &packed));
         return Ok(());
     }
     if count == 1 {
@@ -222,32 +241,32 @@ fn pack(head: &[u8], count: i32, records: &[u8], out: &mut Vec<u8>) -> Result<()
     let half = count / 2;
     let mut rest = records;
     for index in 0..half {
-        take_record(&header, &mut rest, index)?;
+        parse_next_record(&header, &mut rest, index)?;
     }
-    let base = take_record(&header, &mut &*rest, half)?.record.offset;
+    let base = parse_next_record(&header, &mut &*rest, half)?.record.offset;
     let shift = i32::try_from(base.0 - header.base_offset.0).expect("an offset delta");
     let mut head = head.to_vec();
     head[23..27].copy_from_slice(&(shift - 1).to_be_bytes());
-    pack(&head, half, &records[..records.len() - rest.len()], out)?;
+    pack_records_into_batches(&head, half, &records[..records.len() - rest.len()], out)?;
     head[..8].copy_from_slice(&base.0.to_be_bytes());
     head[23..27].copy_from_slice(&(header.last_offset_delta - shift).to_be_bytes());
     if header.base_sequence >= 0 {
         let sequence = header.base_sequence.wrapping_add(shift) & i32::MAX;
         head[53..57].copy_from_slice(&sequence.to_be_bytes());
     }
-    let later = rebased(rest, shift).expect("records that were read before");
-    pack(&head, count - half, &later, out)
+    let later = rebase_offset_deltas(rest, shift).expect("records that were read before");
+    pack_records_into_batches(&head, count - half, &later, out)
 }
 
 /// Re-encodes `records` for a batch whose base offset is `shift` higher.
-fn rebased(mut records: &[u8], shift: i32) -> Option<Vec<u8>> {
+fn rebase_offset_deltas(mut records: &[u8], shift: i32) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(records.len());
     while !records.is_empty() {
-        let body = take_body(&mut records)?;
+        let body = read_record_body(&mut records)?;
         let mut rest = body.get(1..)?;
-        take_i64(&mut rest)?;
+        read_zigzag_i64(&mut rest)?;
         let mut start = body[..body.len() - rest.len()].to_vec();
-        put_signed(&mut start, (take_i32(&mut rest)? - shift).into());
+        put_signed(&mut start, (read_zigzag_i32(&mut rest)? - shift).into());
         put_signed(&mut out, i64::try_from(start.len() + rest.len()).ok()?);
         out.extend_from_slice(&start);
         out.extend_from_slice(rest);
@@ -271,18 +290,19 @@ pub fn compress_batch(batch: &[u8], codec: Codec) -> Option<Vec<u8>> {
         Codec::None | Codec::Unknown(_) => return None,
     };
     let compressed = compress(codec, records).ok()?;
-    (compressed.len() < records.len()).then(|| with_records(&header, count, &compressed))
+    (compressed.len() < records.len())
+        .then(|| rebuild_batch_with_records(&header, count, &compressed))
 }
 
 /// Builds a batch from the header of `batch` and `count` encoded `records`.
-fn with_records(batch: &[u8], count: i32, records: &[u8]) -> Vec<u8> {
+fn rebuild_batch_with_records(batch: &[u8], count: i32, records: &[u8]) -> Vec<u8> {
     let mut out = [&batch[..BATCH_HEADER_BYTES], records].concat();
-    complete_header(&mut out, count);
+    update_length_count_and_crc(&mut out, count);
     out
 }
 
 /// Writes the length, the count and the CRC of a batch whose records have changed.
-fn complete_header(batch: &mut [u8], count: i32) {
+fn update_length_count_and_crc(batch: &mut [u8], count: i32) {
     let length = i32::try_from(batch.len() - 12).expect("fewer records than before");
     batch[8..12].copy_from_slice(&length.to_be_bytes());
     batch[57..61].copy_from_slice(&count.to_be_bytes());
@@ -312,7 +332,7 @@ mod tests {
     fn compressed(codec: Codec, number: u8) -> Vec<u8> {
         let plain = batch();
         let records = compress(codec, &plain[BATCH_HEADER_BYTES..]).unwrap();
-        let mut batch = with_records(&plain, 6, &records);
+        let mut batch = rebuild_batch_with_records(&plain, 6, &records);
         batch[22] = number;
         let crc = crc32c(&batch[21..]);
         batch[17..21].copy_from_slice(&crc.to_be_bytes());
@@ -325,14 +345,16 @@ mod tests {
             let header = BatchHeader::parse(batch).unwrap();
             let mut out = vec![9];
             let mut decompressor = Decompressor::new();
-            let plain = decompressor.plain(&header, batch, u64::MAX).unwrap();
+            let plain = decompressor
+                .uncompressed_record_bytes(&header, batch, u64::MAX)
+                .unwrap();
             let is_wanted = |record: KeyedRecord<'_>| wanted.contains(&record.offset.0);
-            select_records(&header, batch, plain, is_wanted, &mut out);
+            copy_matching_records(&header, batch, plain, is_wanted, &mut out);
             out.split_off(1)
         };
         let plain = batch();
         let packed = compressed(Codec::Zstd, 4);
-        let found = |batch: Vec<u8>| offsets(&mut Retainer::default(), &batch);
+        let found = |batch: Vec<u8>| offsets(&mut BatchRecordFilter::default(), &batch);
         assert!(select(&packed, &[]).is_empty());
         assert_eq!(select(&packed, &[41, 44]), packed);
         assert_eq!(select(&packed, &[44]), select(&plain, &[44]));
@@ -340,11 +362,11 @@ mod tests {
         assert_eq!(select(&plain, &[40, 41, 42, 43, 44, 45]), plain);
     }
 
-    fn offsets(retainer: &mut Retainer, batch: &[u8]) -> Vec<(i64, bool)> {
+    fn offsets(retainer: &mut BatchRecordFilter, batch: &[u8]) -> Vec<(i64, bool)> {
         let header = BatchHeader::parse_whole(batch).unwrap();
         let mut seen = Vec::new();
         let see = |record: KeyedRecord<'_>| seen.push((record.offset.0, record.has_value));
-        retainer.look_at(&header, batch, see).unwrap();
+        retainer.for_each_record(&header, batch, see).unwrap();
         seen
     }
 
@@ -373,16 +395,18 @@ mod tests {
         compressor.window_log(24).unwrap();
         let mut head = batch();
         head[22] = 4;
-        let batch = with_records(&head, 5, &compressor.compress(&records).unwrap());
+        let batch = rebuild_batch_with_records(&head, 5, &compressor.compress(&records).unwrap());
         let header = BatchHeader::parse(&batch).unwrap();
-        let mut retainer = Retainer::default();
+        let mut retainer = BatchRecordFilter::default();
         let kept = retainer.retain(&header, &batch, |record| record.offset != Offset(42));
         let kept = kept.unwrap().unwrap();
         let mut found = Vec::new();
         for (header, range) in crate::batches(&kept).map(Result::unwrap) {
             let mut offsets = Vec::new();
             let see = |record: KeyedRecord<'_>| offsets.push(record.offset.0);
-            retainer.look_at(&header, &kept[range], see).unwrap();
+            retainer
+                .for_each_record(&header, &kept[range], see)
+                .unwrap();
             found.push((offsets, header.end_offset().0, header.base_sequence));
         }
         assert_eq!(found, [(vec![40, 41], 43, 9), (vec![43, 44], 46, 12)]);
@@ -390,7 +414,7 @@ mod tests {
 
     #[test]
     fn retained_records_keep_their_offsets_with_every_codec() {
-        let mut retainer = Retainer::default();
+        let mut retainer = BatchRecordFilter::default();
         let codecs = [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
         let all = codecs.into_iter().zip(1..);
         let all = all.map(|(codec, number)| compressed(codec, number));
@@ -415,19 +439,19 @@ mod tests {
     fn fully_retained_batch_is_not_copied_and_an_empty_one_is_dropped() {
         let batch = batch();
         let header = BatchHeader::parse(&batch).unwrap();
-        let mut retainer = Retainer::default();
+        let mut retainer = BatchRecordFilter::default();
         let all = retainer.retain(&header, &batch, |_| true).unwrap();
         assert!(matches!(all, Some(Cow::Borrowed(_))));
         assert_eq!(retainer.retain(&header, &batch, |_| false), Ok(None));
         let mut keys = Vec::new();
         let see = |record: KeyedRecord<'_>| keys.push(record.key.map(<[u8]>::to_vec));
-        retainer.look_at(&header, &batch, see).unwrap();
+        retainer.for_each_record(&header, &batch, see).unwrap();
         assert_eq!((keys[2].clone(), keys[4].clone()), (None, Some(vec![1])));
     }
 
     #[test]
     fn no_corrupted_byte_causes_a_panic() {
-        let mut retainer = Retainer::default();
+        let mut retainer = BatchRecordFilter::default();
         let batch = batch();
         for at in 57..200 {
             for value in [0, 1, 0x7f, 0x80, 0xff] {

@@ -4,19 +4,19 @@
 /// Reads an unsigned varint and advances `bytes`. Returns `None` if the varint is truncated or
 /// exceeds 64 bits.
 #[inline(always)]
-pub(crate) fn take_unsigned(bytes: &mut &[u8]) -> Option<u64> {
+pub(crate) fn read_unsigned(bytes: &mut &[u8]) -> Option<u64> {
     // Nearly every number in a record has one byte, and most lengths have at most two.
     let (value, rest) = match *bytes {
         [only @ ..0x80, rest @ ..] => (u64::from(*only), rest),
         [low, high @ ..0x80, rest @ ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, rest),
-        _ => return take_long(bytes),
+        _ => return read_multibyte_unsigned(bytes),
     };
     *bytes = rest;
     Some(value)
 }
 
 #[inline(never)]
-fn take_long(bytes: &mut &[u8]) -> Option<u64> {
+fn read_multibyte_unsigned(bytes: &mut &[u8]) -> Option<u64> {
     let mut value = 0_u64;
     for (index, &byte) in bytes.iter().enumerate().take(10) {
         let bits = u64::from(byte & 0x7f);
@@ -33,15 +33,15 @@ fn take_long(bytes: &mut &[u8]) -> Option<u64> {
 }
 
 /// Reads a zigzag-encoded varint of up to 64 bits and advances `bytes`.
-pub(crate) fn take_i64(bytes: &mut &[u8]) -> Option<i64> {
-    let raw = take_unsigned(bytes)?;
+pub(crate) fn read_zigzag_i64(bytes: &mut &[u8]) -> Option<i64> {
+    let raw = read_unsigned(bytes)?;
     Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
 }
 
 /// Reads a zigzag-encoded varint of up to 32 bits and advances `bytes`.
-pub(crate) fn take_i32(bytes: &mut &[u8]) -> Option<i32> {
+pub(crate) fn read_zigzag_i32(bytes: &mut &[u8]) -> Option<i32> {
     let mut rest = *bytes;
-    let value = i32::try_from(take_i64(&mut rest)?).ok()?;
+    let value = i32::try_from(read_zigzag_i64(&mut rest)?).ok()?;
     *bytes = rest;
     Some(value)
 }
@@ -61,7 +61,7 @@ pub(crate) fn put_signed(out: &mut Vec<u8>, value: i64) {
 }
 
 /// Returns the number of bytes that [`put_signed`] appends.
-pub(crate) fn signed_bytes(value: i64) -> usize {
+pub(crate) fn signed_encoded_len(value: i64) -> usize {
     (zigzag(value) | 1).ilog2() as usize / 7 + 1
 }
 
@@ -92,7 +92,7 @@ mod tests {
             put_signed(&mut out, value);
             assert_eq!(out, bytes, "{value}");
             let mut rest = bytes;
-            assert_eq!(take_i64(&mut rest), Some(value));
+            assert_eq!(read_zigzag_i64(&mut rest), Some(value));
             assert!(rest.is_empty());
         }
     }
@@ -101,11 +101,11 @@ mod tests {
     fn truncated_or_overlong_varints_are_refused_without_consuming_input() {
         for bytes in [&[][..], &[0x80][..], &[0xff; 11][..], &[0xff; 10][..]] {
             let mut rest = bytes;
-            assert_eq!(take_unsigned(&mut rest), None);
+            assert_eq!(read_unsigned(&mut rest), None);
             assert_eq!(rest.len(), bytes.len());
         }
         let mut too_large: &[u8] = &[0xff, 0xff, 0xff, 0xff, 0x1f];
-        assert_eq!(take_i32(&mut too_large), None);
+        assert_eq!(read_zigzag_i32(&mut too_large), None);
         assert_eq!(too_large.len(), 5);
     }
 }

@@ -6,7 +6,7 @@
 //! The file holds for the data directory that it names: one that came with a backup says nothing.
 
 use crate::partition_metadata::{decode_uuid, encode_uuid};
-use crate::{FileFormatError, malformed};
+use crate::{FileFormatError, malformed_file_error};
 use quorate_raft::{DirectoryId, Holder, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -51,13 +51,14 @@ pub fn decode_voter_holders(
     own: DirectoryId,
     bytes: &[u8],
 ) -> Result<Vec<Holder>, FileFormatError> {
-    let json: Json = serde_json::from_slice(bytes).map_err(|e| malformed(e.to_string()))?;
+    let json: Json =
+        serde_json::from_slice(bytes).map_err(|e| malformed_file_error(e.to_string()))?;
     if json.version != 0 {
         return Err(FileFormatError::Version(json.version));
     }
     let directory = |text: &str| {
         let id = decode_uuid(text).map(DirectoryId);
-        id.ok_or_else(|| malformed(format!("directory_id '{text}' is not a valid id")))
+        id.ok_or_else(|| malformed_file_error(format!("directory_id '{text}' is not a valid id")))
     };
     if directory(&json.directory_id)? != own {
         return Ok(Vec::new());

@@ -18,18 +18,18 @@
 //! 10003 says how much of the log is kept (`policy.rs`).
 
 use crate::builder::{BatchBuilder, NewRecord};
-use crate::control::skip_tags;
+use crate::control::skip_tagged_fields;
 use crate::policy::CleanupPolicy;
 use crate::record::Record;
-use crate::varint::{put_unsigned, take_unsigned};
+use crate::varint::{put_unsigned, read_unsigned};
 use quorate_raft::{DirectoryId, Endpoint, Epoch, NodeId, Offset, ReplicaKey};
 
-pub(super) const KRAFT_VERSION: i16 = 5;
-pub(super) const KRAFT_VOTERS: i16 = 6;
-const TARGET_TAG: u64 = 10_000;
-const ORIGINAL_TAG: u64 = 10_001;
-const CLUSTER_TAG: u64 = 10_002;
-const POLICY_TAG: u64 = 10_003;
+pub(super) const KRAFT_VERSION_RECORD_TYPE: i16 = 5;
+pub(super) const KRAFT_VOTERS_RECORD_TYPE: i16 = 6;
+const TARGET_VOTERS_TAG: u64 = 10_000;
+const ORIGINAL_VOTERS_TAG: u64 = 10_001;
+const CLUSTER_ID_TAG: u64 = 10_002;
+const CLEANUP_POLICY_TAG: u64 = 10_003;
 
 /// A listener of a voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl LoggedVoters {
     /// Creates a record with a cleanup policy but no voters, for snapshots of a restored quorum
     /// with static voters.
     #[doc(hidden)]
-    pub fn only_policy(policy: CleanupPolicy) -> Self {
+    pub fn with_only_cleanup_policy(policy: CleanupPolicy) -> Self {
         Self {
             policy: Some(policy),
             ..Self::default()
@@ -80,7 +80,7 @@ impl LoggedVoters {
     /// Returns whether the record has a cleanup policy but no voters.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_only_policy(&self) -> bool {
+    pub fn has_only_cleanup_policy(&self) -> bool {
         self.voters.is_empty() && self.policy.is_some()
     }
 }
@@ -106,9 +106,9 @@ pub fn voters_batch(
         });
     };
     if begins {
-        push(KRAFT_VERSION, &[0, 0, 0, 1, 0]);
+        push(KRAFT_VERSION_RECORD_TYPE, &[0, 0, 0, 1, 0]);
     }
-    push(KRAFT_VOTERS, &encode(voters));
+    push(KRAFT_VOTERS_RECORD_TYPE, &encode(voters));
     builder.build()
 }
 
@@ -116,7 +116,7 @@ pub(super) fn encode(record: &LoggedVoters) -> Vec<u8> {
     let mut out = vec![0, 0];
     put_unsigned(&mut out, record.voters.len() as u64 + 1);
     for voter in &record.voters {
-        put_key(&mut out, voter.key);
+        encode_replica_key(&mut out, voter.key);
         put_unsigned(&mut out, voter.listeners.len() as u64 + 1);
         for listener in &voter.listeners {
             for text in [&*listener.name, &*listener.endpoint.host] {
@@ -131,8 +131,8 @@ pub(super) fn encode(record: &LoggedVoters) -> Vec<u8> {
         out.extend_from_slice(&[0, 0]);
     }
     let tags = [
-        (TARGET_TAG, &record.target),
-        (ORIGINAL_TAG, &record.original),
+        (TARGET_VOTERS_TAG, &record.target),
+        (ORIGINAL_VOTERS_TAG, &record.original),
     ];
     let tags = tags.into_iter().filter(|(_, keys)| !keys.is_empty());
     let count = tags.clone().count()
@@ -143,7 +143,7 @@ pub(super) fn encode(record: &LoggedVoters) -> Vec<u8> {
         let mut value = Vec::new();
         put_unsigned(&mut value, keys.len() as u64 + 1);
         for key in keys {
-            put_key(&mut value, *key);
+            encode_replica_key(&mut value, *key);
             value.push(0);
         }
         put_unsigned(&mut out, tag);
@@ -154,20 +154,20 @@ pub(super) fn encode(record: &LoggedVoters) -> Vec<u8> {
         let mut value = Vec::new();
         put_unsigned(&mut value, id.len() as u64 + 1);
         value.extend_from_slice(id.as_bytes());
-        put_unsigned(&mut out, CLUSTER_TAG);
+        put_unsigned(&mut out, CLUSTER_ID_TAG);
         put_unsigned(&mut out, value.len() as u64);
         out.extend_from_slice(&value);
     }
     if let Some(policy) = &record.policy {
         let value = policy.encode();
-        put_unsigned(&mut out, POLICY_TAG);
+        put_unsigned(&mut out, CLEANUP_POLICY_TAG);
         put_unsigned(&mut out, value.len() as u64);
         out.extend_from_slice(&value);
     }
     out
 }
 
-fn put_key(out: &mut Vec<u8>, key: ReplicaKey) {
+fn encode_replica_key(out: &mut Vec<u8>, key: ReplicaKey) {
     out.extend_from_slice(&key.id.to_be_bytes());
     out.extend_from_slice(&key.directory_id.0);
 }
@@ -176,49 +176,49 @@ fn put_key(out: &mut Vec<u8>, key: ReplicaKey) {
 #[must_use]
 pub fn decode_voters(record: &Record<'_>) -> Option<LoggedVoters> {
     let key = record.key.unwrap_or_default();
-    if key.get(2..4) != Some(&KRAFT_VOTERS.to_be_bytes()) {
+    if key.get(2..4) != Some(&KRAFT_VOTERS_RECORD_TYPE.to_be_bytes()) {
         return None;
     }
     let mut value = record.value?.get(2..)?;
     let mut decoded = LoggedVoters::default();
     // Each takes bytes, so the value's length bounds the loops.
-    for _ in 0..take_count(&mut value)? {
-        decoded.voters.push(take_voter(&mut value)?);
+    for _ in 0..read_compact_length(&mut value)? {
+        decoded.voters.push(decode_voter(&mut value)?);
     }
-    for _ in 0..take_unsigned(&mut value)? {
-        let tag = take_unsigned(&mut value)?;
-        let size = usize::try_from(take_unsigned(&mut value)?).ok()?;
+    for _ in 0..read_unsigned(&mut value)? {
+        let tag = read_unsigned(&mut value)?;
+        let size = usize::try_from(read_unsigned(&mut value)?).ok()?;
         let mut field = value.get(..size)?;
         value = &value[size..];
         match tag {
-            TARGET_TAG => decoded.target = take_keys(&mut field)?,
-            ORIGINAL_TAG => decoded.original = take_keys(&mut field)?,
-            CLUSTER_TAG => decoded.cluster_id = Some(take_text(&mut field)?.to_owned()),
-            POLICY_TAG => decoded.policy = Some(CleanupPolicy::decode(field)?),
+            TARGET_VOTERS_TAG => decoded.target = decode_replica_keys(&mut field)?,
+            ORIGINAL_VOTERS_TAG => decoded.original = decode_replica_keys(&mut field)?,
+            CLUSTER_ID_TAG => decoded.cluster_id = Some(decode_string(&mut field)?.to_owned()),
+            CLEANUP_POLICY_TAG => decoded.policy = Some(CleanupPolicy::decode(field)?),
             _ => {}
         }
     }
     Some(decoded)
 }
 
-fn take_voter(value: &mut &[u8]) -> Option<LoggedVoter> {
-    let key = take_key(value)?;
+fn decode_voter(value: &mut &[u8]) -> Option<LoggedVoter> {
+    let key = decode_replica_key(value)?;
     let mut listeners = Vec::new();
-    for _ in 0..take_count(value)? {
-        let name = take_text(value)?;
-        let host = take_text(value)?;
-        let port = u16::from_be_bytes(take_array(value)?);
-        skip_tags(value)?;
+    for _ in 0..read_compact_length(value)? {
+        let name = decode_string(value)?;
+        let host = decode_string(value)?;
+        let port = u16::from_be_bytes(read_byte_array(value)?);
+        skip_tagged_fields(value)?;
         let host = host.into();
         listeners.push(VoterListener {
             name: name.to_owned(),
             endpoint: Endpoint { host, port },
         });
     }
-    let least = i16::from_be_bytes(take_array(value)?);
-    let greatest = i16::from_be_bytes(take_array(value)?);
-    skip_tags(value)?;
-    skip_tags(value)?;
+    let least = i16::from_be_bytes(read_byte_array(value)?);
+    let greatest = i16::from_be_bytes(read_byte_array(value)?);
+    skip_tagged_fields(value)?;
+    skip_tagged_fields(value)?;
     Some(LoggedVoter {
         key,
         listeners,
@@ -226,34 +226,34 @@ fn take_voter(value: &mut &[u8]) -> Option<LoggedVoter> {
     })
 }
 
-fn take_keys(value: &mut &[u8]) -> Option<Vec<ReplicaKey>> {
+fn decode_replica_keys(value: &mut &[u8]) -> Option<Vec<ReplicaKey>> {
     let mut keys = Vec::new();
-    for _ in 0..take_count(value)? {
-        keys.push(take_key(value)?);
-        skip_tags(value)?;
+    for _ in 0..read_compact_length(value)? {
+        keys.push(decode_replica_key(value)?);
+        skip_tagged_fields(value)?;
     }
     Some(keys)
 }
 
-fn take_key(value: &mut &[u8]) -> Option<ReplicaKey> {
+fn decode_replica_key(value: &mut &[u8]) -> Option<ReplicaKey> {
     Some(ReplicaKey::new(
-        NodeId::from_be_bytes(take_array(value)?),
-        DirectoryId(take_array(value)?),
+        NodeId::from_be_bytes(read_byte_array(value)?),
+        DirectoryId(read_byte_array(value)?),
     ))
 }
 
-fn take_count(value: &mut &[u8]) -> Option<u64> {
-    take_unsigned(value)?.checked_sub(1)
+fn read_compact_length(value: &mut &[u8]) -> Option<u64> {
+    read_unsigned(value)?.checked_sub(1)
 }
 
-fn take_text<'a>(value: &mut &'a [u8]) -> Option<&'a str> {
-    let size = usize::try_from(take_count(value)?).ok()?;
+fn decode_string<'a>(value: &mut &'a [u8]) -> Option<&'a str> {
+    let size = usize::try_from(read_compact_length(value)?).ok()?;
     let text = value.get(..size)?;
     *value = &value[size..];
     std::str::from_utf8(text).ok()
 }
 
-fn take_array<const N: usize>(value: &mut &[u8]) -> Option<[u8; N]> {
+fn read_byte_array<const N: usize>(value: &mut &[u8]) -> Option<[u8; N]> {
     let (taken, rest) = value.split_first_chunk::<N>()?;
     *value = rest;
     Some(*taken)

@@ -12,8 +12,8 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
-const PROBE_NAME: &str = ".quorate_probe";
-const LOCK_NAME: &str = ".lock";
+const PROBE_FILE_NAME: &str = ".quorate_probe";
+const LOCK_FILE_NAME: &str = ".lock";
 
 /// A directory that can hold a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,24 +59,24 @@ impl FsKind {
     /// # Errors
     /// Returns any I/O error.
     #[doc(hidden)]
-    pub fn of_dir(dir: &Path) -> io::Result<Self> {
+    pub fn detect_for_dir(dir: &Path) -> io::Result<Self> {
         let stat = retry_on_intr(|| rustix::fs::statfs(dir))?;
         // The number has 32 bits; the kernel's type for it is wider and signed.
-        Ok(Self::of((stat.f_type as u64) & 0xffff_ffff))
+        Ok(Self::from_statfs_magic((stat.f_type as u64) & 0xffff_ffff))
     }
 
     /// Returns whether a write lease proves that nobody else uses a file. A lease on overlayfs
     /// misses users of the underlying file, and one on a shared file system can miss other hosts.
     #[doc(hidden)]
     #[must_use]
-    pub fn has_reliable_leases(self) -> bool {
+    pub fn has_reliable_file_leases(self) -> bool {
         matches!(
             self,
             Self::Ext4 | Self::Xfs | Self::F2fs | Self::Btrfs | Self::Tmpfs
         )
     }
 
-    fn of(magic: u64) -> Self {
+    fn from_statfs_magic(magic: u64) -> Self {
         match magic {
             0xef53 => Self::Ext4,
             0x5846_5342 => Self::Xfs,
@@ -192,15 +192,15 @@ pub fn check_data_dir(dir: &Path) -> Result<DataDir, DataDirError> {
             source,
         }
     };
-    let fs_kind = FsKind::of_dir(dir).map_err(failed("determine the file system type"))?;
+    let fs_kind = FsKind::detect_for_dir(dir).map_err(failed("determine the file system type"))?;
     if !fs_kind.is_durable() {
         return Err(DataDirError::NotDurable {
             dir: dir.to_path_buf(),
             kind: fs_kind,
         });
     }
-    let path = dir.join(PROBE_NAME);
-    let alignment = match probe(dir, &path, fs_kind) {
+    let path = dir.join(PROBE_FILE_NAME);
+    let alignment = match probe_direct_io(dir, &path, fs_kind) {
         Err(DataDirError::Io { source, .. }) if is_no_room(&source) => Ok(BLOCK_BYTES as u32),
         probed => probed,
     };
@@ -210,7 +210,7 @@ pub fn check_data_dir(dir: &Path) -> Result<DataDir, DataDirError> {
     Ok(DataDir { alignment, fs_kind })
 }
 
-fn probe(dir: &Path, path: &Path, kind: FsKind) -> Result<u32, DataDirError> {
+fn probe_direct_io(dir: &Path, path: &Path, kind: FsKind) -> Result<u32, DataDirError> {
     let failed = |what| {
         move |source| DataDirError::Io {
             dir: dir.to_path_buf(),
@@ -234,11 +234,12 @@ fn probe(dir: &Path, path: &Path, kind: FsKind) -> Result<u32, DataDirError> {
             dir: dir.to_path_buf(),
         });
     }
-    let alignment = direct_alignment(&file).map_err(failed("read the alignment of direct I/O"))?;
+    let alignment =
+        direct_io_alignment(&file).map_err(failed("read the alignment of direct I/O"))?;
     if alignment == 0 {
         return Err(no_direct_io());
     }
-    if !fits_blocks(alignment) {
+    if !is_supported_alignment(alignment) {
         return Err(DataDirError::Alignment {
             dir: dir.to_path_buf(),
             alignment,
@@ -252,13 +253,13 @@ fn probe(dir: &Path, path: &Path, kind: FsKind) -> Result<u32, DataDirError> {
 }
 
 /// Returns whether direct I/O with this alignment can write the blocks of the log.
-pub(super) fn fits_blocks(alignment: u32) -> bool {
+pub(super) fn is_supported_alignment(alignment: u32) -> bool {
     BLOCK_BYTES.is_multiple_of(alignment as usize)
 }
 
 /// Returns the direct I/O alignment for buffers and positions, or 0 if unsupported. Assumes one
 /// block if the kernel does not report it, as on btrfs.
-pub(super) fn direct_alignment(file: &File) -> io::Result<u32> {
+pub(super) fn direct_io_alignment(file: &File) -> io::Result<u32> {
     let wanted = StatxFlags::DIOALIGN;
     let stat = rustix::fs::statx(file, "", AtFlags::EMPTY_PATH, wanted)?;
     let is_known = stat.stx_mask & wanted.bits() != 0;
@@ -297,7 +298,7 @@ pub enum LockError {
     /// Another process holds the lock.
     #[error(
         "{} is in use by another process, which locks {}. Stop that process, or correct log.dirs",
-        dir.display(), dir.join(LOCK_NAME).display()
+        dir.display(), dir.join(LOCK_FILE_NAME).display()
     )]
     InUse {
         /// The directory.
@@ -329,7 +330,7 @@ pub enum LockError {
 /// # Errors
 /// Returns `InUse` immediately if the lock is held.
 pub fn lock_dir(dir: &Path) -> Result<DirLock, LockError> {
-    let path = dir.join(LOCK_NAME);
+    let path = dir.join(LOCK_FILE_NAME);
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(false);
     let file = match options.open(&path) {

@@ -27,20 +27,20 @@ use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// The smallest step. Files up to this size are not queued.
-const STEP_BYTES_MIN: u64 = 1 << 20;
+const TRUNCATE_STEP_BYTES_MIN: u64 = 1 << 20;
 
 /// Each step frees at least the backlog divided by this number, so that a growing backlog speeds
 /// up the freeing until it matches the rate of deletion.
-const STEPS_PER_BACKLOG: u64 = 256;
+const TRUNCATE_STEPS_PER_BACKLOG: u64 = 256;
 
 /// Space is short if less than this is free, plus twice the backlog.
-const FREE_BYTES_MIN: u64 = 512 << 20;
+const LOW_DISK_SPACE_THRESHOLD_BYTES: u64 = 512 << 20;
 
 /// The number of times that a file may be found in use before it is closed.
-const ATTEMPTS_MAX: u32 = 32;
+const IN_USE_ATTEMPTS_MAX: u32 = 32;
 
 /// The queues of all nodes in this process.
-static QUEUES: Mutex<Vec<(PathBuf, Weak<DeletedFiles>)>> = Mutex::new(Vec::new());
+static DELETION_QUEUES: Mutex<Vec<(PathBuf, Weak<DeletedFiles>)>> = Mutex::new(Vec::new());
 
 /// The deleted files of one log directory that still have blocks. Dropping it frees them all.
 #[derive(Debug)]
@@ -49,10 +49,10 @@ pub struct DeletedFiles {
     /// The queue. This lock is never held during I/O, so adding a file does not wait for a step.
     files: Mutex<VecDeque<DeletedFile>>,
     /// The lock for truncating files and for taking them out of the queue.
-    freeing: Mutex<()>,
+    truncation_lock: Mutex<()>,
     /// The free space to leave in addition to twice the backlog. Only tests change it.
     pub(crate) free_bytes_min: Mutex<u64>,
-    wake: SyncSender<()>,
+    wake_sender: SyncSender<()>,
 }
 
 /// An open file whose blocks are to be freed in steps.
@@ -61,7 +61,7 @@ pub(crate) struct DeletedFile {
     file: Arc<File>,
     bytes: u64,
     /// The number of times that the file was found in use.
-    attempts: u32,
+    times_found_in_use: u32,
 }
 
 impl DeletedFile {
@@ -76,7 +76,7 @@ impl DeletedFile {
         }
         // An unaligned length would make the file system rewrite the last block.
         let rest = self.bytes.saturating_sub(bytes);
-        self.bytes = rest.next_multiple_of(STEP_BYTES_MIN);
+        self.bytes = rest.next_multiple_of(TRUNCATE_STEP_BYTES_MIN);
         self.file.set_len(self.bytes)?;
         // Otherwise a journal would collect many steps, and discard their blocks together.
         self.file.sync_data()?;
@@ -85,33 +85,33 @@ impl DeletedFile {
 }
 
 impl DeletedFiles {
-    /// Creates the queue for files deleted from `dir`, and notifies `wake` whenever it grows. The
-    /// file system must satisfy `FsKind::has_reliable_leases`.
+    /// Creates the queue for files deleted from `dir`, and notifies `wake_sender` whenever it
+    /// grows. The file system must satisfy `FsKind::has_reliable_file_leases`.
     #[must_use]
-    pub fn register(dir: &Path, wake: SyncSender<()>) -> Arc<Self> {
+    pub fn register_for_dir(dir: &Path, wake_sender: SyncSender<()>) -> Arc<Self> {
         let queue = Arc::new(Self {
             dir: dir.to_owned(),
             files: Mutex::default(),
-            freeing: Mutex::default(),
-            free_bytes_min: Mutex::new(FREE_BYTES_MIN),
-            wake,
+            truncation_lock: Mutex::default(),
+            free_bytes_min: Mutex::new(LOW_DISK_SPACE_THRESHOLD_BYTES),
+            wake_sender,
         });
-        let mut queues = lock(&QUEUES);
+        let mut queues = lock(&DELETION_QUEUES);
         queues.retain(|(_, other)| other.strong_count() > 0);
         queues.push((dir.to_owned(), Arc::downgrade(&queue)));
         queue
     }
 
     /// Returns the queue that is registered for `dir`, if any.
-    pub(crate) fn of_dir(dir: &Path) -> Option<Arc<Self>> {
-        let queues = lock(&QUEUES);
+    pub(crate) fn find_for_dir(dir: &Path) -> Option<Arc<Self>> {
+        let queues = lock(&DELETION_QUEUES);
         let (_, queue) = queues.iter().rfind(|(other, _)| other == dir)?;
         queue.upgrade()
     }
 
     /// Returns the backlog: the number of bytes that are still to be freed.
     #[must_use]
-    pub fn bytes(&self) -> u64 {
+    pub fn backlog_bytes(&self) -> u64 {
         lock(&self.files).iter().map(|file| file.bytes).sum()
     }
 
@@ -120,7 +120,8 @@ impl DeletedFiles {
     pub(crate) fn open_before_unlink(&self, path: &Path, held: usize) -> Option<DeletedFile> {
         let bytes = path.symlink_metadata().ok()?.len();
         let count = lock(&self.files).len() + held;
-        if bytes <= STEP_BYTES_MIN || count >= files_max() || self.is_space_short() {
+        if bytes <= TRUNCATE_STEP_BYTES_MIN || count >= open_files_max() || self.is_disk_space_low()
+        {
             return None;
         }
         let flags = libc::O_NOFOLLOW | libc::O_NONBLOCK;
@@ -128,7 +129,7 @@ impl DeletedFiles {
         Some(DeletedFile {
             file: Arc::new(file.ok()?),
             bytes,
-            attempts: 0,
+            times_found_in_use: 0,
         })
     }
 
@@ -136,18 +137,20 @@ impl DeletedFiles {
     pub(crate) fn add(&self, files: Vec<DeletedFile>) {
         lock(&self.files).extend(files);
         // A full channel already holds a notification.
-        let _ = self.wake.try_send(());
+        let _ = self.wake_sender.try_send(());
     }
 
     /// Truncates one file by a step plus `extra_bytes`, and returns the bytes that this freed.
     /// Closes all files instead if space is short.
-    pub fn free_step(&self, extra_bytes: u64) -> u64 {
-        if self.is_space_short() {
+    pub fn free_next_chunk(&self, extra_bytes: u64) -> u64 {
+        if self.is_disk_space_low() {
             self.close_all();
             return 0;
         }
-        let _freeing = lock(&self.freeing);
-        let step_bytes = STEP_BYTES_MIN.max(self.bytes() / STEPS_PER_BACKLOG) + extra_bytes;
+        let _freeing = lock(&self.truncation_lock);
+        let step_bytes = TRUNCATE_STEP_BYTES_MIN
+            .max(self.backlog_bytes() / TRUNCATE_STEPS_PER_BACKLOG)
+            + extra_bytes;
         let count = lock(&self.files).len();
         for _ in 0..count {
             // The clone outlives the guard below, so a file is never closed under that lock.
@@ -164,8 +167,8 @@ impl DeletedFiles {
                     }
                     return freed;
                 }
-                Ok(false) if first.attempts < ATTEMPTS_MAX => {
-                    first.attempts += 1;
+                Ok(false) if first.times_found_in_use < IN_USE_ATTEMPTS_MAX => {
+                    first.times_found_in_use += 1;
                     files.push_back(first);
                 }
                 Ok(false) | Err(_) => {}
@@ -175,24 +178,24 @@ impl DeletedFiles {
     }
 
     fn close_all(&self) {
-        let _freeing = lock(&self.freeing);
+        let _freeing = lock(&self.truncation_lock);
         let files = std::mem::take(&mut *lock(&self.files));
         drop(files);
     }
 
-    fn is_space_short(&self) -> bool {
+    fn is_disk_space_low(&self) -> bool {
         let Ok(volume) = rustix::fs::statvfs(&self.dir) else {
             return true;
         };
         let free = volume.f_bavail.saturating_mul(volume.f_frsize);
-        let margin = free.saturating_sub(2 * self.bytes());
+        let margin = free.saturating_sub(2 * self.backlog_bytes());
         margin < *lock(&self.free_bytes_min)
     }
 }
 
 /// Returns how many files a queue may keep open. The descriptors that a node withholds from its
 /// connections leave room for 16, and a high limit is far above what connections use.
-pub(crate) fn files_max() -> usize {
+pub(crate) fn open_files_max() -> usize {
     match getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) {
         0..256 => 0,
         256..262_144 => 16,
@@ -202,7 +205,7 @@ pub(crate) fn files_max() -> usize {
 
 /// Runs `operation`. If it lacks space or descriptors, closes the deleted files of all nodes in
 /// this process and runs it once more.
-pub(crate) fn retry_after_freeing<T>(
+pub(crate) fn retry_after_freeing_files<T>(
     mut operation: impl FnMut() -> io::Result<T>,
 ) -> io::Result<T> {
     let result = operation();
@@ -211,7 +214,7 @@ pub(crate) fn retry_after_freeing<T>(
     else {
         return result;
     };
-    let queues = lock(&QUEUES).clone();
+    let queues = lock(&DELETION_QUEUES).clone();
     for queue in queues.iter().filter_map(|(_, queue)| queue.upgrade()) {
         queue.close_all();
     }

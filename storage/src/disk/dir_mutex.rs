@@ -6,7 +6,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 pub(crate) struct DirMutex {
     locked_dirs: Mutex<Vec<PathBuf>>,
-    released: Condvar,
+    lock_released: Condvar,
 }
 
 pub(crate) struct DirGuard<'a>(&'a DirMutex, &'a Path);
@@ -15,13 +15,13 @@ impl DirMutex {
     pub(crate) const fn new() -> Self {
         Self {
             locked_dirs: Mutex::new(Vec::new()),
-            released: Condvar::new(),
+            lock_released: Condvar::new(),
         }
     }
 
     pub(crate) fn lock<'a>(&'a self, dir: &'a Path) -> DirGuard<'a> {
         let free = self
-            .released
+            .lock_released
             .wait_while(self.locked_dirs(), |held| held.iter().any(|one| one == dir));
         free.unwrap_or_else(PoisonError::into_inner)
             .push(dir.to_owned());
@@ -38,6 +38,6 @@ impl DirMutex {
 impl Drop for DirGuard<'_> {
     fn drop(&mut self) {
         self.0.locked_dirs().retain(|one| one != self.1);
-        self.0.released.notify_all();
+        self.0.lock_released.notify_all();
     }
 }

@@ -1,10 +1,10 @@
 //! The real disk: files of the operating system. The log writer's groups go to the same file
 //! descriptors through the ring; everything else comes through here, on a background thread.
 
-use crate::disk::data_dir::{direct_alignment, fits_blocks};
-use crate::disk::deleted_files::retry_after_freeing;
+use crate::disk::data_dir::{direct_io_alignment, is_supported_alignment};
+use crate::disk::deleted_files::retry_after_freeing_files;
 use crate::disk::{Disk, DiskFile, OpenMode};
-use quorate_ring::Mapped;
+use quorate_ring::ReadOnlyMmap;
 use rustix::fs::{
     Advice, CWD, FallocateFlags, OFlags, RenameFlags, fadvise, fcntl_getfl, fcntl_setfl,
 };
@@ -17,7 +17,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The error from `open` when the file system does not support `O_DIRECT`.
-const NO_DIRECT: Option<Errno> = Some(Errno::INVAL);
+const DIRECT_IO_UNSUPPORTED_ERRNO: Option<Errno> = Some(Errno::INVAL);
 
 /// The mode of new files: no access for other users, and group access subject to the umask.
 pub(crate) const FILE_MODE: u32 = 0o660;
@@ -57,7 +57,7 @@ impl Disk for FileDisk {
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in retry_after_freeing(|| std::fs::read_dir(dir))? {
+        for entry in retry_after_freeing_files(|| std::fs::read_dir(dir))? {
             let entry = entry?;
             if !entry.file_type()?.is_dir()
                 && let Ok(name) = entry.file_name().into_string()
@@ -88,13 +88,18 @@ impl Disk for FileDisk {
         if mode.is_direct() {
             options.custom_flags(libc::O_DIRECT);
         }
-        let file = match open_linked(&options, path) {
-            Err(error) if mode.is_direct() && Errno::from_io_error(&error) == NO_DIRECT => {
-                open_linked(options.custom_flags(0), path)?
+        let file = match open_retrying_if_unlinked(&options, path) {
+            Err(error)
+                if mode.is_direct()
+                    && Errno::from_io_error(&error) == DIRECT_IO_UNSUPPORTED_ERRNO =>
+            {
+                open_retrying_if_unlinked(options.custom_flags(0), path)?
             }
             opened => opened?,
         };
-        if mode.is_direct() && direct_alignment(&file).is_ok_and(|bytes| !fits_blocks(bytes)) {
+        if mode.is_direct()
+            && direct_io_alignment(&file).is_ok_and(|bytes| !is_supported_alignment(bytes))
+        {
             fcntl_setfl(&file, fcntl_getfl(&file)? - OFlags::DIRECT)?;
         }
         let fd = Arc::new(OwnedFd::from(file));
@@ -106,7 +111,7 @@ impl Disk for FileDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        retry_after_freeing(|| std::fs::rename(from, to))
+        retry_after_freeing_files(|| std::fs::rename(from, to))
     }
 
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
@@ -129,7 +134,7 @@ impl Disk for FileDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        match retry_after_freeing(|| File::open(dir))?.sync_all() {
+        match retry_after_freeing_files(|| File::open(dir))?.sync_all() {
             // Shared folders of virtual machines have no fsync for directories. Each file system
             // that a node takes without log.dirs.any.file.system has one.
             Err(error) if Errno::from_io_error(&error) == Some(Errno::INVAL) => Ok(()),
@@ -148,8 +153,8 @@ impl Disk for FileDisk {
 ///
 /// A thread can be preempted inside `open`, after the lookup but before the file counts as open.
 /// `deleted_files.rs` may truncate the file during that time, which would look like corruption.
-fn open_linked(options: &OpenOptions, path: &Path) -> io::Result<File> {
-    retry_after_freeing(|| {
+fn open_retrying_if_unlinked(options: &OpenOptions, path: &Path) -> io::Result<File> {
+    retry_after_freeing_files(|| {
         let file = options.open(path)?;
         if file.metadata().is_ok_and(|found| found.nlink() == 0) {
             return options.open(path);
@@ -161,7 +166,7 @@ fn open_linked(options: &OpenOptions, path: &Path) -> io::Result<File> {
 /// Calls `fallocate` and returns whether the file system supports it.
 fn fallocate(fd: &OwnedFd, flags: FallocateFlags, bytes: u64) -> io::Result<bool> {
     let allocate = || rustix::fs::fallocate(fd, flags, 0, bytes);
-    retry_after_freeing(|| match retry_on_intr(allocate) {
+    retry_after_freeing_files(|| match retry_on_intr(allocate) {
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(false),
         outcome => Ok(outcome.map(|()| true)?),
     })
@@ -178,7 +183,7 @@ impl DiskFile for LogFile {
     }
 
     fn write_at(&self, buf: &[u8], pos: u64) -> io::Result<usize> {
-        retry_after_freeing(|| Ok(rustix::io::pwrite(&*self.fd, buf, pos)?))
+        retry_after_freeing_files(|| Ok(rustix::io::pwrite(&*self.fd, buf, pos)?))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -189,19 +194,19 @@ impl DiskFile for LogFile {
         fallocate(&self.fd, FallocateFlags::KEEP_SIZE, bytes).map(drop)
     }
 
-    fn map(&self, start: u64, bytes: usize) -> Option<Mapped> {
+    fn map(&self, start: u64, bytes: usize) -> Option<ReadOnlyMmap> {
         // A file for direct reads must show the bytes of the disk.
         if fcntl_getfl(&*self.fd).ok()?.contains(OFlags::DIRECT) {
             fadvise(&*self.fd, start, None, Advice::DontNeed).ok()?;
         }
-        Mapped::of_finished(&self.fd, start, bytes).ok()
+        ReadOnlyMmap::map_immutable_range(&self.fd, start, bytes).ok()
     }
 
     fn allocate(&self, bytes: u64) -> io::Result<bool> {
         fallocate(&self.fd, FallocateFlags::empty(), bytes)
     }
 
-    fn first_unwritten(&self) -> Option<u64> {
+    fn first_unwritten_position(&self) -> Option<u64> {
         rustix::fs::seek(&*self.fd, rustix::fs::SeekFrom::Hole(0)).ok()
     }
 

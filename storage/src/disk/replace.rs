@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 
 /// Atomically replaces the file at `path`, so that a crash leaves either the old or the new
-/// content. `write` must create and fsync the given temporary file, as [`write_synced`] does.
+/// content. `write` must create and fsync the given temporary file, as [`write_and_fsync`] does.
 ///
 /// # Errors
 /// Returns any I/O error. The old file is untouched if `write` fails.
@@ -29,7 +29,7 @@ pub fn replace_file<D: Disk>(
 /// # Errors
 /// Returns any I/O error.
 #[doc(hidden)]
-pub fn write_synced<D: Disk>(disk: &D, path: &Path, content: &[u8]) -> io::Result<()> {
+pub fn write_and_fsync<D: Disk>(disk: &D, path: &Path, content: &[u8]) -> io::Result<()> {
     let write = || {
         let file = disk.open(path, OpenMode::Create)?;
         write_all(&file, content, 0)?;

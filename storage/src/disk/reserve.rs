@@ -14,33 +14,33 @@
 //! the directory.
 
 use crate::disk::dir_mutex::{DirGuard, DirMutex};
-use crate::disk::replace::{is_no_room, replace_file, write_synced};
+use crate::disk::replace::{is_no_room, replace_file, write_and_fsync};
 use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, standby, write_all};
 use crate::segment::BLOCK_BYTES;
 use std::io;
 use std::path::Path;
 
 /// The file that reserves disk space for state files.
-pub(crate) const RESERVE_NAME: &str = "space.reserve";
+pub(crate) const SPACE_RESERVE_FILE_NAME: &str = "space.reserve";
 
 /// The file that reserves disk space for the next snapshot.
-pub(crate) const SNAPSHOT_RESERVE_NAME: &str = "snapshot.reserve.tmp";
+pub(crate) const SNAPSHOT_RESERVE_FILE_NAME: &str = "snapshot.reserve.tmp";
 
 /// The length of the file that reserves disk space for state files. A state file and its directory
 /// entry need up to three blocks, but copy-on-write file systems (btrfs) briefly need several times
 /// that.
-pub(crate) const RESERVE_BYTES: usize = 64 * 1024;
+pub(crate) const RESERVE_FILE_BYTES: usize = 64 * 1024;
 
 /// The total space allocated to the `space.reserve` file, including blocks past its end. XFS cannot
 /// create a file unless a few hundred KiB are free.
-const ALLOCATED_BYTES: u64 = 1 << 20;
+const RESERVE_ALLOCATION_BYTES: u64 = 1 << 20;
 
 /// The per-directory lock that stops threads writing votes and segments from racing for the last
 /// free space.
 static RESERVE_LOCK: DirMutex = DirMutex::new();
 
 /// Acquires the lock on the reserved disk space of `dir`.
-pub(crate) fn lock(dir: &Path) -> DirGuard<'_> {
+pub(crate) fn lock_reserved_space(dir: &Path) -> DirGuard<'_> {
     RESERVE_LOCK.lock(dir)
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn write_file_atomically<D: Disk>(
 ) -> io::Result<()> {
     let path = dir.join(name);
     match replace_file(disk, &path, |temporary| {
-        write_synced(disk, temporary, content)
+        write_and_fsync(disk, temporary, content)
     }) {
         Ok(()) => {
             standby::reserve_space(disk, dir, name, content.len() as u64);
@@ -65,23 +65,23 @@ pub(crate) fn write_file_atomically<D: Disk>(
         Err(error) if is_no_room(&error) => {}
         Err(error) => return Err(error),
     }
-    if standby::replace(disk, dir, name, content)? {
+    if standby::replace_via_standby_file(disk, dir, name, content)? {
         return Ok(());
     }
-    let _alone = lock(dir);
+    let _alone = lock_reserved_space(dir);
     replace_file(disk, &path, |temporary| {
         // The thread that took the room may have given it back.
-        let mut written = write_synced(disk, temporary, content);
-        for kept in [RESERVE_NAME, SNAPSHOT_RESERVE_NAME] {
+        let mut written = write_and_fsync(disk, temporary, content);
+        for kept in [SPACE_RESERVE_FILE_NAME, SNAPSHOT_RESERVE_FILE_NAME] {
             let is_needed = written.as_ref().is_err_and(is_no_room);
             if is_needed && none_if_not_found(disk.remove(&dir.join(kept)))?.is_some() {
-                written = write_synced(disk, temporary, content);
+                written = write_and_fsync(disk, temporary, content);
             }
         }
         written
     })?;
     // If this fails, the next write that needs the reserve reports the full disk.
-    let _ = make(disk, dir);
+    let _ = create_reserve_file(disk, dir);
     Ok(())
 }
 
@@ -105,33 +105,33 @@ pub(crate) fn overwrite_file<D: Disk>(
 ///
 /// # Errors
 /// Returns any I/O error. After `StorageFull`, the file is as large as would fit.
-pub(crate) fn make<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
-    let path = dir.join(RESERVE_NAME);
-    if none_if_not_found(disk.file_bytes(&path))? != Some(RESERVE_BYTES as u64) {
-        write_largest(disk, &path)?;
+pub(crate) fn create_reserve_file<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
+    let path = dir.join(SPACE_RESERVE_FILE_NAME);
+    if none_if_not_found(disk.file_bytes(&path))? != Some(RESERVE_FILE_BYTES as u64) {
+        write_largest_fitting_reserve(disk, &path)?;
     }
     let file = disk.open(&path, OpenMode::Update)?;
     // In steps, so that it gets as much as there is.
-    let sizes = (0..=ALLOCATED_BYTES).step_by(2 * RESERVE_BYTES);
+    let sizes = (0..=RESERVE_ALLOCATION_BYTES).step_by(2 * RESERVE_FILE_BYTES);
     match sizes.skip(1).try_for_each(|bytes| file.reserve_room(bytes)) {
         Err(error) if is_no_room(&error) => Ok(()),
         allocated => allocated,
     }
 }
 
-fn write_largest<D: Disk>(disk: &D, path: &Path) -> io::Result<()> {
-    let made = write(disk, path, RESERVE_BYTES);
-    let mut bytes = RESERVE_BYTES;
+fn write_largest_fitting_reserve<D: Disk>(disk: &D, path: &Path) -> io::Result<()> {
+    let made = write_incompressible_file(disk, path, RESERVE_FILE_BYTES);
+    let mut bytes = RESERVE_FILE_BYTES;
     let mut smaller = made.as_ref().is_err_and(is_no_room);
     while smaller && bytes > BLOCK_BYTES {
         bytes /= 2;
-        smaller = write(disk, path, bytes).is_err();
+        smaller = write_incompressible_file(disk, path, bytes).is_err();
     }
     made
 }
 
 /// Writes pseudo-random bytes, because some file systems and disks compress zeros and repetitions.
-fn write<D: Disk>(disk: &D, path: &Path, bytes: usize) -> io::Result<()> {
+fn write_incompressible_file<D: Disk>(disk: &D, path: &Path, bytes: usize) -> io::Result<()> {
     let file = disk.open(path, OpenMode::Create)?;
     let mut word = 1_u64;
     let mut content = Vec::with_capacity(bytes);
@@ -147,6 +147,6 @@ fn write<D: Disk>(disk: &D, path: &Path, bytes: usize) -> io::Result<()> {
 ///
 /// # Errors
 /// Returns any I/O error.
-pub(crate) fn release<D: Disk>(disk: &D, dir: &Path) -> io::Result<bool> {
-    Ok(none_if_not_found(disk.remove(&dir.join(RESERVE_NAME)))?.is_some())
+pub(crate) fn release_reserved_space<D: Disk>(disk: &D, dir: &Path) -> io::Result<bool> {
+    Ok(none_if_not_found(disk.remove(&dir.join(SPACE_RESERVE_FILE_NAME)))?.is_some())
 }

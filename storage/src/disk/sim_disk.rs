@@ -26,11 +26,12 @@ mod tests;
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::segment::BLOCK_BYTES;
 use bytes::Bytes;
-use faults::take;
+use faults::take_fault_if_due;
 pub use faults::{FlushFault, WriteFault};
-use image::Image;
+use image::FileContent;
 use state::{
-    ChangeKind, DirChange, Inode, State, crashed, failed_flush, not_found, split, unreadable,
+    DirChange, FileChangeKind, Inode, SimDiskState, disk_crashed_error, failed_flush_error,
+    not_found_error, split_dir_and_file_name, unreadable_block_error,
 };
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -77,7 +78,7 @@ pub struct CrashRules {
 /// independent copy.
 #[derive(Clone, Default)]
 pub struct SimDisk {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<SimDiskState>>,
 }
 
 /// An open file of a [`SimDisk`]. Useless after the crash of its disk.
@@ -96,7 +97,7 @@ impl SimDisk {
         Self::default()
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, SimDiskState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -112,14 +113,14 @@ impl SimDisk {
     /// Returns the total number of mutating operations, including flushes.
     #[must_use]
     pub fn operations(&self) -> u64 {
-        self.state().operations
+        self.state().operation_count
     }
 
     /// Makes all operations fail after operation number `operation`, as counted by
     /// [`SimDisk::operations`]. The first failing operation may still take effect, as if a crash
     /// had interrupted it. The failures last until [`SimDisk::crash`] is called.
     pub fn crash_after(&self, operation: u64) {
-        self.state().crash_after = Some(operation);
+        self.state().crash_after_operation = Some(operation);
     }
 
     /// Returns whether operations fail because of [`SimDisk::crash_after`].
@@ -136,7 +137,7 @@ impl SimDisk {
     /// Injects `fault` into the `nth` next file or directory flush, counting from 1.
     pub fn disturb_flush(&self, nth: u64, fault: FlushFault) {
         let mut state = self.state();
-        state.faults.flush = Some((state.flushes + nth, fault));
+        state.faults.flush_fault = Some((state.flush_count + nth, fault));
     }
 
     /// Makes the `nth` write from now on (1: the next) fail with `kind`, without an effect.
@@ -147,20 +148,20 @@ impl SimDisk {
     /// Injects `fault` into the `nth` next write, counting from 1.
     pub fn disturb_write(&self, nth: u64, fault: WriteFault) {
         let mut state = self.state();
-        state.faults.write = Some((state.writes + nth, fault));
+        state.faults.write_fault = Some((state.write_count + nth, fault));
     }
 
     /// Makes the `nth` read from now on (1: the next) fail with `kind`.
     pub fn fail_read(&self, nth: u64, kind: io::ErrorKind) {
         let mut state = self.state();
-        state.faults.read = Some((state.reads + nth, kind));
+        state.faults.read_fault = Some((state.read_count + nth, kind));
     }
 
     /// Returns the numbers of writes, flushes and reads so far.
     #[must_use]
     pub fn counts(&self) -> (u64, u64, u64) {
         let state = self.state();
-        (state.writes, state.flushes, state.reads)
+        (state.write_count, state.flush_count, state.read_count)
     }
 
     /// Sets the disk's capacity, or removes the limit. On a full disk, existing data stays but
@@ -176,7 +177,7 @@ impl SimDisk {
         let lens = state
             .linked_inodes()
             .into_iter()
-            .map(|file| state.inodes[&file].live.len());
+            .map(|file| state.inodes[&file].visible_content.len());
         lens.map(|len| len.next_multiple_of(BLOCK_BYTES) as u64)
             .sum()
     }
@@ -187,11 +188,11 @@ impl SimDisk {
     /// Panics if the byte does not exist.
     pub fn flip(&self, path: &Path, position: usize, mask: u8) {
         let mut state = self.state();
-        let inode = state.find(path).expect("the file to be changed");
+        let inode = state.find_inode(path).expect("the file to be changed");
         let inode = state.inodes.entry(inode).or_default();
-        assert!(position < inode.live.len(), "no byte {position}");
-        inode.live.flip(position, mask);
-        inode.durable.flip(position, mask);
+        assert!(position < inode.visible_content.len(), "no byte {position}");
+        inode.visible_content.flip_bits(position, mask);
+        inode.durable_content.flip_bits(position, mask);
     }
 
     /// Makes the block at `position` unreadable, until it is written as a whole.
@@ -200,9 +201,11 @@ impl SimDisk {
     /// Panics if there is no such file.
     pub fn make_unreadable(&self, path: &Path, position: u64) {
         let mut state = self.state();
-        let inode = state.find(path).expect("the file to be damaged");
+        let inode = state.find_inode(path).expect("the file to be damaged");
         let inode = state.inodes.entry(inode).or_default();
-        inode.unreadable.insert(position / BLOCK_BYTES as u64);
+        inode
+            .unreadable_blocks
+            .insert(position / BLOCK_BYTES as u64);
     }
 
     /// Simulates a power failure, which randomly keeps or loses unflushed changes and invalidates
@@ -248,9 +251,9 @@ impl SimDisk {
     /// not durable.
     pub fn revive(&self) {
         let mut state = self.state();
-        state.crash_after = None;
+        state.crash_after_operation = None;
         for inode in state.inodes.values_mut() {
-            inode.pending.retain(|change| change.is_visible);
+            inode.unflushed_changes.retain(|change| change.is_visible);
         }
     }
 
@@ -266,8 +269,8 @@ impl SimDisk {
     #[must_use]
     pub fn content(&self, path: &Path) -> Option<Vec<u8>> {
         let state = self.state();
-        let inode = state.find(path)?;
-        Some(state.inodes[&inode].live.to_vec())
+        let inode = state.find_inode(path)?;
+        Some(state.inodes[&inode].visible_content.to_vec())
     }
 
     /// Durably edits a file out of band, to simulate bit rot or operator error.
@@ -276,26 +279,26 @@ impl SimDisk {
     /// Panics if the file does not exist.
     pub fn edit(&self, path: &Path, edit: impl FnOnce(&mut Vec<u8>)) {
         let mut state = self.state();
-        let inode = state.find(path).expect("the file to be edited");
+        let inode = state.find_inode(path).expect("the file to be edited");
         let inode = state.inodes.entry(inode).or_default();
-        let mut content = inode.live.to_vec();
+        let mut content = inode.visible_content.to_vec();
         edit(&mut content);
-        inode.live = Image::new(&content);
-        inode.durable = inode.live.clone();
-        inode.pending.clear();
+        inode.visible_content = FileContent::new(&content);
+        inode.durable_content = inode.visible_content.clone();
+        inode.unflushed_changes.clear();
     }
 
     /// Durably creates or replaces a file.
     pub fn put(&self, path: &Path, content: &[u8]) {
         let mut state = self.state();
         let inode = state.make_inode();
-        let (dir, name) = split(path);
+        let (dir, name) = split_dir_and_file_name(path);
         let dir = state.dirs.entry(dir).or_default();
-        dir.live.insert(name.clone(), inode);
-        dir.durable.insert(name, inode);
+        dir.visible_entries.insert(name.clone(), inode);
+        dir.durable_entries.insert(name, inode);
         let inode = state.inodes.entry(inode).or_default();
-        inode.live = Image::new(content);
-        inode.durable = inode.live.clone();
+        inode.visible_content = FileContent::new(content);
+        inode.durable_content = inode.visible_content.clone();
     }
 }
 
@@ -304,76 +307,78 @@ impl Disk for SimDisk {
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         let mut state = self.state();
-        state.check_alive()?;
+        state.check_not_crashed()?;
         state.dirs.entry(dir.to_path_buf()).or_default();
         Ok(())
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut state = self.state();
-        state.check_alive()?;
-        Ok(state.dir(dir)?.live.keys().cloned().collect())
+        state.check_not_crashed()?;
+        Ok(state.dir(dir)?.visible_entries.keys().cloned().collect())
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SimFile> {
         let mut state = self.state();
-        state.check_alive()?;
-        let (dir, name) = split(path);
-        let found = state.dir(&dir)?.live.get(&name).copied();
+        state.check_not_crashed()?;
+        let (dir, name) = split_dir_and_file_name(path);
+        let found = state.dir(&dir)?.visible_entries.get(&name).copied();
         let creates = matches!(mode, OpenMode::Create | OpenMode::CreateDirect);
         let inode = match found {
             Some(inode) => {
                 if creates {
-                    let is_done = state.begin_change()?;
+                    let is_done = state.begin_mutating_operation()?;
                     let file = state.inodes.entry(inode).or_default();
-                    file.change(ChangeKind::SetLen(0), is_done);
+                    file.record_change(FileChangeKind::SetLen(0), is_done);
                 }
                 inode
             }
             None if creates => {
-                state.begin_change()?;
+                state.begin_mutating_operation()?;
                 state.check_free_space(BLOCK_BYTES)?;
                 let inode = state.make_inode();
-                state.dir(&dir)?.change(DirChange::Set(name, inode));
+                state.dir(&dir)?.record_change(DirChange::Set(name, inode));
                 inode
             }
-            None => return Err(not_found()),
+            None => return Err(not_found_error()),
         };
-        state.check_alive()?;
+        state.check_not_crashed()?;
         Ok(SimFile {
             disk: self.clone(),
             inode,
             is_direct: mode.is_direct(),
-            crash_count_at_open: state.life,
+            crash_count_at_open: state.crash_count,
         })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut state = self.state();
-        let (dir, from) = split(from);
-        let (to_dir, to) = split(to);
+        let (dir, from) = split_dir_and_file_name(from);
+        let (to_dir, to) = split_dir_and_file_name(to);
         assert_eq!(dir, to_dir, "a rename stays in its directory");
-        state.begin_change()?;
+        state.begin_mutating_operation()?;
         let entries = state.dir(&dir)?;
-        if !entries.live.contains_key(&from) {
-            return Err(not_found());
+        if !entries.visible_entries.contains_key(&from) {
+            return Err(not_found_error());
         }
-        entries.change(DirChange::Rename(from, to));
-        state.check_alive()
+        entries.record_change(DirChange::Rename(from, to));
+        state.check_not_crashed()
     }
 
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
         let mut state = self.state();
-        state.begin_change()?;
+        state.begin_mutating_operation()?;
         state
-            .find(one)
-            .and(state.find(other))
-            .ok_or_else(not_found)?;
-        let (dir, one) = split(one);
-        let (other_dir, other) = split(other);
+            .find_inode(one)
+            .and(state.find_inode(other))
+            .ok_or_else(not_found_error)?;
+        let (dir, one) = split_dir_and_file_name(one);
+        let (other_dir, other) = split_dir_and_file_name(other);
         assert_eq!(dir, other_dir, "an exchange stays in its directory");
-        state.dir(&dir)?.change(DirChange::Exchange(one, other));
-        state.check_alive()
+        state
+            .dir(&dir)?
+            .record_change(DirChange::Exchange(one, other));
+        state.check_not_crashed()
     }
 
     fn free_bytes(&self, _: &Path) -> Option<u64> {
@@ -383,20 +388,20 @@ impl Disk for SimDisk {
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state();
-        let (dir, name) = split(path);
-        state.check_alive()?;
-        if !state.dir(&dir)?.live.contains_key(&name) {
-            return Err(not_found());
+        let (dir, name) = split_dir_and_file_name(path);
+        state.check_not_crashed()?;
+        if !state.dir(&dir)?.visible_entries.contains_key(&name) {
+            return Err(not_found_error());
         }
-        state.begin_change()?;
-        state.dir(&dir)?.change(DirChange::Remove(name));
-        state.check_alive()
+        state.begin_mutating_operation()?;
+        state.dir(&dir)?.record_change(DirChange::Remove(name));
+        state.check_not_crashed()
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let mut state = self.state();
         match state.begin_flush()? {
-            Some(FlushFault::InDoubt | FlushFault::Gone) => return Err(failed_flush()),
+            Some(FlushFault::InDoubt | FlushFault::Gone) => return Err(failed_flush_error()),
             Some(FlushFault::Lost) => return Ok(()),
             None => {}
         }
@@ -410,20 +415,20 @@ impl Disk for SimDisk {
     /// Returns a deterministic ID that differs on every call.
     fn unique_id(&self) -> io::Result<[u8; 16]> {
         let mut state = self.state();
-        state.check_alive()?;
-        state.ids_made += 1;
+        state.check_not_crashed()?;
+        state.generated_id_count += 1;
         let mut id = [0x5a; 16];
-        id[..8].copy_from_slice(&state.ids_made.to_be_bytes());
+        id[..8].copy_from_slice(&state.generated_id_count.to_be_bytes());
         Ok(id)
     }
 }
 
 impl SimFile {
     /// Locks the disk state. Fails if the disk has crashed since the file was opened.
-    fn state(&self) -> io::Result<MutexGuard<'_, State>> {
+    fn state(&self) -> io::Result<MutexGuard<'_, SimDiskState>> {
         let state = self.disk.state();
-        if state.life != self.crash_count_at_open {
-            return Err(crashed());
+        if state.crash_count != self.crash_count_at_open {
+            return Err(disk_crashed_error());
         }
         Ok(state)
     }
@@ -448,7 +453,7 @@ impl SimFile {
         }
         match fault {
             None | Some(FlushFault::Lost) => Ok(()),
-            Some(_) => Err(failed_flush()),
+            Some(_) => Err(failed_flush_error()),
         }
     }
 }
@@ -456,27 +461,27 @@ impl SimFile {
 impl DiskFile for SimFile {
     fn len(&self) -> io::Result<u64> {
         let state = self.state()?;
-        state.check_alive()?;
-        Ok(state.inodes[&self.inode].live.len() as u64)
+        state.check_not_crashed()?;
+        Ok(state.inodes[&self.inode].visible_content.len() as u64)
     }
 
     fn read_at(&self, buf: &mut [u8], pos: u64) -> io::Result<usize> {
         self.check_aligned(pos, buf.len())?;
         let mut state = self.state()?;
-        state.check_alive()?;
-        state.reads += 1;
-        let number = state.reads;
-        if let Some(kind) = take(&mut state.faults.read, number) {
+        state.check_not_crashed()?;
+        state.read_count += 1;
+        let number = state.read_count;
+        if let Some(kind) = take_fault_if_due(&mut state.faults.read_fault, number) {
             return Err(io::Error::from(kind));
         }
         let inode = &state.inodes[&self.inode];
-        let content = &inode.live;
+        let content = &inode.visible_content;
         let start = usize::try_from(pos)
             .unwrap_or(usize::MAX)
             .min(content.len());
         let count = buf.len().min(content.len() - start);
         if !inode.can_read(start, count) {
-            return Err(unreadable());
+            return Err(unreadable_block_error());
         }
         content.read(start, &mut buf[..count]);
         Ok(count)
@@ -485,25 +490,27 @@ impl DiskFile for SimFile {
     fn write_at(&self, buf: &[u8], pos: u64) -> io::Result<usize> {
         self.check_aligned(pos, buf.len())?;
         let mut state = self.state()?;
-        let is_done = state.begin_change()?;
-        state.writes += 1;
-        let number = state.writes;
+        let is_done = state.begin_mutating_operation()?;
+        state.write_count += 1;
+        let number = state.write_count;
         let at = usize::try_from(pos).map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
         let mut taken = buf.len();
-        match take(&mut state.faults.write, number) {
+        match take_fault_if_due(&mut state.faults.write_fault, number) {
             None => {}
             Some(WriteFault::Fails(kind)) => return Err(io::Error::from(kind)),
             Some(WriteFault::Short(bytes)) => taken = taken.min(bytes),
             Some(WriteFault::Lost) => return Ok(taken),
             Some(WriteFault::Misdirected { path, at }) => {
-                let other = state.find(&path).expect("the file that a write strays to");
+                let other = state
+                    .find_inode(&path)
+                    .expect("the file that a write strays to");
                 let other = state.inodes.entry(other).or_default();
-                overlay_all(other, at as usize, buf);
+                write_visible_and_durable(other, at as usize, buf);
                 return Ok(taken);
             }
         }
         let allocated = state.inodes[&self.inode]
-            .live
+            .visible_content
             .len()
             .next_multiple_of(BLOCK_BYTES);
         let growth = (at + taken).saturating_sub(allocated);
@@ -512,20 +519,20 @@ impl DiskFile for SimFile {
         }
         let data = Bytes::copy_from_slice(&buf[..taken]);
         let inode = state.inodes.entry(self.inode).or_default();
-        inode.change(ChangeKind::Write { at, data }, is_done);
+        inode.record_change(FileChangeKind::Write { at, data }, is_done);
         if !is_done {
-            return Err(crashed());
+            return Err(disk_crashed_error());
         }
         Ok(taken)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         let mut state = self.state()?;
-        let is_done = state.begin_change()?;
+        let is_done = state.begin_mutating_operation()?;
         let len = usize::try_from(len).map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
         let inode = state.inodes.entry(self.inode).or_default();
-        inode.change(ChangeKind::SetLen(len), is_done);
-        state.check_alive()
+        inode.record_change(FileChangeKind::SetLen(len), is_done);
+        state.check_not_crashed()
     }
 
     fn allocate(&self, bytes: u64) -> io::Result<bool> {
@@ -535,9 +542,9 @@ impl DiskFile for SimFile {
 
     fn reserve_room(&self, bytes: u64) -> io::Result<()> {
         let state = self.state()?;
-        state.check_alive()?;
+        state.check_not_crashed()?;
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        let growth = bytes.saturating_sub(state.inodes[&self.inode].live.len());
+        let growth = bytes.saturating_sub(state.inodes[&self.inode].visible_content.len());
         state.check_free_space(growth)
     }
 
@@ -563,9 +570,9 @@ impl fmt::Debug for SimFile {
 }
 
 /// Writes `data` into both the readable and the durable content of a file.
-fn overlay_all(inode: &mut Inode, at: usize, data: &[u8]) {
+fn write_visible_and_durable(inode: &mut Inode, at: usize, data: &[u8]) {
     let data = Bytes::copy_from_slice(data);
-    for image in [&mut inode.live, &mut inode.durable] {
+    for image in [&mut inode.visible_content, &mut inode.durable_content] {
         image.write(at, &data);
     }
 }

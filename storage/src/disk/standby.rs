@@ -8,34 +8,37 @@
 //! The current file is never overwritten, and nothing reads a standby. A torn write therefore harms
 //! neither this release nor an older one.
 
-use crate::disk::replace::{is_no_room, write_synced};
+use crate::disk::replace::{is_no_room, write_and_fsync};
 use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, write_all};
-use crate::segment::BLOCK;
+use crate::segment::BLOCK_BYTES_U64;
 use std::io;
 use std::path::{Path, PathBuf};
 
 pub(crate) const QUORUM_STATE_NAME: &str = "quorum-state";
 /// The name of the file that says where each epoch begins.
-pub(crate) const EPOCH_CHECKPOINT_NAME: &str = "leader-epoch-checkpoint";
-pub(crate) const VOTER_HOLDERS_NAME: &str = "quorate-voters";
+pub(crate) const EPOCH_CHECKPOINT_FILE_NAME: &str = "leader-epoch-checkpoint";
+pub(crate) const VOTER_DIRECTORIES_FILE_NAME: &str = "quorate-voters";
 
 /// The files that an election or a restart replaces.
-const REPLACED_FILE_NAMES: [&str; 3] =
-    [QUORUM_STATE_NAME, EPOCH_CHECKPOINT_NAME, VOTER_HOLDERS_NAME];
+const FILES_WITH_STANDBY_COPY: [&str; 3] = [
+    QUORUM_STATE_NAME,
+    EPOCH_CHECKPOINT_FILE_NAME,
+    VOTER_DIRECTORIES_FILE_NAME,
+];
 
-fn path_of(dir: &Path, name: &str) -> Option<PathBuf> {
-    REPLACED_FILE_NAMES
+fn standby_file_path(dir: &Path, name: &str) -> Option<PathBuf> {
+    FILES_WITH_STANDBY_COPY
         .contains(&name)
         .then(|| dir.join(format!("{name}.spare")))
 }
 
 /// Creates the missing standby files, as far as the disk has space for them. The caller must
 /// flush the directory.
-pub(crate) fn create_all<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
-    for name in REPLACED_FILE_NAMES {
-        let path = path_of(dir, name).expect("each listed file has a standby");
+pub(crate) fn create_standby_files<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
+    for name in FILES_WITH_STANDBY_COPY {
+        let path = standby_file_path(dir, name).expect("each listed file has a standby");
         if none_if_not_found(disk.file_bytes(&path))?.unwrap_or(0) == 0 {
-            match write_synced(disk, &path, b"\n") {
+            match write_and_fsync(disk, &path, b"\n") {
                 Err(error) if is_no_room(&error) => continue,
                 created => created?,
             }
@@ -49,25 +52,25 @@ pub(crate) fn create_all<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
 /// Allocates space so that the file `name`, which has `bytes`, can grow on a full disk.
 pub(crate) fn reserve_space<D: Disk>(disk: &D, dir: &Path, name: &str, bytes: u64) {
     // A short file can grow within the block that it has.
-    let Some(standby) = path_of(dir, name).filter(|_| bytes > BLOCK / 2) else {
+    let Some(standby) = standby_file_path(dir, name).filter(|_| bytes > BLOCK_BYTES_U64 / 2) else {
         return;
     };
     for path in [standby, dir.join(name)] {
         // If this fails, a later write that needs the space reports the error.
         let file = disk.open(&path, OpenMode::Update);
-        let _ = file.and_then(|file| file.reserve_room(bytes + BLOCK));
+        let _ = file.and_then(|file| file.reserve_room(bytes + BLOCK_BYTES_U64));
     }
 }
 
 /// Durably replaces the file `name` through its standby. Returns `false`, with the file unchanged,
 /// if there is no usable standby or the file system cannot exchange files.
-pub(crate) fn replace<D: Disk>(
+pub(crate) fn replace_via_standby_file<D: Disk>(
     disk: &D,
     dir: &Path,
     name: &str,
     content: &[u8],
 ) -> io::Result<bool> {
-    let Some(standby) = path_of(dir, name) else {
+    let Some(standby) = standby_file_path(dir, name) else {
         return Ok(false);
     };
     let exchange = || {

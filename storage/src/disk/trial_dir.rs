@@ -34,7 +34,7 @@ pub fn check_trial_dir(dir: &Path) -> Result<(DataDir, Option<OnlyForTrials>), D
         ),
         Err(DataDirError::NotDurable { kind, .. }) => (kind, kind.to_string()),
         Err(DataDirError::NoDirectIo { kind, .. }) => (kind, format!("{kind} without direct I/O")),
-        Err(DataDirError::Alignment { .. }) if let Ok(kind) = FsKind::of_dir(dir) => {
+        Err(DataDirError::Alignment { .. }) if let Ok(kind) = FsKind::detect_for_dir(dir) => {
             (kind, format!("{kind} with large sectors"))
         }
         Err(DataDirError::CopyOnWrite { .. }) => {
@@ -56,7 +56,7 @@ pub fn check_trial_dir(dir: &Path) -> Result<(DataDir, Option<OnlyForTrials>), D
 /// # Errors
 /// Returns any I/O error.
 pub fn switch_copy_on_write_off(dir: &Path) -> io::Result<()> {
-    if FsKind::of_dir(dir)? != FsKind::Btrfs {
+    if FsKind::detect_for_dir(dir)? != FsKind::Btrfs {
         return Ok(());
     }
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;

@@ -18,8 +18,8 @@ use quorate_raft::{Epoch, EpochStart, Offset};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
-pub(crate) const CLEAN_SHUTDOWN_NAME: &str = ".quorate_cleanshutdown";
-const BYTES_MAX: usize = 4096;
+pub(crate) const CLEAN_SHUTDOWN_FILE_NAME: &str = ".quorate_cleanshutdown";
+const FILE_BYTES_MAX: usize = 4096;
 
 /// The content of the clean-shutdown marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(crate) struct CleanShutdown {
     /// The epoch of the last batch, or 0 for an empty log.
     pub epoch: Epoch,
     /// The checksum from [`directory_checksum`], or `None` to force a full scan at startup.
-    pub manifest: Option<u32>,
+    pub directory_checksum: Option<u32>,
     /// Whether the state saved at shutdown includes consumer group offsets. Release 0.2.0 omits
     /// them.
     pub has_group_offsets: bool,
@@ -81,13 +81,15 @@ pub(crate) fn write_clean_shutdown<D: Disk>(
         version: 1,
         log_end_offset: marker.log_end_offset.0,
         epoch: marker.epoch.0,
-        manifest: marker.manifest,
+        manifest: marker.directory_checksum,
         knows_groups: marker.has_group_offsets,
     };
     let mut text = serde_json::to_vec(&json).expect("numbers can be written as JSON");
     text.push(b'\n');
-    write_file_atomically(disk, dir, CLEAN_SHUTDOWN_NAME, &text)
-        .during(Operation::WriteStateFile, &dir.join(CLEAN_SHUTDOWN_NAME))
+    write_file_atomically(disk, dir, CLEAN_SHUTDOWN_FILE_NAME, &text).during(
+        Operation::WriteStateFile,
+        &dir.join(CLEAN_SHUTDOWN_FILE_NAME),
+    )
 }
 
 /// Reads the clean-shutdown marker file. Returns `None` if it does not exist, as after a crash.
@@ -95,9 +97,9 @@ pub(crate) fn read_clean_shutdown<D: Disk>(
     disk: &D,
     dir: &Path,
 ) -> Result<Option<CleanShutdown>, StateFileError> {
-    let path = dir.join(CLEAN_SHUTDOWN_NAME);
+    let path = dir.join(CLEAN_SHUTDOWN_FILE_NAME);
     let content =
-        none_if_not_found(read_file(disk, &path, BYTES_MAX)).during(Operation::Read, &path)?;
+        none_if_not_found(read_file(disk, &path, FILE_BYTES_MAX)).during(Operation::Read, &path)?;
     let Some(content) = content else {
         return Ok(None);
     };
@@ -120,14 +122,14 @@ pub(crate) fn read_clean_shutdown<D: Disk>(
     Ok(Some(CleanShutdown {
         log_end_offset: Offset(json.log_end_offset),
         epoch: Epoch(json.epoch),
-        manifest: json.manifest.filter(|_| json.version == 1),
+        directory_checksum: json.manifest.filter(|_| json.version == 1),
         has_group_offsets: json.knows_groups,
     }))
 }
 
 /// Durably removes the clean-shutdown marker file.
 pub(crate) fn remove_clean_shutdown<D: Disk>(disk: &D, dir: &Path) -> Result<(), StorageError> {
-    let path = dir.join(CLEAN_SHUTDOWN_NAME);
+    let path = dir.join(CLEAN_SHUTDOWN_FILE_NAME);
     none_if_not_found(disk.remove(&path)).during(Operation::Remove, &path)?;
     disk.sync_dir(dir).during(Operation::FlushDir, dir)
 }

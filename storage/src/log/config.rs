@@ -1,7 +1,7 @@
 //! Log configuration.
 
 use crate::log::producers::ProducerLimits;
-use crate::segment::Layout;
+use crate::segment::SegmentLayout;
 use std::path::PathBuf;
 
 /// The location and size limits of a log.
@@ -36,7 +36,7 @@ impl LogConfig {
     /// metadata.
     #[must_use]
     pub fn segment_file_bytes(&self) -> u64 {
-        Layout::for_data(self.segment_bytes.min(SEGMENT_BYTES_MAX)).file_bytes()
+        SegmentLayout::with_data_capacity(self.segment_bytes.min(SEGMENT_BYTES_MAX)).file_bytes()
     }
 
     /// Creates the default configuration: 64 MiB segments, 1 MiB write groups and an index entry

@@ -18,7 +18,7 @@ pub(crate) fn delete_files<D: Disk>(
     paths: impl IntoIterator<Item = PathBuf>,
 ) -> Result<(), StorageError> {
     // Only a running node on a real disk has a queue.
-    let queue = DeletedFiles::of_dir(dir);
+    let queue = DeletedFiles::find_for_dir(dir);
     let mut held = Vec::new();
     for path in paths {
         if let Some(queue) = &queue {

@@ -6,17 +6,17 @@
 mod stored;
 
 use crate::log::access_tables::AccessTables;
-use crate::log::consumer_groups::bytes::GroupBytes;
+use crate::log::consumer_groups::bytes::GroupRecordByteCounter;
 use crate::log::consumer_groups::members::GroupMembers;
 use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::producers::{ProducerLimits, Producers};
-use crate::log::refusals::Refusals;
-use quorate_format::LoggedMachine;
+use crate::log::refusals::LatestRefusedBatches;
+use quorate_format::StateMachineRecord;
 use quorate_format::{
-    BatchHeader, ConditionSettings, LoggedRefusal, access_edits_in, ends_memberships,
-    group_members_in, group_offset_in,
+    BatchHeader, ConditionSettings, RefusedBatchRecord, access_edits_in_batch,
+    clears_group_memberships, decode_group_members_batch, group_offset_in,
 };
-use quorate_raft::{ACCESS_IN_LOG, CONDITIONS_IN_LOG, Instant, Offset};
+use quorate_raft::{Instant, LOG_VERSION_ACCESS_CONTROL, LOG_VERSION_CONDITIONAL_APPENDS, Offset};
 use std::sync::{Arc, LazyLock};
 pub(crate) use stored::PRODUCERS_FILE_BYTES_MAX;
 pub use stored::StateAt;
@@ -31,28 +31,28 @@ pub struct DerivedState {
     pub group_offsets: GroupOffsets,
     /// The members of consumer groups.
     pub group_members: GroupMembers,
-    group_bytes: GroupBytes,
+    group_record_bytes: GroupRecordByteCounter,
     /// An exclusive upper bound on the offsets of data records. Only control records follow it.
     pub data_end: Offset,
     /// The settings for conditional appends, or `None` if they were never set. Setting them
     /// requires log format version 2.
     #[doc(hidden)]
-    pub conditions: Option<ConditionSettings>,
+    pub condition_settings: Option<ConditionSettings>,
     #[doc(hidden)]
-    pub refusals: Refusals,
-    /// The state machine that the log belongs to, if any. When this is set, `conditions` is set
-    /// too.
+    pub refused_batches: LatestRefusedBatches,
+    /// The state machine that the log belongs to, if any. When this is set, `condition_settings` is
+    /// set too.
     #[doc(hidden)]
-    pub machine: Option<LoggedMachine>,
+    pub state_machine: Option<StateMachineRecord>,
     /// Users and ACL rules. Edits are copy-on-write, so a caller that has cloned the `Arc` can
     /// detect changes by comparing pointers.
     #[doc(hidden)]
-    pub access: Option<Arc<AccessTables>>,
+    pub access_tables: Option<Arc<AccessTables>>,
 }
 
 /// Returns a conservative end offset for the data records when the log before `start` is unknown.
 /// Unless `start` is 0, the record at `start` is assumed to be data, so that readers advance to it.
-fn data_end_before(start: Offset) -> Offset {
+fn assumed_data_end_offset(start: Offset) -> Offset {
     Offset(start.0.saturating_add(i64::from(start.0 > 0)))
 }
 impl DerivedState {
@@ -67,22 +67,24 @@ impl DerivedState {
             producers: Producers::new(limits, log_start),
             group_offsets: GroupOffsets::default(),
             group_members: GroupMembers::default(),
-            group_bytes: GroupBytes::default(),
-            data_end: data_end_before(log_start),
-            conditions: None,
-            refusals: Refusals::default(),
-            machine: None,
-            access: None,
+            group_record_bytes: GroupRecordByteCounter::default(),
+            data_end: assumed_data_end_offset(log_start),
+            condition_settings: None,
+            refused_batches: LatestRefusedBatches::default(),
+            state_machine: None,
+            access_tables: None,
         }
     }
 
     /// Returns the log version that this state requires, ignoring any requirement from voter sets.
     #[doc(hidden)]
     #[must_use]
-    pub fn log_version(&self) -> u8 {
-        match self.access {
-            Some(_) => ACCESS_IN_LOG,
-            None => self.conditions.map_or(0, |_| CONDITIONS_IN_LOG),
+    pub fn required_log_version(&self) -> u8 {
+        match self.access_tables {
+            Some(_) => LOG_VERSION_ACCESS_CONTROL,
+            None => self
+                .condition_settings
+                .map_or(0, |_| LOG_VERSION_CONDITIONAL_APPENDS),
         }
     }
 
@@ -95,25 +97,26 @@ impl DerivedState {
     pub fn follow(&mut self, now: Instant, header: &BatchHeader, batch: &[u8]) {
         if !header.is_control() {
             self.data_end = header.end_offset();
-            self.producers.observe(now, header);
+            self.producers.observe_batch(now, header);
         } else if let Some((group, offset)) = group_offset_in(batch) {
-            self.group_bytes.add(header.base_offset, header.size);
+            self.group_record_bytes.add(header.base_offset, header.size);
             self.group_offsets.set(group, offset);
-        } else if let Some((group, members)) = group_members_in(batch) {
-            self.group_bytes.add(header.base_offset, header.size);
+        } else if let Some((group, members)) = decode_group_members_batch(batch) {
+            self.group_record_bytes.add(header.base_offset, header.size);
             self.group_members.set(group, members);
-        } else if let Some(refusal) = LoggedRefusal::in_batch(batch) {
-            self.group_bytes.add(header.base_offset, header.size);
-            self.refusals.add(header.base_offset, refusal);
-        } else if let Some(settings) = ConditionSettings::in_batch(batch) {
-            self.conditions = Some(settings);
-        } else if let Some(machine) = LoggedMachine::in_batch(batch) {
-            self.conditions.get_or_insert_default();
-            self.machine = Some(machine);
-        } else if let Some(edits) = access_edits_in(batch) {
+        } else if let Some(refusal) = RefusedBatchRecord::from_control_batch(batch) {
+            self.group_record_bytes.add(header.base_offset, header.size);
+            self.refused_batches.add(header.base_offset, refusal);
+        } else if let Some(settings) = ConditionSettings::from_control_batch(batch) {
+            self.condition_settings = Some(settings);
+        } else if let Some(machine) = StateMachineRecord::from_control_batch(batch) {
+            self.condition_settings.get_or_insert_default();
+            self.state_machine = Some(machine);
+        } else if let Some(edits) = access_edits_in_batch(batch) {
             // A malformed edit ends the record at the same place on each replica.
-            let _ = Arc::make_mut(self.access.get_or_insert_default()).apply_all(edits);
-        } else if self.group_members.bytes() > 0 && ends_memberships(batch) {
+            let _ = Arc::make_mut(self.access_tables.get_or_insert_default())
+                .apply_encoded_edits(edits);
+        } else if self.group_members.encoded_bytes() > 0 && clears_group_memberships(batch) {
             self.group_members = GroupMembers::default();
         }
     }
@@ -122,7 +125,7 @@ impl DerivedState {
     /// The estimate is never too high.
     #[must_use]
     pub fn group_bytes_from(&self, start: Offset) -> u64 {
-        self.group_bytes.from(start)
+        self.group_record_bytes.bytes_since_offset(start)
     }
 
     /// Returns a copy-on-write clone without producers and consumer group offsets.
@@ -133,28 +136,32 @@ impl DerivedState {
             producers: Producers::new(self.producers.limits(), Offset(0)),
             group_offsets: NO_OFFSETS.clone(),
             group_members: self.group_members.clone(),
-            group_bytes: self.group_bytes.clone(),
-            refusals: self.refusals.clone(),
-            machine: self.machine.clone(),
-            access: self.access.clone(),
+            group_record_bytes: self.group_record_bytes.clone(),
+            refused_batches: self.refused_batches.clone(),
+            state_machine: self.state_machine.clone(),
+            access_tables: self.access_tables.clone(),
             ..*self
         }
     }
 
     /// Estimates the memory that this state does not share with the clone `earlier`. Producers and
     /// consumer group offsets are not counted.
-    pub(crate) fn unshared_memory(&self, earlier: &Self) -> usize {
+    pub(crate) fn unshared_memory_bytes(&self, earlier: &Self) -> usize {
         /// The estimated minimum memory of a map.
         const MAP_BYTES: usize = 1024;
         let of_map = |has_changed: bool, bytes| usize::from(has_changed) * (MAP_BYTES + bytes);
         let members = &self.group_members;
-        of_map(*members != earlier.group_members, members.bytes())
+        of_map(*members != earlier.group_members, members.encoded_bytes())
             + of_map(
-                self.refusals != earlier.refusals,
-                128 * self.refusals.count(),
+                self.refused_batches != earlier.refused_batches,
+                128 * self.refused_batches.count(),
             )
-            + self.group_bytes.unshared_memory(&earlier.group_bytes)
-            + (self.access.as_ref()).map_or(0, |own| own.unshared_memory(earlier.access.as_deref()))
+            + self
+                .group_record_bytes
+                .unshared_memory_bytes(&earlier.group_record_bytes)
+            + (self.access_tables.as_ref()).map_or(0, |own| {
+                own.unshared_memory_bytes(earlier.access_tables.as_deref())
+            })
     }
 
     /// Returns whether the states are equal, including producer order but ignoring idle times.
@@ -164,21 +171,21 @@ impl DerivedState {
             producers,
             group_offsets,
             group_members,
-            group_bytes,
+            group_record_bytes,
             data_end,
-            conditions,
-            refusals,
-            machine,
-            access,
+            condition_settings,
+            refused_batches,
+            state_machine,
+            access_tables,
         } = self;
-        producers.is_same(&other.producers)
+        producers.eq_ignoring_idle_times(&other.producers)
             && *group_offsets == other.group_offsets
             && *group_members == other.group_members
-            && *group_bytes == other.group_bytes
+            && *group_record_bytes == other.group_record_bytes
             && *data_end == other.data_end
-            && *conditions == other.conditions
-            && *refusals == other.refusals
-            && *machine == other.machine
-            && *access == other.access
+            && *condition_settings == other.condition_settings
+            && *refused_batches == other.refused_batches
+            && *state_machine == other.state_machine
+            && *access_tables == other.access_tables
     }
 }

@@ -3,7 +3,7 @@
 //! Writes to open files still succeed after the directory is deleted. Without a periodic check, a
 //! node would keep acknowledging records that a restart cannot find.
 
-use crate::log::state_file::PARTITION_METADATA_NAME;
+use crate::log::state_file::PARTITION_METADATA_FILE_NAME;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 /// A watcher that identifies a log directory by the inode of a file that is never replaced.
 #[derive(Debug)]
 pub struct DirWatch {
-    witness: PathBuf,
+    watched_file: PathBuf,
     /// The device and inode numbers of the watched file.
-    identity: (u64, u64),
+    device_and_inode: (u64, u64),
 }
 
 /// The error returned when an open log's directory has been removed or replaced.
@@ -36,9 +36,12 @@ impl DirWatch {
     /// # Errors
     /// Returns any I/O error, including `NotFound` if `dir` has no log.
     pub fn new(dir: &Path) -> io::Result<Self> {
-        let witness = dir.join(PARTITION_METADATA_NAME);
-        let identity = identity_of(&witness)?;
-        Ok(Self { witness, identity })
+        let watched_file = dir.join(PARTITION_METADATA_FILE_NAME);
+        let identity = device_and_inode(&watched_file)?;
+        Ok(Self {
+            watched_file,
+            device_and_inode: identity,
+        })
     }
 
     /// Checks, with blocking I/O, that the directory is still the same.
@@ -47,18 +50,18 @@ impl DirWatch {
     /// Fails if it was removed or replaced.
     pub fn check(&self) -> Result<(), DirGone> {
         let gone = |source| DirGone {
-            witness: self.witness.clone(),
+            witness: self.watched_file.clone(),
             source,
         };
-        match identity_of(&self.witness) {
-            Ok(found) if found == self.identity => Ok(()),
+        match device_and_inode(&self.watched_file) {
+            Ok(found) if found == self.device_and_inode => Ok(()),
             Ok(_) => Err(gone(None)),
             Err(error) => Err(gone(Some(error))),
         }
     }
 }
 
-fn identity_of(path: &Path) -> io::Result<(u64, u64)> {
+fn device_and_inode(path: &Path) -> io::Result<(u64, u64)> {
     let found = std::fs::metadata(path)?;
     Ok((found.dev(), found.ino()))
 }
@@ -74,7 +77,7 @@ mod tests {
         let dir = parent.path().join("log");
         let make = || {
             fs::create_dir(&dir).unwrap();
-            fs::write(dir.join(PARTITION_METADATA_NAME), "x").unwrap();
+            fs::write(dir.join(PARTITION_METADATA_FILE_NAME), "x").unwrap();
         };
         assert!(DirWatch::new(&dir).is_err());
         make();

@@ -31,7 +31,7 @@ const WRITE_RETRIES_MAX: u32 = 16;
 
 /// The write size from which the flush is submitted as a separate step, so that the next write can
 /// run during that flush.
-const OVERLAPPED_BYTES: usize = 512 * 1024;
+const OVERLAPPED_FLUSH_BYTES_MIN: usize = 512 * 1024;
 
 /// The operations used to make a write group durable. The best choice depends on the drive and the
 /// CPU load: flushes and synchronous writes can differ thirtyfold in either direction.
@@ -82,7 +82,7 @@ impl FlushMethod {
         self == Self::Thread
     }
 
-    fn is_chain(self) -> bool {
+    fn links_flush_to_writes(self) -> bool {
         self == Self::Thread
     }
 }
@@ -107,63 +107,63 @@ pub struct DiskOps {
 /// The I/O driver for write groups (batches that share one fsync). It can write one group while
 /// flushing the previous one.
 pub struct GroupExecutor {
-    ops: DiskOps,
-    method: FlushMethod,
+    completion_tags: DiskOps,
+    flush_method: FlushMethod,
     /// The group of batches being written. A group whose flush was submitted together with its
     /// writes stays in this field until the flush completes.
-    group: Option<InFlight>,
+    writing_group: Option<InFlightWriteGroup>,
     /// The fully written group whose flush is in flight.
-    flushing: Option<InFlight>,
+    flushing_group: Option<InFlightWriteGroup>,
     /// Whether a write or flush has failed, which stops all further I/O.
     has_failed: bool,
     /// Empty placeholders for a group's buffers while the kernel owns them.
-    placeholders: Vec<AlignedBuf>,
-    registers_files: bool,
+    placeholder_buffers: Vec<AlignedBuf>,
+    should_register_files: bool,
 }
 
-struct InFlight {
-    io: GroupIo<FileDisk>,
+struct InFlightWriteGroup {
+    write_request: GroupIo<FileDisk>,
     file: Arc<OwnedFd>,
-    method: FlushMethod,
+    flush_method: FlushMethod,
     /// The number of operations still in flight.
-    pending: u8,
+    pending_op_count: u8,
     /// Whether the flush has been submitted.
-    flushing: bool,
-    rewrite: bool,
-    rewrites: u32,
+    is_flush_submitted: bool,
+    needs_write_retry: bool,
+    write_retry_count: u32,
     /// Whether a linked operation was cancelled because an earlier write in the sequence was short
     /// or failed.
-    cancelled: bool,
+    has_cancelled_op: bool,
     /// The value of [`Counters::severed`](quorate_ring::Counters::severed) when the flush was
     /// submitted as an operation linked to the writes.
     ///
     /// If the counter has changed since, the link may have been broken, and the flush may have run
     /// before the writes.
-    severed_count_at_flush: Option<u64>,
-    failed: Option<io::Error>,
-    times: GroupTimes,
+    partial_submissions_at_flush: Option<u64>,
+    error: Option<io::Error>,
+    io_timestamps: GroupTimes,
 }
 
 impl GroupExecutor {
     /// Creates an idle executor.
     #[must_use]
-    pub fn new(ops: DiskOps, method: FlushMethod) -> Self {
+    pub fn new(completion_tags: DiskOps, flush_method: FlushMethod) -> Self {
         Self {
-            ops,
-            method,
-            group: None,
-            flushing: None,
+            completion_tags,
+            flush_method,
+            writing_group: None,
+            flushing_group: None,
             has_failed: false,
-            placeholders: vec![AlignedBuf::zeroed(0), AlignedBuf::zeroed(0)],
-            registers_files: true,
+            placeholder_buffers: vec![AlignedBuf::zeroed(0), AlignedBuf::zeroed(0)],
+            should_register_files: true,
         }
     }
 
     /// Changes the flush method for the groups that start later.
     #[doc(hidden)]
-    pub fn set_method(&mut self, ring: &mut Ring, method: FlushMethod) {
+    pub fn set_flush_method(&mut self, ring: &mut Ring, method: FlushMethod) {
         ring.use_disk_threads(method.needs_disk_threads());
-        self.method = method;
+        self.flush_method = method;
     }
 
     /// Submits the writes for a group of batches, and records `now` as their start time.
@@ -172,50 +172,53 @@ impl GroupExecutor {
     /// Panics if another group is still being written. Consecutive groups can share a disk block,
     /// so their writes must not overlap.
     pub fn start(&mut self, ring: &mut Ring, now: Instant, io: GroupIo<FileDisk>) {
-        assert!(self.group.is_none(), "one group is written at a time");
+        assert!(
+            self.writing_group.is_none(),
+            "one group is written at a time"
+        );
         let file = Arc::clone(io.file.fd());
-        self.register(ring, &file);
+        self.register_segment_file(ring, &file);
         // Groups must complete in order, so a group that overlaps a flush is also flushed
         // separately.
-        let overlaps = io.data.len() >= OVERLAPPED_BYTES || self.flushing.is_some();
-        let group = self.group.insert(InFlight {
-            method: if overlaps {
+        let overlaps = io.data.len() >= OVERLAPPED_FLUSH_BYTES_MIN || self.flushing_group.is_some();
+        let group = self.writing_group.insert(InFlightWriteGroup {
+            flush_method: if overlaps {
                 FlushMethod::Parallel
             } else {
-                self.method
+                self.flush_method
             },
-            io,
+            write_request: io,
             file,
-            pending: 0,
-            flushing: false,
-            rewrite: false,
-            rewrites: 0,
-            cancelled: false,
-            severed_count_at_flush: None,
-            failed: None,
-            times: GroupTimes {
+            pending_op_count: 0,
+            is_flush_submitted: false,
+            needs_write_retry: false,
+            write_retry_count: 0,
+            has_cancelled_op: false,
+            partial_submissions_at_flush: None,
+            error: None,
+            io_timestamps: GroupTimes {
                 started: now,
                 written: now,
                 flushed: now,
             },
         });
-        group.submit(ring, self.ops, &mut self.placeholders);
+        group.submit(ring, self.completion_tags, &mut self.placeholder_buffers);
     }
 
     /// Registers the segment file with the ring. This is free if it is already registered.
-    fn register(&mut self, ring: &mut Ring, file: &Arc<OwnedFd>) {
-        if self.registers_files
+    fn register_segment_file(&mut self, ring: &mut Ring, file: &Arc<OwnedFd>) {
+        if self.should_register_files
             && let Err(error) = ring.register_file(file)
         {
             tracing::debug!(%error, "the ring cannot register the segment's file");
-            self.registers_files = false;
+            self.should_register_files = false;
         }
     }
 
     /// Returns whether every started group is fully written and has its flush submitted.
     #[must_use]
     pub fn is_written(&self) -> bool {
-        self.group.is_none() && !self.has_failed
+        self.writing_group.is_none() && !self.has_failed
     }
 
     /// Handles a ring completion. Returns the group, its result and its timings once it has
@@ -228,59 +231,64 @@ impl GroupExecutor {
         kind: CompletionKind,
     ) -> Option<(GroupIo<FileDisk>, io::Result<()>, GroupTimes)> {
         let is_flushed = matches!(kind, CompletionKind::Flushed(_));
-        let place = match self.flushing {
-            Some(_) if is_flushed => &mut self.flushing,
-            _ => &mut self.group,
+        let place = match self.flushing_group {
+            Some(_) if is_flushed => &mut self.flushing_group,
+            _ => &mut self.writing_group,
         };
         let group = place.as_mut().expect("a completion belongs to a group");
         match kind {
             CompletionKind::Wrote { buf, result } => {
-                group.on_write(user == self.ops.data, buf, result, &mut self.placeholders);
-                group.times.written = now;
+                group.on_write(
+                    user == self.completion_tags.data,
+                    buf,
+                    result,
+                    &mut self.placeholder_buffers,
+                );
+                group.io_timestamps.written = now;
             }
             CompletionKind::Flushed(result) => group.on_flush(result),
             other => panic!("not a disk completion: {other:?}"),
         }
-        group.pending -= 1;
-        if group.pending > 0 || self.has_failed {
+        group.pending_op_count -= 1;
+        if group.pending_op_count > 0 || self.has_failed {
             return None;
         }
-        match group.next_step(ring.counters().severed) {
-            Step::Write => {
-                group.submit(ring, self.ops, &mut self.placeholders);
+        match group.next_action(ring.counters().severed) {
+            WriteGroupAction::Write => {
+                group.submit(ring, self.completion_tags, &mut self.placeholder_buffers);
                 return None;
             }
-            Step::Flush => {
-                self.flush_next(ring);
+            WriteGroupAction::Flush => {
+                self.flush_written_group(ring);
                 return None;
             }
-            Step::Over => {}
+            WriteGroupAction::Over => {}
         }
         let mut group = place.take()?;
-        self.has_failed = group.failed.is_some();
+        self.has_failed = group.error.is_some();
         if !self.has_failed {
-            self.flush_next(ring);
+            self.flush_written_group(ring);
         }
-        group.times.end(now);
-        let result = group.failed.map_or(Ok(()), Err);
-        Some((group.io, result, group.times))
+        group.io_timestamps.end(now);
+        let result = group.error.map_or(Ok(()), Err);
+        Some((group.write_request, result, group.io_timestamps))
     }
 
     /// Submits the flush for a fully written group, unless another flush is in flight. The earlier
     /// flush does not cover writes made after its submission.
-    fn flush_next(&mut self, ring: &mut Ring) {
-        if self.flushing.is_none()
-            && let Some(group) = &mut self.group
-            && group.pending == 0
+    fn flush_written_group(&mut self, ring: &mut Ring) {
+        if self.flushing_group.is_none()
+            && let Some(group) = &mut self.writing_group
+            && group.pending_op_count == 0
         {
-            group.flush(ring, self.ops);
-            std::mem::swap(&mut self.group, &mut self.flushing);
+            group.flush(ring, self.completion_tags);
+            std::mem::swap(&mut self.writing_group, &mut self.flushing_group);
         }
     }
 }
 
 /// The next action for a write group once its pending operations have completed.
-enum Step {
+enum WriteGroupAction {
     /// Write the batches and their recovery metadata again.
     Write,
     /// Flush the completed writes.
@@ -288,62 +296,76 @@ enum Step {
     Over,
 }
 
-impl InFlight {
+impl InFlightWriteGroup {
     fn submit(&mut self, ring: &mut Ring, ops: DiskOps, placeholders: &mut Vec<AlignedBuf>) {
-        let method = self.method;
-        self.pending = 2;
-        self.rewrite = false;
-        self.cancelled = false;
+        let method = self.flush_method;
+        self.pending_op_count = 2;
+        self.needs_write_retry = false;
+        self.has_cancelled_op = false;
         let mut lend = |buf: &mut AlignedBuf| {
             let placeholder = placeholders.pop().expect("one for each buffer");
             std::mem::replace(buf, placeholder)
         };
         let writes = [
-            (self.io.data_position, lend(&mut self.io.data), ops.data),
-            (self.io.mark_position, lend(&mut self.io.mark), ops.mark),
+            (
+                self.write_request.data_position,
+                lend(&mut self.write_request.data),
+                ops.data,
+            ),
+            (
+                self.write_request.mark_position,
+                lend(&mut self.write_request.mark),
+                ops.mark,
+            ),
         ];
         for (position, buf, user) in writes {
             if method == FlushMethod::Dsync {
                 ring.write_dsync(&self.file, position, buf, user, false);
             } else {
-                ring.write(&self.file, position, buf, user, method.is_chain());
+                ring.write(
+                    &self.file,
+                    position,
+                    buf,
+                    user,
+                    method.links_flush_to_writes(),
+                );
             }
         }
-        if method.is_chain() {
+        if method.links_flush_to_writes() {
             self.flush(ring, ops);
-            self.severed_count_at_flush = Some(ring.counters().severed);
+            self.partial_submissions_at_flush = Some(ring.counters().severed);
         }
     }
 
     fn flush(&mut self, ring: &mut Ring, ops: DiskOps) {
-        self.pending += 1;
-        self.flushing = true;
-        self.severed_count_at_flush = None;
+        self.pending_op_count += 1;
+        self.is_flush_submitted = true;
+        self.partial_submissions_at_flush = None;
         ring.fdatasync(&self.file, ops.flush);
     }
 
     /// Chooses the next action after all submitted operations have completed.
-    fn next_step(&mut self, severed: u64) -> Step {
-        if self.failed.is_some() {
-            return Step::Over;
+    fn next_action(&mut self, severed: u64) -> WriteGroupAction {
+        if self.error.is_some() {
+            return WriteGroupAction::Over;
         }
-        if self.rewrite {
-            self.flushing = false;
-            return Step::Write;
+        if self.needs_write_retry {
+            self.is_flush_submitted = false;
+            return WriteGroupAction::Write;
         }
-        if self.cancelled {
+        if self.has_cancelled_op {
             // A cancellation is expected only after a short write.
-            self.failed = Some(io::Error::from_raw_os_error(libc::ECANCELED));
-            return Step::Over;
+            self.error = Some(io::Error::from_raw_os_error(libc::ECANCELED));
+            return WriteGroupAction::Over;
         }
         // In a chain that was cut in two the flush may have come before the writes.
         let is_in_order = self
-            .severed_count_at_flush
+            .partial_submissions_at_flush
             .is_none_or(|before| before == severed);
-        if (self.flushing && is_in_order) || self.method == FlushMethod::Dsync {
-            return Step::Over;
+        if (self.is_flush_submitted && is_in_order) || self.flush_method == FlushMethod::Dsync {
+            return WriteGroupAction::Over;
         }
-        Step::Flush
+        WriteGroupAction::Flush
     }
 
     fn on_write(
@@ -355,18 +377,20 @@ impl InFlight {
     ) {
         let expected = buf.len();
         let place = if is_data {
-            &mut self.io.data
+            &mut self.write_request.data
         } else {
-            &mut self.io.mark
+            &mut self.write_request.mark
         };
         placeholders.push(std::mem::replace(place, buf));
         match result {
             Ok(written) if written == expected => {}
-            Ok(_) => self.try_again(io::Error::from(io::ErrorKind::WriteZero)),
-            Err(error) if is_cancelled(&error) => self.cancelled = true,
+            Ok(_) => self.schedule_write_retry(io::Error::from(io::ErrorKind::WriteZero)),
+            Err(error) if is_cancelled(&error) => self.has_cancelled_op = true,
             Err(error) => match error.kind() {
-                io::ErrorKind::Interrupted | io::ErrorKind::WouldBlock => self.try_again(error),
-                _ => self.failed = Some(error),
+                io::ErrorKind::Interrupted | io::ErrorKind::WouldBlock => {
+                    self.schedule_write_retry(error)
+                }
+                _ => self.error = Some(error),
             },
         }
     }
@@ -374,16 +398,16 @@ impl InFlight {
     fn on_flush(&mut self, result: io::Result<()>) {
         match result {
             Ok(()) => {}
-            Err(error) if is_cancelled(&error) => self.cancelled = true,
-            Err(error) => self.failed = Some(error),
+            Err(error) if is_cancelled(&error) => self.has_cancelled_op = true,
+            Err(error) => self.error = Some(error),
         }
     }
 
-    fn try_again(&mut self, error: io::Error) {
-        self.rewrite = true;
-        self.rewrites += 1;
-        if self.rewrites > WRITE_RETRIES_MAX {
-            self.failed = Some(error);
+    fn schedule_write_retry(&mut self, error: io::Error) {
+        self.needs_write_retry = true;
+        self.write_retry_count += 1;
+        if self.write_retry_count > WRITE_RETRIES_MAX {
+            self.error = Some(error);
         }
     }
 }

@@ -24,53 +24,56 @@ use crate::disk::reserve::{overwrite_file, write_file_atomically};
 use crate::disk::{Disk, DiskFile, none_if_not_found};
 use crate::error::{Context, Operation, StateFileError, StorageError};
 use crate::log::segment_index::SegmentIndex;
-use crate::log::state_file::{raise_log_version, read};
+use crate::log::state_file::{raise_log_version, read_state_file};
 use quorate_format::{BatchHeader, FileFormatError, crc32c};
-use quorate_raft::{Epoch, Gap, HistoryId, HistoryWrite, Offset, StoredHistory};
+use quorate_raft::{Epoch, HistoryId, HistoryWrite, Offset, RestoreGapState, StoredHistory};
 use std::io;
 use std::path::Path;
 
-pub(crate) const HISTORY_NAME: &str = "quorate-history";
+pub(crate) const HISTORY_FILE_NAME: &str = "quorate-history";
 
 /// The name of an empty file whose presence means that no quorum has admitted this data directory
 /// yet.
-const UNADMITTED_MARKER_NAME: &str = "quorate-newcomer";
+const UNADMITTED_DIR_MARKER_FILE: &str = "quorate-newcomer";
 
 /// The name of an empty file whose presence means that the quorum already existed when this data
 /// directory was created.
-const JOINED_MARKER_NAME: &str = "quorate-joined";
+const JOINED_QUORUM_MARKER_FILE: &str = "quorate-joined";
 
 /// The name of an empty file whose presence means that the node was started to join an existing
 /// quorum.
-const JOINER_NAME: &str = "quorate-joiner";
+const STARTED_TO_JOIN_MARKER_FILE: &str = "quorate-joiner";
 
-const NAME_FILE: &str = "quorate-name";
+const NAME_HASH_FILE_NAME: &str = "quorate-name";
 
-fn encode_name(hash: u64) -> String {
+fn encode_name_hash(hash: u64) -> String {
     format!("{hash:016x} {:08x}\n", crc32c(&hash.to_be_bytes()))
 }
 
-fn read_name<D: Disk>(disk: &D, dir: &Path) -> Result<u64, StateFileError> {
+fn read_name_hash<D: Disk>(disk: &D, dir: &Path) -> Result<u64, StateFileError> {
     let decode = |content: &[u8]| {
         let text = std::str::from_utf8(content).unwrap_or_default();
         let hash = text
             .get(..16)
             .and_then(|hex| u64::from_str_radix(hex, 16).ok());
-        let hash = hash.filter(|hash| encode_name(*hash) == text);
+        let hash = hash.filter(|hash| encode_name_hash(*hash) == text);
         hash.ok_or_else(|| FileFormatError::Malformed("its checksum is wrong".to_owned()))
     };
-    Ok(read(disk, dir, NAME_FILE, "1", decode)?.unwrap_or_default())
+    Ok(read_state_file(disk, dir, NAME_HASH_FILE_NAME, "1", decode)?.unwrap_or_default())
 }
 
 fn encode(stored: &StoredHistory) -> String {
-    let HistoryId { origin, id } = stored.history;
-    let epoch = stored.origin_epoch.0;
-    let committed = stored.committed.0;
+    let HistoryId {
+        restore_origin_id: origin,
+        id,
+    } = stored.history_id;
+    let epoch = stored.restore_epoch.0;
+    let committed = stored.committed_offset.0;
     let joined = stored.joined_epoch.0;
-    let version = match stored.gap {
-        Gap::Settled => 1,
-        Gap::Open => 2,
-        Gap::Agreed => 3,
+    let version = match stored.restore_gap {
+        RestoreGapState::Settled => 1,
+        RestoreGapState::Open => 2,
+        RestoreGapState::Agreed => 3,
     };
     let text =
         format!("{version} {origin:016x} {id:016x} {epoch:010} {committed:020} {joined:010}");
@@ -80,21 +83,21 @@ fn encode(stored: &StoredHistory) -> String {
 
 fn parse(text: &str) -> Option<StoredHistory> {
     let mut words = text.split(' ');
-    let gap = match words.next()? {
-        "2" => Gap::Open,
-        "3" => Gap::Agreed,
-        _ => Gap::Settled,
+    let restore_gap = match words.next()? {
+        "2" => RestoreGapState::Open,
+        "3" => RestoreGapState::Agreed,
+        _ => RestoreGapState::Settled,
     };
     let mut hex = || u64::from_str_radix(words.next()?, 16).ok();
     let stored = StoredHistory {
-        history: HistoryId {
-            origin: hex()?,
+        history_id: HistoryId {
+            restore_origin_id: hex()?,
             id: hex()?,
         },
-        origin_epoch: Epoch(words.next()?.parse().ok()?),
-        committed: Offset(words.next()?.parse().ok()?),
+        restore_epoch: Epoch(words.next()?.parse().ok()?),
+        committed_offset: Offset(words.next()?.parse().ok()?),
         joined_epoch: Epoch(words.next()?.parse().ok()?),
-        gap,
+        restore_gap,
         ..StoredHistory::default()
     };
     // Re-encoding verifies both the checksum and the canonical formatting.
@@ -113,19 +116,25 @@ fn decode(content: &[u8]) -> Result<StoredHistory, FileFormatError> {
 /// Fails if a file is unreadable or corrupt.
 #[doc(hidden)]
 pub fn read_history<D: Disk>(disk: &D, dir: &Path) -> Result<StoredHistory, StateFileError> {
-    let is_marked = |name| read(disk, dir, name, "1", |_| Ok(())).map(|file| file.is_some());
+    let is_marked =
+        |name| read_state_file(disk, dir, name, "1", |_| Ok(())).map(|file| file.is_some());
     Ok(StoredHistory {
-        is_newcomer: is_marked(UNADMITTED_MARKER_NAME)?,
-        knows_of_quorum: is_marked(JOINED_MARKER_NAME)?,
-        is_joiner: is_marked(JOINER_NAME)?,
-        name: read_name(disk, dir)?,
-        ..read(disk, dir, HISTORY_NAME, "1", decode)?.unwrap_or_default()
+        awaits_quorum_admission: is_marked(UNADMITTED_DIR_MARKER_FILE)?,
+        has_seen_existing_quorum: is_marked(JOINED_QUORUM_MARKER_FILE)?,
+        joins_existing_quorum: is_marked(STARTED_TO_JOIN_MARKER_FILE)?,
+        quorum_name_hash: read_name_hash(disk, dir)?,
+        ..read_state_file(disk, dir, HISTORY_FILE_NAME, "1", decode)?.unwrap_or_default()
     })
 }
 
 /// Durably creates or removes the marker file `name`. An existing marker is synced again, because
 /// an earlier attempt may not have flushed it.
-fn mark<D: Disk>(disk: &D, dir: &Path, name: &str, is_wanted: bool) -> io::Result<()> {
+fn create_or_remove_marker_file<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    name: &str,
+    is_wanted: bool,
+) -> io::Result<()> {
     let path = dir.join(name);
     match (
         none_if_not_found(disk.file_bytes(&path))?.is_some(),
@@ -140,7 +149,7 @@ fn mark<D: Disk>(disk: &D, dir: &Path, name: &str, is_wanted: bool) -> io::Resul
 
 /// Returns the header of the batch at offset 0, if it exists and is readable.
 #[doc(hidden)]
-pub fn read_first_batch<D: Disk>(disk: &D, index: &SegmentIndex) -> Option<BatchHeader> {
+pub fn read_first_batch_header<D: Disk>(disk: &D, index: &SegmentIndex) -> Option<BatchHeader> {
     let plan = index.plan(Offset(0), 1, index.flushed_end())?;
     BatchHeader::parse(&plan.run(disk).ok()?).ok()
 }
@@ -153,20 +162,35 @@ pub fn read_first_batch<D: Disk>(disk: &D, index: &SegmentIndex) -> Option<Batch
 #[doc(hidden)]
 pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io::Result<()> {
     if write.needs_fsync {
-        mark(disk, dir, JOINER_NAME, write.content.is_joiner)?;
-        mark(disk, dir, JOINED_MARKER_NAME, write.content.knows_of_quorum)?;
-        if write.content.name != 0 {
-            let content = encode_name(write.content.name);
-            match read_name(disk, dir) {
+        create_or_remove_marker_file(
+            disk,
+            dir,
+            STARTED_TO_JOIN_MARKER_FILE,
+            write.content.joins_existing_quorum,
+        )?;
+        create_or_remove_marker_file(
+            disk,
+            dir,
+            JOINED_QUORUM_MARKER_FILE,
+            write.content.has_seen_existing_quorum,
+        )?;
+        if write.content.quorum_name_hash != 0 {
+            let content = encode_name_hash(write.content.quorum_name_hash);
+            match read_name_hash(disk, dir) {
                 // Writing the same name again would fail on a full disk.
-                Ok(stored) if stored == write.content.name => disk.sync_dir(dir)?,
-                _ => write_file_atomically(disk, dir, NAME_FILE, content.as_bytes())?,
+                Ok(stored) if stored == write.content.quorum_name_hash => disk.sync_dir(dir)?,
+                _ => write_file_atomically(disk, dir, NAME_HASH_FILE_NAME, content.as_bytes())?,
             }
         }
-        mark(disk, dir, UNADMITTED_MARKER_NAME, write.content.is_newcomer)?;
+        create_or_remove_marker_file(
+            disk,
+            dir,
+            UNADMITTED_DIR_MARKER_FILE,
+            write.content.awaits_quorum_admission,
+        )?;
     }
     let content = encode(&write.content);
-    let unflushed = overwrite_file(disk, dir, HISTORY_NAME, content.as_bytes())?;
+    let unflushed = overwrite_file(disk, dir, HISTORY_FILE_NAME, content.as_bytes())?;
     if let Some(file) = unflushed.filter(|_| write.needs_fsync) {
         file.sync_data()?;
     }
@@ -185,24 +209,24 @@ pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io:
 /// # Errors
 /// Returns any I/O error.
 #[doc(hidden)]
-pub fn begin_history(dir: &Path, origin: u64, last_epoch: Epoch) -> Result<(), StorageError> {
-    begin_history_on(&FileDisk, dir, origin, last_epoch, Gap::Settled)
+pub fn reset_history_id(dir: &Path, origin: u64, last_epoch: Epoch) -> Result<(), StorageError> {
+    reset_history_id_on_disk(&FileDisk, dir, origin, last_epoch, RestoreGapState::Settled)
 }
 
-pub(crate) fn begin_history_on<D: Disk>(
+pub(crate) fn reset_history_id_on_disk<D: Disk>(
     disk: &D,
     dir: &Path,
     origin: u64,
     last_epoch: Epoch,
-    gap: Gap,
+    restore_gap: RestoreGapState,
 ) -> Result<(), StorageError> {
     let content = StoredHistory {
-        history: HistoryId {
-            origin: origin.max(1),
+        history_id: HistoryId {
+            restore_origin_id: origin.max(1),
             id: 0,
         },
-        origin_epoch: last_epoch,
-        gap,
+        restore_epoch: last_epoch,
+        restore_gap,
         ..StoredHistory::default()
     };
     let write = HistoryWrite {
@@ -211,7 +235,7 @@ pub(crate) fn begin_history_on<D: Disk>(
         log_version: None,
     };
     let written = write_history(disk, dir, &write);
-    written.during(Operation::WriteStateFile, &dir.join(HISTORY_NAME))
+    written.during(Operation::WriteStateFile, &dir.join(HISTORY_FILE_NAME))
 }
 
 #[cfg(test)]
@@ -221,14 +245,14 @@ mod tests {
     #[test]
     fn history_round_trips_and_a_damaged_one_is_an_error() {
         let largest = StoredHistory {
-            history: HistoryId {
-                origin: u64::MAX,
+            history_id: HistoryId {
+                restore_origin_id: u64::MAX,
                 id: 7,
             },
-            origin_epoch: Epoch(i32::MAX),
-            committed: Offset(i64::MAX),
+            restore_epoch: Epoch(i32::MAX),
+            committed_offset: Offset(i64::MAX),
             joined_epoch: Epoch(i32::MAX),
-            gap: Gap::Agreed,
+            restore_gap: RestoreGapState::Agreed,
             ..StoredHistory::default()
         };
         let content = encode(&largest).into_bytes();
@@ -247,10 +271,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let read = || read_history(&FileDisk, dir.path()).unwrap();
         assert_eq!(read(), StoredHistory::default());
-        for origin in [9, 4] {
-            begin_history(dir.path(), origin, Epoch(3)).unwrap();
-            assert_eq!(read().history, HistoryId { origin, id: 0 });
-            assert_eq!(read().origin_epoch, Epoch(3));
+        for restore_origin_id in [9, 4] {
+            reset_history_id(dir.path(), restore_origin_id, Epoch(3)).unwrap();
+            assert_eq!(
+                read().history_id,
+                HistoryId {
+                    restore_origin_id,
+                    id: 0
+                }
+            );
+            assert_eq!(read().restore_epoch, Epoch(3));
         }
     }
 }

@@ -14,34 +14,34 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// The time budget for reading one byte, in nanoseconds. It corresponds to about 60 MB/s.
-const NS_PER_BYTE_MAX: u64 = 16;
+const READ_BUDGET_NS_PER_BYTE: u64 = 16;
 /// The total time, in nanoseconds, by which reads may exceed their time budget before the thread
 /// counts as starved of CPU. It allows for short disk or host stalls.
-const LAG_NS_MAX: u64 = 300_000_000;
+const STARVATION_THRESHOLD_NS: u64 = 300_000_000;
 /// How long the idle-priority thread is bypassed after it has starved.
-const BYPASS_DURATION: Duration = Duration::from_secs(10);
+const STARVED_THREAD_BYPASS_DURATION: Duration = Duration::from_secs(10);
 /// The number of bytes read between clock checks.
-const CLOCK_CHECK_BYTES: usize = 64 << 10;
+const CLOCK_CHECK_INTERVAL_BYTES: usize = 64 << 10;
 
 /// The progress of an idle-priority read thread, shared with the event loop without locks.
 #[derive(Debug)]
 pub struct IdleReads {
-    origin: Instant,
+    clock_origin: Instant,
     /// The accumulated time, in nanoseconds, by which reads have exceeded their budget of
-    /// [`NS_PER_BYTE_MAX`] per byte. Faster reads reduce it again.
-    lag_ns: AtomicU64,
-    /// When `lag_ns` was last updated, in nanoseconds since `origin`.
-    lag_updated_ns: AtomicU64,
-    rests_until_ns: AtomicU64,
+    /// [`READ_BUDGET_NS_PER_BYTE`] per byte. Faster reads reduce it again.
+    time_over_budget_ns: AtomicU64,
+    /// When `time_over_budget_ns` was last updated, in nanoseconds since `clock_origin`.
+    last_progress_at_ns: AtomicU64,
+    bypassed_until_ns: AtomicU64,
 }
 
 impl Default for IdleReads {
     fn default() -> Self {
         Self {
-            origin: Instant::now(),
-            lag_ns: AtomicU64::new(0),
-            lag_updated_ns: AtomicU64::new(0),
-            rests_until_ns: AtomicU64::new(0),
+            clock_origin: Instant::now(),
+            time_over_budget_ns: AtomicU64::new(0),
+            last_progress_at_ns: AtomicU64::new(0),
+            bypassed_until_ns: AtomicU64::new(0),
         }
     }
 }
@@ -54,7 +54,7 @@ impl IdleReads {
     #[must_use]
     pub fn accept(&self, plan: &ReadPlan) -> Option<Instant> {
         let now = Instant::now();
-        (plan.may_wait() && !self.rests(now)).then_some(now)
+        (plan.may_wait() && !self.is_thread_bypassed(now)).then_some(now)
     }
 
     /// Runs a read that was queued at `since`, stopping early if the thread starves.
@@ -71,33 +71,36 @@ impl IdleReads {
         let mut unseen = 0;
         plan.run_with(disk, state, &mut |bytes| {
             unseen += bytes;
-            unseen < CLOCK_CHECK_BYTES
-                || self.keeps_up(since, Instant::now(), std::mem::take(&mut unseen))
+            unseen < CLOCK_CHECK_INTERVAL_BYTES
+                || self.record_read_progress(since, Instant::now(), std::mem::take(&mut unseen))
         })
     }
 
-    fn keeps_up(&self, since: Instant, now: Instant, bytes: usize) -> bool {
+    fn record_read_progress(&self, since: Instant, now: Instant, bytes: usize) -> bool {
         let from = self
-            .lag_updated_ns
-            .swap(self.ns(now), Relaxed)
-            .max(self.ns(since));
-        let lag = self.lag_ns.load(Relaxed) + self.ns(now).saturating_sub(from);
-        let mut lag = lag.saturating_sub(bytes as u64 * NS_PER_BYTE_MAX);
-        if lag > LAG_NS_MAX {
-            self.rests_until_ns
-                .store(self.ns(now + BYPASS_DURATION), Relaxed);
+            .last_progress_at_ns
+            .swap(self.ns_since_origin(now), Relaxed)
+            .max(self.ns_since_origin(since));
+        let lag =
+            self.time_over_budget_ns.load(Relaxed) + self.ns_since_origin(now).saturating_sub(from);
+        let mut lag = lag.saturating_sub(bytes as u64 * READ_BUDGET_NS_PER_BYTE);
+        if lag > STARVATION_THRESHOLD_NS {
+            self.bypassed_until_ns.store(
+                self.ns_since_origin(now + STARVED_THREAD_BYPASS_DURATION),
+                Relaxed,
+            );
             lag = 0;
         }
-        self.lag_ns.store(lag, Relaxed);
-        !self.rests(now)
+        self.time_over_budget_ns.store(lag, Relaxed);
+        !self.is_thread_bypassed(now)
     }
 
-    fn rests(&self, now: Instant) -> bool {
-        self.ns(now) < self.rests_until_ns.load(Relaxed)
+    fn is_thread_bypassed(&self, now: Instant) -> bool {
+        self.ns_since_origin(now) < self.bypassed_until_ns.load(Relaxed)
     }
 
-    fn ns(&self, at: Instant) -> u64 {
-        at.duration_since(self.origin).as_nanos() as u64
+    fn ns_since_origin(&self, at: Instant) -> u64 {
+        at.duration_since(self.clock_origin).as_nanos() as u64
     }
 }
 
@@ -109,8 +112,8 @@ mod tests {
     /// read at which starvation is detected.
     fn first_starved(reads: &IdleReads, times_ms: impl IntoIterator<Item = u64>) -> Option<usize> {
         (0..).zip(times_ms).position(|(second, ms)| {
-            let since = reads.origin + Duration::from_secs(second);
-            !reads.keeps_up(since, since + Duration::from_millis(ms), 1_000_000)
+            let since = reads.clock_origin + Duration::from_secs(second);
+            !reads.record_read_progress(since, since + Duration::from_millis(ms), 1_000_000)
         })
     }
 
@@ -124,7 +127,7 @@ mod tests {
     fn accumulated_slow_reads_bypass_the_idle_thread_for_10_s() {
         let reads = IdleReads::default();
         assert_eq!(first_starved(&reads, [66; 20]), Some(6));
-        assert!(reads.rests(reads.origin + Duration::from_secs(16)));
-        assert!(!reads.rests(reads.origin + Duration::from_secs(17)));
+        assert!(reads.is_thread_bypassed(reads.clock_origin + Duration::from_secs(16)));
+        assert!(!reads.is_thread_bypassed(reads.clock_origin + Duration::from_secs(17)));
     }
 }

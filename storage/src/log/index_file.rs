@@ -17,27 +17,28 @@ const ENTRY_BYTES: u64 = 8;
 /// A builder for the `.index` and `.timeindex` files of one segment.
 #[derive(Clone, Debug)]
 pub(crate) struct IndexBuilder {
-    base: Offset,
-    interval: u64,
+    base_offset: Offset,
+    interval_bytes: u64,
     bytes_since_entry: u64,
-    offsets: Vec<u8>,
-    times: Vec<u8>,
+    offset_index: Vec<u8>,
+    time_index: Vec<u8>,
     /// Largest timestamp so far and the last offset of its batch.
-    max: (i64, Offset),
-    last_time: i64,
+    max_timestamp_and_offset: (i64, Offset),
+    last_indexed_timestamp: i64,
 }
 
 impl IndexBuilder {
-    /// Creates a builder for the segment at `base`, with entries at least `interval` bytes apart.
-    pub(crate) fn new(base: Offset, interval: u64) -> Self {
+    /// Creates a builder for the segment at `base_offset`, with entries at least `interval_bytes`
+    /// bytes apart.
+    pub(crate) fn new(base_offset: Offset, interval_bytes: u64) -> Self {
         Self {
-            base,
-            interval,
+            base_offset,
+            interval_bytes,
             bytes_since_entry: 0,
-            offsets: Vec::new(),
-            times: Vec::new(),
-            max: (-1, base),
-            last_time: -1,
+            offset_index: Vec::new(),
+            time_index: Vec::new(),
+            max_timestamp_and_offset: (-1, base_offset),
+            last_indexed_timestamp: -1,
         }
     }
 
@@ -46,51 +47,52 @@ impl IndexBuilder {
         // A segment is at most 1 GiB and its batches larger than 60 bytes.
         let entries = (bytes / interval.max(64)) as usize + 1;
         Self {
-            offsets: Vec::with_capacity(entries * 8),
-            times: Vec::with_capacity(entries * 12),
+            offset_index: Vec::with_capacity(entries * 8),
+            time_index: Vec::with_capacity(entries * 12),
             ..Self::new(base, interval)
         }
     }
 
     /// Adds the batch that begins at `position`.
-    pub(crate) fn add(&mut self, header: &BatchHeader, position: u64) {
+    pub(crate) fn add_batch(&mut self, header: &BatchHeader, position: u64) {
         let last = header.last_offset();
-        if header.max_timestamp > self.max.0 {
-            self.max = (header.max_timestamp, last);
+        if header.max_timestamp > self.max_timestamp_and_offset.0 {
+            self.max_timestamp_and_offset = (header.max_timestamp, last);
         }
-        if self.bytes_since_entry > self.interval {
-            self.offsets.extend_from_slice(&self.relative(last));
+        if self.bytes_since_entry > self.interval_bytes {
+            self.offset_index
+                .extend_from_slice(&self.encode_relative_offset(last));
             // Segments stay below 2 GiB: `LogConfig` is checked.
-            self.offsets
+            self.offset_index
                 .extend_from_slice(&(position as u32).to_be_bytes());
-            self.add_time();
+            self.add_time_index_entry();
             self.bytes_since_entry = 0;
         }
         self.bytes_since_entry += header.size as u64;
     }
 
-    fn add_time(&mut self) {
-        let (timestamp, offset) = self.max;
-        if timestamp > self.last_time {
-            self.times.extend_from_slice(&timestamp.to_be_bytes());
-            let relative = self.relative(offset);
-            self.times.extend_from_slice(&relative);
-            self.last_time = timestamp;
+    fn add_time_index_entry(&mut self) {
+        let (timestamp, offset) = self.max_timestamp_and_offset;
+        if timestamp > self.last_indexed_timestamp {
+            self.time_index.extend_from_slice(&timestamp.to_be_bytes());
+            let relative = self.encode_relative_offset(offset);
+            self.time_index.extend_from_slice(&relative);
+            self.last_indexed_timestamp = timestamp;
         }
     }
 
     /// Encodes `offset` relative to the segment base. Segments roll before this exceeds 31 bits.
-    fn relative(&self, offset: Offset) -> [u8; 4] {
-        ((offset.0 - self.base.0) as u32).to_be_bytes()
+    fn encode_relative_offset(&self, offset: Offset) -> [u8; 4] {
+        ((offset.0 - self.base_offset.0) as u32).to_be_bytes()
     }
 
     /// Adds the final time index entry and returns the contents of both files.
     pub(crate) fn finish(mut self) -> IndexFiles {
-        self.add_time();
+        self.add_time_index_entry();
         IndexFiles {
-            base: self.base,
-            offsets: self.offsets,
-            times: self.times,
+            base_offset: self.base_offset,
+            offset_index: self.offset_index,
+            time_index: self.time_index,
         }
     }
 }
@@ -98,9 +100,9 @@ impl IndexBuilder {
 /// Contents of the two index files of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IndexFiles {
-    pub base: Offset,
-    pub offsets: Vec<u8>,
-    pub times: Vec<u8>,
+    pub base_offset: Offset,
+    pub offset_index: Vec<u8>,
+    pub time_index: Vec<u8>,
 }
 
 /// An entry of `.index`.
@@ -119,7 +121,7 @@ pub(crate) struct IndexEntry {
 pub(crate) fn last_entry(file: &impl DiskFile, base: Offset) -> io::Result<Option<IndexEntry>> {
     match entry_count(file)? {
         0 => Ok(None),
-        count => entry(file, base, count - 1).map(Some),
+        count => read_entry(file, base, count - 1).map(Some),
     }
 }
 
@@ -137,7 +139,7 @@ pub(crate) fn find_entry(
     let mut high = entry_count(file)?;
     while low < high {
         let middle = low + (high - low) / 2;
-        let entry = entry(file, base, middle)?;
+        let entry = read_entry(file, base, middle)?;
         if entry.last_offset <= offset {
             found = Some(entry);
             low = middle + 1;
@@ -150,7 +152,7 @@ pub(crate) fn find_entry(
 
 /// Decodes a `.timeindex` file into pairs of an offset and the largest timestamp before it. Returns
 /// `None` unless both increase strictly.
-pub(crate) fn decode_times(content: &[u8], base: Offset) -> Option<Vec<(Offset, i64)>> {
+pub(crate) fn decode_time_index(content: &[u8], base: Offset) -> Option<Vec<(Offset, i64)>> {
     let (entries, rest) = content.as_chunks::<12>();
     let decode = |&[time @ .., a, b, c, d]: &[u8; 12]| {
         let last = base
@@ -171,7 +173,7 @@ fn entry_count(file: &impl DiskFile) -> io::Result<u64> {
     Err(io::Error::from(io::ErrorKind::InvalidData))
 }
 
-fn entry(file: &impl DiskFile, base: Offset, number: u64) -> io::Result<IndexEntry> {
+fn read_entry(file: &impl DiskFile, base: Offset, number: u64) -> io::Result<IndexEntry> {
     let mut bytes = [0; ENTRY_BYTES as usize];
     if read_full(file, &mut bytes, number * ENTRY_BYTES)? < bytes.len() {
         return Err(io::Error::from(io::ErrorKind::UnexpectedEof));
@@ -201,12 +203,12 @@ mod tests {
             batch.push(NewRecord::value(timestamp, &[1; 32]));
             let bytes = batch.build();
             assert_eq!(bytes.len(), 100);
-            builder.add(&BatchHeader::parse(&bytes).unwrap(), position);
+            builder.add_batch(&BatchHeader::parse(&bytes).unwrap(), position);
             position += 100;
         }
         let files = builder.finish();
         // More than 150 bytes lie before the third batch and again before the fifth.
-        let entries: Vec<u32> = (files.offsets.chunks(4))
+        let entries: Vec<u32> = (files.offset_index.chunks(4))
             .map(|number| u32::from_be_bytes(number.try_into().unwrap()))
             .collect();
         assert_eq!(entries, [2, 200, 4, 400]);
@@ -216,6 +218,6 @@ mod tests {
             &40_i64.to_be_bytes(),
             &4_u32.to_be_bytes(),
         ];
-        assert_eq!(files.times, expected.concat());
+        assert_eq!(files.time_index, expected.concat());
     }
 }

@@ -29,41 +29,45 @@ use std::path::Path;
 
 /// The name of the file that stores a lower bound on the log end. The `.tmp` suffix makes old
 /// releases, which would let the file go stale, delete it at startup.
-pub(crate) const KNOWN_END_NAME: &str = "quorate-end.tmp";
+pub(crate) const END_CHECKPOINT_FILE_NAME: &str = "quorate-end.tmp";
 
-const BYTES_MAX: usize = 4096;
-const NO_SEGMENT: &str = "--------------------";
+const FILE_BYTES_MAX: usize = 4096;
+const NO_ACTIVE_SEGMENT_PLACEHOLDER: &str = "--------------------";
 
 /// A persisted lower bound on the log end, used to detect lost segments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct KnownEnd {
+pub(crate) struct LogEndCheckpoint {
     /// An end offset (exclusive) that the log has durably reached.
-    pub end: Offset,
+    pub end_offset: Offset,
     /// The base offset of the active segment when this value was stored. `None` while the log is
     /// being sealed or truncated, when there may be no active segment.
-    pub active: Option<Offset>,
+    pub active_segment_base_offset: Option<Offset>,
 }
 
-impl KnownEnd {
-    /// Creates the value to store before the log is sealed or truncated at `end`.
-    pub(crate) fn sealing(end: Offset) -> Self {
-        Self { end, active: None }
+impl LogEndCheckpoint {
+    /// Creates the value to store before the log is sealed or truncated at `end_offset`.
+    pub(crate) fn without_active_segment(end_offset: Offset) -> Self {
+        Self {
+            end_offset,
+            active_segment_base_offset: None,
+        }
     }
 
-    /// Creates the value for a log that has reached `end` and appends to the segment at `active`.
-    pub(crate) fn for_active_segment(end: Offset, active: Offset) -> Self {
+    /// Creates the value for a log that has reached `end_offset` and appends to the segment at
+    /// `active`.
+    pub(crate) fn for_active_segment(end_offset: Offset, active: Offset) -> Self {
         Self {
-            end,
-            active: Some(active),
+            end_offset,
+            active_segment_base_offset: Some(active),
         }
     }
 
     fn encode(self) -> String {
-        let active = match self.active {
+        let active = match self.active_segment_base_offset {
             Some(base) => format!("{:020}", base.0),
-            None => NO_SEGMENT.into(),
+            None => NO_ACTIVE_SEGMENT_PLACEHOLDER.into(),
         };
-        let text = format!("1 {:020} {active}", self.end.0);
+        let text = format!("1 {:020} {active}", self.end_offset.0);
         let sum = crc32c(text.as_bytes());
         format!("{text} {sum:08x}\n")
     }
@@ -71,12 +75,15 @@ impl KnownEnd {
     fn decode(content: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(content).ok()?;
         let mut words = text.strip_prefix("1 ")?.trim_end().split(' ');
-        let end = Offset(words.next()?.parse().ok()?);
-        let active = match words.next()? {
-            NO_SEGMENT => None,
+        let end_offset = Offset(words.next()?.parse().ok()?);
+        let active_segment_base_offset = match words.next()? {
+            NO_ACTIVE_SEGMENT_PLACEHOLDER => None,
             base => Some(Offset(base.parse().ok()?)),
         };
-        let known = Self { end, active };
+        let known = Self {
+            end_offset,
+            active_segment_base_offset,
+        };
         // Re-encoding verifies both the checksum and the canonical formatting.
         (known.encode() == text).then_some(known)
     }
@@ -84,8 +91,8 @@ impl KnownEnd {
     /// Reads the lower bound on the log end from `quorate-end.tmp`. Returns `None` if the file is
     /// missing or corrupt, since it is redundant and startup rewrites it.
     pub(crate) fn read<D: Disk>(disk: &D, dir: &Path) -> Result<Option<Self>, StorageError> {
-        let path = dir.join(KNOWN_END_NAME);
-        let content = match read_file(disk, &path, BYTES_MAX) {
+        let path = dir.join(END_CHECKPOINT_FILE_NAME);
+        let content = match read_file(disk, &path, FILE_BYTES_MAX) {
             Err(error) if error.kind() == io::ErrorKind::FileTooLarge => return Ok(None),
             read => none_if_not_found(read).during(Operation::Read, &path)?,
         };
@@ -95,14 +102,18 @@ impl KnownEnd {
     /// Durably stores this lower bound on the log end in `quorate-end.tmp`.
     pub(crate) fn write<D: Disk>(self, disk: &D, dir: &Path) -> Result<(), StorageError> {
         let file = self.overwrite(disk, dir)?;
-        let path = dir.join(KNOWN_END_NAME);
+        let path = dir.join(END_CHECKPOINT_FILE_NAME);
         file.map_or(Ok(()), |file| file.sync_data())
             .during(Operation::Flush, &path)
     }
 
     /// Advances the stored end without flushing. A full disk is ignored, because the old value
     /// remains a valid lower bound.
-    pub(crate) fn raise<D: Disk>(self, disk: &D, dir: &Path) -> Result<(), StorageError> {
+    pub(crate) fn advance_without_flush<D: Disk>(
+        self,
+        disk: &D,
+        dir: &Path,
+    ) -> Result<(), StorageError> {
         match self.overwrite(disk, dir) {
             Err(error) if error.is_no_room() => Ok(()),
             written => written.map(|_| ()),
@@ -112,8 +123,16 @@ impl KnownEnd {
     /// Overwrites the file in place, which needs free space only if it does not exist yet. Returns
     /// the file if it still needs a flush.
     fn overwrite<D: Disk>(self, disk: &D, dir: &Path) -> Result<Option<D::File>, StorageError> {
-        overwrite_file(disk, dir, KNOWN_END_NAME, self.encode().as_bytes())
-            .during(Operation::WriteStateFile, &dir.join(KNOWN_END_NAME))
+        overwrite_file(
+            disk,
+            dir,
+            END_CHECKPOINT_FILE_NAME,
+            self.encode().as_bytes(),
+        )
+        .during(
+            Operation::WriteStateFile,
+            &dir.join(END_CHECKPOINT_FILE_NAME),
+        )
     }
 }
 
@@ -124,18 +143,27 @@ mod tests {
     #[test]
     fn end_checkpoint_round_trips_and_a_damaged_one_is_ignored() {
         for known in [
-            KnownEnd::sealing(Offset(0)),
-            KnownEnd::for_active_segment(Offset(77), Offset(12)),
-            KnownEnd::for_active_segment(Offset(i64::MAX), Offset(i64::MAX)),
+            LogEndCheckpoint::without_active_segment(Offset(0)),
+            LogEndCheckpoint::for_active_segment(Offset(77), Offset(12)),
+            LogEndCheckpoint::for_active_segment(Offset(i64::MAX), Offset(i64::MAX)),
         ] {
             let content = known.encode().into_bytes();
-            assert_eq!(KnownEnd::decode(&content), Some(known));
-            assert_eq!(content.len(), KnownEnd::sealing(Offset(1)).encode().len());
+            assert_eq!(LogEndCheckpoint::decode(&content), Some(known));
+            assert_eq!(
+                content.len(),
+                LogEndCheckpoint::without_active_segment(Offset(1))
+                    .encode()
+                    .len()
+            );
             for at in 0..content.len() {
                 let mut damaged = content.clone();
                 damaged[at] ^= 1;
-                assert_eq!(KnownEnd::decode(&damaged), None, "byte {at}");
-                assert_eq!(KnownEnd::decode(&content[..at]), None, "cut to {at}");
+                assert_eq!(LogEndCheckpoint::decode(&damaged), None, "byte {at}");
+                assert_eq!(
+                    LogEndCheckpoint::decode(&content[..at]),
+                    None,
+                    "cut to {at}"
+                );
             }
         }
     }

@@ -15,27 +15,27 @@ use quorate_format::crc32c;
 use quorate_raft::{Epoch, Offset, OffsetAndEpoch};
 use std::path::Path;
 
-pub(crate) const LOG_START_NAME: &str = "quorate-log-start";
-const BYTES_MAX: usize = 4096;
+pub(crate) const LOG_START_FILE_NAME: &str = "quorate-log-start";
+const FILE_BYTES_MAX: usize = 4096;
 
 /// The persisted start of a log whose oldest records have been removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogStart {
     /// The first offset, and the epoch of the record before it.
-    pub at: OffsetAndEpoch,
+    pub offset_and_epoch: OffsetAndEpoch,
     /// Whether a snapshot is replacing the log, which makes all existing segments obsolete.
-    pub is_replacing: bool,
+    pub is_snapshot_replacing_log: bool,
 }
 
 impl LogStart {
     fn encode(self) -> String {
-        let state = if self.is_replacing {
+        let state = if self.is_snapshot_replacing_log {
             "replacing"
         } else {
             "ready"
         };
-        let offset = self.at.offset.0;
-        let epoch = self.at.epoch.0;
+        let offset = self.offset_and_epoch.offset.0;
+        let epoch = self.offset_and_epoch.epoch.0;
         let text = format!("1 {offset} {epoch} {state}");
         let sum = crc32c(text.as_bytes());
         format!("{text} {sum:08x}\n")
@@ -44,20 +44,23 @@ impl LogStart {
     fn decode(content: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(content).ok()?;
         let mut words = text.split(' ').skip(1);
-        let at = OffsetAndEpoch::new(
+        let offset_and_epoch = OffsetAndEpoch::new(
             Offset(words.next()?.parse().ok()?),
             Epoch(words.next()?.parse().ok()?),
         );
-        let is_replacing = words.next()? == "replacing";
-        let start = Self { at, is_replacing };
-        (start.encode() == text && at.offset >= Offset(0)).then_some(start)
+        let is_snapshot_replacing_log = words.next()? == "replacing";
+        let start = Self {
+            offset_and_epoch,
+            is_snapshot_replacing_log,
+        };
+        (start.encode() == text && offset_and_epoch.offset >= Offset(0)).then_some(start)
     }
 
     /// Reads the `quorate-log-start` file. Returns `None` if it does not exist.
     pub(crate) fn read<D: Disk>(disk: &D, dir: &Path) -> Result<Option<Self>, StateFileError> {
-        let path = dir.join(LOG_START_NAME);
-        let content =
-            none_if_not_found(read_file(disk, &path, BYTES_MAX)).during(Operation::Read, &path)?;
+        let path = dir.join(LOG_START_FILE_NAME);
+        let content = none_if_not_found(read_file(disk, &path, FILE_BYTES_MAX))
+            .during(Operation::Read, &path)?;
         let Some(content) = content else {
             return Ok(None);
         };
@@ -81,8 +84,8 @@ impl LogStart {
 
     /// Atomically and durably writes the `quorate-log-start` file.
     pub(crate) fn write<D: Disk>(self, disk: &D, dir: &Path) -> Result<(), StorageError> {
-        write_file_atomically(disk, dir, LOG_START_NAME, self.encode().as_bytes())
-            .during(Operation::WriteStateFile, &dir.join(LOG_START_NAME))
+        write_file_atomically(disk, dir, LOG_START_FILE_NAME, self.encode().as_bytes())
+            .during(Operation::WriteStateFile, &dir.join(LOG_START_FILE_NAME))
     }
 }
 
@@ -97,20 +100,23 @@ mod tests {
         let dir = Path::new("/log");
         disk.create_dir_all(dir).unwrap();
         assert_eq!(LogStart::read(&disk, dir).unwrap(), None);
-        let at = OffsetAndEpoch::new(Offset(77), Epoch(3));
-        for is_replacing in [true, false] {
-            let start = LogStart { at, is_replacing };
+        let offset_and_epoch = OffsetAndEpoch::new(Offset(77), Epoch(3));
+        for is_snapshot_replacing_log in [true, false] {
+            let start = LogStart {
+                offset_and_epoch,
+                is_snapshot_replacing_log,
+            };
             start.write(&disk, dir).unwrap();
             assert_eq!(LogStart::read(&disk, dir).unwrap(), Some(start));
             let content = start.encode().into_bytes();
             for at in 0..content.len() {
                 let mut damaged = content.clone();
                 damaged[at] ^= 1;
-                disk.put(&dir.join(LOG_START_NAME), &damaged);
+                disk.put(&dir.join(LOG_START_FILE_NAME), &damaged);
                 assert!(LogStart::read(&disk, dir).is_err(), "byte {at}");
             }
         }
-        disk.put(&dir.join(LOG_START_NAME), b"2 anything");
+        disk.put(&dir.join(LOG_START_FILE_NAME), b"2 anything");
         let later = LogStart::read(&disk, dir).unwrap_err();
         assert!(matches!(later, StateFileError::Version { found: 2, .. }));
     }

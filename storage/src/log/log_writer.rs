@@ -44,14 +44,14 @@ use crate::log::events::{Flushed, LogEvent, WriterStats};
 use crate::log::in_place::OpenSegment;
 use crate::log::job::Job;
 use crate::log::seal::UnsealedSegment;
-use crate::log::spare::{SpareInProgress, SpareSegment};
+use crate::log::spare::{SegmentPreallocation, SpareSegment};
 use crate::log::voter_sets::VoterSets;
 use crate::log::write_group::GroupIo;
-use crate::segment::{Layout, SegmentFile, segment_path};
+use crate::segment::{SegmentFile, SegmentLayout, segment_path};
 use epochs::Epochs;
-use grouping::{ActiveSegment, Filling, GroupBuffers};
+use grouping::{ActiveSegment, WriteBufferPool, WriteGroupBuilder};
 use maintenance::{Maintenance, MaintenanceJob};
-pub use preparation::ZeroFill;
+pub use preparation::ZeroFillPolicy;
 use queue::{Entry, Queue, QueuedBatch};
 use quorate_format::{BATCH_BYTES_LIMIT, BATCH_HEADER_BYTES, BatchHeader, LogIdentity};
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetAndEpoch};
@@ -68,8 +68,8 @@ pub enum Io<D: Disk> {
 }
 
 #[derive(Debug)]
-enum SpareState<D: Disk> {
-    Preparing(SpareInProgress<D::File>),
+enum SpareSegmentState<D: Disk> {
+    Preparing(SegmentPreallocation<D::File>),
     /// A preallocation job currently owns the segment.
     InFlight,
     Ready(SpareSegment<D::File>),
@@ -77,22 +77,22 @@ enum SpareState<D: Disk> {
 
 /// A write group that has been handed to the I/O driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct SubmittedGroup {
+struct SubmittedWriteGroup {
     sequence: u64,
     /// The total size of the group's batches.
     bytes: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum InFlight {
+enum InFlightIo {
     Nothing,
     /// One write group. Once `is_flushing` is set, all of its writes have completed.
     Group {
-        group: SubmittedGroup,
+        group: SubmittedWriteGroup,
         is_flushing: bool,
     },
     /// A write group that is being flushed, and the group after it.
-    TwoGroups(SubmittedGroup, SubmittedGroup),
+    TwoGroups(SubmittedWriteGroup, SubmittedWriteGroup),
     /// A write of the epoch checkpoint or `quorate-log`. Maintenance jobs may run concurrently.
     Checkpoint,
     /// An exclusive job, which consumes the preallocated segment or changes the directory.
@@ -102,15 +102,15 @@ enum InFlight {
 /// An unresolved out-of-space error.
 #[derive(Debug)]
 struct DiskFullState {
-    why: StorageError,
+    error: StorageError,
     /// Whether a retry has been requested or is running.
     is_retrying: bool,
     /// Whether the failed job was a trim, which must then wait for the retry like other work.
-    is_of_trim: bool,
+    is_from_trim_job: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum WriterState {
     Open,
     /// The log will close once all queued batches are flushed.
     Closing,
@@ -120,19 +120,19 @@ enum State {
 }
 
 /// The writer's initial state, produced by recovery.
-pub(crate) struct WriterStart<D: Disk> {
+pub(crate) struct InitialWriterState<D: Disk> {
     pub disk: D,
     pub config: LogConfig,
-    pub identity: LogIdentity,
+    pub log_identity: LogIdentity,
     /// Base offsets of all segments, ascending; the last is the active one.
     pub segments: Vec<Offset>,
-    pub active: OpenSegment<D::File>,
+    pub active_segment: OpenSegment<D::File>,
     /// The previous segment, if the disk had no space for its indexes.
     pub unindexed_segment: Option<UnsealedSegment<D::File>>,
     pub epochs: Vec<EpochStart>,
     /// Where the log begins, and the epoch of the record before it.
-    pub start: OffsetAndEpoch,
-    pub end: OffsetAndEpoch,
+    pub log_start: OffsetAndEpoch,
+    pub log_end: OffsetAndEpoch,
     pub voter_sets: VoterSets,
     /// Whether `quorate-log` declares that the log stores its voter set.
     pub stores_voter_set: bool,
@@ -143,21 +143,21 @@ pub(crate) struct WriterStart<D: Disk> {
 pub struct LogWriter<D: Disk> {
     disk: D,
     config: LogConfig,
-    identity: LogIdentity,
+    log_identity: LogIdentity,
     /// Where the log begins, and the epoch of the record before it.
-    start: OffsetAndEpoch,
+    log_start: OffsetAndEpoch,
     segments: Vec<Offset>,
-    active: ActiveSegment<D>,
-    spare: SpareState<D>,
+    active_segment: ActiveSegment<D>,
+    spare_segment: SpareSegmentState<D>,
     /// The previous segment, while it waits to be sealed and indexed.
     unsealed_segment: Option<UnsealedSegment<D::File>>,
 
     /// Whether the active segment's rename is still in flight. Flushed data is not reported as
     /// durable until the rename completes.
-    is_renaming: bool,
+    is_renaming_segment: bool,
     /// A group of batches that is flushed, but cannot be reported durable until its segment file
     /// has been renamed.
-    awaiting_segment_rename: Option<GroupIo<D>>,
+    group_awaiting_segment_rename: Option<GroupIo<D>>,
     epochs: Epochs,
     /// The latest voter sets, including those in unflushed batches.
     voter_sets: VoterSets,
@@ -165,17 +165,17 @@ pub struct LogWriter<D: Disk> {
     /// voters batch is written.
     stores_voter_set: bool,
     queue: Queue,
-    in_flight: InFlight,
-    disk_full: Option<DiskFullState>,
-    flushed: OffsetAndEpoch,
+    in_flight_io: InFlightIo,
+    disk_full_state: Option<DiskFullState>,
+    flushed_end: OffsetAndEpoch,
     /// The end offset and epoch of the last batch that was handed to the I/O driver.
     submitted_end: OffsetAndEpoch,
-    appended: OffsetAndEpoch,
+    appended_end: OffsetAndEpoch,
     generation: Generation,
-    state: State,
-    filling: Filling,
-    zero_fill: ZeroFill,
-    buffers: GroupBuffers,
+    state: WriterState,
+    next_write_group: WriteGroupBuilder,
+    zero_fill_policy: ZeroFillPolicy,
+    buffers: WriteBufferPool,
     /// The derived state to persist when the log closes.
     derived_state: Option<StateAt>,
     stats: WriterStats,
@@ -183,35 +183,38 @@ pub struct LogWriter<D: Disk> {
 }
 
 impl<D: Disk> LogWriter<D> {
-    pub(crate) fn new(start: WriterStart<D>) -> Self {
-        let end = start.end;
-        let layout = Layout::for_data(start.config.segment_bytes);
-        let buffers = GroupBuffers::new(start.config.group_bytes_max);
+    pub(crate) fn new(start: InitialWriterState<D>) -> Self {
+        let end = start.log_end;
+        let layout = SegmentLayout::with_data_capacity(start.config.segment_bytes);
+        let buffers = WriteBufferPool::new(start.config.group_bytes_max);
         Self {
-            active: ActiveSegment::new(start.active),
+            active_segment: ActiveSegment::new(start.active_segment),
             disk: start.disk,
             config: start.config,
-            identity: start.identity,
-            start: start.start,
+            log_identity: start.log_identity,
+            log_start: start.log_start,
             segments: start.segments,
-            spare: SpareState::Preparing(SpareInProgress::new(layout, start.identity)),
+            spare_segment: SpareSegmentState::Preparing(SegmentPreallocation::new(
+                layout,
+                start.log_identity,
+            )),
             unsealed_segment: start.unindexed_segment,
 
-            is_renaming: false,
-            awaiting_segment_rename: None,
+            is_renaming_segment: false,
+            group_awaiting_segment_rename: None,
             epochs: Epochs::from_stored(start.epochs),
             voter_sets: start.voter_sets,
             stores_voter_set: start.stores_voter_set,
             queue: Queue::default(),
-            in_flight: InFlight::Nothing,
-            disk_full: None,
-            flushed: end,
+            in_flight_io: InFlightIo::Nothing,
+            disk_full_state: None,
+            flushed_end: end,
             submitted_end: end,
-            appended: end,
+            appended_end: end,
             generation: Generation(0),
-            state: State::Open,
-            filling: Filling::default(),
-            zero_fill: ZeroFill::Write,
+            state: WriterState::Open,
+            next_write_group: WriteGroupBuilder::default(),
+            zero_fill_policy: ZeroFillPolicy::Write,
             buffers,
             derived_state: None,
             stats: WriterStats::default(),
@@ -234,13 +237,15 @@ impl<D: Disk> LogWriter<D> {
                 generation,
                 names_voters,
             } => self.replace(at, generation, names_voters),
-            LogCommand::Prove(producers) => self.maintenance.recovery_point = Some(producers),
+            LogCommand::Prove(producers) => {
+                self.maintenance.requested_recovery_point = Some(producers)
+            }
             LogCommand::Close(producers) => self.close(producers),
         }
     }
 
     fn is_closed(&self) -> bool {
-        matches!(self.state, State::Closing | State::Closed)
+        matches!(self.state, WriterState::Closing | WriterState::Closed)
     }
 
     /// Queues a batch at the end of the log. It is durable once a `Flushed` event covers it.
@@ -253,14 +258,18 @@ impl<D: Disk> LogWriter<D> {
             return;
         }
         assert_eq!(
-            batch.base_offset, self.appended.offset,
+            batch.base_offset, self.appended_end.offset,
             "base offset of an append"
         );
         assert!(
             batch.end_offset > batch.base_offset,
             "a batch without records"
         );
-        assert!(batch.epoch >= self.appended.epoch, "epoch {}", batch.epoch);
+        assert!(
+            batch.epoch >= self.appended_end.epoch,
+            "epoch {}",
+            batch.epoch
+        );
         let size = batch.bytes.len();
         assert!(
             (BATCH_HEADER_BYTES..=BATCH_BYTES_LIMIT).contains(&size),
@@ -275,11 +284,11 @@ impl<D: Disk> LogWriter<D> {
         );
         assert_eq!(header.end_offset(), batch.end_offset, "stamped end");
         assert_eq!(header.epoch, batch.epoch, "stamped epoch");
-        self.appended = OffsetAndEpoch::new(batch.end_offset, batch.epoch);
+        self.appended_end = OffsetAndEpoch::new(batch.end_offset, batch.epoch);
 
-        let names_voters = self.voter_sets.observe(&header, &batch.bytes);
+        let has_voter_set = self.voter_sets.observe_batch(&header, &batch.bytes);
         self.queue.push(Entry::Batch(QueuedBatch {
-            names_voters,
+            has_voter_set,
             bytes: batch.bytes,
             header,
             end_offset: batch.end_offset,
@@ -297,18 +306,18 @@ impl<D: Disk> LogWriter<D> {
             return;
         }
         assert!(
-            end_offset <= self.appended.offset,
+            end_offset <= self.appended_end.offset,
             "truncation to {end_offset}, the log ends at {}",
-            self.appended.offset
+            self.appended_end.offset
         );
-        self.queue.drop_from(end_offset);
-        self.refill_if_truncated();
+        self.queue.truncate_to_offset(end_offset);
+        self.reset_write_group_if_truncated();
         self.voter_sets.truncate_to(end_offset);
         self.queue.push(Entry::Truncate {
             end_offset,
             generation,
         });
-        self.appended = OffsetAndEpoch::new(end_offset, self.epoch_before(end_offset));
+        self.appended_end = OffsetAndEpoch::new(end_offset, self.epoch_before_offset(end_offset));
     }
 
     /// Requests removal of the records before `start`, which a durable snapshot must cover. `start`
@@ -316,7 +325,7 @@ impl<D: Disk> LogWriter<D> {
     /// start.
     pub fn trim(&mut self, start: OffsetAndEpoch) {
         if !self.is_closed() {
-            self.maintenance.start = Some(start);
+            self.maintenance.requested_log_start = Some(start);
         }
     }
 
@@ -327,21 +336,24 @@ impl<D: Disk> LogWriter<D> {
             return;
         }
         self.queue.clear();
-        self.refill_if_truncated();
+        self.reset_write_group_if_truncated();
         self.voter_sets = VoterSets::default();
-        self.maintenance.start = None;
+        self.maintenance.requested_log_start = None;
         self.queue.push(Entry::Replace {
             at,
             generation,
             names_voters,
         });
-        self.appended = at;
+        self.appended_end = at;
     }
 
     /// Returns the epoch of the last batch before `end`, including queued batches.
-    fn epoch_before(&self, end: Offset) -> Epoch {
-        let epoch = self.queue.last_epoch().or_else(|| self.epochs.before(end));
-        epoch.unwrap_or(self.start.epoch)
+    fn epoch_before_offset(&self, end: Offset) -> Epoch {
+        let epoch = self
+            .queue
+            .last_epoch()
+            .or_else(|| self.epochs.epoch_before_offset(end));
+        epoch.unwrap_or(self.log_start.epoch)
     }
 
     /// Starts a clean shutdown, which flushes and seals the log, writes the clean-shutdown marker
@@ -353,25 +365,25 @@ impl<D: Disk> LogWriter<D> {
     /// # Panics
     /// Panics if `producers` was captured at a different offset.
     pub fn close(&mut self, producers: Option<StateAt>) {
-        if self.state == State::Open {
-            let taken_at = producers.as_ref().map(|snapshot| snapshot.end);
+        if self.state == WriterState::Open {
+            let taken_at = producers.as_ref().map(|snapshot| snapshot.end_offset);
             assert!(
-                taken_at.is_none_or(|end| end == self.appended.offset),
+                taken_at.is_none_or(|end| end == self.appended_end.offset),
                 "producers at {taken_at:?}, the log ends at {}",
-                self.appended.offset
+                self.appended_end.offset
             );
             self.derived_state = producers;
-            self.state = State::Closing;
+            self.state = WriterState::Closing;
         }
     }
 
     /// Returns the number of appended bytes that are not yet durable.
     #[must_use]
     pub fn unflushed_bytes(&self) -> usize {
-        let in_flight = match self.in_flight {
-            InFlight::Group { group, .. } => group.bytes,
-            InFlight::TwoGroups(first, second) => first.bytes + second.bytes,
-            InFlight::Nothing | InFlight::Checkpoint | InFlight::Job => 0,
+        let in_flight = match self.in_flight_io {
+            InFlightIo::Group { group, .. } => group.bytes,
+            InFlightIo::TwoGroups(first, second) => first.bytes + second.bytes,
+            InFlightIo::Nothing | InFlightIo::Checkpoint | InFlightIo::Job => 0,
         };
         self.queue.bytes() + in_flight
     }
@@ -379,31 +391,31 @@ impl<D: Disk> LogWriter<D> {
     /// Returns the log end offset (exclusive), including unflushed batches.
     #[must_use]
     pub fn appended_end(&self) -> Offset {
-        self.appended.offset
+        self.appended_end.offset
     }
 
     /// Returns the end offset (exclusive) of the durable log.
     #[must_use]
     pub fn flushed_end(&self) -> Offset {
-        self.flushed.offset
+        self.flushed_end.offset
     }
 
     /// Returns whether the next segment has been preallocated.
     #[must_use]
     pub fn has_spare(&self) -> bool {
-        matches!(self.spare, SpareState::Ready(_))
+        matches!(self.spare_segment, SpareSegmentState::Ready(_))
     }
 
     /// Returns the latest out-of-space error while the disk is full.
     #[must_use]
     pub fn why_full(&self) -> Option<&StorageError> {
-        self.disk_full.as_ref().map(|no_room| &no_room.why)
+        self.disk_full_state.as_ref().map(|no_room| &no_room.error)
     }
 
     /// Makes the next [`Self::poll`] retry work that ran out of disk space. Call this periodically
     /// while [`Self::waits_for_room`] is true.
     pub fn try_again(&mut self) {
-        if let Some(no_room) = &mut self.disk_full {
+        if let Some(no_room) = &mut self.disk_full_state {
             no_room.is_retrying = true;
         }
     }
@@ -411,13 +423,14 @@ impl<D: Disk> LogWriter<D> {
     /// Returns whether the durable log has grown past the end recorded in `quorate-end.tmp`.
     #[must_use]
     pub fn has_unnoted_end(&self) -> bool {
-        self.state == State::Open && self.flushed.offset > self.maintenance.checkpointed_end
+        self.state == WriterState::Open
+            && self.flushed_end.offset > self.maintenance.checkpointed_log_end
     }
 
     /// Schedules a job that records the log end in `quorate-end.tmp`. Call this about once a second
     /// while [`Self::has_unnoted_end`] is true.
     pub fn note_end(&mut self) {
-        self.maintenance.wants_end_checkpoint = self.has_unnoted_end();
+        self.maintenance.is_end_checkpoint_requested = self.has_unnoted_end();
     }
 
     /// Returns the writer's counters since the log was opened.
@@ -429,19 +442,19 @@ impl<D: Disk> LogWriter<D> {
     /// Returns the reusable data buffers, for registration with io_uring before the first write. An
     /// oversized batch uses a temporary buffer instead.
     pub fn group_buffers(&mut self) -> impl Iterator<Item = &mut AlignedBuf> {
-        self.buffers.all_data()
+        self.buffers.data_buffers_mut()
     }
 
     /// Copies queued batches into the next write group. Call this after submitting a group, so that
     /// copying overlaps with I/O. Any remainder is copied when the group is formed.
     pub fn fill_next_group(&mut self) {
-        self.fill();
+        self.buffer_queued_batches();
     }
 
     /// Returns the number of queued bytes that [`Self::fill_next_group`] has not copied yet.
     #[must_use]
     pub fn waiting_bytes(&self) -> usize {
-        self.queue.bytes() - self.filling.bytes()
+        self.queue.bytes() - self.next_write_group.bytes()
     }
 
     /// Returns `true` only if [`Self::poll`] is certain to return `None`.
@@ -450,12 +463,12 @@ impl<D: Disk> LogWriter<D> {
     pub fn is_idle(&self) -> bool {
         let maintenance = &self.maintenance;
         self.queue.len() == 0
-            && self.state == State::Open
-            && self.is_prepared()
+            && self.state == WriterState::Open
+            && self.is_preallocation_done()
             && self.unsealed_segment.is_none()
-            && !maintenance.wants_end_checkpoint
-            && maintenance.recovery_point.is_none()
-            && maintenance.start.is_none()
+            && !maintenance.is_end_checkpoint_requested
+            && maintenance.requested_recovery_point.is_none()
+            && maintenance.requested_log_start.is_none()
     }
 
     /// Returns the next I/O to start. After every input, call this until it returns `None`.
@@ -465,14 +478,16 @@ impl<D: Disk> LogWriter<D> {
     /// maintenance job or segment rename may overlap with them.
     #[must_use]
     pub fn poll(&mut self) -> Option<Io<D>> {
-        if matches!(self.state, State::Closed | State::Failed) {
+        if matches!(self.state, WriterState::Closed | WriterState::Failed) {
             return None;
         }
-        let main = match self.in_flight {
-            InFlight::Nothing => self.next_main(),
-            InFlight::Group {
+        let main = match self.in_flight_io {
+            InFlightIo::Nothing => self.next_foreground_io(),
+            InFlightIo::Group {
                 is_flushing: true, ..
-            } if !self.is_renaming && self.is_worth_overlapping() => self.next_group(),
+            } if !self.is_renaming_segment && self.should_write_during_flush() => {
+                self.next_write_group_io()
+            }
             _ => None,
         };
         main.or_else(|| self.next_maintenance_job())
@@ -481,7 +496,7 @@ impl<D: Disk> LogWriter<D> {
     /// Records that the latest write group is fully written and its flush submitted, so the next
     /// group may start. A driver that never calls this gets one group at a time.
     pub fn on_group_written(&mut self) {
-        if let InFlight::Group { is_flushing, .. } = &mut self.in_flight {
+        if let InFlightIo::Group { is_flushing, .. } = &mut self.in_flight_io {
             *is_flushing = true;
         }
     }
@@ -499,65 +514,70 @@ impl<D: Disk> LogWriter<D> {
         result: io::Result<()>,
     ) -> Result<Option<LogEvent>, StorageError> {
         if let Err(source) = result {
-            self.state = State::Failed;
-            let path = segment_path(&self.config.dir, self.active.base, SegmentFile::Log);
+            self.state = WriterState::Failed;
+            let path = segment_path(
+                &self.config.dir,
+                self.active_segment.base_offset,
+                SegmentFile::Log,
+            );
             let at = io.data_position;
             return Err(StorageError::new(Operation::WriteGroup, &path, at, source));
         }
-        let (InFlight::Group { group, .. } | InFlight::TwoGroups(group, _)) = self.in_flight else {
+        let (InFlightIo::Group { group, .. } | InFlightIo::TwoGroups(group, _)) = self.in_flight_io
+        else {
             panic!("a group came back that was not in flight");
         };
         assert_eq!(
-            group.sequence, io.end.sequence,
+            group.sequence, io.summary.sequence,
             "sequence of the group that came back"
         );
         self.stats.groups += 1;
         self.stats.flushes += 1;
-        self.stats.batches += io.end.batches;
+        self.stats.batches += io.summary.batch_count;
         self.stats.bytes += group.bytes as u64;
-        if self.is_renaming {
-            self.awaiting_segment_rename = Some(io);
+        if self.is_renaming_segment {
+            self.group_awaiting_segment_rename = Some(io);
             return Ok(None);
         }
         Ok(Some(self.on_group_durable(io)))
     }
 
     fn on_group_durable(&mut self, io: GroupIo<D>) -> LogEvent {
-        let end = &io.end;
+        let end = &io.summary;
         assert_eq!(
-            end.location.base_offset, self.flushed.offset,
+            end.location.base_offset, self.flushed_end.offset,
             "start of a flushed group"
         );
-        self.in_flight = match self.in_flight {
-            InFlight::TwoGroups(_, group) => InFlight::Group {
+        self.in_flight_io = match self.in_flight_io {
+            InFlightIo::TwoGroups(_, group) => InFlightIo::Group {
                 group,
                 is_flushing: false,
             },
-            _ => InFlight::Nothing,
+            _ => InFlightIo::Nothing,
         };
-        self.flushed = OffsetAndEpoch::new(end.end_offset, end.end_epoch);
-        self.active.durable_position = end.location.end_position;
+        self.flushed_end = OffsetAndEpoch::new(end.end_offset, end.end_epoch);
+        self.active_segment.durable_position = end.location.end_position;
         let flushed = Flushed {
             generation: end.generation,
             end_offset: end.end_offset,
             epoch: end.end_epoch,
             located: end.location,
         };
-        self.buffers.give_back(io.data, io.mark);
+        self.buffers.recycle_buffers(io.data, io.mark);
         LogEvent::Flushed(flushed)
     }
 
     /// Makes the preallocated file `spare` the active segment. The caller schedules the file's
     /// rename.
     fn begin_next_segment(&mut self, spare: SpareSegment<D::File>) {
-        let is_empty = self.active.position == 0;
-        let next = self.begin_active(self.flushed.offset, spare);
-        let sealed = mem::replace(&mut self.active, next);
+        let is_empty = self.active_segment.write_position == 0;
+        let next = self.new_active_segment(self.flushed_end.offset, spare);
+        let sealed = mem::replace(&mut self.active_segment, next);
         if !is_empty {
-            self.segments.push(self.active.base);
+            self.segments.push(self.active_segment.base_offset);
             let before = self.unsealed_segment.replace(UnsealedSegment {
                 file: sealed.file,
-                position: sealed.position,
+                end_position: sealed.write_position,
                 indexes: sealed.indexes.finish(),
             });
             assert!(before.is_none(), "two segments are not finished");
@@ -565,8 +585,12 @@ impl<D: Disk> LogWriter<D> {
         }
     }
 
-    fn begin_active(&self, base: Offset, spare: SpareSegment<D::File>) -> ActiveSegment<D> {
-        assert_eq!(self.filling.batches(), 0, "batches for the old segment");
+    fn new_active_segment(&self, base: Offset, spare: SpareSegment<D::File>) -> ActiveSegment<D> {
+        assert_eq!(
+            self.next_write_group.batch_count(),
+            0,
+            "batches for the old segment"
+        );
         ActiveSegment::new(OpenSegment::empty(
             base,
             spare,

@@ -6,17 +6,19 @@
 //! `quorate_format` for the layout.
 
 use crate::disk::DiskFile;
-use crate::error::Fault;
+use crate::error::FileCorruption;
 use crate::log::scan::read_blocks;
-use crate::segment::{BLOCK, BLOCK_BYTES, Layout, MARK_SLOTS, block_floor};
-use quorate_format::{ChunkState, LogIdentity, Mark, identity_of_mark, is_mark};
+use crate::segment::{
+    BLOCK_BYTES, BLOCK_BYTES_U64, RECOVERY_MARKS_PER_SEGMENT, SegmentLayout, round_down_to_block,
+};
+use quorate_format::{ChunkIntegrity, LogIdentity, Mark, is_recovery_mark, log_identity_in_mark};
 use quorate_raft::Offset;
 use quorate_ring::AlignedBuf;
 use std::io;
 
 /// The marks (per-write recovery metadata) found in the last blocks of a segment.
 #[derive(Debug)]
-pub(crate) enum Marks {
+pub(crate) enum RecoveryMarks {
     /// The segment has no valid recovery metadata, so it is sealed or was written by Kafka.
     None,
     /// The recovery metadata of the latest write and, if available, of the write before it.
@@ -26,54 +28,61 @@ pub(crate) enum Marks {
 }
 
 /// Reads the recovery metadata of the two latest writes from the last blocks of a segment.
-pub(crate) fn read_marks<F: DiskFile>(
+pub(crate) fn read_recovery_marks<F: DiskFile>(
     file: &F,
-    layout: Layout,
+    layout: SegmentLayout,
     identity: Option<LogIdentity>,
     base: Offset,
-) -> io::Result<Marks> {
-    let slots = read_slots(file, layout)?;
+) -> io::Result<RecoveryMarks> {
+    let slots = read_recovery_mark_blocks(file, layout)?;
     let blocks = || slots.chunks_exact(BLOCK_BYTES);
     let Some(identity) = identity else {
         // Only checked without an identity. Otherwise a foreign mark may just be a client's record
         // at the end of a sealed segment.
-        return Ok(if blocks().any(is_mark) {
-            Marks::OfAnotherLog
+        return Ok(if blocks().any(is_recovery_mark) {
+            RecoveryMarks::OfAnotherLog
         } else {
-            Marks::None
+            RecoveryMarks::None
         });
     };
     let decoded = blocks().map(|block| Mark::decode(block, identity, base));
     let in_place = decoded.zip(0..).filter_map(|(mark, slot)| {
         mark.filter(|mark| {
-            let first = MARK_SLOTS - mark.slots();
+            let first = RECOVERY_MARKS_PER_SEGMENT - mark.slots();
             first + mark.sequence % mark.slots() == slot
-                && mark.end_position <= layout.data_bytes_before(mark.slots())
+                && mark.end_position <= layout.capacity_excluding_blocks(mark.slots())
         })
     });
     let mut marks: Vec<Mark> = in_place.collect();
     marks.sort_unstable_by_key(|mark| mark.sequence);
     let Some(newest) = marks.pop() else {
-        return Ok(Marks::None);
+        return Ok(RecoveryMarks::None);
     };
     let before = marks.pop();
     let before = before.filter(|mark| mark.sequence + 1 == newest.sequence);
-    Ok(Marks::Of(Box::new(newest), before.map(Box::new)))
+    Ok(RecoveryMarks::Of(Box::new(newest), before.map(Box::new)))
 }
 
 /// Returns the log ID stored in an active segment's recovery metadata, if there is any.
-pub(crate) fn identity_in_marks<F: DiskFile>(file: &F) -> io::Result<Option<LogIdentity>> {
-    let Some(layout) = Layout::of_file(file.len()?) else {
+pub(crate) fn log_identity_in_recovery_marks<F: DiskFile>(
+    file: &F,
+) -> io::Result<Option<LogIdentity>> {
+    let Some(layout) = SegmentLayout::from_file_length(file.len()?) else {
         return Ok(None);
     };
-    let slots = read_slots(file, layout)?;
-    Ok(slots.chunks_exact(BLOCK_BYTES).find_map(identity_of_mark))
+    let slots = read_recovery_mark_blocks(file, layout)?;
+    Ok(slots
+        .chunks_exact(BLOCK_BYTES)
+        .find_map(log_identity_in_mark))
 }
 
-fn read_slots<F: DiskFile>(file: &F, layout: Layout) -> io::Result<AlignedBuf> {
-    let mut slots = AlignedBuf::zeroed(MARK_SLOTS as usize * BLOCK_BYTES);
+fn read_recovery_mark_blocks<F: DiskFile>(
+    file: &F,
+    layout: SegmentLayout,
+) -> io::Result<AlignedBuf> {
+    let mut slots = AlignedBuf::zeroed(RECOVERY_MARKS_PER_SEGMENT as usize * BLOCK_BYTES);
     let wanted = slots.len();
-    read_blocks(file, &mut slots, layout.data_bytes(), wanted)?;
+    read_blocks(file, &mut slots, layout.data_capacity_bytes(), wanted)?;
     Ok(slots)
 }
 
@@ -82,11 +91,11 @@ fn read_slots<F: DiskFile>(file: &F, layout: Layout) -> io::Result<AlignedBuf> {
 ///
 /// `mark` holds the checksums of the affected write, and `fault` is the error that stopped the
 /// scan.
-pub(crate) fn damage_in_group<F: DiskFile>(
+pub(crate) fn find_write_group_corruption<F: DiskFile>(
     file: &F,
     mark: &Mark,
-    fault: &Fault,
-) -> io::Result<Option<Fault>> {
+    fault: &FileCorruption,
+) -> io::Result<Option<FileCorruption>> {
     let first = mark.first_block_position();
     let mut is_torn = false;
     for index in 0..mark.sums.chunk_count() {
@@ -101,16 +110,16 @@ pub(crate) fn damage_in_group<F: DiskFile>(
             0
         };
         // Bytes past the group's end may belong to the next group.
-        let own = if mark.sums.are_of_whole_blocks() {
+        let own = if mark.sums.covers_whole_blocks() {
             wanted
         } else {
             wanted.min((mark.end_position - start) as usize)
         };
-        match mark.sums.judge(index, &buf[..own], prefix) {
-            ChunkState::Landed => {}
-            ChunkState::Torn => is_torn = true,
-            ChunkState::Damaged { expected, found } => {
-                return Ok(Some(Fault {
+        match mark.sums.check_chunk_integrity(index, &buf[..own], prefix) {
+            ChunkIntegrity::Landed => {}
+            ChunkIntegrity::Torn => is_torn = true,
+            ChunkIntegrity::Damaged { expected, found } => {
+                return Ok(Some(FileCorruption {
                     position: start,
                     expected: format!("a block with checksum {expected:#010x}"),
                     found: format!(
@@ -131,8 +140,8 @@ pub(crate) fn has_nonzero_byte<F: DiskFile>(
     position: u64,
     limit: u64,
 ) -> io::Result<bool> {
-    let start = block_floor(position);
-    let bytes = (limit - start).min(16 * BLOCK) as usize;
+    let start = round_down_to_block(position);
+    let bytes = (limit - start).min(16 * BLOCK_BYTES_U64) as usize;
     if bytes == 0 {
         return Ok(false);
     }

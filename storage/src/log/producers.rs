@@ -25,10 +25,10 @@ pub const BATCHES_KEPT: usize = 5;
 
 /// The maximum number of past sequence numbers that are recognized as duplicates. It is half the
 /// sequence space, so wraparound cannot make a future number look like a past one.
-const DUPLICATE_WINDOW: i64 = 1 << 30;
+const DUPLICATE_SEQUENCE_WINDOW: i64 = 1 << 30;
 
 /// The null index that terminates the linked list of slots.
-const NIL: u32 = u32::MAX;
+const NULL_SLOT_INDEX: u32 = u32::MAX;
 
 /// Limits on the state kept for idempotent producers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ impl ProducerBatch {
     }
 
     /// Returns the number of records in the batch.
-    fn count(&self) -> i64 {
+    fn record_count(&self) -> i64 {
         i64::from(sequence_distance(self.first_sequence, self.last_sequence)) + 1
     }
 }
@@ -154,14 +154,18 @@ impl SequenceError {
 /// The sequence range and base offset of a producer's recent batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct RecentBatch {
-    first: i32,
-    last: i32,
-    base: Offset,
+    first_sequence: i32,
+    last_sequence: i32,
+    base_offset: Offset,
 }
 
 impl RecentBatch {
-    fn end(&self) -> Offset {
-        Offset(self.base.0 + i64::from(sequence_distance(self.first, self.last)) + 1)
+    fn end_offset(&self) -> Offset {
+        Offset(
+            self.base_offset.0
+                + i64::from(sequence_distance(self.first_sequence, self.last_sequence))
+                + 1,
+        )
     }
 }
 
@@ -170,13 +174,13 @@ impl RecentBatch {
 struct Producer {
     id: i64,
     epoch: i16,
-    /// The most recent batches, oldest first. Only `recent_count` entries are valid.
-    recent: [RecentBatch; BATCHES_KEPT],
-    /// The number of valid entries in `recent`, from 1 to [`BATCHES_KEPT`].
-    recent_count: usize,
+    /// The most recent batches, oldest first. Only `recent_batch_count` entries are valid.
+    recent_batches: [RecentBatch; BATCHES_KEPT],
+    /// The number of valid entries in `recent_batches`, from 1 to [`BATCHES_KEPT`].
+    recent_batch_count: usize,
     /// How many of the producer's most recent sequence numbers are known to be in the log without a
-    /// gap. Counts only the current producer epoch, and is capped at [`DUPLICATE_WINDOW`].
-    known_sequences: i64,
+    /// gap. Counts only the current producer epoch, and is capped at [`DUPLICATE_SEQUENCE_WINDOW`].
+    contiguous_sequence_count: i64,
 }
 
 impl Producer {
@@ -184,47 +188,51 @@ impl Producer {
         let mut producer = Self {
             id: batch.producer_id,
             epoch: batch.producer_epoch,
-            recent: [RecentBatch::default(); BATCHES_KEPT],
-            recent_count: 0,
-            known_sequences: 0,
+            recent_batches: [RecentBatch::default(); BATCHES_KEPT],
+            recent_batch_count: 0,
+            contiguous_sequence_count: 0,
         };
-        producer.add(batch, base);
+        producer.add_batch(batch, base);
         producer
     }
 
-    fn add(&mut self, batch: &ProducerBatch, base: Offset) {
-        if self.recent_count == BATCHES_KEPT {
-            self.recent.rotate_left(1);
-            self.recent_count -= 1;
+    fn add_batch(&mut self, batch: &ProducerBatch, base_offset: Offset) {
+        if self.recent_batch_count == BATCHES_KEPT {
+            self.recent_batches.rotate_left(1);
+            self.recent_batch_count -= 1;
         }
-        self.recent[self.recent_count] = RecentBatch {
-            first: batch.first_sequence,
-            last: batch.last_sequence,
-            base,
+        self.recent_batches[self.recent_batch_count] = RecentBatch {
+            first_sequence: batch.first_sequence,
+            last_sequence: batch.last_sequence,
+            base_offset,
         };
-        self.recent_count += 1;
-        self.known_sequences = (self.known_sequences + batch.count()).min(DUPLICATE_WINDOW);
+        self.recent_batch_count += 1;
+        self.contiguous_sequence_count =
+            (self.contiguous_sequence_count + batch.record_count()).min(DUPLICATE_SEQUENCE_WINDOW);
     }
 
     fn recent_batches(&self) -> &[RecentBatch] {
-        &self.recent[..self.recent_count]
+        &self.recent_batches[..self.recent_batch_count]
     }
 
     /// Returns the base offset of the producer's last batch.
-    fn last_base(&self) -> Offset {
-        self.recent[self.recent_count - 1].base
+    fn last_batch_base_offset(&self) -> Offset {
+        self.recent_batches[self.recent_batch_count - 1].base_offset
     }
 
     fn next_sequence(&self) -> i32 {
-        sequence_after(self.recent[self.recent_count - 1].last, 1)
+        sequence_after(
+            self.recent_batches[self.recent_batch_count - 1].last_sequence,
+            1,
+        )
     }
 
     /// Returns whether `batch` has the same epoch and the next sequence number.
-    fn continues(&self, batch: &ProducerBatch) -> bool {
+    fn is_next_in_sequence(&self, batch: &ProducerBatch) -> bool {
         self.epoch == batch.producer_epoch && self.next_sequence() == batch.first_sequence
     }
 
-    fn check(&self, batch: &ProducerBatch) -> Result<SequenceCheck, SequenceError> {
+    fn check_sequence(&self, batch: &ProducerBatch) -> Result<SequenceCheck, SequenceError> {
         let producer_id = self.id;
         let found = batch.producer_epoch;
         if found < self.epoch {
@@ -238,10 +246,10 @@ impl Producer {
         if found > self.epoch {
             return check_first_sequence(batch);
         }
-        if self.continues(batch) {
+        if self.is_next_in_sequence(batch) {
             return Ok(SequenceCheck::Next);
         }
-        self.find(batch).ok_or(SequenceError::OutOfOrder {
+        self.find_duplicate(batch).ok_or(SequenceError::OutOfOrder {
             producer_id,
             expected: self.next_sequence(),
             found: batch.first_sequence,
@@ -249,23 +257,27 @@ impl Producer {
     }
 
     /// Locates `batch` in the log if it is certain to be a duplicate.
-    fn find(&self, batch: &ProducerBatch) -> Option<SequenceCheck> {
+    fn find_duplicate(&self, batch: &ProducerBatch) -> Option<SequenceCheck> {
         let same = |kept: &&RecentBatch| {
-            (kept.first, kept.last) == (batch.first_sequence, batch.last_sequence)
+            (kept.first_sequence, kept.last_sequence) == (batch.first_sequence, batch.last_sequence)
         };
         if let Some(kept) = self.recent_batches().iter().find(same) {
             return Some(SequenceCheck::Duplicate {
-                base_offset: kept.base,
-                end_offset: kept.end(),
+                base_offset: kept.base_offset,
+                end_offset: kept.end_offset(),
             });
         }
-        let last = self.recent[self.recent_count - 1].last;
+        let last = self.recent_batches[self.recent_batch_count - 1].last_sequence;
         // The batch must lie within the known run and end before the oldest kept batch.
         let back = i64::from(sequence_distance(batch.first_sequence, last)) + 1;
-        let kept_back = i64::from(sequence_distance(self.recent[0].first, last)) + 1;
-        let is_older = back <= self.known_sequences && back - batch.count() >= kept_back;
+        let kept_back = i64::from(sequence_distance(
+            self.recent_batches[0].first_sequence,
+            last,
+        )) + 1;
+        let is_older =
+            back <= self.contiguous_sequence_count && back - batch.record_count() >= kept_back;
         is_older.then_some(SequenceCheck::Older {
-            below: self.recent[0].base,
+            below: self.recent_batches[0].base_offset,
         })
     }
 }
@@ -284,12 +296,12 @@ fn check_first_sequence(batch: &ProducerBatch) -> Result<SequenceCheck, Sequence
 
 /// A node in the LRU list of producers.
 #[derive(Clone, Debug)]
-struct Slot {
+struct LruSlot {
     producer: Producer,
     /// When this replica observed the producer's last batch.
-    last_seen: Instant,
-    older: u32,
-    newer: u32,
+    last_seen_at: Instant,
+    older_slot: u32,
+    newer_slot: u32,
 }
 
 /// The bounded table of idempotent producer states.
@@ -297,13 +309,13 @@ struct Slot {
 #[derive(Clone, Debug)]
 pub struct Producers {
     limits: ProducerLimits,
-    slots: Vec<Slot>,
-    by_id: HashMap<i64, u32>,
-    oldest: u32,
-    newest: u32,
+    lru_slots: Vec<LruSlot>,
+    slot_by_producer_id: HashMap<i64, u32>,
+    oldest_slot: u32,
+    newest_slot: u32,
     /// An exclusive upper bound on the base offsets of evicted producers' batches, or 0 if none was
     /// evicted. Files store only whether it is 0, so it may be higher after a restart.
-    evicted_below: Offset,
+    evicted_below_offset: Offset,
 }
 
 impl Producers {
@@ -315,17 +327,17 @@ impl Producers {
     #[must_use]
     pub fn new(limits: ProducerLimits, log_start: Offset) -> Self {
         assert!(
-            limits.ids_max > 0 && limits.ids_max < NIL as usize,
+            limits.ids_max > 0 && limits.ids_max < NULL_SLOT_INDEX as usize,
             "a bound of {} producers",
             limits.ids_max
         );
         Self {
             limits,
-            slots: Vec::new(),
-            by_id: HashMap::new(),
-            oldest: NIL,
-            newest: NIL,
-            evicted_below: log_start,
+            lru_slots: Vec::new(),
+            slot_by_producer_id: HashMap::new(),
+            oldest_slot: NULL_SLOT_INDEX,
+            newest_slot: NULL_SLOT_INDEX,
+            evicted_below_offset: log_start,
         }
     }
 
@@ -336,30 +348,30 @@ impl Producers {
     /// Returns the number of tracked producers.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.slots.len()
+        self.lru_slots.len()
     }
 
     /// Returns whether `producer_id` is tracked.
     #[must_use]
     pub fn knows(&self, producer_id: i64) -> bool {
-        self.by_id.contains_key(&producer_id)
+        self.slot_by_producer_id.contains_key(&producer_id)
     }
 
     /// Returns whether every producer with a batch at or after `offset` is still tracked.
     #[must_use]
-    pub fn remembers_from(&self, offset: Offset) -> bool {
-        self.evicted_below <= offset
+    pub fn has_no_eviction_since_offset(&self, offset: Offset) -> bool {
+        self.evicted_below_offset <= offset
     }
 
-    fn has_forgotten(&self) -> bool {
-        !self.remembers_from(Offset(0))
+    fn has_evicted_any(&self) -> bool {
+        !self.has_no_eviction_since_offset(Offset(0))
     }
 
     /// Returns the base offset of a producer's last batch.
     #[must_use]
-    pub fn last_offset_of(&self, producer_id: i64) -> Option<Offset> {
-        let slot = &self.slots[*self.by_id.get(&producer_id)? as usize];
-        Some(slot.producer.last_base())
+    pub fn last_batch_base_offset(&self, producer_id: i64) -> Option<Offset> {
+        let slot = &self.lru_slots[*self.slot_by_producer_id.get(&producer_id)? as usize];
+        Some(slot.producer.last_batch_base_offset())
     }
 
     /// Checks the epoch and sequence numbers of a produced batch.
@@ -371,10 +383,12 @@ impl Producers {
         now: Instant,
         batch: &ProducerBatch,
     ) -> Result<SequenceCheck, SequenceError> {
-        self.expire(now);
-        match self.by_id.get(&batch.producer_id) {
-            Some(&index) => self.slots[index as usize].producer.check(batch),
-            None if self.has_forgotten() => Ok(SequenceCheck::Next),
+        self.evict_expired(now);
+        match self.slot_by_producer_id.get(&batch.producer_id) {
+            Some(&index) => self.lru_slots[index as usize]
+                .producer
+                .check_sequence(batch),
+            None if self.has_evicted_any() => Ok(SequenceCheck::Next),
             None => check_first_sequence(batch),
         }
     }
@@ -383,18 +397,18 @@ impl Producers {
     ///
     /// An out-of-sequence batch resets its producer's state. This can occur in a log written by
     /// Kafka or after an eviction.
-    pub fn observe(&mut self, now: Instant, header: &BatchHeader) {
+    pub fn observe_batch(&mut self, now: Instant, header: &BatchHeader) {
         let Some(batch) = ProducerBatch::of(header) else {
             return;
         };
-        self.expire(now);
+        self.evict_expired(now);
         let base = header.base_offset;
-        let index = match self.by_id.get(&batch.producer_id) {
+        let index = match self.slot_by_producer_id.get(&batch.producer_id) {
             Some(&index) => {
-                self.unlink(index);
-                let producer = &mut self.slots[index as usize].producer;
-                if producer.continues(&batch) {
-                    producer.add(&batch, base);
+                self.unlink_from_lru(index);
+                let producer = &mut self.lru_slots[index as usize].producer;
+                if producer.is_next_in_sequence(&batch) {
+                    producer.add_batch(&batch, base);
                 } else {
                     *producer = Producer::new(&batch, base);
                 }
@@ -402,100 +416,110 @@ impl Producers {
             }
             None => self.insert(Producer::new(&batch, base)),
         };
-        self.slots[index as usize].last_seen = now;
-        self.link_newest(index);
+        self.lru_slots[index as usize].last_seen_at = now;
+        self.link_as_most_recent(index);
     }
 
     /// Restarts all idle timers at `now`, for state that was rebuilt without a clock.
     pub fn seen_all(&mut self, now: Instant) {
-        self.slots.iter_mut().for_each(|slot| slot.last_seen = now);
+        self.lru_slots
+            .iter_mut()
+            .for_each(|slot| slot.last_seen_at = now);
     }
 
     /// Returns whether the tables are equal, including order but ignoring idle times.
     #[must_use]
-    pub fn is_same(&self, other: &Self) -> bool {
+    pub fn eq_ignoring_idle_times(&self, other: &Self) -> bool {
         self.count() == other.count()
-            && self.has_forgotten() == other.has_forgotten()
+            && self.has_evicted_any() == other.has_evicted_any()
             && self.iter().eq(other.iter())
     }
 
     /// Iterates over the producers, least recently active first.
     fn iter(&self) -> impl Iterator<Item = &Producer> {
-        let slot = |index: u32| self.slots.get(index as usize);
-        let first = slot(self.oldest);
-        std::iter::successors(first, move |at| slot(at.newer)).map(|slot| &slot.producer)
+        let slot = |index: u32| self.lru_slots.get(index as usize);
+        let first = slot(self.oldest_slot);
+        std::iter::successors(first, move |at| slot(at.newer_slot)).map(|slot| &slot.producer)
     }
 
     /// Evicts expired producers from the old end of the LRU list.
-    fn expire(&mut self, now: Instant) {
-        while let Some(slot) = self.slots.get(self.oldest as usize)
-            && now.ms_since(slot.last_seen) > self.limits.expiration_ms
+    fn evict_expired(&mut self, now: Instant) {
+        while let Some(slot) = self.lru_slots.get(self.oldest_slot as usize)
+            && now.ms_since(slot.last_seen_at) > self.limits.expiration_ms
         {
-            self.forget_oldest();
+            self.evict_oldest();
         }
     }
 
     /// Allocates an unlinked slot for `producer`, evicting the oldest if the table is full.
     fn insert(&mut self, producer: Producer) -> u32 {
-        if self.slots.len() == self.limits.ids_max {
-            self.forget_oldest();
+        if self.lru_slots.len() == self.limits.ids_max {
+            self.evict_oldest();
         }
-        let index = self.slots.len() as u32;
-        self.by_id.insert(producer.id, index);
-        self.slots.push(Slot {
+        let index = self.lru_slots.len() as u32;
+        self.slot_by_producer_id.insert(producer.id, index);
+        self.lru_slots.push(LruSlot {
             producer,
-            last_seen: Instant(0),
-            older: NIL,
-            newer: NIL,
+            last_seen_at: Instant(0),
+            older_slot: NULL_SLOT_INDEX,
+            newer_slot: NULL_SLOT_INDEX,
         });
         index
     }
 
-    fn forget_oldest(&mut self) {
-        let index = self.oldest;
-        self.unlink(index);
-        let gone = self.slots.swap_remove(index as usize);
-        self.by_id.remove(&gone.producer.id);
-        self.evicted_below = self.evicted_below.max(gone.producer.last_base() + 1);
+    fn evict_oldest(&mut self) {
+        let index = self.oldest_slot;
+        self.unlink_from_lru(index);
+        let gone = self.lru_slots.swap_remove(index as usize);
+        self.slot_by_producer_id.remove(&gone.producer.id);
+        self.evicted_below_offset = self
+            .evicted_below_offset
+            .max(gone.producer.last_batch_base_offset() + 1);
         // The last slot has moved into the gap.
-        let Some(moved) = self.slots.get(index as usize) else {
+        let Some(moved) = self.lru_slots.get(index as usize) else {
             return;
         };
         let id = moved.producer.id;
-        let older = moved.older;
-        let newer = moved.newer;
-        self.by_id.insert(id, index);
-        self.set_newer(older, index);
-        self.set_older(newer, index);
+        let older = moved.older_slot;
+        let newer = moved.newer_slot;
+        self.slot_by_producer_id.insert(id, index);
+        self.set_newer_lru_link(older, index);
+        self.set_older_lru_link(newer, index);
     }
 
-    fn unlink(&mut self, index: u32) {
-        let Slot { older, newer, .. } = self.slots[index as usize];
-        self.set_newer(older, newer);
-        self.set_older(newer, older);
+    fn unlink_from_lru(&mut self, index: u32) {
+        let LruSlot {
+            older_slot,
+            newer_slot,
+            ..
+        } = self.lru_slots[index as usize];
+        self.set_newer_lru_link(older_slot, newer_slot);
+        self.set_older_lru_link(newer_slot, older_slot);
     }
 
-    fn link_newest(&mut self, index: u32) {
-        let older = self.newest;
-        self.slots[index as usize].older = older;
-        self.slots[index as usize].newer = NIL;
-        self.set_newer(older, index);
-        self.newest = index;
+    fn link_as_most_recent(&mut self, index: u32) {
+        let older = self.newest_slot;
+        self.lru_slots[index as usize].older_slot = older;
+        self.lru_slots[index as usize].newer_slot = NULL_SLOT_INDEX;
+        self.set_newer_lru_link(older, index);
+        self.newest_slot = index;
     }
 
-    /// Sets the `newer` link of slot `index`, or the list's oldest entry if `index` is `NIL`.
-    fn set_newer(&mut self, index: u32, newer: u32) {
-        match self.slots.get_mut(index as usize) {
-            Some(slot) => slot.newer = newer,
-            None => self.oldest = newer,
+    /// Sets the `newer` link of slot `index`, or the list's oldest entry if `index` is
+    /// `NULL_SLOT_INDEX`.
+    fn set_newer_lru_link(&mut self, index: u32, newer: u32) {
+        match self.lru_slots.get_mut(index as usize) {
+            Some(slot) => slot.newer_slot = newer,
+            None => self.oldest_slot = newer,
         }
     }
 
-    /// Sets the `older` link of slot `index`, or the list's newest entry if `index` is `NIL`.
-    fn set_older(&mut self, index: u32, older: u32) {
-        match self.slots.get_mut(index as usize) {
-            Some(slot) => slot.older = older,
-            None => self.newest = older,
+    /// Sets the `older` link of slot `index`, or the list's newest entry if `index` is
+    /// `NULL_SLOT_INDEX`.
+    fn set_older_lru_link(&mut self, index: u32, older: u32) {
+        match self.lru_slots.get_mut(index as usize) {
+            Some(slot) => slot.older_slot = older,
+            None => self.newest_slot = older,
         }
     }
 }

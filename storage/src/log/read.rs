@@ -6,7 +6,7 @@ use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
 use crate::log::index_file::find_entry;
 use crate::log::read_buffer::ReadBuffer;
 use crate::log::read_history::ReadHistory;
-use crate::log::scan::{ScanError, ScannedBatch, Scanner, WINDOW_BYTES};
+use crate::log::scan::{BatchScanner, READ_BUFFER_BYTES, ScanError, ScannedBatch};
 use crate::segment::{BLOCK_BYTES, SegmentFile, segment_path};
 use bytes::Bytes;
 use quorate_format::BatchHeader;
@@ -17,20 +17,20 @@ use std::path::PathBuf;
 
 /// Extra bytes read so that one disk read usually suffices. They cover block alignment, the
 /// distance from the index entry, and the following batch's header.
-const EXTRA_READ_BYTES: usize = 4 * BLOCK_BYTES;
+const READ_SIZE_MARGIN_BYTES: usize = 4 * BLOCK_BYTES;
 
 /// The size from which a read may bypass the page cache. Smaller reads need the kernel's
 /// read-ahead.
 pub const LARGE_READ_BYTES: usize = 512 << 10;
 
 /// The size of the reusable read buffer: one huge page, enough for the largest default Kafka batch.
-const LARGE_WINDOW_BYTES: usize = 2 << 20;
+const REUSED_READ_BUFFER_BYTES: usize = 2 << 20;
 
 /// The state that a thread keeps from one read to the next.
 #[derive(Debug, Default)]
 pub struct ReadState {
-    window: Option<AlignedBuf>,
-    history: ReadHistory,
+    read_buffer: Option<AlignedBuf>,
+    recent_reads: ReadHistory,
 }
 
 /// A planned read of the log, to be run on a worker thread. If it stops at the end of a segment,
@@ -39,27 +39,27 @@ pub struct ReadState {
 pub struct ReadPlan {
     pub(crate) dir: PathBuf,
     /// Base offset of the segment.
-    pub(crate) base: Offset,
+    pub(crate) segment_base_offset: Offset,
     /// Whether this was the last segment when the read was planned. That segment may still receive
     /// writes, so it is read with direct I/O.
-    pub(crate) is_last: bool,
+    pub(crate) is_last_segment: bool,
     pub(crate) generation: Generation,
-    pub(crate) start: Start,
+    pub(crate) start_location: ReadStartLocation,
     pub(crate) end_position: u64,
     /// The epochs that overlap the segment. The first may start before it.
     pub(crate) epochs: Vec<EpochStart>,
-    pub(crate) from: Offset,
-    pub(crate) below: Offset,
+    pub(crate) start_offset: Offset,
+    pub(crate) end_offset: Offset,
     pub(crate) max_bytes: usize,
     /// A follow-up read in the next segment, used if this segment yields less than `max_bytes`.
     pub(crate) next_segment_read: Option<Box<ReadPlan>>,
-    pub(crate) reader: Reader,
+    pub(crate) requester: ReadRequester,
 }
 
 /// The origin of a read, which determines how it shares the disk with commits.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reader {
+pub enum ReadRequester {
     /// The node itself, which is waiting for the records.
     Node,
     Consumer,
@@ -72,7 +72,7 @@ pub enum Reader {
 
 /// Where a read begins.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Start {
+pub(crate) enum ReadStartLocation {
     /// The base offset and file position of a batch at or before the requested offset.
     At((Offset, u64)),
     /// The start position must be looked up in the segment's `.index` file.
@@ -91,25 +91,25 @@ impl ReadPlan {
     /// commits.
     #[must_use]
     pub fn may_wait(&self) -> bool {
-        self.reader == Reader::Consumer && self.max_bytes >= LARGE_READ_BYTES
+        self.requester == ReadRequester::Consumer && self.max_bytes >= LARGE_READ_BYTES
     }
 
     #[doc(hidden)]
     #[must_use]
-    pub fn by(self, reader: Reader) -> Self {
-        Self { reader, ..self }
+    pub fn with_requester(self, requester: ReadRequester) -> Self {
+        Self { requester, ..self }
     }
 
     #[doc(hidden)]
     #[must_use]
-    pub fn reader(&self) -> Reader {
-        self.reader
+    pub fn requester(&self) -> ReadRequester {
+        self.requester
     }
 
     /// Runs the read, blocking the calling thread.
     ///
-    /// Returns complete, validated batches, starting with the one that contains `from`. The result
-    /// is empty only if that batch ends past `below`.
+    /// Returns complete, validated batches, starting with the one that contains `start_offset`. The
+    /// result is empty only if that batch ends past `end_offset`.
     ///
     /// # Errors
     /// Returns `Gone` if the segment no longer contains the offset, `Corrupt` if a batch up to the
@@ -117,8 +117,8 @@ impl ReadPlan {
     /// concurrent truncation can cause any of these.
     pub fn run<D: Disk>(&self, disk: &D) -> Result<Bytes, ReadError> {
         let mut once = ReadState {
-            window: Some(AlignedBuf::zeroed(0)),
-            history: ReadHistory::default(),
+            read_buffer: Some(AlignedBuf::zeroed(0)),
+            recent_reads: ReadHistory::default(),
         };
         self.run_with(disk, &mut once, &mut |_| true)
     }
@@ -134,16 +134,16 @@ impl ReadPlan {
         state: &mut ReadState,
         go_on: &mut impl FnMut(usize) -> bool,
     ) -> Result<Bytes, ReadError> {
-        let there = self.bytes_left()
+        let there = self.segment_bytes_left()
             + self
                 .next_segment_read
                 .as_deref()
-                .map_or(0, Self::bytes_left);
+                .map_or(0, Self::segment_bytes_left);
         let mut buffer = ReadBuffer::new(there.min(self.max_bytes as u64) as usize);
         let out = &mut buffer.bytes;
         let next = self.read_segment(disk, state, out, go_on)?;
         if let Some(then) = &self.next_segment_read
-            && then.from == next
+            && then.start_offset == next
             && out.len() < self.max_bytes
         {
             // After a failure, the next read begins in that segment and reports it.
@@ -153,10 +153,10 @@ impl ReadPlan {
     }
 
     /// Returns an upper bound on the bytes that this segment can contribute.
-    fn bytes_left(&self) -> u64 {
-        match self.start {
-            Start::At((_, position)) => self.end_position.saturating_sub(position),
-            Start::Indexed => self.end_position,
+    fn segment_bytes_left(&self) -> u64 {
+        match self.start_location {
+            ReadStartLocation::At((_, position)) => self.end_position.saturating_sub(position),
+            ReadStartLocation::Indexed => self.end_position,
         }
     }
 
@@ -170,9 +170,13 @@ impl ReadPlan {
     ) -> Result<Offset, ReadError> {
         let is_large = self.max_bytes >= LARGE_READ_BYTES;
         // Work that must keep up with the log reads ahead, which needs the page cache.
-        let is_cached = matches!(self.reader, Reader::Snapshot | Reader::Replica)
-            || state.history.has(self.base, self.from);
-        let mode = if self.is_last {
+        let is_cached = matches!(
+            self.requester,
+            ReadRequester::Snapshot | ReadRequester::Replica
+        ) || state
+            .recent_reads
+            .was_recently_read(self.segment_base_offset, self.start_offset);
+        let mode = if self.is_last_segment {
             OpenMode::Direct
         } else if is_large && !is_cached {
             OpenMode::ReadDirect
@@ -187,44 +191,48 @@ impl ReadPlan {
             }
             Err(error) => return Err(StorageError::new(Operation::Open, &path, 0, error).into()),
         };
-        let window = state.window.take();
-        let window = window.unwrap_or_else(|| AlignedBuf::contiguous(LARGE_WINDOW_BYTES));
+        let window = state.read_buffer.take();
+        let window = window.unwrap_or_else(|| AlignedBuf::contiguous(REUSED_READ_BUFFER_BYTES));
         // An fsync may have to wait for one read, so each is short.
         let step = self
             .max_bytes
-            .saturating_add(EXTRA_READ_BYTES)
-            .min(WINDOW_BYTES);
-        let scanner = Scanner::reusing(window, &file, 0, self.end_position, step);
+            .saturating_add(READ_SIZE_MARGIN_BYTES)
+            .min(READ_BUFFER_BYTES);
+        let scanner = BatchScanner::with_buffer(window, &file, 0, self.end_position, step);
         let mut scanner = scanner.during(Operation::Read, &path)?;
         scanner.set_read_size(step);
-        let first = self.find_start(disk, &mut scanner);
+        let first = self.seek_to_start_batch(disk, &mut scanner);
         // The look-up may have shortened the step.
         scanner.set_read_size(step);
         let next = self.copy_batches(&mut scanner, first, out, go_on);
         let window = scanner.into_buffer();
-        state.window = (window.len() <= LARGE_WINDOW_BYTES).then_some(window);
-        next.inspect(|next| state.history.add(self.base, *next))
+        state.read_buffer = (window.len() <= REUSED_READ_BUFFER_BYTES).then_some(window);
+        next.inspect(|next| {
+            state
+                .recent_reads
+                .record_read(self.segment_base_offset, *next)
+        })
     }
 
     /// Copies batches to `out` and returns the offset after them. The scanner must be at offset
     /// `next`.
     fn copy_batches<F: DiskFile>(
         &self,
-        scanner: &mut Scanner<&F>,
+        scanner: &mut BatchScanner<&F>,
         mut next: Offset,
         out: &mut Vec<u8>,
         go_on: &mut impl FnMut(usize) -> bool,
     ) -> Result<Offset, ReadError> {
-        while next < self.below && (out.is_empty() || self.batch_fits(scanner, out.len())) {
+        while next < self.end_offset && (out.is_empty() || self.batch_fits(scanner, out.len())) {
             let batch = match self.next_batch(scanner, next) {
-                Ok(Some(batch)) if batch.header.end_offset() <= self.below => batch,
-                Ok(None) if next <= self.from => return Err(self.segment_gone_error()),
+                Ok(Some(batch)) if batch.header.end_offset() <= self.end_offset => batch,
+                Ok(None) if next <= self.start_offset => return Err(self.segment_gone_error()),
                 Err(error) if out.is_empty() => return Err(error),
                 // The batches before a fault are sound. The next read begins at the fault.
                 _ => break,
             };
             next = batch.header.end_offset();
-            if next > self.from {
+            if next > self.start_offset {
                 out.extend_from_slice(batch.bytes);
                 if !go_on(batch.bytes.len()) {
                     break;
@@ -235,7 +243,7 @@ impl ReadPlan {
     }
 
     /// Returns whether the next batch fits after `taken` bytes. Only its header is read.
-    fn batch_fits<F: DiskFile>(&self, scanner: &mut Scanner<&F>, taken: usize) -> bool {
+    fn batch_fits<F: DiskFile>(&self, scanner: &mut BatchScanner<&F>, taken: usize) -> bool {
         let room = self.max_bytes.saturating_sub(taken);
         room > 0 && matches!(scanner.peek(), Ok(Some(header)) if header.size <= room)
     }
@@ -243,17 +251,17 @@ impl ReadPlan {
     /// Reads and validates the batch at offset `next`. Returns `None` at the end of the segment.
     fn next_batch<'a, F: DiskFile>(
         &self,
-        scanner: &'a mut Scanner<&F>,
+        scanner: &'a mut BatchScanner<&F>,
         next: Offset,
     ) -> Result<Option<ScannedBatch<'a>>, ReadError> {
         let position = scanner.position();
         let batch = match scanner.next() {
             Ok(batch) => batch,
-            Err(error) => return Err(self.fault(error, position, next)),
+            Err(error) => return Err(self.convert_scan_error(error, position, next)),
         };
         if let Some(batch) = &batch {
             self.check_offset_and_epoch(&batch.header, next)
-                .map_err(|fault| self.corrupt(position, next, fault))?;
+                .map_err(|fault| self.corruption_error(position, next, fault))?;
         }
         Ok(batch)
     }
@@ -265,29 +273,43 @@ impl ReadPlan {
     }
 
     fn path(&self) -> PathBuf {
-        segment_path(&self.dir, self.base, SegmentFile::Log)
+        segment_path(&self.dir, self.segment_base_offset, SegmentFile::Log)
     }
 
-    /// Seeks to a batch at or before `from` and returns its offset. Falls back to the segment start
-    /// if the index is damaged.
-    fn find_start<D: Disk>(&self, disk: &D, scanner: &mut Scanner<&D::File>) -> Offset {
-        let (offset, position) = match self.start {
-            Start::At(start) => start,
-            Start::Indexed => self.look_up(disk, scanner).unwrap_or((self.base, 0)),
+    /// Seeks to a batch at or before `start_offset` and returns its offset. Falls back to the
+    /// segment start if the index is damaged.
+    fn seek_to_start_batch<D: Disk>(
+        &self,
+        disk: &D,
+        scanner: &mut BatchScanner<&D::File>,
+    ) -> Offset {
+        let (offset, position) = match self.start_location {
+            ReadStartLocation::At(start) => start,
+            ReadStartLocation::Indexed => self
+                .look_up_in_offset_index(disk, scanner)
+                .unwrap_or((self.segment_base_offset, 0)),
         };
         scanner.seek(position);
         offset
     }
 
-    fn look_up<D: Disk>(&self, disk: &D, scanner: &mut Scanner<&D::File>) -> Option<(Offset, u64)> {
-        let path = segment_path(&self.dir, self.base, SegmentFile::OffsetIndex);
+    fn look_up_in_offset_index<D: Disk>(
+        &self,
+        disk: &D,
+        scanner: &mut BatchScanner<&D::File>,
+    ) -> Option<(Offset, u64)> {
+        let path = segment_path(
+            &self.dir,
+            self.segment_base_offset,
+            SegmentFile::OffsetIndex,
+        );
         let index = disk.open(&path, OpenMode::Read).ok()?;
-        let entry = find_entry(&index, self.base, self.from).ok()??;
+        let entry = find_entry(&index, self.segment_base_offset, self.start_offset).ok()??;
         scanner.seek(entry.position);
         let header = match scanner.next() {
             // A long read also fails at a bad block far after the entry.
             Err(ScanError::Io(_)) => {
-                scanner.set_read_size(EXTRA_READ_BYTES);
+                scanner.set_read_size(READ_SIZE_MARGIN_BYTES);
                 scanner.next().ok()??.header
             }
             batch => batch.ok()??.header,
@@ -319,11 +341,11 @@ impl ReadPlan {
     fn segment_gone_error(&self) -> ReadError {
         ReadError::Gone {
             segment: self.path(),
-            offset: self.from,
+            offset: self.start_offset,
         }
     }
 
-    fn corrupt(&self, position: u64, offset: Offset, fault: ReadFault) -> ReadError {
+    fn corruption_error(&self, position: u64, offset: Offset, fault: ReadFault) -> ReadError {
         ReadError::Corrupt {
             segment: self.path(),
             position,
@@ -332,7 +354,7 @@ impl ReadPlan {
         }
     }
 
-    fn fault(&self, error: ScanError, position: u64, offset: Offset) -> ReadError {
+    fn convert_scan_error(&self, error: ScanError, position: u64, offset: Offset) -> ReadError {
         match error {
             // The file became shorter under the read: it was cut.
             ScanError::Io(source) if source.kind() == io::ErrorKind::UnexpectedEof => {
@@ -341,7 +363,7 @@ impl ReadPlan {
             ScanError::Io(source) => {
                 StorageError::new(Operation::Read, &self.path(), position, source).into()
             }
-            ScanError::Fault(fault) => self.corrupt(position, offset, fault.into()),
+            ScanError::Fault(fault) => self.corruption_error(position, offset, fault.into()),
         }
     }
 }

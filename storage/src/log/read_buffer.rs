@@ -5,28 +5,28 @@ use bytes::Bytes;
 use std::cell::RefCell;
 use std::sync::{Arc, Mutex, Weak};
 
-const LARGE_BYTES: usize = 4 << 20;
+const RECYCLED_BUFFER_BYTES_MIN: usize = 4 << 20;
 
-type Spare = Mutex<Vec<u8>>;
+type RecycledBufferSlot = Mutex<Vec<u8>>;
 
 thread_local! {
     /// This thread's recycled buffer. The reference is weak, so an idle node frees the memory.
-    static SPARE: RefCell<Weak<Spare>> = const { RefCell::new(Weak::new()) };
+    static SPARE: RefCell<Weak<RecycledBufferSlot>> = const { RefCell::new(Weak::new()) };
 }
 
 pub(super) struct ReadBuffer {
     pub(super) bytes: Vec<u8>,
-    spare: Option<Arc<Spare>>,
+    recycle_slot: Option<Arc<RecycledBufferSlot>>,
 }
 
 impl ReadBuffer {
     pub(super) fn new(capacity: usize) -> Self {
-        let spare = (capacity >= LARGE_BYTES).then(|| {
+        let recycle_slot = (capacity >= RECYCLED_BUFFER_BYTES_MIN).then(|| {
             let spare = SPARE.with_borrow(Weak::upgrade).unwrap_or_default();
             SPARE.set(Arc::downgrade(&spare));
             spare
         });
-        let kept = spare
+        let kept = recycle_slot
             .as_ref()
             .and_then(|spare| Some(std::mem::take(&mut *spare.lock().ok()?)));
         // The budget for responses counts lengths, so a buffer must not be much larger.
@@ -34,7 +34,10 @@ impl ReadBuffer {
         let mut bytes = kept.filter(fits).unwrap_or_default();
         bytes.clear();
         bytes.reserve_exact(capacity);
-        Self { bytes, spare }
+        Self {
+            bytes,
+            recycle_slot,
+        }
     }
 
     pub(super) fn freeze(self) -> Bytes {
@@ -51,7 +54,7 @@ impl AsRef<[u8]> for ReadBuffer {
 impl Drop for ReadBuffer {
     fn drop(&mut self) {
         // A loop drops it, and must not wait for a lock.
-        if let Some(Ok(mut spare)) = self.spare.as_ref().map(|spare| spare.try_lock()) {
+        if let Some(Ok(mut spare)) = self.recycle_slot.as_ref().map(|spare| spare.try_lock()) {
             std::mem::swap(&mut *spare, &mut self.bytes);
         }
     }

@@ -10,7 +10,7 @@ use quorate_raft::Offset;
 use std::collections::VecDeque;
 
 /// The number of recently read segments to track, 1 GiB of log by default.
-const SEGMENTS_MAX: usize = 16;
+const TRACKED_SEGMENTS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct ReadHistory {
@@ -20,18 +20,18 @@ pub(super) struct ReadHistory {
 
 impl ReadHistory {
     /// Returns whether a read of the segment at `base` has passed `offset` lately.
-    pub(super) fn has(&self, base: Offset, offset: Offset) -> bool {
-        offset < self.end_in(base)
+    pub(super) fn was_recently_read(&self, base: Offset, offset: Offset) -> bool {
+        offset < self.highest_read_offset(base)
     }
 
-    pub(super) fn add(&mut self, base: Offset, end: Offset) {
-        let end = end.max(self.end_in(base));
+    pub(super) fn record_read(&mut self, base: Offset, end: Offset) {
+        let end = end.max(self.highest_read_offset(base));
         self.segments.retain(|(other, _)| *other != base);
         self.segments.push_front((base, end));
-        self.segments.truncate(SEGMENTS_MAX);
+        self.segments.truncate(TRACKED_SEGMENTS_MAX);
     }
 
-    fn end_in(&self, base: Offset) -> Offset {
+    fn highest_read_offset(&self, base: Offset) -> Offset {
         let found = self.segments.iter().find(|(other, _)| *other == base);
         found.map_or(base, |(_, end)| *end)
     }
@@ -44,14 +44,20 @@ mod tests {
     #[test]
     fn history_remembers_read_ranges_for_the_last_16_segments() {
         let mut history = ReadHistory::default();
-        history.add(Offset(0), Offset(50));
-        history.add(Offset(0), Offset(10));
-        assert!(!history.has(Offset(0), Offset(50)), "the first reader");
+        history.record_read(Offset(0), Offset(50));
+        history.record_read(Offset(0), Offset(10));
+        assert!(
+            !history.was_recently_read(Offset(0), Offset(50)),
+            "the first reader"
+        );
         for base in (100..=1600).step_by(100).map(Offset) {
-            assert!(history.has(Offset(0), Offset(10)), "the second reader");
-            assert!(!history.has(base, base));
-            history.add(base, Offset(base.0 + 100));
+            assert!(
+                history.was_recently_read(Offset(0), Offset(10)),
+                "the second reader"
+            );
+            assert!(!history.was_recently_read(base, base));
+            history.record_read(base, Offset(base.0 + 100));
         }
-        assert!(!history.has(Offset(0), Offset(10)));
+        assert!(!history.was_recently_read(Offset(0), Offset(10)));
     }
 }

@@ -34,45 +34,48 @@ use quorate_format::crc32c;
 use quorate_raft::Offset;
 use std::path::Path;
 
-pub(crate) const RECOVERY_POINT_NAME: &str = "quorate-proof.tmp";
+pub(crate) const RECOVERY_POINT_FILE_NAME: &str = "quorate-proof.tmp";
 const MAGIC: u32 = u32::from_be_bytes(*b"QPRF");
 const VERSION: u32 = 1;
 /// The maximum size of the file that stores a [`RecoveryPoint`].
-const BYTES_MAX: usize = PRODUCERS_FILE_BYTES_MAX + 64 * 1024 * 1024;
+const FILE_BYTES_MAX: usize = PRODUCERS_FILE_BYTES_MAX + 64 * 1024 * 1024;
 
 /// A checkpoint that lets crash recovery skip older segments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RecoveryPoint {
-    pub at: Offset,
-    /// Base offset and length of the segments before the one that holds `at`.
-    pub segments: Vec<(Offset, u64)>,
-    pub voters: Vec<u8>,
-    pub producers: Vec<u8>,
+    pub offset: Offset,
+    /// Base offset and length of the segments before the one that holds `offset`.
+    pub segment_lengths: Vec<(Offset, u64)>,
+    pub voter_set_batches: Vec<u8>,
+    pub encoded_derived_state: Vec<u8>,
 }
 
 /// The inputs of the job that writes a [`RecoveryPoint`].
 #[derive(Debug)]
 pub(crate) struct RecoveryPointPlan {
     pub segments: Vec<Offset>,
-    pub voters: Vec<u8>,
-    pub producers: StateAt,
+    pub voter_set_batches: Vec<u8>,
+    pub derived_state: StateAt,
 }
 
 impl RecoveryPointPlan {
     /// Durably writes the recovery checkpoint. A full disk is ignored, because a missing checkpoint
     /// only slows the next startup.
     pub(crate) fn run<D: Disk>(&self, disk: &D, dir: &Path) -> Result<(), StorageError> {
-        let Some(segments) = lengths_if_all_there(disk, dir, &self.segments)? else {
+        let Some(segment_lengths) = segment_lengths_if_all_exist(disk, dir, &self.segments)? else {
             return Ok(());
         };
         let point = RecoveryPoint {
-            at: self.producers.end,
-            segments,
-            voters: self.voters.clone(),
-            producers: self.producers.encode(),
+            offset: self.derived_state.end_offset,
+            segment_lengths,
+            voter_set_batches: self.voter_set_batches.clone(),
+            encoded_derived_state: self.derived_state.encode(),
         };
-        let written = write_file_atomically(disk, dir, RECOVERY_POINT_NAME, &point.encode())
-            .during(Operation::WriteStateFile, &dir.join(RECOVERY_POINT_NAME));
+        let written = write_file_atomically(disk, dir, RECOVERY_POINT_FILE_NAME, &point.encode())
+            .during(
+                Operation::WriteStateFile,
+                &dir.join(RECOVERY_POINT_FILE_NAME),
+            );
         match written {
             Err(error) if error.is_no_room() => Ok(()),
             written => written,
@@ -85,13 +88,13 @@ impl RecoveryPoint {
         let mut out = Vec::new();
         out.put_u32(MAGIC);
         out.put_u32(VERSION);
-        out.put_i64(self.at.0);
-        out.put_u32(u32::try_from(self.segments.len()).expect("few segments"));
-        for (base, bytes) in &self.segments {
+        out.put_i64(self.offset.0);
+        out.put_u32(u32::try_from(self.segment_lengths.len()).expect("few segments"));
+        for (base, bytes) in &self.segment_lengths {
             out.put_i64(base.0);
             out.put_u64(*bytes);
         }
-        for part in [&self.voters, &self.producers] {
+        for part in [&self.voter_set_batches, &self.encoded_derived_state] {
             out.put_u32(u32::try_from(part.len()).expect("small parts"));
             out.put_slice(part);
         }
@@ -108,12 +111,12 @@ impl RecoveryPoint {
         if rest.try_get_u32().ok()? != MAGIC || rest.try_get_u32().ok()? != VERSION {
             return None;
         }
-        let at = Offset(rest.try_get_i64().ok()?);
+        let offset = Offset(rest.try_get_i64().ok()?);
         let count = rest.try_get_u32().ok()?;
-        let mut segments = Vec::new();
+        let mut segment_lengths = Vec::new();
         for _ in 0..count {
             let base = Offset(rest.try_get_i64().ok()?);
-            segments.push((base, rest.try_get_u64().ok()?));
+            segment_lengths.push((base, rest.try_get_u64().ok()?));
         }
         let mut part = || {
             let bytes = usize::try_from(rest.try_get_u32().ok()?).ok()?;
@@ -122,17 +125,21 @@ impl RecoveryPoint {
             Some(part.to_vec())
         };
         Some(Self {
-            at,
-            segments,
-            voters: part()?,
-            producers: part()?,
+            offset,
+            segment_lengths,
+            voter_set_batches: part()?,
+            encoded_derived_state: part()?,
         })
     }
 
     /// Reads the recovery checkpoint. Returns `None` if it is missing or corrupt, in which case
     /// recovery scans the whole log.
     pub(crate) fn read<D: Disk>(disk: &D, dir: &Path) -> Option<Self> {
-        let content = none_if_not_found(read_file(disk, &dir.join(RECOVERY_POINT_NAME), BYTES_MAX));
+        let content = none_if_not_found(read_file(
+            disk,
+            &dir.join(RECOVERY_POINT_FILE_NAME),
+            FILE_BYTES_MAX,
+        ));
         Self::decode(&content.ok()??)
     }
 }
@@ -153,7 +160,7 @@ pub(crate) fn segment_lengths<D: Disk>(
 
 /// Returns the segment lengths, or `None` if a segment is missing. That is not fatal, because
 /// another voter can supply it.
-pub(crate) fn lengths_if_all_there<D: Disk>(
+pub(crate) fn segment_lengths_if_all_exist<D: Disk>(
     disk: &D,
     dir: &Path,
     segments: &[Offset],
@@ -174,8 +181,8 @@ mod tests {
         let state = crate::DerivedState::new(crate::ProducerLimits::default(), Offset(0));
         let plan = RecoveryPointPlan {
             segments: vec![Offset(0)],
-            voters: Vec::new(),
-            producers: state.snapshot(Offset(9)),
+            voter_set_batches: Vec::new(),
+            derived_state: state.snapshot(Offset(9)),
         };
         plan.run(&crate::FileDisk, dir.path()).unwrap();
         assert_eq!(RecoveryPoint::read(&crate::FileDisk, dir.path()), None);
@@ -184,10 +191,10 @@ mod tests {
     #[test]
     fn recovery_point_round_trips_and_a_damaged_one_is_ignored() {
         let point = RecoveryPoint {
-            at: Offset(77),
-            segments: vec![(Offset(0), 500), (Offset(12), 900)],
-            voters: vec![1, 2, 3],
-            producers: vec![7; 40],
+            offset: Offset(77),
+            segment_lengths: vec![(Offset(0), 500), (Offset(12), 900)],
+            voter_set_batches: vec![1, 2, 3],
+            encoded_derived_state: vec![7; 40],
         };
         let content = point.encode();
         assert_eq!(RecoveryPoint::decode(&content), Some(point));

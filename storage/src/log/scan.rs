@@ -1,20 +1,20 @@
 //! A sequential, CRC-checking batch reader, shared by recovery, reads, truncation and the tools.
 
 use crate::disk::{DiskFile, is_retriable};
-use crate::segment::{BLOCK_BYTES, block_floor};
+use crate::segment::{BLOCK_BYTES, round_down_to_block};
 use quorate_format::{BATCH_HEADER_BYTES, BatchError, BatchHeader};
-use quorate_ring::{AlignedBuf, Mapped};
+use quorate_ring::{AlignedBuf, ReadOnlyMmap};
 use std::io;
 use std::ops::Deref;
 
 /// The default read buffer size: large enough for most reads, yet quick to fill.
-pub(crate) const WINDOW_BYTES: usize = 256 * 1024;
+pub(crate) const READ_BUFFER_BYTES: usize = 256 * 1024;
 
 /// The maximum number of attempts when a read is interrupted or short.
-const ATTEMPTS_MAX: usize = 64;
+const READ_ATTEMPTS_MAX: usize = 64;
 
 /// The number of bytes of an immutable file that are memory-mapped at a time.
-const MAP_BYTES: u64 = 64 << 20;
+const MMAP_WINDOW_BYTES: u64 = 64 << 20;
 
 /// Why a scan stopped.
 #[derive(Debug)]
@@ -35,25 +35,25 @@ pub(crate) struct ScannedBatch<'a> {
 
 /// A sequential reader of a file's batches. It reads aligned blocks, so it supports direct I/O.
 #[derive(Debug)]
-pub(crate) struct Scanner<R> {
+pub(crate) struct BatchScanner<R> {
     file: R,
     /// The file position at which the scan ends.
-    limit: u64,
+    end_position: u64,
     position: u64,
-    window: AlignedBuf,
-    window_start: u64,
-    window_filled: usize,
+    buffer: AlignedBuf,
+    buffer_file_position: u64,
+    buffered_bytes: usize,
     /// The maximum size of a single read.
     read_bytes_max: usize,
-    /// A memory map that, if present, is used instead of `window`.
-    map: Option<Mapped>,
-    maps: bool,
+    /// A memory map that, if present, is used instead of `buffer`.
+    mmap: Option<ReadOnlyMmap>,
+    should_mmap: bool,
 }
 
-impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
+impl<R: Deref<Target: DiskFile + Sized>> BatchScanner<R> {
     /// Creates a scanner from `position` to `limit` or the end of the file, whichever comes first.
     pub(crate) fn new(file: R, position: u64, limit: u64) -> io::Result<Self> {
-        Self::with_size_hint(file, position, limit, WINDOW_BYTES)
+        Self::with_size_hint(file, position, limit, READ_BUFFER_BYTES)
     }
 
     /// Creates a scanner whose buffer is sized for reading about `bytes`.
@@ -63,33 +63,36 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         limit: u64,
         bytes: usize,
     ) -> io::Result<Self> {
-        Self::reusing(AlignedBuf::zeroed(0), file, position, limit, bytes)
+        Self::with_buffer(AlignedBuf::zeroed(0), file, position, limit, bytes)
     }
 
-    /// Creates a scanner that reuses the buffer `window`.
-    pub(crate) fn reusing(
-        mut window: AlignedBuf,
+    /// Creates a scanner that reuses the buffer `buffer`.
+    pub(crate) fn with_buffer(
+        mut buffer: AlignedBuf,
         file: R,
         position: u64,
         limit: u64,
         bytes: usize,
     ) -> io::Result<Self> {
-        let limit = limit.min(file.len()?);
-        let there = usize::try_from(limit.saturating_sub(block_floor(position)));
-        let wanted = there.unwrap_or(WINDOW_BYTES).min(bytes).min(WINDOW_BYTES);
-        if window.len() < wanted {
-            window = AlignedBuf::zeroed(wanted);
+        let end_position = limit.min(file.len()?);
+        let there = usize::try_from(end_position.saturating_sub(round_down_to_block(position)));
+        let wanted = there
+            .unwrap_or(READ_BUFFER_BYTES)
+            .min(bytes)
+            .min(READ_BUFFER_BYTES);
+        if buffer.len() < wanted {
+            buffer = AlignedBuf::zeroed(wanted);
         }
         Ok(Self {
             file,
-            limit,
+            end_position,
             position,
-            window,
-            window_start: 0,
-            window_filled: 0,
+            buffer,
+            buffer_file_position: 0,
+            buffered_bytes: 0,
             read_bytes_max: usize::MAX,
-            map: None,
-            maps: false,
+            mmap: None,
+            should_mmap: false,
         })
     }
 
@@ -105,7 +108,7 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
 
     /// Returns the read buffer for reuse.
     pub(crate) fn into_buffer(self) -> AlignedBuf {
-        self.window
+        self.buffer
     }
 
     /// Returns the file that is read.
@@ -119,24 +122,28 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
     }
 
     /// Prefetches the file up to position `end`, or as much of that as fits in the buffer.
-    pub(crate) fn read_ahead_to(&mut self, end: u64) -> Result<(), ScanError> {
-        let room = self.window.len().saturating_sub(BLOCK_BYTES) as u64;
-        match end.min(self.limit).saturating_sub(self.position).min(room) {
+    pub(crate) fn read_ahead_to_position(&mut self, end: u64) -> Result<(), ScanError> {
+        let room = self.buffer.len().saturating_sub(BLOCK_BYTES) as u64;
+        match end
+            .min(self.end_position)
+            .saturating_sub(self.position)
+            .min(room)
+        {
             0 => Ok(()),
-            count => self.load(count as usize).map(|_| ()),
+            count => self.ensure_buffered(count as usize).map(|_| ()),
         }
     }
 
     /// Returns the next batch's header without advancing or checking its CRC.
     pub(crate) fn peek(&mut self) -> Result<Option<BatchHeader>, ScanError> {
-        let left = self.limit.saturating_sub(self.position);
+        let left = self.end_position.saturating_sub(self.position);
         if left == 0 {
             return Ok(None);
         }
         let left = usize::try_from(left).unwrap_or(usize::MAX);
-        let at = self.load(left.min(BATCH_HEADER_BYTES))?;
+        let at = self.ensure_buffered(left.min(BATCH_HEADER_BYTES))?;
         let header = BatchHeader::parse(
-            &self.map.as_deref().unwrap_or(&self.window)[at..at + left.min(BATCH_HEADER_BYTES)],
+            &self.mmap.as_deref().unwrap_or(&self.buffer)[at..at + left.min(BATCH_HEADER_BYTES)],
         )
         .map_err(ScanError::Fault)?;
         let size = header.size;
@@ -158,8 +165,8 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
             return Ok(None);
         };
         let size = header.size;
-        let at = self.load(size)?;
-        let bytes = &self.map.as_deref().unwrap_or(&self.window)[at..at + size];
+        let at = self.ensure_buffered(size)?;
+        let bytes = &self.mmap.as_deref().unwrap_or(&self.buffer)[at..at + size];
         header.check_whole(bytes).map_err(ScanError::Fault)?;
         let position = self.position;
         self.position += size as u64;
@@ -171,57 +178,61 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
     }
 
     /// Buffers the next `count` bytes and returns their index in the buffer.
-    fn load(&mut self, count: usize) -> Result<usize, ScanError> {
-        let window_end = self.window_start + self.window_filled as u64;
-        if self.position < self.window_start || self.position + count as u64 > window_end {
-            self.refill(count).map_err(ScanError::Io)?;
+    fn ensure_buffered(&mut self, count: usize) -> Result<usize, ScanError> {
+        let window_end = self.buffer_file_position + self.buffered_bytes as u64;
+        if self.position < self.buffer_file_position || self.position + count as u64 > window_end {
+            self.refill_buffer(count).map_err(ScanError::Io)?;
         }
-        Ok((self.position - self.window_start) as usize)
+        Ok((self.position - self.buffer_file_position) as usize)
     }
 
-    /// Enables memory-mapped reads if `maps` is set. Only tools may use this, on files that no
-    /// longer change.
-    pub(crate) fn mapping(self, maps: bool) -> Self {
-        Self { maps, ..self }
+    /// Enables memory-mapped reads if `should_mmap` is set. Only tools may use this, on files that
+    /// no longer change.
+    pub(crate) fn with_mmap(self, should_mmap: bool) -> Self {
+        Self {
+            should_mmap,
+            ..self
+        }
     }
 
     /// Refills the buffer to cover `count` bytes, keeping blocks that were already read.
-    fn refill(&mut self, count: usize) -> io::Result<()> {
-        let start = block_floor(self.position);
-        if self.maps {
-            self.map = self.file.map(
+    fn refill_buffer(&mut self, count: usize) -> io::Result<()> {
+        let start = round_down_to_block(self.position);
+        if self.should_mmap {
+            self.mmap = self.file.map(
                 start,
-                (self.limit - start).min(MAP_BYTES + count as u64) as usize,
+                (self.end_position - start).min(MMAP_WINDOW_BYTES + count as u64) as usize,
             );
-            (self.window_start, self.window_filled) =
-                (start, self.map.as_ref().map_or(0, |map| map.len()));
-            self.maps = self.map.is_some();
-            if self.maps {
+            (self.buffer_file_position, self.buffered_bytes) =
+                (start, self.mmap.as_ref().map_or(0, |map| map.len()));
+            self.should_mmap = self.mmap.is_some();
+            if self.should_mmap {
                 return Ok(());
             }
         }
-        let loaded = self.window_start..self.window_start + self.window_filled as u64;
+        let loaded =
+            self.buffer_file_position..self.buffer_file_position + self.buffered_bytes as u64;
         let kept = if loaded.contains(&start) {
-            (start - loaded.start) as usize..self.window_filled
+            (start - loaded.start) as usize..self.buffered_bytes
         } else {
             0..0
         };
-        (self.window_start, self.window_filled) = (start, kept.len());
-        if count + BLOCK_BYTES > self.window.len() {
+        (self.buffer_file_position, self.buffered_bytes) = (start, kept.len());
+        if count + BLOCK_BYTES > self.buffer.len() {
             let mut larger = AlignedBuf::contiguous(count + BLOCK_BYTES);
-            larger[..kept.len()].copy_from_slice(&self.window[kept]);
-            self.window = larger;
+            larger[..kept.len()].copy_from_slice(&self.buffer[kept]);
+            self.buffer = larger;
         } else {
-            self.window.copy_within(kept, 0);
+            self.buffer.copy_within(kept, 0);
         }
-        while self.window_filled < (self.position - start) as usize + count {
-            let at = start + self.window_filled as u64;
-            let free = &mut self.window[self.window_filled..];
+        while self.buffered_bytes < (self.position - start) as usize + count {
+            let at = start + self.buffered_bytes as u64;
+            let free = &mut self.buffer[self.buffered_bytes..];
             let step = free.len().min(self.read_bytes_max);
             // Not up to the end of the file: a segment that is sealed meanwhile ends at the limit.
-            let wanted = (self.limit - at).min(step as u64) as usize;
+            let wanted = (self.end_position - at).min(step as u64) as usize;
             read_blocks(&*self.file, &mut free[..step], at, wanted)?;
-            self.window_filled += wanted;
+            self.buffered_bytes += wanted;
         }
         Ok(())
     }
@@ -238,7 +249,7 @@ pub(crate) fn read_blocks(
     start: u64,
     wanted: usize,
 ) -> io::Result<()> {
-    for _ in 0..ATTEMPTS_MAX {
+    for _ in 0..READ_ATTEMPTS_MAX {
         match file.read_at(buf, start) {
             Ok(count) if count >= wanted => return Ok(()),
             Ok(_) => {}
@@ -267,7 +278,7 @@ mod tests {
         content.resize(4 * BLOCK_BYTES, 0);
         disk.put(path, &content);
         let file = disk.open(path, OpenMode::Update).unwrap();
-        let mut scanner = Scanner::new(&file, 0, end).unwrap();
+        let mut scanner = BatchScanner::new(&file, 0, end).unwrap();
         file.set_len(end).unwrap();
         assert!(scanner.next().unwrap().is_some());
         assert!(scanner.next().unwrap().is_none());

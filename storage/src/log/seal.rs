@@ -18,20 +18,20 @@
 //! write group in the spare, which recovery zeroes.
 
 use crate::disk::replace::is_no_room;
-use crate::disk::reserve::{self, RESERVE_NAME};
+use crate::disk::reserve::{self, SPACE_RESERVE_FILE_NAME};
 use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, write_all};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::index_file::IndexFiles;
-use crate::segment::{SPARE_NAME, SegmentFile, segment_path};
+use crate::segment::{SPARE_SEGMENT_FILE_NAME, SegmentFile, segment_path};
 use quorate_raft::Offset;
 use std::path::Path;
 use std::sync::Arc;
 
 /// Where the log ends on disk.
 #[derive(Clone, Debug)]
-pub(crate) struct SealAt<F> {
+pub(crate) struct SealPoint<F> {
     /// The base offset of the segment that contains the log end.
-    pub segment: Offset,
+    pub segment_base_offset: Offset,
     /// The segment's file, if it is already open.
     pub file: Option<Arc<F>>,
     /// Byte of the segment where the last batch ends.
@@ -40,14 +40,14 @@ pub(crate) struct SealAt<F> {
 
 /// Removes later segments and durably truncates the log at `at`. `segments` lists all base offsets,
 /// ascending.
-pub(crate) fn seal<D: Disk>(
+pub(crate) fn seal_log<D: Disk>(
     disk: &D,
     dir: &Path,
     segments: &[Offset],
-    at: &SealAt<D::File>,
+    at: &SealPoint<D::File>,
 ) -> Result<(), StorageError> {
-    unlink_segments_after(disk, dir, segments, at.segment)?;
-    let path = segment_path(dir, at.segment, SegmentFile::Log);
+    unlink_later_segments(disk, dir, segments, at.segment_base_offset)?;
+    let path = segment_path(dir, at.segment_base_offset, SegmentFile::Log);
     let file = match &at.file {
         Some(file) => Arc::clone(file),
         None => {
@@ -80,7 +80,7 @@ pub(crate) fn truncate_file<F: DiskFile>(
 pub(crate) struct UnsealedSegment<F> {
     pub file: Arc<F>,
     /// The file position where the last batch ends.
-    pub position: u64,
+    pub end_position: u64,
     /// The index contents that remain to be written.
     pub indexes: IndexFiles,
 }
@@ -88,13 +88,13 @@ pub(crate) struct UnsealedSegment<F> {
 impl<F: DiskFile> UnsealedSegment<F> {
     /// Durably truncates the segment to its last batch.
     pub(crate) fn seal(&self, dir: &Path) -> Result<(), StorageError> {
-        let path = segment_path(dir, self.indexes.base, SegmentFile::Log);
-        truncate_file(&*self.file, &path, self.position)?;
+        let path = segment_path(dir, self.indexes.base_offset, SegmentFile::Log);
+        truncate_file(&*self.file, &path, self.end_position)?;
         self.file.sync_all().during(Operation::Flush, &path)
     }
 
     /// Seals the segment and writes its indexes.
-    pub(crate) fn finish<D: Disk<File = F>>(
+    pub(crate) fn seal_and_write_indexes<D: Disk<File = F>>(
         &self,
         disk: &D,
         dir: &Path,
@@ -106,7 +106,7 @@ impl<F: DiskFile> UnsealedSegment<F> {
 
 /// Removes the segments after `last`, highest first. Each removal is flushed, because reordered
 /// removals could leave a gap that looks like data loss.
-pub(crate) fn unlink_segments_after<D: Disk>(
+pub(crate) fn unlink_later_segments<D: Disk>(
     disk: &D,
     dir: &Path,
     segments: &[Offset],
@@ -128,14 +128,19 @@ pub(crate) fn unlink_segments_after<D: Disk>(
 }
 
 /// Durably renames the preallocated segment to `base`, replacing any empty segment of that name.
-pub(crate) fn activate<D: Disk>(disk: &D, dir: &Path, base: Offset) -> Result<(), StorageError> {
-    let from = dir.join(SPARE_NAME);
+pub(crate) fn activate_spare_segment<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    base: Offset,
+) -> Result<(), StorageError> {
+    let from = dir.join(SPARE_SEGMENT_FILE_NAME);
     let to = segment_path(dir, base, SegmentFile::Log);
     let mut renamed = disk.rename(&from, &to);
     // Now and then a directory needs another block for a name.
     if renamed.as_ref().is_err_and(is_no_room) {
-        let _alone = reserve::lock(dir);
-        reserve::release(disk, dir).during(Operation::Remove, &dir.join(RESERVE_NAME))?;
+        let _alone = reserve::lock_reserved_space(dir);
+        reserve::release_reserved_space(disk, dir)
+            .during(Operation::Remove, &dir.join(SPACE_RESERVE_FILE_NAME))?;
         renamed = disk.rename(&from, &to);
     }
     renamed.during(Operation::Rename, &to)?;
@@ -150,11 +155,11 @@ pub(crate) fn write_indexes<D: Disk>(
     indexes: &IndexFiles,
 ) -> Result<(), StorageError> {
     let files = [
-        (SegmentFile::OffsetIndex, &indexes.offsets),
-        (SegmentFile::TimeIndex, &indexes.times),
+        (SegmentFile::OffsetIndex, &indexes.offset_index),
+        (SegmentFile::TimeIndex, &indexes.time_index),
     ];
     for (kind, content) in files {
-        let path = segment_path(dir, indexes.base, kind);
+        let path = segment_path(dir, indexes.base_offset, kind);
         let file = disk
             .open(&path, OpenMode::Create)
             .during(Operation::Open, &path)?;

@@ -5,9 +5,9 @@
 //! runs.
 
 use crate::error::ReadError;
-use crate::log::ages::Ages;
+use crate::log::ages::RecordAges;
 use crate::log::events::{Flushed, LogEvent};
-use crate::log::read::{ReadPlan, Reader, Start};
+use crate::log::read::{ReadPlan, ReadRequester, ReadStartLocation};
 use crate::log::segment_repair::SegmentRepair;
 use crate::segment::parse_segment_name;
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetRange, epochs_from};
@@ -33,16 +33,16 @@ pub struct SegmentIndex {
     /// The epoch start offsets, ascending, against which reads are validated.
     epochs: Vec<EpochStart>,
     /// The total data size of all segments.
-    bytes: u64,
+    log_bytes: u64,
     /// The base offset of each truncated segment, with an upper bound on the bytes that it lost.
-    truncations: Vec<(Offset, u64)>,
+    truncated_bytes_by_segment: Vec<(Offset, u64)>,
     /// The record ages loaded at startup, held until the replica takes them.
-    pub(crate) ages: Ages,
+    pub(crate) record_ages: RecordAges,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct IndexedSegment {
-    pub base: Offset,
+    pub base_offset: Offset,
     /// The file position where the last indexed batch ends. After a truncation, the file may be
     /// shorter.
     pub end_position: u64,
@@ -52,25 +52,25 @@ pub(crate) struct IndexedSegment {
 }
 
 impl IndexedSegment {
-    pub(crate) fn new(base: Offset) -> Self {
+    pub(crate) fn new(base_offset: Offset) -> Self {
         Self {
-            base,
+            base_offset,
             end_position: 0,
             entries: Vec::new(),
         }
     }
 
     /// Creates the index of a sealed segment of size `bytes`, whose lookups use its `.index` file.
-    pub(crate) fn sealed(base: Offset, bytes: u64) -> Self {
+    pub(crate) fn new_sealed(base_offset: Offset, bytes: u64) -> Self {
         Self {
-            base,
+            base_offset,
             end_position: bytes,
             entries: Vec::new(),
         }
     }
 
     /// Records appended batches, adding an index entry if one is due.
-    pub(crate) fn add(&mut self, offset: Offset, position: u64, end_position: u64) {
+    pub(crate) fn add_batches(&mut self, offset: Offset, position: u64, end_position: u64) {
         let is_due = (self.entries.last())
             .is_none_or(|(_, last)| position.saturating_sub(*last) >= ENTRY_INTERVAL_BYTES);
         if is_due {
@@ -80,7 +80,7 @@ impl IndexedSegment {
     }
 }
 
-fn bytes_of(segments: &[IndexedSegment]) -> u64 {
+fn total_segment_bytes(segments: &[IndexedSegment]) -> u64 {
     segments.iter().map(|segment| segment.end_position).sum()
 }
 
@@ -97,18 +97,18 @@ impl SegmentIndex {
             generation: Generation(0),
             log_start,
             flushed_end,
-            bytes: bytes_of(&segments),
+            log_bytes: total_segment_bytes(&segments),
             segments,
             epochs,
-            truncations: Vec::new(),
-            ages: Ages::default(),
+            truncated_bytes_by_segment: Vec::new(),
+            record_ages: RecordAges::default(),
         }
     }
 
     /// Takes the record ages that were loaded at startup.
     #[doc(hidden)]
-    pub fn take_ages(&mut self) -> Ages {
-        std::mem::take(&mut self.ages)
+    pub fn take_record_ages(&mut self) -> RecordAges {
+        std::mem::take(&mut self.record_ages)
     }
 
     /// Applies a log writer event. Every event must be applied, in order.
@@ -133,9 +133,10 @@ impl SegmentIndex {
     }
 
     fn on_trimmed(&mut self, start: Offset) {
-        self.segments.retain(|segment| segment.base >= start);
-        self.truncations.retain(|(base, _)| *base >= start);
-        self.bytes = bytes_of(&self.segments);
+        self.segments.retain(|segment| segment.base_offset >= start);
+        self.truncated_bytes_by_segment
+            .retain(|(base, _)| *base >= start);
+        self.log_bytes = total_segment_bytes(&self.segments);
         self.epochs = epochs_from(&self.epochs, start, self.flushed_end);
         self.log_start = start;
     }
@@ -146,16 +147,17 @@ impl SegmentIndex {
             located.base_offset, self.flushed_end,
             "start of a flushed group"
         );
-        if self.segments.last().map(|segment| segment.base) != Some(located.segment_base) {
+        if self.segments.last().map(|segment| segment.base_offset) != Some(located.segment_base) {
             self.segments
                 .push(IndexedSegment::new(located.segment_base));
             keep_newest_entries(&mut self.segments, ENTRIES_MAX);
         }
         if let Some(segment) = self.segments.last_mut() {
             // After a truncation in place, the next group reveals the segment's exact size.
-            self.truncations.pop_if(|(base, _)| *base == segment.base);
-            self.bytes = self.bytes - segment.end_position + located.end_position;
-            segment.add(located.base_offset, located.position, located.end_position);
+            self.truncated_bytes_by_segment
+                .pop_if(|(base, _)| *base == segment.base_offset);
+            self.log_bytes = self.log_bytes - segment.end_position + located.end_position;
+            segment.add_batches(located.base_offset, located.position, located.end_position);
         }
         let last_epoch = self.epochs.last().map(|last| last.epoch);
         if last_epoch.is_none_or(|last| last < flushed.epoch) {
@@ -168,15 +170,16 @@ impl SegmentIndex {
     }
 
     fn on_truncated(&mut self, end: Offset) {
-        self.segments.retain(|segment| segment.base < end);
-        self.bytes = bytes_of(&self.segments);
-        let last_base = self.segments.last().map(|segment| segment.base);
-        self.truncations.retain(|(base, _)| Some(*base) < last_base);
+        self.segments.retain(|segment| segment.base_offset < end);
+        self.log_bytes = total_segment_bytes(&self.segments);
+        let last_base = self.segments.last().map(|segment| segment.base_offset);
+        self.truncated_bytes_by_segment
+            .retain(|(base, _)| Some(*base) < last_base);
         if let Some(segment) = self.segments.last_mut() {
             segment.entries.retain(|(offset, _)| *offset < end);
             let kept = segment.entries.last().map_or(0, |(_, position)| *position);
-            self.truncations
-                .push((segment.base, segment.end_position - kept));
+            self.truncated_bytes_by_segment
+                .push((segment.base_offset, segment.end_position - kept));
         }
         self.epochs.retain(|entry| entry.start_offset < end);
         self.flushed_end = end;
@@ -185,13 +188,17 @@ impl SegmentIndex {
     /// Returns the size of the durable log. This may be an overestimate after a truncation.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.bytes
+        self.log_bytes
     }
 
     /// Returns a lower bound on the log's size, so that retention never counts truncated records.
     pub(crate) fn size_lower_bound(&self) -> u64 {
-        let doubtful = self.truncations.iter().map(|(_, bytes)| bytes).sum();
-        self.bytes.saturating_sub(doubtful)
+        let doubtful = self
+            .truncated_bytes_by_segment
+            .iter()
+            .map(|(_, bytes)| bytes)
+            .sum();
+        self.log_bytes.saturating_sub(doubtful)
     }
 
     /// Returns the directory of the log.
@@ -203,14 +210,22 @@ impl SegmentIndex {
     /// Returns the base offset, end offset and size of every segment except the last.
     pub(crate) fn inactive_segments(&self) -> impl Iterator<Item = (Offset, Offset, u64)> + '_ {
         let pairs = self.segments.windows(2);
-        pairs.map(|pair| (pair[0].base, pair[1].base, pair[0].end_position))
+        pairs.map(|pair| {
+            (
+                pair[0].base_offset,
+                pair[1].base_offset,
+                pair[0].end_position,
+            )
+        })
     }
 
     /// Returns the base offset of the segment that holds `offset`, or of the last one before it.
     #[must_use]
     pub fn segment_of(&self, offset: Offset) -> Option<Offset> {
-        let after = self.segments.partition_point(|one| one.base <= offset);
-        Some(self.segments[after.checked_sub(1)?].base)
+        let after = self
+            .segments
+            .partition_point(|one| one.base_offset <= offset);
+        Some(self.segments[after.checked_sub(1)?].base_offset)
     }
 
     /// Returns the epoch of the last record before `offset`, if it is in the log.
@@ -224,7 +239,9 @@ impl SegmentIndex {
     /// Estimates the size of the log from `offset` on.
     #[must_use]
     pub fn bytes_from(&self, offset: Offset) -> u64 {
-        let after = self.segments.partition_point(|one| one.base <= offset);
+        let after = self
+            .segments
+            .partition_point(|one| one.base_offset <= offset);
         let later: u64 = self.segments[after..]
             .iter()
             .map(|one| one.end_position)
@@ -266,36 +283,39 @@ impl SegmentIndex {
     /// Returns `None` if `from` is outside the durable log or is not less than `below`.
     #[must_use]
     pub fn plan(&self, from: Offset, max_bytes: usize, below: Offset) -> Option<ReadPlan> {
-        let below = below.min(self.flushed_end);
-        if from < self.log_start || from >= below {
+        let end_offset = below.min(self.flushed_end);
+        if from < self.log_start || from >= end_offset {
             return None;
         }
         let behind = self
             .segments
-            .partition_point(|segment| segment.base <= from);
+            .partition_point(|segment| segment.base_offset <= from);
         let index = behind.checked_sub(1)?;
         let segment = &self.segments[index];
         let after = segment
             .entries
             .partition_point(|(offset, _)| *offset <= from);
-        let start = match after.checked_sub(1) {
-            Some(entry) => Start::At(segment.entries[entry]),
-            None => Start::Indexed,
+        let start_location = match after.checked_sub(1) {
+            Some(entry) => ReadStartLocation::At(segment.entries[entry]),
+            None => ReadStartLocation::Indexed,
         };
         let next = self.segments.get(index + 1);
         Some(ReadPlan {
             dir: self.dir.clone(),
-            base: segment.base,
-            is_last: next.is_none(),
+            segment_base_offset: segment.base_offset,
+            is_last_segment: next.is_none(),
             generation: self.generation,
-            start,
+            start_location,
             end_position: segment.end_position,
-            epochs: self.epochs_between(segment.base, next.map_or(below, |next| next.base)),
-            from,
-            below,
+            epochs: self.epochs_in_range(
+                segment.base_offset,
+                next.map_or(end_offset, |next| next.base_offset),
+            ),
+            start_offset: from,
+            end_offset,
             max_bytes,
             next_segment_read: None,
-            reader: Reader::Node,
+            requester: ReadRequester::Node,
         })
     }
 
@@ -309,11 +329,11 @@ impl SegmentIndex {
         below: Offset,
     ) -> Option<ReadPlan> {
         let mut plan = self.plan(from, max_bytes, below)?;
-        let after = self.segments.partition_point(|one| one.base <= from);
+        let after = self.segments.partition_point(|one| one.base_offset <= from);
         let next = self.segments.get(after);
-        let then = next.and_then(|next| self.plan(next.base, max_bytes, below));
+        let then = next.and_then(|next| self.plan(next.base_offset, max_bytes, below));
         plan.next_segment_read = then.map(Box::new);
-        Some(plan.by(Reader::Consumer))
+        Some(plan.with_requester(ReadRequester::Consumer))
     }
 
     /// Plans a repair of the segment that contains `offset`. Returns `None` until the whole segment
@@ -321,15 +341,15 @@ impl SegmentIndex {
     #[must_use]
     pub fn repair(&self, offset: Offset, committed: Offset) -> Option<SegmentRepair> {
         let base = self.segment_of(offset)?;
-        let after = self.segments.partition_point(|one| one.base <= base);
-        let next = self.segments.get(after).map(|next| next.base);
-        let end = next.unwrap_or(self.flushed_end);
-        let plan = self.plan(base, usize::MAX / 2, end)?;
-        let has_later_records = false;
-        (end <= committed).then_some(SegmentRepair {
-            plan,
-            end,
-            has_later_records,
+        let after = self.segments.partition_point(|one| one.base_offset <= base);
+        let next = self.segments.get(after).map(|next| next.base_offset);
+        let end_offset = next.unwrap_or(self.flushed_end);
+        let read_plan = self.plan(base, usize::MAX / 2, end_offset)?;
+        let has_records_after_end = false;
+        (end_offset <= committed).then_some(SegmentRepair {
+            read_plan,
+            end_offset,
+            has_records_after_end,
         })
     }
 
@@ -337,11 +357,11 @@ impl SegmentIndex {
     /// `committed`. Returns `None` if `offset` is uncommitted or its segment is fully committed.
     #[doc(hidden)]
     #[must_use]
-    pub fn repair_in_place(&self, offset: Offset, committed: Offset) -> Option<SegmentRepair> {
+    pub fn plan_in_place_repair(&self, offset: Offset, committed: Offset) -> Option<SegmentRepair> {
         let whole = self.repair(offset, Offset(i64::MAX))?;
-        (offset < committed && committed < whole.end).then_some(SegmentRepair {
-            end: committed,
-            has_later_records: true,
+        (offset < committed && committed < whole.end_offset).then_some(SegmentRepair {
+            end_offset: committed,
+            has_records_after_end: true,
             ..whole
         })
     }
@@ -362,27 +382,32 @@ impl SegmentIndex {
                 parse_segment_name(segment.file_name()?.to_str()?)?;
                 *offset
             }
-            ReadError::Storage(error) if error.is_damage() => {
+            ReadError::Storage(error) if error.is_corruption() => {
                 let name = error.path.file_name()?.to_str()?;
                 let (base, _) = parse_segment_name(name)?;
-                let segment = self.segments.iter().find(|segment| segment.base == base)?;
+                let segment = self
+                    .segments
+                    .iter()
+                    .find(|segment| segment.base_offset == base)?;
                 let before = |(_, position): &&(Offset, u64)| *position <= error.position;
                 let entry = segment.entries.iter().take_while(before).last();
                 entry.map_or(base, |(offset, _)| *offset)
             }
             ReadError::Storage(_) => return None,
         };
-        let after = self.segments.partition_point(|one| one.base <= first);
+        let after = self
+            .segments
+            .partition_point(|one| one.base_offset <= first);
         let entries = &self.segments.get(after.checked_sub(1)?)?.entries;
         let next_entry = entries.iter().find(|(offset, _)| *offset > first);
-        let next_segment = self.segments.get(after).map(|next| next.base);
+        let next_segment = self.segments.get(after).map(|next| next.base_offset);
         let next = next_entry.map(|(offset, _)| *offset).or(next_segment);
         let end = next.unwrap_or(self.flushed_end);
         (first < end).then_some(OffsetRange { first, end })
     }
 
     /// Returns the epochs of the offsets from `from` to `end`.
-    fn epochs_between(&self, from: Offset, end: Offset) -> Vec<EpochStart> {
+    fn epochs_in_range(&self, from: Offset, end: Offset) -> Vec<EpochStart> {
         let starts = |offset: Offset| {
             self.epochs
                 .partition_point(|entry| entry.start_offset <= offset)
@@ -417,7 +442,7 @@ mod tests {
         for batch in 0..4 {
             let position = batch * ENTRY_INTERVAL_BYTES;
             let offset = Offset(batch.cast_signed());
-            segment.add(offset, position, position + ENTRY_INTERVAL_BYTES);
+            segment.add_batches(offset, position, position + ENTRY_INTERVAL_BYTES);
         }
         let start = Offset(0);
         let end = Offset(4);

@@ -13,8 +13,8 @@
 use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, write_all};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::read::ReadPlan;
-use crate::log::scan::Scanner;
-use crate::segment::{TEMPORARY_SUFFIX, block_floor};
+use crate::log::scan::BatchScanner;
+use crate::segment::{TEMPORARY_SUFFIX, round_down_to_block};
 use bytes::Bytes;
 use quorate_format::{BatchHeader, batches};
 use quorate_raft::Offset;
@@ -25,11 +25,12 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug)]
 pub struct SegmentRepair {
     /// The read plan that covers the segment.
-    pub(crate) plan: ReadPlan,
+    pub(crate) read_plan: ReadPlan,
     /// Where the repair ends (exclusive).
-    pub(crate) end: Offset,
-    /// Whether the segment has records after `end`, which may be truncated during the repair.
-    pub(crate) has_later_records: bool,
+    pub(crate) end_offset: Offset,
+    /// Whether the segment has records after `end_offset`, which may be truncated during the
+    /// repair.
+    pub(crate) has_records_after_end: bool,
 }
 
 /// The outcome of a segment repair.
@@ -52,31 +53,31 @@ pub(crate) type BatchCallback<'a> = &'a mut dyn FnMut(&[u8], u64, bool) -> Resul
 
 /// The offset and file position that a repair pass reached.
 pub(crate) struct RepairPosition {
-    pub next: Offset,
+    pub next_offset: Offset,
     pub position: u64,
     /// The number of batches fetched from other replicas.
-    pub fetched: u64,
+    pub fetched_batch_count: u64,
 }
 
 impl SegmentRepair {
     /// Returns the base offset of the segment.
     #[must_use]
     pub fn base(&self) -> Offset {
-        self.plan.base
+        self.read_plan.segment_base_offset
     }
 
     /// Returns the directory of the log.
     #[doc(hidden)]
     #[must_use]
     pub fn dir(&self) -> &Path {
-        &self.plan.dir
+        &self.read_plan.dir
     }
 
     /// Returns the repair's end offset (exclusive): the end of the segment or of its committed
     /// part.
     #[must_use]
     pub fn end(&self) -> Offset {
-        self.end
+        self.end_offset
     }
 
     /// Runs the repair, blocking the calling thread.
@@ -88,20 +89,20 @@ impl SegmentRepair {
         disk: &D,
         fetch: FetchRecords<'_>,
     ) -> Result<Repaired, StorageError> {
-        let path = self.plan.segment();
+        let path = self.read_plan.segment();
         // After a start, the index knows the next segment only when that has a record.
         let is_sealed = || {
             disk.file_bytes(&path)
-                .is_ok_and(|bytes| bytes == self.plan.end_position)
+                .is_ok_and(|bytes| bytes == self.read_plan.end_position)
         };
-        if self.plan.is_last && !is_sealed() || self.has_later_records {
-            self.repair_active(disk, &path, fetch)
+        if self.read_plan.is_last_segment && !is_sealed() || self.has_records_after_end {
+            self.repair_active_segment(disk, &path, fetch)
         } else {
-            self.replace(disk, &path, fetch)
+            self.replace_segment_file(disk, &path, fetch)
         }
     }
 
-    fn replace<D: Disk>(
+    fn replace_segment_file<D: Disk>(
         &self,
         disk: &D,
         path: &Path,
@@ -116,7 +117,7 @@ impl SegmentRepair {
         let new = new.during(Operation::Open, &part)?;
         // The new file never has the next batch, so all of them come from elsewhere then.
         let old = old.as_ref().unwrap_or(&new);
-        let done = self.walk(old, path, fetch, &mut |batch, position, _| {
+        let done = self.emit_repaired_segment(old, path, fetch, &mut |batch, position, _| {
             write_all(&new, batch, position).during(Operation::Write, &part)
         });
         if !matches!(done, Ok(Repaired::Whole { batches: 1.. })) {
@@ -125,13 +126,13 @@ impl SegmentRepair {
         }
         new.sync_all().during(Operation::Flush, &part)?;
         disk.rename(&part, path).during(Operation::Rename, path)?;
-        let dir = &self.plan.dir;
+        let dir = &self.read_plan.dir;
         disk.sync_dir(dir).during(Operation::FlushDir, dir)?;
         done
     }
 
     /// Overwrites corrupt batches in place, except in the last block, which the writer may rewrite.
-    fn repair_active<D: Disk>(
+    fn repair_active_segment<D: Disk>(
         &self,
         disk: &D,
         path: &Path,
@@ -142,18 +143,19 @@ impl SegmentRepair {
         // Each waits until the block with its end is surely not the last one of the repair.
         let mut waiting: VecDeque<(u64, Vec<u8>)> = VecDeque::new();
         let mut limit = 0;
-        let done = self.walk(&file, path, fetch, &mut |batch, position, is_new| {
-            if is_new {
-                waiting.push_back((position, batch.to_vec()));
-            }
-            // The plan's end position is no bound, because it is too large after a truncation.
-            limit = block_floor(position + batch.len() as u64);
-            let is_early = |(at, batch): &mut (u64, Vec<u8>)| *at + batch.len() as u64 <= limit;
-            while let Some((at, batch)) = waiting.pop_front_if(is_early) {
-                write_all(&file, &batch, at).during(Operation::Write, path)?;
-            }
-            Ok(())
-        })?;
+        let done =
+            self.emit_repaired_segment(&file, path, fetch, &mut |batch, position, is_new| {
+                if is_new {
+                    waiting.push_back((position, batch.to_vec()));
+                }
+                // The plan's end position is no bound, because it is too large after a truncation.
+                limit = round_down_to_block(position + batch.len() as u64);
+                let is_early = |(at, batch): &mut (u64, Vec<u8>)| *at + batch.len() as u64 <= limit;
+                while let Some((at, batch)) = waiting.pop_front_if(is_early) {
+                    write_all(&file, &batch, at).during(Operation::Write, path)?;
+                }
+                Ok(())
+            })?;
         // The damage may be in the part before that block. Then the next try finds none.
         if let Some((at, batch)) = waiting.front().filter(|(at, _)| *at < limit) {
             let before = &batch[..usize::try_from(limit - at).expect("within a batch")];
@@ -163,57 +165,61 @@ impl SegmentRepair {
         if waiting.is_empty() {
             Ok(done)
         } else {
-            Ok(Repaired::Lacking(self.end))
+            Ok(Repaired::Lacking(self.end_offset))
         }
     }
 
     /// Passes each batch of the segment to `emit`, fetching corrupt ones from a peer.
-    fn walk<F: DiskFile>(
+    fn emit_repaired_segment<F: DiskFile>(
         &self,
         file: &F,
         path: &Path,
         fetch: FetchRecords<'_>,
         emit: BatchCallback<'_>,
     ) -> Result<Repaired, StorageError> {
-        let walked = self.walk_batches(file, path, fetch, emit)?;
-        let batches = walked.fetched;
-        let is_at_end = self.has_later_records || walked.position == self.plan.end_position;
-        if walked.next == self.end && is_at_end {
+        let walked = self.emit_local_or_fetched_batches(file, path, fetch, emit)?;
+        let batches = walked.fetched_batch_count;
+        let is_at_end =
+            self.has_records_after_end || walked.position == self.read_plan.end_position;
+        if walked.next_offset == self.end_offset && is_at_end {
             Ok(Repaired::Whole { batches })
         } else {
-            Ok(Repaired::Lacking(walked.next))
+            Ok(Repaired::Lacking(walked.next_offset))
         }
     }
 
     /// Passes local or fetched batches to `emit` until one is unavailable. The segment's length
     /// need not be known.
-    pub(crate) fn walk_batches<F: DiskFile>(
+    pub(crate) fn emit_local_or_fetched_batches<F: DiskFile>(
         &self,
         file: &F,
         path: &Path,
         fetch: FetchRecords<'_>,
         emit: BatchCallback<'_>,
     ) -> Result<RepairPosition, StorageError> {
-        let mut next = self.plan.base;
+        let mut next_offset = self.read_plan.segment_base_offset;
         let mut position = 0;
         let mut count = 0;
-        let end = self.plan.end_position;
+        let end = self.read_plan.end_position;
         let mut fetched = Bytes::new();
-        let scan = |position| Scanner::new(file, position, end).during(Operation::Read, path);
+        let scan = |position| BatchScanner::new(file, position, end).during(Operation::Read, path);
         let mut scanner = scan(0)?;
-        while next < self.end {
-            let is_in_place =
-                |header: &BatchHeader| self.plan.check_offset_and_epoch(header, next).is_ok();
+        while next_offset < self.end_offset {
+            let is_in_place = |header: &BatchHeader| {
+                self.read_plan
+                    .check_offset_and_epoch(header, next_offset)
+                    .is_ok()
+            };
             if let Ok(Some(batch)) = scanner.next()
                 && is_in_place(&batch.header)
             {
                 emit(batch.bytes, position, false)?;
-                next = batch.header.end_offset();
+                next_offset = batch.header.end_offset();
                 position += batch.bytes.len() as u64;
                 continue;
             }
-            if !starts_at(&fetched, next) {
-                fetched = fetch(next).unwrap_or_default();
+            if !batch_starts_at_offset(&fetched, next_offset) {
+                fetched = fetch(next_offset).unwrap_or_default();
             }
             let Some(Ok((header, range))) = batches(&fetched).next() else {
                 break;
@@ -224,20 +230,20 @@ impl SegmentRepair {
             }
             emit(&fetched[range.clone()], position, true)?;
             fetched = fetched.slice(range.end..);
-            next = header.end_offset();
+            next_offset = header.end_offset();
             position += size;
             count += 1;
             scanner = scan(position)?;
         }
         Ok(RepairPosition {
-            next,
+            next_offset,
             position,
-            fetched: count,
+            fetched_batch_count: count,
         })
     }
 }
 
-fn starts_at(bytes: &[u8], offset: Offset) -> bool {
+fn batch_starts_at_offset(bytes: &[u8], offset: Offset) -> bool {
     BatchHeader::parse(bytes).is_ok_and(|header| header.base_offset == offset)
 }
 
@@ -264,7 +270,7 @@ mod tests {
             epoch: Epoch(1),
             start_offset: Offset(0),
         }];
-        let segments = vec![IndexedSegment::sealed(Offset(0), batch.len() as u64)];
+        let segments = vec![IndexedSegment::new_sealed(Offset(0), batch.len() as u64)];
         let index = SegmentIndex::new("/log".into(), Offset(0), Offset(1), segments, epochs);
         let repair = index.repair(Offset(0), Offset(1)).unwrap();
         let whole = Repaired::Whole { batches: 0 };
@@ -274,7 +280,7 @@ mod tests {
             content.resize(65_536, 0);
             content[at] ^= 1;
             disk.create_dir_all(repair.dir()).unwrap();
-            disk.put(&repair.plan.segment(), &content);
+            disk.put(&repair.read_plan.segment(), &content);
             let run = || repair.run(&disk, &mut |_| Some(batch.clone().into()));
             assert_eq!(run().unwrap(), Repaired::Lacking(Offset(1)));
             assert_eq!(run().unwrap(), second_try, "byte {at}");

@@ -3,10 +3,10 @@
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log::deletion::delete_files;
-use crate::log::known_end::KnownEnd;
+use crate::log::known_end::LogEndCheckpoint;
 use crate::log::log_start::LogStart;
-use crate::log::seal::{activate, unlink_segments_after};
-use crate::log::spare::{SpareInProgress, SpareSegment};
+use crate::log::seal::{activate_spare_segment, unlink_later_segments};
+use crate::log::spare::{SegmentPreallocation, SpareSegment};
 use crate::log::state_file::{declare_voter_set_in_log, write_epoch_checkpoint};
 use crate::segment::{SegmentFile, segment_path};
 use quorate_format::LogIdentity;
@@ -15,35 +15,35 @@ use std::path::Path;
 
 /// The job that advances the log start to a segment boundary.
 #[derive(Debug)]
-pub(crate) struct Trim {
-    pub start: OffsetAndEpoch,
+pub(crate) struct TrimPrefixJob {
+    pub new_log_start: OffsetAndEpoch,
     /// The base offsets of the segments to remove.
-    pub segments: Vec<Offset>,
+    pub segments_to_remove: Vec<Offset>,
 }
 
-impl Trim {
+impl TrimPrefixJob {
     /// Stores the new log start, then removes the segments. Their order does not matter, because
     /// recovery ignores segments before the start.
     pub(crate) fn run<D: Disk>(&self, disk: &D, dir: &Path) -> Result<(), StorageError> {
         let start = LogStart {
-            at: self.start,
-            is_replacing: false,
+            offset_and_epoch: self.new_log_start,
+            is_snapshot_replacing_log: false,
         };
         start.write(disk, dir)?;
         let files = |base: &Offset| SegmentFile::ALL.map(|file| segment_path(dir, *base, file));
-        delete_files(disk, dir, self.segments.iter().flat_map(files))
+        delete_files(disk, dir, self.segments_to_remove.iter().flat_map(files))
     }
 }
 
 /// Replaces the whole log by a snapshot that is on the disk already.
 #[derive(Debug)]
-pub(crate) struct Replace<D: Disk> {
-    pub at: OffsetAndEpoch,
+pub(crate) struct ReplaceWithSnapshotJob<D: Disk> {
+    pub snapshot_id: OffsetAndEpoch,
     pub generation: Generation,
     pub segments: Vec<Offset>,
     /// The next active segment, which may be only partly preallocated.
-    pub spare: NextSegment<D>,
-    pub identity: LogIdentity,
+    pub next_segment: NextSegment<D>,
+    pub log_identity: LogIdentity,
     /// Whether `quorate-log` must first be updated to declare that the log stores its voter set.
     pub stores_voter_set: bool,
 }
@@ -51,34 +51,34 @@ pub(crate) struct Replace<D: Disk> {
 #[derive(Debug)]
 pub(crate) enum NextSegment<D: Disk> {
     Ready(SpareSegment<D::File>),
-    InProgress(SpareInProgress<D::File>),
+    InProgress(SegmentPreallocation<D::File>),
 }
 
-impl<D: Disk> Replace<D> {
+impl<D: Disk> ReplaceWithSnapshotJob<D> {
     /// Replaces the log and returns the new active segment.
     pub(crate) fn run(self, disk: &D, dir: &Path) -> Result<SpareSegment<D::File>, StorageError> {
         if self.stores_voter_set {
-            declare_voter_set_in_log(disk, dir, self.identity)?;
+            declare_voter_set_in_log(disk, dir, self.log_identity)?;
         }
         let start = LogStart {
-            at: self.at,
-            is_replacing: true,
+            offset_and_epoch: self.snapshot_id,
+            is_snapshot_replacing_log: true,
         };
         start.write(disk, dir)?;
         remove_log(disk, dir, &self.segments)?;
         // Only now: the old log may have taken all the room.
-        let spare = match self.spare {
+        let spare = match self.next_segment {
             NextSegment::Ready(spare) => spare,
             NextSegment::InProgress(spare) => spare.finish(disk, dir)?,
         };
-        let base = self.at.offset;
-        activate(disk, dir, base)?;
+        let base = self.snapshot_id.offset;
+        activate_spare_segment(disk, dir, base)?;
         let start = LogStart {
-            is_replacing: false,
+            is_snapshot_replacing_log: false,
             ..start
         };
         start.write(disk, dir)?;
-        KnownEnd::for_active_segment(base, base).write(disk, dir)?;
+        LogEndCheckpoint::for_active_segment(base, base).write(disk, dir)?;
         Ok(spare)
     }
 }
@@ -89,7 +89,7 @@ pub(crate) fn remove_log<D: Disk>(
     dir: &Path,
     segments: &[Offset],
 ) -> Result<(), StorageError> {
-    KnownEnd::sealing(Offset(0)).write(disk, dir)?;
-    unlink_segments_after(disk, dir, segments, Offset(-1))?;
+    LogEndCheckpoint::without_active_segment(Offset(0)).write(disk, dir)?;
+    unlink_later_segments(disk, dir, segments, Offset(-1))?;
     write_epoch_checkpoint(disk, dir, &[])
 }

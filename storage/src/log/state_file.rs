@@ -4,35 +4,35 @@
 use crate::StorageError;
 use crate::disk::dir_mutex::DirMutex;
 use crate::disk::reserve::write_file_atomically;
-use crate::disk::standby::VOTER_HOLDERS_NAME;
-pub(crate) use crate::disk::standby::{EPOCH_CHECKPOINT_NAME, QUORUM_STATE_NAME};
+use crate::disk::standby::VOTER_DIRECTORIES_FILE_NAME;
+pub(crate) use crate::disk::standby::{EPOCH_CHECKPOINT_FILE_NAME, QUORUM_STATE_NAME};
 use crate::disk::{Disk, none_if_not_found, read_file};
 use crate::error::{Context, Operation, StateFileError};
 use quorate_format::{
-    FileFormatError, LogFormat, LogIdentity, crc32c, decode_epoch_checkpoint, decode_log_identity,
-    decode_names_voters, decode_partition_metadata, decode_quorum_state,
-    decode_quorum_state_voters, decode_voter_holders, encode_epoch_checkpoint,
-    encode_quorum_state_v0, encode_quorum_state_v1, encode_voter_holders, with_quorum_state_sum,
+    FileFormatError, LogFormat, LogIdentity, add_quorum_state_checksum, crc32c,
+    decode_epoch_checkpoint, decode_log_identity, decode_names_voters, decode_partition_metadata,
+    decode_quorum_state, decode_quorum_state_voters, decode_voter_holders, encode_epoch_checkpoint,
+    encode_quorum_state_v0, encode_quorum_state_v1, encode_voter_holders,
 };
 use quorate_raft::{DirectoryId, ElectionState, EpochStart, Holder, NodeId};
 use std::io;
 use std::path::Path;
 
-pub(crate) const PARTITION_METADATA_NAME: &str = "partition.metadata";
-pub(crate) const LOG_IDENTITY_NAME: &str = "quorate-log";
+pub(crate) const PARTITION_METADATA_FILE_NAME: &str = "partition.metadata";
+pub(crate) const LOG_IDENTITY_FILE_NAME: &str = "quorate-log";
 /// The supported `quorate-log` versions, for error messages.
-const LOG_VERSIONS: &str = "0 to 3";
+const SUPPORTED_LOG_VERSIONS: &str = "0 to 3";
 const _: () = assert!(quorate_raft::LOG_VERSION_MAX == 3, "correct LOG_VERSIONS");
-pub(crate) const PRODUCERS_NAME: &str = "quorate-producers";
+pub(crate) const PRODUCERS_FILE_NAME: &str = "quorate-producers";
 
 /// The maximum size of a state file, enough for a million epochs.
-const BYTES_MAX: usize = 32 * 1024 * 1024;
+const FILE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Serializes updates to the `quorate-log` file, which both the log writer and log version upgrades
 /// modify.
 static LOG_FORMAT_LOCK: DirMutex = DirMutex::new();
 
-pub(super) fn read<D: Disk, T>(
+pub(super) fn read_state_file<D: Disk, T>(
     disk: &D,
     dir: &Path,
     name: &str,
@@ -41,7 +41,7 @@ pub(super) fn read<D: Disk, T>(
 ) -> Result<Option<T>, StateFileError> {
     let path = dir.join(name);
     let content =
-        none_if_not_found(read_file(disk, &path, BYTES_MAX)).during(Operation::Read, &path)?;
+        none_if_not_found(read_file(disk, &path, FILE_BYTES_MAX)).during(Operation::Read, &path)?;
     let Some(content) = content else {
         return Ok(None);
     };
@@ -64,7 +64,7 @@ pub fn read_quorum_state<D: Disk>(
     disk: &D,
     dir: &Path,
 ) -> Result<Option<ElectionState>, StateFileError> {
-    read(disk, dir, QUORUM_STATE_NAME, "0 and 1", decode_quorum_state)
+    read_state_file(disk, dir, QUORUM_STATE_NAME, "0 and 1", decode_quorum_state)
 }
 
 /// Loads the election state at startup, creating `quorum-state` for an unused log.
@@ -88,20 +88,20 @@ pub fn open_quorum_state<D: Disk>(
     voters: &[NodeId],
 ) -> Result<ElectionState, StateFileError> {
     let path = dir.join(QUORUM_STATE_NAME);
-    let stored = read(disk, dir, QUORUM_STATE_NAME, "0 and 1", |bytes| {
+    let stored = read_state_file(disk, dir, QUORUM_STATE_NAME, "0 and 1", |bytes| {
         Ok((
             decode_quorum_state(bytes)?,
             decode_quorum_state_voters(bytes)?,
         ))
     })?;
     if let Some((election, stored)) = stored {
-        let configured = sorted(voters.to_vec());
+        let configured = sorted_node_ids(voters.to_vec());
         let is_in_log = log_stores_voter_set(disk, dir)?;
         let binds = |stored: &[NodeId]| {
             let votes = stored.contains(&own) || configured.contains(&own);
             votes && election != ElectionState::default() && !is_in_log
         };
-        return match stored.map(sorted) {
+        return match stored.map(sorted_node_ids) {
             Some(stored) if stored != configured && binds(&stored) => {
                 Err(StateFileError::OtherVoters {
                     path,
@@ -121,7 +121,7 @@ pub fn open_quorum_state<D: Disk>(
     Ok(election)
 }
 
-fn sorted(mut ids: Vec<NodeId>) -> Vec<NodeId> {
+fn sorted_node_ids(mut ids: Vec<NodeId>) -> Vec<NodeId> {
     ids.sort_unstable();
     ids
 }
@@ -142,7 +142,7 @@ pub fn write_quorum_state<D: Disk>(
         _ => Vec::new(),
     };
     let voters = if voters.is_empty() { &kept } else { voters };
-    let content = with_quorum_state_sum(encode_quorum_state_v0(election, voters));
+    let content = add_quorum_state_checksum(encode_quorum_state_v0(election, voters));
     write_file_atomically(disk, dir, QUORUM_STATE_NAME, &content)
 }
 
@@ -159,7 +159,7 @@ pub fn write_quorum_state_without_voters<D: Disk>(
         disk,
         dir,
         QUORUM_STATE_NAME,
-        &with_quorum_state_sum(encode_quorum_state_v1(election)),
+        &add_quorum_state_checksum(encode_quorum_state_v1(election)),
     )
 }
 
@@ -173,7 +173,7 @@ pub fn read_voter_holders<D: Disk>(
     dir: &Path,
     own: DirectoryId,
 ) -> Result<Vec<Holder>, StateFileError> {
-    let holders = read(disk, dir, VOTER_HOLDERS_NAME, "0", |bytes| {
+    let holders = read_state_file(disk, dir, VOTER_DIRECTORIES_FILE_NAME, "0", |bytes| {
         decode_voter_holders(own, bytes)
     })?;
     Ok(holders.unwrap_or_default())
@@ -190,7 +190,7 @@ pub fn write_voter_holders<D: Disk>(
     holders: &[Holder],
 ) -> io::Result<()> {
     let content = encode_voter_holders(own, holders);
-    write_file_atomically(disk, dir, VOTER_HOLDERS_NAME, &content)
+    write_file_atomically(disk, dir, VOTER_DIRECTORIES_FILE_NAME, &content)
 }
 
 /// Returns the static voter list in `quorum-state`, which is empty if the log stores the voter set.
@@ -199,7 +199,7 @@ pub(crate) fn read_quorum_voters<D: Disk>(
     dir: &Path,
 ) -> Result<Vec<NodeId>, StateFileError> {
     let decode = decode_quorum_state_voters;
-    let stored = read(disk, dir, QUORUM_STATE_NAME, "0 and 1", decode)?;
+    let stored = read_state_file(disk, dir, QUORUM_STATE_NAME, "0 and 1", decode)?;
     Ok(stored.flatten().unwrap_or_default())
 }
 
@@ -207,10 +207,10 @@ pub(crate) fn read_epoch_checkpoint<D: Disk>(
     disk: &D,
     dir: &Path,
 ) -> Result<Option<Vec<EpochStart>>, StateFileError> {
-    read(
+    read_state_file(
         disk,
         dir,
-        EPOCH_CHECKPOINT_NAME,
+        EPOCH_CHECKPOINT_FILE_NAME,
         "0",
         decode_epoch_checkpoint,
     )
@@ -223,18 +223,20 @@ pub(crate) fn write_epoch_checkpoint<D: Disk>(
     epochs: &[EpochStart],
 ) -> Result<(), StorageError> {
     let content = encode_epoch_checkpoint(epochs);
-    write_file_atomically(disk, dir, EPOCH_CHECKPOINT_NAME, &content)
-        .during(Operation::WriteStateFile, &dir.join(EPOCH_CHECKPOINT_NAME))
+    write_file_atomically(disk, dir, EPOCH_CHECKPOINT_FILE_NAME, &content).during(
+        Operation::WriteStateFile,
+        &dir.join(EPOCH_CHECKPOINT_FILE_NAME),
+    )
 }
 
 pub(crate) fn read_partition_metadata<D: Disk>(
     disk: &D,
     dir: &Path,
 ) -> Result<Option<[u8; 16]>, StateFileError> {
-    read(
+    read_state_file(
         disk,
         dir,
-        PARTITION_METADATA_NAME,
+        PARTITION_METADATA_FILE_NAME,
         "0",
         decode_partition_metadata,
     )
@@ -245,7 +247,13 @@ fn read_identity_file<D: Disk, T>(
     dir: &Path,
     decode: impl FnOnce(&[u8]) -> Result<T, FileFormatError>,
 ) -> Result<Option<T>, StateFileError> {
-    read(disk, dir, LOG_IDENTITY_NAME, LOG_VERSIONS, decode)
+    read_state_file(
+        disk,
+        dir,
+        LOG_IDENTITY_FILE_NAME,
+        SUPPORTED_LOG_VERSIONS,
+        decode,
+    )
 }
 
 pub(crate) fn read_log_identity<D: Disk>(
@@ -270,16 +278,16 @@ pub(crate) fn declare_voter_set_in_log<D: Disk>(
     let name_voters = |format: LogFormat| LogFormat {
         identity,
         version: format.version.max(1),
-        names_voters: true,
+        stores_voter_set: true,
     };
-    change_log_format(disk, dir, name_voters)
-        .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_NAME))
+    update_log_format_file(disk, dir, name_voters)
+        .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_FILE_NAME))
 }
 
 /// Durably raises the log version to at least `version`. Releases without support for it then
 /// refuse the log.
 pub(super) fn raise_log_version<D: Disk>(disk: &D, dir: &Path, version: u8) -> io::Result<()> {
-    change_log_format(disk, dir, |format| LogFormat {
+    update_log_format_file(disk, dir, |format| LogFormat {
         version: format.version.max(version),
         ..format
     })
@@ -287,29 +295,29 @@ pub(super) fn raise_log_version<D: Disk>(disk: &D, dir: &Path, version: u8) -> i
 
 /// Creates `quorate-log` for a log that starts from a snapshot. The version is at least 1, because
 /// the first release would open such a log as empty.
-pub(crate) fn begin_log_format<D: Disk>(
+pub(crate) fn create_log_format_file<D: Disk>(
     disk: &D,
     dir: &Path,
-    names_voters: bool,
+    stores_voter_set: bool,
     version: u8,
 ) -> io::Result<()> {
     let format = LogFormat {
         identity: LogIdentity(disk.unique_id()?),
         version: version.max(1),
-        names_voters,
+        stores_voter_set,
     };
-    write_file_atomically(disk, dir, LOG_IDENTITY_NAME, &format.encode())
+    write_file_atomically(disk, dir, LOG_IDENTITY_FILE_NAME, &format.encode())
 }
 
-fn change_log_format<D: Disk>(
+fn update_log_format_file<D: Disk>(
     disk: &D,
     dir: &Path,
     change: impl FnOnce(LogFormat) -> LogFormat,
 ) -> io::Result<()> {
     let _alone = LOG_FORMAT_LOCK.lock(dir);
-    let content = read_file(disk, &dir.join(LOG_IDENTITY_NAME), BYTES_MAX)?;
+    let content = read_file(disk, &dir.join(LOG_IDENTITY_FILE_NAME), FILE_BYTES_MAX)?;
     let format = LogFormat::decode(&content).map_err(io::Error::other)?;
-    write_file_atomically(disk, dir, LOG_IDENTITY_NAME, &change(format).encode())
+    write_file_atomically(disk, dir, LOG_IDENTITY_FILE_NAME, &change(format).encode())
 }
 
 /// Reads the format version of the log in `dir`.
@@ -330,7 +338,7 @@ pub fn read_log_version<D: Disk>(disk: &D, dir: &Path) -> Result<u8, StateFileEr
 /// # Errors
 /// Fails if `quorate-log` is unreadable or corrupt.
 #[doc(hidden)]
-pub fn read_disk_id<D: Disk>(disk: &D, dir: &Path) -> Result<u32, StateFileError> {
+pub fn read_log_identity_hash<D: Disk>(disk: &D, dir: &Path) -> Result<u32, StateFileError> {
     let identity = read_log_identity(disk, dir)?;
     Ok(identity.map_or(0, |identity| crc32c(&identity.0)))
 }

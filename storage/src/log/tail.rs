@@ -17,10 +17,10 @@ const CHUNK_BYTES: usize = 256 * 1024;
 
 /// The size from which a batch may be cached in its request's buffer instead of being copied.
 /// Requests this large have their own allocation.
-const IN_PLACE_BYTES: usize = 64 * 1024;
+const ZERO_COPY_BATCH_BYTES_MIN: usize = 64 * 1024;
 
 /// The maximum total capacity of the pooled batch vectors.
-const POOLED_CAPACITY_MAX: usize = 32 * 1024;
+const VECTOR_POOL_CAPACITY_MAX: usize = 32 * 1024;
 
 /// A batch that has no offset yet.
 #[doc(hidden)]
@@ -37,8 +37,8 @@ impl NewBatch<'_> {
     /// Wraps a batch that arrived in a request frame of `frame_bytes`. A large batch that nearly
     /// fills its frame can be cached without a copy.
     #[must_use]
-    pub fn of_frame(batch: Bytes, frame_bytes: usize) -> Self {
-        if batch.len() >= IN_PLACE_BYTES.max(frame_bytes - frame_bytes / 16) {
+    pub fn from_request_frame(batch: Bytes, frame_bytes: usize) -> Self {
+        if batch.len() >= ZERO_COPY_BATCH_BYTES_MIN.max(frame_bytes - frame_bytes / 16) {
             batch.try_into_mut().map_or_else(Self::Shared, Self::Own)
         } else {
             Self::Shared(batch)
@@ -67,39 +67,39 @@ pub struct Tail {
     bytes: usize,
     bytes_max: usize,
     unflushed_bytes: usize,
-    flushed: Offset,
-    end: Offset,
-    chunk: BytesMut,
+    flushed_end: Offset,
+    end_offset: Offset,
+    current_chunk: BytesMut,
     /// A pool of empty vectors for [`Self::lend`].
     vector_pool: Vec<Vec<Bytes>>,
-    spare_parts: usize,
+    vector_pool_capacity: usize,
 }
 
 impl Tail {
-    /// Creates an empty cache for a log flushed up to `end`. Flushed batches are evicted beyond
-    /// `bytes_max`.
+    /// Creates an empty cache for a log flushed up to `end_offset`. Flushed batches are evicted
+    /// beyond `bytes_max`.
     #[must_use]
-    pub fn new(end: Offset, bytes_max: usize) -> Self {
+    pub fn new(end_offset: Offset, bytes_max: usize) -> Self {
         Self {
             batches: VecDeque::new(),
             bytes: 0,
             bytes_max,
             unflushed_bytes: 0,
-            flushed: end,
-            end,
-            chunk: BytesMut::new(),
+            flushed_end: end_offset,
+            end_offset,
+            current_chunk: BytesMut::new(),
             vector_pool: Vec::new(),
-            spare_parts: 0,
+            vector_pool_capacity: 0,
         }
     }
 
     /// Copies a batch into the cache's memory and sets its base offset and leader epoch.
     pub fn stamp(&mut self, batch: &[u8], base_offset: Offset, epoch: Epoch) -> Bytes {
-        if self.chunk.capacity() < batch.len() {
-            self.chunk = BytesMut::with_capacity(CHUNK_BYTES.max(batch.len()));
+        if self.current_chunk.capacity() < batch.len() {
+            self.current_chunk = BytesMut::with_capacity(CHUNK_BYTES.max(batch.len()));
         }
-        self.chunk.extend_from_slice(batch);
-        let mut stamped = self.chunk.split();
+        self.current_chunk.extend_from_slice(batch);
+        let mut stamped = self.current_chunk.split();
         quorate_format::stamp(&mut stamped, base_offset, epoch);
         stamped.freeze()
     }
@@ -107,7 +107,12 @@ impl Tail {
     /// Sets a batch's base offset and leader epoch like [`Self::stamp`], but does not copy a batch
     /// that owns its buffer.
     #[doc(hidden)]
-    pub fn place(&mut self, batch: NewBatch, base_offset: Offset, epoch: Epoch) -> Bytes {
+    pub fn assign_offset_and_epoch(
+        &mut self,
+        batch: NewBatch,
+        base_offset: Offset,
+        epoch: Epoch,
+    ) -> Bytes {
         let NewBatch::Own(mut own) = batch else {
             return self.stamp(batch.bytes(), base_offset, epoch);
         };
@@ -117,7 +122,7 @@ impl Tail {
 
     /// Returns the number of batches that end at or before `offset`. It checks the newest batches
     /// first, because most lookups are near the log end.
-    fn count_before(&self, offset: Offset) -> usize {
+    fn count_batches_before_offset(&self, offset: Offset) -> usize {
         let is_before = |batch: &StampedBatch| batch.end_offset <= offset;
         match self.batches.iter().rev().take(4).position(is_before) {
             Some(later) => self.batches.len() - later,
@@ -131,10 +136,10 @@ impl Tail {
     /// Panics if the batch does not start at the log end offset.
     pub fn push(&mut self, batch: StampedBatch) {
         assert_eq!(
-            batch.base_offset, self.end,
+            batch.base_offset, self.end_offset,
             "a batch must start at the log end"
         );
-        self.end = batch.end_offset;
+        self.end_offset = batch.end_offset;
         self.bytes += batch.bytes.len();
         self.unflushed_bytes += batch.bytes.len();
         self.batches.push_back(batch);
@@ -143,28 +148,28 @@ impl Tail {
     /// Records that the log is durable below `flushed`, which makes those batches evictable.
     pub fn on_flushed(&mut self, flushed: Offset) {
         assert!(
-            flushed <= self.end,
+            flushed <= self.end_offset,
             "flushed {flushed} beyond the end {}",
-            self.end
+            self.end_offset
         );
-        if flushed <= self.flushed {
+        if flushed <= self.flushed_end {
             return;
         }
-        let first = self.count_before(self.flushed);
+        let first = self.count_batches_before_offset(self.flushed_end);
         for batch in self.batches.range(first..) {
             if batch.end_offset > flushed {
                 break;
             }
             self.unflushed_bytes -= batch.bytes.len();
         }
-        self.flushed = flushed;
+        self.flushed_end = flushed;
         self.evict();
     }
 
     fn evict(&mut self) {
         while self.bytes > self.bytes_max {
             match self.batches.front() {
-                Some(batch) if batch.end_offset <= self.flushed => {
+                Some(batch) if batch.end_offset <= self.flushed_end => {
                     self.bytes -= batch.bytes.len();
                     self.batches.pop_front();
                 }
@@ -184,20 +189,20 @@ impl Tail {
             }
             assert!(batch.base_offset >= end, "a log is cut between batches");
             self.bytes -= batch.bytes.len();
-            if batch.end_offset > self.flushed {
+            if batch.end_offset > self.flushed_end {
                 self.unflushed_bytes -= batch.bytes.len();
             }
             self.batches.pop_back();
         }
-        self.end = self.end.min(end);
-        self.flushed = self.flushed.min(end);
+        self.end_offset = self.end_offset.min(end);
+        self.flushed_end = self.flushed_end.min(end);
     }
 
     /// Empties the cache and restarts it at offset `end`.
     pub fn reset(&mut self, end: Offset) {
         self.batches.clear();
         (self.bytes, self.unflushed_bytes) = (0, 0);
-        (self.flushed, self.end) = (end, end);
+        (self.flushed_end, self.end_offset) = (end, end);
     }
 
     /// Returns the first offset that is cached, or the end of the log if none is.
@@ -205,7 +210,7 @@ impl Tail {
     #[must_use]
     pub fn start(&self) -> Offset {
         let first = self.batches.front();
-        first.map_or(self.end, |batch| batch.base_offset)
+        first.map_or(self.end_offset, |batch| batch.base_offset)
     }
 
     /// Returns the bytes that are appended and not flushed yet.
@@ -227,22 +232,22 @@ impl Tail {
     /// [`Self::recycle`].
     #[doc(hidden)]
     pub fn lend(&mut self, from: Offset, bytes_max: usize, below: Offset) -> Option<Vec<Bytes>> {
-        let parts = self.take_spare();
+        let parts = self.take_pooled_vector();
         self.read_into(parts, from, bytes_max, below)
     }
 
     #[doc(hidden)]
-    pub fn take_spare(&mut self) -> Vec<Bytes> {
+    pub fn take_pooled_vector(&mut self) -> Vec<Bytes> {
         let parts = self.vector_pool.pop().unwrap_or_default();
-        self.spare_parts -= parts.capacity();
+        self.vector_pool_capacity -= parts.capacity();
         parts
     }
 
     #[doc(hidden)]
     pub fn recycle(&mut self, mut parts: Vec<Bytes>) {
-        if (1..=POOLED_CAPACITY_MAX - self.spare_parts).contains(&parts.capacity()) {
+        if (1..=VECTOR_POOL_CAPACITY_MAX - self.vector_pool_capacity).contains(&parts.capacity()) {
             parts.clear();
-            self.spare_parts += parts.capacity();
+            self.vector_pool_capacity += parts.capacity();
             self.vector_pool.push(parts);
         }
     }
@@ -254,7 +259,7 @@ impl Tail {
         bytes_max: usize,
         below: Offset,
     ) -> Option<Vec<Bytes>> {
-        let first = self.count_before(from);
+        let first = self.count_batches_before_offset(from);
         if self.batches.get(first)?.base_offset > from {
             return None;
         }
@@ -343,8 +348,8 @@ mod tests {
         for (frame_bytes, stays) in [(100_100, true), (200_000, false)] {
             let batch = Bytes::from(vec![1; frame_bytes]).slice(..100_000);
             let address = batch.as_ptr();
-            let placed = Tail::new(Offset(0), 0).place(
-                NewBatch::of_frame(batch, frame_bytes),
+            let placed = Tail::new(Offset(0), 0).assign_offset_and_epoch(
+                NewBatch::from_request_frame(batch, frame_bytes),
                 Offset(5),
                 Epoch(1),
             );

@@ -3,21 +3,21 @@
 
 use crate::disk::{Disk, OpenMode, none_if_not_found, read_file};
 use crate::error::{Context, Operation, StorageError};
-use crate::log::scan::Scanner;
+use crate::log::scan::BatchScanner;
 use crate::segment::{is_bootstrap_snapshot, parse_snapshot_name};
 use bytes::Bytes;
 use quorate_format::{BatchHeader, LoggedVoters, batches, decode_voters, records};
 use quorate_raft::Offset;
 use std::path::Path;
 
-pub(crate) const VOTER_SETS_NAME: &str = "quorate-voter-sets";
+pub(crate) const VOTER_SETS_FILE_NAME: &str = "quorate-voter-sets";
 
 /// The number of voter sets kept. Only one change can be uncommitted, so a truncation needs two;
 /// the third is a safety margin.
-const RETAINED_SETS: usize = 3;
+const RETAINED_VOTER_SETS_MAX: usize = 3;
 
 /// The size limit of `quorate-voter-sets`, ample for thousands of voters.
-const BYTES_MAX: usize = 4 * 1024 * 1024;
+const FILE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// A voter set and the offset of the record that defined it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,16 +47,16 @@ pub fn voters_in(batch: &[u8]) -> Option<LoggedSet> {
 /// The most recent batches that contain a voter set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct VoterSets {
-    /// At most [`RETAINED_SETS`] batches, in offset order.
+    /// At most [`RETAINED_VOTER_SETS_MAX`] batches, in offset order.
     batches: Vec<Bytes>,
 }
 
 impl VoterSets {
     /// Keeps `batch` if it contains a voter set, and returns whether it does.
-    pub(crate) fn observe(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
+    pub(crate) fn observe_batch(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
         let names_voters = header.is_control() && voters_in(batch).is_some();
         if names_voters {
-            if self.batches.len() == RETAINED_SETS {
+            if self.batches.len() == RETAINED_VOTER_SETS_MAX {
                 self.batches.remove(0);
             }
             self.batches.push(Bytes::copy_from_slice(batch));
@@ -84,7 +84,7 @@ impl VoterSets {
         for found in batches(content) {
             let (header, range) = found.ok()?;
             end = range.end;
-            if !sets.observe(&header, &content[range]) {
+            if !sets.observe_batch(&header, &content[range]) {
                 return None;
             }
         }
@@ -96,7 +96,7 @@ impl VoterSets {
     }
 
     /// Returns the decoded voter sets in offset order.
-    pub(crate) fn sets(&self) -> Vec<LoggedSet> {
+    pub(crate) fn decoded_sets(&self) -> Vec<LoggedSet> {
         let named = self.batches.iter();
         named.filter_map(|batch| voters_in(batch)).collect()
     }
@@ -104,7 +104,11 @@ impl VoterSets {
 
 /// Reads `quorate-voter-sets`. A missing file reads as empty.
 pub(crate) fn read_voter_sets<D: Disk>(disk: &D, dir: &Path) -> std::io::Result<Vec<u8>> {
-    let content = none_if_not_found(read_file(disk, &dir.join(VOTER_SETS_NAME), BYTES_MAX))?;
+    let content = none_if_not_found(read_file(
+        disk,
+        &dir.join(VOTER_SETS_FILE_NAME),
+        FILE_BYTES_MAX,
+    ))?;
     Ok(content.unwrap_or_default())
 }
 
@@ -112,7 +116,7 @@ pub(crate) fn read_voter_sets<D: Disk>(disk: &D, dir: &Path) -> std::io::Result<
 ///
 /// A log that starts at offset 0 uses the bootstrap snapshot. Any other log uses the oldest
 /// snapshot that ends at or after `log_start`.
-pub(crate) fn voters_of_snapshot<D: Disk>(
+pub(crate) fn read_snapshot_voter_set<D: Disk>(
     disk: &D,
     dir: &Path,
     names: &[String],
@@ -132,7 +136,7 @@ pub(crate) fn voters_of_snapshot<D: Disk>(
     let path = dir.join(name);
     let file = disk.open(&path, OpenMode::Read);
     let file = file.during(Operation::Open, &path)?;
-    let mut scanner = Scanner::new(&file, 0, u64::MAX).during(Operation::Read, &path)?;
+    let mut scanner = BatchScanner::new(&file, 0, u64::MAX).during(Operation::Read, &path)?;
     let mut named = None;
     // Voters precede all data records. Corruption is reported elsewhere.
     while let Ok(Some(batch)) = scanner.next() {
@@ -156,7 +160,7 @@ mod tests {
     }
 
     fn offsets(sets: &VoterSets) -> Vec<i64> {
-        sets.sets().iter().map(|set| set.offset.0).collect()
+        sets.decoded_sets().iter().map(|set| set.offset.0).collect()
     }
 
     #[test]
@@ -164,7 +168,7 @@ mod tests {
         let mut sets = VoterSets::default();
         for offset in [2, 5, 6, 9] {
             let batch = batch(offset);
-            assert!(sets.observe(&BatchHeader::parse(&batch).unwrap(), &batch));
+            assert!(sets.observe_batch(&BatchHeader::parse(&batch).unwrap(), &batch));
         }
         assert_eq!(offsets(&sets), [5, 6, 9]);
         assert_eq!(VoterSets::decode(&sets.encode()), Some(sets.clone()));

@@ -29,17 +29,17 @@ pub struct GroupIo<D: Disk> {
     pub mark_position: u64,
     /// One block of metadata that lets recovery distinguish a torn write of `data` from corruption.
     pub mark: AlignedBuf,
-    pub(crate) end: GroupEnd,
+    pub(crate) summary: WriteGroupSummary,
 }
 
 /// The log state to report once a write group is flushed.
 #[derive(Clone, Debug)]
-pub(crate) struct GroupEnd {
+pub(crate) struct WriteGroupSummary {
     pub sequence: u64,
     pub generation: Generation,
     pub end_offset: Offset,
     pub end_epoch: Epoch,
-    pub batches: u64,
+    pub batch_count: u64,
     pub location: GroupLocation,
 }
 
@@ -57,7 +57,7 @@ pub struct GroupLocation {
 }
 
 /// The maximum number of attempts when writes are interrupted or short.
-const ATTEMPTS_MAX: usize = 16;
+const WRITE_ATTEMPTS_MAX: usize = 16;
 
 impl<D: Disk> GroupIo<D> {
     /// Writes and flushes the group on the calling thread. Used by tests, the simulator and nodes
@@ -66,8 +66,8 @@ impl<D: Disk> GroupIo<D> {
     /// # Errors
     /// Returns the write or flush error, which is fatal.
     pub fn run_blocking(&self) -> io::Result<()> {
-        for _ in 0..ATTEMPTS_MAX {
-            if self.write_once()? {
+        for _ in 0..WRITE_ATTEMPTS_MAX {
+            if self.attempt_write()? {
                 return self.file.sync_data();
             }
         }
@@ -76,7 +76,7 @@ impl<D: Disk> GroupIo<D> {
 
     /// Makes one attempt to write the batches and their recovery metadata. Returns whether both
     /// were written in full.
-    fn write_once(&self) -> io::Result<bool> {
+    fn attempt_write(&self) -> io::Result<bool> {
         let writes = [
             (&self.data, self.data_position),
             (&self.mark, self.mark_position),

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 /// The parameters of a log inspection.
 #[derive(Clone, Debug)]
-pub(crate) struct Inspection<'a> {
+pub(crate) struct InspectionParams<'a> {
     pub dir: &'a Path,
     /// The expected topic ID, checked against `partition.metadata` if that file exists.
     pub topic_id: Option<[u8; 16]>,
@@ -21,32 +21,32 @@ pub(crate) struct Inspection<'a> {
     /// The epoch from `quorum-state`, which no batch may exceed.
     pub quorum_epoch: Epoch,
     /// Limits on the rebuilt producer state.
-    pub producers: ProducerLimits,
+    pub producer_limits: ProducerLimits,
     /// If set, segments with a lower base offset are read through memory maps.
-    pub mapped_below: Option<Offset>,
+    pub mmap_below_offset: Option<Offset>,
     /// Whether a missing epoch checkpoint or log identity may be rebuilt from the segments.
-    pub is_salvage: bool,
+    pub may_rebuild_missing_metadata: bool,
     /// Whether each segment ends at its first bad batch, whatever its marks promise. The caller
     /// must then judge the last segment's [`Torn`] itself.
-    pub ignores_marks: bool,
+    pub ignores_recovery_marks: bool,
 }
 
 /// A progress callback, invoked every few MiB with the current segment and the total bytes read.
-pub(crate) type Progress<'a> = &'a mut dyn FnMut(&Path, u64);
+pub(crate) type ProgressCallback<'a> = &'a mut dyn FnMut(&Path, u64);
 
 /// The result of inspecting a log directory.
 #[derive(Debug)]
-pub(crate) struct Found {
+pub(crate) struct InspectedLog {
     pub has_partition_metadata: bool,
-    pub identity: Option<LogIdentity>,
-    pub clean: Option<CleanShutdown>,
+    pub log_identity: Option<LogIdentity>,
+    pub clean_shutdown: Option<CleanShutdown>,
     /// Base offsets of all segment files, ascending.
     pub segments: Vec<Offset>,
     /// The in-memory indexes of the non-empty segments.
-    pub indexed: Vec<IndexedSegment>,
+    pub indexed_segments: Vec<IndexedSegment>,
     /// The base offset and data length of the second-to-last segment, if it was not sealed.
-    pub unsealed: Option<(Offset, u64)>,
-    pub tail: LastSegmentState,
+    pub unsealed_segment: Option<(Offset, u64)>,
+    pub last_segment_state: LastSegmentState,
     /// Where the log begins, and the epoch of the record before it.
     pub log_start: OffsetAndEpoch,
     /// The newest snapshot that ends within the log.
@@ -56,7 +56,7 @@ pub(crate) struct Found {
     /// The epoch start offsets derived from the batches.
     pub epochs: Vec<EpochStart>,
     /// The entries of the epoch checkpoint file, if it exists.
-    pub checkpoint: Option<Vec<EpochStart>>,
+    pub epoch_checkpoint: Option<Vec<EpochStart>>,
     /// Rebuilt contents for index files that are missing or incorrect.
     pub stale_indexes: Vec<IndexFiles>,
     /// Leftover files to delete.
@@ -66,15 +66,15 @@ pub(crate) struct Found {
     /// Whether `quorate-log` declares that the log stores its voter set.
     pub stores_voter_set: bool,
     /// The initial voter set, read from a snapshot.
-    pub first_voters: Option<LoggedSet>,
-    pub producers: DerivedState,
+    pub initial_voter_set: Option<LoggedSet>,
+    pub derived_state: DerivedState,
     /// The base offset of the last non-empty segment, and the derived state at that offset.
-    pub earlier_derived_state: Option<(Offset, DerivedState)>,
+    pub state_at_last_segment_start: Option<(Offset, DerivedState)>,
     /// The number of batches scanned, or `None` if the scan was skipped.
-    pub batches: Option<u64>,
+    pub scanned_batch_count: Option<u64>,
     /// The offset at which the scan started.
-    pub read_from: Offset,
-    pub bytes: u64,
+    pub scan_start_offset: Offset,
+    pub log_bytes: u64,
 }
 
 /// The state in which recovery found the last segment.

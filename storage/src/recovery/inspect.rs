@@ -31,22 +31,22 @@ use crate::disk::{Disk, OpenMode, none_if_not_found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::clean_shutdown::{CleanShutdown, read_clean_shutdown};
 use crate::log::derived::DerivedState;
-use crate::log::known_end::{KNOWN_END_NAME, KnownEnd};
+use crate::log::known_end::{END_CHECKPOINT_FILE_NAME, LogEndCheckpoint};
 use crate::log::log_start::LogStart;
-use crate::log::marks::identity_in_marks;
-use crate::log::recovery_point::RECOVERY_POINT_NAME;
+use crate::log::marks::log_identity_in_recovery_marks;
+use crate::log::recovery_point::RECOVERY_POINT_FILE_NAME;
 use crate::log::state_file::{
-    PARTITION_METADATA_NAME, log_stores_voter_set, read_epoch_checkpoint, read_log_identity,
+    PARTITION_METADATA_FILE_NAME, log_stores_voter_set, read_epoch_checkpoint, read_log_identity,
     read_partition_metadata,
 };
-use crate::log::voter_sets::{LoggedSet, voters_of_snapshot};
-use crate::recovery::found::{Found, Inspection, LastSegmentState, Progress};
+use crate::log::voter_sets::{LoggedSet, read_snapshot_voter_set};
+use crate::recovery::found::{InspectedLog, InspectionParams, LastSegmentState, ProgressCallback};
 use crate::recovery::read_ahead::{CHUNK_BYTES, ReadAhead};
-use crate::recovery::snapshot::{is_damaged_snapshot, newest_within, valid_snapshots};
-use crate::recovery::walk::{SegmentPosition, SkippedPrefix, Walk};
+use crate::recovery::snapshot::{is_damaged_snapshot, newest_snapshot_within_log, valid_snapshots};
+use crate::recovery::walk::{RecoveryScan, SegmentPositionInLog, SkippedPrefix};
 use crate::segment::{
-    SegmentFile, TEMPORARY_SUFFIX, is_kafkas_producers, is_unfinished_snapshot, parse_segment_name,
-    segment_path,
+    SegmentFile, TEMPORARY_SUFFIX, is_kafka_producer_snapshot, is_unfinished_snapshot,
+    parse_segment_name, segment_path,
 };
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::make::snapshot_producers;
@@ -56,15 +56,15 @@ use std::path::{Path, PathBuf};
 
 /// A log directory's listing and metadata, gathered without scanning its segments.
 #[derive(Debug)]
-pub(crate) struct Directory {
-    pub names: Vec<String>,
+pub(crate) struct LogDirMetadata {
+    pub file_names: Vec<String>,
     pub has_partition_metadata: bool,
-    pub identity: Option<LogIdentity>,
-    pub checkpoint: Option<Vec<EpochStart>>,
-    pub clean: Option<CleanShutdown>,
+    pub log_identity: Option<LogIdentity>,
+    pub epoch_checkpoint: Option<Vec<EpochStart>>,
+    pub clean_shutdown: Option<CleanShutdown>,
     /// The recorded lower bound on the log end. `None` after a clean shutdown, whose marker has the
     /// exact end.
-    pub known_end: Option<KnownEnd>,
+    pub end_checkpoint: Option<LogEndCheckpoint>,
     /// Base offsets of all segment files, ascending.
     pub segments: Vec<Offset>,
     /// Where the log begins, and the epoch of the record before it.
@@ -76,83 +76,85 @@ pub(crate) struct Directory {
     /// Whether `quorate-log` declares that the log stores its voter set.
     pub stores_voter_set: bool,
     /// The initial voter set, read from a snapshot.
-    pub first_voters: Option<LoggedSet>,
+    pub initial_voter_set: Option<LoggedSet>,
 }
 
 /// Lists the log directory and reads its metadata files, without modifying anything.
 pub(crate) fn read_directory<D: Disk>(
     disk: &D,
-    what: &Inspection<'_>,
-) -> Result<Directory, RecoveryError> {
+    what: &InspectionParams<'_>,
+) -> Result<LogDirMetadata, RecoveryError> {
     let names = none_if_not_found(disk.list(what.dir)).during(Operation::List, what.dir)?;
-    let names = names.unwrap_or_default();
-    let has_partition_metadata = check_topic(disk, what)?;
+    let file_names = names.unwrap_or_default();
+    let has_partition_metadata = check_topic_id(disk, what)?;
     let mut identity = read_log_identity(disk, what.dir)?;
-    if what.is_salvage
+    if what.may_rebuild_missing_metadata
         && identity.is_none()
-        && let Some(last) = segments_of(&names).pop()
+        && let Some(last) = segment_base_offsets(&file_names).pop()
     {
         let path = segment_path(what.dir, last, SegmentFile::Log);
         let file = disk.open(&path, OpenMode::ReadDirect);
-        let found = file.and_then(|file| identity_in_marks(&file));
+        let found = file.and_then(|file| log_identity_in_recovery_marks(&file));
         identity = found.during(Operation::Read, &path)?;
     }
     let checkpoint = read_epoch_checkpoint(disk, what.dir)?;
     let clean = read_clean_shutdown(disk, what.dir)?;
     // Every startup removes Kafka's producer files. If one exists, Kafka has opened the log since
     // and may have changed its end.
-    let has_kafka_opened = names.iter().any(|name| is_kafkas_producers(name));
-    let (identity, clean) = match clean {
+    let has_kafka_opened = file_names
+        .iter()
+        .any(|name| is_kafka_producer_snapshot(name));
+    let (log_identity, clean_shutdown) = match clean {
         Some(_) if has_kafka_opened => (None, None),
         clean => (identity, clean),
     };
-    let known_end = if clean.is_some() || has_kafka_opened {
+    let end_checkpoint = if clean_shutdown.is_some() || has_kafka_opened {
         None
     } else {
-        KnownEnd::read(disk, what.dir)?
+        LogEndCheckpoint::read(disk, what.dir)?
     };
-    let mut segments = segments_of(&names);
+    let mut segments = segment_base_offsets(&file_names);
     let known_start = if has_kafka_opened {
         None
     } else {
         LogStart::read(disk, what.dir)?
     };
     let log_start = match known_start {
-        Some(start) => start.at.offset,
+        Some(start) => start.offset_and_epoch.offset,
         None => segments.first().copied().unwrap_or_default(),
     };
     // Earlier segments are leftovers of an interrupted trim.
     segments.retain(|base| *base >= log_start);
-    let mut checkpoint = checkpoint;
-    if let Some(epochs) = checkpoint.as_mut().filter(|_| identity.is_some())
+    let mut epoch_checkpoint = checkpoint;
+    if let Some(epochs) = epoch_checkpoint.as_mut().filter(|_| log_identity.is_some())
         && !has_kafka_opened
     {
         if known_start.is_some() {
-            let end = clean.map_or(Offset(i64::MAX), |clean| clean.log_end_offset);
+            let end = clean_shutdown.map_or(Offset(i64::MAX), |clean| clean.log_end_offset);
             *epochs = epochs_from(epochs, log_start, end);
         }
         check_first_segment(what.dir, epochs, log_start)?;
     }
-    let snapshots = valid_snapshots(disk, what.dir, &names, log_start)?;
+    let snapshots = valid_snapshots(disk, what.dir, &file_names, log_start)?;
     let start_epoch = match (snapshots.first(), known_start) {
-        (_, Some(start)) => start.at.epoch,
+        (_, Some(start)) => start.offset_and_epoch.epoch,
         (Some(snapshot), None) if snapshot.id.offset == log_start => snapshot.id.epoch,
         _ => Epoch(0),
     };
     let log_start = OffsetAndEpoch::new(log_start, start_epoch);
     let is_damaged = |name: &String| is_damaged_snapshot(name, &snapshots, log_start.offset);
-    let (damaged, sound): (Vec<_>, Vec<_>) = names.iter().cloned().partition(is_damaged);
-    Ok(Directory {
+    let (damaged, sound): (Vec<_>, Vec<_>) = file_names.iter().cloned().partition(is_damaged);
+    Ok(LogDirMetadata {
         damaged_snapshots: damaged.iter().map(|name| what.dir.join(name)).collect(),
-        stores_voter_set: log_stores_voter_set(disk, what.dir)? && identity.is_some(),
-        first_voters: voters_of_snapshot(disk, what.dir, &sound, log_start.offset)?,
+        stores_voter_set: log_stores_voter_set(disk, what.dir)? && log_identity.is_some(),
+        initial_voter_set: read_snapshot_voter_set(disk, what.dir, &sound, log_start.offset)?,
         snapshots,
-        names,
+        file_names,
         has_partition_metadata,
-        identity,
-        checkpoint,
-        clean,
-        known_end,
+        log_identity,
+        epoch_checkpoint,
+        clean_shutdown,
+        end_checkpoint,
         segments,
         log_start,
     })
@@ -160,119 +162,125 @@ pub(crate) fn read_directory<D: Disk>(
 
 /// Scans and validates the segments without modifying anything. Segments covered by the recovery
 /// checkpoint `recovery_point` are skipped.
-pub(crate) fn inspect<D: Disk>(
+pub(crate) fn inspect_log<D: Disk>(
     disk: &D,
-    what: &Inspection<'_>,
-    directory: Directory,
+    what: &InspectionParams<'_>,
+    directory: LogDirMetadata,
     recovery_point: Option<SkippedPrefix>,
-    progress: Progress<'_>,
-) -> Result<Found, RecoveryError> {
+    progress: ProgressCallback<'_>,
+) -> Result<InspectedLog, RecoveryError> {
     let passed = recovery_point
         .as_ref()
-        .map_or(0, |recovery_point| recovery_point.segments);
+        .map_or(0, |recovery_point| recovery_point.segment_count);
     // `ahead` must be dropped inside the scope, or joining its reader threads could deadlock.
     std::thread::scope(|scope| {
         let path = |base: &Offset| segment_path(what.dir, *base, SegmentFile::Log);
         let paths = directory.segments[passed..]
             .iter()
-            .filter(|base| Some(**base) >= what.mapped_below)
+            .filter(|base| Some(**base) >= what.mmap_below_offset)
             .map(path);
         let ahead = ReadAhead::start(scope, disk, paths, CHUNK_BYTES);
         let ahead = ahead.during(Operation::Read, what.dir)?;
-        inspect_with(ahead, disk, what, (directory, recovery_point), progress)
+        inspect_log_with_read_ahead(ahead, disk, what, (directory, recovery_point), progress)
     })
 }
 
-fn inspect_with<D: Disk>(
+fn inspect_log_with_read_ahead<D: Disk>(
     ahead: Option<ReadAhead>,
     disk: &D,
-    what: &Inspection<'_>,
-    (directory, recovery_point): (Directory, Option<SkippedPrefix>),
-    progress: Progress<'_>,
-) -> Result<Found, RecoveryError> {
-    let Directory {
-        names,
+    what: &InspectionParams<'_>,
+    (directory, recovery_point): (LogDirMetadata, Option<SkippedPrefix>),
+    progress: ProgressCallback<'_>,
+) -> Result<InspectedLog, RecoveryError> {
+    let LogDirMetadata {
+        file_names,
         has_partition_metadata,
-        identity,
-        checkpoint,
-        clean,
-        known_end,
+        log_identity,
+        epoch_checkpoint,
+        clean_shutdown,
+        end_checkpoint,
         segments,
         log_start,
         snapshots,
         stores_voter_set,
-        first_voters,
+        initial_voter_set,
         ..
     } = directory;
     let (producers, producers_at) = match &recovery_point {
         Some(recovery_point) => (
-            recovery_point.producers.clone(),
-            recovery_point.producers_at,
+            recovery_point.derived_state.clone(),
+            recovery_point.derived_state_offset,
         ),
         None => initial_derived_state(disk, what, log_start.offset, snapshots.first())?,
     };
-    let read_from = recovery_point
+    let scan_start_offset = recovery_point
         .as_ref()
         .map_or(log_start, |recovery_point| recovery_point.end)
         .offset;
     let passed = recovery_point
         .as_ref()
-        .map_or(0, |recovery_point| recovery_point.segments);
-    let mut walk = Walk::new(
+        .map_or(0, |recovery_point| recovery_point.segment_count);
+    let mut walk = RecoveryScan::new(
         what,
         log_start,
         (producers, producers_at),
-        identity.and(checkpoint.as_deref()),
+        log_identity.and(epoch_checkpoint.as_deref()),
         ahead,
         progress,
     );
-    walk.check_presence(&segments, identity, clean)?;
+    walk.check_required_files_exist(&segments, log_identity, clean_shutdown)?;
     if let Some(recovery_point) = recovery_point {
-        walk.skip_checkpointed(recovery_point);
+        walk.skip_to_recovery_point(recovery_point);
     }
-    let mut tail = LastSegmentState::Missing;
-    let mut earlier_derived_state = None;
+    let mut last_segment_state = LastSegmentState::Missing;
+    let mut state_at_last_segment_start = None;
     for (index, base) in segments.iter().enumerate().skip(passed) {
         let place = match segments.len() - index {
-            1 => SegmentPosition::Last,
-            2 => SegmentPosition::LastButOne,
-            _ => SegmentPosition::Before,
+            1 => SegmentPositionInLog::Last,
+            2 => SegmentPositionInLog::LastButOne,
+            _ => SegmentPositionInLog::Before,
         };
-        let before =
-            (place != SegmentPosition::Before).then(|| (walk.next, walk.derived_state.clone()));
-        tail = walk.segment(disk, *base, place, identity)?;
-        if walk.next > *base {
-            earlier_derived_state = before.filter(|(at, _)| *at >= producers_at);
+        let before = (place != SegmentPositionInLog::Before)
+            .then(|| (walk.next_offset, walk.derived_state.clone()));
+        last_segment_state = walk.scan_segment(disk, *base, place, log_identity)?;
+        if walk.next_offset > *base {
+            state_at_last_segment_start = before.filter(|(at, _)| *at >= producers_at);
         }
     }
-    check_clean_end(what.dir, clean, walk.next)?;
-    if let Some(known) = known_end {
-        check_known_end(known, what.dir, segments.last().copied(), &tail, walk.next)?;
+    check_clean_shutdown_offset(what.dir, clean_shutdown, walk.next_offset)?;
+    if let Some(known) = end_checkpoint {
+        check_end_checkpoint_reached(
+            known,
+            what.dir,
+            segments.last().copied(),
+            &last_segment_state,
+            walk.next_offset,
+        )?;
     }
-    Ok(Found {
+    Ok(InspectedLog {
         has_partition_metadata,
-        identity,
-        clean,
-        leftover_files: leftover_files(what.dir, &names, &segments),
+        log_identity,
+        clean_shutdown,
+        leftover_files: leftover_files(what.dir, &file_names, &segments),
         segments,
-        indexed: walk.indexed,
-        unsealed: walk.unsealed,
-        tail,
+        indexed_segments: walk.indexed_segments,
+        unsealed_segment: walk.unsealed_segment,
+        last_segment_state,
         log_start,
-        snapshot: newest_within(&snapshots, walk.next),
-        log_end: walk.next,
+        snapshot: newest_snapshot_within_log(&snapshots, walk.next_offset),
+        log_end: walk.next_offset,
         end_epoch: walk.epoch,
         epochs: walk.epochs,
         stale_indexes: walk.stale_indexes,
         voter_sets: walk.voter_sets,
         stores_voter_set,
-        first_voters,
-        producers: walk.derived_state,
-        earlier_derived_state,
-        batches: Some(walk.batches),
-        read_from,
-        bytes: walk.bytes,
-        checkpoint,
+        initial_voter_set,
+        derived_state: walk.derived_state,
+        state_at_last_segment_start,
+        scanned_batch_count: Some(walk.scanned_batch_count),
+        scan_start_offset,
+        log_bytes: walk.log_bytes,
+        epoch_checkpoint,
     })
 }
 
@@ -280,32 +288,35 @@ fn inspect_with<D: Disk>(
 /// start, because a snapshot may overlap the log.
 fn initial_derived_state<D: Disk>(
     disk: &D,
-    what: &Inspection<'_>,
+    what: &InspectionParams<'_>,
     log_start: Offset,
     snapshot: Option<&SnapshotInfo>,
 ) -> Result<(DerivedState, Offset), StorageError> {
     match snapshot {
         Some(snapshot) if log_start > Offset(0) => {
-            let known = snapshot_producers(disk, what.dir, snapshot, what.producers)?;
+            let known = snapshot_producers(disk, what.dir, snapshot, what.producer_limits)?;
             Ok((known, snapshot.id.offset))
         }
-        _ => Ok((DerivedState::new(what.producers, log_start), log_start)),
+        _ => Ok((
+            DerivedState::new(what.producer_limits, log_start),
+            log_start,
+        )),
     }
 }
 
 /// Returns whether `partition.metadata` exists, and fails if it has the wrong topic ID.
-fn check_topic<D: Disk>(disk: &D, what: &Inspection<'_>) -> Result<bool, RecoveryError> {
+fn check_topic_id<D: Disk>(disk: &D, what: &InspectionParams<'_>) -> Result<bool, RecoveryError> {
     let topic = read_partition_metadata(disk, what.dir)?;
     let is_other = |topic| what.topic_id.is_some_and(|configured| configured != topic);
     if topic.is_some_and(is_other) {
-        let path = what.dir.join(PARTITION_METADATA_NAME);
+        let path = what.dir.join(PARTITION_METADATA_FILE_NAME);
         return Err(RecoveryError::TopicIdMismatch { path });
     }
     Ok(topic.is_some())
 }
 
 /// Returns the base offsets of the segment files in `names`, ascending.
-pub(crate) fn segments_of(names: &[String]) -> Vec<Offset> {
+pub(crate) fn segment_base_offsets(names: &[String]) -> Vec<Offset> {
     // The names are sorted and their digits are padded, so the offsets ascend.
     let parsed = names.iter().filter_map(|name| parse_segment_name(name));
     let logs = parsed.filter(|(_, file)| *file == SegmentFile::Log);
@@ -337,12 +348,12 @@ fn check_first_segment(
 pub(crate) fn leftover_files(dir: &Path, names: &[String], segments: &[Offset]) -> Vec<PathBuf> {
     let is_stray = |name: &&String| match parse_segment_name(name) {
         Some((base, _)) => segments.binary_search(&base).is_err(),
-        None if *name == KNOWN_END_NAME || *name == RECOVERY_POINT_NAME => false,
+        None if *name == END_CHECKPOINT_FILE_NAME || *name == RECOVERY_POINT_FILE_NAME => false,
         // An unfinished spare, or a state file whose replacement was cut short.
         // Kafka's producer states would be older than the log by the time that it reads them.
         None => {
             name.ends_with(TEMPORARY_SUFFIX)
-                || is_kafkas_producers(name)
+                || is_kafka_producer_snapshot(name)
                 || is_unfinished_snapshot(name)
         }
     };
@@ -353,7 +364,7 @@ pub(crate) fn leftover_files(dir: &Path, names: &[String], segments: &[Offset]) 
         .collect()
 }
 
-fn check_clean_end(
+fn check_clean_shutdown_offset(
     dir: &Path,
     clean: Option<CleanShutdown>,
     found_end: Offset,
@@ -371,8 +382,8 @@ fn check_clean_end(
 /// Checks that the recovered log reaches the end recorded in `quorate-end.tmp`. This detects a
 /// missing, truncated or outdated last segment. `last` is the base offset of the last segment
 /// found.
-fn check_known_end(
-    known: KnownEnd,
+fn check_end_checkpoint_reached(
+    known: LogEndCheckpoint,
     dir: &Path,
     last: Option<Offset>,
     tail: &LastSegmentState,
@@ -382,24 +393,26 @@ fn check_known_end(
         let file = segment_path(dir, base, SegmentFile::Log);
         Err(RecoveryError::EndLost { file, fault })
     };
-    let last = match (last, known.active) {
+    let last = match (last, known.active_segment_base_offset) {
         (last, Some(active)) if last.is_none_or(|last| last < active) => {
             return lost(active, "is missing".into());
         }
         (Some(last), _) => last,
         // The file only recorded the start of an empty log.
-        (None, _) if log_end >= known.end => return Ok(()),
+        (None, _) if log_end >= known.end_offset => return Ok(()),
         (None, _) => return lost(log_end, "is missing".into()),
     };
-    if known.active.is_some() && !matches!(tail, LastSegmentState::Active { .. }) {
+    if known.active_segment_base_offset.is_some()
+        && !matches!(tail, LastSegmentState::Active { .. })
+    {
         let fault = format!("is truncated at offset {log_end}");
         return lost(last, fault);
     }
-    if log_end < known.end {
+    if log_end < known.end_offset {
         let fault = format!(
             "is truncated or an older copy: the log ends at offset {log_end}, but it had reached \
              offset {}",
-            known.end
+            known.end_offset
         );
         return lost(last, fault);
     }

@@ -10,27 +10,27 @@ use crate::error::{Context, Operation, RecoveryError, StateFileError, StorageErr
 use crate::log::history_file::read_history;
 use crate::log::log_start::LogStart;
 use crate::log::state_file::{
-    EPOCH_CHECKPOINT_NAME, LOG_IDENTITY_NAME, QUORUM_STATE_NAME, read_epoch_checkpoint,
+    EPOCH_CHECKPOINT_FILE_NAME, LOG_IDENTITY_FILE_NAME, QUORUM_STATE_NAME, read_epoch_checkpoint,
     read_log_identity, read_quorum_state,
 };
-use crate::recovery::strays::refuse_stray_snapshots;
+use crate::recovery::strays::reject_foreign_snapshots;
 use crate::segment::parse_snapshot_id;
 use std::io;
 use std::path::Path;
 
 /// The number of files that a start may have to create.
-const INODES_MIN: u64 = 4;
+const FREE_INODES_MIN: u64 = 4;
 
 /// A repeatable check of whether an open log could be opened again.
 #[doc(hidden)]
 #[derive(Debug, Default)]
-pub struct NextStart {
+pub struct RestartabilityCheck {
     /// The names and lengths of the snapshots that have passed. Their headers can be large, so they
     /// are read again only after a change.
-    snapshots: Option<Vec<(String, Option<u64>)>>,
+    validated_snapshots: Option<Vec<(String, Option<u64>)>>,
 }
 
-impl NextStart {
+impl RestartabilityCheck {
     /// Reads the small files of the open log in `dir`, and changes nothing.
     ///
     /// # Errors
@@ -42,8 +42,8 @@ impl NextStart {
             reason: "the file is missing".into(),
         };
         read_quorum_state(disk, dir)?.ok_or_else(|| missing(QUORUM_STATE_NAME))?;
-        read_log_identity(disk, dir)?.ok_or_else(|| missing(LOG_IDENTITY_NAME))?;
-        read_epoch_checkpoint(disk, dir)?.ok_or_else(|| missing(EPOCH_CHECKPOINT_NAME))?;
+        read_log_identity(disk, dir)?.ok_or_else(|| missing(LOG_IDENTITY_FILE_NAME))?;
+        read_epoch_checkpoint(disk, dir)?.ok_or_else(|| missing(EPOCH_CHECKPOINT_FILE_NAME))?;
         read_history(disk, dir)?;
         LogStart::read(disk, dir)?;
         let mut snapshots = Vec::new();
@@ -55,21 +55,22 @@ impl NextStart {
         }
         // The first call follows the start, which has checked them.
         if self
-            .snapshots
+            .validated_snapshots
             .as_ref()
             .is_some_and(|passed| *passed != snapshots)
         {
-            refuse_stray_snapshots(disk, dir, cluster_id)?;
+            reject_foreign_snapshots(disk, dir, cluster_id)?;
         }
-        self.snapshots = Some(snapshots);
-        Ok(check_inodes(dir)?)
+        self.validated_snapshots = Some(snapshots);
+        Ok(check_free_inodes(dir)?)
     }
 }
 
 /// Fails if the file system of `dir` has run out of inodes, which Linux reports like a full disk.
-pub(super) fn check_inodes(dir: &Path) -> Result<(), StorageError> {
+pub(super) fn check_free_inodes(dir: &Path) -> Result<(), StorageError> {
     // A file system that allocates inodes on demand reports a total of 0.
-    if rustix::fs::statvfs(dir).is_ok_and(|found| found.f_files > 0 && found.f_favail < INODES_MIN)
+    if rustix::fs::statvfs(dir)
+        .is_ok_and(|found| found.f_files > 0 && found.f_favail < FREE_INODES_MIN)
     {
         let text = "its file system has too few free inodes (see `df -i`). Remove unneeded files";
         let source = io::Error::new(io::ErrorKind::StorageFull, text);

@@ -9,13 +9,13 @@ use crate::log::history_file::read_history;
 use crate::log::log_start::LogStart;
 use crate::log::shorten::remove_log;
 use crate::log::state_file::QUORUM_STATE_NAME;
-use crate::recovery::found::Inspection;
-use crate::recovery::from_recovery_point::recovery_point;
-use crate::recovery::inspect::{inspect, read_directory, segments_of};
-use crate::recovery::resume::{OpenedLog, repair};
-use crate::recovery::snapshot::{begin_replacing, replacing_snapshot};
-use crate::recovery::trust::trust;
-use quorate_raft::{EPOCH_LEAP_MAX, Epoch, Gap, start_of_epoch};
+use crate::recovery::found::InspectionParams;
+use crate::recovery::from_recovery_point::find_skippable_log_prefix;
+use crate::recovery::inspect::{inspect_log, read_directory, segment_base_offsets};
+use crate::recovery::resume::{OpenedLog, repair_and_open_log};
+use crate::recovery::snapshot::{begin_replace_with_snapshot, snapshot_that_replaces_log};
+use crate::recovery::trust::inspect_cleanly_closed_log;
+use quorate_raft::{EPOCH_LEAP_MAX, Epoch, RestoreGapState, restore_position_from_epoch};
 use std::path::Path;
 
 /// Opens or creates the log: recovers it, seals the existing segments and starts a new active
@@ -32,25 +32,25 @@ pub fn open_log<D: Disk>(
 ) -> Result<OpenedLog<D>, RecoveryError> {
     let mut config = config;
     config.segment_bytes = config.segment_bytes.min(SEGMENT_BYTES_MAX);
-    let inspection = Inspection {
+    let inspection = InspectionParams {
         dir: &config.dir,
-        mapped_below: None,
-        is_salvage: false,
-        ignores_marks: false,
+        mmap_below_offset: None,
+        may_rebuild_missing_metadata: false,
+        ignores_recovery_marks: false,
         topic_id: Some(config.topic_id),
         index_interval_bytes: config.index_interval_bytes,
         quorum_epoch,
-        producers: config.producers,
+        producer_limits: config.producers,
     };
-    finish_replacing(&disk, &config.dir)?;
+    finish_replace_with_snapshot(&disk, &config.dir)?;
     let directory = read_directory(&disk, &inspection)?;
     let snapshots = directory.snapshots.clone();
     let damaged = directory.damaged_snapshots.clone();
-    let mut found = match trust(&disk, &inspection, &directory) {
+    let mut found = match inspect_cleanly_closed_log(&disk, &inspection, &directory) {
         Some(found) => found,
         None => {
-            let recovery_point = recovery_point(&disk, &inspection, &directory);
-            inspect(
+            let recovery_point = find_skippable_log_prefix(&disk, &inspection, &directory);
+            inspect_log(
                 &disk,
                 &inspection,
                 directory,
@@ -59,28 +59,29 @@ pub fn open_log<D: Disk>(
             )?
         }
     };
-    check_epoch_leap(&disk, &config.dir, quorum_epoch, found.end_epoch)?;
-    if let Some(identity) = found.identity {
-        let replacing = replacing_snapshot(&snapshots, &found);
+    reject_implausible_epoch(&disk, &config.dir, quorum_epoch, found.end_epoch)?;
+    if let Some(identity) = found.log_identity {
+        let replacing = snapshot_that_replaces_log(&snapshots, &found);
         if let Some(snapshot) = replacing.filter(|one| one.id.epoch <= quorum_epoch) {
-            begin_replacing(&disk, &config.dir, identity, snapshot)?;
+            begin_replace_with_snapshot(&disk, &config.dir, identity, snapshot)?;
             return open_log(disk, config, quorum_epoch);
         }
         found.leftover_files.extend(damaged);
     }
-    repair(disk, config, found)
+    repair_and_open_log(disk, config, found)
 }
 
 /// Finishes replacing the log with a snapshot, if a crash interrupted the replacement.
-fn finish_replacing<D: Disk>(disk: &D, dir: &Path) -> Result<(), RecoveryError> {
-    let Some(start) = LogStart::read(disk, dir)?.filter(|start| start.is_replacing) else {
+fn finish_replace_with_snapshot<D: Disk>(disk: &D, dir: &Path) -> Result<(), RecoveryError> {
+    let Some(start) = LogStart::read(disk, dir)?.filter(|start| start.is_snapshot_replacing_log)
+    else {
         return Ok(());
     };
     let names = disk.list(dir).during(Operation::List, dir)?;
     remove_clean_shutdown(disk, dir)?;
-    remove_log(disk, dir, &segments_of(&names))?;
+    remove_log(disk, dir, &segment_base_offsets(&names))?;
     let start = LogStart {
-        is_replacing: false,
+        is_snapshot_replacing_log: false,
         ..start
     };
     Ok(start.write(disk, dir)?)
@@ -92,7 +93,7 @@ fn finish_replacing<D: Disk>(disk: &D, dir: &Path) -> Result<(), RecoveryError> 
 /// Peers accept a jump of [`EPOCH_LEAP_MAX`]. Almost twice that is allowed here, because a node can
 /// stop after such a jump before it has a record of the new epoch. A single flipped bit is either
 /// rejected here or leaves an epoch that peers accept.
-pub(crate) fn check_epoch_leap<D: Disk>(
+pub(crate) fn reject_implausible_epoch<D: Disk>(
     disk: &D,
     dir: &Path,
     quorum_epoch: Epoch,
@@ -103,8 +104,9 @@ pub(crate) fn check_epoch_leap<D: Disk>(
         return Ok(());
     }
     // Restored voters take their first epoch from the clock.
-    let has_gap = read_history(disk, dir).is_ok_and(|stored| stored.gap != Gap::Settled);
-    if has_gap && start_of_epoch(quorum_epoch).is_some() {
+    let has_gap =
+        read_history(disk, dir).is_ok_and(|stored| stored.restore_gap != RestoreGapState::Settled);
+    if has_gap && restore_position_from_epoch(quorum_epoch).is_some() {
         return Ok(());
     }
     Err(RecoveryError::EpochLeap {

@@ -15,20 +15,20 @@ use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, read_full, write_
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::clean_shutdown::read_clean_shutdown;
 use crate::log::log_start::LogStart;
-use crate::log::marks::{Marks, has_nonzero_byte, read_marks};
+use crate::log::marks::{RecoveryMarks, has_nonzero_byte, read_recovery_marks};
 use crate::log::recovery_point::RecoveryPoint;
-use crate::log::scan::Scanner;
+use crate::log::scan::BatchScanner;
 use crate::log::segment_index::{IndexedSegment, SegmentIndex};
 use crate::log::state_file::{
     QUORUM_STATE_NAME, log_stores_voter_set, read_epoch_checkpoint, read_log_identity,
     read_quorum_state, write_quorum_state, write_quorum_state_without_voters,
 };
 use crate::log::voter_sets::{LoggedSet, VoterSets, read_voter_sets, voters_in};
-use crate::recovery::inspect::segments_of;
-use crate::recovery::snapshot::begin_replacing;
+use crate::recovery::inspect::segment_base_offsets;
+use crate::recovery::snapshot::begin_replace_with_snapshot;
 use crate::segment::{
-    Layout, SegmentFile, TEMPORARY_SUFFIX, is_bootstrap_snapshot, is_kafkas_producers,
-    parse_segment_name, parse_snapshot_id, segment_path,
+    SegmentFile, SegmentLayout, TEMPORARY_SUFFIX, is_bootstrap_snapshot,
+    is_kafka_producer_snapshot, parse_segment_name, parse_snapshot_id, segment_path,
 };
 use crate::snapshot::check::check_snapshot;
 use crate::snapshot::download::{Download, DownloadError};
@@ -43,25 +43,29 @@ const SEGMENT_BYTES_LIMIT: u64 = i32::MAX as u64;
 
 /// A source of records and snapshots from other voters, used for repair.
 #[doc(hidden)]
-pub trait OtherCopies {
+pub trait PeerRepairSource {
     /// Fetches complete batches starting at offset `from`.
-    fn records(&mut self, from: Offset) -> Option<Bytes>;
+    fn fetch_records(&mut self, from: Offset) -> Option<Bytes>;
 
     /// Returns whether a voter reported that it no longer has the records last requested.
-    fn has_removed(&self) -> bool;
+    fn has_peer_removed_records(&self) -> bool;
 
     /// Fetches the chunk of a snapshot at byte `position`, along with the snapshot's ID and size.
     ///
     /// For the first chunk, any snapshot that ends at or after `end` may be chosen. For later
     /// chunks, `end` is the exact end offset of the chosen snapshot.
-    fn snapshot(&mut self, end: Offset, position: u64) -> Option<(OffsetAndEpoch, u64, Bytes)>;
+    fn fetch_snapshot_chunk(
+        &mut self,
+        end: Offset,
+        position: u64,
+    ) -> Option<(OffsetAndEpoch, u64, Bytes)>;
 }
 
 /// The outcome of a repair attempt.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Mended {
+pub enum PeerRepairOutcome {
     /// The reported damage was repaired. The log may still be damaged elsewhere.
     Done,
     /// No voter supplied the missing data. A retry may succeed.
@@ -76,38 +80,40 @@ pub enum Mended {
 /// # Errors
 /// Fails if a state file is also corrupt, or on an I/O error.
 #[doc(hidden)]
-pub fn mend_log<D: Disk>(
+pub fn repair_log_from_peers<D: Disk>(
     disk: &D,
     dir: &Path,
     damage: &RecoveryError,
-    others: &mut dyn OtherCopies,
-) -> Result<Mended, RecoveryError> {
-    let Some(place) = place_of(damage) else {
-        return Ok(Mended::Unsafe);
+    others: &mut dyn PeerRepairSource,
+) -> Result<PeerRepairOutcome, RecoveryError> {
+    let Some(place) = locate_damaged_file(damage) else {
+        return Ok(PeerRepairOutcome::Unsafe);
     };
-    let names = disk.list(dir).during(Operation::List, dir)?;
+    let file_names = disk.list(dir).during(Operation::List, dir)?;
     let identity = read_log_identity(disk, dir)?;
     let epochs = read_epoch_checkpoint(disk, dir)?;
     // A Kafka log does not record how much was durable.
-    let is_ours = !names.iter().any(|name| is_kafkas_producers(name));
-    let (Some(identity), Some(epochs), true) = (identity, epochs, is_ours) else {
-        return Ok(Mended::Unsafe);
+    let is_ours = !file_names
+        .iter()
+        .any(|name| is_kafka_producer_snapshot(name));
+    let (Some(log_identity), Some(epochs), true) = (identity, epochs, is_ours) else {
+        return Ok(PeerRepairOutcome::Unsafe);
     };
     let log = DamagedLog {
         disk,
         dir,
-        identity,
+        log_identity,
         epochs,
-        segments: segments_of(&names),
-        names,
+        segments: segment_base_offsets(&file_names),
+        file_names,
     };
     match place {
         DamagedFile::Segment(base) => log.repair_segment(base, others),
         DamagedFile::Snapshot => {
-            let start = LogStart::read(disk, dir)?.map(|start| start.at.offset);
+            let start = LogStart::read(disk, dir)?.map(|start| start.offset_and_epoch.offset);
             let start = start.or(log.segments.first().copied()).unwrap_or_default();
-            let loaded = log.load_snapshot(start, others)?;
-            Ok(loaded.map_or(Mended::Lacking, |_| Mended::Done))
+            let loaded = log.download_snapshot(start, others)?;
+            Ok(loaded.map_or(PeerRepairOutcome::Lacking, |_| PeerRepairOutcome::Done))
         }
     }
 }
@@ -117,12 +123,17 @@ pub fn mend_log<D: Disk>(
 pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
     let names = disk.list(dir).unwrap_or_default();
     let point = RecoveryPoint::read(disk, dir);
-    let recovery_point = point.as_ref().map_or(0, |point| point.segments.len());
-    let stored = [read_voter_sets(disk, dir).ok(), point.map(|one| one.voters)];
+    let recovery_point = point
+        .as_ref()
+        .map_or(0, |point| point.segment_lengths.len());
+    let stored = [
+        read_voter_sets(disk, dir).ok(),
+        point.map(|one| one.voter_set_batches),
+    ];
     let stored = stored.into_iter().flatten();
     let stored = stored.filter_map(|content| VoterSets::decode(&content));
-    let mut sets: Vec<LoggedSet> = stored.flat_map(|sets| sets.sets()).collect();
-    let segments = segments_of(&names);
+    let mut sets: Vec<LoggedSet> = stored.flat_map(|sets| sets.decoded_sets()).collect();
+    let segments = segment_base_offsets(&names);
     let newest = segments
         .iter()
         .skip(recovery_point.min(segments.len().saturating_sub(2)));
@@ -135,7 +146,7 @@ pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
         let Ok(file) = disk.open(&path, OpenMode::Read) else {
             continue;
         };
-        let Ok(mut scanner) = Scanner::new(&file, 0, u64::MAX) else {
+        let Ok(mut scanner) = BatchScanner::new(&file, 0, u64::MAX) else {
             continue;
         };
         for _ in 0..count {
@@ -155,7 +166,7 @@ enum DamagedFile {
     Snapshot,
 }
 
-fn place_of(damage: &RecoveryError) -> Option<DamagedFile> {
+fn locate_damaged_file(damage: &RecoveryError) -> Option<DamagedFile> {
     let in_file = |path: &Path| {
         let name = path.file_name()?.to_str()?;
         match parse_segment_name(name) {
@@ -167,7 +178,7 @@ fn place_of(damage: &RecoveryError) -> Option<DamagedFile> {
     };
     match damage {
         RecoveryError::Corrupt { segment, .. } => in_file(segment),
-        RecoveryError::Storage(error) if error.is_damage() => in_file(&error.path),
+        RecoveryError::Storage(error) if error.is_corruption() => in_file(&error.path),
         RecoveryError::MissingSnapshot { .. } => Some(DamagedFile::Snapshot),
         RecoveryError::MissingSegment { from, .. } => Some(DamagedFile::Segment(*from)),
         RecoveryError::EndMismatch {
@@ -183,9 +194,9 @@ fn place_of(damage: &RecoveryError) -> Option<DamagedFile> {
 struct DamagedLog<'a, D> {
     disk: &'a D,
     dir: &'a Path,
-    identity: LogIdentity,
+    log_identity: LogIdentity,
     epochs: Vec<EpochStart>,
-    names: Vec<String>,
+    file_names: Vec<String>,
     segments: Vec<Offset>,
 }
 
@@ -193,40 +204,41 @@ impl<D: Disk> DamagedLog<'_, D> {
     fn repair_segment(
         &self,
         base: Offset,
-        others: &mut dyn OtherCopies,
-    ) -> Result<Mended, RecoveryError> {
+        others: &mut dyn PeerRepairSource,
+    ) -> Result<PeerRepairOutcome, RecoveryError> {
         let path = segment_path(self.dir, base, SegmentFile::Log);
         let file = none_if_not_found(self.disk.open(&path, OpenMode::Read))
             .during(Operation::Open, &path)?;
         let marks = self
-            .marks(file.as_ref(), base)
+            .newest_recovery_mark(file.as_ref(), base)
             .during(Operation::Read, &path)?;
         let next = self.segments.iter().find(|next| **next > base).copied();
         let closed = read_clean_shutdown(self.disk, self.dir)?.map(|clean| clean.log_end_offset);
         let end = match (next.or(closed), &marks) {
             (Some(end), _) => end,
             (None, Some((mark, _))) => mark.end_offset,
-            (None, None) => return Ok(Mended::Unsafe),
+            (None, None) => return Ok(PeerRepairOutcome::Unsafe),
         };
         let data_bytes = marks.as_ref().map(|(_, data_bytes)| *data_bytes);
         let active = marks.as_ref().filter(|_| next.is_none());
         // The newest groups may be torn, in which case no peer may have them. Repair older damage
         // first and let the next recovery classify them.
-        let mut mended = Mended::Unsafe;
+        let mut mended = PeerRepairOutcome::Unsafe;
         if let Some((mark, _)) = active {
-            mended = self.rewrite(file.as_ref(), base..mark.durable_offset, data_bytes, others)?;
+            mended =
+                self.rebuild_segment(file.as_ref(), base..mark.durable_offset, data_bytes, others)?;
         }
-        if mended == Mended::Unsafe {
-            mended = self.rewrite(file.as_ref(), base..end, data_bytes, others)?;
+        if mended == PeerRepairOutcome::Unsafe {
+            mended = self.rebuild_segment(file.as_ref(), base..end, data_bytes, others)?;
         }
-        if mended != Mended::Lacking {
+        if mended != PeerRepairOutcome::Lacking {
             return Ok(mended);
         }
         if let (Some((mark, data_bytes)), Some(file)) = (active, &file) {
             let more = has_nonzero_byte(file, mark.end_position, *data_bytes);
             // Perhaps only the mark of these batches is lost.
             if more.during(Operation::Read, &path)? {
-                return Ok(Mended::Lacking);
+                return Ok(PeerRepairOutcome::Lacking);
             }
         }
         self.replace_by_snapshot(end, next.is_none(), others)
@@ -234,20 +246,26 @@ impl<D: Disk> DamagedLog<'_, D> {
 
     /// Returns the recovery metadata of a segment's latest write, and the segment's capacity in
     /// bytes. Returns `None` if the segment is missing or has no such metadata.
-    fn marks(&self, file: Option<&D::File>, base: Offset) -> std::io::Result<Option<(Mark, u64)>> {
+    fn newest_recovery_mark(
+        &self,
+        file: Option<&D::File>,
+        base: Offset,
+    ) -> std::io::Result<Option<(Mark, u64)>> {
         let Some(file) = file else {
             return Ok(None);
         };
-        let Some(layout) = Layout::of_file(file.len()?) else {
+        let Some(layout) = SegmentLayout::from_file_length(file.len()?) else {
             return Ok(None);
         };
-        Ok(match read_marks(file, layout, Some(self.identity), base)? {
-            Marks::Of(mark, _) => {
-                let data_bytes = layout.data_bytes_before(mark.slots());
-                Some((*mark, data_bytes))
-            }
-            Marks::None | Marks::OfAnotherLog => None,
-        })
+        Ok(
+            match read_recovery_marks(file, layout, Some(self.log_identity), base)? {
+                RecoveryMarks::Of(mark, _) => {
+                    let data_bytes = layout.capacity_excluding_blocks(mark.slots());
+                    Some((*mark, data_bytes))
+                }
+                RecoveryMarks::None | RecoveryMarks::OfAnotherLog => None,
+            },
+        )
     }
 
     /// Rebuilds the segment for `offsets` in a temporary file, and renames it into place when
@@ -255,21 +273,21 @@ impl<D: Disk> DamagedLog<'_, D> {
     ///
     /// For an unsealed segment, `data_bytes` is its capacity. The bytes after the rebuilt batches,
     /// including the recovery metadata, are then copied unchanged.
-    fn rewrite(
+    fn rebuild_segment(
         &self,
         old: Option<&D::File>,
         offsets: std::ops::Range<Offset>,
         data_bytes: Option<u64>,
-        others: &mut dyn OtherCopies,
-    ) -> Result<Mended, StorageError> {
+        others: &mut dyn PeerRepairSource,
+    ) -> Result<PeerRepairOutcome, StorageError> {
         let base = offsets.start;
         let end = offsets.end;
-        let segment = IndexedSegment::sealed(base, data_bytes.unwrap_or(SEGMENT_BYTES_LIMIT));
+        let segment = IndexedSegment::new_sealed(base, data_bytes.unwrap_or(SEGMENT_BYTES_LIMIT));
         let dir = self.dir.to_path_buf();
         let index = SegmentIndex::new(dir, base, end, vec![segment], self.epochs.clone());
         let knows_epochs = (self.epochs.first()).is_some_and(|first| first.start_offset <= base);
         let Some(repair) = index.repair(base, end).filter(|_| knows_epochs) else {
-            return Ok(Mended::Unsafe);
+            return Ok(PeerRepairOutcome::Unsafe);
         };
         let path = segment_path(self.dir, base, SegmentFile::Log);
         let mut part = path.clone().into_os_string();
@@ -279,31 +297,31 @@ impl<D: Disk> DamagedLog<'_, D> {
         let new = new.during(Operation::Open, &part)?;
         let mut write = || {
             let old = old.unwrap_or(&new);
-            let walked = repair.walk_batches(
+            let walked = repair.emit_local_or_fetched_batches(
                 old,
                 &path,
-                &mut |from| others.records(from),
+                &mut |from| others.fetch_records(from),
                 &mut |batch, at, _| write_all(&new, batch, at).during(Operation::Write, &part),
             )?;
             let old_bytes = old.len().during(Operation::Read, &path)?;
             let has_surplus = data_bytes.is_none() && old_bytes > walked.position;
-            if walked.next != end {
-                return Ok(Mended::Lacking);
-            } else if walked.fetched == 0 && !has_surplus {
-                return Ok(Mended::Unsafe);
+            if walked.next_offset != end {
+                return Ok(PeerRepairOutcome::Lacking);
+            } else if walked.fetched_batch_count == 0 && !has_surplus {
+                return Ok(PeerRepairOutcome::Unsafe);
             }
             if data_bytes.is_some() {
-                copy_rest(old, &new, walked.position).during(Operation::Write, &part)?;
+                copy_rest_of_file(old, &new, walked.position).during(Operation::Write, &part)?;
             }
             new.sync_all().during(Operation::Flush, &part)?;
             let renamed = self.disk.rename(&part, &path);
             renamed.during(Operation::Rename, &path)?;
             let synced = self.disk.sync_dir(self.dir);
             synced.during(Operation::FlushDir, self.dir)?;
-            Ok(Mended::Done)
+            Ok(PeerRepairOutcome::Done)
         };
         let mended = write();
-        if !matches!(mended, Ok(Mended::Done)) {
+        if !matches!(mended, Ok(PeerRepairOutcome::Done)) {
             // If this fails, the next startup removes the file.
             let _ = self.disk.remove(&part);
         }
@@ -315,20 +333,25 @@ impl<D: Disk> DamagedLog<'_, D> {
         &self,
         end: Offset,
         is_log_end: bool,
-        others: &mut dyn OtherCopies,
-    ) -> Result<Mended, RecoveryError> {
+        others: &mut dyn PeerRepairSource,
+    ) -> Result<PeerRepairOutcome, RecoveryError> {
         let reaches = |name: &&String| parse_snapshot_id(name).is_some_and(|id| id.offset >= end);
-        let own = self.names.iter().rev().filter(reaches).find_map(|name| {
-            let path = self.dir.join(name);
-            check_snapshot(self.disk, &path).ok()?;
-            open_snapshot(self.disk, &path).ok()
-        });
+        let own = self
+            .file_names
+            .iter()
+            .rev()
+            .filter(reaches)
+            .find_map(|name| {
+                let path = self.dir.join(name);
+                check_snapshot(self.disk, &path).ok()?;
+                open_snapshot(self.disk, &path).ok()
+            });
         let snapshot = match own {
-            None if others.has_removed() => self.load_snapshot(end, others)?,
+            None if others.has_peer_removed_records() => self.download_snapshot(end, others)?,
             own => own,
         };
         let Some(snapshot) = snapshot else {
-            return Ok(Mended::Lacking);
+            return Ok(PeerRepairOutcome::Lacking);
         };
         let last = self.epochs.iter().rfind(|entry| entry.start_offset < end);
         match last.filter(|_| !is_log_end) {
@@ -336,27 +359,27 @@ impl<D: Disk> DamagedLog<'_, D> {
                 let offset = end;
                 let epoch = last.epoch;
                 let start = LogStart {
-                    at: OffsetAndEpoch { offset, epoch },
-                    is_replacing: false,
+                    offset_and_epoch: OffsetAndEpoch { offset, epoch },
+                    is_snapshot_replacing_log: false,
                 };
                 start.write(self.disk, self.dir)?;
             }
-            None => begin_replacing(self.disk, self.dir, self.identity, &snapshot)?,
+            None => begin_replace_with_snapshot(self.disk, self.dir, self.log_identity, &snapshot)?,
         }
-        Ok(Mended::Done)
+        Ok(PeerRepairOutcome::Done)
     }
 
     /// Downloads a snapshot that ends at or after `end` from another voter.
-    fn load_snapshot(
+    fn download_snapshot(
         &self,
         end: Offset,
-        others: &mut dyn OtherCopies,
+        others: &mut dyn PeerRepairSource,
     ) -> Result<Option<SnapshotInfo>, RecoveryError> {
-        let first = others.snapshot(end, 0);
+        let first = others.fetch_snapshot_chunk(end, 0);
         let Some((id, size, mut piece)) = first.filter(|(id, ..)| id.offset >= end) else {
             return Ok(None);
         };
-        self.raise_epoch(id.epoch)?;
+        self.raise_quorum_state_epoch(id.epoch)?;
         let mut download = Download::new(self.dir, id);
         let loaded = loop {
             match download.store(self.disk, &piece, size) {
@@ -365,7 +388,7 @@ impl<D: Disk> DamagedLog<'_, D> {
                 Err(DownloadError::Damaged(_)) => break Ok(None),
                 Err(DownloadError::Storage(error)) => break Err(error.into()),
             }
-            match others.snapshot(id.offset, download.stored()) {
+            match others.fetch_snapshot_chunk(id.offset, download.stored()) {
                 Some(next) if (next.0, next.1) == (id, size) && !next.2.is_empty() => {
                     piece = next.2
                 }
@@ -377,7 +400,7 @@ impl<D: Disk> DamagedLog<'_, D> {
     }
 
     /// Raises the epoch in `quorum-state` to `epoch`, because the log must never be ahead of it.
-    fn raise_epoch(&self, epoch: Epoch) -> Result<(), RecoveryError> {
+    fn raise_quorum_state_epoch(&self, epoch: Epoch) -> Result<(), RecoveryError> {
         let disk = self.disk;
         let dir = self.dir;
         if read_quorum_state(disk, dir)?.is_none_or(|stored| stored.epoch >= epoch) {
@@ -397,7 +420,7 @@ impl<D: Disk> DamagedLog<'_, D> {
 }
 
 /// Copies the bytes from `position` on.
-fn copy_rest<F: DiskFile>(from: &F, to: &F, mut position: u64) -> std::io::Result<()> {
+fn copy_rest_of_file<F: DiskFile>(from: &F, to: &F, mut position: u64) -> std::io::Result<()> {
     let mut piece = vec![0; 1024 * 1024];
     loop {
         match read_full(from, &mut piece, position)? {

@@ -1,7 +1,7 @@
 //! Read-ahead that lets recovery scan segments at the disk's full bandwidth.
 //!
 //! Reader threads prefetch chunks, across segment boundaries, while the caller validates batches.
-//! Short reads use `Scanner` instead. The caller decides what a bad batch means.
+//! Short reads use `BatchScanner` instead. The caller decides what a bad batch means.
 
 use crate::disk::{Disk, OpenMode};
 use crate::log::scan::{ScanError, read_blocks};
@@ -20,13 +20,13 @@ pub(crate) const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// The number of reader threads, which take chunks round-robin. With only one, the disk would idle
 /// between reads.
-const READERS: usize = 2;
+const READER_THREAD_COUNT: usize = 2;
 
 /// The number of prefetched chunks that each thread may queue.
-const CHUNKS_AHEAD: usize = 2;
+const PREFETCHED_CHUNKS_PER_THREAD: usize = 2;
 
 /// The minimum file size, in chunks, for which read-ahead is used.
-const CHUNKS_MIN: usize = 4;
+const READ_AHEAD_FILE_CHUNKS_MIN: usize = 4;
 
 /// The result of reading one chunk of a file.
 type Chunk = io::Result<AlignedBuf>;
@@ -37,31 +37,31 @@ struct PrefetchedFile {
     path: PathBuf,
     bytes: u64,
     /// The index of the file's first chunk, counted across all files.
-    first_chunk: usize,
+    first_chunk_index: usize,
 }
 
 /// The channels to and from one reader thread.
-struct Reader {
-    chunks: Receiver<Chunk>,
+struct ReaderChannels {
+    chunk_receiver: Receiver<Chunk>,
     /// The channel that sends used buffers back to the reader thread. Allocating a new buffer would
     /// cost about a tenth of a read.
-    used: SyncSender<AlignedBuf>,
+    used_buffer_sender: SyncSender<AlignedBuf>,
 }
 
 /// A prefetching batch reader over a sequence of files. Its threads exit after the last file, or
 /// soon after it is dropped.
 pub(crate) struct ReadAhead {
     files: Arc<[PrefetchedFile]>,
-    readers: Vec<Reader>,
+    readers: Vec<ReaderChannels>,
     /// The number of chunks received from the reader threads.
     chunks_received: usize,
-    chunk: Option<AlignedBuf>,
-    /// The unconsumed byte range of `chunk`.
-    unconsumed: Range<usize>,
+    current_chunk: Option<AlignedBuf>,
+    /// The unconsumed byte range of `current_chunk`.
+    unconsumed_range: Range<usize>,
     /// The reassembly buffer for a batch that spans chunks.
     reassembly_buffer: Vec<u8>,
     position: u64,
-    limit: u64,
+    end_position: u64,
     /// The number of bytes received from the current file.
     bytes_received: u64,
 }
@@ -75,32 +75,33 @@ impl ReadAhead {
         chunk_bytes: usize,
     ) -> io::Result<Option<Self>> {
         assert!(chunk_bytes.is_multiple_of(BLOCK_BYTES), "{chunk_bytes}");
-        let files = long_files(disk, paths, chunk_bytes);
+        let files = select_files_to_prefetch(disk, paths, chunk_bytes);
         if files.is_empty() {
             return Ok(None);
         }
         let mut readers = Vec::new();
-        for index in 0..READERS {
-            let (chunks, receiver) = sync_channel(CHUNKS_AHEAD);
-            let (used, recycled) = sync_channel(CHUNKS_AHEAD + 2);
+        for index in 0..READER_THREAD_COUNT {
+            let (chunks, receiver) = sync_channel(PREFETCHED_CHUNKS_PER_THREAD);
+            let (used_buffer_sender, recycled) = sync_channel(PREFETCHED_CHUNKS_PER_THREAD + 2);
             let files = Arc::clone(&files);
-            let read = move || read_files(disk, &files, index, chunk_bytes, &chunks, &recycled);
+            let read =
+                move || run_reader_thread(disk, &files, index, chunk_bytes, &chunks, &recycled);
             let name = "read ahead".into();
             Builder::new().name(name).spawn_scoped(scope, read)?;
-            readers.push(Reader {
-                chunks: receiver,
-                used,
+            readers.push(ReaderChannels {
+                chunk_receiver: receiver,
+                used_buffer_sender,
             });
         }
         Ok(Some(Self {
             files,
             readers,
             chunks_received: 0,
-            chunk: None,
-            unconsumed: 0..0,
+            current_chunk: None,
+            unconsumed_range: 0..0,
             reassembly_buffer: Vec::new(),
             position: 0,
-            limit: 0,
+            end_position: 0,
             bytes_received: 0,
         }))
     }
@@ -109,24 +110,24 @@ impl ReadAhead {
     /// that file is not being prefetched.
     ///
     /// Files must be opened in order, and `limit` must not exceed the file's length.
-    pub(crate) fn open(&mut self, path: &Path, limit: u64) -> bool {
+    pub(crate) fn switch_to_file(&mut self, path: &Path, limit: u64) -> bool {
         // Segment names are zero-padded offsets, so the paths are sorted.
         let found = self.files.binary_search_by(|file| (*file.path).cmp(path));
         let Ok(found) = found else {
             return false;
         };
         let file = &self.files[found];
-        let first = file.first_chunk;
+        let first = file.first_chunk_index;
         assert!(self.chunks_received <= first, "{} was read", path.display());
         self.recycle_buffer();
         while self.chunks_received < first {
             // Discard the rest of the previous file, including any read errors.
-            self.chunk = self.receive().ok();
+            self.current_chunk = self.receive_chunk().ok();
             self.recycle_buffer();
         }
-        self.unconsumed = 0..0;
+        self.unconsumed_range = 0..0;
         self.reassembly_buffer.clear();
-        (self.position, self.limit, self.bytes_received) = (0, limit, 0);
+        (self.position, self.end_position, self.bytes_received) = (0, limit, 0);
         true
     }
 
@@ -135,16 +136,16 @@ impl ReadAhead {
     ///
     /// # Errors
     /// Returns `Fault`, without advancing, if the batch is incomplete or corrupt.
-    pub(crate) fn next(
+    pub(crate) fn next_batch(
         &mut self,
         look: impl FnOnce(&BatchHeader, &[u8]),
     ) -> Result<Option<BatchHeader>, ScanError> {
-        let left = self.limit - self.position;
+        let left = self.end_position - self.position;
         if left == 0 {
             return Ok(None);
         }
         let left = usize::try_from(left).unwrap_or(usize::MAX);
-        let start = self.bytes(left.min(BATCH_HEADER_BYTES))?;
+        let start = self.peek_contiguous_bytes(left.min(BATCH_HEADER_BYTES))?;
         let header = BatchHeader::parse(start).map_err(ScanError::Fault)?;
         let size = header.size;
         if size > left {
@@ -152,7 +153,7 @@ impl ReadAhead {
             let found = left;
             return Err(ScanError::Fault(BatchError::Cut { needed, found }));
         }
-        let batch = self.bytes(size)?;
+        let batch = self.peek_contiguous_bytes(size)?;
         header.check_whole(batch).map_err(ScanError::Fault)?;
         look(&header, batch);
         self.advance(size);
@@ -160,106 +161,106 @@ impl ReadAhead {
     }
 
     /// Returns the next `count` bytes as a contiguous slice. The file must contain them.
-    fn bytes(&mut self, count: usize) -> Result<&[u8], ScanError> {
+    fn peek_contiguous_bytes(&mut self, count: usize) -> Result<&[u8], ScanError> {
         if self.reassembly_buffer.is_empty() {
-            if self.chunk.is_none() {
+            if self.current_chunk.is_none() {
                 self.next_chunk()?;
             }
-            if self.unconsumed.len() < count {
-                self.buffer_remainder();
+            if self.unconsumed_range.len() < count {
+                self.buffer_rest_of_chunk();
             }
         }
         if self.reassembly_buffer.is_empty() {
-            let chunk = self.chunk.as_deref().unwrap_or_default();
-            return Ok(&chunk[self.unconsumed.start..self.unconsumed.start + count]);
+            let chunk = self.current_chunk.as_deref().unwrap_or_default();
+            return Ok(&chunk[self.unconsumed_range.start..self.unconsumed_range.start + count]);
         }
         while self.reassembly_buffer.len() < count {
-            if self.unconsumed.is_empty() {
+            if self.unconsumed_range.is_empty() {
                 self.next_chunk()?;
             }
-            let wanted = (count - self.reassembly_buffer.len()).min(self.unconsumed.len());
-            self.buffer_bytes(wanted);
+            let wanted = (count - self.reassembly_buffer.len()).min(self.unconsumed_range.len());
+            self.extend_reassembly_buffer(wanted);
         }
         Ok(&self.reassembly_buffer[..count])
     }
 
     /// Moves the rest of the current chunk into the reassembly buffer.
-    fn buffer_remainder(&mut self) {
-        self.buffer_bytes(self.unconsumed.len());
+    fn buffer_rest_of_chunk(&mut self) {
+        self.extend_reassembly_buffer(self.unconsumed_range.len());
     }
 
-    fn buffer_bytes(&mut self, count: usize) {
-        let chunk = self.chunk.as_deref().unwrap_or_default();
-        let piece = &chunk[self.unconsumed.start..self.unconsumed.start + count];
+    fn extend_reassembly_buffer(&mut self, count: usize) {
+        let chunk = self.current_chunk.as_deref().unwrap_or_default();
+        let piece = &chunk[self.unconsumed_range.start..self.unconsumed_range.start + count];
         self.reassembly_buffer.extend_from_slice(piece);
-        self.unconsumed.start += count;
+        self.unconsumed_range.start += count;
     }
 
     fn advance(&mut self, size: usize) {
         self.position += size as u64;
         if self.reassembly_buffer.is_empty() {
-            self.unconsumed.start += size;
+            self.unconsumed_range.start += size;
         } else {
             // The reassembly buffer never holds bytes of the next batch.
             assert_eq!(self.reassembly_buffer.len(), size, "a batch in pieces");
             self.reassembly_buffer.clear();
         }
-        if self.unconsumed.is_empty() {
+        if self.unconsumed_range.is_empty() {
             self.recycle_buffer();
         }
     }
 
     fn next_chunk(&mut self) -> Result<(), ScanError> {
         self.recycle_buffer();
-        let chunk = self.receive().map_err(ScanError::Io)?;
-        let there = usize::try_from(self.limit - self.bytes_received).unwrap_or(usize::MAX);
-        self.unconsumed = 0..there.min(chunk.len());
-        self.bytes_received += self.unconsumed.len() as u64;
-        self.chunk = Some(chunk);
+        let chunk = self.receive_chunk().map_err(ScanError::Io)?;
+        let there = usize::try_from(self.end_position - self.bytes_received).unwrap_or(usize::MAX);
+        self.unconsumed_range = 0..there.min(chunk.len());
+        self.bytes_received += self.unconsumed_range.len() as u64;
+        self.current_chunk = Some(chunk);
         Ok(())
     }
 
-    fn receive(&mut self) -> Chunk {
-        let reader = &self.readers[self.chunks_received % READERS];
+    fn receive_chunk(&mut self) -> Chunk {
+        let reader = &self.readers[self.chunks_received % READER_THREAD_COUNT];
         self.chunks_received += 1;
         let ended = |_| Err(io::Error::from(io::ErrorKind::UnexpectedEof));
-        reader.chunks.recv().unwrap_or_else(ended)
+        reader.chunk_receiver.recv().unwrap_or_else(ended)
     }
 
     /// Returns the current chunk's buffer to its reader thread.
     fn recycle_buffer(&mut self) {
-        if let Some(chunk) = self.chunk.take() {
-            let _ = self.readers[(self.chunks_received - 1) % READERS]
-                .used
+        if let Some(chunk) = self.current_chunk.take() {
+            let _ = self.readers[(self.chunks_received - 1) % READER_THREAD_COUNT]
+                .used_buffer_sender
                 .try_send(chunk);
         }
     }
 }
 
-fn long_files<D: Disk>(
+fn select_files_to_prefetch<D: Disk>(
     disk: &D,
     paths: impl Iterator<Item = PathBuf>,
     chunk_bytes: usize,
 ) -> Arc<[PrefetchedFile]> {
-    let mut first_chunk = 0;
+    let mut first_chunk_index = 0;
     let mut files = Vec::new();
     for path in paths {
         // An unreadable file is left to the plain scanner, which reports the error.
         let bytes = disk.file_bytes(&path).unwrap_or(0);
-        if bytes >= (CHUNKS_MIN * chunk_bytes) as u64 {
+        if bytes >= (READ_AHEAD_FILE_CHUNKS_MIN * chunk_bytes) as u64 {
             files.push(PrefetchedFile {
                 path,
                 bytes,
-                first_chunk,
+                first_chunk_index,
             });
-            first_chunk += bytes.div_ceil(chunk_bytes as u64) as usize;
+            first_chunk_index += bytes.div_ceil(chunk_bytes as u64) as usize;
         }
     }
     files.into()
 }
 
 /// Runs reader thread `index`, which reads its round-robin share of the chunks.
-fn read_files<D: Disk>(
+fn run_reader_thread<D: Disk>(
     disk: &D,
     files: &[PrefetchedFile],
     index: usize,
@@ -269,8 +270,8 @@ fn read_files<D: Disk>(
 ) {
     for file in files {
         let opened = disk.open(&file.path, OpenMode::ReadDirect);
-        let numbered = (file.first_chunk..).zip((0..file.bytes).step_by(chunk_bytes));
-        for (_, at) in numbered.filter(|(number, _)| number % READERS == index) {
+        let numbered = (file.first_chunk_index..).zip((0..file.bytes).step_by(chunk_bytes));
+        for (_, at) in numbered.filter(|(number, _)| number % READER_THREAD_COUNT == index) {
             let buf = recycled.try_recv();
             let mut buf = buf.unwrap_or_else(|_| AlignedBuf::zeroed(chunk_bytes));
             let there = usize::try_from(file.bytes - at).unwrap_or(usize::MAX);
@@ -289,7 +290,7 @@ fn read_files<D: Disk>(
 mod tests {
     use super::*;
     use crate::disk::sim_disk::SimDisk;
-    use crate::log::scan::Scanner;
+    use crate::log::scan::BatchScanner;
     use quorate_format::{BatchBuilder, NewRecord};
     use quorate_raft::{Epoch, Offset};
 
@@ -321,7 +322,7 @@ mod tests {
         seen
     }
 
-    /// Asserts that `ReadAhead` and `Scanner` agree on each pair of file content and limit.
+    /// Asserts that `ReadAhead` and `BatchScanner` agree on each pair of file content and limit.
     fn assert_same(contents: &[(&[u8], u64)]) {
         let disk = SimDisk::new();
         let path = |index: usize| PathBuf::from(format!("/d/{index}"));
@@ -335,13 +336,16 @@ mod tests {
                 .unwrap();
             for (index, &(_, limit)) in contents.iter().enumerate() {
                 let file = disk.open(&path(index), OpenMode::Direct).unwrap();
-                let mut scanner = Scanner::new(&file, 0, limit).unwrap();
+                let mut scanner = BatchScanner::new(&file, 0, limit).unwrap();
                 let alone = walk(|| Ok(scanner.next()?.map(|batch| batch.header.base_offset)));
-                let is_long = contents[index].0.len() >= CHUNKS_MIN * CHUNK;
-                assert_eq!(ahead.open(&path(index), limit), is_long);
+                let is_long = contents[index].0.len() >= READ_AHEAD_FILE_CHUNKS_MIN * CHUNK;
+                assert_eq!(ahead.switch_to_file(&path(index), limit), is_long);
                 if is_long {
-                    let found =
-                        walk(|| Ok(ahead.next(|_, _| {})?.map(|header| header.base_offset)));
+                    let found = walk(|| {
+                        Ok(ahead
+                            .next_batch(|_, _| {})?
+                            .map(|header| header.base_offset))
+                    });
                     assert_eq!(found, alone, "file {index}, to {limit}");
                 }
             }
@@ -381,8 +385,12 @@ mod tests {
             let mut ahead = ReadAhead::start(scope, &disk, paths, CHUNK)
                 .unwrap()
                 .unwrap();
-            assert!(ahead.open(path, whole.len() as u64));
-            let found = walk(|| Ok(ahead.next(|_, _| {})?.map(|header| header.base_offset)));
+            assert!(ahead.switch_to_file(path, whole.len() as u64));
+            let found = walk(|| {
+                Ok(ahead
+                    .next_batch(|_, _| {})?
+                    .map(|header| header.base_offset))
+            });
             assert!(found.last().unwrap().starts_with("Io("), "{found:?}");
             assert!(found.len() > 10);
         });

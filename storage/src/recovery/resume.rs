@@ -9,25 +9,32 @@
 //! On a full disk, the old active segment is continued instead (`log/in_place.rs`).
 
 use crate::DerivedState;
-use crate::disk::reserve::{RESERVE_BYTES, write_file_atomically};
+use crate::disk::reserve::{RESERVE_FILE_BYTES, write_file_atomically};
 use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, standby, write_blocks};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::log::ages::Ages;
+use crate::log::ages::RecordAges;
 use crate::log::clean_shutdown::remove_clean_shutdown;
 use crate::log::config::LogConfig;
-use crate::log::in_place::{InPlace, OpenSegment, may_lack_space};
+use crate::log::in_place::{OpenSegment, SegmentReopenRequest, may_lack_space};
 use crate::log::job::none_if_disk_full;
-use crate::log::known_end::KnownEnd;
-use crate::log::log_writer::{LogWriter, WriterStart};
+use crate::log::known_end::LogEndCheckpoint;
+use crate::log::log_writer::{InitialWriterState, LogWriter};
 use crate::log::scan::read_blocks;
-use crate::log::seal::{SealAt, UnsealedSegment, activate, seal, truncate_file, write_indexes};
+use crate::log::seal::{
+    SealPoint, UnsealedSegment, activate_spare_segment, seal_log, truncate_file, write_indexes,
+};
 use crate::log::segment_index::SegmentIndex;
-use crate::log::spare::{SpareSegment, largest_spare, reuse_spare};
-use crate::log::state_file::{LOG_IDENTITY_NAME, PARTITION_METADATA_NAME, write_epoch_checkpoint};
+use crate::log::spare::{SpareSegment, preallocate_largest_spare, reuse_spare_segment};
+use crate::log::state_file::{
+    LOG_IDENTITY_FILE_NAME, PARTITION_METADATA_FILE_NAME, write_epoch_checkpoint,
+};
 use crate::log::voter_sets::LoggedSet;
-use crate::recovery::found::{Found, LastSegmentState, Torn};
-use crate::recovery::next_start::check_inodes;
-use crate::segment::{Layout, SPARE_NAME, SegmentFile, block_ceil, block_floor, segment_path};
+use crate::recovery::found::{InspectedLog, LastSegmentState, Torn};
+use crate::recovery::next_start::check_free_inodes;
+use crate::segment::{
+    SPARE_SEGMENT_FILE_NAME, SegmentFile, SegmentLayout, round_down_to_block, round_up_to_block,
+    segment_path,
+};
 use crate::snapshot::info::SnapshotInfo;
 use quorate_format::{
     LogIdentity, encode_log_identity, encode_log_identity_with_voters, encode_partition_metadata,
@@ -40,7 +47,7 @@ use std::sync::Arc;
 
 /// The free space that makes a segment worth continuing on a full disk. It holds the first records
 /// of about a hundred new leaders.
-const HEADROOM_BYTES: u64 = 16 * 1024;
+const SEGMENT_REOPEN_FREE_BYTES_MIN: u64 = 16 * 1024;
 
 /// An open log.
 #[derive(Debug)]
@@ -152,17 +159,17 @@ impl fmt::Display for RecoveryReport {
 }
 
 /// Applies the result of an inspection to the directory and opens the log for writing.
-pub(crate) fn repair<D: Disk>(
+pub(crate) fn repair_and_open_log<D: Disk>(
     disk: D,
     config: LogConfig,
-    found: Found,
+    found: InspectedLog,
 ) -> Result<OpenedLog<D>, RecoveryError> {
-    let layout = Layout::for_data(config.segment_bytes);
-    let needed = layout.file_bytes() + RESERVE_BYTES as u64;
+    let layout = SegmentLayout::with_data_capacity(config.segment_bytes);
+    let needed = layout.file_bytes() + RESERVE_FILE_BYTES as u64;
     let dir = config.dir.clone();
-    act_on(disk, config, found).map_err(|source| {
+    apply_inspection_result(disk, config, found).map_err(|source| {
         if source.is_no_room() {
-            if let Err(no_inodes) = check_inodes(&dir) {
+            if let Err(no_inodes) = check_free_inodes(&dir) {
                 return no_inodes.into();
             }
             RecoveryError::NoRoom {
@@ -176,65 +183,74 @@ pub(crate) fn repair<D: Disk>(
     })
 }
 
-fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog<D>, StorageError> {
-    let repair = Repair {
+fn apply_inspection_result<D: Disk>(
+    disk: D,
+    config: LogConfig,
+    found: InspectedLog,
+) -> Result<OpenedLog<D>, StorageError> {
+    let repair = LogRepair {
         disk: &disk,
         dir: &config.dir,
         inspection: &found,
     };
     repair.prepare_directory(config.topic_id)?;
-    repair.seal_last_but_one()?;
-    let rewritten_bytes = repair.rewrite_tail()?;
-    let layout = Layout::for_data(config.segment_bytes);
-    let plan = repair.plan(layout, config.index_interval_bytes)?;
+    repair.seal_second_to_last_segment()?;
+    let rewritten_bytes = repair.make_recovered_tail_durable()?;
+    let layout = SegmentLayout::with_data_capacity(config.segment_bytes);
+    let plan = repair.plan_active_segment(layout, config.index_interval_bytes)?;
     // The log end must be final before the epochs of the discarded batches are forgotten.
     let (continued, prepared) = match plan {
-        Plan::Continue(in_place) => (Some(repair.continue_tail(&in_place)?), None),
-        Plan::Roll(prepared) => {
-            repair.seal_tail()?;
+        ActiveSegmentPlan::Continue(in_place) => {
+            (Some(repair.reopen_last_segment(&in_place)?), None)
+        }
+        ActiveSegmentPlan::Roll(prepared) => {
+            repair.seal_last_segment()?;
             (None, prepared)
         }
     };
     let unindexed_segment =
-        repair.write_stale_indexes(continued.as_ref().map(|segment| segment.base))?;
-    standby::create_all(&disk, &config.dir).during(Operation::WriteStateFile, &config.dir)?;
-    repair.remove_strays()?;
+        repair.write_stale_indexes(continued.as_ref().map(|segment| segment.base_offset))?;
+    standby::create_standby_files(&disk, &config.dir)
+        .during(Operation::WriteStateFile, &config.dir)?;
+    repair.remove_leftover_files()?;
     let epochs_dropped = repair.rewrite_epoch_checkpoint()?;
     // Write the identity only now, because it switches recovery from Kafka's rules to marks.
-    let (identity, stores_voter_set) = repair.identity()?;
-    let active = match continued {
+    let (log_identity, stores_voter_set) = repair.ensure_log_identity()?;
+    let active_segment = match continued {
         Some(segment) => segment,
         None => {
-            let spare = prepared.map_or_else(|| repair.next_segment(identity, layout), Ok)?;
-            activate(&disk, &config.dir, found.log_end)?;
-            KnownEnd::for_active_segment(found.log_end, found.log_end).write(&disk, &config.dir)?;
+            let spare = prepared
+                .map_or_else(|| repair.preallocate_next_segment(log_identity, layout), Ok)?;
+            activate_spare_segment(&disk, &config.dir, found.log_end)?;
+            LogEndCheckpoint::for_active_segment(found.log_end, found.log_end)
+                .write(&disk, &config.dir)?;
             OpenSegment::empty(found.log_end, spare, config.index_interval_bytes)
         }
     };
     remove_clean_shutdown(&disk, &config.dir)?;
     let voters = newest_voters(&found);
-    let report = report(&config.dir, &found, rewritten_bytes, epochs_dropped);
+    let report = build_recovery_report(&config.dir, &found, rewritten_bytes, epochs_dropped);
     let mut segments = found.segments;
-    segments.retain(|base| *base < active.base);
-    segments.push(active.base);
+    segments.retain(|base| *base < active_segment.base_offset);
+    segments.push(active_segment.base_offset);
     let mut index = SegmentIndex::new(
         config.dir.clone(),
         found.log_start.offset,
         found.log_end,
-        found.indexed,
+        found.indexed_segments,
         found.epochs.clone(),
     );
-    index.ages = Ages::read(&disk, &config.dir, found.log_end);
-    let writer = LogWriter::new(WriterStart {
+    index.record_ages = RecordAges::read(&disk, &config.dir, found.log_end);
+    let writer = LogWriter::new(InitialWriterState {
         disk,
         config,
-        identity,
+        log_identity,
         segments,
-        active,
+        active_segment,
         unindexed_segment,
         epochs: found.epochs.clone(),
-        start: found.log_start,
-        end: OffsetAndEpoch::new(found.log_end, found.end_epoch),
+        log_start: found.log_start,
+        log_end: OffsetAndEpoch::new(found.log_end, found.end_epoch),
         voter_sets: found.voter_sets,
         stores_voter_set,
     });
@@ -247,45 +263,45 @@ fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog
         snapshot: found.snapshot,
         log_end: found.log_end,
         epochs: found.epochs,
-        producers: found.producers,
-        earlier_producers: found.earlier_derived_state,
+        producers: found.derived_state,
+        earlier_producers: found.state_at_last_segment_start,
         report,
     })
 }
 
 /// Returns the latest voter sets from the snapshot and the log, in offset order.
-pub(crate) fn newest_voters(found: &Found) -> Vec<LoggedSet> {
-    let mut voters = found.voter_sets.sets();
+pub(crate) fn newest_voters(found: &InspectedLog) -> Vec<LoggedSet> {
+    let mut voters = found.voter_sets.decoded_sets();
     let is_first = |set: &&LoggedSet| voters.first().is_none_or(|first| set.offset < first.offset);
-    if let Some(first) = found.first_voters.as_ref().filter(is_first) {
+    if let Some(first) = found.initial_voter_set.as_ref().filter(is_first) {
         voters.insert(0, first.clone());
     }
     voters
 }
 
 /// Where appends go after recovery.
-enum Plan<F> {
+enum ActiveSegmentPlan<F> {
     /// The last segment is sealed, and a new one begins. On a full disk, the new segment has been
     /// made in advance.
     Roll(Option<SpareSegment<F>>),
     /// The last segment stays active.
-    Continue(InPlace),
+    Continue(SegmentReopenRequest),
 }
 
-struct Repair<'a, D> {
+struct LogRepair<'a, D> {
     disk: &'a D,
     dir: &'a Path,
-    inspection: &'a Found,
+    inspection: &'a InspectedLog,
 }
 
-impl<D: Disk> Repair<'_, D> {
+impl<D: Disk> LogRepair<'_, D> {
     fn prepare_directory(&self, topic_id: [u8; 16]) -> Result<(), StorageError> {
         self.disk
             .create_dir_all(self.dir)
             .during(Operation::CreateDir, self.dir)?;
         // The process may have died while renaming the last segment. Make the rename durable before
         // sealing the previous segment or recording the log end.
-        if !self.inspection.segments.is_empty() && self.inspection.clean.is_none() {
+        if !self.inspection.segments.is_empty() && self.inspection.clean_shutdown.is_none() {
             let synced = self.disk.sync_dir(self.dir);
             synced.during(Operation::FlushDir, self.dir)?;
         }
@@ -293,7 +309,7 @@ impl<D: Disk> Repair<'_, D> {
             return Ok(());
         }
         self.write_file(
-            PARTITION_METADATA_NAME,
+            PARTITION_METADATA_FILE_NAME,
             &encode_partition_metadata(topic_id),
         )
     }
@@ -304,17 +320,17 @@ impl<D: Disk> Repair<'_, D> {
     }
 
     /// Seals and flushes the second-to-last segment, in case a crash interrupted a roll.
-    fn seal_last_but_one(&self) -> Result<(), StorageError> {
+    fn seal_second_to_last_segment(&self) -> Result<(), StorageError> {
         let Some(&segment) = self.inspection.segments.iter().rev().nth(1) else {
             return Ok(());
         };
-        if self.inspection.clean.is_some() {
+        if self.inspection.clean_shutdown.is_some() {
             return Ok(());
         }
         let path = segment_path(self.dir, segment, SegmentFile::Log);
         let opened = self.disk.open(&path, OpenMode::Direct);
         let file = opened.during(Operation::Open, &path)?;
-        if let Some((_, position)) = self.inspection.unsealed {
+        if let Some((_, position)) = self.inspection.unsealed_segment {
             truncate_file(&file, &path, position)?;
         }
         file.sync_all().during(Operation::Flush, &path)
@@ -322,7 +338,7 @@ impl<D: Disk> Repair<'_, D> {
 
     /// Makes the recovered batches of an active segment durable. Returns the number of bytes
     /// rewritten.
-    fn rewrite_tail(&self) -> Result<u64, StorageError> {
+    fn make_recovered_tail_durable(&self) -> Result<u64, StorageError> {
         let (
             Some(&base),
             &LastSegmentState::Active {
@@ -330,7 +346,10 @@ impl<D: Disk> Repair<'_, D> {
                 position,
                 ..
             },
-        ) = (self.inspection.segments.last(), &self.inspection.tail)
+        ) = (
+            self.inspection.segments.last(),
+            &self.inspection.last_segment_state,
+        )
         else {
             return Ok(0);
         };
@@ -339,51 +358,55 @@ impl<D: Disk> Repair<'_, D> {
             .disk
             .open(&path, OpenMode::Direct)
             .during(Operation::Open, &path)?;
-        rewrite::<D>(&file, &path, durable_position, position)?;
+        rewrite_and_flush_range::<D>(&file, &path, durable_position, position)?;
         Ok(position - durable_position)
     }
 
     /// Decides whether the active segment is continued because the disk is full. A segment that is
     /// almost used up is continued only if the files for its successor cannot be made.
-    fn plan(
+    fn plan_active_segment(
         &self,
-        wanted: Layout,
+        wanted: SegmentLayout,
         index_interval_bytes: u64,
-    ) -> Result<Plan<D::File>, StorageError> {
-        let (Some(&base), Some(identity), LastSegmentState::Active { position, .. }) = (
+    ) -> Result<ActiveSegmentPlan<D::File>, StorageError> {
+        let (Some(&base_offset), Some(log_identity), LastSegmentState::Active { position, .. }) = (
             self.inspection.segments.last(),
-            self.inspection.identity,
-            &self.inspection.tail,
+            self.inspection.log_identity,
+            &self.inspection.last_segment_state,
         ) else {
-            return Ok(Plan::Roll(None));
+            return Ok(ActiveSegmentPlan::Roll(None));
         };
         if !may_lack_space(self.disk, self.dir, wanted.file_bytes()) {
-            return Ok(Plan::Roll(None));
+            return Ok(ActiveSegmentPlan::Roll(None));
         }
-        let in_place = InPlace {
-            base,
-            end: OffsetAndEpoch::new(self.inspection.log_end, self.inspection.end_epoch),
-            identity,
+        let in_place = SegmentReopenRequest {
+            base_offset,
+            log_end: OffsetAndEpoch::new(self.inspection.log_end, self.inspection.end_epoch),
+            log_identity,
             index_interval_bytes,
         };
-        let Some(layout) = in_place.layout(self.disk, self.dir)? else {
-            return Ok(Plan::Roll(None));
+        let Some(layout) = in_place.layout_if_reopenable(self.disk, self.dir)? else {
+            return Ok(ActiveSegmentPlan::Roll(None));
         };
-        if layout.data_bytes() - position < HEADROOM_BYTES
-            && self.write_stale_indexes(Some(base))?.is_none()
-            && let Some(spare) = none_if_disk_full(self.next_segment(identity, wanted))?
+        if layout.data_capacity_bytes() - position < SEGMENT_REOPEN_FREE_BYTES_MIN
+            && self.write_stale_indexes(Some(base_offset))?.is_none()
+            && let Some(spare) =
+                none_if_disk_full(self.preallocate_next_segment(log_identity, wanted))?
         {
-            return Ok(Plan::Roll(Some(spare)));
+            return Ok(ActiveSegmentPlan::Roll(Some(spare)));
         }
-        Ok(Plan::Continue(in_place))
+        Ok(ActiveSegmentPlan::Continue(in_place))
     }
 
-    fn continue_tail(&self, in_place: &InPlace) -> Result<OpenSegment<D::File>, StorageError> {
+    fn reopen_last_segment(
+        &self,
+        in_place: &SegmentReopenRequest,
+    ) -> Result<OpenSegment<D::File>, StorageError> {
         // The spare may hold part of a write group, and an active segment has no indexes.
         for path in [
-            self.dir.join(SPARE_NAME),
-            segment_path(self.dir, in_place.base, SegmentFile::OffsetIndex),
-            segment_path(self.dir, in_place.base, SegmentFile::TimeIndex),
+            self.dir.join(SPARE_SEGMENT_FILE_NAME),
+            segment_path(self.dir, in_place.base_offset, SegmentFile::OffsetIndex),
+            segment_path(self.dir, in_place.base_offset, SegmentFile::TimeIndex),
         ] {
             none_if_not_found(self.disk.remove(&path)).during(Operation::Remove, &path)?;
         }
@@ -398,29 +421,33 @@ impl<D: Disk> Repair<'_, D> {
     ) -> Result<Option<UnsealedSegment<D::File>>, StorageError> {
         let last = self
             .inspection
-            .indexed
+            .indexed_segments
             .iter()
-            .rfind(|segment| Some(segment.base) != active);
+            .rfind(|segment| Some(segment.base_offset) != active);
         let mut unfinished = None;
         for indexes in self
             .inspection
             .stale_indexes
             .iter()
-            .filter(|indexes| Some(indexes.base) != active)
+            .filter(|indexes| Some(indexes.base_offset) != active)
         {
             let segment = match (write_indexes(self.disk, self.dir, indexes), last) {
                 (Ok(()), _) => continue,
-                (Err(error), Some(last)) if error.is_no_room() && last.base == indexes.base => last,
+                (Err(error), Some(last))
+                    if error.is_no_room() && last.base_offset == indexes.base_offset =>
+                {
+                    last
+                }
                 (Err(error), _) => return Err(error),
             };
-            let path = segment_path(self.dir, segment.base, SegmentFile::Log);
+            let path = segment_path(self.dir, segment.base_offset, SegmentFile::Log);
             let file = self
                 .disk
                 .open(&path, OpenMode::Direct)
                 .during(Operation::Open, &path)?;
             unfinished = Some(UnsealedSegment {
                 file: Arc::new(file),
-                position: segment.end_position,
+                end_position: segment.end_position,
                 indexes: indexes.clone(),
             });
         }
@@ -428,28 +455,31 @@ impl<D: Disk> Repair<'_, D> {
     }
 
     /// Seals the last segment durably at the recovered end.
-    fn seal_tail(&self) -> Result<(), StorageError> {
-        let (Some(&base), Some(position)) = (self.inspection.segments.last(), self.tail_position())
-        else {
+    fn seal_last_segment(&self) -> Result<(), StorageError> {
+        let (Some(&base), Some(position)) = (
+            self.inspection.segments.last(),
+            self.last_segment_end_position(),
+        ) else {
             return Ok(());
         };
-        if self.inspection.clean.is_none() {
-            KnownEnd::sealing(self.inspection.log_end).write(self.disk, self.dir)?;
+        if self.inspection.clean_shutdown.is_none() {
+            LogEndCheckpoint::without_active_segment(self.inspection.log_end)
+                .write(self.disk, self.dir)?;
         }
         // An empty one is replaced by the new active segment of the same name.
         if base < self.inspection.log_end {
-            let at = SealAt {
-                segment: base,
+            let at = SealPoint {
+                segment_base_offset: base,
                 file: None,
                 position,
             };
-            seal(self.disk, self.dir, &self.inspection.segments, &at)?;
+            seal_log(self.disk, self.dir, &self.inspection.segments, &at)?;
         }
         Ok(())
     }
 
-    fn tail_position(&self) -> Option<u64> {
-        match self.inspection.tail {
+    fn last_segment_end_position(&self) -> Option<u64> {
+        match self.inspection.last_segment_state {
             LastSegmentState::Missing => None,
             LastSegmentState::Sealed { position }
             | LastSegmentState::Active { position, .. }
@@ -457,7 +487,7 @@ impl<D: Disk> Repair<'_, D> {
         }
     }
 
-    fn remove_strays(&self) -> Result<(), StorageError> {
+    fn remove_leftover_files(&self) -> Result<(), StorageError> {
         for path in &self.inspection.leftover_files {
             none_if_not_found(self.disk.remove(path)).during(Operation::Remove, path)?;
         }
@@ -468,7 +498,7 @@ impl<D: Disk> Repair<'_, D> {
 
     /// Rewrites the epoch checkpoint to match the batches. Returns the number of entries dropped.
     fn rewrite_epoch_checkpoint(&self) -> Result<usize, StorageError> {
-        let stored = self.inspection.checkpoint.as_ref();
+        let stored = self.inspection.epoch_checkpoint.as_ref();
         if stored == Some(&self.inspection.epochs) {
             return Ok(0);
         }
@@ -479,54 +509,59 @@ impl<D: Disk> Repair<'_, D> {
 
     /// Returns the log identity and whether the log stores its voter set, creating `quorate-log` if
     /// needed. An existing file is left unchanged, so that a downgrade remains possible.
-    fn identity(&self) -> Result<(LogIdentity, bool), StorageError> {
-        if let Some(identity) = self.inspection.identity {
+    fn ensure_log_identity(&self) -> Result<(LogIdentity, bool), StorageError> {
+        if let Some(identity) = self.inspection.log_identity {
             return Ok((identity, self.inspection.stores_voter_set));
         }
-        let path = self.dir.join(LOG_IDENTITY_NAME);
+        let path = self.dir.join(LOG_IDENTITY_FILE_NAME);
         let id = self.disk.unique_id().during(Operation::Read, &path)?;
         let identity = LogIdentity(id);
         let names_voters =
-            !self.inspection.voter_sets.is_empty() || self.inspection.first_voters.is_some();
+            !self.inspection.voter_sets.is_empty() || self.inspection.initial_voter_set.is_some();
         let content = if names_voters {
             encode_log_identity_with_voters(identity)
         } else {
             encode_log_identity(identity)
         };
-        self.write_file(LOG_IDENTITY_NAME, &content)?;
+        self.write_file(LOG_IDENTITY_FILE_NAME, &content)?;
         Ok((identity, names_voters))
     }
 
     /// Returns a preallocated segment, which is not part of the log yet.
-    fn next_segment(
+    fn preallocate_next_segment(
         &self,
         identity: LogIdentity,
-        layout: Layout,
+        layout: SegmentLayout,
     ) -> Result<SpareSegment<D::File>, StorageError> {
-        let left = reuse_spare(self.disk, self.dir, layout, identity)?;
-        if self.inspection.clean.is_none()
+        let left = reuse_spare_segment(self.disk, self.dir, layout, identity)?;
+        if self.inspection.clean_shutdown.is_none()
             && let Some(spare) = &left
         {
-            spare.wipe(
-                &self.dir.join(SPARE_NAME),
+            spare.zero_stale_content(
+                &self.dir.join(SPARE_SEGMENT_FILE_NAME),
                 may_lack_space(self.disk, self.dir, 0),
             )?;
         }
         match left {
             Some(spare) => Ok(spare),
-            None => largest_spare(self.disk, self.dir, layout, identity),
+            None => preallocate_largest_spare(self.disk, self.dir, layout, identity),
         }
     }
 }
 
 /// Writes the bytes from `from` to `to` again as they are, and flushes them.
-fn rewrite<D: Disk>(file: &D::File, path: &Path, from: u64, to: u64) -> Result<(), StorageError> {
+fn rewrite_and_flush_range<D: Disk>(
+    file: &D::File,
+    path: &Path,
+    from: u64,
+    to: u64,
+) -> Result<(), StorageError> {
     const STEP_BYTES: u64 = 1024 * 1024;
     if from == to {
         return Ok(());
     }
-    let mut at = block_floor(from);
-    let end = block_ceil(to);
+    let mut at = round_down_to_block(from);
+    let end = round_up_to_block(to);
     while at < end {
         let count = STEP_BYTES.min(end - at) as usize;
         let mut buf = AlignedBuf::zeroed(count);
@@ -538,13 +573,13 @@ fn rewrite<D: Disk>(file: &D::File, path: &Path, from: u64, to: u64) -> Result<(
     file.sync_data().during(Operation::Flush, path)
 }
 
-fn report(
+fn build_recovery_report(
     dir: &Path,
-    found: &Found,
+    found: &InspectedLog,
     rewritten_bytes: u64,
     epochs_dropped: usize,
 ) -> RecoveryReport {
-    let torn = match &found.tail {
+    let torn = match &found.last_segment_state {
         LastSegmentState::Active { torn, .. } | LastSegmentState::Foreign { torn, .. } => {
             torn.clone()
         }
@@ -553,12 +588,12 @@ fn report(
     RecoveryReport {
         dir: dir.to_path_buf(),
         is_new: found.segments.is_empty() && found.snapshot.is_none(),
-        is_clean: found.clean.is_some(),
-        is_foreign: found.identity.is_none() && !found.segments.is_empty(),
-        segments: found.indexed.len(),
-        batches: found.batches,
-        read_from: found.read_from,
-        bytes: found.bytes,
+        is_clean: found.clean_shutdown.is_some(),
+        is_foreign: found.log_identity.is_none() && !found.segments.is_empty(),
+        segments: found.indexed_segments.len(),
+        batches: found.scanned_batch_count,
+        read_from: found.scan_start_offset,
+        bytes: found.log_bytes,
         log_start: found.log_start.offset,
         log_end: found.log_end,
         end_epoch: found.end_epoch,

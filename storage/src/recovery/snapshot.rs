@@ -7,7 +7,7 @@ use crate::disk::Disk;
 use crate::error::RecoveryError;
 use crate::log::log_start::LogStart;
 use crate::log::state_file::{declare_voter_set_in_log, log_stores_voter_set};
-use crate::recovery::found::Found;
+use crate::recovery::found::InspectedLog;
 use crate::segment::{is_bootstrap_snapshot, parse_snapshot_id};
 use crate::snapshot::check::check_snapshot;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot};
@@ -33,9 +33,11 @@ pub(crate) fn valid_snapshots<D: Disk>(
     let mut fault = None;
     // The names are sorted.
     for name in names.iter().filter(is_later) {
-        match open_checked(disk, &dir.join(name)) {
+        match open_and_validate_snapshot(disk, &dir.join(name)) {
             Ok(snapshot) => sound.push(snapshot),
-            Err(RecoveryError::Storage(error)) if !error.is_damage() => return Err(error.into()),
+            Err(RecoveryError::Storage(error)) if !error.is_corruption() => {
+                return Err(error.into());
+            }
             Err(error) => fault = Some(error),
         }
     }
@@ -52,7 +54,10 @@ pub(crate) fn valid_snapshots<D: Disk>(
 
 /// Returns the newest snapshot ending at or before `log_end`. Any later one was downloaded before a
 /// crash and never installed.
-pub(crate) fn newest_within(snapshots: &[SnapshotInfo], log_end: Offset) -> Option<SnapshotInfo> {
+pub(crate) fn newest_snapshot_within_log(
+    snapshots: &[SnapshotInfo],
+    log_end: Offset,
+) -> Option<SnapshotInfo> {
     let within = |snapshot: &&SnapshotInfo| snapshot.id.offset <= log_end;
     snapshots.iter().rfind(within).cloned()
 }
@@ -69,9 +74,9 @@ pub(crate) fn is_damaged_snapshot(name: &str, sound: &[SnapshotInfo], log_start:
 /// A log that starts after offset 0 must contain the end of some snapshot, with a matching epoch.
 /// That can fail after a repair has downloaded a snapshot. The log is then shorter or has diverged,
 /// so replacing it loses nothing that could be committed.
-pub(crate) fn replacing_snapshot<'a>(
+pub(crate) fn snapshot_that_replaces_log<'a>(
     snapshots: &'a [SnapshotInfo],
-    found: &Found,
+    found: &InspectedLog,
 ) -> Option<&'a SnapshotInfo> {
     let start = found.log_start.offset;
     let is_continued = |snapshot: &SnapshotInfo| {
@@ -88,24 +93,29 @@ pub(crate) fn replacing_snapshot<'a>(
 }
 
 /// Durably records that `snapshot` replaces the whole log. Recovery then removes the segments.
-pub(crate) fn begin_replacing<D: Disk>(
+pub(crate) fn begin_replace_with_snapshot<D: Disk>(
     disk: &D,
     dir: &Path,
     identity: LogIdentity,
     snapshot: &SnapshotInfo,
 ) -> Result<(), RecoveryError> {
     let set = snapshot.voters.as_ref();
-    if set.is_some_and(|set| !set.voters.is_only_policy()) && !log_stores_voter_set(disk, dir)? {
+    if set.is_some_and(|set| !set.voters.has_only_cleanup_policy())
+        && !log_stores_voter_set(disk, dir)?
+    {
         declare_voter_set_in_log(disk, dir, identity)?;
     }
     let start = LogStart {
-        at: snapshot.id,
-        is_replacing: true,
+        offset_and_epoch: snapshot.id,
+        is_snapshot_replacing_log: true,
     };
     Ok(start.write(disk, dir)?)
 }
 
-fn open_checked<D: Disk>(disk: &D, path: &Path) -> Result<SnapshotInfo, RecoveryError> {
+fn open_and_validate_snapshot<D: Disk>(
+    disk: &D,
+    path: &Path,
+) -> Result<SnapshotInfo, RecoveryError> {
     let snapshot = open_snapshot(disk, path)?;
     if snapshot.readable_from.is_none() {
         check_snapshot(disk, path)?;

@@ -4,7 +4,7 @@
 use crate::disk::Disk;
 use crate::error::{Operation, StorageError};
 use crate::log::history_file::read_history;
-use crate::log::state_file::{PARTITION_METADATA_NAME, QUORUM_STATE_NAME};
+use crate::log::state_file::{PARTITION_METADATA_FILE_NAME, QUORUM_STATE_NAME};
 use crate::segment::{is_bootstrap_snapshot, parse_segment_name, parse_snapshot_id};
 use crate::snapshot::info::{open_snapshot, read_header};
 use quorate_raft::{HistoryId, Offset};
@@ -14,27 +14,27 @@ use std::path::Path;
 /// Returns whether `dir` is a node's log directory.
 #[doc(hidden)]
 #[must_use]
-pub fn is_log_folder(dir: &Path) -> bool {
-    let names = [PARTITION_METADATA_NAME, QUORUM_STATE_NAME];
+pub fn is_log_dir(dir: &Path) -> bool {
+    let names = [PARTITION_METADATA_FILE_NAME, QUORUM_STATE_NAME];
     names.iter().any(|name| dir.join(name).exists())
 }
 
-fn history_of<D: Disk>(disk: &D, snapshot: &Path) -> Option<HistoryId> {
-    read_header(disk, snapshot).ok()?.0.history
+fn read_snapshot_history_id<D: Disk>(disk: &D, snapshot: &Path) -> Option<HistoryId> {
+    read_header(disk, snapshot).ok()?.0.history_id
 }
 
 /// Returns the history ID (which distinguishes unrelated logs) from the newest snapshot in `dir`
 /// that has one. A log that lost its `quorate-history` file must reuse this ID, or it would reject
 /// its own snapshots.
 #[doc(hidden)]
-pub fn history_of_snapshots<D: Disk>(disk: &D, dir: &Path) -> Option<HistoryId> {
+pub fn newest_snapshot_history_id<D: Disk>(disk: &D, dir: &Path) -> Option<HistoryId> {
     let names = disk.list(dir).ok()?;
     let snapshots = names
         .iter()
         .filter(|name| parse_snapshot_id(name).is_some());
     snapshots
         .rev()
-        .find_map(|name| history_of(disk, &dir.join(name)))
+        .find_map(|name| read_snapshot_history_id(disk, &dir.join(name)))
 }
 
 /// Fails if `dir` contains a snapshot that does not belong to this log.
@@ -51,7 +51,7 @@ pub fn history_of_snapshots<D: Disk>(disk: &D, dir: &Path) -> Option<HistoryId> 
 /// # Errors
 /// Reports the first rejected file. Corruption is left to [`crate::open_log`].
 #[doc(hidden)]
-pub fn refuse_stray_snapshots<D: Disk>(
+pub fn reject_foreign_snapshots<D: Disk>(
     disk: &D,
     dir: &Path,
     cluster_id: Option<&str>,
@@ -61,7 +61,7 @@ pub fn refuse_stray_snapshots<D: Disk>(
     };
     let bases = names.iter().filter_map(|name| parse_segment_name(name));
     let first_base = bases.map(|(base, _)| base).min();
-    let history = read_history(disk, dir).unwrap_or_default().history;
+    let history = read_history(disk, dir).unwrap_or_default().history_id;
     let has_id = history.id != 0;
     let mut is_whole = first_base == Some(Offset(0));
     let is_snapshot =
@@ -75,7 +75,9 @@ pub fn refuse_stray_snapshots<D: Disk>(
             (Some(own), Some(other)) if own != other => {
                 format!("it is a snapshot of cluster {other}, and this node belongs to {own}")
             }
-            _ if has_id && history_of(disk, &path).is_some_and(|its| its != history) => {
+            _ if has_id
+                && read_snapshot_history_id(disk, &path).is_some_and(|its| its != history) =>
+            {
                 "it is a snapshot of another history, such as one before a restore".to_owned()
             }
             _ if snapshot.readable_from.is_none() && has_id && is_whole => {

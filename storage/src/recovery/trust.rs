@@ -11,86 +11,92 @@ use crate::log::clean_shutdown::directory_checksum;
 use crate::log::derived::{DerivedState, PRODUCERS_FILE_BYTES_MAX};
 use crate::log::index_file::last_entry;
 use crate::log::recovery_point::segment_lengths;
-use crate::log::scan::Scanner;
+use crate::log::scan::BatchScanner;
 use crate::log::segment_index::IndexedSegment;
-use crate::log::state_file::PRODUCERS_NAME;
+use crate::log::state_file::PRODUCERS_FILE_NAME;
 use crate::log::voter_sets::{VoterSets, read_voter_sets};
-use crate::recovery::found::{Found, Inspection, LastSegmentState};
-use crate::recovery::inspect::{Directory, leftover_files};
-use crate::recovery::snapshot::newest_within;
+use crate::recovery::found::{InspectedLog, InspectionParams, LastSegmentState};
+use crate::recovery::inspect::{LogDirMetadata, leftover_files};
+use crate::recovery::snapshot::newest_snapshot_within_log;
 use crate::segment::{SegmentFile, segment_path};
 use quorate_raft::{Epoch, Offset};
 
 /// Returns the log's state without a scan, if the directory matches its clean-shutdown marker.
-pub(crate) fn trust<D: Disk>(
+pub(crate) fn inspect_cleanly_closed_log<D: Disk>(
     disk: &D,
-    what: &Inspection<'_>,
-    directory: &Directory,
-) -> Option<Found> {
-    directory.identity?;
-    let marker = directory.clean?;
+    what: &InspectionParams<'_>,
+    directory: &LogDirMetadata,
+) -> Option<InspectedLog> {
+    directory.log_identity?;
+    let marker = directory.clean_shutdown?;
     let end = marker.log_end_offset;
     let epoch = marker.epoch;
-    let epochs = directory.checkpoint.clone()?;
+    let epochs = directory.epoch_checkpoint.clone()?;
     let start_epoch = directory.log_start.epoch;
     if epochs.last().map_or(start_epoch, |last| last.epoch) != epoch || epoch > what.quorum_epoch {
         return None;
     }
-    let path = what.dir.join(PRODUCERS_NAME);
+    let path = what.dir.join(PRODUCERS_FILE_NAME);
     let stored = read_file(disk, &path, PRODUCERS_FILE_BYTES_MAX).ok()?;
-    let producers = DerivedState::restore_if_complete(what.producers, end, &stored)?;
+    let derived_state =
+        DerivedState::decode_if_has_group_members(what.producer_limits, end, &stored)?;
     let voters = read_voter_sets(disk, what.dir).ok()?;
     let lengths = segment_lengths(disk, what.dir, &directory.segments).ok()?;
     if !marker.has_group_offsets
-        || Some(directory_checksum(&lengths, &epochs, &stored, &voters)) != marker.manifest
+        || Some(directory_checksum(&lengths, &epochs, &stored, &voters))
+            != marker.directory_checksum
     {
         return None;
     }
     let filled = lengths.iter().filter(|(_, bytes)| *bytes > 0);
     if !filled
         .clone()
-        .all(|(base, _)| has_indexes(what, directory, *base))
+        .all(|(base, _)| has_index_files(what, directory, *base))
     {
         return None;
     }
     // The last one is empty if nothing was written since the roll.
     let (&(last, position), before) = lengths.split_last()?;
     if position > 0 {
-        check_end(disk, what, last, (end, epoch))?;
+        check_last_batch(disk, what, last, (end, epoch))?;
     } else if let Some(&(base, _)) = before.last() {
-        check_end(disk, what, base, (end, epoch))?;
+        check_last_batch(disk, what, base, (end, epoch))?;
     }
-    let indexed = filled.map(|(base, bytes)| IndexedSegment::sealed(*base, *bytes));
-    Some(Found {
+    let indexed = filled.map(|(base, bytes)| IndexedSegment::new_sealed(*base, *bytes));
+    Some(InspectedLog {
         has_partition_metadata: directory.has_partition_metadata,
-        identity: directory.identity,
-        clean: directory.clean,
-        leftover_files: leftover_files(what.dir, &directory.names, &directory.segments),
+        log_identity: directory.log_identity,
+        clean_shutdown: directory.clean_shutdown,
+        leftover_files: leftover_files(what.dir, &directory.file_names, &directory.segments),
         segments: directory.segments.clone(),
-        indexed: indexed.collect(),
-        tail: LastSegmentState::Sealed { position },
-        unsealed: None,
+        indexed_segments: indexed.collect(),
+        last_segment_state: LastSegmentState::Sealed { position },
+        unsealed_segment: None,
         log_start: directory.log_start,
-        snapshot: newest_within(&directory.snapshots, end),
+        snapshot: newest_snapshot_within_log(&directory.snapshots, end),
         log_end: end,
         end_epoch: epoch,
-        checkpoint: Some(epochs.clone()),
+        epoch_checkpoint: Some(epochs.clone()),
         epochs,
         stale_indexes: Vec::new(),
         voter_sets: VoterSets::decode(&voters)?,
         stores_voter_set: directory.stores_voter_set,
-        first_voters: directory.first_voters.clone(),
-        producers,
-        earlier_derived_state: None,
-        batches: None,
-        read_from: end,
-        bytes: lengths.iter().map(|(_, bytes)| bytes).sum(),
+        initial_voter_set: directory.initial_voter_set.clone(),
+        derived_state,
+        state_at_last_segment_start: None,
+        scanned_batch_count: None,
+        scan_start_offset: end,
+        log_bytes: lengths.iter().map(|(_, bytes)| bytes).sum(),
     })
 }
 
 /// Returns whether both index files of the segment at `base` exist. Reads are slower without them,
 /// so a full recovery scan rebuilds them.
-pub(crate) fn has_indexes(what: &Inspection<'_>, directory: &Directory, base: Offset) -> bool {
+pub(crate) fn has_index_files(
+    what: &InspectionParams<'_>,
+    directory: &LogDirMetadata,
+    base: Offset,
+) -> bool {
     let files = [SegmentFile::OffsetIndex, SegmentFile::TimeIndex];
     files.into_iter().all(|file| {
         let path = segment_path(what.dir, base, file);
@@ -98,7 +104,7 @@ pub(crate) fn has_indexes(what: &Inspection<'_>, directory: &Directory, base: Of
         // The names are sorted.
         let found = |name: &str| {
             directory
-                .names
+                .file_names
                 .binary_search_by(|found| (**found).cmp(name))
         };
         name.is_some_and(|name| found(name).is_ok())
@@ -106,9 +112,9 @@ pub(crate) fn has_indexes(what: &Inspection<'_>, directory: &Directory, base: Of
 }
 
 /// Returns `Some` if the segment at `base` ends with an intact batch at the offset and epoch `end`.
-fn check_end<D: Disk>(
+fn check_last_batch<D: Disk>(
     disk: &D,
-    what: &Inspection<'_>,
+    what: &InspectionParams<'_>,
     base: Offset,
     end: (Offset, Epoch),
 ) -> Option<()> {
@@ -118,7 +124,7 @@ fn check_end<D: Disk>(
     let index = disk.open(&index, OpenMode::Read).ok()?;
     let start = last_entry(&index, base).ok()?;
     let mut scanner =
-        Scanner::new(&file, start.map_or(0, |entry| entry.position), u64::MAX).ok()?;
+        BatchScanner::new(&file, start.map_or(0, |entry| entry.position), u64::MAX).ok()?;
     let mut found = None;
     while let Some(batch) = scanner.next().ok()? {
         let header = batch.header;

@@ -2,18 +2,23 @@
 //! See `inspect.rs` for the rules.
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_file};
-use crate::error::{Context, Fault, Operation, RecoveryError, StateFileError, StorageError};
+use crate::error::{
+    Context, FileCorruption, Operation, RecoveryError, StateFileError, StorageError,
+};
 use crate::log::clean_shutdown::CleanShutdown;
 use crate::log::derived::DerivedState;
 use crate::log::index_file::{IndexBuilder, IndexFiles};
-use crate::log::marks::{Marks, damage_in_group, has_nonzero_byte, identity_in_marks, read_marks};
-use crate::log::scan::{ScanError, Scanner, WINDOW_BYTES};
+use crate::log::marks::{
+    RecoveryMarks, find_write_group_corruption, has_nonzero_byte, log_identity_in_recovery_marks,
+    read_recovery_marks,
+};
+use crate::log::scan::{BatchScanner, READ_BUFFER_BYTES, ScanError};
 use crate::log::segment_index::{ENTRIES_MAX, IndexedSegment, keep_newest_entries};
-use crate::log::state_file::LOG_IDENTITY_NAME;
+use crate::log::state_file::LOG_IDENTITY_FILE_NAME;
 use crate::log::voter_sets::VoterSets;
-use crate::recovery::found::{Inspection, LastSegmentState, Progress, Torn};
+use crate::recovery::found::{InspectionParams, LastSegmentState, ProgressCallback, Torn};
 use crate::recovery::read_ahead::ReadAhead;
-use crate::segment::{Layout, SegmentFile, segment_path};
+use crate::segment::{SegmentFile, SegmentLayout, segment_path};
 use quorate_format::{BatchHeader, LogIdentity, Mark};
 use quorate_raft::{Epoch, EpochStart, Instant, Offset, OffsetAndEpoch};
 use quorate_ring::AlignedBuf;
@@ -21,60 +26,60 @@ use std::mem;
 use std::path::{Path, PathBuf};
 
 /// The state of recovery's sequential scan over the segments.
-pub(crate) struct Walk<'a> {
-    what: &'a Inspection<'a>,
+pub(crate) struct RecoveryScan<'a> {
+    params: &'a InspectionParams<'a>,
     /// The epoch checkpoint to validate against, or `None` to accept the batches' epochs.
-    checkpoint: Option<&'a [EpochStart]>,
+    epoch_checkpoint: Option<&'a [EpochStart]>,
     /// The expected offset of the next batch. After the scan, this is the log end.
-    pub next: Offset,
+    pub next_offset: Offset,
     /// The epoch of the last batch scanned.
     pub epoch: Epoch,
     /// The epoch start offsets derived from the batches.
     pub epochs: Vec<EpochStart>,
     /// The in-memory indexes of the non-empty segments.
-    pub indexed: Vec<IndexedSegment>,
+    pub indexed_segments: Vec<IndexedSegment>,
     /// Rebuilt contents for index files that are missing or incorrect.
     pub stale_indexes: Vec<IndexFiles>,
     /// The base offset and data length of the second-to-last segment, if it was not sealed.
-    pub unsealed: Option<(Offset, u64)>,
+    pub unsealed_segment: Option<(Offset, u64)>,
     /// The latest voter sets scanned.
     pub voter_sets: VoterSets,
     /// The state derived from the batches so far.
     pub derived_state: DerivedState,
     /// The offset below which batches are already reflected in `derived_state`.
-    producers_at: Offset,
-    pub batches: u64,
-    pub bytes: u64,
+    derived_state_offset: Offset,
+    pub scanned_batch_count: u64,
+    pub log_bytes: u64,
     /// The reusable read buffer for small segments.
     read_buffer: AlignedBuf,
     /// The prefetching reader for large segments.
     prefetcher: Option<ReadAhead>,
-    progress: Progress<'a>,
-    /// The value of `bytes` at the last progress report.
-    reported_bytes: u64,
+    progress_callback: ProgressCallback<'a>,
+    /// The value of `log_bytes` at the last progress report.
+    bytes_at_last_progress_report: u64,
 }
 
 /// The log prefix that recovery need not scan, because a recovery checkpoint covers it.
 pub(crate) struct SkippedPrefix {
     /// The number of skipped segments.
-    pub segments: usize,
+    pub segment_count: usize,
     /// The end offset and last epoch of the skipped segments.
     pub end: OffsetAndEpoch,
     pub epochs: Vec<EpochStart>,
-    pub indexed: Vec<IndexedSegment>,
+    pub indexed_segments: Vec<IndexedSegment>,
     pub voter_sets: VoterSets,
-    /// The derived state at `producers_at`, which may be past `end`.
-    pub producers: DerivedState,
-    pub producers_at: Offset,
+    /// The derived state at `derived_state_offset`, which may be past `end`.
+    pub derived_state: DerivedState,
+    pub derived_state_offset: Offset,
     pub bytes: u64,
 }
 
 /// The number of bytes scanned between progress reports.
-const PROGRESS_BYTES: u64 = 8 * 1024 * 1024;
+const PROGRESS_INTERVAL_BYTES: u64 = 8 * 1024 * 1024;
 
 /// A segment's position relative to the end of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SegmentPosition {
+pub(crate) enum SegmentPositionInLog {
     Before,
     LastButOne,
     Last,
@@ -83,81 +88,84 @@ pub(crate) enum SegmentPosition {
 /// The intact prefix of a scanned segment, and the fault that ended it.
 #[derive(Debug)]
 struct IntactPrefix {
-    position: u64,
-    fault: Option<Fault>,
+    end_position: u64,
+    corruption: Option<FileCorruption>,
     /// Whether each expected batch boundary was found.
-    boundaries_found: Vec<bool>,
+    expected_boundaries_found: Vec<bool>,
     indexes: IndexFiles,
 }
 
 /// A batch boundary that the scan must find, according to the segment's recovery metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Boundary {
+struct BatchBoundary {
     position: u64,
     offset: Offset,
     epoch: Epoch,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> RecoveryScan<'a> {
     pub(crate) fn new(
-        what: &'a Inspection<'a>,
+        params: &'a InspectionParams<'a>,
         log_start: OffsetAndEpoch,
-        (derived_state, producers_at): (DerivedState, Offset),
-        checkpoint: Option<&'a [EpochStart]>,
+        (derived_state, derived_state_offset): (DerivedState, Offset),
+        epoch_checkpoint: Option<&'a [EpochStart]>,
         prefetcher: Option<ReadAhead>,
-        progress: Progress<'a>,
+        progress_callback: ProgressCallback<'a>,
     ) -> Self {
         Self {
-            what,
-            checkpoint,
-            next: log_start.offset,
+            params,
+            epoch_checkpoint,
+            next_offset: log_start.offset,
             epoch: log_start.epoch,
             epochs: Vec::new(),
-            indexed: Vec::new(),
+            indexed_segments: Vec::new(),
             stale_indexes: Vec::new(),
-            unsealed: None,
+            unsealed_segment: None,
             voter_sets: VoterSets::default(),
             derived_state,
-            producers_at,
-            batches: 0,
-            bytes: 0,
+            derived_state_offset,
+            scanned_batch_count: 0,
+            log_bytes: 0,
             read_buffer: AlignedBuf::zeroed(0),
             prefetcher,
-            progress,
-            reported_bytes: 0,
+            progress_callback,
+            bytes_at_last_progress_report: 0,
         }
     }
 
     /// Advances the scan past the segments that a recovery checkpoint covers.
-    pub(crate) fn skip_checkpointed(&mut self, recovery_point: SkippedPrefix) {
-        (self.next, self.epoch) = (recovery_point.end.offset, recovery_point.end.epoch);
+    pub(crate) fn skip_to_recovery_point(&mut self, recovery_point: SkippedPrefix) {
+        (self.next_offset, self.epoch) = (recovery_point.end.offset, recovery_point.end.epoch);
         self.epochs = recovery_point.epochs;
-        self.indexed = recovery_point.indexed;
+        self.indexed_segments = recovery_point.indexed_segments;
         self.voter_sets = recovery_point.voter_sets;
-        (self.bytes, self.reported_bytes) = (recovery_point.bytes, recovery_point.bytes);
+        (self.log_bytes, self.bytes_at_last_progress_report) =
+            (recovery_point.bytes, recovery_point.bytes);
     }
 
     /// Checks that the segments and the epoch checkpoint exist if other files imply that they must.
-    pub(crate) fn check_presence(
+    pub(crate) fn check_required_files_exist(
         &self,
         segments: &[Offset],
         identity: Option<LogIdentity>,
         clean: Option<CleanShutdown>,
     ) -> Result<(), RecoveryError> {
-        let expects_records = self.checkpoint.is_some_and(|epochs| !epochs.is_empty())
+        let expects_records = self
+            .epoch_checkpoint
+            .is_some_and(|epochs| !epochs.is_empty())
             || clean.is_some_and(|marker| marker.log_end_offset > Offset(0));
         if segments.is_empty() && expects_records {
-            let dir = self.what.dir.to_path_buf();
+            let dir = self.params.dir.to_path_buf();
             return Err(RecoveryError::NoSegments { dir });
         }
         // The checkpoint is written before the first batch of an epoch.
-        let needs_checkpoint = identity.is_some() && !self.what.is_salvage;
-        if needs_checkpoint && self.checkpoint.is_none() && !segments.is_empty() {
+        let needs_checkpoint = identity.is_some() && !self.params.may_rebuild_missing_metadata;
+        if needs_checkpoint && self.epoch_checkpoint.is_none() && !segments.is_empty() {
             return Err(RecoveryError::StateFile(StateFileError::Malformed {
                 path: self
-                    .what
+                    .params
                     .dir
-                    .join(crate::log::state_file::EPOCH_CHECKPOINT_NAME),
+                    .join(crate::log::state_file::EPOCH_CHECKPOINT_FILE_NAME),
                 reason: "the file is missing".into(),
             }));
         }
@@ -165,51 +173,57 @@ impl<'a> Walk<'a> {
     }
 
     /// Scans and validates the segment with base offset `base`, and returns the state it is in.
-    pub(crate) fn segment<D: Disk>(
+    pub(crate) fn scan_segment<D: Disk>(
         &mut self,
         disk: &D,
         base: Offset,
-        place: SegmentPosition,
+        place: SegmentPositionInLog,
         identity: Option<LogIdentity>,
     ) -> Result<LastSegmentState, RecoveryError> {
-        let path = segment_path(self.what.dir, base, SegmentFile::Log);
-        if base != self.next {
-            let from = self.next;
-            return Err(missing_or_overlapping(from, base, path));
+        let path = segment_path(self.params.dir, base, SegmentFile::Log);
+        if base != self.next_offset {
+            let from = self.next_offset;
+            return Err(segment_gap_or_overlap_error(from, base, path));
         }
         let file = disk
             .open(&path, OpenMode::ReadDirect)
             .during(Operation::Open, &path)?;
-        if self.what.ignores_marks {
-            return self.foreign(&file, &path, base, disk);
+        if self.params.ignores_recovery_marks {
+            return self.scan_kafka_segment(&file, &path, base, disk);
         }
         let file_bytes = file.len().during(Operation::Read, &path)?;
-        let layout = Layout::of_file(file_bytes).filter(|_| place != SegmentPosition::Before);
+        let layout = SegmentLayout::from_file_length(file_bytes)
+            .filter(|_| place != SegmentPositionInLog::Before);
         let marks = match layout {
             Some(layout) => {
-                read_marks(&file, layout, identity, base).during(Operation::Read, &path)?
+                read_recovery_marks(&file, layout, identity, base).during(Operation::Read, &path)?
             }
-            None => Marks::None,
+            None => RecoveryMarks::None,
         };
         match (marks, layout) {
-            (Marks::Of(mark, before), Some(layout)) => {
+            (RecoveryMarks::Of(mark, before), Some(layout)) => {
                 let marks = (&*mark, before.as_deref());
                 match place {
-                    SegmentPosition::Last => self.active(&file, &path, base, layout, marks),
-                    _ => self.scan_unsealed(&file, &path, base, layout, marks),
+                    SegmentPositionInLog::Last => {
+                        self.scan_active_segment(&file, &path, base, layout, marks)
+                    }
+                    _ => self.scan_unsealed_segment(&file, &path, base, layout, marks),
                 }
             }
-            (Marks::OfAnotherLog, _) => Err(self.wrong_identity(&path)),
-            _ if place == SegmentPosition::Last && identity.is_none() => {
-                self.foreign(&file, &path, base, disk)
+            (RecoveryMarks::OfAnotherLog, _) => Err(self.wrong_log_identity_error(&path)),
+            _ if place == SegmentPositionInLog::Last && identity.is_none() => {
+                self.scan_kafka_segment(&file, &path, base, disk)
             }
-            _ => match self.scan_sealed(&file, &path, base, disk) {
+            _ => match self.scan_sealed_segment(&file, &path, base, disk) {
                 // Under a wrong identity, an active segment looks like a damaged sealed one.
-                Err(error @ RecoveryError::Corrupt { .. }) if self.what.is_salvage => {
-                    let marked = identity_in_marks(&file).during(Operation::Read, &path)?;
+                Err(error @ RecoveryError::Corrupt { .. })
+                    if self.params.may_rebuild_missing_metadata =>
+                {
+                    let marked =
+                        log_identity_in_recovery_marks(&file).during(Operation::Read, &path)?;
                     let is_other = layout.is_some() && marked.is_some() && marked != identity;
                     Err(if is_other {
-                        self.wrong_identity(&path)
+                        self.wrong_log_identity_error(&path)
                     } else {
                         error
                     })
@@ -219,58 +233,58 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn wrong_identity(&self, segment: &Path) -> RecoveryError {
+    fn wrong_log_identity_error(&self, segment: &Path) -> RecoveryError {
         RecoveryError::StateFile(StateFileError::Malformed {
-            path: self.what.dir.join(LOG_IDENTITY_NAME),
+            path: self.params.dir.join(LOG_IDENTITY_FILE_NAME),
             reason: format!("{} was written with another log_id", segment.display()),
         })
     }
 
-    fn scan_sealed<D: Disk>(
+    fn scan_sealed_segment<D: Disk>(
         &mut self,
         file: &D::File,
         path: &Path,
         base: Offset,
         disk: &D,
     ) -> Result<LastSegmentState, RecoveryError> {
-        let extent = self.walk(file, path, base, u64::MAX, &[])?;
-        if let Some(fault) = extent.fault {
-            return Err(fault.corrupt(path));
+        let extent = self.scan_intact_prefix(file, path, base, u64::MAX, &[])?;
+        if let Some(fault) = extent.corruption {
+            return Err(fault.into_recovery_error(path));
         }
-        self.compare_indexes(disk, extent.indexes);
-        let position = extent.position;
+        self.detect_stale_indexes(disk, extent.indexes);
+        let position = extent.end_position;
         Ok(LastSegmentState::Sealed { position })
     }
 
-    fn foreign<D: Disk>(
+    fn scan_kafka_segment<D: Disk>(
         &mut self,
         file: &D::File,
         path: &Path,
         base: Offset,
         disk: &D,
     ) -> Result<LastSegmentState, RecoveryError> {
-        let extent = self.walk(file, path, base, u64::MAX, &[])?;
-        self.compare_indexes(disk, extent.indexes);
-        let torn = extent.fault.map(|fault| torn(path, fault));
-        let position = extent.position;
+        let extent = self.scan_intact_prefix(file, path, base, u64::MAX, &[])?;
+        self.detect_stale_indexes(disk, extent.indexes);
+        let torn = extent.corruption.map(|fault| to_torn_write(path, fault));
+        let position = extent.end_position;
         Ok(LastSegmentState::Foreign { position, torn })
     }
 
     /// Scans a segment that was rolled but not yet sealed. A torn write here counts as corruption.
-    fn scan_unsealed<F: DiskFile>(
+    fn scan_unsealed_segment<F: DiskFile>(
         &mut self,
         file: &F,
         path: &Path,
         base: Offset,
-        layout: Layout,
+        layout: SegmentLayout,
         marks: (&Mark, Option<&Mark>),
     ) -> Result<LastSegmentState, RecoveryError> {
-        let tail = self.active(file, path, base, layout, marks)?;
+        let tail = self.scan_active_segment(file, path, base, layout, marks)?;
         let LastSegmentState::Active { position, torn, .. } = &tail else {
             unreachable!("an active segment");
         };
         if let Some(torn) = torn {
-            let fault = Fault {
+            let fault = FileCorruption {
                 position: torn.position,
                 expected: format!(
                     "batches up to byte {} and only zeros after them",
@@ -278,72 +292,76 @@ impl<'a> Walk<'a> {
                 ),
                 found: torn.reason.clone(),
             };
-            return Err(fault.corrupt(path));
+            return Err(fault.into_recovery_error(path));
         }
-        self.unsealed = Some((base, *position));
+        self.unsealed_segment = Some((base, *position));
         Ok(tail)
     }
 
-    fn active<F: DiskFile>(
+    fn scan_active_segment<F: DiskFile>(
         &mut self,
         file: &F,
         path: &Path,
         base: Offset,
-        layout: Layout,
+        layout: SegmentLayout,
         marks: (&Mark, Option<&Mark>),
     ) -> Result<LastSegmentState, RecoveryError> {
         let (mark, before) = marks;
-        let [durable, end] = self.boundaries(mark, base);
-        let data_bytes = layout.data_bytes_before(mark.slots());
-        let extent = self.walk(file, path, base, data_bytes, &[durable, end])?;
+        let [durable, end] = self.expected_batch_boundaries(mark, base);
+        let data_bytes = layout.capacity_excluding_blocks(mark.slots());
+        let extent = self.scan_intact_prefix(file, path, base, data_bytes, &[durable, end])?;
         // Zeros after the data also stop the scan. The marks decide whether the stop is an error.
         let fault = extent
-            .fault
+            .corruption
             .clone()
-            .unwrap_or_else(|| full(extent.position));
-        if !extent.boundaries_found[0] {
-            return Err(missing_boundary_error(extent.position, fault, durable).corrupt(path));
+            .unwrap_or_else(|| unexpected_segment_end_error(extent.end_position));
+        if !extent.expected_boundaries_found[0] {
+            return Err(missing_boundary_error(extent.end_position, fault, durable)
+                .into_recovery_error(path));
         }
-        if extent.position >= mark.end_position {
-            if !extent.boundaries_found[1] {
-                return Err(missing_boundary_error(extent.position, fault, end).corrupt(path));
+        if extent.end_position >= mark.end_position {
+            if !extent.expected_boundaries_found[1] {
+                return Err(missing_boundary_error(extent.end_position, fault, end)
+                    .into_recovery_error(path));
             }
         } else {
             // Without a mark of its own the group before was never flushed.
-            let is_newest = extent.position >= mark.start_position;
+            let is_newest = extent.end_position >= mark.start_position;
             let group = if is_newest { Some(mark) } else { before };
-            let judged = group.map(|mark| damage_in_group(file, mark, &fault));
+            let judged = group.map(|mark| find_write_group_corruption(file, mark, &fault));
             let damage = judged.transpose().during(Operation::Read, path)?;
             if let Some(damage) = damage.flatten() {
-                return Err(damage.corrupt(path));
+                return Err(damage.into_recovery_error(path));
             }
         }
-        let is_torn = extent.position < mark.end_position
-            || has_nonzero_byte(file, extent.position, data_bytes).during(Operation::Read, path)?;
-        if self.next > base {
+        let is_torn = extent.end_position < mark.end_position
+            || has_nonzero_byte(file, extent.end_position, data_bytes)
+                .during(Operation::Read, path)?;
+        if self.next_offset > base {
             self.stale_indexes.push(extent.indexes);
         }
         Ok(LastSegmentState::Active {
             durable_position: mark.durable_position,
-            position: extent.position,
-            torn: is_torn.then(|| torn(path, fault)),
+            position: extent.end_position,
+            torn: is_torn.then(|| to_torn_write(path, fault)),
         })
     }
 
     /// Scans one segment up to the first corrupt or out-of-sequence batch.
-    fn walk<F: DiskFile>(
+    fn scan_intact_prefix<F: DiskFile>(
         &mut self,
         file: &F,
         path: &Path,
         base: Offset,
         limit: u64,
-        awaited: &[Boundary],
+        awaited: &[BatchBoundary],
     ) -> Result<IntactPrefix, RecoveryError> {
         let limit = limit.min(file.len().during(Operation::Read, path)?);
         // Move the reader out of `self`, so that both can be borrowed mutably.
         let mut ahead = self.prefetcher.take();
-        let maps = Some(base) < self.what.mapped_below;
-        let is_ahead = !maps && (ahead.as_mut()).is_some_and(|ahead| ahead.open(path, limit));
+        let maps = Some(base) < self.params.mmap_below_offset;
+        let is_ahead =
+            !maps && (ahead.as_mut()).is_some_and(|ahead| ahead.switch_to_file(path, limit));
         let see = |header: &BatchHeader, batch: &[u8], control: &mut Vec<u8>| {
             if header.is_control() {
                 batch.clone_into(control);
@@ -352,20 +370,20 @@ impl<'a> Walk<'a> {
         let extent = match &mut ahead {
             Some(ahead) if is_ahead => {
                 let next =
-                    |control: &mut _| ahead.next(|header, batch| see(header, batch, control));
-                self.walk_over(next, path, base, awaited)
+                    |control: &mut _| ahead.next_batch(|header, batch| see(header, batch, control));
+                self.validate_and_index_batches(next, path, base, awaited)
             }
             _ => {
                 let window = mem::replace(&mut self.read_buffer, AlignedBuf::zeroed(0));
-                let scanner = Scanner::reusing(window, file, 0, limit, WINDOW_BYTES);
-                let mut scanner = scanner.during(Operation::Read, path)?.mapping(maps);
+                let scanner = BatchScanner::with_buffer(window, file, 0, limit, READ_BUFFER_BYTES);
+                let mut scanner = scanner.during(Operation::Read, path)?.with_mmap(maps);
                 let next = |control: &mut _| {
                     Ok(scanner.next()?.map(|batch| {
                         see(&batch.header, batch.bytes, control);
                         batch.header
                     }))
                 };
-                let extent = self.walk_over(next, path, base, awaited);
+                let extent = self.validate_and_index_batches(next, path, base, awaited);
                 self.read_buffer = scanner.into_buffer();
                 extent
             }
@@ -376,46 +394,48 @@ impl<'a> Walk<'a> {
 
     /// Validates and indexes the batches of one segment. Each call to `next` returns a batch
     /// header. For a control batch, it also copies the batch into the given buffer.
-    fn walk_over(
+    fn validate_and_index_batches(
         &mut self,
         mut next: impl FnMut(&mut Vec<u8>) -> Result<Option<BatchHeader>, ScanError>,
         path: &Path,
         base: Offset,
-        awaited: &[Boundary],
+        awaited: &[BatchBoundary],
     ) -> Result<IntactPrefix, RecoveryError> {
-        let mut indexes = IndexBuilder::new(base, self.what.index_interval_bytes);
+        let mut indexes = IndexBuilder::new(base, self.params.index_interval_bytes);
         let mut indexed = IndexedSegment::new(base);
         let mut met = Vec::new();
-        self.meet(0, awaited, &mut met);
+        self.record_boundary_if_expected(0, awaited, &mut met);
         let mut control = Vec::new();
-        let fault = loop {
+        let corruption = loop {
             let position = indexed.end_position;
             match next(&mut control) {
                 Ok(Some(header)) => {
                     if let Err(fault) = self.check_offset_and_epoch(&header, position, base) {
                         break Some(fault);
                     }
-                    self.check_epoch_is_known(&header)?;
+                    self.check_against_quorum_epoch(&header)?;
                     let end_position = position + header.size as u64;
-                    indexes.add(&header, position);
-                    indexed.add(header.base_offset, position, end_position);
-                    self.advance(&header, &control);
+                    indexes.add_batch(&header, position);
+                    indexed.add_batches(header.base_offset, position, end_position);
+                    self.apply_batch(&header, &control);
                     // This must follow `check_offset_and_epoch`, because the CRC does not cover a
                     // batch's offset.
-                    self.voter_sets.observe(&header, &control);
-                    if self.bytes - self.reported_bytes >= PROGRESS_BYTES {
+                    self.voter_sets.observe_batch(&header, &control);
+                    if self.log_bytes - self.bytes_at_last_progress_report
+                        >= PROGRESS_INTERVAL_BYTES
+                    {
                         self.report_progress(path);
                     }
-                    self.meet(end_position, awaited, &mut met);
+                    self.record_boundary_if_expected(end_position, awaited, &mut met);
                 }
                 Ok(None) => break None,
                 Err(ScanError::Io(source)) => {
                     return Err(StorageError::new(Operation::Read, path, position, source).into());
                 }
                 Err(ScanError::Fault(error)) => {
-                    break Some(Fault {
+                    break Some(FileCorruption {
                         position,
-                        expected: format!("a batch at offset {}", self.next),
+                        expected: format!("a batch at offset {}", self.next_offset),
                         found: error.to_string(),
                     });
                 }
@@ -424,13 +444,13 @@ impl<'a> Walk<'a> {
         self.report_progress(path);
         let position = indexed.end_position;
         if position > 0 {
-            self.indexed.push(indexed);
-            keep_newest_entries(&mut self.indexed, ENTRIES_MAX);
+            self.indexed_segments.push(indexed);
+            keep_newest_entries(&mut self.indexed_segments, ENTRIES_MAX);
         }
         Ok(IntactPrefix {
-            position,
-            fault,
-            boundaries_found: awaited
+            end_position: position,
+            corruption,
+            expected_boundaries_found: awaited
                 .iter()
                 .map(|boundary| met.contains(boundary))
                 .collect(),
@@ -441,21 +461,21 @@ impl<'a> Walk<'a> {
     /// Returns the two batch boundaries that the recovery metadata `mark` records: the end of the
     /// data that was already durable, and the end of the write. In an unused segment, both are the
     /// segment start.
-    fn boundaries(&self, mark: &Mark, base: Offset) -> [Boundary; 2] {
+    fn expected_batch_boundaries(&self, mark: &Mark, base: Offset) -> [BatchBoundary; 2] {
         if mark.sequence == 0 {
-            let start = Boundary {
+            let start = BatchBoundary {
                 position: 0,
                 offset: base,
                 epoch: self.epoch,
             };
             return [start, start];
         }
-        let durable = Boundary {
+        let durable = BatchBoundary {
             position: mark.durable_position,
             offset: mark.durable_offset,
             epoch: mark.durable_epoch,
         };
-        let end = Boundary {
+        let end = BatchBoundary {
             position: mark.end_position,
             offset: mark.end_offset,
             epoch: mark.end_epoch,
@@ -465,14 +485,19 @@ impl<'a> Walk<'a> {
 
     /// Invokes the progress callback.
     fn report_progress(&mut self, path: &Path) {
-        self.reported_bytes = self.bytes;
-        (self.progress)(path, self.bytes);
+        self.bytes_at_last_progress_report = self.log_bytes;
+        (self.progress_callback)(path, self.log_bytes);
     }
 
-    fn meet(&self, position: u64, awaited: &[Boundary], met: &mut Vec<Boundary>) {
-        let here = Boundary {
+    fn record_boundary_if_expected(
+        &self,
+        position: u64,
+        awaited: &[BatchBoundary],
+        met: &mut Vec<BatchBoundary>,
+    ) {
+        let here = BatchBoundary {
             position,
-            offset: self.next,
+            offset: self.next_offset,
             epoch: self.epoch,
         };
         if awaited.contains(&here) {
@@ -486,17 +511,17 @@ impl<'a> Walk<'a> {
         header: &BatchHeader,
         position: u64,
         base: Offset,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), FileCorruption> {
         let fault = |expected: String, found: String| {
-            Err(Fault {
+            Err(FileCorruption {
                 position,
                 expected,
                 found,
             })
         };
         let offset = header.base_offset;
-        if offset != self.next {
-            let expected = format!("a batch at offset {}", self.next);
+        if offset != self.next_offset {
+            let expected = format!("a batch at offset {}", self.next_offset);
             return fault(expected, format!("a batch at offset {offset}"));
         }
         if header.end_offset().0 - base.0 > i64::from(i32::MAX) + 1 {
@@ -506,8 +531,8 @@ impl<'a> Walk<'a> {
                 found,
             );
         }
-        let expected = match self.checkpoint {
-            Some(epochs) => epoch_at(epochs, offset),
+        let expected = match self.epoch_checkpoint {
+            Some(epochs) => epoch_at_offset(epochs, offset),
             None => header.epoch.max(self.epoch),
         };
         if header.epoch != expected {
@@ -517,20 +542,20 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    fn check_epoch_is_known(&self, header: &BatchHeader) -> Result<(), RecoveryError> {
-        if header.epoch <= self.what.quorum_epoch {
+    fn check_against_quorum_epoch(&self, header: &BatchHeader) -> Result<(), RecoveryError> {
+        if header.epoch <= self.params.quorum_epoch {
             return Ok(());
         }
         Err(RecoveryError::EpochAhead {
-            dir: self.what.dir.to_path_buf(),
+            dir: self.params.dir.to_path_buf(),
             log_epoch: header.epoch,
-            quorum_epoch: self.what.quorum_epoch,
+            quorum_epoch: self.params.quorum_epoch,
         })
     }
 
     /// Applies a validated batch to the scan state. `control` holds its bytes if it is a control
     /// batch.
-    fn advance(&mut self, header: &BatchHeader, control: &[u8]) {
+    fn apply_batch(&mut self, header: &BatchHeader, control: &[u8]) {
         if self
             .epochs
             .last()
@@ -541,23 +566,23 @@ impl<'a> Walk<'a> {
                 start_offset: header.base_offset,
             });
         }
-        if header.base_offset >= self.producers_at {
+        if header.base_offset >= self.derived_state_offset {
             self.derived_state.follow(Instant(0), header, control);
         }
         self.epoch = header.epoch;
-        self.next = header.end_offset();
-        self.batches += 1;
-        self.bytes += header.size as u64;
+        self.next_offset = header.end_offset();
+        self.scanned_batch_count += 1;
+        self.log_bytes += header.size as u64;
     }
 
     /// Schedules the index files for rewriting if they differ from `indexes`.
-    fn compare_indexes<D: Disk>(&mut self, disk: &D, indexes: IndexFiles) {
+    fn detect_stale_indexes<D: Disk>(&mut self, disk: &D, indexes: IndexFiles) {
         let same = |file, content: &Vec<u8>| {
-            let path = segment_path(self.what.dir, indexes.base, file);
+            let path = segment_path(self.params.dir, indexes.base_offset, file);
             read_file(disk, &path, content.len()).is_ok_and(|found| found == *content)
         };
-        let are_same = same(SegmentFile::OffsetIndex, &indexes.offsets)
-            && same(SegmentFile::TimeIndex, &indexes.times);
+        let are_same = same(SegmentFile::OffsetIndex, &indexes.offset_index)
+            && same(SegmentFile::TimeIndex, &indexes.time_index);
         if !are_same {
             self.stale_indexes.push(indexes);
         }
@@ -565,14 +590,14 @@ impl<'a> Walk<'a> {
 }
 
 /// Returns the epoch that the checkpoint gives for `offset`; -1 before its first entry.
-fn epoch_at(epochs: &[EpochStart], offset: Offset) -> Epoch {
+fn epoch_at_offset(epochs: &[EpochStart], offset: Offset) -> Epoch {
     let after = epochs.partition_point(|entry| entry.start_offset <= offset);
     after
         .checked_sub(1)
         .map_or(Epoch(-1), |index| epochs[index].epoch)
 }
 
-fn missing_or_overlapping(from: Offset, base: Offset, path: PathBuf) -> RecoveryError {
+fn segment_gap_or_overlap_error(from: Offset, base: Offset, path: PathBuf) -> RecoveryError {
     if base > from {
         return RecoveryError::MissingSegment {
             from,
@@ -588,7 +613,7 @@ fn missing_or_overlapping(from: Offset, base: Offset, path: PathBuf) -> Recovery
     }
 }
 
-fn torn(path: &Path, fault: Fault) -> Torn {
+fn to_torn_write(path: &Path, fault: FileCorruption) -> Torn {
     Torn {
         segment: path.to_path_buf(),
         position: fault.position,
@@ -596,8 +621,8 @@ fn torn(path: &Path, fault: Fault) -> Torn {
     }
 }
 
-fn full(position: u64) -> Fault {
-    Fault {
+fn unexpected_segment_end_error(position: u64) -> FileCorruption {
+    FileCorruption {
         position,
         expected: "batches".into(),
         found: "the end of the segment".into(),
@@ -606,11 +631,15 @@ fn full(position: u64) -> Fault {
 
 /// Returns the error to report when the scan did not find the expected batch `boundary`. If the
 /// scan stopped before that position, this is the scan's own `fault`.
-fn missing_boundary_error(position: u64, fault: Fault, boundary: Boundary) -> Fault {
+fn missing_boundary_error(
+    position: u64,
+    fault: FileCorruption,
+    boundary: BatchBoundary,
+) -> FileCorruption {
     if position < boundary.position {
         return fault;
     }
-    Fault {
+    FileCorruption {
         position: boundary.position,
         expected: format!(
             "a batch boundary at offset {} of epoch {}",

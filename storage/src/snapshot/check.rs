@@ -2,32 +2,37 @@
 //! snapshots have contiguous offsets, while Quorate's keep the log's offsets and may have gaps.
 
 use crate::disk::{Disk, OpenMode};
-use crate::error::{Context, Fault, Operation, RecoveryError, StorageError};
-use crate::log::scan::{ScanError, Scanner};
+use crate::error::{Context, FileCorruption, Operation, RecoveryError, StorageError};
+use crate::log::scan::{BatchScanner, ScanError};
 use crate::snapshot::info::SnapshotInfo;
-use quorate_format::StateBatch;
-use quorate_format::{BatchError, BatchHeader, SnapshotFooter, SnapshotHeader, place_sum};
+use quorate_format::StateMachineBatch;
+use quorate_format::{
+    BatchError, BatchHeader, SnapshotFooter, SnapshotHeader, offset_and_epoch_checksum,
+};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::path::Path;
 
 /// An incremental validator for the sequence of batches in a snapshot.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct BatchOrder {
+pub(crate) struct BatchOrderValidator {
     /// The lowest offset allowed for the next batch, or `None` before the header.
-    next: Option<Offset>,
+    next_offset_min: Option<Offset>,
     /// Whether batches keep their log offsets, so that gaps are allowed.
-    has_gaps: bool,
-    id: Option<OffsetAndEpoch>,
+    allows_offset_gaps: bool,
+    snapshot_id: Option<OffsetAndEpoch>,
     has_footer: bool,
     /// The running checksum of batch offsets and epochs.
-    sum: u32,
+    running_checksum: u32,
     /// Where the next batch begins.
     position: u64,
 }
 
 /// Scans a snapshot for the offset after its last data record, and returns 0 if it has none.
 /// Snapshots from release 0.2.0 do not store this offset.
-pub(crate) fn data_end_in<D: Disk>(disk: &D, path: &Path) -> Result<Offset, RecoveryError> {
+pub(crate) fn scan_for_data_end_offset<D: Disk>(
+    disk: &D,
+    path: &Path,
+) -> Result<Offset, RecoveryError> {
     let mut end = Offset(0);
     check_batches(disk, path, |header, _| {
         if !header.is_control() {
@@ -38,35 +43,41 @@ pub(crate) fn data_end_in<D: Disk>(disk: &D, path: &Path) -> Result<Offset, Reco
     Ok(end)
 }
 
-impl BatchOrder {
-    fn fault(&self, expected: impl Into<String>, found: impl Into<String>) -> Fault {
-        Fault {
+impl BatchOrderValidator {
+    fn corruption_error(
+        &self,
+        expected: impl Into<String>,
+        found: impl Into<String>,
+    ) -> FileCorruption {
+        FileCorruption {
             position: self.position,
             expected: expected.into(),
             found: found.into(),
         }
     }
 
-    fn accept_batch(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), Fault> {
-        self.check(header, batch)?;
+    fn accept_batch(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), FileCorruption> {
+        self.check_batch(header, batch)?;
         self.position += header.size as u64;
         Ok(())
     }
 
-    fn check(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), Fault> {
+    fn check_batch(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), FileCorruption> {
         let base = header.base_offset;
         if self.has_footer {
-            return Err(self.fault("the end of the file", "a batch after the footer"));
+            return Err(self.corruption_error("the end of the file", "a batch after the footer"));
         }
-        self.sum = self.sum.wrapping_add(place_sum(base, header.epoch));
-        let Some(next) = self.next else {
+        self.running_checksum = self
+            .running_checksum
+            .wrapping_add(offset_and_epoch_checksum(base, header.epoch));
+        let Some(next) = self.next_offset_min else {
             let Some(first) = SnapshotHeader::decode(batch) else {
-                return Err(self.fault("the header of a snapshot", "another batch"));
+                return Err(self.corruption_error("the header of a snapshot", "another batch"));
             };
-            self.id = first.place.map(|place| place.id);
-            self.has_gaps = first.place.is_some();
+            self.snapshot_id = first.log_range.map(|place| place.snapshot_id);
+            self.allows_offset_gaps = first.log_range.is_some();
             // The records of the header have no place in the log.
-            self.next = Some(if self.has_gaps {
+            self.next_offset_min = Some(if self.allows_offset_gaps {
                 Offset(0)
             } else {
                 header.end_offset()
@@ -76,30 +87,41 @@ impl BatchOrder {
         let footer = header.is_control().then(|| SnapshotFooter::decode(batch));
         let footer = footer.flatten();
         self.has_footer = footer.is_some();
-        let stored = footer.and_then(|footer| footer.sums.into_iter().reduce(u32::wrapping_add));
-        if stored.is_some_and(|stored| stored != self.sum) {
+        let stored = footer.and_then(|footer| {
+            footer
+                .region_checksums
+                .into_iter()
+                .reduce(u32::wrapping_add)
+        });
+        if stored.is_some_and(|stored| stored != self.running_checksum) {
             let expected = "batches with the offsets and epochs that the footer records";
-            return Err(self.fault(expected, "another offset or epoch before the footer"));
+            return Err(
+                self.corruption_error(expected, "another offset or epoch before the footer")
+            );
         }
-        if self.has_gaps && (self.has_footer || StateBatch::decode(batch).is_some()) {
+        if self.allows_offset_gaps
+            && (self.has_footer || StateMachineBatch::decode(batch).is_some())
+        {
             return Ok(());
         }
-        let is_next = base == next || self.has_gaps && base > next;
-        let is_covered = self.id.is_none_or(|id| header.end_offset() <= id.offset);
+        let is_next = base == next || self.allows_offset_gaps && base > next;
+        let is_covered = self
+            .snapshot_id
+            .is_none_or(|id| header.end_offset() <= id.offset);
         if !is_next || !is_covered {
             let expected = format!("a batch of the snapshot at offset {next}");
-            return Err(self.fault(expected, format!("a batch at offset {base}")));
+            return Err(self.corruption_error(expected, format!("a batch at offset {base}")));
         }
-        self.next = Some(header.end_offset());
+        self.next_offset_min = Some(header.end_offset());
         Ok(())
     }
 
     /// Checks, at the end of the file, that the footer was seen.
-    pub(crate) fn end(&self) -> Result<(), Fault> {
+    pub(crate) fn check_footer_seen(&self) -> Result<(), FileCorruption> {
         if self.has_footer {
             Ok(())
         } else {
-            Err(self.fault("the footer of a snapshot", "the end of the file"))
+            Err(self.corruption_error("the footer of a snapshot", "the end of the file"))
         }
     }
 }
@@ -119,7 +141,7 @@ pub(crate) fn check_batches<D: Disk>(
 }
 
 /// Validates a snapshot like [`check_batches`], but through a memory map. Only for offline tools.
-pub(crate) fn check_mapped<D: Disk>(
+pub(crate) fn check_batches_via_mmap<D: Disk>(
     disk: &D,
     path: &Path,
     see: impl FnMut(&BatchHeader, &[u8]) -> Result<(), StorageError>,
@@ -135,11 +157,11 @@ fn scan_batches<D: Disk>(
 ) -> Result<(), RecoveryError> {
     let file = disk.open(path, OpenMode::Read);
     let file = file.during(Operation::Open, path)?;
-    let mut scanner = Scanner::new(&file, 0, u64::MAX)
+    let mut scanner = BatchScanner::new(&file, 0, u64::MAX)
         .during(Operation::Read, path)?
-        .mapping(maps);
-    let mut order = BatchOrder::default();
-    let corrupt = |fault: Fault| fault.corrupt(path);
+        .with_mmap(maps);
+    let mut order = BatchOrderValidator::default();
+    let corrupt = |fault: FileCorruption| fault.into_recovery_error(path);
     loop {
         match scanner.next() {
             Ok(Some(batch)) => {
@@ -148,7 +170,7 @@ fn scan_batches<D: Disk>(
                     .map_err(corrupt)?;
                 see(&batch.header, batch.bytes)?;
             }
-            Ok(None) => return order.end().map_err(corrupt),
+            Ok(None) => return order.check_footer_seen().map_err(corrupt),
             Err(ScanError::Io(source)) => {
                 return Err(
                     StorageError::new(Operation::Read, path, order.position, source).into(),
@@ -156,7 +178,7 @@ fn scan_batches<D: Disk>(
             }
             Err(ScanError::Fault(error)) => {
                 return Err(corrupt(
-                    order.fault("a batch of the snapshot", error.to_string()),
+                    order.corruption_error("a batch of the snapshot", error.to_string()),
                 ));
             }
         }
@@ -165,28 +187,28 @@ fn scan_batches<D: Disk>(
 
 /// A validator for a snapshot that arrives in arbitrary chunks.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct StreamCheck {
-    order: BatchOrder,
+pub(crate) struct StreamingValidator {
+    order_validator: BatchOrderValidator,
     /// The buffered bytes of an incomplete batch.
     partial_batch: Vec<u8>,
 }
 
-impl StreamCheck {
-    pub(crate) fn see(&mut self, bytes: &[u8]) -> Result<(), Fault> {
+impl StreamingValidator {
+    pub(crate) fn validate_chunk(&mut self, bytes: &[u8]) -> Result<(), FileCorruption> {
         self.partial_batch.extend_from_slice(bytes);
         let mut at = 0;
         loop {
             match BatchHeader::parse_whole(&self.partial_batch[at..]) {
                 Ok(header) => {
-                    self.order
+                    self.order_validator
                         .accept_batch(&header, &self.partial_batch[at..at + header.size])?;
                     at += header.size;
                 }
                 Err(BatchError::Cut { .. }) => break,
                 Err(error) => {
                     return Err(self
-                        .order
-                        .fault("a batch of the snapshot", error.to_string()));
+                        .order_validator
+                        .corruption_error("a batch of the snapshot", error.to_string()));
                 }
             }
         }
@@ -194,13 +216,13 @@ impl StreamCheck {
         Ok(())
     }
 
-    pub(crate) fn end(&self) -> Result<(), Fault> {
+    pub(crate) fn finish(&self) -> Result<(), FileCorruption> {
         if self.partial_batch.is_empty() {
-            self.order.end()
+            self.order_validator.check_footer_seen()
         } else {
             Err(self
-                .order
-                .fault("the end of a batch", "the end of the file"))
+                .order_validator
+                .corruption_error("the end of a batch", "the end of the file"))
         }
     }
 }
@@ -210,7 +232,11 @@ impl StreamCheck {
 ///
 /// Falls back to the end offset if the snapshot is damaged, has no data records or was written by
 /// Kafka.
-pub(super) fn records_end<D: Disk>(disk: &D, dir: &Path, snapshot: &SnapshotInfo) -> Offset {
+pub(super) fn snapshot_data_end_offset<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    snapshot: &SnapshotInfo,
+) -> Offset {
     let mut end = None;
     let read = check_batches(disk, &snapshot.path(dir), |header, _| {
         if !header.is_control() {

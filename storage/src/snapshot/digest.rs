@@ -5,7 +5,7 @@ use std::hash::Hasher;
 
 /// A pseudorandom weight for each byte value, summed to form an order-independent checksum. Nodes
 /// compare these checksums, so the table must never change.
-const WEIGHTS: [u64; 256] = {
+const CHECKSUM_BYTE_WEIGHTS: [u64; 256] = {
     let mut weights = [0; 256];
     let mut byte = 0;
     while byte < 256 {
@@ -27,27 +27,29 @@ pub struct StateDigest {
     pub hash: u64,
     /// An order-independent checksum, so that equal hash maps match regardless of iteration order.
     /// Never 0.
-    pub byte_sum: u64,
+    pub order_independent_checksum: u64,
 }
 
 #[derive(Default)]
 pub(super) struct Digester {
     hasher: SipHasher13,
-    byte_sum: u64,
+    order_independent_checksum: u64,
 }
 
 impl Digester {
     pub(super) fn add(&mut self, bytes: &[u8]) {
         self.hasher.write(bytes);
         for &byte in bytes {
-            self.byte_sum = self.byte_sum.wrapping_add(WEIGHTS[usize::from(byte)]);
+            self.order_independent_checksum = self
+                .order_independent_checksum
+                .wrapping_add(CHECKSUM_BYTE_WEIGHTS[usize::from(byte)]);
         }
     }
 
     pub(super) fn finish(&self) -> StateDigest {
         StateDigest {
             hash: self.hasher.finish(),
-            byte_sum: self.byte_sum.max(1),
+            order_independent_checksum: self.order_independent_checksum.max(1),
         }
     }
 }
@@ -71,12 +73,21 @@ mod tests {
         let changed = digest(&["a=1 b=3 "]);
         assert_eq!(digest(&["a=", "1 b=2 "]), first);
         assert_ne!(reordered.hash, first.hash);
-        assert_eq!(reordered.byte_sum, first.byte_sum);
-        assert_ne!(changed.byte_sum, first.byte_sum);
+        assert_eq!(
+            reordered.order_independent_checksum,
+            first.order_independent_checksum
+        );
+        assert_ne!(
+            changed.order_independent_checksum,
+            first.order_independent_checksum
+        );
     }
 
     #[test]
     fn unordered_sum_is_stable_across_releases() {
-        assert_eq!(digest(&["\0"]).byte_sum, 0xe220_a839_7b1d_cdaf);
+        assert_eq!(
+            digest(&["\0"]).order_independent_checksum,
+            0xe220_a839_7b1d_cdaf
+        );
     }
 }

@@ -4,28 +4,28 @@
 //! into place once it is complete and durable. Only one download runs at a time.
 
 use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, write_all};
-use crate::error::{Context, Fault, Operation, RecoveryError, StorageError};
-use crate::snapshot::check::StreamCheck;
-use crate::snapshot::info::{SnapshotInfo, open_snapshot, path_of};
-use crate::snapshot::room::create_from_reserve;
+use crate::error::{Context, FileCorruption, Operation, RecoveryError, StorageError};
+use crate::snapshot::check::StreamingValidator;
+use crate::snapshot::info::{SnapshotInfo, open_snapshot, snapshot_path};
+use crate::snapshot::room::create_file_in_reserved_space;
 use bytes::Bytes;
 use quorate_raft::OffsetAndEpoch;
 use std::path::{Path, PathBuf};
 
 /// The number of bytes written between flushes.
-const FLUSH_BYTES: u64 = 8 * 1024 * 1024;
+const FLUSH_INTERVAL_BYTES: u64 = 8 * 1024 * 1024;
 
 /// The suffix of an incomplete download, distinct from that of a snapshot being built locally.
-const LOADING_SUFFIX: &str = "-loading.checkpoint.part";
+const PARTIAL_DOWNLOAD_SUFFIX: &str = "-loading.checkpoint.part";
 
 /// A snapshot that is being received.
 #[derive(Clone, Debug)]
 pub struct Download {
     dir: PathBuf,
     id: OffsetAndEpoch,
-    stored: u64,
-    flushed: u64,
-    check: StreamCheck,
+    stored_bytes: u64,
+    flushed_bytes: u64,
+    validator: StreamingValidator,
 }
 
 /// An error from storing a snapshot chunk.
@@ -55,9 +55,9 @@ impl Download {
         Self {
             dir: dir.to_path_buf(),
             id,
-            stored: 0,
-            flushed: 0,
-            check: StreamCheck::default(),
+            stored_bytes: 0,
+            flushed_bytes: 0,
+            validator: StreamingValidator::default(),
         }
     }
 
@@ -70,7 +70,7 @@ impl Download {
     /// Returns the number of bytes stored so far.
     #[must_use]
     pub fn stored(&self) -> u64 {
-        self.stored
+        self.stored_bytes
     }
 
     /// Removes what unfinished downloads have left in `dir`.
@@ -80,14 +80,17 @@ impl Download {
     #[doc(hidden)]
     pub fn remove_unfinished<D: Disk>(disk: &D, dir: &Path) -> Result<(), StorageError> {
         let names = disk.list(dir).during(Operation::List, dir)?;
-        for name in names.iter().filter(|name| name.ends_with(LOADING_SUFFIX)) {
+        for name in names
+            .iter()
+            .filter(|name| name.ends_with(PARTIAL_DOWNLOAD_SUFFIX))
+        {
             let path = dir.join(name);
             none_if_not_found(disk.remove(&path)).during(Operation::Remove, &path)?;
         }
         Ok(())
     }
 
-    fn damaged(fault: Fault) -> DownloadError {
+    fn corruption_error(fault: FileCorruption) -> DownloadError {
         DownloadError::Damaged(format!(
             "expected {} at byte {}, found {}",
             fault.expected, fault.position, fault.found
@@ -104,31 +107,32 @@ impl Download {
         bytes: &Bytes,
         size: u64,
     ) -> Result<Option<SnapshotInfo>, DownloadError> {
-        let path = path_of(&self.dir, self.id);
+        let path = snapshot_path(&self.dir, self.id);
         let mut part = path.with_extension("").into_os_string();
-        part.push(LOADING_SUFFIX);
+        part.push(PARTIAL_DOWNLOAD_SUFFIX);
         let part = PathBuf::from(part);
-        let checked = self.check.see(bytes);
-        checked.map_err(Self::damaged)?;
-        let file = match self.stored {
+        let checked = self.validator.validate_chunk(bytes);
+        checked.map_err(Self::corruption_error)?;
+        let file = match self.stored_bytes {
             0 => {
                 Self::remove_unfinished(disk, &self.dir)?;
-                create_from_reserve(disk, &part)
+                create_file_in_reserved_space(disk, &part)
             }
             _ => disk.open(&part, OpenMode::Update),
         };
         let file = file.during(Operation::Open, &part)?;
-        write_all(&file, bytes, self.stored).during(Operation::Write, &part)?;
-        self.stored += bytes.len() as u64;
-        if self.stored < size {
-            if self.stored - self.flushed >= FLUSH_BYTES {
-                self.flushed = self.stored;
+        write_all(&file, bytes, self.stored_bytes).during(Operation::Write, &part)?;
+        self.stored_bytes += bytes.len() as u64;
+        if self.stored_bytes < size {
+            if self.stored_bytes - self.flushed_bytes >= FLUSH_INTERVAL_BYTES {
+                self.flushed_bytes = self.stored_bytes;
                 file.sync_data().during(Operation::Flush, &part)?;
             }
             return Ok(None);
         }
-        self.check.end().map_err(Self::damaged)?;
-        file.set_len(self.stored).during(Operation::SetLen, &part)?;
+        self.validator.finish().map_err(Self::corruption_error)?;
+        file.set_len(self.stored_bytes)
+            .during(Operation::SetLen, &part)?;
         file.sync_all().during(Operation::Flush, &part)?;
         disk.rename(&part, &path).during(Operation::Rename, &path)?;
         let synced = disk.sync_dir(&self.dir);

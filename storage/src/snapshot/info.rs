@@ -2,10 +2,10 @@
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_full};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::log::scan::{ScanError, Scanner};
+use crate::log::scan::{BatchScanner, ScanError};
 use crate::log::voter_sets::LoggedSet;
 use crate::segment::{parse_snapshot_id, snapshot_name};
-use quorate_format::SavedState;
+use quorate_format::StateImageMetadata;
 use quorate_format::{BatchHeader, Cleanup, SnapshotFooter, SnapshotHeader};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
@@ -29,29 +29,30 @@ pub struct SnapshotInfo {
     pub voters: Option<LoggedSet>,
     /// The metadata of the state machine image that precedes the batches, if any.
     #[doc(hidden)]
-    pub state: Option<SavedState>,
+    pub state: Option<StateImageMetadata>,
     /// The end offset and creation time (in milliseconds) of earlier snapshots and this one, oldest
     /// first.
-    pub(crate) earlier: Vec<(Offset, i64)>,
-    /// The offset of the first tombstone that can expire. See [`SnapshotHeader::first_tombstone`].
-    pub(crate) first_tombstone: Option<Offset>,
+    pub(crate) snapshot_creation_times: Vec<(Offset, i64)>,
+    /// The offset of the first tombstone that can expire. See
+    /// [`SnapshotHeader::first_tombstone_offset`].
+    pub(crate) first_tombstone_offset: Option<Offset>,
     /// The offset from which compaction has kept all tombstones.
     #[doc(hidden)]
-    pub tombstones_from: Offset,
+    pub tombstones_kept_from_offset: Offset,
     /// A sparse index of batch offsets and file positions, ascending.
-    pub(crate) index: Arc<Vec<(Offset, u64)>>,
+    pub(crate) offset_index: Arc<Vec<(Offset, u64)>>,
     /// The time index, sorted by offset. Each entry holds an offset and the largest timestamp of
     /// the records before it.
-    pub(crate) times: Arc<Vec<(Offset, i64)>>,
+    pub(crate) time_index: Arc<Vec<(Offset, i64)>>,
     /// Checksums of the batches' offsets and epochs: one for the header, one per index interval and
     /// one for the footer.
-    pub(crate) sums: Arc<Vec<u32>>,
+    pub(crate) region_checksums: Arc<Vec<u32>>,
     /// The start and end file positions of the batches between header and footer.
-    pub(crate) data: (u64, u64),
+    pub(crate) data_byte_range: (u64, u64),
 }
 
 /// Returns the path of the snapshot `id` in `dir`.
-pub(crate) fn path_of(dir: &Path, id: OffsetAndEpoch) -> PathBuf {
+pub(crate) fn snapshot_path(dir: &Path, id: OffsetAndEpoch) -> PathBuf {
     dir.join(snapshot_name(id.offset, id.epoch))
 }
 
@@ -59,42 +60,49 @@ impl SnapshotInfo {
     /// Returns the snapshot's path in the log directory `dir`.
     #[must_use]
     pub fn path(&self, dir: &Path) -> PathBuf {
-        path_of(dir, self.id)
+        snapshot_path(dir, self.id)
     }
 
     /// Returns the creation time in Unix milliseconds, which Kafka's snapshots lack.
     #[must_use]
     pub fn made_ms(&self) -> Option<i64> {
-        self.earlier.last().map(|(_, made_ms)| *made_ms)
+        self.snapshot_creation_times
+            .last()
+            .map(|(_, made_ms)| *made_ms)
     }
 
     /// Returns the size of the batches between header and footer.
     #[doc(hidden)]
     #[must_use]
     pub fn record_bytes(&self) -> u64 {
-        self.data.1.saturating_sub(self.data.0)
+        self.data_byte_range
+            .1
+            .saturating_sub(self.data_byte_range.0)
     }
 
     /// Returns whether the snapshot has any batch besides header and footer.
     #[doc(hidden)]
     #[must_use]
     pub fn has_records(&self) -> bool {
-        self.data.0 < self.data.1
+        self.data_byte_range.0 < self.data_byte_range.1
     }
 
     /// Returns whether consumers read old offsets from this snapshot. If it holds only a state
     /// machine image, they read the remaining segments instead.
     #[doc(hidden)]
     #[must_use]
-    pub fn serves_consumers(&self) -> bool {
-        self.readable_from.is_some() && self.state.is_none_or(|state| state.end < self.id.offset)
+    pub fn is_readable_by_consumers(&self) -> bool {
+        self.readable_from.is_some()
+            && self
+                .state
+                .is_none_or(|state| state.applied_end_offset < self.id.offset)
     }
 
     /// Returns the end offset of the previous snapshot, or 0.
     #[doc(hidden)]
     #[must_use]
-    pub fn previous_end(&self) -> Offset {
-        self.earlier
+    pub fn previous_snapshot_end_offset(&self) -> Offset {
+        self.snapshot_creation_times
             .iter()
             .nth_back(1)
             .map_or(Offset(0), |(end, _)| *end)
@@ -113,22 +121,22 @@ impl SnapshotInfo {
         emptied
             .map(|_| self.id.offset)
             .or(self.readable_from)
-            .filter(|_| self.serves_consumers())
+            .filter(|_| self.is_readable_by_consumers())
     }
 
     /// Returns a lower bound on the offset of the first tombstone that can expire.
     #[doc(hidden)]
     #[must_use]
-    pub fn first_tombstone(&self) -> Offset {
-        let first = self.first_tombstone.or(self.readable_from);
+    pub fn first_tombstone_offset(&self) -> Offset {
+        let first = self.first_tombstone_offset.or(self.readable_from);
         first.unwrap_or(Offset(i64::MAX))
     }
 
     /// Returns whether the snapshot may contain several records per key, as after a restore.
     #[doc(hidden)]
     #[must_use]
-    pub fn may_repeat_keys(&self) -> bool {
-        self.first_tombstone.is_none() && self.first_tombstone() < self.id.offset
+    pub fn may_have_duplicate_keys(&self) -> bool {
+        self.first_tombstone_offset.is_none() && self.first_tombstone_offset() < self.id.offset
     }
 
     /// Builds the metadata from the header and footer of a file of size `bytes`.
@@ -137,7 +145,7 @@ impl SnapshotInfo {
         id: OffsetAndEpoch,
         bytes: u64,
         footer: SnapshotFooter,
-        data: (u64, u64),
+        data_byte_range: (u64, u64),
     ) -> Self {
         let offset = Offset(id.offset.0 - 1);
         let voters = header.voters;
@@ -145,22 +153,27 @@ impl SnapshotInfo {
             id,
             bytes,
             last_timestamp_ms: header.last_timestamp,
-            readable_from: header.place.map(|place| place.readable_from),
+            readable_from: header.log_range.map(|place| place.first_readable_offset),
             cluster_id: header.cluster_id,
             voters: voters.map(|voters| LoggedSet { offset, voters }),
-            state: header.state,
-            earlier: header.earlier,
-            first_tombstone: header.first_tombstone,
-            tombstones_from: header.tombstones_from.unwrap_or(id.offset),
-            index: Arc::new(footer.index),
-            times: Arc::new(footer.times),
-            sums: Arc::new(footer.sums),
-            data,
+            state: header.state_image,
+            snapshot_creation_times: header.earlier_snapshots,
+            first_tombstone_offset: header.first_tombstone_offset,
+            tombstones_kept_from_offset: header.tombstones_kept_from_offset.unwrap_or(id.offset),
+            offset_index: Arc::new(footer.offset_index),
+            time_index: Arc::new(footer.time_index),
+            region_checksums: Arc::new(footer.region_checksums),
+            data_byte_range,
         }
     }
 }
 
-fn corrupt(path: &Path, position: u64, expected: &str, found: impl ToString) -> RecoveryError {
+fn corruption_error(
+    path: &Path,
+    position: u64,
+    expected: &str,
+    found: impl ToString,
+) -> RecoveryError {
     RecoveryError::Corrupt {
         segment: path.to_path_buf(),
         position,
@@ -176,18 +189,18 @@ pub(crate) fn read_header<D: Disk>(
 ) -> Result<(SnapshotHeader, BatchHeader), RecoveryError> {
     let file = disk.open(path, OpenMode::Read);
     let file = file.during(Operation::Open, path)?;
-    let mut scanner = Scanner::new(&file, 0, u64::MAX).during(Operation::Read, path)?;
+    let mut scanner = BatchScanner::new(&file, 0, u64::MAX).during(Operation::Read, path)?;
     const EXPECTED: &str = "the header of a snapshot";
     match scanner.next() {
         Ok(Some(batch)) => match SnapshotHeader::decode(batch.bytes) {
             Some(header) => Ok((header, batch.header)),
-            None => Err(corrupt(path, 0, EXPECTED, "another batch")),
+            None => Err(corruption_error(path, 0, EXPECTED, "another batch")),
         },
-        Ok(None) => Err(corrupt(path, 0, EXPECTED, "an empty file")),
+        Ok(None) => Err(corruption_error(path, 0, EXPECTED, "an empty file")),
         Err(ScanError::Io(source)) => {
             Err(StorageError::new(Operation::Read, path, 0, source).into())
         }
-        Err(ScanError::Fault(fault)) => Err(corrupt(path, 0, EXPECTED, fault)),
+        Err(ScanError::Fault(fault)) => Err(corruption_error(path, 0, EXPECTED, fault)),
     }
 }
 
@@ -196,8 +209,8 @@ pub(crate) fn read_header<D: Disk>(
 fn read_footer(file: &impl DiskFile, bytes: u64) -> Option<(SnapshotFooter, u64)> {
     let mut last_bytes = [0; 5];
     read_full(file, &mut last_bytes, bytes.checked_sub(5)?).ok()?;
-    let start = bytes.checked_sub(SnapshotFooter::size_at_end(last_bytes)?)?;
-    let mut scanner = Scanner::new(file, start, bytes).ok()?;
+    let start = bytes.checked_sub(SnapshotFooter::size_from_trailing_bytes(last_bytes)?)?;
+    let mut scanner = BatchScanner::new(file, start, bytes).ok()?;
     let batch = scanner.next().ok()??;
     Some((SnapshotFooter::decode(batch.bytes)?, start))
 }
@@ -213,7 +226,7 @@ pub fn open_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<SnapshotInfo, Rec
     let bytes = file.len().during(Operation::Read, path)?;
     let name = path.file_name().and_then(|name| name.to_str());
     let named = name.and_then(parse_snapshot_id);
-    let said = header.place.map(|place| place.id);
+    let said = header.log_range.map(|place| place.snapshot_id);
     let id = match (said, named) {
         (Some(said), Some(named)) if said != named => {
             let expected = format!(
@@ -221,20 +234,30 @@ pub fn open_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<SnapshotInfo, Rec
                 named.offset
             );
             let found = format!("a snapshot of offset {}, epoch {}", said.offset, said.epoch);
-            return Err(corrupt(path, 0, &expected, found));
+            return Err(corruption_error(path, 0, &expected, found));
         }
         (said, named) => said.or(named),
     };
     let Some(id) = id else {
         let found = "none in its file name or header";
-        return Err(corrupt(path, 0, "the end offset of the snapshot", found));
+        return Err(corruption_error(
+            path,
+            0,
+            "the end offset of the snapshot",
+            found,
+        ));
     };
     let (footer, data_end) = match read_footer(&file, bytes) {
         Some((footer, start)) => (footer, start),
         None if said.is_none() => (SnapshotFooter::default(), bytes),
         None => {
             let found = "other bytes, or a file that is cut off";
-            return Err(corrupt(path, bytes, "the footer of the snapshot", found));
+            return Err(corruption_error(
+                path,
+                bytes,
+                "the footer of the snapshot",
+                found,
+            ));
         }
     };
     let data = (first.size as u64, data_end);

@@ -18,38 +18,38 @@ type Slot = [u32; 4];
 #[derive(Debug)]
 pub(crate) struct KeyMap {
     slots: Vec<Slot>,
-    used: usize,
+    key_count: usize,
     hashers: [RandomState; 2],
-    first: Offset,
+    base_offset: Offset,
 }
 
 impl KeyMap {
-    /// Creates a map for up to `keys` keys, with offsets starting at `first`.
-    pub(crate) fn new(first: Offset, keys: usize) -> Self {
+    /// Creates a map for up to `keys` keys, with offsets starting at `base_offset`.
+    pub(crate) fn new(base_offset: Offset, keys: usize) -> Self {
         Self {
             // A quarter stays free, so that searches are short.
             slots: vec![[0; 4]; keys + keys / 3 + 1],
-            used: 0,
+            key_count: 0,
             hashers: [RandomState::new(), RandomState::new()],
-            first,
+            base_offset,
         }
     }
 
     /// Returns whether the map has capacity for `keys` additional keys.
     pub(crate) fn has_capacity(&self, keys: usize) -> bool {
         // A search for a missing key ends only at a free slot.
-        self.used + keys <= self.slots.len() - (self.slots.len() / 4).max(1)
+        self.key_count + keys <= self.slots.len() - (self.slots.len() / 4).max(1)
     }
 
     /// Returns the highest offset that the map can hold (exclusive).
-    pub(crate) fn end(&self) -> Offset {
-        Offset(self.first.0.saturating_add(OFFSETS_MAX))
+    pub(crate) fn offset_limit(&self) -> Offset {
+        Offset(self.base_offset.0.saturating_add(OFFSETS_MAX))
     }
 
     /// Adds the offset of each key's newest record to the set `latest`.
-    pub(crate) fn add_to(&self, latest: &mut Latest) {
+    pub(crate) fn collect_latest_offsets(&self, latest: &mut Latest) {
         let used = self.slots.iter().filter(|slot| slot[3] != 0);
-        used.for_each(|slot| latest.add(Offset(self.first.0 + i64::from(slot[3]) - 1)));
+        used.for_each(|slot| latest.add(Offset(self.base_offset.0 + i64::from(slot[3]) - 1)));
     }
 
     fn hash(&self, key: &[u8]) -> (u64, u32) {
@@ -58,7 +58,7 @@ impl KeyMap {
     }
 
     /// Returns the slot of a key, or the empty one where it belongs.
-    fn find(&self, key: &[u8]) -> (usize, Slot) {
+    fn find_slot(&self, key: &[u8]) -> (usize, Slot) {
         let (first, second) = self.hash(key);
         let hash = [(first >> 32) as u32, first as u32, second];
         let slots = self.slots.len();
@@ -78,21 +78,21 @@ impl KeyMap {
     /// # Panics
     /// Panics if the map is full or the offset is out of range.
     pub(crate) fn insert(&mut self, key: &[u8], offset: Offset) {
-        let (at, mut slot) = self.find(key);
+        let (at, mut slot) = self.find_slot(key);
         if slot[3] == 0 {
             assert!(self.has_capacity(1), "more keys than were allowed for");
-            self.used += 1;
+            self.key_count += 1;
         }
-        let relative = u32::try_from(offset.0 - self.first.0 + 1);
+        let relative = u32::try_from(offset.0 - self.base_offset.0 + 1);
         slot[3] = relative.expect("an offset in the range of the map");
         self.slots[at] = slot;
     }
 
     /// Returns the offset of the newest record with this key, if there is one.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Offset> {
-        match self.find(key).1[3] {
+        match self.find_slot(key).1[3] {
             0 => None,
-            relative => Some(Offset(self.first.0 + i64::from(relative) - 1)),
+            relative => Some(Offset(self.base_offset.0 + i64::from(relative) - 1)),
         }
     }
 }

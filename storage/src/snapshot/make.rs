@@ -14,25 +14,25 @@ mod uncompacted;
 
 use crate::disk::{Disk, OpenMode, none_if_not_found};
 use crate::error::{Context, Operation, ReadError, StorageError};
-use crate::log::ages::Ages;
+use crate::log::ages::RecordAges;
 use crate::log::derived::DerivedState;
 use crate::log::history_file::read_history;
-use crate::log::outline::Outline;
+use crate::log::outline::DerivedStateCheckpoints;
 use crate::log::producers::ProducerLimits;
-use crate::log::scan::{ScanError, Scanner};
+use crate::log::scan::{BatchScanner, ScanError};
 use crate::log::segment_index::SegmentIndex;
-use crate::snapshot::check::records_end;
-use crate::snapshot::info::{SnapshotInfo, open_snapshot, path_of};
+use crate::snapshot::check::snapshot_data_end_offset;
+use crate::snapshot::info::{SnapshotInfo, open_snapshot, snapshot_path};
 use crate::snapshot::key_map::KEYS_MAX;
 use crate::snapshot::mutant::SnapshotMutant;
-use crate::snapshot::state::StateSave;
+use crate::snapshot::state::PendingStateSave;
 use crate::snapshot::write::SnapshotWriter;
-use quorate_format::{Cleanup, CleanupPolicy, SnapshotHeader, SnapshotPlace, StateBatch};
+use quorate_format::{Cleanup, CleanupPolicy, SnapshotHeader, SnapshotLogRange, StateMachineBatch};
 use quorate_raft::Offset;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use summary::Summary;
+use summary::LogPrefixSummary;
 
 /// A throttling callback, invoked about once per MiB with the bytes processed since the last call.
 /// It may sleep, and returns `false` to cancel.
@@ -66,28 +66,29 @@ pub enum SnapshotError {
 #[derive(Clone, Debug)]
 pub struct SnapshotPlan {
     /// The log as it was when the plan was made.
-    pub(crate) index: SegmentIndex,
-    pub(crate) previous: Option<SnapshotInfo>,
+    pub(crate) segment_index: SegmentIndex,
+    pub(crate) previous_snapshot: Option<SnapshotInfo>,
     /// The end offset (exclusive) of the committed, flushed log.
-    pub(crate) committed: Offset,
-    pub(crate) policy: CleanupPolicy,
+    pub(crate) committed_end_offset: Offset,
+    pub(crate) cleanup_policy: CleanupPolicy,
     pub(crate) cluster_id: Option<String>,
-    pub(crate) producers: ProducerLimits,
+    pub(crate) producer_limits: ProducerLimits,
     pub(crate) now_ms: i64,
-    pub(crate) keys_max: usize,
-    held_bytes_max: usize,
-    outline: Option<Outline>,
-    is_late: bool,
+    pub(crate) compaction_keys_max: usize,
+    buffered_bytes_max: usize,
+    state_checkpoints: Option<DerivedStateCheckpoints>,
+    is_overdue: bool,
     /// The offset below which records expire regardless of their timestamps.
-    pub(super) expired_end: Offset,
-    /// The quorum's high watermark, which lies beyond `committed` if the plan follows a leader.
+    pub(super) expired_end_offset: Offset,
+    /// The quorum's high watermark, which lies beyond `committed_end_offset` if the plan follows a
+    /// leader.
     high_watermark: Offset,
-    pub(super) tombstones_end: Option<Offset>,
-    pub(super) ages: Option<Ages>,
-    pub(super) stop: Arc<AtomicBool>,
-    save: Option<Arc<StateSave>>,
+    pub(super) tombstone_removal_limit: Option<Offset>,
+    pub(super) record_ages: Option<RecordAges>,
+    pub(super) cancel_flag: Arc<AtomicBool>,
+    state_to_save: Option<Arc<PendingStateSave>>,
     #[cfg(feature = "mutants")]
-    pub(crate) mutant: Option<SnapshotMutant>,
+    pub(crate) injected_bug: Option<SnapshotMutant>,
 }
 
 impl SnapshotPlan {
@@ -98,46 +99,46 @@ impl SnapshotPlan {
         index: &SegmentIndex,
         previous: Option<&SnapshotInfo>,
         committed: Offset,
-        policy: CleanupPolicy,
+        cleanup_policy: CleanupPolicy,
         cluster_id: Option<&str>,
-        producers: ProducerLimits,
+        producer_limits: ProducerLimits,
         now_ms: i64,
     ) -> Self {
         Self {
-            index: index.clone(),
-            previous: previous.cloned(),
-            committed: committed.min(index.flushed_end()),
-            policy,
+            segment_index: index.clone(),
+            previous_snapshot: previous.cloned(),
+            committed_end_offset: committed.min(index.flushed_end()),
+            cleanup_policy,
             cluster_id: cluster_id.map(str::to_owned),
-            producers,
+            producer_limits,
             now_ms,
-            keys_max: KEYS_MAX,
-            held_bytes_max: compaction::BUFFERED_BYTES_MAX,
-            outline: None,
-            is_late: false,
-            expired_end: Offset(0),
+            compaction_keys_max: KEYS_MAX,
+            buffered_bytes_max: compaction::BUFFERED_BYTES_MAX,
+            state_checkpoints: None,
+            is_overdue: false,
+            expired_end_offset: Offset(0),
             high_watermark: committed,
-            tombstones_end: None,
-            ages: None,
-            stop: Arc::default(),
-            save: None,
+            tombstone_removal_limit: None,
+            record_ages: None,
+            cancel_flag: Arc::default(),
+            state_to_save: None,
             #[cfg(feature = "mutants")]
-            mutant: None,
+            injected_bug: None,
         }
     }
 
     /// Sets the maximum number of keys held in memory during compaction.
     #[must_use]
     pub fn with_keys_max(mut self, keys: usize) -> Self {
-        self.keys_max = keys;
+        self.compaction_keys_max = keys;
         self
     }
 
     /// Sets the maximum number of log bytes buffered during compaction.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_held_bytes_max(mut self, bytes: usize) -> Self {
-        self.held_bytes_max = bytes;
+    pub fn with_buffered_bytes_max(mut self, bytes: usize) -> Self {
+        self.buffered_bytes_max = bytes;
         self
     }
 
@@ -152,8 +153,9 @@ impl SnapshotPlan {
     /// Supplies in-memory checkpoints, which let the `delete` policy skip reading most of the log.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_outline(mut self, outline: &Outline) -> Self {
-        self.outline = (self.policy.cleanup == Cleanup::Delete).then(|| outline.clone());
+    pub fn with_state_checkpoints(mut self, outline: &DerivedStateCheckpoints) -> Self {
+        self.state_checkpoints =
+            (self.cleanup_policy.cleanup == Cleanup::Delete).then(|| outline.clone());
         self
     }
 
@@ -161,18 +163,22 @@ impl SnapshotPlan {
     /// under `keep` it is only hashed.
     #[doc(hidden)]
     #[must_use]
-    pub fn saving(mut self, save: Arc<StateSave>) -> Self {
-        assert_eq!(save.state.end, self.committed, "the end of a saved state");
-        (self.expired_end, self.policy.retention_ms) = (self.committed, -1);
-        self.save = Some(save);
+    pub fn with_state_to_save(mut self, save: Arc<PendingStateSave>) -> Self {
+        assert_eq!(
+            save.metadata.applied_end_offset, self.committed_end_offset,
+            "the end of a saved state"
+        );
+        (self.expired_end_offset, self.cleanup_policy.retention_ms) =
+            (self.committed_end_offset, -1);
+        self.state_to_save = Some(save);
         self
     }
 
     /// Sets whether snapshotting has fallen behind the log.
     #[doc(hidden)]
     #[must_use]
-    pub fn late(mut self, is_late: bool) -> Self {
-        self.is_late = is_late;
+    pub fn with_overdue_flag(mut self, is_late: bool) -> Self {
+        self.is_overdue = is_late;
         self
     }
 
@@ -180,33 +186,37 @@ impl SnapshotPlan {
     /// machine). Such a job needs a fair share of CPU time.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_late(&self) -> bool {
-        self.is_late && (self.policy.cleanup == Cleanup::Compact || self.save.is_some())
+    pub fn is_overdue_and_expensive(&self) -> bool {
+        self.is_overdue
+            && (self.cleanup_policy.cleanup == Cleanup::Compact || self.state_to_save.is_some())
     }
 
     /// Injects a deliberate bug for mutation testing.
     #[cfg(feature = "mutants")]
     pub fn make_mistake(&mut self, mutant: SnapshotMutant) {
-        self.mutant = Some(mutant);
+        self.injected_bug = Some(mutant);
     }
 
     #[cfg(feature = "mutants")]
-    pub(super) fn is_mutant(&self, mutant: SnapshotMutant) -> bool {
-        self.mutant == Some(mutant)
+    pub(super) fn has_injected_bug(&self, mutant: SnapshotMutant) -> bool {
+        self.injected_bug == Some(mutant)
     }
 
     #[cfg(not(feature = "mutants"))]
     #[allow(clippy::unused_self)]
-    pub(super) fn is_mutant(&self, _: SnapshotMutant) -> bool {
+    pub(super) fn has_injected_bug(&self, _: SnapshotMutant) -> bool {
         false
     }
 
     /// Estimates the total bytes that [`Self::run`] reports to its [`Pace`].
     #[must_use]
     pub fn work_bytes(&self) -> u64 {
-        let state = self.previous.as_ref().map_or(0, |previous| previous.bytes);
-        let since = self.index.bytes_from(self.start());
-        match self.policy.cleanup {
+        let state = self
+            .previous_snapshot
+            .as_ref()
+            .map_or(0, |previous| previous.bytes);
+        let since = self.segment_index.bytes_from(self.start_offset());
+        match self.cleanup_policy.cleanup {
             // Once for the keys, and once for the records.
             Cleanup::Compact => state + 2 * since,
             Cleanup::Keep | Cleanup::Delete => since,
@@ -216,8 +226,8 @@ impl SnapshotPlan {
     /// Returns how many bytes snapshotting must process per appended byte to keep up with the log.
     #[doc(hidden)]
     #[must_use]
-    pub fn work_per_appended(&self) -> u64 {
-        match self.policy.cleanup {
+    pub fn work_bytes_per_appended_byte(&self) -> u64 {
+        match self.cleanup_policy.cleanup {
             Cleanup::Compact => 5,
             Cleanup::Keep | Cleanup::Delete => 2,
         }
@@ -230,15 +240,18 @@ impl SnapshotPlan {
     }
 
     /// Returns the offset at which reading starts: the previous snapshot's end, or the log start.
-    fn start(&self) -> Offset {
-        let previous = self.previous.as_ref().map(|previous| previous.id.offset);
-        previous.unwrap_or_else(|| self.index.log_start())
+    fn start_offset(&self) -> Offset {
+        let previous = self
+            .previous_snapshot
+            .as_ref()
+            .map(|previous| previous.id.offset);
+        previous.unwrap_or_else(|| self.segment_index.log_start())
     }
 
-    fn tombstones_from(&self) -> Offset {
-        self.previous
+    fn tombstones_kept_from_offset(&self) -> Offset {
+        self.previous_snapshot
             .as_ref()
-            .map_or(Offset(0), |previous| previous.tombstones_from)
+            .map_or(Offset(0), |previous| previous.tombstones_kept_from_offset)
     }
 
     /// Builds a durable snapshot. Returns `None` if it would cover nothing new.
@@ -250,32 +263,33 @@ impl SnapshotPlan {
         disk: &D,
         pace: Pace<'_>,
     ) -> Result<Option<SnapshotInfo>, SnapshotError> {
-        if let Some(ages) = &self.ages {
+        if let Some(ages) = &self.record_ages {
             // With the older file, records only stay for longer.
-            let _ = ages.write(disk, self.index.dir());
+            let _ = ages.write(disk, self.segment_index.dir());
         }
-        let pace: Pace<'_> = &mut |bytes| pace(bytes) && !self.stop.load(Ordering::Relaxed);
-        let limit = match self.policy.cleanup {
-            Cleanup::Keep => return self.write_state(pace, |_| Ok(())).map(|()| None),
-            Cleanup::Compact => self.committed,
-            Cleanup::Delete => self.retained_from(disk)?,
+        let pace: Pace<'_> = &mut |bytes| pace(bytes) && !self.cancel_flag.load(Ordering::Relaxed);
+        let limit = match self.cleanup_policy.cleanup {
+            Cleanup::Keep => return self.write_state_image(pace, |_| Ok(())).map(|()| None),
+            Cleanup::Compact => self.committed_end_offset,
+            Cleanup::Delete => self.log_start_after_retention(disk)?,
         };
-        let rewrites = self.is_mutant(SnapshotMutant::Rewritten) && self.previous.is_some();
-        let limit = if rewrites { self.start() } else { limit };
-        if limit <= self.start() && !rewrites {
+        let rewrites =
+            self.has_injected_bug(SnapshotMutant::Rewritten) && self.previous_snapshot.is_some();
+        let limit = if rewrites { self.start_offset() } else { limit };
+        if limit <= self.start_offset() && !rewrites {
             return Ok(None);
         }
-        let mut summary = self.first_summary(disk)?;
-        let new_keys = if self.policy.cleanup == Cleanup::Compact {
-            Some(self.read_keys(disk, &mut summary, limit, pace)?)
+        let mut summary = self.summary_at_previous_snapshot(disk)?;
+        let new_keys = if self.cleanup_policy.cleanup == Cleanup::Compact {
+            Some(self.build_key_map(disk, &mut summary, limit, pace)?)
         } else {
             self.apply_expired_batches(disk, &mut summary, limit, pace)?;
             None
         };
-        if summary.end.offset <= self.start() && !rewrites {
+        if summary.log_end.offset <= self.start_offset() && !rewrites {
             return Ok(None);
         }
-        let path = path_of(self.index.dir(), summary.end);
+        let path = snapshot_path(self.segment_index.dir(), summary.log_end);
         // Never overwrite an existing snapshot, because peers may be downloading it.
         if !rewrites
             && none_if_not_found(disk.file_bytes(&path))
@@ -290,35 +304,35 @@ impl SnapshotPlan {
             };
             return there.map(Some).map_err(corrupt);
         }
-        let header = self.header(disk, &summary);
-        let dir = self.index.dir();
-        let path = SnapshotWriter::<D>::default_path(dir, summary.end);
+        let header = self.build_header(disk, &summary);
+        let dir = self.segment_index.dir();
+        let path = SnapshotWriter::<D>::default_path(dir, summary.log_end);
         let mut writer = SnapshotWriter::create(disk, dir, path, header)?;
         let written = match new_keys {
-            Some(new) => self.write_records(disk, &summary, new, &mut writer, pace),
-            None => self.write_state(pace, |piece| writer.add_for_state(piece)),
+            Some(new) => self.write_compacted_records(disk, &summary, new, &mut writer, pace),
+            None => self.write_state_image(pace, |piece| writer.add_state_machine_batch(piece)),
         };
         if let Err(error) = written {
             writer.abort();
             return Err(error);
         }
-        if self.is_mutant(SnapshotMutant::NotFlushed) {
-            writer.leave_unflushed();
+        if self.has_injected_bug(SnapshotMutant::NotFlushed) {
+            writer.skip_final_flush();
         }
         Ok(Some(writer.finish()?))
     }
 
-    fn write_state(
+    fn write_state_image(
         &self,
         pace: Pace<'_>,
-        mut store: impl FnMut(StateBatch<'_>) -> Result<(), StorageError>,
+        mut store: impl FnMut(StateMachineBatch<'_>) -> Result<(), StorageError>,
     ) -> Result<(), SnapshotError> {
-        let Some(save) = &self.save else {
+        let Some(save) = &self.state_to_save else {
             return Ok(());
         };
-        let saved = save.run(|piece| {
+        let saved = save.serialize_in_chunks(|piece| {
             if pace(piece.len() as u64) {
-                Ok(store(StateBatch::Piece(piece))?)
+                Ok(store(StateMachineBatch::Piece(piece))?)
             } else {
                 Err(SnapshotError::Stopped)
             }
@@ -328,57 +342,65 @@ impl SnapshotPlan {
         };
         Ok(saved
             .map_err(failed)
-            .during(Operation::Write, self.index.dir())?)
+            .during(Operation::Write, self.segment_index.dir())?)
     }
 
-    fn header<D: Disk>(&self, disk: &D, summary: &Summary) -> SnapshotHeader {
-        let previous = self.previous.as_ref();
-        let state = self.save.as_ref().map(|save| save.state);
+    fn build_header<D: Disk>(&self, disk: &D, summary: &LogPrefixSummary) -> SnapshotHeader {
+        let previous = self.previous_snapshot.as_ref();
+        let state_image = self.state_to_save.as_ref().map(|save| save.metadata);
         assert!(
-            state.is_none_or(|state| state.end == summary.end.offset),
-            "the log ends before {state:?}"
+            state_image
+                .is_none_or(|state_image| state_image.applied_end_offset == summary.log_end.offset),
+            "the log ends before {state_image:?}"
         );
-        let is_deleted = self.policy.cleanup == Cleanup::Delete;
+        let is_deleted = self.cleanup_policy.cleanup == Cleanup::Delete;
         // A consumer loses nothing if only control records go after its offset.
-        let readable_from = match (summary.last_record.filter(|_| is_deleted), previous) {
-            _ if state.is_some() => summary.state.data_end,
+        let first_readable_offset = match (
+            summary.last_data_record_offset.filter(|_| is_deleted),
+            previous,
+        ) {
+            _ if state_image.is_some() => summary.derived_state.data_end,
             (Some(last), _) => Offset(last.0 + 1),
             (None, Some(previous)) if is_deleted && previous.has_records() => {
-                records_end(disk, self.index.dir(), previous)
+                snapshot_data_end_offset(disk, self.segment_index.dir(), previous)
             }
             (None, Some(previous)) => previous.readable_from.unwrap_or(previous.id.offset),
-            (None, None) => self.index.log_start(),
+            (None, None) => self.segment_index.log_start(),
         };
         let known = previous.and_then(|previous| previous.cluster_id.clone());
         SnapshotHeader {
             last_timestamp: summary.last_timestamp,
-            place: Some(SnapshotPlace {
-                id: summary.end,
-                readable_from,
+            log_range: Some(SnapshotLogRange {
+                snapshot_id: summary.log_end,
+                first_readable_offset,
             }),
             cluster_id: self.cluster_id.clone().or(known),
-            producers: Some(if self.is_mutant(SnapshotMutant::ProducersForgotten) {
-                DerivedState::new(self.producers, summary.end.offset)
-                    .snapshot_newest(summary.end.offset)
-            } else {
-                summary.state.snapshot_newest(summary.end.offset)
-            }),
-            earlier: self.snapshot_times(summary.end.offset),
-            first_tombstone: Some(Offset(i64::MAX)),
-            tombstones_from: Some(match self.policy.cleanup {
+            encoded_derived_state: Some(
+                if self.has_injected_bug(SnapshotMutant::ProducersForgotten) {
+                    DerivedState::new(self.producer_limits, summary.log_end.offset)
+                        .encode_for_snapshot(summary.log_end.offset)
+                } else {
+                    summary
+                        .derived_state
+                        .encode_for_snapshot(summary.log_end.offset)
+                },
+            ),
+            earlier_snapshots: self.snapshot_creation_times(summary.log_end.offset),
+            first_tombstone_offset: Some(Offset(i64::MAX)),
+            tombstones_kept_from_offset: Some(match self.cleanup_policy.cleanup {
                 // Retention removes keys without tombstones, so every watch that has not read up
                 // to this moment may have missed a deletion.
-                Cleanup::Delete if self.save.is_none() => {
-                    self.high_watermark.max(self.tombstones_from())
+                Cleanup::Delete if self.state_to_save.is_none() => {
+                    self.high_watermark.max(self.tombstones_kept_from_offset())
                 }
-                _ => self.tombstones_from(),
+                _ => self.tombstones_kept_from_offset(),
             }),
             voters: summary.voters.clone(),
-            state,
-            history: (read_history(disk, self.index.dir()).ok())
-                .map(|stored| stored.history)
+            state_image,
+            history_id: (read_history(disk, self.segment_index.dir()).ok())
+                .map(|stored| stored.history_id)
                 .filter(|history| history.id != 0),
-            protection: 0,
+            access_control_flags: 0,
         }
     }
 }
@@ -393,10 +415,11 @@ pub fn snapshot_producers<D: Disk>(
     snapshot: &SnapshotInfo,
     limits: ProducerLimits,
 ) -> Result<DerivedState, StorageError> {
-    let path = path_of(dir, snapshot.id);
+    let path = snapshot_path(dir, snapshot.id);
     let file = disk.open(&path, OpenMode::Read);
     let file = file.during(Operation::Open, &path)?;
-    let mut scanner = Scanner::new(&file, 0, snapshot.data.0).during(Operation::Read, &path)?;
+    let mut scanner =
+        BatchScanner::new(&file, 0, snapshot.data_byte_range.0).during(Operation::Read, &path)?;
     let end = snapshot.id.offset;
     let header = match scanner.next() {
         Ok(batch) => batch.and_then(|batch| SnapshotHeader::decode(batch.bytes)),
@@ -408,7 +431,7 @@ pub fn snapshot_producers<D: Disk>(
             return Err(StorageError::new(Operation::Read, &path, 0, source));
         }
     };
-    let stored = header.and_then(|header| header.producers);
-    let known = stored.and_then(|stored| DerivedState::restore(limits, end, &stored));
+    let stored = header.and_then(|header| header.encoded_derived_state);
+    let known = stored.and_then(|stored| DerivedState::decode(limits, end, &stored));
     Ok(known.unwrap_or_else(|| DerivedState::new(limits, end)))
 }

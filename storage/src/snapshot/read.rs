@@ -2,12 +2,12 @@
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_full};
 use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
-use crate::log::read::Reader;
+use crate::log::read::ReadRequester;
 use crate::log::scan::ScanError;
-use crate::snapshot::info::{SnapshotInfo, path_of};
+use crate::snapshot::info::{SnapshotInfo, snapshot_path};
 use crate::snapshot::scan::{ChecksumRegions, SnapshotScanner};
 use bytes::Bytes;
-use quorate_format::StateBatch;
+use quorate_format::StateMachineBatch;
 use quorate_raft::Offset;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -16,12 +16,12 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug)]
 pub struct SnapshotRead {
     path: PathBuf,
-    parts: ChecksumRegions,
-    mode: OpenMode,
-    reader: Reader,
+    checksum_regions: ChecksumRegions,
+    open_mode: OpenMode,
+    requester: ReadRequester,
     /// The file range whose batches are validated before any data is returned.
     validated_range: Range<u64>,
-    wanted: RequestedRange,
+    requested_range: RequestedRange,
     bytes_max: usize,
 }
 
@@ -45,16 +45,17 @@ impl SnapshotRead {
         bytes_max: usize,
     ) -> Self {
         let before = snapshot
-            .index
+            .offset_index
             .partition_point(|(offset, _)| *offset <= from);
-        let entry = before.checked_sub(1).map(|at| snapshot.index[at].1);
+        let entry = before.checked_sub(1).map(|at| snapshot.offset_index[at].1);
         Self {
-            path: path_of(dir, snapshot.id),
-            parts: ChecksumRegions::of(snapshot),
-            mode: OpenMode::Read,
-            reader: Reader::Node,
-            validated_range: entry.unwrap_or(snapshot.data.0)..snapshot.data.1,
-            wanted: RequestedRange::Records(from..below),
+            path: snapshot_path(dir, snapshot.id),
+            checksum_regions: ChecksumRegions::from_snapshot(snapshot),
+            open_mode: OpenMode::Read,
+            requester: ReadRequester::Node,
+            validated_range: entry.unwrap_or(snapshot.data_byte_range.0)
+                ..snapshot.data_byte_range.1,
+            requested_range: RequestedRange::Records(from..below),
             bytes_max,
         }
     }
@@ -64,14 +65,15 @@ impl SnapshotRead {
     pub fn part(dir: &Path, snapshot: &SnapshotInfo, position: u64, bytes_max: usize) -> Self {
         let left = snapshot.bytes.saturating_sub(position);
         let bytes_max = usize::try_from(left).unwrap_or(usize::MAX).min(bytes_max);
-        let parts = ChecksumRegions::of(snapshot);
+        let checksum_regions = ChecksumRegions::from_snapshot(snapshot);
         Self {
-            path: path_of(dir, snapshot.id),
-            validated_range: parts.beginning_in(position..position + bytes_max as u64),
-            parts,
-            mode: OpenMode::Read,
-            reader: Reader::Node,
-            wanted: RequestedRange::Bytes(position),
+            path: snapshot_path(dir, snapshot.id),
+            validated_range: checksum_regions
+                .span_of_regions_in_range(position..position + bytes_max as u64),
+            checksum_regions,
+            open_mode: OpenMode::Read,
+            requester: ReadRequester::Node,
+            requested_range: RequestedRange::Bytes(position),
             bytes_max,
         }
     }
@@ -80,7 +82,7 @@ impl SnapshotRead {
     /// relative to the header's end.
     #[doc(hidden)]
     #[must_use]
-    pub fn part_of_records(
+    pub fn for_raw_bytes_after_header(
         dir: &Path,
         snapshot: &SnapshotInfo,
         position: u64,
@@ -88,30 +90,37 @@ impl SnapshotRead {
     ) -> Self {
         let left = snapshot.record_bytes().saturating_sub(position);
         let bytes_max = usize::try_from(left).unwrap_or(usize::MAX).min(bytes_max);
-        Self::part(dir, snapshot, snapshot.data.0 + position, bytes_max)
+        Self::part(
+            dir,
+            snapshot,
+            snapshot.data_byte_range.0 + position,
+            bytes_max,
+        )
     }
 
     /// Plans a read that validates `range` with direct I/O and returns no data.
     #[doc(hidden)]
     #[must_use]
-    pub fn check(dir: &Path, snapshot: &SnapshotInfo, range: Range<u64>) -> Self {
+    pub fn for_validation(dir: &Path, snapshot: &SnapshotInfo, range: Range<u64>) -> Self {
         let mut read = Self::part(dir, snapshot, 0, 0);
-        let start = read.parts.start_of(range.start);
-        read.validated_range = read.parts.beginning_in(start..range.end);
-        read.mode = OpenMode::ReadDirect;
+        let start = read.checksum_regions.containing_region_start(range.start);
+        read.validated_range = read
+            .checksum_regions
+            .span_of_regions_in_range(start..range.end);
+        read.open_mode = OpenMode::ReadDirect;
         read
     }
 
     #[doc(hidden)]
     #[must_use]
-    pub fn by(self, reader: Reader) -> Self {
-        Self { reader, ..self }
+    pub fn with_requester(self, requester: ReadRequester) -> Self {
+        Self { requester, ..self }
     }
 
     #[doc(hidden)]
     #[must_use]
-    pub fn reader(&self) -> Reader {
-        self.reader
+    pub fn requester(&self) -> ReadRequester {
+        self.requester
     }
 
     /// Runs the read, blocking the calling thread.
@@ -119,11 +128,11 @@ impl SnapshotRead {
     /// # Errors
     /// Returns `Gone` if the snapshot was removed, or an error for corruption or failed I/O.
     pub fn run<D: Disk>(&self, disk: &D) -> Result<Bytes, ReadError> {
-        let (offset, window) = match &self.wanted {
+        let (offset, window) = match &self.requested_range {
             RequestedRange::Records(offsets) => (offsets.start, self.bytes_max + 16 * 1024),
             RequestedRange::Bytes(_) => (Offset(0), usize::MAX),
         };
-        let file = match disk.open(&self.path, self.mode) {
+        let file = match disk.open(&self.path, self.open_mode) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 let segment = self.path.clone();
                 return Err(ReadError::Gone { segment, offset });
@@ -132,12 +141,12 @@ impl SnapshotRead {
         };
         let scanner = SnapshotScanner::new(
             &file,
-            self.parts.clone(),
+            self.checksum_regions.clone(),
             self.validated_range.clone(),
             window,
         );
         let scanner = scanner.during(Operation::Read, &self.path)?;
-        match &self.wanted {
+        match &self.requested_range {
             RequestedRange::Records(offsets) => self.read_batches(scanner, offsets),
             RequestedRange::Bytes(position) => {
                 self.check_batches(scanner)?;
@@ -160,7 +169,7 @@ impl SnapshotRead {
             match scanner.next() {
                 Ok(Some(batch)) if batch.header.base_offset >= offsets.end => break,
                 Ok(Some(batch)) if batch.header.last_offset() < offsets.start => {}
-                Ok(Some(batch)) if StateBatch::decode(batch.bytes).is_some() => {}
+                Ok(Some(batch)) if StateMachineBatch::decode(batch.bytes).is_some() => {}
                 Ok(Some(batch)) => {
                     if !out.is_empty() && out.len() + batch.bytes.len() > self.bytes_max {
                         break;
@@ -170,7 +179,14 @@ impl SnapshotRead {
                 Ok(None) => break,
                 // What is before the fault is sound; the next read begins at the fault.
                 Err(_) if !out.is_empty() => break,
-                Err(error) => return Err(fault(error, &self.path, position, offsets.start)),
+                Err(error) => {
+                    return Err(convert_scan_error(
+                        error,
+                        &self.path,
+                        position,
+                        offsets.start,
+                    ));
+                }
             }
         }
         Ok(out.into())
@@ -186,13 +202,13 @@ impl SnapshotRead {
             match scanner.next() {
                 Ok(Some(batch)) => offset = batch.header.end_offset(),
                 Ok(None) => return Ok(()),
-                Err(error) => return Err(fault(error, &self.path, position, offset)),
+                Err(error) => return Err(convert_scan_error(error, &self.path, position, offset)),
             }
         }
     }
 }
 
-fn fault(error: ScanError, path: &Path, position: u64, offset: Offset) -> ReadError {
+fn convert_scan_error(error: ScanError, path: &Path, position: u64, offset: Offset) -> ReadError {
     match error {
         ScanError::Io(source) => StorageError::new(Operation::Read, path, position, source).into(),
         ScanError::Fault(fault) => ReadError::Corrupt {

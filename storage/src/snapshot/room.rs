@@ -5,7 +5,7 @@
 //! takes over. Startup removes it like other `.tmp` files.
 
 use crate::disk::replace::is_no_room;
-use crate::disk::reserve::{self, SNAPSHOT_RESERVE_NAME};
+use crate::disk::reserve::{self, SNAPSHOT_RESERVE_FILE_NAME};
 use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found};
 use crate::error::{Context, Operation, StorageError};
 use std::io;
@@ -18,15 +18,15 @@ use std::path::Path;
 /// # Errors
 /// Returns any I/O error other than a full disk.
 #[doc(hidden)]
-pub fn keep_snapshot_room<D: Disk>(
+pub fn reserve_snapshot_space<D: Disk>(
     disk: &D,
     dir: &Path,
     held: u64,
     wanted: RangeInclusive<u64>,
 ) -> Result<u64, StorageError> {
-    let path = dir.join(SNAPSHOT_RESERVE_NAME);
+    let path = dir.join(SNAPSHOT_RESERVE_FILE_NAME);
     let (least, most) = wanted.into_inner();
-    let _alone = reserve::lock(dir);
+    let _alone = reserve::lock_reserved_space(dir);
     if most == 0 {
         none_if_not_found(disk.remove(&path)).during(Operation::Remove, &path)?;
         return Ok(0);
@@ -55,9 +55,9 @@ pub fn keep_snapshot_room<D: Disk>(
 
 /// Creates the snapshot file `part` from the reserved space. The caller must set its final length
 /// to free the remainder.
-pub(crate) fn create_from_reserve<D: Disk>(disk: &D, part: &Path) -> io::Result<D::File> {
-    let _alone = reserve::lock(part.parent().unwrap_or(part));
-    match none_if_not_found(disk.rename(&part.with_file_name(SNAPSHOT_RESERVE_NAME), part))? {
+pub(crate) fn create_file_in_reserved_space<D: Disk>(disk: &D, part: &Path) -> io::Result<D::File> {
+    let _alone = reserve::lock_reserved_space(part.parent().unwrap_or(part));
+    match none_if_not_found(disk.rename(&part.with_file_name(SNAPSHOT_RESERVE_FILE_NAME), part))? {
         Some(()) => disk.open(part, OpenMode::Update),
         None => disk.open(part, OpenMode::Create),
     }
@@ -73,10 +73,10 @@ mod tests {
         let disk = SimDisk::new();
         let dir = Path::new("/log");
         disk.create_dir_all(dir).unwrap();
-        disk.put(&dir.join(SNAPSHOT_RESERVE_NAME), &vec![0; 1 << 20]);
+        disk.put(&dir.join(SNAPSHOT_RESERVE_FILE_NAME), &vec![0; 1 << 20]);
         disk.limit_room(Some(disk.used_room()));
         reserve::write_file_atomically(&disk, dir, "quorum-state", b"vote").unwrap();
-        let names = ["quorum-state", reserve::RESERVE_NAME];
+        let names = ["quorum-state", reserve::SPACE_RESERVE_FILE_NAME];
         assert_eq!(disk.list(dir).unwrap(), names);
     }
 
@@ -87,7 +87,7 @@ mod tests {
         disk.create_dir_all(dir).unwrap();
         let keep = |free: u64, held, wanted| {
             disk.limit_room(Some(free << 20));
-            keep_snapshot_room(&disk, dir, held, wanted).unwrap() >> 20
+            reserve_snapshot_space(&disk, dir, held, wanted).unwrap() >> 20
         };
         let wanted = || (10 << 20)..=(26 << 20);
         assert_eq!(keep(30, 0, wanted()), 26);
@@ -95,8 +95,8 @@ mod tests {
         assert_eq!(keep(11, 0, wanted()), 10);
         assert_eq!(keep(9, 5 << 20, wanted()), 5);
         assert_eq!(keep(9, 0, wanted()), 0);
-        assert_eq!(disk.list(dir).unwrap(), [SNAPSHOT_RESERVE_NAME]);
-        create_from_reserve(&disk, &dir.join("part")).unwrap();
+        assert_eq!(disk.list(dir).unwrap(), [SNAPSHOT_RESERVE_FILE_NAME]);
+        create_file_in_reserved_space(&disk, &dir.join("part")).unwrap();
         assert_eq!(disk.list(dir).unwrap(), ["part"]);
     }
 }

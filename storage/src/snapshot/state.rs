@@ -6,38 +6,38 @@ use crate::log::scan::ScanError;
 use crate::snapshot::digest::{Digester, StateDigest};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::scan::SnapshotScanner;
-use quorate_format::{SavedState, StateBatch};
+use quorate_format::{StateImageMetadata, StateMachineBatch};
 use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::{fmt, mem};
 
-const PIECE_BYTES: usize = 1024 * 1024;
+const STATE_CHUNK_BYTES: usize = 1024 * 1024;
 
 /// The number of bytes that are hashed or loaded between two pauses.
-const STEP_BYTES: usize = 64 * 1024;
+const PAUSE_INTERVAL_BYTES: usize = 64 * 1024;
 
-type Save = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+type SerializeStateFn = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// A point-in-time view of a state machine, waiting to be serialized.
 #[doc(hidden)]
-pub struct StateSave {
-    pub state: SavedState,
-    save: Mutex<Option<Save>>,
+pub struct PendingStateSave {
+    pub metadata: StateImageMetadata,
+    serialize_fn: Mutex<Option<SerializeStateFn>>,
     digest: OnceLock<StateDigest>,
 }
 
-impl fmt::Debug for StateSave {
+impl fmt::Debug for PendingStateSave {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.state.fmt(f)
+        self.metadata.fmt(f)
     }
 }
 
-impl StateSave {
-    pub fn new(state: SavedState, save: Save) -> Self {
+impl PendingStateSave {
+    pub fn new(metadata: StateImageMetadata, save: SerializeStateFn) -> Self {
         Self {
-            state,
-            save: Mutex::new(Some(save)),
+            metadata,
+            serialize_fn: Mutex::new(Some(save)),
             digest: OnceLock::new(),
         }
     }
@@ -47,62 +47,67 @@ impl StateSave {
         self.digest.get().copied()
     }
 
-    /// Serializes the state and passes each chunk to `store`.
+    /// Serializes the state and passes each chunk to `store_callback`.
     ///
     /// # Errors
-    /// The outer error comes from `store`, even if the state machine ignored it. The inner one
-    /// comes from the state machine.
+    /// The outer error comes from `store_callback`, even if the state machine ignored it. The inner
+    /// one comes from the state machine.
     ///
     /// # Panics
     /// Panics if called twice.
-    pub fn run<E>(&self, store: impl FnMut(&[u8]) -> Result<(), E>) -> Result<io::Result<()>, E> {
+    pub fn serialize_in_chunks<E>(
+        &self,
+        store_callback: impl FnMut(&[u8]) -> Result<(), E>,
+    ) -> Result<io::Result<()>, E> {
         let save = self
-            .save
+            .serialize_fn
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .take();
         let mut pieces = ChunkWriter {
-            piece: Vec::new(),
+            current_chunk: Vec::new(),
             digester: Digester::default(),
-            store,
-            failure: None,
+            store_callback,
+            store_error: None,
         };
         let saved =
             save.expect("a view is written once")(&mut pieces).and_then(|()| pieces.store_chunk());
-        pieces.failure.map_or(Ok(()), Err)?;
+        pieces.store_error.map_or(Ok(()), Err)?;
         Ok(saved.map(|()| _ = self.digest.set(pieces.digester.finish())))
     }
 }
 
 struct ChunkWriter<F, E> {
-    piece: Vec<u8>,
+    current_chunk: Vec<u8>,
     digester: Digester,
-    store: F,
-    failure: Option<E>,
+    store_callback: F,
+    store_error: Option<E>,
 }
 
 impl<F: FnMut(&[u8]) -> Result<(), E>, E> ChunkWriter<F, E> {
     fn store_chunk(&mut self) -> io::Result<()> {
-        self.failure = self
-            .failure
+        self.store_error = self
+            .store_error
             .take()
-            .or_else(|| (self.store)(&self.piece).err());
-        if self.failure.is_some() {
+            .or_else(|| (self.store_callback)(&self.current_chunk).err());
+        if self.store_error.is_some() {
             return Err(io::Error::other("the node has canceled this snapshot"));
         }
-        self.digester.add(&self.piece);
-        self.piece.clear();
+        self.digester.add(&self.current_chunk);
+        self.current_chunk.clear();
         Ok(())
     }
 }
 
 impl<F: FnMut(&[u8]) -> Result<(), E>, E> Write for ChunkWriter<F, E> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.piece.len() == PIECE_BYTES {
+        if self.current_chunk.len() == STATE_CHUNK_BYTES {
             self.store_chunk()?;
         }
-        let count = bytes.len().min(PIECE_BYTES - self.piece.len());
-        self.piece.extend_from_slice(&bytes[..count]);
+        let count = bytes
+            .len()
+            .min(STATE_CHUNK_BYTES - self.current_chunk.len());
+        self.current_chunk.extend_from_slice(&bytes[..count]);
         Ok(count)
     }
 
@@ -111,18 +116,18 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> Write for ChunkWriter<F, E> {
     }
 }
 
-/// Calls a function after every [`STEP_BYTES`] of progress.
-struct Steps<'a> {
-    pause: &'a mut dyn FnMut(),
-    bytes: usize,
+/// Calls a function after every [`PAUSE_INTERVAL_BYTES`] of progress.
+struct PeriodicPause<'a> {
+    pause_callback: &'a mut dyn FnMut(),
+    bytes_since_pause: usize,
 }
 
-impl Steps<'_> {
-    fn advance(&mut self, bytes: usize) {
-        self.bytes += bytes;
-        if self.bytes >= STEP_BYTES {
-            self.bytes = 0;
-            (self.pause)();
+impl PeriodicPause<'_> {
+    fn record_progress(&mut self, bytes: usize) {
+        self.bytes_since_pause += bytes;
+        if self.bytes_since_pause >= PAUSE_INTERVAL_BYTES {
+            self.bytes_since_pause = 0;
+            (self.pause_callback)();
         }
     }
 }
@@ -131,11 +136,11 @@ impl Steps<'_> {
 #[doc(hidden)]
 pub struct StateReader<'a> {
     /// A callback that reads the next batch into the buffer, leaving it empty at the end.
-    scan: &'a mut dyn FnMut(&mut Vec<u8>) -> io::Result<()>,
-    steps: Steps<'a>,
+    read_next_batch: &'a mut dyn FnMut(&mut Vec<u8>) -> io::Result<()>,
+    periodic_pause: PeriodicPause<'a>,
     /// The hashes of the state.
     pub digest: StateDigest,
-    piece: io::Cursor<Vec<u8>>,
+    current_chunk: io::Cursor<Vec<u8>>,
     batch: Vec<u8>,
     /// Whether `batch` holds a log batch that has been read but not yet returned to the caller.
     has_pending_batch: bool,
@@ -147,19 +152,19 @@ impl StateReader<'_> {
     /// # Errors
     /// Fails if the snapshot cannot be read.
     pub fn next_batch(&mut self) -> io::Result<Option<&[u8]>> {
-        while self.next_piece()? {}
+        while self.load_next_chunk()? {}
         Ok(Some(&self.batch[..])
             .filter(|batch| mem::take(&mut self.has_pending_batch) && !batch.is_empty()))
     }
 
-    fn next_piece(&mut self) -> io::Result<bool> {
+    fn load_next_chunk(&mut self) -> io::Result<bool> {
         if !self.has_pending_batch {
-            (self.scan)(&mut self.batch)?;
-            self.steps.advance(self.batch.len());
-            match StateBatch::decode(&self.batch) {
-                Some(StateBatch::Piece(bytes)) => {
-                    bytes.clone_into(self.piece.get_mut());
-                    self.piece.set_position(0);
+            (self.read_next_batch)(&mut self.batch)?;
+            self.periodic_pause.record_progress(self.batch.len());
+            match StateMachineBatch::decode(&self.batch) {
+                Some(StateMachineBatch::Piece(bytes)) => {
+                    bytes.clone_into(self.current_chunk.get_mut());
+                    self.current_chunk.set_position(0);
                 }
                 _ => self.has_pending_batch = true,
             }
@@ -171,9 +176,9 @@ impl StateReader<'_> {
 impl Read for StateReader<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         loop {
-            let count = self.piece.read(out)?;
-            self.steps.advance(count);
-            if count > 0 || out.is_empty() || !self.next_piece()? {
+            let count = self.current_chunk.read(out)?;
+            self.periodic_pause.record_progress(count);
+            if count > 0 || out.is_empty() || !self.load_next_chunk()? {
                 return Ok(count);
             }
         }
@@ -181,60 +186,70 @@ impl Read for StateReader<'_> {
 }
 
 /// Validates the whole snapshot, then calls `load`, so that corrupt data never reaches a state
-/// machine. Both passes call `pause` after each small step.
+/// machine. Both passes call `pause_callback` after each small step.
 ///
 /// # Errors
 /// Fails without calling `load` if validation fails.
 #[doc(hidden)]
-pub fn read_state<D: Disk, T>(
+pub fn read_state_machine_image<D: Disk, T>(
     disk: &D,
     path: &Path,
     info: &SnapshotInfo,
-    pause: &mut dyn FnMut(),
+    pause_callback: &mut dyn FnMut(),
     load: impl FnOnce(&mut StateReader<'_>) -> T,
 ) -> Result<T, StorageError> {
     let file = disk
         .open(path, OpenMode::Read)
         .during(Operation::Open, path)?;
-    let begin = || SnapshotScanner::of_records(&file, info).during(Operation::Read, path);
+    let begin = || SnapshotScanner::for_data_batches(&file, info).during(Operation::Read, path);
     let mut scanner = begin()?;
     let mut digester = Digester::default();
-    let mut steps = Steps { pause, bytes: 0 };
+    let mut periodic_pause = PeriodicPause {
+        pause_callback,
+        bytes_since_pause: 0,
+    };
     loop {
         let position = scanner.position();
-        let failed = |error| StorageError::new(Operation::Read, path, position, cause(error));
+        let failed = |error| {
+            StorageError::new(
+                Operation::Read,
+                path,
+                position,
+                scan_error_to_io_error(error),
+            )
+        };
         let Some(batch) = scanner.next().map_err(failed)? else {
             break;
         };
-        steps.advance(batch.bytes.len());
-        if let Some(StateBatch::Piece(bytes)) = StateBatch::decode(batch.bytes) {
-            for step in bytes.chunks(STEP_BYTES) {
+        periodic_pause.record_progress(batch.bytes.len());
+        if let Some(StateMachineBatch::Piece(bytes)) = StateMachineBatch::decode(batch.bytes) {
+            for step in bytes.chunks(PAUSE_INTERVAL_BYTES) {
                 digester.add(step);
-                steps.advance(step.len());
+                periodic_pause.record_progress(step.len());
             }
         }
     }
     let mut scanner = begin()?;
     Ok(load(&mut StateReader {
-        scan: &mut |out| {
+        read_next_batch: &mut |out| {
             out.clear();
             out.extend(
                 scanner
                     .next()
-                    .map_err(cause)?
+                    .map_err(scan_error_to_io_error)?
                     .map_or(&[][..], |batch| batch.bytes),
             );
             Ok(())
         },
-        steps,
+        periodic_pause,
         digest: digester.finish(),
-        piece: io::Cursor::default(),
+        current_chunk: io::Cursor::default(),
         batch: Vec::new(),
         has_pending_batch: false,
     }))
 }
 
-fn cause(error: ScanError) -> io::Error {
+fn scan_error_to_io_error(error: ScanError) -> io::Error {
     match error {
         ScanError::Io(error) => error,
         ScanError::Fault(fault) => io::Error::new(io::ErrorKind::InvalidData, fault),

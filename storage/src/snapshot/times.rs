@@ -11,7 +11,7 @@
 
 use crate::disk::{Disk, read_file};
 use crate::error::ReadError;
-use crate::log::index_file::decode_times;
+use crate::log::index_file::decode_time_index;
 use crate::log::segment_index::SegmentIndex;
 use crate::segment::{SegmentFile, segment_path};
 use crate::snapshot::info::SnapshotInfo;
@@ -24,13 +24,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Bytes that are read at once.
-const READ_BYTES: usize = 240 * 1024;
+const READ_CHUNK_BYTES: usize = 240 * 1024;
 /// The maximum size of a `.timeindex` file that a search loads.
-const INDEX_BYTES_MAX: usize = 64 << 20;
+const TIME_INDEX_FILE_BYTES_MAX: usize = 64 << 20;
 
 /// The time index of a segment or snapshot, sorted by offset. Each entry holds an offset and the
 /// largest timestamp of the records before it.
-type TimeBounds = Vec<(Offset, i64)>;
+type TimeIndexEntries = Vec<(Offset, i64)>;
 
 /// The record that a search looks for. Control records never match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,9 +57,9 @@ pub struct TimedRecord {
 #[derive(Debug, Default)]
 pub struct TimeIndex {
     /// The largest timestamp of each segment with a sound `.timeindex`.
-    largest: BTreeMap<Offset, i64>,
+    max_timestamp_by_segment: BTreeMap<Offset, i64>,
     /// In-memory time indexes for segments without a usable `.timeindex`, built by scanning them.
-    scanned: BTreeMap<Offset, TimeBounds>,
+    rebuilt_indexes: BTreeMap<Offset, TimeIndexEntries>,
 }
 
 /// A search for a record by timestamp.
@@ -78,14 +78,14 @@ pub struct TimeSearch {
 }
 
 /// The best match that a timestamp search has found so far.
-struct Best {
+struct BestTimestampMatch {
     query: TimeQuery,
     record: Option<TimedRecord>,
     decompressor: Decompressor,
 }
 
-impl Best {
-    fn is_beaten_by(&self, offset: Offset, timestamp: i64) -> bool {
+impl BestTimestampMatch {
+    fn is_better_candidate(&self, offset: Offset, timestamp: i64) -> bool {
         match (self.query, self.record) {
             (TimeQuery::AtOrAfter(time), best) => {
                 timestamp >= time && best.is_none_or(|best| offset < best.offset)
@@ -103,7 +103,9 @@ impl Best {
         let mut end = None;
         for (header, range) in batches(bytes).flatten() {
             end = Some(header.end_offset());
-            if header.is_control() || !self.is_beaten_by(header.base_offset, header.max_timestamp) {
+            if header.is_control()
+                || !self.is_better_candidate(header.base_offset, header.max_timestamp)
+            {
                 continue;
             }
             // The leader has checked each record before the append.
@@ -113,7 +115,7 @@ impl Best {
                 .flatten()
                 .flatten()
             {
-                if self.is_beaten_by(record.offset, record.timestamp) {
+                if self.is_better_candidate(record.offset, record.timestamp) {
                     self.record = Some(TimedRecord {
                         offset: record.offset,
                         timestamp: record.timestamp,
@@ -137,10 +139,10 @@ impl TimeSearch {
         disk: &D,
         known: &mut TimeIndex,
     ) -> Result<Option<TimedRecord>, ReadError> {
-        let start = self.segments_start().max(self.readable.start);
-        known.largest = known.largest.split_off(&start);
-        known.scanned = known.scanned.split_off(&start);
-        let mut best = Best {
+        let start = self.segment_search_start_offset().max(self.readable.start);
+        known.max_timestamp_by_segment = known.max_timestamp_by_segment.split_off(&start);
+        known.rebuilt_indexes = known.rebuilt_indexes.split_off(&start);
+        let mut best = BestTimestampMatch {
             query: self.query,
             record: None,
             decompressor: Decompressor::new(),
@@ -148,9 +150,9 @@ impl TimeSearch {
         for bytes in &self.unflushed {
             best.scan_batches(bytes);
         }
-        for (part, is_sealed) in self.likeliest_first(self.readable_ranges()) {
-            let largest = known.largest.get(&part.start).copied();
-            if !best.is_beaten_by(part.start, largest.unwrap_or(i64::MAX)) {
+        for (part, is_sealed) in self.order_ranges_likeliest_first(self.readable_ranges()) {
+            let largest = known.max_timestamp_by_segment.get(&part.start).copied();
+            if !best.is_better_candidate(part.start, largest.unwrap_or(i64::MAX)) {
                 continue;
             }
             let mut from = part.start;
@@ -158,10 +160,12 @@ impl TimeSearch {
                 let end = end.clamp(part.start, part.end);
                 (std::mem::replace(&mut from, end)..end, bound)
             };
-            let bounds = self.bounds(disk, known, &part, is_sealed)?;
-            for (mut span, bound) in self.likeliest_first(bounds.into_iter().map(span).collect()) {
-                while !span.is_empty() && best.is_beaten_by(span.start, bound) {
-                    let bytes = self.read(disk, &span, READ_BYTES)?;
+            let bounds = self.load_or_build_time_index(disk, known, &part, is_sealed)?;
+            for (mut span, bound) in
+                self.order_ranges_likeliest_first(bounds.into_iter().map(span).collect())
+            {
+                while !span.is_empty() && best.is_better_candidate(span.start, bound) {
+                    let bytes = self.read_batches(disk, &span, READ_CHUNK_BYTES)?;
                     span.start = best.scan_batches(&bytes).unwrap_or(span.end);
                 }
             }
@@ -170,7 +174,7 @@ impl TimeSearch {
     }
 
     /// Orders ranges so that the likeliest match comes first, which lets the search skip the rest.
-    fn likeliest_first<T>(&self, mut ascending: Vec<T>) -> Vec<T> {
+    fn order_ranges_likeliest_first<T>(&self, mut ascending: Vec<T>) -> Vec<T> {
         if self.query == TimeQuery::Latest {
             ascending.reverse();
         }
@@ -181,7 +185,7 @@ impl TimeSearch {
     /// flag that is set if a complete `.timeindex` file should exist for it.
     fn readable_ranges(&self) -> Vec<(Range<Offset>, bool)> {
         let end = self.readable.end.min(self.index.flushed_end());
-        let start = self.segments_start();
+        let start = self.segment_search_start_offset();
         let last = self.index.segment_of(Offset(i64::MAX)).unwrap_or(end);
         let mut parts = Vec::new();
         for (base, next, _) in self.index.inactive_segments() {
@@ -202,40 +206,40 @@ impl TimeSearch {
 
     /// Returns the offset from which segments are searched. Below it the snapshot is used, because
     /// segments may still hold superseded records.
-    fn segments_start(&self) -> Offset {
+    fn segment_search_start_offset(&self) -> Offset {
         let readable = self
             .snapshot
             .as_ref()
-            .filter(|info| info.serves_consumers());
+            .filter(|info| info.is_readable_by_consumers());
         let end = readable.map_or(Offset(0), |info| info.id.offset);
         end.max(self.index.log_start())
     }
 
-    fn snapshot_of(&self, offset: Offset) -> Option<&SnapshotInfo> {
+    fn snapshot_containing_offset(&self, offset: Offset) -> Option<&SnapshotInfo> {
         self.snapshot
             .as_ref()
-            .filter(|_| offset < self.segments_start())
+            .filter(|_| offset < self.segment_search_start_offset())
     }
 
-    fn bounds<D: Disk>(
+    fn load_or_build_time_index<D: Disk>(
         &self,
         disk: &D,
         known: &mut TimeIndex,
         part: &Range<Offset>,
         is_sealed: bool,
-    ) -> Result<TimeBounds, ReadError> {
-        if let Some(snapshot) = self.snapshot_of(part.start) {
-            return Ok(snapshot.times.to_vec());
+    ) -> Result<TimeIndexEntries, ReadError> {
+        if let Some(snapshot) = self.snapshot_containing_offset(part.start) {
+            return Ok(snapshot.time_index.to_vec());
         }
-        if is_sealed && let Some((bounds, largest)) = self.stored_bounds(disk, part) {
-            known.largest.insert(part.start, largest);
-            known.scanned.remove(&part.start);
+        if is_sealed && let Some((bounds, largest)) = self.load_time_index_file(disk, part) {
+            known.max_timestamp_by_segment.insert(part.start, largest);
+            known.rebuilt_indexes.remove(&part.start);
             return Ok(bounds);
         }
-        let bounds = known.scanned.entry(part.start).or_default();
+        let bounds = known.rebuilt_indexes.entry(part.start).or_default();
         let (mut end, mut largest) = bounds.last().copied().unwrap_or((part.start, -1));
         while end < part.end {
-            let bytes = self.read(disk, &(end..part.end), READ_BYTES)?;
+            let bytes = self.read_batches(disk, &(end..part.end), READ_CHUNK_BYTES)?;
             end = part.end;
             for (header, _) in batches(&bytes).flatten() {
                 end = header.end_offset();
@@ -250,12 +254,18 @@ impl TimeSearch {
 
     /// Loads a segment's `.timeindex` and largest timestamp. Returns `None` if they disagree with
     /// the segment.
-    fn stored_bounds<D: Disk>(&self, disk: &D, part: &Range<Offset>) -> Option<(TimeBounds, i64)> {
+    fn load_time_index_file<D: Disk>(
+        &self,
+        disk: &D,
+        part: &Range<Offset>,
+    ) -> Option<(TimeIndexEntries, i64)> {
         let path = segment_path(self.index.dir(), part.start, SegmentFile::TimeIndex);
-        let content = read_file(disk, &path, INDEX_BYTES_MAX).ok()?;
-        let mut bounds = decode_times(&content, part.start)?;
+        let content = read_file(disk, &path, TIME_INDEX_FILE_BYTES_MAX).ok()?;
+        let mut bounds = decode_time_index(&content, part.start)?;
         let time_before = |end: Offset| {
-            let batch = self.read(disk, &(Offset(end.0 - 1)..part.end), 1).ok()?;
+            let batch = self
+                .read_batches(disk, &(Offset(end.0 - 1)..part.end), 1)
+                .ok()?;
             Some(BatchHeader::parse(&batch).ok()?.max_timestamp)
         };
         let &(end, largest) = bounds.last()?;
@@ -266,13 +276,13 @@ impl TimeSearch {
     }
 
     /// Reads about `bytes` of batches from the start of the offset range `span`.
-    fn read<D: Disk>(
+    fn read_batches<D: Disk>(
         &self,
         disk: &D,
         span: &Range<Offset>,
         bytes: usize,
     ) -> Result<Bytes, ReadError> {
-        if let Some(snapshot) = self.snapshot_of(span.start) {
+        if let Some(snapshot) = self.snapshot_containing_offset(span.start) {
             return SnapshotRead::records(self.index.dir(), snapshot, span.start, span.end, bytes)
                 .run(disk);
         }

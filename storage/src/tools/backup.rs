@@ -10,17 +10,18 @@ use crate::error::{RecoveryError, StorageError};
 use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::derived::DerivedState;
 use crate::log::producers::ProducerLimits;
-use crate::snapshot::check::check_mapped;
+use crate::snapshot::check::check_batches_via_mmap;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::write::SnapshotWriter;
 use quorate_format::{
-    BatchHeader, ConditionSettings, LoggedVoters, SavedState, SnapshotHeader, SnapshotPlace,
+    BatchHeader, ConditionSettings, LoggedVoters, SnapshotHeader, SnapshotLogRange,
+    StateImageMetadata,
 };
 use quorate_raft::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
 /// A progress callback that receives the number of bytes read since the previous call.
-type Progress<'a> = &'a mut dyn FnMut(u64);
+type ProgressCallback<'a> = &'a mut dyn FnMut(u64);
 
 /// Why a backup cannot be written or used.
 #[derive(Debug, thiserror::Error)]
@@ -85,11 +86,11 @@ pub(super) fn to_backup_error(path: &Path) -> impl FnOnce(RecoveryError) -> Back
 pub struct Backup<'a, D: Disk = FileDisk> {
     writer: SnapshotWriter<'a, D>,
     path: &'a Path,
-    made_ms: i64,
+    created_at_ms: i64,
     /// Epoch and timestamp of the last batch.
-    last: (Epoch, i64),
+    last_epoch_and_timestamp: (Epoch, i64),
     /// The derived state to store, which excludes producers.
-    state: DerivedState,
+    derived_state: DerivedState,
 }
 
 impl<D: Disk> std::fmt::Debug for Backup<'_, D> {
@@ -115,9 +116,9 @@ impl<'a> Backup<'a> {
         made_ms: i64,
     ) -> Result<Self, StorageError> {
         let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
-        (state.group_offsets, state.conditions) = (groups, conditions);
+        (state.group_offsets, state.condition_settings) = (groups, conditions);
         let state = (state, None);
-        Self::begin_with(
+        Self::begin_with_state(
             &FileDisk, path, start, cluster_id, voters, state, 0, made_ms,
         )
     }
@@ -125,42 +126,42 @@ impl<'a> Backup<'a> {
 
 impl<'a, D: Disk> Backup<'a, D> {
     /// Creates a backup that stores the given [`DerivedState`]. If it also holds a serialized state
-    /// machine, the caller must add those chunks before any other batch. `protection` is stored as
-    /// [`SnapshotHeader::protection`].
+    /// machine, the caller must add those chunks before any other batch. `access_control_flags` is
+    /// stored as [`SnapshotHeader::access_control_flags`].
     ///
     /// # Errors
     /// Fails if the file cannot be created.
     #[doc(hidden)]
-    pub fn begin_with(
+    pub fn begin_with_state(
         disk: &'a D,
         path: &'a Path,
         start: Offset,
         cluster_id: &str,
         voters: LoggedVoters,
-        (mut state, saved): (DerivedState, Option<SavedState>),
-        protection: u8,
-        made_ms: i64,
+        (mut derived_state, saved): (DerivedState, Option<StateImageMetadata>),
+        access_control_flags: u8,
+        created_at_ms: i64,
     ) -> Result<Self, StorageError> {
-        state.data_end = start;
+        derived_state.data_end = start;
         let header = SnapshotHeader {
-            place: Some(SnapshotPlace {
-                id: OffsetAndEpoch::new(Offset(i64::MAX), Epoch(0)),
-                readable_from: start,
+            log_range: Some(SnapshotLogRange {
+                snapshot_id: OffsetAndEpoch::new(Offset(i64::MAX), Epoch(0)),
+                first_readable_offset: start,
             }),
             cluster_id: Some(cluster_id.to_owned()),
-            earlier: vec![(Offset(0), made_ms)],
+            earlier_snapshots: vec![(Offset(0), created_at_ms)],
             voters: Some(voters),
-            state: saved,
-            protection,
-            producers: Some(state.snapshot_newest(start)),
+            state_image: saved,
+            access_control_flags,
+            encoded_derived_state: Some(derived_state.encode_for_snapshot(start)),
             ..SnapshotHeader::default()
         };
         Ok(Self {
-            writer: SnapshotWriter::create(disk, parent(path), path.to_path_buf(), header)?,
+            writer: SnapshotWriter::create(disk, parent_dir(path), path.to_path_buf(), header)?,
             path,
-            made_ms,
-            last: (Epoch(0), 0),
-            state,
+            created_at_ms,
+            last_epoch_and_timestamp: (Epoch(0), 0),
+            derived_state,
         })
     }
 
@@ -173,18 +174,21 @@ impl<'a, D: Disk> Backup<'a, D> {
     /// Panics if the batch is malformed or out of order.
     pub fn add(&mut self, batch: &[u8]) -> Result<(), StorageError> {
         let header = BatchHeader::parse(batch).expect("a batch that was checked");
-        self.last = (header.epoch.max(self.last.0), header.max_timestamp);
+        self.last_epoch_and_timestamp = (
+            header.epoch.max(self.last_epoch_and_timestamp.0),
+            header.max_timestamp,
+        );
         if !header.is_control() {
-            self.state.data_end = header.end_offset();
+            self.derived_state.data_end = header.end_offset();
         }
-        self.writer.copy(&header, batch)
+        self.writer.copy_batch(&header, batch)
     }
 
     /// Sets the backup's epoch to one that the quorum has reached. This can be higher than the
     /// epoch of any data batch.
     #[doc(hidden)]
-    pub fn know_epoch(&mut self, epoch: Epoch) {
-        self.last.0 = epoch;
+    pub fn set_quorum_epoch(&mut self, epoch: Epoch) {
+        self.last_epoch_and_timestamp.0 = epoch;
     }
 
     /// Completes the backup, which covers all records before `end`.
@@ -192,12 +196,12 @@ impl<'a, D: Disk> Backup<'a, D> {
     /// # Errors
     /// Returns any I/O error.
     pub fn finish(mut self, end: Offset) -> Result<SnapshotInfo, StorageError> {
-        let (epoch, last_timestamp) = self.last;
+        let (epoch, last_timestamp) = self.last_epoch_and_timestamp;
         let id = OffsetAndEpoch { offset: end, epoch };
-        let states = self.state.snapshot_newest(end);
+        let states = self.derived_state.encode_for_snapshot(end);
         let settled = self
             .writer
-            .finalize_header(id, last_timestamp, self.made_ms, states);
+            .finalize_header(id, last_timestamp, self.created_at_ms, states);
         settled.inspect_err(|_| self.writer.abort())?;
         self.writer.finish()
     }
@@ -208,7 +212,7 @@ impl<'a, D: Disk> Backup<'a, D> {
     }
 }
 
-fn parent(path: &Path) -> &Path {
+fn parent_dir(path: &Path) -> &Path {
     let parent = path.parent().filter(|parent| *parent != Path::new(""));
     parent.unwrap_or(Path::new("."))
 }
@@ -230,7 +234,7 @@ pub struct SnapshotContents {
 /// Fails if the file is unreadable, corrupt or incomplete.
 pub fn inspect_snapshot(
     path: &Path,
-    progress: Progress<'_>,
+    progress: ProgressCallback<'_>,
 ) -> Result<SnapshotContents, BackupError> {
     let info = open_snapshot(&FileDisk, path).map_err(to_backup_error(path))?;
     let mut batches = 0;
@@ -243,7 +247,7 @@ pub fn inspect_snapshot(
         }
         Ok(())
     };
-    check_mapped(&FileDisk, path, see).map_err(to_backup_error(path))?;
+    check_batches_via_mmap(&FileDisk, path, see).map_err(to_backup_error(path))?;
     Ok(SnapshotContents {
         info,
         batches,
@@ -256,25 +260,35 @@ pub fn inspect_snapshot(
 /// # Errors
 /// Fails if its first batch cannot be read.
 #[doc(hidden)]
-pub fn state_in_snapshot(path: &Path, end: Offset) -> Result<Option<DerivedState>, BackupError> {
+pub fn derived_state_in_snapshot(
+    path: &Path,
+    end: Offset,
+) -> Result<Option<DerivedState>, BackupError> {
     let (header, _) = read_header(&FileDisk, path).map_err(to_backup_error(path))?;
-    Ok(state_in(&header, end))
+    Ok(derived_state_in_header(&header, end))
 }
 
-/// Returns [`SnapshotHeader::protection`] of a backup.
+/// Returns [`SnapshotHeader::access_control_flags`] of a backup.
 ///
 /// # Errors
 /// Fails if its first batch cannot be read.
 #[doc(hidden)]
-pub fn protection_of_backup(path: &Path) -> Result<u8, BackupError> {
+pub fn read_backup_access_flags(path: &Path) -> Result<u8, BackupError> {
     let (header, _) = read_header(&FileDisk, path).map_err(to_backup_error(path))?;
-    Ok(header.protection)
+    Ok(header.access_control_flags)
 }
 
 /// Returns the derived state in the header of a snapshot that ends at `end`. Kafka's files have
 /// none.
-pub(super) fn state_in(header: &SnapshotHeader, end: Offset) -> Option<DerivedState> {
-    DerivedState::restore(ProducerLimits::default(), end, header.producers.as_ref()?)
+pub(super) fn derived_state_in_header(
+    header: &SnapshotHeader,
+    end: Offset,
+) -> Option<DerivedState> {
+    DerivedState::decode(
+        ProducerLimits::default(),
+        end,
+        header.encoded_derived_state.as_ref()?,
+    )
 }
 
 /// The voters that a new quorum begins with.

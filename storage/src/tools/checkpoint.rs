@@ -21,12 +21,12 @@ use std::path::{Path, PathBuf};
 pub struct CheckpointWriter {
     path: PathBuf,
     /// The file's path until it is finished.
-    temporary: PathBuf,
-    out: BufWriter<File>,
+    temporary_path: PathBuf,
+    file_writer: BufWriter<File>,
     epoch: Epoch,
     last_timestamp: i64,
     /// The base offset for the next batch.
-    next: Offset,
+    next_offset: Offset,
 }
 
 impl CheckpointWriter {
@@ -37,16 +37,16 @@ impl CheckpointWriter {
     /// Returns any I/O error.
     pub fn create(dir: &Path, end: Offset, epoch: Epoch, last_timestamp: i64) -> io::Result<Self> {
         let name = snapshot_name(end, epoch);
-        let temporary = dir.join(format!("{name}{TEMPORARY_SUFFIX}"));
+        let temporary_path = dir.join(format!("{name}{TEMPORARY_SUFFIX}"));
         let mut options = File::options();
         options.write(true).create(true).truncate(true);
         let mut writer = Self {
             path: dir.join(name),
-            out: BufWriter::new(options.mode(FILE_MODE).open(&temporary)?),
-            temporary,
+            file_writer: BufWriter::new(options.mode(FILE_MODE).open(&temporary_path)?),
+            temporary_path,
             epoch,
             last_timestamp,
-            next: Offset(0),
+            next_offset: Offset(0),
         };
         writer.write(&mut snapshot_header_batch(last_timestamp))?;
         Ok(writer)
@@ -74,7 +74,7 @@ impl CheckpointWriter {
     /// # Errors
     /// Returns any I/O error.
     pub fn add_voters(&mut self, voters: &LoggedVoters) -> io::Result<()> {
-        let at = (self.next, self.epoch);
+        let at = (self.next_offset, self.epoch);
         self.write(&mut voters_batch(
             at.0,
             at.1,
@@ -85,10 +85,10 @@ impl CheckpointWriter {
     }
 
     fn write(&mut self, batch: &mut [u8]) -> io::Result<()> {
-        stamp(batch, self.next, self.epoch);
+        stamp(batch, self.next_offset, self.epoch);
         let header = BatchHeader::parse(batch).expect("a whole batch");
-        self.next = header.end_offset();
-        self.out.write_all(batch)
+        self.next_offset = header.end_offset();
+        self.file_writer.write_all(batch)
     }
 
     /// Replaces the values passed to [`Self::create`], after all batches have been added.
@@ -96,10 +96,15 @@ impl CheckpointWriter {
     /// # Errors
     /// Returns any I/O error.
     #[doc(hidden)]
-    pub fn settle(&mut self, end: Offset, epoch: Epoch, last_timestamp: i64) -> io::Result<()> {
-        self.out.flush()?;
-        let file = self.out.get_ref();
-        let written = File::open(&self.temporary)?;
+    pub fn set_final_end_and_timestamp(
+        &mut self,
+        end: Offset,
+        epoch: Epoch,
+        last_timestamp: i64,
+    ) -> io::Result<()> {
+        self.file_writer.flush()?;
+        let file = self.file_writer.get_ref();
+        let written = File::open(&self.temporary_path)?;
         let mut first = snapshot_header_batch(last_timestamp);
         stamp(&mut first, Offset(0), epoch);
         file.write_all_at(&first, 0)?;
@@ -124,9 +129,9 @@ impl CheckpointWriter {
     /// Returns any I/O error.
     pub fn finish(mut self) -> io::Result<PathBuf> {
         self.write(&mut snapshot_footer_batch(self.last_timestamp))?;
-        self.out.flush()?;
-        self.out.get_ref().sync_all()?;
-        FileDisk.rename(&self.temporary, &self.path)?;
+        self.file_writer.flush()?;
+        self.file_writer.get_ref().sync_all()?;
+        FileDisk.rename(&self.temporary_path, &self.path)?;
         FileDisk.sync_dir(self.path.parent().expect("it is in a directory"))?;
         Ok(self.path.clone())
     }
@@ -135,7 +140,7 @@ impl CheckpointWriter {
 impl Drop for CheckpointWriter {
     fn drop(&mut self) {
         // This is a no-op after `finish`. If it fails, only a `.tmp` file remains.
-        let _ = FileDisk.remove(&self.temporary);
+        let _ = FileDisk.remove(&self.temporary_path);
     }
 }
 

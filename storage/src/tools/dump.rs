@@ -3,13 +3,13 @@
 
 use crate::disk::file_disk::{FileDisk, LogFile};
 use crate::disk::{Disk, DiskFile, OpenMode};
-use crate::log::scan::{ScanError, Scanner};
-use crate::segment::UNFINISHED_SEGMENTS;
+use crate::log::scan::{BatchScanner, ScanError};
+use crate::segment::UNSEALED_SEGMENTS_MAX;
 use crate::segment::{SegmentFile, parse_segment_name};
 use quorate_format::{
-    BatchError, BatchHeader, Codec, ConditionSettings, ControlRecord, Decompressor, FILLER,
-    LoggedRefusal, LoggedVoters, MetadataRecord, Record, decode_control_record,
-    decode_metadata_record, decode_voters, group_members_in, group_offset_in, records,
+    BatchError, BatchHeader, Codec, ConditionSettings, ControlRecord, Decompressor, LoggedVoters,
+    MetadataRecord, NO_OP_RECORD_TYPE, Record, RefusedBatchRecord, decode_control_record,
+    decode_group_members_batch, decode_metadata_record, decode_voters, group_offset_in, records,
 };
 use serde::{Serialize, Serializer};
 use std::io;
@@ -46,7 +46,7 @@ pub struct BatchDump {
     /// The CRC-32C from the batch header, which has been verified.
     pub crc: u32,
     /// How the records are compressed.
-    #[serde(serialize_with = "as_text")]
+    #[serde(serialize_with = "serialize_codec_name")]
     pub codec: Codec,
     /// Largest timestamp in ms.
     pub max_timestamp: i64,
@@ -87,7 +87,7 @@ pub struct RecordDump {
     pub headers: Vec<(String, Option<String>)>,
 }
 
-fn as_text<S: Serializer>(codec: &Codec, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_codec_name<S: Serializer>(codec: &Codec, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(codec)
 }
 
@@ -124,17 +124,17 @@ pub fn dump(path: &Path, listed: Listed) -> Result<Dump, DumpError> {
         path: path.to_path_buf(),
         source,
     };
-    let mut files = if path.is_dir() {
+    let mut remaining_files = if path.is_dir() {
         segment_files(path).map_err(failed)?
     } else {
         std::fs::metadata(path).map_err(failed)?;
         vec![path.to_path_buf()]
     };
-    files.reverse();
+    remaining_files.reverse();
     Ok(Dump {
-        files,
-        current: None,
-        listed,
+        remaining_files,
+        current_file: None,
+        detail_level: listed,
         decompressor: Decompressor::new(),
     })
 }
@@ -154,16 +154,16 @@ fn segment_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
 #[derive(Debug)]
 pub struct Dump {
     /// The remaining files, in reverse order.
-    files: Vec<PathBuf>,
-    current: Option<Current>,
-    listed: Listed,
+    remaining_files: Vec<PathBuf>,
+    current_file: Option<OpenDumpFile>,
+    detail_level: Listed,
     decompressor: Decompressor,
 }
 
 #[derive(Debug)]
-struct Current {
+struct OpenDumpFile {
     path: PathBuf,
-    scanner: Scanner<Box<LogFile>>,
+    scanner: BatchScanner<Box<LogFile>>,
 }
 
 impl Iterator for Dump {
@@ -171,36 +171,37 @@ impl Iterator for Dump {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if self.current.is_none() {
-                let path = self.files.pop()?;
+            if self.current_file.is_none() {
+                let path = self.remaining_files.pop()?;
                 let opened = FileDisk.open(&path, OpenMode::Read);
-                match opened.and_then(|file| Scanner::new(Box::new(file), 0, u64::MAX)) {
+                match opened.and_then(|file| BatchScanner::new(Box::new(file), 0, u64::MAX)) {
                     Ok(scanner) => {
-                        let scanner = scanner.mapping(self.files.len() >= UNFINISHED_SEGMENTS);
-                        self.current = Some(Current { path, scanner });
+                        let scanner =
+                            scanner.with_mmap(self.remaining_files.len() >= UNSEALED_SEGMENTS_MAX);
+                        self.current_file = Some(OpenDumpFile { path, scanner });
                     }
-                    Err(source) => return self.end(DumpError::Io { path, source }),
+                    Err(source) => return self.stop_with_error(DumpError::Io { path, source }),
                 }
             }
             match self.next_batch() {
                 Ok(Some(batch)) => return Some(Ok(batch)),
-                Ok(None) => self.current = None,
-                Err(error) => return self.end(error),
+                Ok(None) => self.current_file = None,
+                Err(error) => return self.stop_with_error(error),
             }
         }
     }
 }
 
 impl Dump {
-    fn end<T>(&mut self, error: DumpError) -> Option<Result<T, DumpError>> {
-        self.files.clear();
-        self.current = None;
+    fn stop_with_error<T>(&mut self, error: DumpError) -> Option<Result<T, DumpError>> {
+        self.remaining_files.clear();
+        self.current_file = None;
         Some(Err(error))
     }
 
     fn next_batch(&mut self) -> Result<Option<BatchDump>, DumpError> {
-        let what = self.listed;
-        let Some(current) = &mut self.current else {
+        let what = self.detail_level;
+        let Some(current) = &mut self.current_file else {
             return Ok(None);
         };
         let path = &current.path;
@@ -217,14 +218,16 @@ impl Dump {
                     _ => record_dumps(&mut self.decompressor, batch.bytes, what).map(Some),
                 };
                 let name = path.file_name().unwrap_or_default().to_string_lossy();
-                let listed = describe(&name, position, &batch.header, batch.bytes, records);
+                let listed = describe_batch(&name, position, &batch.header, batch.bytes, records);
                 return Ok(Some(listed));
             }
             Err(ScanError::Io(source)) => return Err(io_error(source)),
             Err(ScanError::Fault(fault)) => fault,
         };
-        let may_be_active = self.files.len() < UNFINISHED_SEGMENTS;
-        if may_be_active && is_zeros(current.scanner.file(), position).map_err(io_error)? {
+        let may_be_active = self.remaining_files.len() < UNSEALED_SEGMENTS_MAX;
+        if may_be_active
+            && is_batch_header_zeroed(current.scanner.file(), position).map_err(io_error)?
+        {
             return Ok(None);
         }
         Err(DumpError::Fault {
@@ -236,13 +239,13 @@ impl Dump {
 }
 
 /// Returns whether the batch header at `position` is all zeros, which marks unused space.
-fn is_zeros(file: &LogFile, position: u64) -> io::Result<bool> {
+fn is_batch_header_zeroed(file: &LogFile, position: u64) -> io::Result<bool> {
     let mut header = [0; quorate_format::BATCH_HEADER_BYTES];
     let count = file.read_at(&mut header, position)?;
     Ok(count > 0 && header.iter().all(|&byte| byte == 0))
 }
 
-fn describe(
+fn describe_batch(
     segment: &str,
     position: u64,
     header: &BatchHeader,
@@ -268,7 +271,7 @@ fn describe(
         producer_epoch: header.producer_epoch,
         base_sequence: header.base_sequence,
         control: if header.is_control() {
-            control(bytes)
+            describe_control_batch(bytes)
         } else {
             Vec::new()
         },
@@ -277,30 +280,30 @@ fn describe(
     }
 }
 
-fn control(bytes: &[u8]) -> Vec<String> {
+fn describe_control_batch(bytes: &[u8]) -> Vec<String> {
     if let Some((group, committed)) = group_offset_in(bytes) {
         let offset = committed.map_or("deleted".to_owned(), |one| one.offset.to_string());
         return vec![format!("GROUP_OFFSET group {group:?} offset {offset}")];
     }
-    if let Some((group, members)) = group_members_in(bytes) {
+    if let Some((group, members)) = decode_group_members_batch(bytes) {
         return vec![format!(
             "GROUP_MEMBERS group {group:?} bytes {}",
             members.len()
         )];
     }
-    if let Some(edits) = quorate_format::access_edits_in(bytes) {
+    if let Some(edits) = quorate_format::access_edits_in_batch(bytes) {
         return vec![format!("USERS_AND_RULES {} bytes", edits.len())];
     }
-    if let Some(line) = quorate_format::describe_machine_batch(bytes) {
+    if let Some(line) = quorate_format::describe_state_machine_batch(bytes) {
         return vec![line];
     }
-    if let Some(settings) = ConditionSettings::in_batch(bytes) {
+    if let Some(settings) = ConditionSettings::from_control_batch(bytes) {
         let settings = settings
-            .settings()
+            .to_name_value_pairs()
             .map(|(name, value)| format!("{name}={value}"));
         return vec![format!("CONDITION_SETTINGS {}", settings.join(" "))];
     }
-    if let Some(refusal) = LoggedRefusal::in_batch(bytes) {
+    if let Some(refusal) = RefusedBatchRecord::from_control_batch(bytes) {
         return vec![format!(
             "REFUSED_BATCH producer {} sequences {} to {}",
             refusal.producer_id, refusal.first_sequence, refusal.last_sequence
@@ -313,10 +316,10 @@ fn control(bytes: &[u8]) -> Vec<String> {
         Ok(control) => match decode_voters(&record) {
             Some(voters) => format!(
                 "{} {}",
-                describe_control(&control),
+                describe_control_record(&control),
                 describe_voters(&voters)
             ),
-            None => describe_control(&control),
+            None => describe_control_record(&control),
         },
         Err(error) => error.to_string(),
     };
@@ -344,7 +347,7 @@ fn describe_voters(record: &LoggedVoters) -> String {
     parts.join(" ")
 }
 
-fn describe_control(control: &ControlRecord) -> String {
+fn describe_control_record(control: &ControlRecord) -> String {
     match control {
         ControlRecord::LeaderChange(change) => format!(
             "LEADER_CHANGE leader {} voters {:?} granting {:?}",
@@ -356,7 +359,7 @@ fn describe_control(control: &ControlRecord) -> String {
         ControlRecord::SnapshotFooter => "SNAPSHOT_FOOTER".into(),
         ControlRecord::KRaftVersion(version) => format!("KRAFT_VERSION {version}"),
         ControlRecord::KRaftVoters { count } => format!("KRAFT_VOTERS {count} voters"),
-        ControlRecord::Unknown(FILLER) => "FILLER".into(),
+        ControlRecord::Unknown(NO_OP_RECORD_TYPE) => "FILLER".into(),
         ControlRecord::Unknown(kind) => format!("UNKNOWN type {kind}"),
     }
 }
@@ -374,18 +377,18 @@ fn record_dumps(
         Ok(RecordDump {
             offset: record.offset.0,
             timestamp: record.timestamp,
-            key: record.key.map(printable),
-            value: (record.value.filter(|_| metadata.is_none())).map(printable),
+            key: record.key.map(format_as_text_or_hex),
+            value: (record.value.filter(|_| metadata.is_none())).map(format_as_text_or_hex),
             metadata,
             headers: (record.headers.iter())
-                .map(|(key, value)| (printable(key), value.map(printable)))
+                .map(|(key, value)| (format_as_text_or_hex(key), value.map(format_as_text_or_hex)))
                 .collect(),
         })
     };
     decompressor.records(batch)?.map(describe).collect()
 }
 
-fn printable(bytes: &[u8]) -> String {
+fn format_as_text_or_hex(bytes: &[u8]) -> String {
     use fmt::Write;
     use std::fmt;
     match std::str::from_utf8(bytes) {
@@ -401,7 +404,7 @@ fn printable(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_format::{CleanupPolicy, LoggedVoter, filler_batch, voters_batch};
+    use quorate_format::{CleanupPolicy, LoggedVoter, no_op_batch, voters_batch};
     use quorate_raft::{DirectoryId, Epoch, Offset, ReplicaKey};
 
     fn testdata(name: &str) -> PathBuf {
@@ -421,8 +424,9 @@ mod tests {
             listeners: Vec::new(),
             versions: (0, 1),
         };
-        let dumped =
-            |record: &LoggedVoters| control(&voters_batch(Offset(1), Epoch(1), 0, false, record));
+        let dumped = |record: &LoggedVoters| {
+            describe_control_batch(&voters_batch(Offset(1), Epoch(1), 0, false, record))
+        };
         let mut record = LoggedVoters {
             voters: vec![voter(4), voter(5)],
             ..LoggedVoters::default()
@@ -442,19 +446,19 @@ mod tests {
     #[test]
     fn settings_refusals_and_fillers_are_named() {
         assert_eq!(
-            control(&ConditionSettings::default().batch(0)),
+            describe_control_batch(&ConditionSettings::default().to_control_batch(0)),
             ["CONDITION_SETTINGS conditions=off conditions.keys.max=16000000"]
         );
-        let refusal = LoggedRefusal {
+        let refusal = RefusedBatchRecord {
             producer_id: 7,
             last_sequence: 2,
-            ..LoggedRefusal::default()
+            ..RefusedBatchRecord::default()
         };
         assert_eq!(
-            control(&refusal.batch(0)),
+            describe_control_batch(&refusal.to_control_batch(0)),
             ["REFUSED_BATCH producer 7 sequences 0 to 2"]
         );
-        assert_eq!(control(&filler_batch(0)), ["FILLER"]);
+        assert_eq!(describe_control_batch(&no_op_batch(0)), ["FILLER"]);
     }
 
     #[test]

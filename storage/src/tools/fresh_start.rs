@@ -9,13 +9,15 @@
 
 use crate::disk::Disk;
 use crate::error::{Context, Operation, StorageError};
-use crate::log::history_file::begin_history_on;
+use crate::log::history_file::reset_history_id_on_disk;
 use crate::log::log_start::LogStart;
 use crate::log::state_file::{
-    LOG_IDENTITY_NAME, begin_log_format, write_quorum_state, write_quorum_state_without_voters,
+    LOG_IDENTITY_FILE_NAME, create_log_format_file, write_quorum_state,
+    write_quorum_state_without_voters,
 };
 use quorate_raft::{
-    ElectionState, Epoch, Gap, NodeId, Offset, OffsetAndEpoch, ms_until_after, start_by_clock,
+    ElectionState, Epoch, NodeId, Offset, OffsetAndEpoch, RestoreGapState,
+    ms_until_clock_passes_epoch, restore_position_from_clock,
 };
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -27,11 +29,11 @@ pub const OFFSET_GAP: i64 = 1_000_000_000_000;
 
 /// The number of epochs skipped after a restore. Kafka clients ignore a leader with an older epoch
 /// than they have seen.
-const EPOCH_GAP: i32 = 100_000;
+const RESTORE_EPOCH_GAP: i32 = 100_000;
 
-/// The maximum number of epochs skipped after a restore, as a multiple of `EPOCH_GAP`. Peers would
-/// treat a larger jump as corruption.
-const GAPS_MAX: i64 = 128;
+/// The maximum number of epochs skipped after a restore, as a multiple of `RESTORE_EPOCH_GAP`.
+/// Peers would treat a larger jump as corruption.
+const EPOCH_GAP_MULTIPLIER_MAX: i64 = 128;
 
 /// The rule for how many offsets to skip after a restore. Skipping ensures that new records do not
 /// reuse the offsets of records that were lost.
@@ -51,26 +53,26 @@ impl GapRule {
     /// Returns a rule that skips exactly `offsets` offsets or, for `None`, a rule based on this
     /// host's clock.
     #[must_use]
-    pub fn or_clock(offsets: Option<i64>) -> Self {
+    pub fn fixed_or_clock_based(offsets: Option<i64>) -> Self {
         offsets.map_or_else(|| Self::Clock { wall_ms: wall_ms() }, Self::Offsets)
     }
 
     /// Returns the start of the new log after an old log that ends at `end`, or `None` if offsets
     /// or epochs would run out.
     #[must_use]
-    pub fn start_after(self, end: OffsetAndEpoch) -> Option<OffsetAndEpoch> {
+    pub fn new_log_start(self, end: OffsetAndEpoch) -> Option<OffsetAndEpoch> {
         match self {
-            Self::Offsets(offsets) => after_gap(end, offsets),
-            Self::Clock { wall_ms } => start_by_clock(end, wall_ms),
+            Self::Offsets(offsets) => log_start_after_gap(end, offsets),
+            Self::Clock { wall_ms } => restore_position_from_clock(end, wall_ms),
         }
     }
 
     /// Sleeps until a log start derived from the clock would be later than `start`, usually for
     /// under a second. Returns immediately if this rule does not use the clock.
     #[allow(clippy::disallowed_methods)] // a command that runs offline
-    pub fn wait_until_after(self, start: OffsetAndEpoch) {
+    pub fn wait_for_clock_to_pass_start(self, start: OffsetAndEpoch) {
         if let Self::Clock { .. } = self {
-            let left_ms = ms_until_after(start.epoch, wall_ms());
+            let left_ms = ms_until_clock_passes_epoch(start.epoch, wall_ms());
             std::thread::sleep(Duration::from_millis(left_ms));
         }
     }
@@ -82,48 +84,56 @@ fn wall_ms() -> i64 {
     since.map_or(0, |since| since.as_millis().try_into().unwrap_or(i64::MAX))
 }
 
-fn after_gap(end: OffsetAndEpoch, offset_gap: i64) -> Option<OffsetAndEpoch> {
+fn log_start_after_gap(end: OffsetAndEpoch, offset_gap: i64) -> Option<OffsetAndEpoch> {
     let offset = end.offset.0.checked_add(offset_gap)?;
     // A second restore of one backup has a larger gap. It must pass the first one's epochs too.
-    let gaps = (offset_gap / OFFSET_GAP).clamp(1, GAPS_MAX);
+    let gaps = (offset_gap / OFFSET_GAP).clamp(1, EPOCH_GAP_MULTIPLIER_MAX);
     let epoch = end
         .epoch
         .0
-        .checked_add(EPOCH_GAP * i32::try_from(gaps).ok()?)?;
-    let fits = offset_gap >= 0 && offset < i64::MAX / 4 && epoch < i32::MAX - EPOCH_GAP;
+        .checked_add(RESTORE_EPOCH_GAP * i32::try_from(gaps).ok()?)?;
+    let fits = offset_gap >= 0 && offset < i64::MAX / 4 && epoch < i32::MAX - RESTORE_EPOCH_GAP;
     fits.then_some(OffsetAndEpoch::new(Offset(offset), Epoch(epoch)))
 }
 
 /// The parameters for starting a new log from a snapshot.
 pub(super) struct NewLogParams<'a> {
     /// The ID of the initial snapshot.
-    pub(super) at: OffsetAndEpoch,
+    pub(super) snapshot_id: OffsetAndEpoch,
     /// An ID for the data that the log starts from. Only logs with the same origin can be replicas
     /// of each other.
-    pub(super) origin: u64,
-    pub(super) gap: Gap,
+    pub(super) origin_id: u64,
+    pub(super) offset_gap: RestoreGapState,
     /// The static voter list, or `None` if the snapshot contains the voter set.
     pub(super) static_voters: Option<&'a [NodeId]>,
     /// The log version that the records of the snapshot need.
-    pub(super) version: u8,
+    pub(super) log_version: u8,
 }
 
 /// Writes the state files that make a snapshot in `dir` the start of a new log.
-pub(super) fn begin_log<D: Disk>(
+pub(super) fn write_new_log_state_files<D: Disk>(
     disk: &D,
     dir: &Path,
     beginning: &NewLogParams<'_>,
 ) -> Result<(), StorageError> {
     let NewLogParams {
-        at, static_voters, ..
+        snapshot_id: at,
+        static_voters,
+        ..
     } = *beginning;
     // The first start makes the segments, as after a snapshot that replaced the log.
     let start = LogStart {
-        at,
-        is_replacing: true,
+        offset_and_epoch: at,
+        is_snapshot_replacing_log: true,
     };
     start.write(disk, dir)?;
-    begin_history_on(disk, dir, beginning.origin, at.epoch, beginning.gap)?;
+    reset_history_id_on_disk(
+        disk,
+        dir,
+        beginning.origin_id,
+        at.epoch,
+        beginning.offset_gap,
+    )?;
     let election = ElectionState {
         epoch: at.epoch,
         ..ElectionState::default()
@@ -133,8 +143,8 @@ pub(super) fn begin_log<D: Disk>(
         Some(ids) => write_quorum_state(disk, dir, &election, ids),
     };
     written.during(Operation::WriteStateFile, dir)?;
-    begin_log_format(disk, dir, static_voters.is_none(), beginning.version)
-        .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_NAME))
+    create_log_format_file(disk, dir, static_voters.is_none(), beginning.log_version)
+        .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_FILE_NAME))
 }
 
 #[cfg(test)]
@@ -143,7 +153,8 @@ mod tests {
 
     #[test]
     fn doubled_offset_gap_skips_twice_as_many_epochs() {
-        let epoch = |gap| after_gap(OffsetAndEpoch::default(), gap).map(|start| start.epoch.0);
+        let epoch =
+            |gap| log_start_after_gap(OffsetAndEpoch::default(), gap).map(|start| start.epoch.0);
         assert_eq!([epoch(0), epoch(OFFSET_GAP)], [Some(100_000); 2]);
         assert_eq!(epoch(2 * OFFSET_GAP), Some(200_000));
         assert_eq!(epoch(1_000 * OFFSET_GAP), Some(12_800_000));

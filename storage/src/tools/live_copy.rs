@@ -15,15 +15,15 @@
 use crate::disk::file_disk::FileDisk;
 use crate::disk::{Disk, OpenMode};
 use crate::error::RecoveryError;
-use crate::log::known_end::KNOWN_END_NAME;
-use crate::log::log_start::LOG_START_NAME;
-use crate::log::marks::identity_in_marks;
-use crate::log::state_file::EPOCH_CHECKPOINT_NAME;
-use crate::recovery::found::{Found, LastSegmentState};
-use crate::recovery::inspect::segments_of;
+use crate::log::known_end::END_CHECKPOINT_FILE_NAME;
+use crate::log::log_start::LOG_START_FILE_NAME;
+use crate::log::marks::log_identity_in_recovery_marks;
+use crate::log::state_file::EPOCH_CHECKPOINT_FILE_NAME;
+use crate::recovery::found::{InspectedLog, LastSegmentState};
+use crate::recovery::inspect::segment_base_offsets;
 use crate::segment::{SegmentFile, segment_path};
 use crate::tools::recover::{Survivor, Tolerance, read_survivor};
-use crate::tools::salvage::FilteredDisk;
+use crate::tools::salvage::FileHidingDisk;
 use quorate_format::BATCH_BYTES_LIMIT;
 use quorate_raft::Offset;
 use std::fs::{self, File};
@@ -37,33 +37,38 @@ const SECTOR_BYTES: u64 = 512;
 /// explains the `fault` with which the log has failed to open.
 #[doc(hidden)]
 #[must_use]
-pub fn end_of_live_copy(dir: &Path, fault: &RecoveryError) -> Option<Offset> {
+pub fn live_copy_recoverable_end(dir: &Path, fault: &RecoveryError) -> Option<Offset> {
     read_live_copy(dir, fault).map(|(survivor, _)| survivor.log_end)
 }
 
 /// Reads the intact records of a log that has failed to open with `fault`, and changes nothing.
 /// Returns `None` if the log has damage that a copy during writes does not explain.
-pub(super) fn read_live_copy(dir: &Path, fault: &RecoveryError) -> Option<(Survivor, Found)> {
-    let mut disk = FilteredDisk(vec![
-        dir.join(KNOWN_END_NAME),
-        dir.join(EPOCH_CHECKPOINT_NAME),
+pub(super) fn read_live_copy(
+    dir: &Path,
+    fault: &RecoveryError,
+) -> Option<(Survivor, InspectedLog)> {
+    let mut disk = FileHidingDisk(vec![
+        dir.join(END_CHECKPOINT_FILE_NAME),
+        dir.join(EPOCH_CHECKPOINT_FILE_NAME),
     ]);
     match fault {
         RecoveryError::Corrupt { .. }
         | RecoveryError::EndLost { .. }
         | RecoveryError::EpochAhead { .. } => {}
         // The log was trimmed after its segments had been copied.
-        RecoveryError::MissingSnapshot { .. } => disk.0.push(dir.join(LOG_START_NAME)),
+        RecoveryError::MissingSnapshot { .. } => disk.0.push(dir.join(LOG_START_FILE_NAME)),
         _ => return None,
     }
     let (survivor, found) = disk
-        .read(|disk| read_survivor(disk, dir, Tolerance::LiveCopy))
+        .read_hiding_corrupt_files(|disk| read_survivor(disk, dir, Tolerance::LiveCopy))
         .ok()?;
-    let LastSegmentState::Foreign { position, torn } = &found.tail else {
+    let LastSegmentState::Foreign { position, torn } = &found.last_segment_state else {
         return None;
     };
     let is_end_explained = match torn {
-        Some(torn) => is_partly_unwritten(&File::open(&torn.segment).ok()?, *position).ok()?,
+        Some(torn) => {
+            is_batch_partly_unwritten(&File::open(&torn.segment).ok()?, *position).ok()?
+        }
         None => *position > 0,
     };
     // A log without its beginning must not pass for an empty one, which would have no users.
@@ -72,7 +77,8 @@ pub(super) fn read_live_copy(dir: &Path, fault: &RecoveryError) -> Option<(Survi
     } else {
         found.snapshot.is_some()
     };
-    (found.clean.is_none() && is_end_explained && has_beginning).then_some((survivor, found))
+    (found.clean_shutdown.is_none() && is_end_explained && has_beginning)
+        .then_some((survivor, found))
 }
 
 /// Prepares the copy of a log in `dir` for recovery. Damage of any other kind stays as it is.
@@ -84,23 +90,25 @@ pub(super) fn read_live_copy(dir: &Path, fault: &RecoveryError) -> Option<(Survi
 /// Fails if the active segment cannot be read or truncated.
 #[doc(hidden)]
 pub fn trim_live_copy(dir: &Path) -> io::Result<()> {
-    let bases = segments_of(&FileDisk.list(dir)?).into_iter();
+    let bases = segment_base_offsets(&FileDisk.list(dir)?).into_iter();
     let last = segment_path(dir, bases.max().unwrap_or_default(), SegmentFile::Log);
     // Without marks, the copy is of a closed log or has lost its end. Recovery tells which.
-    if !last.exists() || identity_in_marks(&FileDisk.open(&last, OpenMode::ReadDirect)?)?.is_none()
+    if !last.exists()
+        || log_identity_in_recovery_marks(&FileDisk.open(&last, OpenMode::ReadDirect)?)?.is_none()
     {
         return Ok(());
     }
     // This optional file may have been copied after the segment.
-    let _ = fs::remove_file(dir.join(KNOWN_END_NAME));
+    let _ = fs::remove_file(dir.join(END_CHECKPOINT_FILE_NAME));
     let Err(RecoveryError::Corrupt {
         segment, position, ..
-    }) = FilteredDisk::default().read(|disk| read_survivor(disk, dir, Tolerance::Salvage))
+    }) = FileHidingDisk::default()
+        .read_hiding_corrupt_files(|disk| read_survivor(disk, dir, Tolerance::Salvage))
     else {
         return Ok(());
     };
     let file = File::options().read(true).write(true).open(&segment)?;
-    if segment == last && is_partly_unwritten(&file, position)? {
+    if segment == last && is_batch_partly_unwritten(&file, position)? {
         file.set_len(position)?;
         file.sync_all()?;
     }
@@ -108,7 +116,7 @@ pub fn trim_live_copy(dir: &Path) -> io::Result<()> {
 }
 
 /// Returns whether a sector of the batch at `position` has only zeros from the batch's start on.
-fn is_partly_unwritten(file: &File, position: u64) -> io::Result<bool> {
+fn is_batch_partly_unwritten(file: &File, position: u64) -> io::Result<bool> {
     // A batch begins with its offset and the length of the rest.
     let mut length = [0; 4];
     file.read_exact_at(&mut length, position + 8)?;

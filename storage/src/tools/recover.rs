@@ -2,14 +2,14 @@
 
 use crate::disk::Disk;
 use crate::error::{Context, Operation, RecoveryError, StateFileError};
-use crate::log::log_start::{LOG_START_NAME, LogStart};
+use crate::log::log_start::{LOG_START_FILE_NAME, LogStart};
 use crate::log::producers::ProducerLimits;
 use crate::log::state_file::{read_quorum_state, read_quorum_voters};
 use crate::log::voter_sets::LoggedSet;
-use crate::recovery::found::{Found, Inspection};
-use crate::recovery::inspect::{inspect, read_directory};
+use crate::recovery::found::{InspectedLog, InspectionParams};
+use crate::recovery::inspect::{inspect_log, read_directory};
 use crate::recovery::resume::newest_voters;
-use crate::recovery::trust::trust;
+use crate::recovery::trust::inspect_cleanly_closed_log;
 use quorate_raft::{Epoch, NodeId, Offset};
 use std::path::{Path, PathBuf};
 
@@ -46,20 +46,20 @@ pub(crate) fn read_survivor<D: Disk>(
     disk: &D,
     dir: &Path,
     tolerance: Tolerance,
-) -> Result<(Survivor, Found), RecoveryError> {
+) -> Result<(Survivor, InspectedLog), RecoveryError> {
     std::fs::read_dir(dir).during(Operation::List, dir)?;
     let election = read_quorum_state(disk, dir)?;
     let is_live_copy = tolerance == Tolerance::LiveCopy;
     let epoch_bound = election.filter(|_| !is_live_copy);
-    let inspection = Inspection {
+    let inspection = InspectionParams {
         dir,
-        mapped_below: None,
-        is_salvage: tolerance != Tolerance::Strict,
-        ignores_marks: is_live_copy,
+        mmap_below_offset: None,
+        may_rebuild_missing_metadata: tolerance != Tolerance::Strict,
+        ignores_recovery_marks: is_live_copy,
         topic_id: None,
         index_interval_bytes: 4096,
         quorum_epoch: epoch_bound.map_or(Epoch(i32::MAX), |election| election.epoch),
-        producers: ProducerLimits::default(),
+        producer_limits: ProducerLimits::default(),
     };
     let directory = read_directory(disk, &inspection)?;
     let newest = directory
@@ -69,15 +69,15 @@ pub(crate) fn read_survivor<D: Disk>(
     let knows_start = LogStart::read(disk, dir)?.is_some() || !directory.segments.is_empty();
     if let Some(log_start) = newest.filter(|end| *end > Offset(0) && !knows_start) {
         // Only the file of the log's start says that the snapshot is the whole log.
-        let path = dir.join(LOG_START_NAME);
+        let path = dir.join(LOG_START_FILE_NAME);
         let reason = format!(
             "the log begins at offset {log_start}, but the file that records this offset is missing"
         );
         return Err(StateFileError::Malformed { path, reason }.into());
     }
-    let found: Found = match trust(disk, &inspection, &directory) {
+    let found: InspectedLog = match inspect_cleanly_closed_log(disk, &inspection, &directory) {
         Some(found) => found,
-        None => inspect(disk, &inspection, directory, None, &mut |_, _| {})?,
+        None => inspect_log(disk, &inspection, directory, None, &mut |_, _| {})?,
     };
     let survivor = Survivor {
         dir: dir.to_path_buf(),

@@ -4,24 +4,24 @@
 use crate::disk::{Disk, none_if_not_found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::derived::DerivedState;
-use crate::log::history_file::HISTORY_NAME;
-use crate::log::log_start::LOG_START_NAME;
-use crate::snapshot::check::{check_batches, check_mapped, data_end_in};
+use crate::log::history_file::HISTORY_FILE_NAME;
+use crate::log::log_start::LOG_START_FILE_NAME;
+use crate::snapshot::check::{check_batches, check_batches_via_mmap, scan_for_data_end_offset};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::make::SnapshotError;
 use crate::snapshot::write::SnapshotWriter;
-use crate::tools::backup::{BackupError, NewVoters, state_in, to_backup_error};
-use crate::tools::fresh_start::{GapRule, NewLogParams, begin_log};
+use crate::tools::backup::{BackupError, NewVoters, derived_state_in_header, to_backup_error};
+use crate::tools::fresh_start::{GapRule, NewLogParams, write_new_log_state_files};
 use quorate_format::{
-    BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotPlace, StateBatch,
+    BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotLogRange, StateMachineBatch,
 };
-use quorate_raft::{Epoch, Gap, Offset, OffsetAndEpoch, start_by_clock};
+use quorate_raft::{Epoch, Offset, OffsetAndEpoch, RestoreGapState, restore_position_from_clock};
 use std::io;
 use std::path::Path;
 
 /// A constant that replaces the start offset when a restored log's origin ID is computed. It is
 /// used if that offset will come from the clock, and so is not known yet.
-const BY_CLOCK: u64 = u64::MAX;
+const CLOCK_BASED_START_PLACEHOLDER: u64 = u64::MAX;
 
 /// A restore into one directory.
 #[doc(hidden)]
@@ -60,81 +60,98 @@ impl Restore<'_> {
         let path = self.path;
         let dir = self.dir;
         let backup = open_snapshot(disk, path).map_err(to_backup_error(path))?;
-        let Some(readable_from) = backup.readable_from else {
+        let Some(first_readable_offset) = backup.readable_from else {
             let path = path.to_path_buf();
             return Err(BackupError::Renumbered { path });
         };
-        let (id, gap) = self.start_after(backup.id)?;
+        let (snapshot_id, offset_gap) = self.restored_log_start(backup.id)?;
         remove_leftovers(disk, dir)?;
         let policy = backup.voters.as_ref().and_then(|set| set.voters.policy);
         let (logged, static_voters) = match self.voters {
             NewVoters::Logged(voters) => (Some(LoggedVoters { policy, ..voters }), None),
             NewVoters::Configured(ids) => {
                 let policy = policy.filter(|policy| *policy != CleanupPolicy::default());
-                (policy.map(LoggedVoters::only_policy), Some(ids))
+                (
+                    policy.map(LoggedVoters::with_only_cleanup_policy),
+                    Some(ids),
+                )
             }
         };
         let (stored, _) = read_header(disk, path).map_err(to_backup_error(path))?;
-        let mut state = state_in(&stored, backup.id.offset);
+        let mut state = derived_state_in_header(&stored, backup.id.offset);
         // An end that is only assumed would lie in the gap, where readers would wait for a record.
         if let Some(state) = state.as_mut().filter(|one| one.data_end > backup.id.offset) {
-            state.data_end = data_end_in(disk, path).map_err(to_backup_error(path))?;
+            state.data_end = scan_for_data_end_offset(disk, path).map_err(to_backup_error(path))?;
         }
-        let version = state.as_ref().map_or(0, DerivedState::log_version);
-        let has_machine = state.as_ref().is_some_and(|one| one.machine.is_some());
+        let log_version = state.as_ref().map_or(0, DerivedState::required_log_version);
+        let has_machine = state
+            .as_ref()
+            .is_some_and(|one| one.state_machine.is_some());
         // Without earlier snapshots, the time of the tombstones starts with the first compaction.
         let header = SnapshotHeader {
             last_timestamp: backup.last_timestamp_ms,
-            place: Some(SnapshotPlace { id, readable_from }),
+            log_range: Some(SnapshotLogRange {
+                snapshot_id,
+                first_readable_offset,
+            }),
             cluster_id: self.cluster_id.map(str::to_owned),
             voters: logged,
-            state: backup.state,
-            producers: state.map(|state| state.snapshot_newest(id.offset)),
+            state_image: backup.state,
+            encoded_derived_state: state.map(|state| state.encode_for_snapshot(snapshot_id.offset)),
             ..SnapshotHeader::default()
         };
-        let to = SnapshotWriter::<D>::default_path(dir, id);
+        let to = SnapshotWriter::<D>::default_path(dir, snapshot_id);
         let mut writer = SnapshotWriter::create(disk, dir, to, header)?;
         // All voters that get this backup with this gap have the same log, and so the same origin.
-        let mut origin = match self.gap {
-            GapRule::Offsets(_) => id.offset.0.cast_unsigned(),
-            GapRule::Clock { .. } => mix_into_hash(BY_CLOCK, backup.id.offset.0.cast_unsigned()),
+        let mut origin_id = match self.gap {
+            GapRule::Offsets(_) => snapshot_id.offset.0.cast_unsigned(),
+            GapRule::Clock { .. } => mix_into_hash(
+                CLOCK_BASED_START_PLACEHOLDER,
+                backup.id.offset.0.cast_unsigned(),
+            ),
         };
         let copy = |header: &BatchHeader, batch: &[u8]| {
-            origin = mix_into_hash(
-                mix_into_hash(origin, header.base_offset.0.cast_unsigned()),
+            origin_id = mix_into_hash(
+                mix_into_hash(origin_id, header.base_offset.0.cast_unsigned()),
                 header.crc.into(),
             );
             progress(header.size as u64);
-            writer.copy(header, batch)
+            writer.copy_batch(header, batch)
         };
-        if let Err(error) = check_mapped(disk, path, copy) {
+        if let Err(error) = check_batches_via_mmap(disk, path, copy) {
             writer.abort();
             return Err(to_backup_error(path)(error));
         }
-        if has_machine && gap == Gap::Settled {
-            writer.add_for_state(StateBatch::Restore(id.offset))?;
+        if has_machine && offset_gap == RestoreGapState::Settled {
+            writer.add_state_machine_batch(StateMachineBatch::Restore(snapshot_id.offset))?;
         }
         let info = writer.finish()?;
         let beginning = NewLogParams {
-            at: id,
-            origin,
-            gap,
+            snapshot_id,
+            origin_id,
+            offset_gap,
             static_voters,
-            version,
+            log_version,
         };
-        begin_log(disk, dir, &beginning)?;
+        write_new_log_state_files(disk, dir, &beginning)?;
         Ok(info)
     }
 
-    /// Returns where the restored log starts, given a backup that ends at `end`. The [`Gap`] says
-    /// whether that start is final or the voters must still agree on a later one.
-    fn start_after(&self, end: OffsetAndEpoch) -> Result<(OffsetAndEpoch, Gap), BackupError> {
+    /// Returns where the restored log starts, given a backup that ends at `end`. The
+    /// [`RestoreGapState`] says whether that start is final or the voters must still agree on a
+    /// later one.
+    fn restored_log_start(
+        &self,
+        end: OffsetAndEpoch,
+    ) -> Result<(OffsetAndEpoch, RestoreGapState), BackupError> {
         let start = match self.gap {
-            GapRule::Clock { wall_ms } => start_by_clock(end, wall_ms).map(|_| {
+            GapRule::Clock { wall_ms } => restore_position_from_clock(end, wall_ms).map(|_| {
                 let next = OffsetAndEpoch::new(Offset(end.offset.0 + 1), Epoch(end.epoch.0 + 1));
-                (next, Gap::Open)
+                (next, RestoreGapState::Open)
             }),
-            rule => rule.start_after(end).map(|start| (start, Gap::Settled)),
+            rule => rule
+                .new_log_start(end)
+                .map(|start| (start, RestoreGapState::Settled)),
         };
         start.ok_or_else(|| {
             let source = io::Error::other(format!(
@@ -153,7 +170,7 @@ impl Restore<'_> {
 /// # Errors
 /// Fails on corruption or an I/O error.
 #[doc(hidden)]
-pub fn copy_over_gap<D: Disk>(
+pub fn copy_snapshot_with_new_end<D: Disk>(
     disk: &D,
     dir: &Path,
     from: &SnapshotInfo,
@@ -169,15 +186,23 @@ pub fn copy_over_gap<D: Disk>(
         },
     };
     let (mut header, _) = read_header(disk, &path).map_err(explain)?;
-    let state = state_in(&header, from.id.offset);
-    let has_machine = state.as_ref().is_some_and(|one| one.machine.is_some());
-    header.producers = state.map(|state| state.snapshot_newest(to.offset));
-    header.place = header.place.map(|place| SnapshotPlace { id: to, ..place });
+    let state = derived_state_in_header(&header, from.id.offset);
+    let has_machine = state
+        .as_ref()
+        .is_some_and(|one| one.state_machine.is_some());
+    header.encoded_derived_state = state.map(|state| state.encode_for_snapshot(to.offset));
+    header.log_range = header.log_range.map(|place| SnapshotLogRange {
+        snapshot_id: to,
+        ..place
+    });
     let name = SnapshotWriter::<D>::default_path(dir, to);
     let mut writer = SnapshotWriter::create(disk, dir, name, header)?;
-    let mut copied = check_batches(disk, &path, |header, batch| writer.copy(header, batch));
+    let mut copied = check_batches(disk, &path, |header, batch| {
+        writer.copy_batch(header, batch)
+    });
     if has_machine && copied.is_ok() {
-        copied = (writer.add_for_state(StateBatch::Restore(to.offset))).map_err(Into::into);
+        copied = (writer.add_state_machine_batch(StateMachineBatch::Restore(to.offset)))
+            .map_err(Into::into);
     }
     copied.inspect_err(|_| writer.abort()).map_err(explain)?;
     Ok(writer.finish()?)
@@ -194,8 +219,8 @@ fn mix_into_hash(hash: u64, number: u64) -> u64 {
 /// this name.
 #[must_use]
 pub fn is_left_by_restore(name: &str) -> bool {
-    name.starts_with(LOG_START_NAME)
-        || name.starts_with(HISTORY_NAME)
+    name.starts_with(LOG_START_FILE_NAME)
+        || name.starts_with(HISTORY_FILE_NAME)
         || name.contains(".checkpoint")
 }
 

@@ -4,10 +4,10 @@
 
 use crate::disk::file_disk::FileDisk;
 use crate::disk::{Disk, DiskFile, OpenMode, read_full};
-use crate::log::marks::{Marks, identity_in_marks, read_marks};
+use crate::log::marks::{RecoveryMarks, log_identity_in_recovery_marks, read_recovery_marks};
 use crate::log::state_file::read_quorum_state;
-use crate::recovery::inspect::segments_of;
-use crate::segment::{Layout, SegmentFile, segment_path};
+use crate::recovery::inspect::segment_base_offsets;
+use crate::segment::{SegmentFile, SegmentLayout, segment_path};
 use quorate_format::batches;
 use quorate_raft::Offset;
 use std::path::Path;
@@ -27,7 +27,7 @@ impl DurablePosition {
     /// Returns whether the stopped log in `dir` has provably gone back behind this position.
     /// Unreadable files prove nothing, and are left for recovery to report.
     #[must_use]
-    pub fn is_ahead_of(self, dir: &Path) -> bool {
+    pub fn is_ahead_of_stored_log(self, dir: &Path) -> bool {
         let Ok(Some(election)) = read_quorum_state(&FileDisk, dir) else {
             return false;
         };
@@ -41,12 +41,15 @@ impl DurablePosition {
 /// Returns the offset up to which recovery will either find the records or report damage. Reads
 /// only the last writes, so that a start after a crash does not scan the log twice.
 fn end_of_active_segment(dir: &Path) -> Option<Offset> {
-    let base = segments_of(&FileDisk.list(dir).ok()?).into_iter().max()?;
+    let base = segment_base_offsets(&FileDisk.list(dir).ok()?)
+        .into_iter()
+        .max()?;
     let path = segment_path(dir, base, SegmentFile::Log);
     let file = FileDisk.open(&path, OpenMode::Read).ok()?;
-    let layout = Layout::of_file(file.len().ok()?)?;
-    let identity = identity_in_marks(&file).ok()?;
-    let Marks::Of(mark, _) = read_marks(&file, layout, identity, base).ok()? else {
+    let layout = SegmentLayout::from_file_length(file.len().ok()?)?;
+    let identity = log_identity_in_recovery_marks(&file).ok()?;
+    let RecoveryMarks::Of(mark, _) = read_recovery_marks(&file, layout, identity, base).ok()?
+    else {
         return None;
     };
     let mut last_writes = vec![0; mark.end_position.checked_sub(mark.durable_position)? as usize];

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 
 /// A view of the real disk that hides the listed files.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FilteredDisk(pub Vec<PathBuf>);
+pub(crate) struct FileHidingDisk(pub Vec<PathBuf>);
 
-impl FilteredDisk {
+impl FileHidingDisk {
     /// Retries `read`, hiding each corrupt state file that it reports.
-    pub(crate) fn read<T>(
+    pub(crate) fn read_hiding_corrupt_files<T>(
         &mut self,
         read: impl Fn(&Self) -> Result<T, RecoveryError>,
     ) -> Result<T, RecoveryError> {
@@ -28,12 +28,12 @@ impl FilteredDisk {
         }
     }
 
-    fn hides(&self, path: &Path) -> bool {
+    fn is_hidden(&self, path: &Path) -> bool {
         self.0.iter().any(|damaged| damaged == path)
     }
 }
 
-impl Disk for FilteredDisk {
+impl Disk for FileHidingDisk {
     type File = LogFile;
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
@@ -42,12 +42,12 @@ impl Disk for FilteredDisk {
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut names = FileDisk.list(dir)?;
-        names.retain(|name| !self.hides(&dir.join(name)));
+        names.retain(|name| !self.is_hidden(&dir.join(name)));
         Ok(names)
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<LogFile> {
-        if self.hides(path) {
+        if self.is_hidden(path) {
             Err(io::ErrorKind::NotFound.into())
         } else {
             FileDisk.open(path, mode)

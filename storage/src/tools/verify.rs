@@ -8,17 +8,17 @@
 use crate::disk::file_disk::FileDisk;
 use crate::disk::none_if_not_found;
 use crate::error::{Context, Operation, RecoveryError, StateFileError};
-use crate::log::clean_shutdown::{CLEAN_SHUTDOWN_NAME, directory_checksum};
+use crate::log::clean_shutdown::{CLEAN_SHUTDOWN_FILE_NAME, directory_checksum};
 use crate::log::derived::DerivedState;
 use crate::log::history_file::read_history;
 use crate::log::producers::ProducerLimits;
 use crate::log::recovery_point::segment_lengths;
-use crate::log::state_file::{EPOCH_CHECKPOINT_NAME, PRODUCERS_NAME, read_quorum_state};
-use crate::log::voter_sets::{VOTER_SETS_NAME, read_voter_sets};
-use crate::recovery::found::{Found, Inspection, LastSegmentState, Torn};
-use crate::recovery::inspect::{inspect, read_directory};
-use crate::recovery::open::check_epoch_leap;
-use crate::segment::UNFINISHED_SEGMENTS;
+use crate::log::state_file::{EPOCH_CHECKPOINT_FILE_NAME, PRODUCERS_FILE_NAME, read_quorum_state};
+use crate::log::voter_sets::{VOTER_SETS_FILE_NAME, read_voter_sets};
+use crate::recovery::found::{InspectedLog, InspectionParams, LastSegmentState, Torn};
+use crate::recovery::inspect::{inspect_log, read_directory};
+use crate::recovery::open::reject_implausible_epoch;
+use crate::segment::UNSEALED_SEGMENTS_MAX;
 use crate::segment::{SegmentFile, parse_snapshot_name, segment_path};
 use crate::snapshot::check::check_snapshot;
 use quorate_raft::{Epoch, EpochStart, Offset};
@@ -66,57 +66,61 @@ pub fn verify_dir(
     dir: &Path,
     progress: &mut dyn FnMut(&Path, u64),
 ) -> Result<VerifyReport, VerifyFault> {
-    verify(dir, progress).map_err(|fault| locate(dir, fault))
+    verify(dir, progress).map_err(|fault| add_error_location(dir, fault))
 }
 
 fn verify(dir: &Path, progress: &mut dyn FnMut(&Path, u64)) -> Result<VerifyReport, RecoveryError> {
     std::fs::read_dir(dir).during(Operation::List, dir)?;
     let election = read_quorum_state(&FileDisk, dir)?;
     read_history(&FileDisk, dir)?;
-    let mut inspection = Inspection {
+    let mut inspection = InspectionParams {
         dir,
-        mapped_below: None,
-        is_salvage: false,
-        ignores_marks: false,
+        mmap_below_offset: None,
+        may_rebuild_missing_metadata: false,
+        ignores_recovery_marks: false,
         topic_id: None,
         index_interval_bytes: 4096,
         // A copy of a log without quorum-state is checked for all but that.
         quorum_epoch: election.map_or(Epoch(i32::MAX), |election| election.epoch),
-        producers: ProducerLimits::default(),
+        producer_limits: ProducerLimits::default(),
     };
     let directory = read_directory(&FileDisk, &inspection)?;
-    let names = directory.names.clone();
-    let unfinished = directory.segments.iter().rev().nth(UNFINISHED_SEGMENTS - 1);
-    inspection.mapped_below = unfinished.copied();
-    let found = inspect(&FileDisk, &inspection, directory, None, progress)?;
+    let names = directory.file_names.clone();
+    let unfinished = directory
+        .segments
+        .iter()
+        .rev()
+        .nth(UNSEALED_SEGMENTS_MAX - 1);
+    inspection.mmap_below_offset = unfinished.copied();
+    let found = inspect_log(&FileDisk, &inspection, directory, None, progress)?;
     if let Some(election) = election {
-        check_epoch_leap(&FileDisk, dir, election.epoch, found.end_epoch)?;
+        reject_implausible_epoch(&FileDisk, dir, election.epoch, found.end_epoch)?;
     }
     check_indexes(dir, &found)?;
-    check_clean_stop(dir, &found)?;
+    check_clean_shutdown_marker(dir, &found)?;
     for name in names
         .iter()
         .filter(|name| parse_snapshot_name(name).is_some())
     {
         check_snapshot(&FileDisk, &dir.join(name))?;
     }
-    let torn = match found.tail {
+    let torn = match found.last_segment_state {
         LastSegmentState::Active { torn, .. } | LastSegmentState::Foreign { torn, .. } => torn,
         LastSegmentState::Missing | LastSegmentState::Sealed { .. } => None,
     };
     Ok(VerifyReport {
-        segments: found.indexed.len(),
-        batches: found.batches.unwrap_or_default(),
-        bytes: found.bytes,
+        segments: found.indexed_segments.len(),
+        batches: found.scanned_batch_count.unwrap_or_default(),
+        bytes: found.log_bytes,
         log_start: found.log_start.offset,
         log_end: found.log_end,
         epochs: found.epochs,
-        is_clean: found.clean.is_some(),
+        is_clean: found.clean_shutdown.is_some(),
         torn,
     })
 }
 
-fn corrupt(
+fn corruption_error(
     path: &Path,
     position: usize,
     expected: impl Into<String>,
@@ -131,25 +135,33 @@ fn corrupt(
 }
 
 /// Checks that the index files of sealed segments match their batches.
-fn check_indexes(dir: &Path, found: &Found) -> Result<(), RecoveryError> {
-    if found.identity.is_none() {
+fn check_indexes(dir: &Path, found: &InspectedLog) -> Result<(), RecoveryError> {
+    if found.log_identity.is_none() {
         return Ok(());
     }
     // A clean stop without room for them says so by leaving the manifest out.
-    let open = match found.clean.and_then(|clean| clean.manifest) {
+    let open = match found
+        .clean_shutdown
+        .and_then(|clean| clean.directory_checksum)
+    {
         Some(_) => 0,
         None => 2,
     };
     let finished = &found.segments[..found.segments.len().saturating_sub(open)];
     for indexes in &found.stale_indexes {
-        if finished.contains(&indexes.base) {
+        if finished.contains(&indexes.base_offset) {
             check_index(
                 dir,
-                indexes.base,
+                indexes.base_offset,
                 SegmentFile::OffsetIndex,
-                &indexes.offsets,
+                &indexes.offset_index,
             )?;
-            check_index(dir, indexes.base, SegmentFile::TimeIndex, &indexes.times)?;
+            check_index(
+                dir,
+                indexes.base_offset,
+                SegmentFile::TimeIndex,
+                &indexes.time_index,
+            )?;
         }
     }
     Ok(())
@@ -165,12 +177,12 @@ fn check_index(
     let Some(content) = none_if_not_found(std::fs::read(&path)).during(Operation::Read, &path)?
     else {
         let wanted = format!("an index of {} bytes", expected.len());
-        return Err(corrupt(&path, 0, wanted, "no such file"));
+        return Err(corruption_error(&path, 0, wanted, "no such file"));
     };
     let differs = |(one, other): (&u8, &u8)| one != other;
     let differing = content.iter().zip(expected).position(differs);
     if let Some(at) = differing {
-        return Err(corrupt(
+        return Err(corruption_error(
             &path,
             at,
             "the index entry of a batch",
@@ -182,7 +194,7 @@ fn check_index(
     if content.len() < expected.len() || is_longer(&content[expected.len()..]) {
         let shorter = content.len().min(expected.len());
         let wanted = format!("{} bytes", expected.len());
-        return Err(corrupt(
+        return Err(corruption_error(
             &path,
             shorter,
             wanted,
@@ -193,43 +205,53 @@ fn check_index(
 }
 
 /// Checks that the log and state files match the clean-shutdown marker.
-fn check_clean_stop(dir: &Path, found: &Found) -> Result<(), RecoveryError> {
-    let Some(clean) = found.clean else {
+fn check_clean_shutdown_marker(dir: &Path, found: &InspectedLog) -> Result<(), RecoveryError> {
+    let Some(clean) = found.clean_shutdown else {
         return Ok(());
     };
     if clean.epoch != found.end_epoch {
         let wanted = format!("epoch {} of the last batch", found.end_epoch);
-        let path = dir.join(CLEAN_SHUTDOWN_NAME);
-        return Err(corrupt(&path, 0, wanted, format!("epoch {}", clean.epoch)));
+        let path = dir.join(CLEAN_SHUTDOWN_FILE_NAME);
+        return Err(corruption_error(
+            &path,
+            0,
+            wanted,
+            format!("epoch {}", clean.epoch),
+        ));
     }
-    let stored = found.checkpoint.as_deref().unwrap_or_default();
-    if found.identity.is_some() && stored != found.epochs {
-        let path = dir.join(EPOCH_CHECKPOINT_NAME);
+    let stored = found.epoch_checkpoint.as_deref().unwrap_or_default();
+    if found.log_identity.is_some() && stored != found.epochs {
+        let path = dir.join(EPOCH_CHECKPOINT_FILE_NAME);
         let wanted = format!("the {} epochs of the batches", found.epochs.len());
-        return Err(corrupt(
+        return Err(corruption_error(
             &path,
             0,
             wanted,
             format!("a different list of {} epochs", stored.len()),
         ));
     }
-    let Some(sum) = clean.manifest else {
+    let Some(sum) = clean.directory_checksum else {
         return Ok(());
     };
-    let path = dir.join(PRODUCERS_NAME);
+    let path = dir.join(PRODUCERS_FILE_NAME);
     let producers = std::fs::read(&path).during(Operation::Read, &path)?;
     let limits = ProducerLimits::default();
-    if DerivedState::restore(limits, found.log_end, &producers).is_none() {
+    if DerivedState::decode(limits, found.log_end, &producers).is_none() {
         let wanted = format!("producer states at offset {}", found.log_end);
-        return Err(corrupt(&path, 0, wanted, "other or incomplete content"));
+        return Err(corruption_error(
+            &path,
+            0,
+            wanted,
+            "other or incomplete content",
+        ));
     }
     let lengths = segment_lengths(&FileDisk, dir, &found.segments)?;
-    let path = dir.join(VOTER_SETS_NAME);
+    let path = dir.join(VOTER_SETS_FILE_NAME);
     let voters = read_voter_sets(&FileDisk, dir).during(Operation::Read, &path)?;
     if directory_checksum(&lengths, &found.epochs, &producers, &voters) != sum {
-        let path = dir.join(CLEAN_SHUTDOWN_NAME);
+        let path = dir.join(CLEAN_SHUTDOWN_FILE_NAME);
         let found = "segments, epochs, producer states or voters that changed afterwards";
-        return Err(corrupt(
+        return Err(corruption_error(
             &path,
             0,
             "the files as the clean shutdown left them",
@@ -239,7 +261,7 @@ fn check_clean_stop(dir: &Path, found: &Found) -> Result<(), RecoveryError> {
     Ok(())
 }
 
-fn locate(dir: &Path, fault: RecoveryError) -> VerifyFault {
+fn add_error_location(dir: &Path, fault: RecoveryError) -> VerifyFault {
     let (segment, position) = match &fault {
         RecoveryError::Corrupt {
             segment, position, ..

@@ -11,7 +11,8 @@ use quorate_format::{LogIdentity, Mark, batches};
 use quorate_raft::{ElectionState, NodeId, Offset};
 use quorate_storage::{
     DerivedState, Disk, DiskFile, GroupIo, Io, Job, JobDone, LogConfig, LogEvent, LogWriter,
-    OpenedLog, ProducerLimits, SegmentIndex, StorageError, ZeroFill, open_log, open_quorum_state,
+    OpenedLog, ProducerLimits, SegmentIndex, StorageError, ZeroFillPolicy, open_log,
+    open_quorum_state,
 };
 use std::io;
 
@@ -125,9 +126,13 @@ impl Host {
         // A real node does this about once a second.
         if rng.chance(10) {
             self.writer.note_end();
-            let choices = [ZeroFill::Write, ZeroFill::Yield, ZeroFill::Skip];
+            let choices = [
+                ZeroFillPolicy::Write,
+                ZeroFillPolicy::Yield,
+                ZeroFillPolicy::Skip,
+            ];
             self.writer
-                .set_zero_fill(choices[self.writer.stats().groups as usize % 3]);
+                .set_zero_fill_policy(choices[self.writer.stats().groups as usize % 3]);
         }
         self.poll();
         if self.tasks.is_empty() {

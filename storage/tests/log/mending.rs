@@ -6,7 +6,8 @@ use quorate_format::{Cleanup, CleanupPolicy};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    Disk, Mended, OtherCopies, ProducerLimits, SnapshotInfo, SnapshotPlan, SnapshotRead, mend_log,
+    Disk, PeerRepairOutcome, PeerRepairSource, ProducerLimits, SnapshotInfo, SnapshotPlan,
+    SnapshotRead, repair_log_from_peers,
 };
 
 const SEGMENT: u64 = 16 * 1024;
@@ -18,19 +19,23 @@ struct FakePeer {
     snapshot: Option<SnapshotInfo>,
 }
 
-impl OtherCopies for FakePeer {
-    fn records(&mut self, from: Offset) -> Option<Bytes> {
+impl PeerRepairSource for FakePeer {
+    fn fetch_records(&mut self, from: Offset) -> Option<Bytes> {
         let plan = self.log.index.plan(from, 5_000, Offset(i64::MAX));
         plan.filter(|_| from >= self.start)?
             .run(&self.log.disk)
             .ok()
     }
 
-    fn has_removed(&self) -> bool {
+    fn has_peer_removed_records(&self) -> bool {
         self.start > Offset(0)
     }
 
-    fn snapshot(&mut self, _: Offset, position: u64) -> Option<(OffsetAndEpoch, u64, Bytes)> {
+    fn fetch_snapshot_chunk(
+        &mut self,
+        _: Offset,
+        position: u64,
+    ) -> Option<(OffsetAndEpoch, u64, Bytes)> {
         let info = self.snapshot.as_ref()?;
         let piece = SnapshotRead::part(&dir(), info, position, 3_000).run(&self.log.disk);
         Some((info.id, info.bytes, piece.ok()?))
@@ -54,12 +59,12 @@ fn fake_peer(epoch: i32, count: usize) -> FakePeer {
 
 /// Opens the log, repairing it from `other` as a node does at startup. Returns the repair's outcome
 /// as the error if repair is refused.
-fn start(disk: &SimDisk, other: &mut FakePeer) -> Result<Driver<SimDisk>, Mended> {
+fn start(disk: &SimDisk, other: &mut FakePeer) -> Result<Driver<SimDisk>, PeerRepairOutcome> {
     for _ in 0..5 {
         match open(disk, config(SEGMENT)) {
             Ok(driver) => return Ok(driver),
-            Err(damage) => match mend_log(disk, &dir(), &damage, other).unwrap() {
-                Mended::Done => {}
+            Err(damage) => match repair_log_from_peers(disk, &dir(), &damage, other).unwrap() {
+                PeerRepairOutcome::Done => {}
                 refused => return Err(refused),
             },
         }
@@ -106,11 +111,11 @@ fn repair_changes_nothing_for_a_mismatched_epoch_or_a_lost_log_tail() {
     let files = all_files(&disk, &dir());
     assert_eq!(
         start(&disk, &mut fake_peer(2, 13)).err(),
-        Some(Mended::Lacking)
+        Some(PeerRepairOutcome::Lacking)
     );
     assert_eq!(
         start(&disk, &mut fake_peer(1, 5)).err(),
-        Some(Mended::Lacking)
+        Some(PeerRepairOutcome::Lacking)
     );
     assert_eq!(all_files(&disk, &dir()), files);
 
@@ -118,7 +123,7 @@ fn repair_changes_nothing_for_a_mismatched_epoch_or_a_lost_log_tail() {
     disk.edit(&log_path(10), |content| content.truncate(4_000));
     assert_eq!(
         start(&disk, &mut fake_peer(1, 13)).err(),
-        Some(Mended::Unsafe)
+        Some(PeerRepairOutcome::Unsafe)
     );
 }
 

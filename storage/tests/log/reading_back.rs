@@ -4,11 +4,13 @@
 use crate::common::{Driver, Rng, config, dir, open, stamped};
 use quorate_format::{
     BatchBuilder, BatchHeader, Cleanup, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters,
-    NewRecord, group_offset_batch, stamp, state_check_batch, voters_batch,
+    NewRecord, group_offset_batch, stamp, state_hash_check_batch, voters_batch,
 };
 use quorate_raft::{Epoch, Instant, Offset, ReplicaKey};
 use quorate_storage::sim_disk::SimDisk;
-use quorate_storage::{DerivedState, Outline, ProducerLimits, SnapshotInfo, SnapshotPlan};
+use quorate_storage::{
+    DerivedState, DerivedStateCheckpoints, ProducerLimits, SnapshotInfo, SnapshotPlan,
+};
 
 /// The target number of log bytes between two in-memory checkpoints of the log's state.
 const INTERVAL: usize = 2000;
@@ -16,7 +18,7 @@ const INTERVAL: usize = 2000;
 struct Log {
     driver: Driver<SimDisk>,
     state: DerivedState,
-    outline: Outline,
+    outline: DerivedStateCheckpoints,
 }
 
 /// A created snapshot, its file contents, and the amount of reading it took.
@@ -32,7 +34,7 @@ impl Log {
         Self {
             driver: open(&SimDisk::new(), config(32 << 10)).unwrap(),
             state: DerivedState::new(ProducerLimits::default(), Offset(0)),
-            outline: Outline::new(Offset(0), INTERVAL),
+            outline: DerivedStateCheckpoints::new(Offset(0), INTERVAL),
         }
     }
 
@@ -44,7 +46,7 @@ impl Log {
         stamp(&mut batch, self.end(), Epoch(1));
         let header = BatchHeader::parse(&batch).unwrap();
         self.state.follow(Instant(0), &header, &batch);
-        self.outline.follow(&header, &batch, &self.state);
+        self.outline.observe_batch(&header, &batch, &self.state);
         self.driver.writer.append(stamped(batch));
         self.driver.run_until_idle().unwrap();
     }
@@ -91,11 +93,11 @@ impl Log {
     /// reading the log.
     fn make(&mut self, plan: SnapshotPlan) -> CreatedSnapshot {
         let read = self.try_out(&plan);
-        let made = self.try_out(&plan.with_outline(&self.outline));
+        let made = self.try_out(&plan.with_state_checkpoints(&self.outline));
         assert_eq!((&made.info, &made.content), (&read.info, &read.content));
         if let (Some(info), Some(content)) = (&made.info, &made.content) {
             self.driver.disk.put(&info.path(&dir()), content);
-            self.outline.forget_before(info.id.offset);
+            self.outline.discard_up_to_offset(info.id.offset);
         }
         made
     }
@@ -151,7 +153,7 @@ fn retention_reads_only_from_the_last_checkpoint_even_after_truncations() {
         log.fill(150, &mut rng);
         let end = Offset(log.end().0 - rng.below(300) as i64);
         let plan = log.plan(before.as_ref(), Cleanup::Delete, -1);
-        let made = log.make(plan.with_expired_end(end));
+        let made = log.make(plan.with_expired_end_offset(end));
         // A full scan reads about 120,000 bytes. Consumer group offsets widen the spacing of the
         // outline's points.
         assert!(made.log_bytes < 25_000, "{} bytes", made.log_bytes);
@@ -165,12 +167,12 @@ fn state_check_snapshot_reads_only_records_from_before_the_process_start() {
     let mut rng = Rng(2);
     let mut before = None;
     log.fill(100, &mut rng);
-    log.outline.restart(log.end());
+    log.outline.reset_to_offset(log.end());
     for expected in [log.driver.index.bytes(), 0] {
         log.fill(300, &mut rng);
-        log.append(state_check_batch(5));
+        log.append(state_hash_check_batch(5));
         let plan = log.plan(before.as_ref(), Cleanup::Delete, -1);
-        let made = log.make(plan.with_expired_end(log.end()));
+        let made = log.make(plan.with_expired_end_offset(log.end()));
         assert_eq!(made.log_bytes, expected);
         before = made.info;
     }
@@ -193,12 +195,12 @@ fn compaction_reads_buffered_data_once_and_gives_the_same_result_with_less_memor
     let mut log = Log::new();
     log.fill(600, &mut Rng(4));
     let one_pass = log.plan(None, Cleanup::Delete, -1);
-    let one_pass = log.try_out(&one_pass.with_expired_end(log.end()));
+    let one_pass = log.try_out(&one_pass.with_expired_end_offset(log.end()));
     let plan = log.plan(None, Cleanup::Compact, -1);
     assert_eq!(log.try_out(&plan).reads, one_pass.reads);
     for plan in [plan.clone(), plan.with_keys_max(220)] {
         for bytes in [0, 70_000] {
-            let made = log.try_out(&plan.clone().with_held_bytes_max(bytes));
+            let made = log.try_out(&plan.clone().with_buffered_bytes_max(bytes));
             assert!(made.content.is_some() && made.content == log.try_out(&plan).content);
         }
     }

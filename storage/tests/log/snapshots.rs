@@ -332,7 +332,7 @@ fn every_changed_byte_of_a_snapshot_is_found_before_it_is_used() {
     update(&mut driver, &mut State::new(), 1, 1, &mut Rng(10));
     let path = snapshot.path(&dir());
     let end = snapshot.id.offset;
-    let check = SnapshotRead::check(&dir(), &snapshot, 0..snapshot.bytes);
+    let check = SnapshotRead::for_validation(&dir(), &snapshot, 0..snapshot.bytes);
     let records = SnapshotRead::records(&dir(), &snapshot, Offset(0), end, 1 << 20);
     let sound = records.run(&disk).unwrap();
     let content = disk.content(&path).unwrap();

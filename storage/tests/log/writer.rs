@@ -6,7 +6,7 @@ use common::{QUORUM_EPOCH, bytes_of, config, dir, is_prepare, log_path, open};
 use quorate_format::{BATCH_BYTES_LIMIT, decode_epoch_checkpoint};
 use quorate_raft::{Generation, Offset};
 use quorate_storage::sim_disk::SimDisk;
-use quorate_storage::{Disk, Io, LogConfig, LogEvent, ZeroFill, open_log};
+use quorate_storage::{Disk, Io, LogConfig, LogEvent, ZeroFillPolicy, open_log};
 use std::io;
 
 const SEGMENT: u64 = 64 * 1024;
@@ -528,7 +528,7 @@ fn zeros_after(driver: &mut common::Driver<SimDisk>, bytes: usize) -> u64 {
     driver.start();
     while let Some(io) = driver.in_flight.first() {
         if let Io::Job(job) = io {
-            zeros += job.zero_bytes();
+            zeros += job.zero_fill_bytes();
         }
         driver.complete(0).unwrap();
         driver.start();
@@ -540,14 +540,14 @@ fn zeros_after(driver: &mut common::Driver<SimDisk>, bytes: usize) -> u64 {
 fn unzeroed_segment_rolls_early_once_zero_fill_is_enabled_again() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(8 << 20)).unwrap();
-    driver.writer.set_zero_fill(ZeroFill::Skip);
+    driver.writer.set_zero_fill_policy(ZeroFillPolicy::Skip);
     for _ in 0..10 {
         assert_eq!(zeros_after(&mut driver, 1_000_000), 0);
     }
     assert_eq!(driver.writer.stats().rolls, 1);
-    driver.writer.set_zero_fill(ZeroFill::Yield);
+    driver.writer.set_zero_fill_policy(ZeroFillPolicy::Yield);
     assert_eq!(zeros_after(&mut driver, 700), 0);
-    driver.writer.set_zero_fill(ZeroFill::Write);
+    driver.writer.set_zero_fill_policy(ZeroFillPolicy::Write);
     assert_eq!(zeros_after(&mut driver, 700), 8 << 20);
     driver.fill(1, 5, 700);
     assert_eq!(driver.writer.stats().rolls, 2);
@@ -559,7 +559,7 @@ fn unzeroed_segment_rolls_early_once_zero_fill_is_enabled_again() {
 #[test]
 fn yielding_zero_fill_stays_just_ahead_of_the_log_end() {
     let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
-    driver.writer.set_zero_fill(ZeroFill::Yield);
+    driver.writer.set_zero_fill_policy(ZeroFillPolicy::Yield);
     let zeros: u64 = (0..40).map(|_| zeros_after(&mut driver, 100_000)).sum();
     assert!((4_000_000..5_000_000).contains(&zeros), "{zeros} bytes");
 }
@@ -581,7 +581,7 @@ fn each_write_group_is_zero_padded_and_has_a_complete_recovery_mark() {
         let mut expected = log[group.data_position as usize..].to_vec();
         expected.resize(group.data.len(), 0);
         assert!(
-            *group.data == *expected && quorate_format::is_mark(&group.mark),
+            *group.data == *expected && quorate_format::is_recovery_mark(&group.mark),
             "group {tag}"
         );
         driver.run_until_idle().unwrap();

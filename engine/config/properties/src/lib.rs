@@ -125,7 +125,7 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
             None if content.is_empty() || content.starts_with(['#', '!']) => continue,
             None => (index + 1, String::new()),
         };
-        if let Some(head) = without_continuation(content) {
+        if let Some(head) = strip_continuation(content) {
             logical.push_str(head);
             open = Some((line, logical));
         } else {
@@ -139,7 +139,7 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
 
 /// Strips the line continuation backslash. Returns `None` if the line does not end with an
 /// unescaped backslash.
-fn without_continuation(content: &str) -> Option<&str> {
+fn strip_continuation(content: &str) -> Option<&str> {
     let backslashes = content.len() - content.trim_end_matches('\\').len();
     (backslashes % 2 == 1).then(|| &content[..content.len() - 1])
 }
@@ -151,7 +151,7 @@ fn is_blank(c: char) -> bool {
 /// Splits a logical line into key and value at the first unescaped separator, which is whitespace,
 /// or `=` or `:` with optional surrounding whitespace.
 fn parse_entry(line: usize, logical: &str) -> Result<Property, PropertiesError> {
-    let key_end = key_end(logical);
+    let key_end = find_key_end(logical);
     let rest = logical[key_end..].trim_start_matches(is_blank);
     let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest);
     let key = unescape(line, &logical[..key_end])?;
@@ -162,7 +162,7 @@ fn parse_entry(line: usize, logical: &str) -> Result<Property, PropertiesError> 
     Ok(Property { key, value, line })
 }
 
-fn key_end(logical: &str) -> usize {
+fn find_key_end(logical: &str) -> usize {
     let mut escaped = false;
     for (at, c) in logical.char_indices() {
         if !escaped && (is_blank(c) || c == '=' || c == ':') {
@@ -188,7 +188,7 @@ fn unescape(line: usize, raw: &str) -> Result<String, PropertiesError> {
             'f' => text.push('\u{c}'),
             'u' => {
                 let (c, after) =
-                    unicode_escape(rest).ok_or(PropertiesError::BadUnicodeEscape { line })?;
+                    parse_unicode_escape(rest).ok_or(PropertiesError::BadUnicodeEscape { line })?;
                 text.push(c);
                 rest = after;
             }
@@ -201,18 +201,18 @@ fn unescape(line: usize, raw: &str) -> Result<String, PropertiesError> {
 
 /// Decodes the four hex digits (or `hhhh\uhhhh` for a surrogate pair) at the start of `text`.
 /// Returns the character and the remaining text.
-fn unicode_escape(text: &str) -> Option<(char, &str)> {
-    let (unit, rest) = hex_unit(text)?;
+fn parse_unicode_escape(text: &str) -> Option<(char, &str)> {
+    let (unit, rest) = parse_hex_code_unit(text)?;
     if let Some(c) = char::from_u32(unit) {
         return Some((c, rest));
     }
-    let (low, after) = hex_unit(rest.strip_prefix("\\u")?)?;
+    let (low, after) = parse_hex_code_unit(rest.strip_prefix("\\u")?)?;
     let units = [u16::try_from(unit).ok()?, u16::try_from(low).ok()?];
     let c = char::decode_utf16(units).next()?.ok()?;
     Some((c, after))
 }
 
-fn hex_unit(text: &str) -> Option<(u32, &str)> {
+fn parse_hex_code_unit(text: &str) -> Option<(u32, &str)> {
     let digits = text.get(..4)?;
     if !digits.bytes().all(|b| b.is_ascii_hexdigit()) {
         return None;

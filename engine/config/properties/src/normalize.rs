@@ -19,7 +19,7 @@ pub fn with_home(path: &Path) -> PathBuf {
 /// Decodes UTF-8, Latin-1, or UTF-16 with a byte-order mark, and normalizes line endings to LF.
 #[must_use]
 pub fn text_of(bytes: &[u8]) -> String {
-    let text = decoded(bytes);
+    let text = decode_text(bytes);
     // Otherwise CR-terminated lines would form a single line, which one comment could hide.
     if text.contains('\r') {
         text.replace("\r\n", "\n").replace('\r', "\n")
@@ -28,7 +28,7 @@ pub fn text_of(bytes: &[u8]) -> String {
     }
 }
 
-fn decoded(bytes: &[u8]) -> String {
+fn decode_text(bytes: &[u8]) -> String {
     let units = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = bytes
             .chunks_exact(2)

@@ -69,7 +69,7 @@ fn a_formatted_directory_passes_the_startup_check() {
     let meta = new(format(&config, request(Some(CLUSTER))));
     assert_eq!(meta.cluster_id, CLUSTER);
     assert_eq!(check_formatted(&config).unwrap(), meta);
-    let topic = fs::read(config.topic_dir().join(PARTITION_METADATA)).unwrap();
+    let topic = fs::read(config.topic_dir().join(PARTITION_METADATA_FILE)).unwrap();
     assert_eq!(topic, b"version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ");
 }
 
@@ -160,7 +160,7 @@ fn an_interrupted_formatting_can_be_repeated() {
 #[test]
 fn leftovers_of_a_failed_restore_do_not_enter_a_new_log() {
     let snapshot = "00000001000000000020-0000100001.checkpoint";
-    for name in [snapshot, "quorate-history", BOOTSTRAP_SNAPSHOT] {
+    for name in [snapshot, "quorate-history", BOOTSTRAP_SNAPSHOT_FILE] {
         let dir = tempfile::tempdir().unwrap();
         let config = config(dir.path(), 1);
         fs::create_dir(config.topic_dir()).unwrap();
@@ -177,7 +177,11 @@ fn startup_refuses_a_log_with_another_topic_id() {
     config.topic_id[15] = 2;
     let ids = ["AAAAAAAAAAAAAAAAAAAAAQ", "AAAAAAAAAAAAAAAAAAAAAg"];
     assert_refused(check_formatted(&config), &ids);
-    fs::write(config.topic_dir().join(PARTITION_METADATA), "version: 1").unwrap();
+    fs::write(
+        config.topic_dir().join(PARTITION_METADATA_FILE),
+        "version: 1",
+    )
+    .unwrap();
     assert_refused(check_formatted(&config), &["partition.metadata is damaged"]);
 }
 
@@ -203,10 +207,10 @@ fn directory_formatted_by_kafka_is_accepted() {
     let dir = tempfile::tempdir().unwrap();
     let config = config(dir.path(), 7);
     let meta = new(format(&config, request(Some(CLUSTER))));
-    fs::remove_file(config.topic_dir().join(PARTITION_METADATA)).unwrap();
+    fs::remove_file(config.topic_dir().join(PARTITION_METADATA_FILE)).unwrap();
     assert_refused(check_formatted(&config), &["its log is missing"]);
     // With static voters, the snapshot does not list them.
-    let snapshot = config.topic_dir().join(BOOTSTRAP_SNAPSHOT);
+    let snapshot = config.topic_dir().join(BOOTSTRAP_SNAPSHOT_FILE);
     fs::write(&snapshot, b"").unwrap();
     assert_eq!(check_formatted(&config).unwrap(), meta);
     fs::write(&snapshot, STANDALONE).unwrap();
@@ -229,7 +233,7 @@ fn joining(dir: &Path, node_id: NodeId, servers: &str) -> ServerConfig {
 
 /// Returns the ID and address of each voter in the bootstrap snapshot.
 fn first_voters(config: &ServerConfig) -> Vec<(NodeId, String)> {
-    let snapshot = fs::read(config.topic_dir().join(BOOTSTRAP_SNAPSHOT)).unwrap();
+    let snapshot = fs::read(config.topic_dir().join(BOOTSTRAP_SNAPSHOT_FILE)).unwrap();
     let mut found = Vec::new();
     for batch in quorate_format::batches(&snapshot) {
         let (_, range) = batch.unwrap();
@@ -264,7 +268,7 @@ fn formatting_stores_the_initial_voters_in_the_log() {
         &["does not list node 3"],
     );
     new(format(&third, request(None)));
-    assert!(!third.topic_dir().join(BOOTSTRAP_SNAPSHOT).exists());
+    assert!(!third.topic_dir().join(BOOTSTRAP_SNAPSHOT_FILE).exists());
     assert_refused(
         format_directory(
             &config(&dir.path().join("old"), 1),

@@ -9,7 +9,8 @@ const NODE: &str = "node.id=1\nprocess.roles=controller\ncontroller.listener.nam
 const MAP: &str = "listener.security.protocol.map";
 
 fn warnings(lines: &str) -> Result<Vec<String>, String> {
-    let read = ServerConfig::read(Path::new("a"), entries(&format!("{NODE}{lines}")), "a");
+    let read =
+        ServerConfig::from_properties(Path::new("a"), entries(&format!("{NODE}{lines}")), "a");
     read.map(|(_, warnings)| warnings)
         .map_err(|error| error.to_string())
 }
@@ -115,7 +116,7 @@ fn unsecured_listener_among_secured_ones_gets_a_warning() {
 #[test]
 fn listener_that_is_named_almost_like_a_protocol_is_refused() {
     let text = NODE.replace("CLIENT", "SASL_SLL");
-    let error = ServerConfig::read(Path::new("a"), entries(&text), "a").unwrap_err();
+    let error = ServerConfig::from_properties(Path::new("a"), entries(&text), "a").unwrap_err();
     assert!(
         error
             .to_string()

@@ -1,9 +1,9 @@
 //! The `Node` methods for administering and monitoring the quorum.
 
-use super::call_runner::CallRunner;
+use super::call_runner::AdminCallRunner;
 use super::node::Node;
-use crate::link::STOPPED_BY_PROGRAM;
-use quorate_client::{Client, ClientError, ClientOptions, ReassignmentWatch};
+use crate::link::APPLICATION_STOP_REASON;
+use quorate_client::{Client, ClientError, ClientOptions, ReassignmentTracker};
 use quorate_raft::ErrorCode;
 use quorate_state::driver::Promise;
 use quorate_state::{Error, Peer, Pending, StateMachine, Status};
@@ -13,10 +13,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// Maximum number of concurrent leadership or voter changes. Metrics calls have twice this limit,
 /// so changes cannot block them.
-const CHANGES_MAX: usize = 32;
-const TIMEOUT: Duration = Duration::from_secs(10);
+const CONCURRENT_CHANGES_MAX: usize = 32;
+const ADMIN_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a voter change, long enough for new voters to load a snapshot.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+const VOTER_CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a rejected voter change is retried, so that a newly started node can reach the leader.
 const VOTER_CHANGE_RETRY_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -32,7 +32,7 @@ impl<S: StateMachine> Node<S> {
     /// [`Error::NotCommitted`] identifies a voter that is outdated or down. Retry after
     /// [`Error::Unknown`].
     pub fn raise_version(&self, version: u16) -> Pending<()> {
-        self.send(self.handle.calls.raise_version::<S>(version))
+        self.submit_call(self.inner.call_factory.raise_version::<S>(version))
     }
 
     /// Triggers a snapshot on all nodes, which then compare their states. Returns the snapshot's
@@ -42,7 +42,7 @@ impl<S: StateMachine> Node<S> {
     /// [`Error::Unavailable`] if the snapshot fails or has not started after 10 s.
     /// [`Error::Invalid`] for a state machine without snapshots, such as a compacted one.
     pub fn snapshot_now(&self) -> Pending<u64> {
-        self.send(self.handle.calls.snapshot::<S>())
+        self.submit_call(self.inner.call_factory.snapshot::<S>())
     }
 
     /// Returns the leader's view of the health of all voters and observers, including this node.
@@ -50,7 +50,7 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// [`Error::Unavailable`] if no leader responds in 10 s.
     pub fn peers(&self) -> Pending<Vec<Peer>> {
-        self.send(self.handle.calls.peers())
+        self.submit_call(self.inner.call_factory.describe_peers())
     }
 
     /// Transfers leadership to voter `id`. Completes when this node's status shows the new leader.
@@ -59,13 +59,25 @@ impl<S: StateMachine> Node<S> {
     /// [`Error::Invalid`] if `id` is not a voter. [`Error::Unavailable`] if it is not the leader
     /// after 10 s, for example because it is down or lagging.
     pub fn transfer_leadership(&self, id: i32) -> Pending<()> {
-        self.run(CHANGES_MAX, Error::Stopped, async move |runner| {
-            let mut cause = "it has not won the election".to_owned();
-            let result = timeout(TIMEOUT, transfer(runner, id, &mut cause)).await;
-            let failed =
-                || format!("voter {id} did not become the leader within {TIMEOUT:?}: {cause}");
-            result.unwrap_or_else(|_| Err(Error::Unavailable(failed())))
-        })
+        self.spawn_admin_call(
+            CONCURRENT_CHANGES_MAX,
+            Error::Stopped,
+            async move |runner| {
+                let mut cause = "it has not won the election".to_owned();
+                let result = timeout(
+                    ADMIN_CALL_TIMEOUT,
+                    retry_leadership_transfer(runner, id, &mut cause),
+                )
+                .await;
+                let failed = || {
+                    format!(
+                        "voter {id} did not become the leader within {ADMIN_CALL_TIMEOUT:?}: \
+                    {cause}"
+                    )
+                };
+                result.unwrap_or_else(|_| Err(Error::Unavailable(failed())))
+            },
+        )
     }
 
     /// Changes the voter set to `voters`, one safe step at a time. Each must already be a voter or
@@ -83,19 +95,23 @@ impl<S: StateMachine> Node<S> {
                 "the voter list {voters:?} is invalid. List at least one voter, and each voter \
                  only once"
             );
-            return Promise::ended(Err(Error::Invalid(text)));
+            return Promise::already_completed(Err(Error::Invalid(text)));
         }
-        self.run(CHANGES_MAX, Error::Unknown, async move |runner| {
-            let result = timeout(CHANGE_TIMEOUT, reassign(runner, &voters)).await;
-            let late = || {
-                format!(
-                    "the reassignment to the voters {voters:?} did not finish within \
-                     {CHANGE_TIMEOUT:?}. The leader continues it once the new voters have caught \
-                     up"
-                )
-            };
-            result.unwrap_or_else(|_| Err(Error::Unknown(late())))
-        })
+        self.spawn_admin_call(
+            CONCURRENT_CHANGES_MAX,
+            Error::Unknown,
+            async move |runner| {
+                let result = timeout(VOTER_CHANGE_TIMEOUT, reassign_voters(runner, &voters)).await;
+                let late = || {
+                    format!(
+                        "the reassignment to the voters {voters:?} did not finish within \
+                     {VOTER_CHANGE_TIMEOUT:?}. The leader continues it once the new voters have \
+                     caught up"
+                    )
+                };
+                result.unwrap_or_else(|_| Err(Error::Unknown(late())))
+            },
+        )
     }
 
     /// Returns this node's metrics in the Prometheus text format, for the application to serve.
@@ -105,22 +121,28 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// [`Error::Stopped`] if the node has stopped.
     pub fn metrics(&self) -> Pending<String> {
-        self.run(2 * CHANGES_MAX, Error::Stopped, async |runner| {
-            let pages = runner.link.pages.get().and_then(Weak::upgrade);
-            let stopped = || Error::Stopped(STOPPED_BY_PROGRAM.to_owned());
-            pages.map(|pages| pages.metrics()).ok_or_else(stopped)
+        self.spawn_admin_call(2 * CONCURRENT_CHANGES_MAX, Error::Stopped, async |runner| {
+            let pages = runner
+                .channels
+                .admin_endpoints
+                .get()
+                .and_then(Weak::upgrade);
+            let stopped = || Error::Stopped(APPLICATION_STOP_REASON.to_owned());
+            pages
+                .map(|pages| pages.render_metrics())
+                .ok_or_else(stopped)
         })
     }
 
     /// Announces this leader once to the observer `id` at `address`, which may know none of the
     /// current voters. Nothing reports whether the announcement has arrived.
     #[doc(hidden)]
-    pub fn invite(&self, id: i32, address: &str) {
-        let link = &self.handle.runner.link;
+    pub fn invite_observer(&self, id: i32, address: &str) {
+        let link = &self.inner.admin_call_runner.channels;
         if let Ok(endpoint) = quorate_config::parse_remote(address) {
             link.observers_to_invite
                 .force_push(quorate_raft::Peer { id, endpoint });
-            link.wake_loop();
+            link.wake_raft_loop();
         }
     }
 
@@ -128,55 +150,64 @@ impl<S: StateMachine> Node<S> {
     #[doc(hidden)]
     #[must_use]
     pub fn durable_progress(&self) -> std::sync::Arc<crate::durable::DurableProgress> {
-        let durable = self.handle.runner.link.durable.get();
+        let durable = self.inner.admin_call_runner.channels.durable_progress.get();
         durable.cloned().expect("the node has started")
     }
 
     /// Returns a handle with which the application reports a problem of this node.
     #[doc(hidden)]
     #[must_use]
-    pub fn own_problem(&self) -> crate::own_problem::OwnProblem {
-        let problem = self.handle.runner.link.own_problem.get();
+    pub fn local_problem_reporter(&self) -> crate::own_problem::LocalProblemReporter {
+        let problem = self
+            .inner
+            .admin_call_runner
+            .channels
+            .local_problem_reporter
+            .get();
         problem.cloned().expect("the node has started")
     }
 
     /// Replaces the JSON documents that the controller listener serves over HTTP, by their paths.
     #[doc(hidden)]
-    pub fn publish_peer_pages(&self, pages: Vec<(&'static str, String)>) {
-        if let Some(published) = self.handle.runner.link.peer_pages.get() {
+    pub fn publish_peer_http_pages(&self, pages: Vec<(&'static str, String)>) {
+        if let Some(published) = self.inner.admin_call_runner.channels.peer_http_pages.get() {
             published.publish(pages);
         }
     }
 
     /// Runs `call` on its own thread. `if_stopped` builds the error to return if shutdown
     /// interrupts the call.
-    fn run<T: Send + 'static>(
+    fn spawn_admin_call<T: Send + 'static>(
         &self,
         threads_max: usize,
         if_stopped: fn(String) -> Error,
-        call: impl AsyncFnOnce(&CallRunner) -> Result<T, Error> + Send + 'static,
+        call: impl AsyncFnOnce(&AdminCallRunner) -> Result<T, Error> + Send + 'static,
     ) -> Pending<T> {
-        if let Err(error) = self.handle.lifecycle.check_running() {
-            return Promise::ended(Err(error));
+        if let Err(error) = self.inner.lifecycle.check_running() {
+            return Promise::already_completed(Err(error));
         }
         let error = if_stopped("the call was interrupted because the node stopped".to_owned());
-        self.handle
-            .runner
-            .run(threads_max, (self.stopped(), error), call)
+        self.inner
+            .admin_call_runner
+            .spawn_call(threads_max, (self.stopped(), error), call)
     }
 }
 
-async fn connect(runner: &CallRunner) -> Result<Client, Error> {
+async fn connect(runner: &AdminCallRunner) -> Result<Client, Error> {
     let options = ClientOptions {
         // Let the client time out first, because its error explains the cause.
-        deadline: TIMEOUT - Duration::from_secs(1),
+        deadline: ADMIN_CALL_TIMEOUT - Duration::from_secs(1),
         ..ClientOptions::default()
     };
     runner.connect(options).await
 }
 
 /// Retries a leadership transfer until `id` leads, recording the latest failure in `cause`.
-async fn transfer(runner: &CallRunner, id: i32, cause: &mut String) -> Result<(), Error> {
+async fn retry_leadership_transfer(
+    runner: &AdminCallRunner,
+    id: i32,
+    cause: &mut String,
+) -> Result<(), Error> {
     let mut client = connect(runner).await?;
     loop {
         let leader = match client.end_epoch(id).await {
@@ -198,10 +229,10 @@ async fn transfer(runner: &CallRunner, id: i32, cause: &mut String) -> Result<()
         // Back off, because each attempt stalls appends.
         sleep(Duration::from_secs(1)).await;
     }
-    until_status(runner, |status| status.leader == Some(id)).await
+    wait_for_status(runner, |status| status.leader == Some(id)).await
 }
 
-async fn reassign(runner: &CallRunner, voters: &[i32]) -> Result<(), Error> {
+async fn reassign_voters(runner: &AdminCallRunner, voters: &[i32]) -> Result<(), Error> {
     let mut client = connect(runner).await?;
     let began = Instant::now();
     let unknown = |error: ClientError| Error::Unknown(error.to_string());
@@ -216,21 +247,28 @@ async fn reassign(runner: &CallRunner, voters: &[i32]) -> Result<(), Error> {
         }
         sleep(POLL_INTERVAL).await;
     }
-    let mut watch = ReassignmentWatch::new(Some(voters));
+    let mut watch = ReassignmentTracker::new(Some(voters));
     loop {
         let info = client.quorum_info().await.map_err(unknown)?;
-        if watch.is_reached(&info).map_err(Error::Unknown)? {
+        if watch.is_target_committed(&info).map_err(Error::Unknown)? {
             break;
         }
         sleep(POLL_INTERVAL).await;
     }
-    until_status(runner, |status| status.voters == voters).await
+    wait_for_status(runner, |status| status.voters == voters).await
 }
 
-async fn until_status(runner: &CallRunner, holds: impl Fn(&Status) -> bool) -> Result<(), Error> {
-    let mut status = runner.link.progress.status();
+async fn wait_for_status(
+    runner: &AdminCallRunner,
+    holds: impl Fn(&Status) -> bool,
+) -> Result<(), Error> {
+    let mut status = runner.channels.apply_progress.status();
     while !holds(&status) {
-        let changed = runner.link.progress.status_change(&status).await;
+        let changed = runner
+            .channels
+            .apply_progress
+            .wait_for_status_change(&status)
+            .await;
         status = changed.map_err(|error| Error::Unknown(error.to_string()))?;
     }
     Ok(())

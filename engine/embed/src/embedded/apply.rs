@@ -1,70 +1,70 @@
 //! The apply thread, which owns the application's state machine.
 //!
-//! It executes the work items (`Order`s) from the raft loop in sequence, so a slow state machine
-//! cannot delay consensus. Local reads have a separate queue and may overtake that work, but get at
-//! most half of the thread's time while other work is waiting.
+//! It executes the work items (`ApplierTask`s) from the raft loop in sequence, so a slow state
+//! machine cannot delay consensus. Local reads have a separate queue and may overtake that work,
+//! but get at most half of the thread's time while other work is waiting.
 #![allow(clippy::disallowed_methods)] // this thread times the state
 
-use super::cpu_share::CpuShare;
-use crate::link::Link;
+use super::cpu_share::CpuYielder;
+use crate::link::NodeChannels;
 use crate::thread_group;
 use quorate_state::StateMachine;
-use quorate_state::driver::{Applier, Order, WINDOW_BYTES};
+use quorate_state::driver::{APPLY_QUEUE_BYTES_MAX, Applier, ApplierTask};
 use quorate_storage::FileDisk;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
 /// Time slice for consecutive local reads.
-const READING_MAX: Duration = Duration::from_millis(1);
+const LOCAL_READ_TIME_SLICE: Duration = Duration::from_millis(1);
 
-struct Worker<'a, S> {
+struct ApplyWorker<'a, S> {
     applier: Applier<S>,
-    link: &'a Link,
+    channels: &'a NodeChannels,
     /// Bytes processed since the raft loop was last woken.
-    unreported_bytes: u64,
+    bytes_since_loop_wake: u64,
     /// The time at which the last work item finished.
-    now: Instant,
+    last_work_finished_at: Instant,
     /// The earliest time at which local reads may overtake queued work again.
-    reads_at: Instant,
+    next_local_reads_at: Instant,
 }
 
 /// Runs the apply thread until the raft loop exits.
 pub(super) fn run<S: StateMachine>(
     applier: Applier<S>,
-    ordered: &Receiver<Vec<Order>>,
-    link: &Link,
+    ordered: &Receiver<Vec<ApplierTask>>,
+    channels: &NodeChannels,
 ) {
-    let now = Instant::now();
-    let mut share = CpuShare::new();
-    let mut worker = Worker {
-        applier: applier.pausing_loads_with(move || share.give_way()),
-        link,
-        unreported_bytes: 0,
-        now,
-        reads_at: now,
+    let last_work_finished_at = Instant::now();
+    let mut share = CpuYielder::new();
+    let mut worker = ApplyWorker {
+        applier: applier.with_snapshot_load_throttle(move || share.yield_if_due()),
+        channels,
+        bytes_since_loop_wake: 0,
+        last_work_finished_at,
+        next_local_reads_at: last_work_finished_at,
     };
     while let Some(mut orders) = worker.wait_for_work(ordered) {
-        worker.now = Instant::now();
+        worker.last_work_finished_at = Instant::now();
         for order in orders
             .drain(..)
             .take_while(|_| !thread_group::is_stopping())
         {
-            if worker.reads_at <= worker.now {
+            if worker.next_local_reads_at <= worker.last_work_finished_at {
                 worker.serve_local_reads();
             }
-            worker.execute(order);
+            worker.execute_apply_task(order);
         }
-        let _ = link.spare_orders.push(orders);
+        let _ = channels.recycled_apply_batches.push(orders);
     }
     // Break a reference cycle: a read may hold a node handle, which holds this queue.
-    while link.local_reads.pop().is_some() {}
+    while channels.local_reads.pop().is_some() {}
 }
 
-impl<S: StateMachine> Worker<'_, S> {
+impl<S: StateMachine> ApplyWorker<'_, S> {
     /// Waits for the next batch of work, serving local reads meanwhile. The raft loop sends a
     /// possibly empty batch to announce new reads.
-    fn wait_for_work(&mut self, ordered: &Receiver<Vec<Order>>) -> Option<Vec<Order>> {
-        while !self.link.local_reads.is_empty() && !thread_group::is_stopping() {
+    fn wait_for_work(&mut self, ordered: &Receiver<Vec<ApplierTask>>) -> Option<Vec<ApplierTask>> {
+        while !self.channels.local_reads.is_empty() && !thread_group::is_stopping() {
             match ordered.try_recv() {
                 Ok(orders) => return Some(orders),
                 Err(TryRecvError::Empty) => self.serve_local_reads(),
@@ -75,34 +75,37 @@ impl<S: StateMachine> Worker<'_, S> {
     }
 
     fn serve_local_reads(&mut self) {
-        if self.link.local_reads.is_empty() {
+        if self.channels.local_reads.is_empty() {
             return;
         }
         let began = Instant::now();
-        self.now = began;
-        while self.now - began < READING_MAX
-            && let Some(read) = self.link.local_reads.pop()
+        self.last_work_finished_at = began;
+        while self.last_work_finished_at - began < LOCAL_READ_TIME_SLICE
+            && let Some(read) = self.channels.local_reads.pop()
         {
-            self.execute(read);
+            self.execute_apply_task(read);
         }
-        self.reads_at = self.now + (self.now - began);
+        self.next_local_reads_at =
+            self.last_work_finished_at + (self.last_work_finished_at - began);
     }
 
-    fn execute(&mut self, order: Order) {
-        let is_command = order.is_command();
-        self.unreported_bytes += order.bytes();
-        let report = self.applier.carry_out(order, &FileDisk);
-        let began = std::mem::replace(&mut self.now, Instant::now());
+    fn execute_apply_task(&mut self, order: ApplierTask) {
+        let is_command = order.is_data_batch();
+        self.bytes_since_loop_wake += order.queue_cost_bytes();
+        let report = self.applier.execute_task(order, &FileDisk);
+        let began = std::mem::replace(&mut self.last_work_finished_at, Instant::now());
         if is_command {
-            self.link.progress.note_apply_time(self.now - began);
+            self.channels
+                .apply_progress
+                .record_apply_time(self.last_work_finished_at - began);
         }
         match report {
-            Some(report) => self.link.apply_results.push(report),
+            Some(report) => self.channels.apply_results.push(report),
             // The loop may be waiting for window space. Wake it periodically, not on each commit.
-            None if self.unreported_bytes >= WINDOW_BYTES / 4 => {}
+            None if self.bytes_since_loop_wake >= APPLY_QUEUE_BYTES_MAX / 4 => {}
             None => return,
         }
-        self.unreported_bytes = 0;
-        self.link.wake_loop();
+        self.bytes_since_loop_wake = 0;
+        self.channels.wake_raft_loop();
     }
 }

@@ -2,7 +2,7 @@
 
 use super::config::Config;
 use quorate_client::{Client, ClientOptions, ListenerKind};
-use quorate_security::security_of_node;
+use quorate_security::load_node_client_security;
 use quorate_state::Error;
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ impl Config {
     /// # Panics
     /// Panics outside a tokio runtime.
     pub async fn ask_leader(&self, request: impl AsRef<[u8]>) -> Result<Vec<u8>, Error> {
-        let server = self.clone().read()?.server;
-        let security = security_of_node(&server.security);
+        let server = self.clone().into_validated()?.server_config;
+        let security = load_node_client_security(&server.security);
         let security = security.map_err(|error| Error::Setup(error.to_string()))?;
         let others = server.bootstrap_servers.iter();
         let others = Vec::from_iter(others.map(|one| (one.host.to_string(), one.port)));
@@ -38,7 +38,7 @@ impl Config {
         let builder = Client::builder(&others, ListenerKind::Controller).options(options);
         let ask = async {
             let mut client = builder.security(security).connect().await?;
-            client.ask_state(request.as_ref()).await
+            client.query_state_machine(request.as_ref()).await
         };
         match ask.await {
             Ok(Some(response)) => Ok(response.into()),

@@ -1,11 +1,11 @@
 //! Creates a backup file directly from a state machine, without a quorum.
 
 use quorate_config::meta_properties::FROM_QUORUM;
-use quorate_format::{LoggedVoters, SavedState, StateBatch};
+use quorate_format::{LoggedVoters, StateImageMetadata, StateMachineBatch};
 use quorate_raft::Offset;
 use quorate_state::StateMachine;
-use quorate_state::driver::Spec;
-use quorate_storage::{Backup, DerivedState, Disk, FileDisk, ProducerLimits, StateSave};
+use quorate_state::driver::StateMachineSpec;
+use quorate_storage::{Backup, DerivedState, Disk, FileDisk, PendingStateSave, ProducerLimits};
 use std::path::Path;
 use std::{fs, io};
 
@@ -33,21 +33,21 @@ fn write_file<S: StateMachine>(state: &S, path: &Path) -> io::Result<()> {
              Propose its records to the new quorum instead",
         )
     })?;
-    let saved = SavedState {
-        end: Offset(1),
+    let saved = StateImageMetadata {
+        applied_end_offset: Offset(1),
         version: S::VERSION,
     };
     let mut log = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
-    log.machine = Some(
-        Spec::of::<S>()
+    log.state_machine = Some(
+        StateMachineSpec::for_state_machine::<S>()
             .map_err(io::Error::other)?
-            .logged(S::VERSION),
+            .to_descriptor_record(S::VERSION),
     );
     // A zero timestamp makes equal states produce identical files.
-    let begun = Backup::begin_with(
+    let begun = Backup::begin_with_state(
         &FileDisk,
         path,
-        saved.end,
+        saved.applied_end_offset,
         FROM_QUORUM,
         LoggedVoters::default(),
         (log, Some(saved)),
@@ -55,8 +55,11 @@ fn write_file<S: StateMachine>(state: &S, path: &Path) -> io::Result<()> {
         0,
     );
     let mut backup = begun.map_err(io::Error::other)?;
-    let written =
-        StateSave::new(saved, save).run(|piece| backup.add(&StateBatch::Piece(piece).encode()));
+    let written = PendingStateSave::new(saved, save)
+        .serialize_in_chunks(|piece| backup.add(&StateMachineBatch::Piece(piece).encode()));
     written.map_err(io::Error::other)??;
-    backup.finish(saved.end).map(drop).map_err(io::Error::other)
+    backup
+        .finish(saved.applied_end_offset)
+        .map(drop)
+        .map_err(io::Error::other)
 }

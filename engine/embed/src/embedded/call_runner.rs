@@ -1,6 +1,6 @@
 //! Runs `Node` calls that block or need a quorum client, each on its own thread.
 
-use crate::link::Link;
+use crate::link::NodeChannels;
 use quorate_client::{Client, ClientOptions, ListenerKind};
 use quorate_config::ServerConfig;
 use quorate_raft::Endpoint;
@@ -12,28 +12,35 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::{future, thread};
 
-pub(super) struct CallRunner {
+pub(super) struct AdminCallRunner {
     /// The address of this node's controller listener, used to discover the leader.
-    pub address: Endpoint,
+    pub controller_address: Endpoint,
     topic: String,
-    pub link: Arc<Link>,
-    threads: AtomicUsize,
+    pub channels: Arc<NodeChannels>,
+    running_calls: AtomicUsize,
 }
 
-impl CallRunner {
-    pub(super) fn new(server: &ServerConfig, link: Arc<Link>) -> Arc<Self> {
+impl AdminCallRunner {
+    pub(super) fn new(server: &ServerConfig, channels: Arc<NodeChannels>) -> Arc<Self> {
         Arc::new(Self {
-            address: server.raft_listener().advertised.clone(),
+            controller_address: server.raft_listener().advertised.clone(),
             topic: server.topic_name.clone(),
-            link,
-            threads: AtomicUsize::new(0),
+            channels,
+            running_calls: AtomicUsize::new(0),
         })
     }
 
     /// Connects a client to the leader, using this node's credentials.
     pub(super) async fn connect(&self, options: ClientOptions) -> Result<Client, Error> {
-        let own = (self.address.host.to_string(), self.address.port);
-        let guard = self.link.guard.get().expect("the node has started");
+        let own = (
+            self.controller_address.host.to_string(),
+            self.controller_address.port,
+        );
+        let guard = self
+            .channels
+            .node_security
+            .get()
+            .expect("the node has started");
         Client::builder(&[own], ListenerKind::Controller)
             .options(ClientOptions {
                 topic: self.topic.clone(),
@@ -48,21 +55,21 @@ impl CallRunner {
     /// Runs `call` on a new thread, so that the application needs no async runtime. Fails with
     /// `if_stopped` if the node stops first, and is rejected if `threads_max` calls are already
     /// running.
-    pub(super) fn run<T: Send + 'static>(
+    pub(super) fn spawn_call<T: Send + 'static>(
         self: &Arc<Self>,
         threads_max: usize,
         (mut stopped, if_stopped): (Pending<()>, Error),
         call: impl AsyncFnOnce(&Self) -> Result<T, Error> + Send + 'static,
     ) -> Pending<T> {
-        if self.threads.fetch_add(1, Ordering::Relaxed) >= threads_max {
-            self.threads.fetch_sub(1, Ordering::Relaxed);
+        if self.running_calls.fetch_add(1, Ordering::Relaxed) >= threads_max {
+            self.running_calls.fetch_sub(1, Ordering::Relaxed);
             let text = format!(
                 "{threads_max} calls of this kind are already in flight. Wait for some of them to \
                  finish"
             );
-            return Promise::ended(Err(Error::Unavailable(text)));
+            return Promise::already_completed(Err(Error::Unavailable(text)));
         }
-        let (promise, pending) = Promise::pair();
+        let (promise, pending) = Promise::new_with_receiver();
         let runner = Arc::clone(self);
         let caller = Arc::clone(&promise);
         let cannot_start = |error| Error::Unavailable(format!("cannot start the call: {error}"));
@@ -78,11 +85,11 @@ impl CallRunner {
                     ready => ready,
                 }))
             });
-            runner.threads.fetch_sub(1, Ordering::Relaxed);
+            runner.running_calls.fetch_sub(1, Ordering::Relaxed);
             caller.finish(result);
         };
         if let Err(error) = thread::Builder::new().name("node-call".into()).spawn(work) {
-            self.threads.fetch_sub(1, Ordering::Relaxed);
+            self.running_calls.fetch_sub(1, Ordering::Relaxed);
             promise.finish(Err(cannot_start(error)));
         }
         pending

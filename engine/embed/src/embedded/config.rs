@@ -1,17 +1,17 @@
 //! Builds an embedded node's configuration from the same keys that a server uses.
 
 use super::directory::EmptyDirectoryAction;
-use super::free_port::FreePort;
-use super::recovery::Recovery;
+use super::free_port::PortReservation;
+use super::recovery::RecoveryOptions;
 use quorate_config::sources::Sources;
 use quorate_config::{ServerConfig, parse_remote};
 use quorate_state::Error;
 use std::path::{Path, PathBuf, absolute};
 
 /// The source name that error messages show for keys set in code.
-const SOURCE: &str = "Config";
+const CODE_SOURCE_NAME: &str = "Config";
 
-const VOTERS: &str = "controller.quorum.voters";
+const VOTERS_KEY: &str = "controller.quorum.voters";
 
 /// A node's configuration: where it stores its log and how it finds its peers.
 /// [`Node::start`](crate::Node::start) validates it.
@@ -22,33 +22,36 @@ const VOTERS: &str = "controller.quorum.voters";
 #[derive(Clone)]
 #[must_use]
 pub struct Config {
-    sources: Sources,
+    setting_sources: Sources,
     /// An error in a constructor argument, reported when the node starts.
-    fault: Option<String>,
-    if_empty: EmptyDirectoryAction,
-    recovers: bool,
-    recovery: Recovery,
+    argument_error: Option<String>,
+    empty_directory_action: EmptyDirectoryAction,
+    should_recover: bool,
+    recovery_options: RecoveryOptions,
     /// The node id and host of a sole voter that was configured with port 0.
-    needs_port: Option<(i32, String)>,
+    voter_awaiting_port: Option<(i32, String)>,
     /// Whether all voter ports were freshly assigned by the operating system.
-    pub(super) has_new_addresses: bool,
+    pub(super) has_ephemeral_ports: bool,
 }
 
 /// A validated configuration, ready to start a node.
-pub(super) struct Setup {
-    pub server: ServerConfig,
-    pub if_empty: EmptyDirectoryAction,
-    pub recovers: Option<Recovery>,
-    pub has_new_addresses: bool,
+pub(super) struct ValidatedConfig {
+    pub server_config: ServerConfig,
+    pub empty_directory_action: EmptyDirectoryAction,
+    pub recovery_options: Option<RecoveryOptions>,
+    pub has_ephemeral_ports: bool,
     /// The ephemeral port reserved for this run.
-    pub reserved: Option<FreePort>,
+    pub reserved_port: Option<PortReservation>,
 }
 
 impl std::fmt::Debug for Config {
     /// Leaves the values out, because some are secrets.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Config")
-            .field("keys", &Vec::from_iter(self.sources.keys()))
+            .field(
+                "keys",
+                &Vec::from_iter(self.setting_sources.overridden_keys()),
+            )
             .finish_non_exhaustive()
     }
 }
@@ -75,16 +78,16 @@ impl Config {
         let address = own.map(|(_, address)| address).ok_or_else(missing);
         let host = (address.as_ref().ok()).and_then(|address| address.trim().strip_suffix(":0"));
         match host {
-            None => Self::listening(dir.as_ref(), id, address).set(VOTERS, voters),
+            None => Self::from_listen_address(dir.as_ref(), id, address).set(VOTERS_KEY, voters),
             Some(_) if voters.contains(',') => {
                 let fault = "only a quorum of one can use port 0. Give each voter a fixed port";
-                Self::of(None, Some(fault.to_owned()))
+                Self::from_optional_file(None, Some(fault.to_owned()))
             }
             Some(host) => Self {
-                needs_port: Some((id, host.to_owned())),
-                has_new_addresses: true,
+                voter_awaiting_port: Some((id, host.to_owned())),
+                has_ephemeral_ports: true,
                 // Any port will do, because each start replaces it.
-                ..Self::listening(dir.as_ref(), id, Ok(&format!("{host}:1")))
+                ..Self::from_listen_address(dir.as_ref(), id, Ok(&format!("{host}:1")))
             },
         }
     }
@@ -97,18 +100,18 @@ impl Config {
             .split(',')
             .map(|entry| entry.split_once('@').map_or(entry, |(_, address)| address));
         let others: Vec<&str> = others.collect();
-        Self::listening(dir.as_ref(), id, Ok(address))
+        Self::from_listen_address(dir.as_ref(), id, Ok(address))
             .set("controller.quorum.bootstrap.servers", others.join(","))
     }
 
     /// Uses a server configuration file, with a server's defaults.
     pub fn from_file(path: impl AsRef<Path>) -> Self {
-        Self::of(Some(path.as_ref().to_owned()), None)
+        Self::from_optional_file(Some(path.as_ref().to_owned()), None)
     }
 
     /// Sets a server configuration key, such as `admin.listener`, replacing any earlier value.
     pub fn set(mut self, key: &str, value: impl ToString) -> Self {
-        self.sources.set(SOURCE, key, value);
+        self.setting_sources.set(CODE_SOURCE_NAME, key, value);
         self
     }
 
@@ -119,7 +122,7 @@ impl Config {
     /// quorum if it finds none within 2 s.
     pub fn format_if_empty(self) -> Self {
         Self {
-            if_empty: EmptyDirectoryAction::Format,
+            empty_directory_action: EmptyDirectoryAction::Format,
             ..self
         }
     }
@@ -145,7 +148,7 @@ impl Config {
     /// voter needs the same file. The rules of [`format_if_empty`](Self::format_if_empty) apply.
     pub fn restore_if_empty(self, backup: impl AsRef<Path>) -> Self {
         Self {
-            if_empty: EmptyDirectoryAction::Restore(backup.as_ref().to_owned()),
+            empty_directory_action: EmptyDirectoryAction::Restore(backup.as_ref().to_owned()),
             ..self
         }
     }
@@ -160,40 +163,40 @@ impl Config {
     /// If the directory was copied while its node was writing, this keeps all records from before
     /// the copy began.
     pub fn recover_alone(mut self) -> Self {
-        self.recovers = true;
-        self.recovery.is_forced = true;
+        self.should_recover = true;
+        self.recovery_options.is_forced = true;
         self
     }
 
     /// Lets [`recover_alone`](Self::recover_alone) proceed although another program responds at the
     /// address of a lost voter. **If that voter still runs, there can be two quorums.**
     pub fn assume_stopped(mut self) -> Self {
-        self.recovery.assumes_stopped = true;
+        self.recovery_options.assumes_voters_stopped = true;
         self
     }
 
     /// Like [`recover_alone`](Self::recover_alone), but begins a new history even if the log names
     /// no other voter. Voters that joined after the directory was copied then reject this node.
     #[doc(hidden)]
-    pub fn recover_copy(mut self) -> Self {
-        self.recovery.is_copy = true;
-        self.recovers = true;
+    pub fn recover_copied_directory(mut self) -> Self {
+        self.recovery_options.is_copied_directory = true;
+        self.should_recover = true;
         self
     }
 
-    fn of(file: Option<PathBuf>, fault: Option<String>) -> Self {
+    fn from_optional_file(file: Option<PathBuf>, argument_error: Option<String>) -> Self {
         Self {
-            sources: Sources::new(SOURCE, file),
-            fault,
-            if_empty: EmptyDirectoryAction::Refuse,
-            recovers: false,
-            recovery: Recovery::default(),
-            needs_port: None,
-            has_new_addresses: false,
+            setting_sources: Sources::new(CODE_SOURCE_NAME, file),
+            argument_error,
+            empty_directory_action: EmptyDirectoryAction::Refuse,
+            should_recover: false,
+            recovery_options: RecoveryOptions::default(),
+            voter_awaiting_port: None,
+            has_ephemeral_ports: false,
         }
     }
 
-    fn listening(dir: &Path, id: i32, address: Result<&str, String>) -> Self {
+    fn from_listen_address(dir: &Path, id: i32, address: Result<&str, String>) -> Self {
         let parse = |text: &str| {
             parse_remote(text.trim())
                 .map_err(|fault| format!("the address {text:?} is invalid: {fault}"))
@@ -206,8 +209,8 @@ impl Config {
             .map(|text| format!("{text}/"));
         let text = text.ok_or_else(|| format!("the path {dir:?} is empty or is not valid UTF-8"));
         match (address.and_then(parse), text) {
-            (Err(fault), _) | (_, Err(fault)) => Self::of(None, Some(fault)),
-            (Ok(address), Ok(dir)) => Self::of(None, None)
+            (Err(fault), _) | (_, Err(fault)) => Self::from_optional_file(None, Some(fault)),
+            (Ok(address), Ok(dir)) => Self::from_optional_file(None, None)
                 .set("process.roles", "controller")
                 .set("node.id", id)
                 .set("metadata.log.dir", dir)
@@ -217,42 +220,42 @@ impl Config {
                 // A new node needs the whole state, so a fast disk must speed up its catch-up.
                 .set(
                     "fetch.catch.up.bytes.per.s",
-                    quorate_raft::Pacer::RATE_BY_DISK,
+                    quorate_raft::Pacer::RATE_FROM_DISK_SPEED,
                 )
                 .set("quorate.connections.max", 256),
         }
     }
 
-    pub(super) fn read(self) -> Result<Setup, Error> {
-        self.check().map_err(Error::Setup)
+    pub(super) fn into_validated(self) -> Result<ValidatedConfig, Error> {
+        self.load_and_validate().map_err(Error::Setup)
     }
 
-    fn check(mut self) -> Result<Setup, String> {
-        self.fault.take().map_or(Ok(()), Err)?;
-        let mut reserved = None;
-        if let Some((id, host)) = self.needs_port.take() {
-            let port = FreePort::reserve(&host)?;
-            let address = format!("{host}:{}", port.number());
+    fn load_and_validate(mut self) -> Result<ValidatedConfig, String> {
+        self.argument_error.take().map_or(Ok(()), Err)?;
+        let mut reserved_port = None;
+        if let Some((id, host)) = self.voter_awaiting_port.take() {
+            let port = PortReservation::reserve(&host)?;
+            let address = format!("{host}:{}", port.port());
             self = self
                 .set("listeners", format!("CONTROLLER://{address}"))
-                .set(VOTERS, format!("{id}@{address}"));
-            reserved = Some(port);
+                .set(VOTERS_KEY, format!("{id}@{address}"));
+            reserved_port = Some(port);
         }
-        let (mut server, warnings) = self.sources.read()?;
+        let (mut server_config, warnings) = self.setting_sources.read()?;
         for warning in warnings {
             tracing::warn!("{warning}");
         }
         // The program may change its working directory.
-        server.log_dir = absolute(&server.log_dir)
-            .map_err(|error| format!("{}: {error}", server.log_dir.display()))?
+        server_config.log_dir = absolute(&server_config.log_dir)
+            .map_err(|error| format!("{}: {error}", server_config.log_dir.display()))?
             .components()
             .collect();
-        Ok(Setup {
-            server,
-            if_empty: self.if_empty,
-            recovers: self.recovers.then_some(self.recovery),
-            has_new_addresses: self.has_new_addresses,
-            reserved,
+        Ok(ValidatedConfig {
+            server_config,
+            empty_directory_action: self.empty_directory_action,
+            recovery_options: self.should_recover.then_some(self.recovery_options),
+            has_ephemeral_ports: self.has_ephemeral_ports,
+            reserved_port,
         })
     }
 }

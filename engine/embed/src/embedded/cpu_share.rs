@@ -8,32 +8,32 @@
 use std::time::{Duration, Instant};
 
 /// The most unused waiting time that the computation saves up for later yields.
-const CREDIT_MAX: Duration = Duration::from_millis(50);
+const YIELD_CREDIT_MAX: Duration = Duration::from_millis(50);
 
 /// Yields the CPU between the steps of a computation, but for at most half of the time, so that
 /// other busy processes cannot starve it.
-pub(super) struct CpuShare {
+pub(super) struct CpuYielder {
     /// The earliest time of the next yield.
     next_yield_at: Instant,
 }
 
-impl CpuShare {
+impl CpuYielder {
     pub(super) fn new() -> Self {
         Self {
             next_yield_at: Instant::now(),
         }
     }
 
-    pub(super) fn give_way(&mut self) {
+    pub(super) fn yield_if_due(&mut self) {
         let began = Instant::now();
         if self.next_yield_at <= began {
             std::thread::yield_now();
-            self.charge(began, began.elapsed());
+            self.record_yield_time(began, began.elapsed());
         }
     }
 
-    fn charge(&mut self, began: Instant, waited: Duration) {
-        let earliest = began.checked_sub(CREDIT_MAX).unwrap_or(began);
+    fn record_yield_time(&mut self, began: Instant, waited: Duration) {
+        let earliest = began.checked_sub(YIELD_CREDIT_MAX).unwrap_or(began);
         self.next_yield_at = self.next_yield_at.max(earliest) + 2 * waited;
     }
 }
@@ -46,13 +46,13 @@ mod tests {
     fn yielding_on_a_busy_cpu_at_most_doubles_the_run_time() {
         let step = Duration::from_micros(100);
         let time_slice = Duration::from_millis(3);
-        let mut share = CpuShare::new();
+        let mut share = CpuYielder::new();
         let start = share.next_yield_at + Duration::from_secs(60);
         let mut now = start;
         for _ in 0..10_000 {
             now += step;
             if share.next_yield_at <= now {
-                share.charge(now, time_slice);
+                share.record_yield_time(now, time_slice);
                 now += time_slice;
             }
         }

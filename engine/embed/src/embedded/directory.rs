@@ -1,12 +1,12 @@
 //! Prepares the data directory of an embedded node.
 
-use super::recovery::{Recovery, recover};
+use super::recovery::{RecoveryOptions, recover};
 use crate::start::directory::format_if_empty;
 use quorate_config::ServerConfig;
 use quorate_config::format::Meta;
-use quorate_config::meta_properties::{DIFFERS_FILE, write_durably};
-use quorate_state::driver::Spec;
-use quorate_storage::{inspect_snapshot, state_in_snapshot};
+use quorate_config::meta_properties::{DIVERGENCE_MARKER_FILE, write_durably};
+use quorate_state::driver::StateMachineSpec;
+use quorate_storage::{derived_state_in_snapshot, inspect_snapshot};
 use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,16 +19,16 @@ pub(super) enum EmptyDirectoryAction {
     Restore(PathBuf),
 }
 
-pub(super) fn prepare(
+pub(super) fn prepare_data_directory(
     config: &ServerConfig,
     if_empty: &EmptyDirectoryAction,
-    recovers: Option<Recovery>,
-    spec: &Spec,
+    recovers: Option<RecoveryOptions>,
+    spec: &StateMachineSpec,
     next_offset: u64,
 ) -> Result<(), Box<dyn Error>> {
     let dir = &config.log_dir;
-    if dir.join(DIFFERS_FILE).symlink_metadata().is_ok() {
-        let reason = fs::read_to_string(dir.join(DIFFERS_FILE)).unwrap_or_default();
+    if dir.join(DIVERGENCE_MARKER_FILE).symlink_metadata().is_ok() {
+        let reason = fs::read_to_string(dir.join(DIVERGENCE_MARKER_FILE)).unwrap_or_default();
         let reason = match reason.trim() {
             "" => {
                 "the state of this node differed from that of the quorum. See \
@@ -36,7 +36,11 @@ pub(super) fn prepare(
             }
             reason => reason,
         };
-        return Err(format!("{} says: {reason}", dir.join(DIFFERS_FILE).display()).into());
+        return Err(format!(
+            "{} says: {reason}",
+            dir.join(DIVERGENCE_MARKER_FILE).display()
+        )
+        .into());
     }
     if let Some(meta) = Meta::read(dir)? {
         return recovers.map_or(Ok(()), |options| recover(config, &meta, options));
@@ -72,18 +76,22 @@ pub(super) fn prepare(
     Ok(format_if_empty(config, backup.map(PathBuf::as_path))?)
 }
 
-pub(super) fn note_difference(dir: &Path, reason: &str) {
-    if let Err(error) = write_durably(dir, DIFFERS_FILE, reason.as_bytes()) {
-        tracing::error!(%error, "cannot write {DIFFERS_FILE}. Do not start this node again");
+pub(super) fn write_divergence_marker(dir: &Path, reason: &str) {
+    if let Err(error) = write_durably(dir, DIVERGENCE_MARKER_FILE, reason.as_bytes()) {
+        tracing::error!(
+            %error,
+            "cannot write {DIVERGENCE_MARKER_FILE}. Do not start this node again"
+        );
     }
 }
 
 /// Validates a backup before it is restored, so that a wrong file leaves the directory empty for
 /// another attempt.
-fn check_backup(path: &Path, spec: &Spec) -> Result<(), Box<dyn Error>> {
+fn check_backup(path: &Path, spec: &StateMachineSpec) -> Result<(), Box<dyn Error>> {
     let unusable = |cause: String| format!("cannot restore {}: {cause}", path.display());
     let info = inspect_snapshot(path, &mut drop)?.info;
-    let log = state_in_snapshot(path, info.id.offset)?.filter(|log| log.machine.is_some());
+    let log =
+        derived_state_in_snapshot(path, info.id.offset)?.filter(|log| log.state_machine.is_some());
     let log = log.ok_or_else(|| unusable("it is not a backup of a state machine".to_owned()))?;
-    Ok(Spec::check(Some(spec), &log).map_err(unusable)?)
+    Ok(StateMachineSpec::check_log_compatibility(Some(spec), &log).map_err(unusable)?)
 }

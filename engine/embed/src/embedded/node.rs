@@ -1,13 +1,15 @@
 //! The handle of an embedded node.
 
-use super::call_runner::CallRunner;
+use super::call_runner::AdminCallRunner;
 use super::config::Config;
 use super::lifecycle::Lifecycle;
 use super::threads;
-use crate::link::{Link, STOPPED_BY_PROGRAM};
+use crate::link::{APPLICATION_STOP_REASON, NodeChannels};
 use crate::machine::file_system::FileSystem;
 use quorate_client::{Client, ClientOptions};
-use quorate_state::driver::{Applier, Call, Calls, Promise, Spec, may_wait, panic_text};
+use quorate_state::driver::{
+    Applier, Call, CallFactory, Promise, StateMachineSpec, may_wait_on_this_thread, panic_message,
+};
 use quorate_state::{Applied, Error, Health, Pending, Proposal, StateMachine, Status};
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,15 +23,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// [`start`](Self::start) is the only method that blocks. Dropping the last clone stops the node
 /// and blocks until it has stopped.
 pub struct Node<S> {
-    pub(super) handle: Arc<Handle>,
-    state: PhantomData<fn() -> S>,
+    pub(super) inner: Arc<NodeInner>,
+    _state_machine_type: PhantomData<fn() -> S>,
 }
 
-pub(super) struct Handle {
+pub(super) struct NodeInner {
     pub lifecycle: Arc<Lifecycle>,
-    pub calls: Calls,
-    pub runner: Arc<CallRunner>,
-    thread: Option<JoinHandle<()>>,
+    pub call_factory: CallFactory,
+    pub admin_call_runner: Arc<AdminCallRunner>,
+    main_thread: Option<JoinHandle<()>>,
 }
 
 impl<S: StateMachine> Node<S> {
@@ -40,48 +42,49 @@ impl<S: StateMachine> Node<S> {
     /// [`Error::Setup`], for example if a port is in use or the directory belongs to another state
     /// machine. All threads, ports and locks are released.
     pub fn start(config: Config, state: S) -> Result<Self, Error> {
-        if !may_wait() {
+        if !may_wait_on_this_thread() {
             return Err(Error::Setup(
                 "cannot start a node from an internal thread of another node. Use an application \
                  thread"
                     .to_owned(),
             ));
         }
-        let spec = Spec::of::<S>().map_err(Error::Setup)?;
-        let setup = config.read()?;
-        let server = &setup.server;
+        let spec = StateMachineSpec::for_state_machine::<S>().map_err(Error::Setup)?;
+        let setup = config.into_validated()?;
+        let server = &setup.server_config;
         let applier = catch_unwind(AssertUnwindSafe(|| Applier::new(state))).map_err(|panic| {
-            Error::Setup(format!("next_offset panicked: {}", panic_text(&*panic)))
+            Error::Setup(format!("next_offset panicked: {}", panic_message(&*panic)))
         })?;
-        let link = Link::new(spec, applier.progress());
+        let link = NodeChannels::new(spec, applier.shared_progress());
         let lifecycle = Lifecycle::new(Arc::clone(&link));
-        let mut handle = Handle {
+        let mut handle = NodeInner {
             lifecycle: Arc::clone(&lifecycle),
-            calls: Calls::new(server.in_flight_bytes_max, server.frame_bytes_max),
-            runner: CallRunner::new(server, Arc::clone(&link)),
-            thread: None,
+            call_factory: CallFactory::new(server.in_flight_bytes_max, server.frame_bytes_max),
+            admin_call_runner: AdminCallRunner::new(server, Arc::clone(&link)),
+            main_thread: None,
         };
-        let (begun, started) = Promise::pair();
+        let (begun, started) = Promise::new_with_receiver();
         let run = move || {
             let on_loop_end = |result: &Result<(), String>| {
-                lifecycle.on_loop_end(
+                lifecycle.on_raft_loop_exit(
                     result
                         .as_ref()
                         .err()
-                        .map_or(STOPPED_BY_PROGRAM, |reason| reason),
+                        .map_or(APPLICATION_STOP_REASON, |reason| reason),
                 );
             };
-            let result = threads::run(setup, applier, link, Arc::clone(&begun), on_loop_end);
+            let result =
+                threads::run_node_threads(setup, applier, link, Arc::clone(&begun), on_loop_end);
             begun.finish(result.clone().map_err(Error::Setup));
-            lifecycle.finish(&result.map_err(Error::Stopped));
+            lifecycle.publish_final_result(&result.map_err(Error::Stopped));
         };
         let thread = thread::Builder::new().name("node".into()).spawn(run);
-        handle.thread =
+        handle.main_thread =
             Some(thread.map_err(|error| Error::Setup(format!("cannot start a thread: {error}")))?);
         started.wait()?;
         Ok(Self {
-            handle: Arc::new(handle),
-            state: PhantomData,
+            inner: Arc::new(handle),
+            _state_machine_type: PhantomData,
         })
     }
 
@@ -113,11 +116,11 @@ impl<S: StateMachine> Node<S> {
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
-        self.send(
-            self.handle
-                .calls
-                .propose::<S>(&proposal.into(), version, now.as_millis() as i64),
-        )
+        self.submit_call(self.inner.call_factory.propose::<S>(
+            &proposal.into(),
+            version,
+            now.as_millis() as i64,
+        ))
     }
 
     /// Performs a linearizable read, on any node. `read` sees every proposal that any node applied
@@ -130,7 +133,7 @@ impl<S: StateMachine> Node<S> {
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
     ) -> Pending<T> {
-        self.send(self.handle.calls.read(false, read))
+        self.submit_call(self.inner.call_factory.read(false, read))
     }
 
     /// Reads the local state without contacting other nodes or waiting for pending commands. The
@@ -142,7 +145,7 @@ impl<S: StateMachine> Node<S> {
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
     ) -> Pending<T> {
-        self.send(self.handle.calls.read(true, read))
+        self.submit_call(self.inner.call_factory.read(true, read))
     }
 
     /// Sends up to 32 KiB to [`on_request`](StateMachine::on_request) on the leader and returns the
@@ -155,13 +158,13 @@ impl<S: StateMachine> Node<S> {
     /// [`Error::Unavailable`] after 10 s, in which case the request may have been delivered.
     /// [`Error::Invalid`] if `on_request` panics, which stops no node.
     pub fn ask_leader(&self, request: impl AsRef<[u8]>) -> Pending<Vec<u8>> {
-        self.send(self.handle.calls.ask(request.as_ref()))
+        self.submit_call(self.inner.call_factory.ask_leader(request.as_ref()))
     }
 
     /// Returns this node's current view of the quorum, without waiting for the apply thread.
     #[must_use]
     pub fn status(&self) -> Status {
-        self.handle.lifecycle.link.progress.status()
+        self.inner.lifecycle.channels.apply_progress.status()
     }
 
     /// Waits until the status differs from `known`, ignoring the offset fields, and returns it.
@@ -170,26 +173,30 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// [`Error::Stopped`] if the node has stopped and `known` was its last status.
     pub fn status_change(&self, known: &Status) -> Pending<Status> {
-        self.handle.lifecycle.link.progress.status_change(known)
+        self.inner
+            .lifecycle
+            .channels
+            .apply_progress
+            .wait_for_status_change(known)
     }
 
     /// Returns only the health field of [`status`](Self::status), for callers that poll frequently.
     #[must_use]
     pub fn health(&self) -> Health {
-        self.handle.lifecycle.link.progress.health()
+        self.inner.lifecycle.channels.apply_progress.health()
     }
 
     /// Returns the `host:port` at which peers reach this node. If [`Config::new`] was given port 0,
     /// this contains the assigned port.
     #[must_use]
     pub fn address(&self) -> String {
-        self.handle.runner.address.to_string()
+        self.inner.admin_call_runner.controller_address.to_string()
     }
 
     /// Returns the type of the log's file system and any durability risk that it has.
     #[must_use]
     pub fn file_system(&self) -> &FileSystem {
-        let file_system = self.handle.lifecycle.link.file_system.get();
+        let file_system = self.inner.lifecycle.channels.file_system.get();
         file_system.expect("the node has started")
     }
 
@@ -203,8 +210,11 @@ impl<S: StateMachine> Node<S> {
     /// # Panics
     /// Panics outside a tokio runtime. No other `Node` method needs one.
     pub async fn client(&self) -> Result<Client, Error> {
-        self.handle.lifecycle.check_running()?;
-        self.handle.runner.connect(ClientOptions::default()).await
+        self.inner.lifecycle.check_running()?;
+        self.inner
+            .admin_call_runner
+            .connect(ClientOptions::default())
+            .await
     }
 
     /// Stops the node gracefully. In-flight calls get 3 s to finish, or 1 s without a leader. A
@@ -213,7 +223,7 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// See [`stopped`](Self::stopped).
     pub fn stop(&self) -> Pending<()> {
-        self.handle.lifecycle.stop();
+        self.inner.lifecycle.stop();
         self.stopped()
     }
 
@@ -223,17 +233,17 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// [`Error::Stopped`] with the cause, if the node stopped on its own.
     pub fn stopped(&self) -> Pending<()> {
-        self.handle.lifecycle.stopped()
+        self.inner.lifecycle.wait_until_stopped()
     }
 
-    pub(super) fn send<T>(&self, made: Result<(Call, Pending<T>), Error>) -> Pending<T> {
-        let lifecycle = &self.handle.lifecycle;
+    pub(super) fn submit_call<T>(&self, made: Result<(Call, Pending<T>), Error>) -> Pending<T> {
+        let lifecycle = &self.inner.lifecycle;
         match lifecycle.check_running().and(made) {
             Ok((call, pending)) => {
-                lifecycle.send(call);
+                lifecycle.submit_call(call);
                 pending
             }
-            Err(error) => Promise::ended(Err(error)),
+            Err(error) => Promise::already_completed(Err(error)),
         }
     }
 }
@@ -241,8 +251,8 @@ impl<S: StateMachine> Node<S> {
 impl<S> Clone for Node<S> {
     fn clone(&self) -> Self {
         Self {
-            handle: Arc::clone(&self.handle),
-            state: PhantomData,
+            inner: Arc::clone(&self.inner),
+            _state_machine_type: PhantomData,
         }
     }
 }
@@ -256,10 +266,14 @@ impl<S: StateMachine> std::fmt::Debug for Node<S> {
     }
 }
 
-impl Drop for Handle {
+impl Drop for NodeInner {
     fn drop(&mut self) {
         self.lifecycle.stop();
-        if let Some(thread) = self.thread.take().filter(|_| may_wait()) {
+        if let Some(thread) = self
+            .main_thread
+            .take()
+            .filter(|_| may_wait_on_this_thread())
+        {
             // The thread catches its own panics.
             let _ = thread.join();
         }

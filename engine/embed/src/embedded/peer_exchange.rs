@@ -27,8 +27,11 @@ impl PeerExchange {
     /// # Errors
     /// Fails if the configuration or one of its files is invalid.
     pub fn new(config: &Config) -> Result<Self, String> {
-        let setup = config.clone().read().map_err(|error| error.to_string())?;
-        let guard = Guard::load(setup.server.security, Problems::default(), None);
+        let setup = config
+            .clone()
+            .into_validated()
+            .map_err(|error| error.to_string())?;
+        let guard = Guard::load(setup.server_config.security, Problems::default(), None);
         guard.map(Self).map_err(|error| error.to_string())
     }
 
@@ -36,12 +39,12 @@ impl PeerExchange {
     ///
     /// # Errors
     /// Fails if the peer is unreachable or untrusted, or does not respond.
-    pub async fn ask(&self, address: &str, request: &[u8]) -> io::Result<Vec<u8>> {
+    pub async fn send_request(&self, address: &str, request: &[u8]) -> io::Result<Vec<u8>> {
         let peer = parse_remote(address).map_err(|fault| io::Error::other(fault.to_string()))?;
         let channel = self.0.peers().channel(&peer.host);
         let mut channel = channel.map_err(io::Error::other)?;
         let mut stream = TcpStream::connect(address).await?;
-        let mut buffers = Buffers::sending(request);
+        let mut buffers = PlaintextBuffers::with_outgoing_message(request);
         buffers.receive(&mut stream, &mut channel).await
     }
 
@@ -49,7 +52,7 @@ impl PeerExchange {
     ///
     /// # Errors
     /// Fails if the connection breaks, or if the caller may not act as a node.
-    pub async fn serve(
+    pub async fn serve_one_request(
         &self,
         mut stream: TcpStream,
         respond: impl FnOnce(&[u8]) -> Option<Vec<u8>>,
@@ -60,14 +63,14 @@ impl PeerExchange {
         let (mut security, None) = entered.map_err(io::Error::other)? else {
             return Err(io::ErrorKind::Unsupported.into());
         };
-        let mut buffers = Buffers::default();
+        let mut buffers = PlaintextBuffers::default();
         let request = buffers.receive(&mut stream, &mut security.channel).await?;
-        security.review(None).map_err(io::Error::other)?;
+        security.revalidate(None).map_err(io::Error::other)?;
         if !security.speaks_for_node() {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
         if let Some(response) = respond(&request) {
-            let mut buffers = Buffers::sending(&response);
+            let mut buffers = PlaintextBuffers::with_outgoing_message(&response);
             buffers.flush(&mut stream, &mut security.channel).await?;
         }
         Ok(())
@@ -76,13 +79,13 @@ impl PeerExchange {
 
 /// The plaintext of one connection.
 #[derive(Default)]
-struct Buffers {
+struct PlaintextBuffers {
     input: Vec<u8>,
     output: Option<Vec<u8>>,
 }
 
-impl Buffers {
-    fn sending(message: &[u8]) -> Self {
+impl PlaintextBuffers {
+    fn with_outgoing_message(message: &[u8]) -> Self {
         let length = u32::try_from(message.len()).unwrap_or(u32::MAX);
         Self {
             input: Vec::new(),
@@ -125,7 +128,7 @@ impl Buffers {
     }
 }
 
-impl Speaker for Buffers {
+impl Speaker for PlaintextBuffers {
     fn received(&mut self, bytes: &[u8]) {
         self.input.extend_from_slice(bytes);
     }

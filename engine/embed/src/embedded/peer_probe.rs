@@ -18,19 +18,20 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An ApiVersions request in version 0, which every node serves before a login.
-const API_VERSIONS: &[u8] = b"\0\0\0\x11\0\x12\0\0\0\0\0\x01\0\x07quorate";
+const API_VERSIONS_REQUEST: &[u8] = b"\0\0\0\x11\0\x12\0\0\0\0\0\x01\0\x07quorate";
 
 /// Returns whether a running or hung node may be at `endpoint`.
 #[must_use]
 pub fn accepts_connections(endpoint: &Endpoint) -> bool {
     let addresses = (&*endpoint.host, endpoint.port).to_socket_addrs();
     addresses.into_iter().flatten().any(|address| {
-        is_served(address, API_VERSIONS) || is_served(address, &client_hello(endpoint, address))
+        may_have_live_peer(address, API_VERSIONS_REQUEST)
+            || may_have_live_peer(address, &client_hello(endpoint, address))
     })
 }
 
 /// Returns `false` if a connection to `address` fails, or is closed without a response to `probe`.
-fn is_served(address: SocketAddr, probe: &[u8]) -> bool {
+fn may_have_live_peer(address: SocketAddr, probe: &[u8]) -> bool {
     let Ok(mut stream) = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) else {
         return false;
     };
@@ -94,7 +95,7 @@ mod tests {
     #[test]
     fn only_a_peer_that_closes_both_probes_without_a_byte_is_absent() {
         assert!(!probe_server(None));
-        assert!(probe_server(Some(API_VERSIONS[0])));
+        assert!(probe_server(Some(API_VERSIONS_REQUEST[0])));
         assert!(probe_server(Some(TLS_HANDSHAKE)));
     }
 

@@ -1,24 +1,24 @@
 //! Makes a starting node the only voter of its quorum, as `quorate recover` does.
 
 use super::peer_probe::accepts_connections;
-use crate::start::error::open_error;
+use crate::start::error::log_open_error;
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_format::{LoggedVoter, VoterListener};
 use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey};
 use quorate_storage::{
-    GapRule, Remains, Successor, finish_swap, is_swap_interrupted, lock_dir, lock_log_dir,
+    GapRule, ReplacementLog, SurvivingLog, finish_swap, is_swap_interrupted, lock_dir, lock_log_dir,
 };
 use quorate_wire::KRAFT_VERSIONS;
 use std::error::Error;
 
 /// The options of a recovery.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Recovery {
+pub(super) struct RecoveryOptions {
     /// Whether to skip the check that the other voters have stopped.
-    pub assumes_stopped: bool,
+    pub assumes_voters_stopped: bool,
     /// Whether the directory is an old copy, which may be wrong about being the only voter.
-    pub is_copy: bool,
+    pub is_copied_directory: bool,
     /// Whether the operator has asked for the recovery. Only then may it leave out what could also
     /// be damage.
     pub is_forced: bool,
@@ -27,7 +27,7 @@ pub(super) struct Recovery {
 pub(super) fn recover(
     config: &ServerConfig,
     meta: &Meta,
-    options: Recovery,
+    options: RecoveryOptions,
 ) -> Result<(), Box<dyn Error>> {
     let log_dir = config.topic_dir();
     if meta.node_id != config.node_id || !log_dir.is_dir() {
@@ -40,35 +40,40 @@ pub(super) fn recover(
     }
     let key = ReplicaKey::new(meta.node_id, DirectoryId(meta.directory_id));
     let remains = if options.is_forced {
-        Remains::read_any_copy(&log_dir, key.directory_id)?
+        SurvivingLog::read_allowing_live_copy(&log_dir, key.directory_id)?
     } else {
-        Remains::read(&log_dir, key.directory_id).map_err(|fault| open_error(&log_dir, fault))?
+        SurvivingLog::read(&log_dir, key.directory_id)
+            .map_err(|fault| log_open_error(&log_dir, fault))?
     };
-    let can_open = !remains.is_live_copy || remains.recovered.is_some();
-    let voters = voters(config, &remains);
-    if can_open && !options.is_copy && matches!(voters[..], [(only, _)] if only.matches(key)) {
+    let can_open =
+        !remains.is_copy_of_running_node || remains.previous_recovery_log_start.is_some();
+    let voters = logged_or_configured_voters(config, &remains);
+    if can_open
+        && !options.is_copied_directory
+        && matches!(voters[..], [(only, _)] if only.matches(key))
+    {
         return Ok(());
     }
-    if !remains.is_log() {
+    if !remains.is_initialized() {
         let dir = config.log_dir.display();
         return Err(format!("{dir} has no records to recover. Use another node").into());
     }
-    if !options.assumes_stopped {
-        refuse_running(&voters, key.id)?;
+    if !options.assumes_voters_stopped {
+        ensure_voters_stopped(&voters, key.id)?;
     }
     remains.check_records()?;
-    let log = &remains.survivor;
-    let gap = GapRule::or_clock(None);
+    let log = &remains.summary;
+    let gap = GapRule::fixed_or_clock_based(None);
     let end = OffsetAndEpoch {
         offset: log.log_end,
         epoch: log.quorum_epoch.max(log.last_epoch),
     };
     let own = config.raft_listener();
-    let successor = Successor {
+    let successor = ReplacementLog {
         dir: &log_dir,
-        remains: &remains,
-        start: gap
-            .start_after(end)
+        surviving_log: &remains,
+        log_start: gap
+            .new_log_start(end)
             .ok_or("cannot recover the log, because too few offsets are left for the offset gap")?,
         voter: LoggedVoter {
             key,
@@ -81,10 +86,10 @@ pub(super) fn recover(
         cluster_id: Some(&*meta.cluster_id).filter(|id| *id != FROM_QUORUM),
         topic_id: config.topic_id,
     };
-    let kept = successor.kept();
+    let kept = successor.old_log_archive_dir();
     successor.write(&mut drop)?;
-    gap.wait_until_after(successor.start);
-    if remains.is_live_copy {
+    gap.wait_for_clock_to_pass_start(successor.log_start);
+    if remains.is_copy_of_running_node {
         tracing::warn!(
             "the log looks like a copy of a running node. Its records before offset {} are kept, \
              which include all from before the copy began",
@@ -101,8 +106,11 @@ pub(super) fn recover(
 }
 
 /// Returns the voters stored in the log, falling back to the configured ones.
-fn voters(config: &ServerConfig, remains: &Remains) -> Vec<(ReplicaKey, Option<Endpoint>)> {
-    let Some(set) = &remains.survivor.voters else {
+fn logged_or_configured_voters(
+    config: &ServerConfig,
+    remains: &SurvivingLog,
+) -> Vec<(ReplicaKey, Option<Endpoint>)> {
+    let Some(set) = &remains.summary.voters else {
         let listed = config.voters.voters().iter();
         return Vec::from_iter(listed.map(|voter| (voter.key, Some(voter.endpoint.clone()))));
     };
@@ -111,7 +119,10 @@ fn voters(config: &ServerConfig, remains: &Remains) -> Vec<(ReplicaKey, Option<E
     logged.map(|voter| (voter.key, address(voter))).collect()
 }
 
-fn refuse_running(voters: &[(ReplicaKey, Option<Endpoint>)], own: NodeId) -> Result<(), String> {
+fn ensure_voters_stopped(
+    voters: &[(ReplicaKey, Option<Endpoint>)],
+    own: NodeId,
+) -> Result<(), String> {
     for (ReplicaKey { id, .. }, address) in voters.iter().filter(|(key, _)| key.id != own) {
         if let Some(address) = address.as_ref().filter(|one| accepts_connections(one)) {
             return Err(format!(
@@ -129,14 +140,14 @@ fn refuse_running(voters: &[(ReplicaKey, Option<Endpoint>)], own: NodeId) -> Res
 /// # Errors
 /// Fails if the copy cannot be recovered.
 #[doc(hidden)]
-pub fn read_copied_log(
+pub fn inspect_copied_log(
     dir: &std::path::Path,
 ) -> Result<(OffsetAndEpoch, Vec<NodeId>), Box<dyn Error>> {
     finish_swap(dir)?;
     quorate_storage::trim_live_copy(dir)?;
-    let remains = Remains::read(dir, DirectoryId::UNDEFINED)?;
+    let remains = SurvivingLog::read(dir, DirectoryId::UNDEFINED)?;
     remains.check_records()?;
-    let log = remains.survivor;
+    let log = remains.summary;
     let voters = match log.voters {
         Some(set) => set.voters.voters.iter().map(|one| one.key.id).collect(),
         None => log.configured,

@@ -1,7 +1,7 @@
 //! An in-process quorum for application tests.
 
 use super::config::Config;
-use super::free_port::FreePort;
+use super::free_port::PortReservation;
 use super::node::Node;
 use quorate_state::{Error, StateMachine};
 use std::fmt;
@@ -18,7 +18,7 @@ pub struct TestQuorum<S: StateMachine> {
     nodes: Vec<Node<S>>,
     configs: Vec<Config>,
     /// Reservations that keep each port available while its node is stopped.
-    _ports: Vec<FreePort>,
+    _ports: Vec<PortReservation>,
     _dir: TempDir,
 }
 
@@ -51,9 +51,10 @@ impl<S: StateMachine> TestQuorum<S> {
                 "cannot create a temporary directory: {error}. Check TMPDIR"
             ))
         })?;
-        let ports = (0..voters).map(|_| FreePort::reserve("127.0.0.1").map_err(Error::Setup));
+        let ports =
+            (0..voters).map(|_| PortReservation::reserve("127.0.0.1").map_err(Error::Setup));
         let ports = ports.collect::<Result<Vec<_>, _>>()?;
-        let entry = |(id, port): (i32, &FreePort)| format!("{id}@127.0.0.1:{}", port.number());
+        let entry = |(id, port): (i32, &PortReservation)| format!("{id}@127.0.0.1:{}", port.port());
         let list = Vec::from_iter((1..).zip(&ports).map(entry)).join(",");
         let config = |id: i32| {
             let mut config = Config::new(dir.path().join(id.to_string()), id, &list)
@@ -61,7 +62,7 @@ impl<S: StateMachine> TestQuorum<S> {
                 .found_with_all()
                 .set("log.dirs.any.file.system", true)
                 .set("internal.metadata.log.segment.bytes", 1 << 20);
-            config.has_new_addresses = true;
+            config.has_ephemeral_ports = true;
             configure(config)
         };
         let configs: Vec<Config> = (1..).take(voters).map(config).collect();
@@ -96,7 +97,7 @@ impl<S: StateMachine> TestQuorum<S> {
     /// Panics if there is no such node.
     #[must_use]
     pub fn node(&self, id: i32) -> &Node<S> {
-        &self.nodes[self.index_of(id)]
+        &self.nodes[self.node_index(id)]
     }
 
     /// Restarts node `id` with the state machine `state`, keeping its log and port. Stops the node
@@ -108,14 +109,14 @@ impl<S: StateMachine> TestQuorum<S> {
     /// # Panics
     /// Panics if there is no such node.
     pub fn restart(&mut self, id: i32, state: S) -> Result<&Node<S>, Error> {
-        let place = self.index_of(id);
+        let place = self.node_index(id);
         // A node that has stopped by itself can start again too.
         let _ = self.nodes[place].stop().wait();
         self.nodes[place] = Node::start(self.configs[place].clone(), state)?;
         Ok(&self.nodes[place])
     }
 
-    fn index_of(&self, id: i32) -> usize {
+    fn node_index(&self, id: i32) -> usize {
         let place = (1..).take(self.nodes.len()).position(|own| own == id);
         place.unwrap_or_else(|| panic!("the ids are 1 to {}, not {id}", self.nodes.len()))
     }

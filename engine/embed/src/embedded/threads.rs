@@ -1,9 +1,9 @@
 //! The main thread of an embedded node, which starts the other threads and joins them.
 
 use super::apply;
-use super::config::Setup;
+use super::config::ValidatedConfig;
 use super::directory;
-use crate::link::{Link, LoopEnd};
+use crate::link::{NodeChannels, RaftLoopChannels};
 use crate::process::{Controls, Process};
 use crate::start::server::{self, Purpose};
 use crate::thread_group::{self, ThreadGroup};
@@ -17,49 +17,50 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 /// Runs the node and joins its threads. `on_loop_end` receives the result before the join.
-pub(super) fn run<S: StateMachine>(
-    setup: Setup,
+pub(super) fn run_node_threads<S: StateMachine>(
+    setup: ValidatedConfig,
     applier: Applier<S>,
-    link: Arc<Link>,
+    shared: Arc<NodeChannels>,
     begun: Arc<Promise<()>>,
     on_loop_end: impl FnOnce(&Result<(), String>),
 ) -> Result<(), String> {
-    let Setup {
-        server: config,
-        if_empty,
-        recovers,
-        has_new_addresses,
-        reserved: _reserved,
+    let ValidatedConfig {
+        server_config: config,
+        empty_directory_action,
+        recovery_options,
+        has_ephemeral_ports,
+        reserved_port: _reserved,
     } = setup;
     let group = ThreadGroup::new(config.node_id);
     let dir = config.log_dir.clone();
     // This write blocks the raft loop, which is acceptable because the node is stopping.
-    link.progress
-        .on_difference
-        .get_or_init(|| Box::new(move |reason| directory::note_difference(&dir, reason)));
-    let result = group.run(|| {
-        directory::prepare(
+    shared
+        .apply_progress
+        .divergence_callback
+        .get_or_init(|| Box::new(move |reason| directory::write_divergence_marker(&dir, reason)));
+    let result = group.run_in_group(|| {
+        directory::prepare_data_directory(
             &config,
-            &if_empty,
-            recovers,
-            &link.spec,
-            link.progress.status().applied,
+            &empty_directory_action,
+            recovery_options,
+            &shared.state_machine_spec,
+            shared.apply_progress.status().applied,
         )
         .map_err(|error| error.to_string())?;
-        let (orders, ordered) = channel();
-        let own = Arc::clone(&link);
+        let (apply_sender, ordered) = channel();
+        let own = Arc::clone(&shared);
         let started = thread_group::spawn("apply", move || apply::run(applier, &ordered, &own));
         started.map_err(|error| format!("cannot start a thread: {error}"))?;
         let host = EmbeddedProcess {
-            link: Arc::clone(&link),
+            channels: Arc::clone(&shared),
         };
-        let end = LoopEnd {
-            link,
-            orders,
+        let end = RaftLoopChannels {
+            shared,
+            apply_sender,
             startup_promise: Some(begun),
-            has_new_addresses,
+            has_ephemeral_ports,
         };
-        let refusal = server::run_with(config, Purpose::Production, host, Some(end));
+        let refusal = server::run_with_state_machine(config, Purpose::Production, host, Some(end));
         refusal
             .map_err(|error| error.to_string())?
             .map_or(Ok(()), Err)
@@ -67,7 +68,7 @@ pub(super) fn run<S: StateMachine>(
     // Report a panic in preference to the errors that it caused.
     let outcome = || {
         group
-            .panic
+            .first_panic_message
             .get()
             .cloned()
             .map(Err)
@@ -81,12 +82,12 @@ pub(super) fn run<S: StateMachine>(
 
 /// The `Process` implementation for embedded nodes, which leaves process-wide settings alone.
 struct EmbeddedProcess {
-    link: Arc<Link>,
+    channels: Arc<NodeChannels>,
 }
 
 impl Process for EmbeddedProcess {
     fn attach(&mut self, controls: Controls) -> io::Result<()> {
-        self.link.controls.get_or_init(|| controls);
+        self.channels.process_controls.get_or_init(|| controls);
         Ok(())
     }
 
@@ -110,7 +111,7 @@ impl Process for EmbeddedProcess {
     }
 
     fn on_running(&mut self, _: Arc<RaftMetrics>, waker: Waker) -> io::Result<()> {
-        thread_group::wake_at_end(move || waker.wake());
+        thread_group::register_shutdown_waker(move || waker.wake());
         Ok(())
     }
 }

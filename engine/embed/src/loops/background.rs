@@ -28,9 +28,9 @@ mod scans;
 mod threads;
 
 use crate::durable::DurableProgress;
-use crate::loops::disk_budget::share::Share;
-use crate::loops::disk_budget::sliced_disk::SlicedDisk;
-use crate::loops::disk_budget::zeros::measure_saving_ns;
+use crate::loops::disk_budget::share::JobPacer;
+use crate::loops::disk_budget::sliced_disk::ThrottledDisk;
+use crate::loops::disk_budget::zeros::measure_zero_fill_saving_ns;
 use crate::loops::disk_budget::{DiskBudget, freeing};
 pub use crate::loops::mailbox::Mailbox;
 use crate::loops::repair::{RepairDone, RepairTask};
@@ -45,30 +45,30 @@ use quorate_replica::replica::{ReadId, SnapshotDone, SnapshotTask};
 use quorate_ring::{Appended, SnapshotPace, Waker};
 use quorate_security::{ClientSecurity, Guard};
 use quorate_storage::{
-    DeletedFiles, DirGone, DirWatch, FileDisk, Job, JobDone, ReadError, ReadPlan, Reader,
+    DeletedFiles, DirGone, DirWatch, FileDisk, Job, JobDone, ReadError, ReadPlan, ReadRequester,
     SnapshotRead, write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
 };
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use rustix::fs::statvfs;
-use scans::Scans;
+use scans::LogScanThread;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use threads::{RESULTS_MAX, Thread, Threads, Worker};
+use threads::{QUEUED_RESULTS_MAX, WorkerKind, WorkerPool, WorkerState};
 
 /// Interval between checks that the log directory still exists.
 const DIRECTORY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Minimum free disk space required to measure the benefit of zero-filling.
-const PROBE_FREE_BYTES_MIN: u64 = 16 << 20;
+const ZERO_FILL_PROBE_FREE_BYTES_MIN: u64 = 16 << 20;
 
 /// Minimum number of bytes that a lagging replica may read per byte appended, so that it catches
 /// up.
-const CATCH_UP_PER_LOG_BYTE: u64 = 2;
+const CATCH_UP_TO_APPEND_RATIO: u64 = 2;
 
 /// The result of a background job.
 #[derive(Debug)]
@@ -120,44 +120,47 @@ pub enum Done {
 /// A handle through which a loop submits background jobs and receives their results.
 #[derive(Clone)]
 pub struct Background {
-    shared: Arc<Shared>,
-    threads: Threads,
-    scans: Scans,
+    job_context: Arc<JobContext>,
+    workers: WorkerPool,
+    scan_thread: LogScanThread,
     results: Arc<Mailbox<Done>>,
     /// Stops the directory watcher when the last handle is dropped.
-    _alive: SyncSender<()>,
+    _dir_watcher_guard: SyncSender<()>,
 }
 
 /// Node state shared with background jobs.
-struct Shared {
+struct JobContext {
     log_dir: PathBuf,
     dir_watch: DirWatch,
     voters: Vec<NodeId>,
-    counts: Arc<BackgroundCounts>,
-    guard: Option<Arc<Guard>>,
-    appended: Appended,
-    budget: Arc<DiskBudget>,
-    catch_up: Arc<Share>,
-    deleted: Option<Arc<DeletedFiles>>,
-    durable: Arc<DurableProgress>,
+    job_counts: Arc<BackgroundCounts>,
+    node_security: Option<Arc<Guard>>,
+    appended_bytes: Appended,
+    disk_budget: Arc<DiskBudget>,
+    catch_up_pacer: Arc<JobPacer>,
+    deleted_files: Option<Arc<DeletedFiles>>,
+    durable_progress: Arc<DurableProgress>,
     zero_fill_saving_ns: OnceLock<u64>,
 }
 
-impl Shared {
+impl JobContext {
     /// Updates the free space gauge, and measures the benefit of zero-filling if it is not known
     /// yet.
-    fn measure_disk(&self) {
+    fn update_disk_measurements(&self) {
         // On failure, keep the previous value.
         let Ok(space) = statvfs(&self.log_dir) else {
             return;
         };
         let free = space.f_bavail * space.f_frsize;
         // Deleted files give up their space as soon as it is needed, so they must raise no alarm.
-        let deleted = self.deleted.as_deref().map_or(0, DeletedFiles::bytes);
-        self.counts.set_free_bytes(free + deleted);
+        let deleted = self
+            .deleted_files
+            .as_deref()
+            .map_or(0, DeletedFiles::backlog_bytes);
+        self.job_counts.set_free_bytes(free + deleted);
         if self.zero_fill_saving_ns.get().is_none()
-            && free >= PROBE_FREE_BYTES_MIN
-            && let Ok(saving_ns) = measure_saving_ns(&self.log_dir)
+            && free >= ZERO_FILL_PROBE_FREE_BYTES_MIN
+            && let Ok(saving_ns) = measure_zero_fill_saving_ns(&self.log_dir)
         {
             self.zero_fill_saving_ns.get_or_init(|| saving_ns);
         }
@@ -166,7 +169,7 @@ impl Shared {
 
 impl Background {
     /// Starts the worker threads for the open log in `log_dir`. `waker` wakes the loop that
-    /// receives results, and `guard` supplies credentials for connecting to peers. The
+    /// receives results, and `node_security` supplies credentials for connecting to peers. The
     /// `watch_log_directory` thread calls `check_next_start` periodically.
     ///
     /// # Errors
@@ -174,43 +177,43 @@ impl Background {
     pub(crate) fn spawn(
         log_dir: PathBuf,
         voters: Vec<NodeId>,
-        counts: Arc<BackgroundCounts>,
+        job_counts: Arc<BackgroundCounts>,
         waker: Waker,
-        guard: Option<Arc<Guard>>,
+        node_security: Option<Arc<Guard>>,
         mut check_next_start: impl FnMut() + Send + 'static,
     ) -> io::Result<Self> {
-        let results = Mailbox::new(RESULTS_MAX, waker);
+        let results = Mailbox::new(QUEUED_RESULTS_MAX, waker);
         let dir_watch = DirWatch::new(&log_dir)?;
         let (alive, ended) = sync_channel(0);
-        let threads = Threads::start(&counts)?;
-        let budget = Arc::default();
-        let shared = Arc::new(Shared {
-            deleted: freeing::start(&log_dir, &budget)?,
+        let workers = WorkerPool::start(&job_counts)?;
+        let disk_budget = Arc::default();
+        let job_context = Arc::new(JobContext {
+            deleted_files: freeing::spawn_reclaim_thread(&log_dir, &disk_budget)?,
             log_dir,
             dir_watch,
             voters,
-            counts,
-            guard,
-            appended: Appended::default(),
-            catch_up: Share::new(&budget, CATCH_UP_PER_LOG_BYTE),
-            budget,
-            durable: Arc::default(),
+            job_counts,
+            node_security,
+            appended_bytes: Appended::default(),
+            catch_up_pacer: JobPacer::new(&disk_budget, CATCH_UP_TO_APPEND_RATIO),
+            disk_budget,
+            durable_progress: Arc::default(),
             zero_fill_saving_ns: OnceLock::new(),
         });
         let mailbox = Arc::clone(&results);
-        let watched = Arc::clone(&shared);
+        let watched = Arc::clone(&job_context);
         thread_group::spawn("watch", move || {
             watch_log_directory(&watched.dir_watch, &mailbox, &ended, || {
-                watched.measure_disk();
+                watched.update_disk_measurements();
                 check_next_start();
             });
         })?;
         Ok(Self {
-            scans: Scans::start(threads.clone())?,
-            shared,
-            threads,
+            scan_thread: LogScanThread::start(workers.clone())?,
+            job_context,
+            workers,
             results,
-            _alive: alive,
+            _dir_watcher_guard: alive,
         })
     }
 
@@ -218,49 +221,53 @@ impl Background {
     #[must_use]
     pub fn for_loop(&self, waker: Waker) -> Self {
         Self {
-            results: Mailbox::new(RESULTS_MAX, waker),
+            results: Mailbox::new(QUEUED_RESULTS_MAX, waker),
             ..self.clone()
         }
     }
 
     /// Records appended bytes, which determine the pace of snapshots.
     pub fn on_append(&self, bytes: usize) {
-        self.shared.appended.add(bytes);
+        self.job_context.appended_bytes.add(bytes);
     }
 
     pub(super) fn dir_watch(&self) -> &DirWatch {
-        &self.shared.dir_watch
+        &self.job_context.dir_watch
     }
 
-    pub(crate) fn durable(&self) -> &Arc<DurableProgress> {
-        &self.shared.durable
+    pub(crate) fn durable_progress(&self) -> &Arc<DurableProgress> {
+        &self.job_context.durable_progress
     }
 
-    pub(super) fn budget(&self) -> &DiskBudget {
-        &self.shared.budget
+    pub(super) fn disk_budget(&self) -> &DiskBudget {
+        &self.job_context.disk_budget
     }
 
     /// Returns the time that zero-filling saves per write group, once measured.
     pub(super) fn zero_fill_saving_ns(&self) -> Option<u64> {
-        self.shared.zero_fill_saving_ns.get().copied()
+        self.job_context.zero_fill_saving_ns.get().copied()
     }
 
     /// Queues `step` on the given worker thread without blocking.
-    fn run(&self, thread: Thread, step: impl FnOnce(&mut Worker) -> Done + Send + 'static) {
-        self.threads
-            .run(thread, Arc::clone(&self.results), Box::new(step));
+    fn submit_job(
+        &self,
+        thread: WorkerKind,
+        step: impl FnOnce(&mut WorkerState) -> Done + Send + 'static,
+    ) {
+        self.workers
+            .submit_job(thread, Arc::clone(&self.results), Box::new(step));
     }
 
     /// Runs a blocking job of the log writer.
     pub(crate) fn run_job(&self, job: Job<FileDisk>) {
         let thread = if job.is_prepare() && !job.is_urgent() {
-            Thread::Spare
+            WorkerKind::Spare
         } else {
-            Thread::Files
+            WorkerKind::Files
         };
-        let budget = Arc::clone(&self.shared.budget);
-        self.run(thread, move |_| {
-            let _step = (job.zero_bytes() > 0).then(|| budget.zero_fill.begin());
+        let budget = Arc::clone(&self.job_context.disk_budget);
+        self.submit_job(thread, move |_| {
+            let _step = (job.zero_fill_bytes() > 0).then(|| budget.zero_fill_io.begin_step());
             Done::Storage(job.run())
         });
     }
@@ -272,8 +279,8 @@ impl Background {
         election: ElectionState,
         are_voters_logged: bool,
     ) {
-        let shared = Arc::clone(&self.shared);
-        self.run(Thread::Votes, move |_| {
+        let shared = Arc::clone(&self.job_context);
+        self.submit_job(WorkerKind::Votes, move |_| {
             let dir = &shared.log_dir;
             let result = if are_voters_logged {
                 write_quorum_state_without_voters(&FileDisk, dir, &election)
@@ -281,61 +288,66 @@ impl Background {
                 write_quorum_state(&FileDisk, dir, &election, &shared.voters)
             };
             if result.is_ok() {
-                shared.durable.on_election_stored(election.epoch);
+                shared.durable_progress.on_election_stored(election.epoch);
             }
             Done::ElectionPersisted { seq, result }
         });
     }
 
     pub(crate) fn store_holders(&self, version: u64, own: DirectoryId, holders: Vec<Holder>) {
-        let shared = Arc::clone(&self.shared);
-        self.run(Thread::Files, move |_| {
+        let shared = Arc::clone(&self.job_context);
+        self.submit_job(WorkerKind::Files, move |_| {
             let result = write_voter_holders(&FileDisk, &shared.log_dir, own, &holders);
             Done::HoldersStored { version, result }
         });
     }
 
     pub(crate) fn read(&self, id: ReadId, plan: ReadPlan) {
-        match plan.reader() {
-            Reader::Replica => self.read_for_replica(id, move |disk, worker| {
-                plan.run_with(disk, &mut worker.reads, &mut |_| true)
+        match plan.requester() {
+            ReadRequester::Replica => self.read_for_replica(id, move |disk, worker| {
+                plan.run_with(disk, &mut worker.read_state, &mut |_| true)
             }),
-            Reader::Scrub => self.scrub(id, move || plan.run(&FileDisk)),
-            _ => self.scans.read(id, plan, Arc::clone(&self.results)),
+            ReadRequester::Scrub => self.submit_scrub_read(id, move || plan.run(&FileDisk)),
+            _ => self
+                .scan_thread
+                .submit_read(id, plan, Arc::clone(&self.results)),
         }
     }
 
     pub(crate) fn read_snapshot(&self, id: ReadId, read: SnapshotRead) {
-        match read.reader() {
-            Reader::Replica => self.read_for_replica(id, move |disk, _| read.run(disk)),
-            Reader::Scrub => self.scrub(id, move || read.run(&FileDisk)),
-            _ => self.run(Thread::Reads, move |_| Done::Read {
+        match read.requester() {
+            ReadRequester::Replica => self.read_for_replica(id, move |disk, _| read.run(disk)),
+            ReadRequester::Scrub => self.submit_scrub_read(id, move || read.run(&FileDisk)),
+            _ => self.submit_job(WorkerKind::Reads, move |_| Done::Read {
                 id,
                 result: read.run(&FileDisk),
             }),
         }
     }
 
-    fn scrub(&self, id: ReadId, read: impl FnOnce() -> Result<Bytes, ReadError> + Send + 'static) {
-        let budget = Arc::clone(&self.shared.budget);
-        self.run(Thread::Scrub, move |worker| Done::Read {
+    fn submit_scrub_read(
+        &self,
+        id: ReadId,
+        read: impl FnOnce() -> Result<Bytes, ReadError> + Send + 'static,
+    ) {
+        let budget = Arc::clone(&self.job_context.disk_budget);
+        self.submit_job(WorkerKind::Scrub, move |worker| Done::Read {
             id,
-            result: worker.scrub.run(&budget, read),
+            result: worker.scrub_throttle.run_throttled(&budget, read),
         });
     }
 
-    fn read_for_replica(
-        &self,
-        id: ReadId,
-        read: impl FnOnce(&SlicedDisk, &mut Worker) -> Result<Bytes, ReadError> + Send + 'static,
-    ) {
-        let share = Arc::clone(&self.shared.catch_up);
-        let deadline = share.deadline();
-        self.run(Thread::CatchUp, move |worker| {
-            share.resume();
-            let _step = share.next_step(deadline);
-            let result = read(&SlicedDisk(Arc::clone(&share)), worker);
-            share.advance(result.as_ref().map_or(0, Bytes::len) as u64);
+    fn read_for_replica<F>(&self, id: ReadId, read: F)
+    where
+        F: FnOnce(&ThrottledDisk, &mut WorkerState) -> Result<Bytes, ReadError> + Send + 'static,
+    {
+        let share = Arc::clone(&self.job_context.catch_up_pacer);
+        let deadline = share.step_start_deadline();
+        self.submit_job(WorkerKind::CatchUp, move |worker| {
+            share.reset_lag_if_idle();
+            let _step = share.wait_and_begin_step(deadline);
+            let result = read(&ThrottledDisk(Arc::clone(&share)), worker);
+            share.record_progress(result.as_ref().map_or(0, Bytes::len) as u64);
             Done::Read { id, result }
         });
     }
@@ -343,24 +355,27 @@ impl Background {
     pub(crate) fn work_on_snapshot(&self, task: SnapshotTask) {
         let (thread, per_log_byte) = match &task {
             // A thread cannot raise its priority again without a privilege.
-            SnapshotTask::Make { plan, .. } if plan.is_late() => {
-                (Thread::LateSnapshots, plan.work_per_appended())
+            SnapshotTask::Make { plan, .. } if plan.is_overdue_and_expensive() => (
+                WorkerKind::LateSnapshots,
+                plan.work_bytes_per_appended_byte(),
+            ),
+            SnapshotTask::Search(..) => (WorkerKind::Searches, 0),
+            SnapshotTask::Make { plan, .. } => {
+                (WorkerKind::Snapshots, plan.work_bytes_per_appended_byte())
             }
-            SnapshotTask::Search(..) => (Thread::Searches, 0),
-            SnapshotTask::Make { plan, .. } => (Thread::Snapshots, plan.work_per_appended()),
-            _ => (Thread::Downloads, 0),
+            _ => (WorkerKind::Downloads, 0),
         };
-        let share = Share::new(&self.shared.budget, per_log_byte);
-        let appended = self.shared.appended.clone();
-        let deadline = share.deadline();
-        self.run(thread, move |_| {
+        let share = JobPacer::new(&self.job_context.disk_budget, per_log_byte);
+        let appended = self.job_context.appended_bytes.clone();
+        let deadline = share.step_start_deadline();
+        self.submit_job(thread, move |_| {
             let mut pace = SnapshotPace::new(appended);
-            let mut step = Some(share.next_step(deadline));
-            let done = task.run(&SlicedDisk(Arc::clone(&share)), &mut |bytes| {
+            let mut step = Some(share.wait_and_begin_step(deadline));
+            let done = task.run(&ThrottledDisk(Arc::clone(&share)), &mut |bytes| {
                 drop(step.take());
-                share.advance(bytes);
+                share.record_progress(bytes);
                 pace.pass(bytes);
-                step = Some(share.next_step(share.deadline()));
+                step = Some(share.wait_and_begin_step(share.step_start_deadline()));
                 !thread_group::is_stopping()
             });
             Done::Snapshot(Box::new(done))
@@ -369,18 +384,18 @@ impl Background {
 
     pub(crate) fn repair(&self, task: RepairTask) {
         let security = self.security();
-        self.run(Thread::Repairs, move |_| {
+        self.submit_job(WorkerKind::Repairs, move |_| {
             Done::Repaired(Box::new(task.carry_out(&security)))
         });
     }
 
     pub(crate) fn check(&self, check: BatchCheck) {
-        let thread = if check.is_for_reader() {
-            Thread::Filters
+        let thread = if check.is_consumer_filter_job() {
+            WorkerKind::Filters
         } else {
-            Thread::Checks
+            WorkerKind::Checks
         };
-        self.run(thread, |worker| {
+        self.submit_job(thread, |worker| {
             Done::Checked(check.run(&mut worker.decompressor))
         });
     }
@@ -391,7 +406,7 @@ impl Background {
         let name = endpoint.clone();
         let look_up = move || {
             let address = (name.host.to_string(), name.port);
-            let result = thread_group::until_stopped(move || {
+            let result = thread_group::run_unless_stopped(move || {
                 address.to_socket_addrs().map(Iterator::collect)
             });
             Done::Resolved {
@@ -411,14 +426,14 @@ impl Background {
         step: impl FnOnce() -> Done + Send + 'static,
         failed: impl FnOnce(io::Error) -> Done + Send + 'static,
     ) {
-        self.threads
+        self.workers
             .run_on_new_thread(Arc::clone(&self.results), step, failed);
     }
 
     /// Returns the current TLS and SASL settings for connecting to peers.
     pub(crate) fn security(&self) -> ClientSecurity {
-        self.shared
-            .guard
+        self.job_context
+            .node_security
             .as_deref()
             .map(Guard::peers)
             .unwrap_or_default()
@@ -427,7 +442,7 @@ impl Background {
     /// Returns the free bytes on the log's disk, or `None` if they have not been measured.
     #[must_use]
     pub fn disk_free(&self) -> Option<u64> {
-        self.shared.counts.free_bytes()
+        self.job_context.job_counts.free_bytes()
     }
 
     /// Returns the next finished job's result, if any.

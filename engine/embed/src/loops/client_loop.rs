@@ -51,7 +51,7 @@ pub type LaneOut = Vec<Answer>;
 
 /// The total [`Origin::weight`] at which a request batch is closed. The raft loop processes whole
 /// batches, so a large one would delay votes and Fetches.
-const BATCH_WEIGHT: usize = 256 * 1024;
+const REQUEST_BATCH_COST_MAX: usize = 256 * 1024;
 
 /// Capacity of each mailbox between a client loop and the raft loop, in batches. The limits on
 /// in-flight requests are normally reached first.
@@ -62,36 +62,36 @@ pub struct ClientLoop {
     ring: Ring,
     clock: Clock,
     pub(crate) connections: ConnectionSet,
-    answers: Arc<AnswerBudget>,
-    lane: ClientLane,
-    pending: LaneIn,
-    stop: Arc<AtomicBool>,
-    wait: WaitKind,
+    response_budget: Arc<AnswerBudget>,
+    mailboxes: ClientLane,
+    pending_batch: LaneIn,
+    should_stop: Arc<AtomicBool>,
+    wait_strategy: WaitKind,
     metrics: Arc<SetMetrics>,
 }
 
 impl ClientLoop {
     /// Creates a loop that serves `connections` and charges unsent responses to the budget
-    /// `answers`.
+    /// `response_budget`.
     pub(crate) fn serve(
         ring: Ring,
         clock: Clock,
         connections: ConnectionSet,
-        answers: Arc<AnswerBudget>,
-        lane: ClientLane,
-        stop: Arc<AtomicBool>,
-        wait: WaitKind,
+        response_budget: Arc<AnswerBudget>,
+        mailboxes: ClientLane,
+        should_stop: Arc<AtomicBool>,
+        wait_strategy: WaitKind,
         metrics: Arc<SetMetrics>,
     ) -> Self {
         Self {
             ring,
             clock,
             connections,
-            answers,
-            lane,
-            pending: LaneIn::default(),
-            stop,
-            wait,
+            response_budget,
+            mailboxes,
+            pending_batch: LaneIn::default(),
+            should_stop,
+            wait_strategy,
             metrics,
         }
     }
@@ -102,18 +102,20 @@ impl ClientLoop {
     /// Fails if the ring fails.
     pub fn run(mut self) -> io::Result<()> {
         let mut completions: Vec<Completion> = Vec::new();
-        while !self.stop.load(Ordering::Acquire) && !thread_group::is_stopping() {
+        while !self.should_stop.load(Ordering::Acquire) && !thread_group::is_stopping() {
             let now = self.clock.read().instant;
-            while let Some(mut responses) = self.lane.answers.receive() {
-                responses.drain(..).for_each(|response| self.give(response));
-                self.lane.answers.recycle(responses);
+            while let Some(mut responses) = self.mailboxes.answers.receive() {
+                responses
+                    .drain(..)
+                    .for_each(|response| self.send_response(response));
+                self.mailboxes.answers.recycle(responses);
             }
             self.send_requests();
             self.connections.on_tick(&mut self.ring, now);
             self.connections.flush(&mut self.ring);
             self.connections.send_pieces(&mut self.ring);
             self.metrics.publish_set(&self.connections);
-            self.ring.turn(self.next_wait(), &mut completions)?;
+            self.ring.turn(self.next_wait_mode(), &mut completions)?;
             let now = self.clock.read().instant;
             for Completion { user, kind } in completions.drain(..) {
                 self.connections
@@ -127,39 +129,45 @@ impl ClientLoop {
     fn send_requests(&mut self) {
         if self.connections.waits_for_answers() {
             // Wake the raft loop, which may release responses that others are queued behind.
-            self.lane.requests.wake();
+            self.mailboxes.requests.wake();
         }
         loop {
-            self.fill_batch();
-            if self.pending.is_empty() {
+            self.fill_request_batch();
+            if self.pending_batch.is_empty() {
                 return;
             }
-            if !self.lane.requests.send_from(&mut self.pending) {
+            if !self
+                .mailboxes
+                .requests
+                .send_and_replace(&mut self.pending_batch)
+            {
                 return;
             }
-            self.pending.estimated_cost = 0;
+            self.pending_batch.estimated_cost = 0;
         }
     }
 
-    fn fill_batch(&mut self) {
-        while self.pending.estimated_cost < BATCH_WEIGHT
+    fn fill_request_batch(&mut self) {
+        while self.pending_batch.estimated_cost < REQUEST_BATCH_COST_MAX
             && let Some((origin, request)) = self.connections.next_request()
         {
-            self.pending.estimated_cost += origin.weight(&request);
-            self.pending.requests.push((origin, request));
+            self.pending_batch.estimated_cost += origin.weight(&request);
+            self.pending_batch.requests.push((origin, request));
         }
-        self.pending.gone.extend(self.connections.take_abandoned());
+        self.pending_batch
+            .gone
+            .extend(self.connections.take_abandoned());
     }
 
-    fn give(&mut self, answer: Answer) {
+    fn send_response(&mut self, answer: Answer) {
         if let Some(response) = answer.response() {
-            self.answers.discharge(response);
+            self.response_budget.discharge(response);
         }
         answer.give(&mut self.connections);
     }
 
-    fn next_wait(&self) -> Wait {
-        if !self.pending.is_empty() {
+    fn next_wait_mode(&self) -> Wait {
+        if !self.pending_batch.is_empty() {
             // The raft loop's mailbox is full, so retry soon.
             return Wait::Until {
                 timeout: Some(Duration::from_millis(1)),
@@ -172,7 +180,7 @@ impl ClientLoop {
         let now = self.clock.read().instant;
         let deadline = self.connections.next_deadline();
         let timeout = deadline.map(|at| at.since(now));
-        self.wait.until(timeout)
+        self.wait_strategy.until(timeout)
     }
 }
 
@@ -238,8 +246,8 @@ mod tests {
             connections.has_ready().then_some(())
         });
 
-        assert!(matches!(server.next_wait(), Wait::No));
+        assert!(matches!(server.next_wait_mode(), Wait::No));
         server.send_requests();
-        assert!(matches!(server.next_wait(), Wait::Until { .. }));
+        assert!(matches!(server.next_wait_mode(), Wait::Until { .. }));
     }
 }

@@ -15,51 +15,51 @@
 use quorate_storage::disk_io::FlushMethod;
 
 /// The number of write groups before the first trial. The first groups compete with startup work.
-const FIRST_TRIAL_AFTER: u32 = 1_000;
+const WRITES_BEFORE_FIRST_TRIAL: u32 = 1_000;
 
 /// The number of write groups between two trials.
-const GROUPS_BETWEEN_TRIALS: u32 = 100_000;
+const WRITES_BETWEEN_TRIALS: u32 = 100_000;
 
 /// The number of consecutive groups that one method writes during a trial.
-const CONSECUTIVE_GROUPS: usize = 8;
+const CONSECUTIVE_WRITES_PER_METHOD: usize = 8;
 
 /// The number of groups that each method writes in a complete trial.
-const SAMPLES: usize = 16 * CONSECUTIVE_GROUPS;
+const SAMPLES_PER_METHOD: usize = 16 * CONSECUTIVE_WRITES_PER_METHOD;
 
 /// The candidates. The first is the default, against which the others are compared.
-const METHODS: [FlushMethod; 3] = FlushMethod::DISTINCT;
+const CANDIDATE_METHODS: [FlushMethod; 3] = FlushMethod::DISTINCT;
 
 /// The latencies of one method in the current trial.
 #[derive(Debug)]
-struct Samples {
+struct MethodLatencies {
     /// The latencies in nanoseconds, sorted after each block.
-    nanos: Vec<u64>,
-    is_dropped: bool,
+    latencies_ns: Vec<u64>,
+    is_eliminated: bool,
     /// The highest median, in percent of the default's, with which this method is chosen.
-    percent_max: u64,
+    percent_of_default_max: u64,
 }
 
-impl Samples {
+impl MethodLatencies {
     fn percentile(&self, percent: usize) -> u64 {
-        self.nanos[self.nanos.len() * percent / 100]
+        self.latencies_ns[self.latencies_ns.len() * percent / 100]
     }
 
     /// Returns whether this method has a clearly lower median latency, and no worse tail.
-    fn beats(&self, default: &Self) -> bool {
-        !self.is_dropped
-            && 100 * self.percentile(50) <= self.percent_max * default.percentile(50)
+    fn is_clearly_faster_than(&self, default: &Self) -> bool {
+        !self.is_eliminated
+            && 100 * self.percentile(50) <= self.percent_of_default_max * default.percentile(50)
             && self.percentile(90) <= default.percentile(90)
     }
 }
 
 #[derive(Debug)]
 pub(crate) struct FlushTuner {
-    /// The index in [`METHODS`] of the method for the next group.
-    current: usize,
+    /// The index in [`CANDIDATE_METHODS`] of the method for the next group.
+    current_method_index: usize,
     /// The number of groups until the next trial, or 0 during a trial.
-    groups_until_trial: u32,
-    chosen: Option<FlushMethod>,
-    samples: [Samples; METHODS.len()],
+    writes_until_trial: u32,
+    chosen_method: Option<FlushMethod>,
+    method_latencies: [MethodLatencies; CANDIDATE_METHODS.len()],
 }
 
 impl FlushTuner {
@@ -70,13 +70,13 @@ impl FlushTuner {
     /// flush for each group if the disk flushes its cache for each synchronous write.
     pub(crate) fn new(flushes_for_each_write: bool) -> Self {
         Self {
-            current: 0,
-            groups_until_trial: FIRST_TRIAL_AFTER,
-            chosen: None,
-            samples: METHODS.map(|method| Samples {
-                nanos: Vec::with_capacity(SAMPLES),
-                is_dropped: false,
-                percent_max: match method {
+            current_method_index: 0,
+            writes_until_trial: WRITES_BEFORE_FIRST_TRIAL,
+            chosen_method: None,
+            method_latencies: CANDIDATE_METHODS.map(|method| MethodLatencies {
+                latencies_ns: Vec::with_capacity(SAMPLES_PER_METHOD),
+                is_eliminated: false,
+                percent_of_default_max: match method {
                     FlushMethod::Dsync if !flushes_for_each_write => 90,
                     _ => 50,
                 },
@@ -87,44 +87,53 @@ impl FlushTuner {
     /// Records the latency of a write group. Returns the method for the following groups if it may
     /// have changed.
     #[inline]
-    pub(crate) fn on_group(&mut self, nanos: u64) -> Option<FlushMethod> {
-        match self.groups_until_trial {
-            0 => self.on_sample(nanos)?,
-            1 => (self.groups_until_trial, self.current) = (0, 0),
+    pub(crate) fn record_write_latency(&mut self, nanos: u64) -> Option<FlushMethod> {
+        match self.writes_until_trial {
+            0 => self.record_trial_sample(nanos)?,
+            1 => (self.writes_until_trial, self.current_method_index) = (0, 0),
             _ => {
-                self.groups_until_trial -= 1;
+                self.writes_until_trial -= 1;
                 return None;
             }
         }
-        Some(METHODS[self.current])
+        Some(CANDIDATE_METHODS[self.current_method_index])
     }
 
     /// Adds a sample to the trial. Returns `None` unless the sample completes a block.
-    fn on_sample(&mut self, nanos: u64) -> Option<()> {
-        let samples = &mut self.samples[self.current];
-        samples.nanos.push(nanos);
-        if !samples.nanos.len().is_multiple_of(CONSECUTIVE_GROUPS) {
+    fn record_trial_sample(&mut self, nanos: u64) -> Option<()> {
+        let samples = &mut self.method_latencies[self.current_method_index];
+        samples.latencies_ns.push(nanos);
+        if !samples
+            .latencies_ns
+            .len()
+            .is_multiple_of(CONSECUTIVE_WRITES_PER_METHOD)
+        {
             return None;
         }
-        samples.nanos.sort_unstable();
+        samples.latencies_ns.sort_unstable();
         let median = samples.percentile(50);
-        self.samples[self.current].is_dropped = 2 * median > 3 * self.samples[0].percentile(50);
-        match (self.current + 1..METHODS.len()).find(|next| !self.samples[*next].is_dropped) {
-            Some(next) => self.current = next,
-            None if self.samples[0].nanos.len() < SAMPLES => self.current = 0,
+        self.method_latencies[self.current_method_index].is_eliminated =
+            2 * median > 3 * self.method_latencies[0].percentile(50);
+        match (self.current_method_index + 1..CANDIDATE_METHODS.len())
+            .find(|next| !self.method_latencies[*next].is_eliminated)
+        {
+            Some(next) => self.current_method_index = next,
+            None if self.method_latencies[0].latencies_ns.len() < SAMPLES_PER_METHOD => {
+                self.current_method_index = 0
+            }
             None => self.finish_trial(),
         }
         Some(())
     }
 
     fn finish_trial(&mut self) {
-        let samples = &self.samples;
-        self.current = (1..METHODS.len())
-            .filter(|index| samples[*index].beats(&samples[0]))
+        let samples = &self.method_latencies;
+        self.current_method_index = (1..CANDIDATE_METHODS.len())
+            .filter(|index| samples[*index].is_clearly_faster_than(&samples[0]))
             .min_by_key(|index| samples[*index].percentile(50))
             .unwrap_or(0);
-        let method = METHODS[self.current];
-        if self.chosen.replace(method) != Some(method) {
+        let method = CANDIDATE_METHODS[self.current_method_index];
+        if self.chosen_method.replace(method) != Some(method) {
             let [parallel_us, dsync_us, thread_us] =
                 samples.each_ref().map(|one| one.percentile(50) / 1000);
             tracing::info!(
@@ -135,11 +144,11 @@ impl FlushTuner {
                 "compared the median latencies of the flush methods"
             );
         }
-        for samples in &mut self.samples {
-            samples.nanos.clear();
-            samples.is_dropped = false;
+        for samples in &mut self.method_latencies {
+            samples.latencies_ns.clear();
+            samples.is_eliminated = false;
         }
-        self.groups_until_trial = GROUPS_BETWEEN_TRIALS;
+        self.writes_until_trial = WRITES_BETWEEN_TRIALS;
     }
 }
 
@@ -155,10 +164,12 @@ mod tests {
         groups: u32,
         latency: impl Fn(FlushMethod, u32) -> u64,
     ) -> Vec<FlushMethod> {
-        let mut method = METHODS[tuner.current];
+        let mut method = CANDIDATE_METHODS[tuner.current_method_index];
         let write_group = |number| {
             let used = method;
-            method = tuner.on_group(latency(used, number)).unwrap_or(used);
+            method = tuner
+                .record_write_latency(latency(used, number))
+                .unwrap_or(used);
             used
         };
         (0..groups).map(write_group).collect()
@@ -193,7 +204,7 @@ mod tests {
     fn trial_drops_a_slow_flush_method_after_one_block_of_groups() {
         let used = write(&mut FlushTuner::new(false), 50_000, disk(3_000, 100));
         let slow = used.iter().filter(|method| **method == Dsync);
-        assert_eq!(slow.count(), CONSECUTIVE_GROUPS);
+        assert_eq!(slow.count(), CONSECUTIVE_WRITES_PER_METHOD);
     }
 
     #[test]
@@ -211,7 +222,7 @@ mod tests {
     fn a_later_trial_adapts_to_changed_disk_latency() {
         let mut tuner = FlushTuner::new(false);
         assert_eq!(write(&mut tuner, 2_000, disk(50, 900)).last(), Some(&Dsync));
-        let used = write(&mut tuner, GROUPS_BETWEEN_TRIALS, disk(900, 50));
+        let used = write(&mut tuner, WRITES_BETWEEN_TRIALS, disk(900, 50));
         assert_eq!(used.last(), Some(&Thread));
     }
 }

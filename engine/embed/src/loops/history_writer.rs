@@ -12,41 +12,44 @@ use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 
 /// Queue capacity: one write in flight, plus the final write at shutdown.
-const WRITES_MAX: usize = 2;
+const QUEUED_WRITES_MAX: usize = 2;
 
 /// The raft loop's handle to the thread that writes the history file.
-pub(crate) struct HistoryWriter {
-    writes: SyncSender<HistoryWrite>,
+pub(crate) struct HistoryFileWriter {
+    write_queue: SyncSender<HistoryWrite>,
     results: Arc<Mailbox<io::Result<()>>>,
     /// A channel that disconnects when the thread exits.
-    thread_exit: std::sync::mpsc::Receiver<()>,
+    thread_exit_signal: std::sync::mpsc::Receiver<()>,
 }
 
-impl HistoryWriter {
+impl HistoryFileWriter {
     /// Starts the thread for the log in `dir`. `waker` is woken for each result.
     pub(crate) fn start(dir: PathBuf, waker: Waker) -> io::Result<Self> {
-        let (writes, waiting) = sync_channel(WRITES_MAX);
-        let results = Mailbox::new(WRITES_MAX, waker);
+        let (write_queue, waiting) = sync_channel(QUEUED_WRITES_MAX);
+        let results = Mailbox::new(QUEUED_WRITES_MAX, waker);
         let to_loop = Arc::clone(&results);
-        let (alive, thread_exit) = sync_channel(0);
+        let (alive, thread_exit_signal) = sync_channel(0);
         let run = move || {
             let _alive = alive;
             for write in waiting {
                 let sent = to_loop.send(write_history(&FileDisk, &dir, &write));
-                assert!(sent.is_ok(), "more than {WRITES_MAX} writes in flight");
+                assert!(
+                    sent.is_ok(),
+                    "more than {QUEUED_WRITES_MAX} writes in flight"
+                );
             }
         };
         thread_group::spawn("history", run)?;
         Ok(Self {
-            writes,
+            write_queue,
             results,
-            thread_exit,
+            thread_exit_signal,
         })
     }
 
     /// Queues a write without blocking.
     pub(crate) fn write(&self, write: HistoryWrite) {
-        let sent = self.writes.try_send(write);
+        let sent = self.write_queue.try_send(write);
         sent.expect("one write is in flight at a time");
     }
 
@@ -63,7 +66,7 @@ impl HistoryWriter {
                 ..write
             });
         }
-        drop(self.writes);
-        let _ = self.thread_exit.recv();
+        drop(self.write_queue);
+        let _ = self.thread_exit_signal.recv();
     }
 }

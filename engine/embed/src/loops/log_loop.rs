@@ -17,8 +17,8 @@
 //! and reports with the raft loop. With `fused`, the raft loop calls the driver directly.
 
 use crate::loops::background::{Background, Done, Mailbox};
-use crate::loops::disk_budget::delays::Delays;
-use crate::loops::disk_budget::zeros::ZerosChoice;
+use crate::loops::disk_budget::delays::WriteDelayTracker;
+use crate::loops::disk_budget::zeros::ZeroFillSelector;
 use crate::loops::flush_tuner::FlushTuner;
 use crate::loops::wait::WaitKind;
 use crate::thread_group;
@@ -30,7 +30,8 @@ use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring};
 use quorate_storage::disk_io::{DiskOps, FlushMethod, GroupExecutor};
 use quorate_storage::{
-    FileDisk, GroupTimes, Io, JobDone, LogEvent, LogWriter, StorageError, WriterStats, ZeroFill,
+    FileDisk, GroupTimes, Io, JobDone, LogEvent, LogWriter, StorageError, WriterStats,
+    ZeroFillPolicy,
 };
 pub use quorate_storage::{LogCommand, LogDone, LogReport};
 use rustix::process::{Resource, getrlimit};
@@ -39,35 +40,35 @@ use std::sync::Arc;
 /// Drives a log writer, running its write groups on a ring and its blocking jobs in the background.
 pub struct LogDriver {
     writer: LogWriter<FileDisk>,
-    executor: GroupExecutor,
-    tuner: Option<FlushTuner>,
-    background: Background,
+    write_group_executor: GroupExecutor,
+    flush_tuner: Option<FlushTuner>,
+    background_jobs: Background,
     metrics: Arc<LogMetrics>,
-    syncs: Arc<Histogram>,
+    sync_latency: Arc<Histogram>,
     /// Timings of a flushed write group whose report is delayed until its segment's file name is
     /// durable.
-    awaiting_segment_rename: Option<GroupTimes>,
+    times_awaiting_segment_rename: Option<GroupTimes>,
     /// The time of the next retry after the disk was full.
-    retry_at: Option<Instant>,
+    disk_full_retry_at: Option<Instant>,
     /// The time at which to next checkpoint the log end offset.
-    end_checkpoint_at: Option<Instant>,
-    notes_end: bool,
-    delays: Delays,
-    zero_fill: ZerosChoice,
+    next_log_end_checkpoint_at: Option<Instant>,
+    should_checkpoint_log_end: bool,
+    write_delays: WriteDelayTracker,
+    zero_fill_policy: ZeroFillSelector,
     /// The time at which to reconsider paused or skipped zero-filling.
-    zero_fill_review_at: Option<Instant>,
-    /// The value of [`Ring::rerouted`] after the last write group.
-    rerouted: u64,
-    limit_warnings: Throttle,
+    next_zero_fill_decision_at: Option<Instant>,
+    /// The value of [`Ring::rerouted_disk_op_count`] after the last write group.
+    seen_thread_fallbacks: u64,
+    fallback_warning_throttle: Throttle,
 }
 
 /// Interval between checkpoints of the log end offset. After a crash, the checkpoint reveals a last
 /// segment that was replaced by an older copy, unless only appends since the checkpoint are
 /// missing.
-const END_CHECKPOINT_INTERVAL_MS: u64 = 1000;
+const LOG_END_CHECKPOINT_INTERVAL_MS: u64 = 1000;
 
 impl LogDriver {
-    /// Creates a driver for `writer` that uses `ring` for write groups and `background` for
+    /// Creates a driver for `writer` that uses `ring` for write groups and `background_jobs` for
     /// blocking jobs.
     #[must_use]
     pub fn new(
@@ -75,7 +76,7 @@ impl LogDriver {
         ring: &mut Ring,
         ops: DiskOps,
         method: FlushMethod,
-        background: Background,
+        background_jobs: Background,
         metrics: Arc<LogMetrics>,
     ) -> Self {
         if !method.needs_disk_threads() {
@@ -83,46 +84,52 @@ impl LogDriver {
         }
         Self {
             writer,
-            executor: GroupExecutor::new(ops, method),
-            tuner: None,
-            background,
+            write_group_executor: GroupExecutor::new(ops, method),
+            flush_tuner: None,
+            background_jobs,
             metrics,
-            syncs: Arc::default(),
-            awaiting_segment_rename: None,
-            retry_at: None,
-            end_checkpoint_at: None,
-            notes_end: true,
-            delays: Delays::default(),
-            zero_fill: ZerosChoice::default(),
-            zero_fill_review_at: None,
-            rerouted: 0,
-            limit_warnings: Throttle::new(1, 600_000),
+            sync_latency: Arc::default(),
+            times_awaiting_segment_rename: None,
+            disk_full_retry_at: None,
+            next_log_end_checkpoint_at: None,
+            should_checkpoint_log_end: true,
+            write_delays: WriteDelayTracker::default(),
+            zero_fill_policy: ZeroFillSelector::default(),
+            next_zero_fill_decision_at: None,
+            seen_thread_fallbacks: 0,
+            fallback_warning_throttle: Throttle::new(1, 600_000),
         }
     }
 
     /// Sets the histogram that records each write group's latency, from first write to completed
     /// flush.
-    pub(crate) fn with_latency_histogram(self, syncs: Arc<Histogram>) -> Self {
-        Self { syncs, ..self }
+    pub(crate) fn with_latency_histogram(self, sync_latency: Arc<Histogram>) -> Self {
+        Self {
+            sync_latency,
+            ..self
+        }
     }
 
     /// Sets the tuner that chooses the flush method by measuring the write groups.
-    pub(crate) fn with_flush_tuner(self, tuner: Option<FlushTuner>) -> Self {
-        Self { tuner, ..self }
+    pub(crate) fn with_flush_tuner(self, flush_tuner: Option<FlushTuner>) -> Self {
+        Self {
+            flush_tuner,
+            ..self
+        }
     }
 
     /// Disables checkpoints of the log end offset, for logs that are not needed after a crash.
     pub fn stop_noting(&mut self) {
-        self.notes_end = false;
+        self.should_checkpoint_log_end = false;
     }
 
     /// Returns when [`Self::start_io`] must next be called even if no event arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         Instant::earliest([
-            self.retry_at,
-            self.end_checkpoint_at,
-            self.zero_fill_review_at,
+            self.disk_full_retry_at,
+            self.next_log_end_checkpoint_at,
+            self.next_zero_fill_decision_at,
         ])
     }
 
@@ -149,11 +156,11 @@ impl LogDriver {
         self.retry_while_disk_full(now);
         self.checkpoint_log_end(now);
         if self
-            .zero_fill_review_at
-            .unwrap_or(self.zero_fill.next_decision_at())
+            .next_zero_fill_decision_at
+            .unwrap_or(self.zero_fill_policy.next_decision_at())
             <= now
         {
-            self.choose_zero_fill(now);
+            self.update_zero_fill_decision(now);
         }
         if self.writer.is_idle() {
             return;
@@ -161,61 +168,67 @@ impl LogDriver {
         while let Some(io) = self.writer.poll() {
             match io {
                 Io::Group(group) => {
-                    self.delays.on_start(self.background.budget());
-                    self.executor.start(ring, now, group);
+                    self.write_delays
+                        .on_write_group_start(self.background_jobs.disk_budget());
+                    self.write_group_executor.start(ring, now, group);
                 }
                 Io::Job(job) => {
-                    self.zero_fill.on_zero_fill(job.zero_bytes());
-                    self.background.run_job(job);
+                    self.zero_fill_policy.on_zero_fill(job.zero_fill_bytes());
+                    self.background_jobs.run_job(job);
                 }
             }
         }
         // Submit first, so that the disk is not idle during a large copy into the next group.
-        if self.writer.waiting_bytes() >= LONG_COPY_BYTES {
+        if self.writer.waiting_bytes() >= LARGE_COPY_THRESHOLD_BYTES {
             ring.submit();
         }
         self.writer.fill_next_group();
     }
 
     #[inline(never)]
-    fn choose_zero_fill(&mut self, now: Instant) {
-        if self.zero_fill.next_decision_at() <= now {
-            self.zero_fill
-                .decide(now, self.background.zero_fill_saving_ns());
+    fn update_zero_fill_decision(&mut self, now: Instant) {
+        if self.zero_fill_policy.next_decision_at() <= now {
+            self.zero_fill_policy
+                .update_decision(now, self.background_jobs.zero_fill_saving_ns());
         }
-        let pause_ms = self.background.budget().remaining_pause().as_millis() as u64;
+        let pause_ms = self
+            .background_jobs
+            .disk_budget()
+            .remaining_pause()
+            .as_millis() as u64;
         let (zeros, again_at) = match pause_ms {
-            _ if self.zero_fill.skips() => {
-                (ZeroFill::Skip, Some(self.zero_fill.next_decision_at()))
-            }
-            0 => (ZeroFill::Write, None),
-            _ => (ZeroFill::Yield, Some(now.plus_ms(pause_ms))),
+            _ if self.zero_fill_policy.should_skip_zero_fill() => (
+                ZeroFillPolicy::Skip,
+                Some(self.zero_fill_policy.next_decision_at()),
+            ),
+            0 => (ZeroFillPolicy::Write, None),
+            _ => (ZeroFillPolicy::Yield, Some(now.plus_ms(pause_ms))),
         };
-        self.writer.set_zero_fill(zeros);
-        self.zero_fill_review_at = again_at;
+        self.writer.set_zero_fill_policy(zeros);
+        self.next_zero_fill_decision_at = again_at;
     }
 
     /// Retries periodically while the disk is full.
     fn retry_while_disk_full(&mut self, now: Instant) {
         if !self.writer.waits_for_room() {
-            self.retry_at = None;
-        } else if self.retry_at.is_some_and(|at| at <= now) {
-            self.retry_at = None;
+            self.disk_full_retry_at = None;
+        } else if self.disk_full_retry_at.is_some_and(|at| at <= now) {
+            self.disk_full_retry_at = None;
             self.writer.try_again();
-        } else if self.retry_at.is_none() {
-            self.retry_at = Some(now.plus_ms(FULL_DISK_RETRY_MS));
+        } else if self.disk_full_retry_at.is_none() {
+            self.disk_full_retry_at = Some(now.plus_ms(FULL_DISK_RETRY_MS));
         }
     }
 
     /// Checkpoints the log end offset periodically, if it has changed.
     fn checkpoint_log_end(&mut self, now: Instant) {
-        if !self.notes_end || !self.writer.has_unnoted_end() {
-            self.end_checkpoint_at = None;
-        } else if self.end_checkpoint_at.is_some_and(|at| at <= now) {
-            self.end_checkpoint_at = None;
+        if !self.should_checkpoint_log_end || !self.writer.has_unnoted_end() {
+            self.next_log_end_checkpoint_at = None;
+        } else if self.next_log_end_checkpoint_at.is_some_and(|at| at <= now) {
+            self.next_log_end_checkpoint_at = None;
             self.writer.note_end();
-        } else if self.end_checkpoint_at.is_none() {
-            self.end_checkpoint_at = Some(now.plus_ms(END_CHECKPOINT_INTERVAL_MS));
+        } else if self.next_log_end_checkpoint_at.is_none() {
+            self.next_log_end_checkpoint_at = Some(now.plus_ms(LOG_END_CHECKPOINT_INTERVAL_MS));
         }
     }
 
@@ -230,29 +243,33 @@ impl LogDriver {
         user: u64,
         kind: CompletionKind,
     ) -> Result<Option<LogDone>, StorageError> {
-        let done = self.executor.on_completion(ring, now, user, kind);
+        let done = self
+            .write_group_executor
+            .on_completion(ring, now, user, kind);
         let Some((group, result, times)) = done else {
-            self.notify_written();
+            self.notify_if_group_written();
             return Ok(None);
         };
         let before = *self.writer.stats();
         let event = self.writer.on_group_done(group, result)?;
-        self.notify_written();
-        if ring.rerouted() != self.rerouted {
-            self.warn_of_limit(ring, now);
+        self.notify_if_group_written();
+        if ring.rerouted_disk_op_count() != self.seen_thread_fallbacks {
+            self.warn_of_thread_fallback(ring, now);
         }
         self.metrics.on_group(times, &before, self.writer.stats());
-        (self.syncs).record(times.flushed.0.saturating_sub(times.started.0));
+        (self.sync_latency).record(times.flushed.0.saturating_sub(times.started.0));
         let bytes = self.writer.stats().bytes - before.bytes;
-        let group = self.delays.on_end(self.background.budget(), times, bytes);
-        self.zero_fill.on_group(group);
-        if let Some(tuner) = &mut self.tuner
-            && let Some(method) = tuner.on_group(group.time_ns.unsigned_abs())
+        let group =
+            self.write_delays
+                .on_write_group_end(self.background_jobs.disk_budget(), times, bytes);
+        self.zero_fill_policy.on_write_group(group);
+        if let Some(tuner) = &mut self.flush_tuner
+            && let Some(method) = tuner.record_write_latency(group.latency_ns.unsigned_abs())
         {
-            self.executor.set_method(ring, method);
+            self.write_group_executor.set_flush_method(ring, method);
         }
         if event.is_none() {
-            self.awaiting_segment_rename = Some(times);
+            self.times_awaiting_segment_rename = Some(times);
         }
         Ok(event.map(|event| LogDone {
             event,
@@ -270,10 +287,10 @@ impl LogDriver {
     ) -> Result<Option<LogDone>, StorageError> {
         let event = self.writer.on_job_done(done)?;
         // The budget may have changed since the last step.
-        self.zero_fill_review_at = Some(Instant(0));
-        self.log_disk_space(event);
+        self.next_zero_fill_decision_at = Some(Instant(0));
+        self.report_disk_space_event(event);
         let times = match event {
-            Some(LogEvent::Flushed(_)) => self.awaiting_segment_rename.take(),
+            Some(LogEvent::Flushed(_)) => self.times_awaiting_segment_rename.take(),
             _ => None,
         };
         Ok(event.map(|event| LogDone { event, times }))
@@ -282,9 +299,9 @@ impl LogDriver {
 
 impl LogDriver {
     #[cold]
-    fn warn_of_limit(&mut self, ring: &Ring, now: Instant) {
-        self.rerouted = ring.rerouted();
-        if self.limit_warnings.admit(now).is_some() {
+    fn warn_of_thread_fallback(&mut self, ring: &Ring, now: Instant) {
+        self.seen_thread_fallbacks = ring.rerouted_disk_op_count();
+        if self.fallback_warning_throttle.admit(now).is_some() {
             tracing::warn!(
                 "io_uring lacked a thread or memory to write the log, so the node uses its own \
                  disk thread for a while, which is as durable. Check the limits of threads \
@@ -293,13 +310,13 @@ impl LogDriver {
         }
     }
 
-    fn notify_written(&mut self) {
-        if self.executor.is_written() {
+    fn notify_if_group_written(&mut self) {
+        if self.write_group_executor.is_written() {
             self.writer.on_group_written();
         }
     }
 
-    fn log_disk_space(&self, event: Option<LogEvent>) {
+    fn report_disk_space_event(&self, event: Option<LogEvent>) {
         match (event, self.writer.why_full()) {
             (Some(LogEvent::DiskFull), Some(why)) => tracing::error!(
                 error = %why,
@@ -313,7 +330,7 @@ impl LogDriver {
 }
 
 /// The number of bytes that take about as long to copy as a system call takes.
-const LONG_COPY_BYTES: usize = 32 * 1024;
+const LARGE_COPY_THRESHOLD_BYTES: usize = 32 * 1024;
 
 /// Minimum `RLIMIT_MEMLOCK` at which write buffers are registered. The rings of all the user's
 /// nodes count against the same limit and take precedence.
@@ -351,20 +368,20 @@ pub struct LogLoop {
     ring: Ring,
     clock: Clock,
     driver: LogDriver,
-    background: Background,
-    commands: Arc<Mailbox<Vec<LogCommand>>>,
-    reports: Arc<Mailbox<LogReport>>,
-    wait: WaitKind,
+    background_jobs: Background,
+    command_mailbox: Arc<Mailbox<Vec<LogCommand>>>,
+    report_mailbox: Arc<Mailbox<LogReport>>,
+    wait_strategy: WaitKind,
 }
 
-const DATA: u64 = 1;
-const MARK: u64 = 2;
-const FLUSH: u64 = 3;
+const DATA_WRITE_TAG: u64 = 1;
+const MARKER_WRITE_TAG: u64 = 2;
+const FLUSH_TAG: u64 = 3;
 
 impl LogLoop {
     /// Sets the histogram that records write group latency.
     pub(crate) fn with_latency_histogram(mut self, syncs: Arc<Histogram>) -> Self {
-        self.driver.syncs = syncs;
+        self.driver.sync_latency = syncs;
         self
     }
 
@@ -378,33 +395,41 @@ impl LogLoop {
     /// ring's internal operations.
     pub const RING_ENTRIES: u32 = 16;
 
-    /// Creates a loop that feeds `commands` to `writer` and sends results to `reports`.
+    /// Creates a loop that feeds `command_mailbox` to `writer` and sends results to
+    /// `report_mailbox`.
     #[must_use]
     pub fn new(
         mut ring: Ring,
         clock: Clock,
         writer: LogWriter<FileDisk>,
         method: FlushMethod,
-        background: Background,
+        background_jobs: Background,
         metrics: Arc<LogMetrics>,
-        commands: Arc<Mailbox<Vec<LogCommand>>>,
-        reports: Arc<Mailbox<LogReport>>,
-        wait: WaitKind,
+        command_mailbox: Arc<Mailbox<Vec<LogCommand>>>,
+        report_mailbox: Arc<Mailbox<LogReport>>,
+        wait_strategy: WaitKind,
     ) -> Self {
         let ops = DiskOps {
-            data: DATA,
-            mark: MARK,
-            flush: FLUSH,
+            data: DATA_WRITE_TAG,
+            mark: MARKER_WRITE_TAG,
+            flush: FLUSH_TAG,
         };
-        let driver = LogDriver::new(writer, &mut ring, ops, method, background.clone(), metrics);
+        let driver = LogDriver::new(
+            writer,
+            &mut ring,
+            ops,
+            method,
+            background_jobs.clone(),
+            metrics,
+        );
         Self {
             ring,
             clock,
             driver,
-            background,
-            commands,
-            reports,
-            wait,
+            background_jobs,
+            command_mailbox,
+            report_mailbox,
+            wait_strategy,
         }
     }
 
@@ -413,27 +438,30 @@ impl LogLoop {
         let mut completions: Vec<Completion> = Vec::new();
         let mut now = self.clock.instant();
         while !thread_group::is_stopping() {
-            while let Some(mut commands) = self.commands.receive() {
+            while let Some(mut commands) = self.command_mailbox.receive() {
                 commands
                     .drain(..)
                     .for_each(|command| self.driver.on_command(command));
-                self.commands.recycle(commands);
+                self.command_mailbox.recycle(commands);
             }
-            while let Some(Done::Storage(done)) = self.background.next_result() {
+            while let Some(Done::Storage(done)) = self.background_jobs.next_result() {
                 let outcome = self.driver.on_job_done(done);
-                if self.report(outcome) {
+                if self.report_to_raft_loop(outcome) {
                     return;
                 }
             }
             self.driver.start_io(&mut self.ring, now);
             let timeout = self.driver.next_deadline().map(|at| at.since(now));
-            if let Err(error) = self.ring.turn(self.wait.until(timeout), &mut completions) {
+            if let Err(error) = self
+                .ring
+                .turn(self.wait_strategy.until(timeout), &mut completions)
+            {
                 panic!("the I/O engine of the log writer failed: {error}");
             }
             now = self.clock.instant();
             for Completion { user, kind } in completions.drain(..) {
                 let outcome = self.driver.on_completion(&mut self.ring, now, user, kind);
-                if self.report(outcome) {
+                if self.report_to_raft_loop(outcome) {
                     return;
                 }
             }
@@ -441,7 +469,7 @@ impl LogLoop {
     }
 
     /// Sends an outcome to the raft loop. Returns `true` if the log has closed or failed.
-    fn report(&mut self, outcome: Result<Option<LogDone>, StorageError>) -> bool {
+    fn report_to_raft_loop(&mut self, outcome: Result<Option<LogDone>, StorageError>) -> bool {
         let Some(report) = outcome.transpose() else {
             return false;
         };
@@ -450,7 +478,7 @@ impl LogLoop {
             Err(_) => true,
         };
         assert!(
-            self.reports.send(report).is_ok(),
+            self.report_mailbox.send(report).is_ok(),
             "{REPORTS_MAX} log reports are unread"
         );
         last

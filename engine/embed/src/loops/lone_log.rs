@@ -21,9 +21,9 @@ use std::sync::Arc;
 use thiserror::Error;
 
 /// The epoch of everything that is appended.
-const EPOCH: Epoch = Epoch(1);
+const FIXED_EPOCH: Epoch = Epoch(1);
 
-const OPS: DiskOps = DiskOps {
+const DISK_OP_TAGS: DiskOps = DiskOps {
     data: 1,
     mark: 2,
     flush: 3,
@@ -51,14 +51,14 @@ pub struct LoneLog {
     ring: Ring,
     clock: Clock,
     driver: LogDriver,
-    background: Background,
+    background_jobs: Background,
     metrics: Arc<LogMetrics>,
     completions: Vec<Completion>,
-    appended: Offset,
-    flushed: Offset,
-    closed: bool,
-    report: RecoveryReport,
-    producers: DerivedState,
+    appended_end: Offset,
+    flushed_end: Offset,
+    is_closed: bool,
+    recovery_report: RecoveryReport,
+    producer_state: DerivedState,
 }
 
 impl LoneLog {
@@ -79,15 +79,16 @@ impl LoneLog {
         })?;
         let counts = Arc::new(BackgroundCounts::default());
         let dir = config.dir.clone();
-        let opened = open_log(FileDisk, config, EPOCH)?;
-        let background = Background::spawn(dir, Vec::new(), counts, ring.waker(), None, || ())?;
+        let opened = open_log(FileDisk, config, FIXED_EPOCH)?;
+        let background_jobs =
+            Background::spawn(dir, Vec::new(), counts, ring.waker(), None, || ())?;
         let metrics = Arc::new(LogMetrics::default());
         let mut driver = LogDriver::new(
             opened.writer,
             &mut ring,
-            OPS,
+            DISK_OP_TAGS,
             method,
-            background.clone(),
+            background_jobs.clone(),
             Arc::clone(&metrics),
         );
         driver.stop_noting();
@@ -95,21 +96,21 @@ impl LoneLog {
             ring,
             clock: Clock::new(),
             driver,
-            background,
+            background_jobs,
             metrics,
             completions: Vec::new(),
-            appended: opened.log_end,
-            flushed: opened.log_end,
-            closed: false,
-            report: opened.report,
-            producers: opened.producers,
+            appended_end: opened.log_end,
+            flushed_end: opened.log_end,
+            is_closed: false,
+            recovery_report: opened.report,
+            producer_state: opened.producers,
         })
     }
 
     /// Returns the recovery report from opening the log.
     #[must_use]
     pub fn report(&self) -> &RecoveryReport {
-        &self.report
+        &self.recovery_report
     }
 
     /// Stamps `batch` with the next offset and appends it.
@@ -117,7 +118,7 @@ impl LoneLog {
     /// # Panics
     /// Panics if the batch is incomplete.
     pub fn append(&mut self, mut batch: Vec<u8>) {
-        stamp(&mut batch, self.appended, EPOCH);
+        stamp(&mut batch, self.appended_end, FIXED_EPOCH);
         self.append_stamped(batch.into());
     }
 
@@ -133,7 +134,7 @@ impl LoneLog {
             end_offset: header.end_offset(),
             epoch: header.epoch,
         };
-        self.appended = batch.end_offset;
+        self.appended_end = batch.end_offset;
         self.driver.on_command(LogCommand::Append(batch));
     }
 
@@ -148,20 +149,20 @@ impl LoneLog {
         let now = self.clock.instant();
         for Completion { user, kind } in completions.drain(..) {
             let done = self.driver.on_completion(&mut self.ring, now, user, kind)?;
-            self.take(done.map(|done| done.event));
+            self.on_log_event(done.map(|done| done.event));
         }
         self.completions = completions;
-        while let Some(Done::Storage(done)) = self.background.next_result() {
+        while let Some(Done::Storage(done)) = self.background_jobs.next_result() {
             let done = self.driver.on_job_done(done)?;
-            self.take(done.map(|done| done.event));
+            self.on_log_event(done.map(|done| done.event));
         }
         Ok(())
     }
 
-    fn take(&mut self, event: Option<LogEvent>) {
+    fn on_log_event(&mut self, event: Option<LogEvent>) {
         match event {
-            Some(LogEvent::Flushed(flushed)) => self.flushed = flushed.end_offset,
-            Some(LogEvent::Closed) => self.closed = true,
+            Some(LogEvent::Flushed(flushed)) => self.flushed_end = flushed.end_offset,
+            Some(LogEvent::Closed) => self.is_closed = true,
             _ => {}
         }
     }
@@ -184,7 +185,7 @@ impl LoneLog {
     /// # Errors
     /// See [`Self::turn`].
     pub fn flush(&mut self) -> Result<(), LoneLogError> {
-        while self.flushed < self.appended {
+        while self.flushed_end < self.appended_end {
             self.turn(Wait::Until { timeout: None })?;
         }
         Ok(())
@@ -195,9 +196,9 @@ impl LoneLog {
     /// # Errors
     /// See [`Self::turn`].
     pub fn close(mut self) -> Result<(), LoneLogError> {
-        let producers = self.producers.snapshot(self.appended);
+        let producers = self.producer_state.snapshot(self.appended_end);
         self.driver.on_command(LogCommand::Close(Some(producers)));
-        while !self.closed {
+        while !self.is_closed {
             self.turn(Wait::Until { timeout: None })?;
         }
         Ok(())
@@ -218,13 +219,13 @@ impl LoneLog {
     /// Returns the exclusive end offset of the appended records.
     #[must_use]
     pub fn appended_end(&self) -> Offset {
-        self.appended
+        self.appended_end
     }
 
     /// Returns the exclusive end offset of the durable records.
     #[must_use]
     pub fn flushed_end(&self) -> Offset {
-        self.flushed
+        self.flushed_end
     }
 
     /// Returns the ring's activity counters.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 pub struct Mailbox<T> {
     queue: ArrayQueue<T>,
     /// Drained messages whose allocations the sender can reuse.
-    recycled: ArrayQueue<T>,
+    recycled_messages: ArrayQueue<T>,
     waker: Waker,
 }
 
@@ -18,7 +18,7 @@ impl<T> Mailbox<T> {
     pub fn new(capacity: usize, waker: Waker) -> Arc<Self> {
         Arc::new(Self {
             queue: ArrayQueue::new(capacity),
-            recycled: ArrayQueue::new(4),
+            recycled_messages: ArrayQueue::new(4),
             waker,
         })
     }
@@ -35,17 +35,17 @@ impl<T> Mailbox<T> {
 
     /// Sends the batch in `place` and replaces it with an empty one. If the mailbox is full, leaves
     /// it unchanged and returns `false`.
-    pub(crate) fn send_from(&self, place: &mut T) -> bool
+    pub(crate) fn send_and_replace(&self, place: &mut T) -> bool
     where
         T: Default,
     {
-        let message = std::mem::replace(place, self.recycled.pop().unwrap_or_default());
+        let message = std::mem::replace(place, self.recycled_messages.pop().unwrap_or_default());
         self.send(message).map_err(|unsent| *place = unsent).is_ok()
     }
 
-    /// Gives an emptied message back, so that [`Self::send_from`] allocates nothing.
+    /// Gives an emptied message back, so that [`Self::send_and_replace`] allocates nothing.
     pub(crate) fn recycle(&self, empty: T) {
-        let _ = self.recycled.push(empty);
+        let _ = self.recycled_messages.push(empty);
     }
 
     /// Wakes the receiver without sending a message.

@@ -39,19 +39,19 @@ pub(crate) mod state;
 mod work;
 
 pub use crate::loops::wait::WaitKind;
-use cluster_refusals::ClusterRefusals;
+use cluster_refusals::ClusterIdRejections;
 pub use error::LoopError;
 pub use open_cluster::OpenCluster;
-use processes::Processes;
+use processes::PeerProblemTracker;
 pub use quorate_observe::observer::Observer;
 use quorate_replica::Now;
 use quorate_security::Guard;
-use requests::LastRequests;
+use requests::ReusableRequests;
 use work::WorkBuffers;
 
 use crate::loops::background::{Background, Done, Mailbox};
 use crate::loops::client_loop::ClientLane;
-use crate::loops::history_writer::HistoryWriter;
+use crate::loops::history_writer::HistoryFileWriter;
 use crate::loops::log_loop::{LogCommand, LogDone, LogDriver, LogReport};
 use crate::loops::raft_service::RaftService;
 use crate::process::StopRequest;
@@ -140,14 +140,14 @@ pub struct Parts {
 pub struct RaftLoop {
     ring: Ring,
     clock: Clock,
-    member: Member,
+    quorum_member: Member,
     raft_service: RaftService,
-    controllers: ConnectionSet,
-    clients: Option<ConnectionSet>,
+    controller_connections: ConnectionSet,
+    client_connections: Option<ConnectionSet>,
     /// The memory budget for responses that clients have not read yet.
     response_budget: Arc<AnswerBudget>,
     client_mailboxes: Vec<ClientLane>,
-    lane_responses: Vec<Vec<Answer>>,
+    client_loop_responses: Vec<Vec<Answer>>,
     /// A round-robin counter that selects the client loop to serve first.
     next_client_loop: usize,
     /// Whether the last iteration hit its limit on client requests, so that more may be waiting.
@@ -155,70 +155,70 @@ pub struct RaftLoop {
     peers: Peers,
     peer_events: Vec<PeerEvent>,
     log: Log,
-    background: Background,
-    stop: StopRequest,
-    wait: WaitKind,
+    background_jobs: Background,
+    stop_request: StopRequest,
+    wait_strategy: WaitKind,
     unflushed_bytes_max: usize,
-    observer: Observer,
-    processes: Processes,
-    refusals: ClusterRefusals,
+    telemetry: Observer,
+    peer_problems: PeerProblemTracker,
+    cluster_id_rejections: ClusterIdRejections,
     /// Whether the last change of role made this node the leader.
     was_leader: bool,
-    open_cluster: OpenCluster,
-    bootstrap_diagnostics: Option<founding::LoggedDiagnostics>,
-    history_writer: Option<HistoryWriter>,
-    lockout: Option<lockout::Lockout>,
-    failure: Option<LoopError>,
-    state: Option<Box<state::State>>,
+    pending_cluster_id: OpenCluster,
+    bootstrap_diagnostics: Option<founding::BootstrapDiagnostics>,
+    history_file_writer: Option<HistoryFileWriter>,
+    access_control_sync: Option<lockout::AccessControlSync>,
+    fatal_error: Option<LoopError>,
+    state_machine: Option<Box<state::StateMachineHost>>,
     /// The reason for stopping, if the state machine has failed or the log requires one that is
     /// missing.
     stop_reason: Option<String>,
     completions: Vec<Completion>,
     /// Whether the latest completions require running the member, and not just the log writer.
-    must_run_member: bool,
+    should_run_replica: bool,
 }
 
 impl RaftLoop {
-    /// Creates the loop. `history_writer` is required if the replica tracks its log history.
+    /// Creates the loop. `history_file_writer` is required if the replica tracks its log history.
     pub(crate) fn start(
         parts: Parts,
-        history_writer: Option<HistoryWriter>,
+        history_file_writer: Option<HistoryFileWriter>,
         guard: Option<Arc<Guard>>,
     ) -> Self {
-        let mut member = Member::new(parts.replica, parts.client_service);
-        member.enable_group_hold();
+        let mut quorum_member = Member::new(parts.replica, parts.client_service);
+        quorum_member.enable_write_group_hold();
         Self {
             ring: parts.ring,
             clock: parts.clock,
-            member,
+            quorum_member,
             raft_service: parts.raft_service,
-            controllers: parts.controllers,
-            clients: parts.clients,
+            controller_connections: parts.controllers,
+            client_connections: parts.clients,
             response_budget: parts.answers,
-            lane_responses: parts.lanes.iter().map(|_| Vec::new()).collect(),
+            client_loop_responses: parts.lanes.iter().map(|_| Vec::new()).collect(),
             client_mailboxes: parts.lanes,
             next_client_loop: 0,
             has_more_requests: false,
             peers: parts.peers,
             peer_events: Vec::new(),
             log: parts.log,
-            background: parts.background,
-            stop: parts.stop,
-            wait: parts.wait,
+            background_jobs: parts.background,
+            stop_request: parts.stop,
+            wait_strategy: parts.wait,
             unflushed_bytes_max: parts.unflushed_bytes_max,
-            observer: parts.observer,
-            processes: Processes::new(parts.problems),
-            refusals: ClusterRefusals::default(),
+            telemetry: parts.observer,
+            peer_problems: PeerProblemTracker::new(parts.problems),
+            cluster_id_rejections: ClusterIdRejections::default(),
             was_leader: false,
-            open_cluster: parts.open_cluster,
+            pending_cluster_id: parts.open_cluster,
             bootstrap_diagnostics: None,
-            history_writer,
-            lockout: guard.map(lockout::Lockout::new),
-            failure: None,
-            state: None,
+            history_file_writer,
+            access_control_sync: guard.map(lockout::AccessControlSync::new),
+            fatal_error: None,
+            state_machine: None,
             stop_reason: None,
             completions: Vec::new(),
-            must_run_member: false,
+            should_run_replica: false,
         }
     }
 
@@ -227,29 +227,29 @@ impl RaftLoop {
     /// # Errors
     /// Fails if the disk or the ring failed.
     pub fn run(self) -> Result<(), LoopError> {
-        self.run_with(None).map(drop)
+        self.run_with_state_machine(None).map(drop)
     }
 
     /// Runs until shutdown, with an optional state machine. Returns the reason if a failed or
     /// missing state machine stopped the node.
-    pub(crate) fn run_with(
+    pub(crate) fn run_with_state_machine(
         mut self,
-        state: Option<state::State>,
+        state: Option<state::StateMachineHost>,
     ) -> Result<Option<String>, LoopError> {
-        self.state = state.map(Box::new);
+        self.state_machine = state.map(Box::new);
         let mut now = self.clock.read();
-        let mut last = LastRequests::default();
+        let mut last = ReusableRequests::default();
         let mut taken = WorkBuffers::default();
-        while self.member.stage() != Stage::Done {
+        while self.quorum_member.stage() != Stage::Done {
             let is_full = self.process_iteration(now, &mut last, &mut taken);
             let worked = self.clock.instant();
-            self.publish(now, worked, is_full);
+            self.publish_metrics(now, worked, is_full);
             now = self.wait_for_events(now, worked)?;
         }
-        self.close_history();
-        self.close_state();
-        match self.failure {
-            Some(error) => Err(error.root_cause(self.background.dir_watch())),
+        self.close_history_writer();
+        self.fail_open_application_calls();
+        match self.fatal_error {
+            Some(error) => Err(error.root_cause(self.background_jobs.dir_watch())),
             None => Ok(self.stop_reason),
         }
     }
@@ -260,34 +260,36 @@ impl RaftLoop {
     fn process_iteration(
         &mut self,
         now: Now,
-        last: &mut LastRequests,
+        last: &mut ReusableRequests,
         taken: &mut WorkBuffers,
     ) -> bool {
-        if self.background.has_results() {
-            self.take_background_results(now);
+        if self.background_jobs.has_results() {
+            self.handle_background_results(now);
         }
-        self.take_history_result(now);
-        self.take_log_reports(now);
-        self.take_peer_events(now);
-        self.drop_closed_requests(now);
-        self.member.service.set_room(self.response_budget.room());
-        self.member.begin_turn();
-        self.serve_peers(now, &mut last.peers);
+        self.handle_history_write_result(now);
+        self.handle_log_reports(now);
+        self.handle_peer_events(now);
+        self.drop_disconnected_requests(now);
+        self.quorum_member
+            .service
+            .set_room(self.response_budget.room());
+        self.quorum_member.begin_loop_iteration();
+        self.serve_peers(now, &mut last.peer_slots);
         self.sync_access_control(now);
-        let now = self.serve_clients(now, &mut last.clients, taken);
-        if self.state.is_some() {
+        let now = self.serve_clients(now, &mut last.client_slots, taken);
+        if self.state_machine.is_some() {
             self.drive_state_machine(now);
         }
         self.tick_connections(now);
-        if self.stop.second_signal().is_some() {
-            self.member.stop_at_once(now);
-        } else if self.stop.graceful.load(Ordering::Acquire) {
-            self.member.stop(now);
+        if self.stop_request.second_signal().is_some() {
+            self.quorum_member.stop_at_once(now);
+        } else if self.stop_request.graceful.load(Ordering::Acquire) {
+            self.quorum_member.stop(now);
         }
-        if self.member.may_hold() {
+        if self.quorum_member.may_hold_writes() {
             self.execute_work(now, taken);
         }
-        let is_full = self.member.end_turn(now);
+        let is_full = self.quorum_member.end_loop_iteration(now);
         self.execute_work(now, taken);
         if is_full {
             self.finish_full_iteration(now);
@@ -299,50 +301,55 @@ impl RaftLoop {
     fn finish_full_iteration(&mut self, now: Now) {
         // A follower can exit between two Fetches. If its leader missed that, it would take the
         // restarted follower for a copy. Links to other roles are idle while their process lives.
-        let leads = self.member.replica.raft().role() == quorate_raft::Role::Leader;
-        self.controllers.report_every_close(leads);
-        self.store_history(now);
-        self.report_processes(now);
-        self.report_addresses(now);
-        self.report_bootstrap(now);
-        self.adopt_cluster();
-        self.check_plain_log(now);
-        self.check_protection(now);
+        let leads = self.quorum_member.replica.raft().role() == quorate_raft::Role::Leader;
+        self.controller_connections.set_report_every_close(leads);
+        self.write_history_file(now);
+        self.report_rejected_peers(now);
+        self.report_unreachable_peers(now);
+        self.report_bootstrap_progress(now);
+        self.adopt_cluster_id();
+        self.stop_if_state_machine_missing(now);
+        self.stop_if_access_control_missing(now);
     }
 
     /// Returns whether work is ready, so that the loop must not sleep.
     fn has_more_work(&self) -> bool {
-        let clients = self.clients.as_ref();
+        let clients = self.client_connections.as_ref();
         self.peers.has_events()
             || (self.has_more_requests && !self.is_backpressured())
-            || self.controllers.has_ready()
+            || self.controller_connections.has_ready()
             || (!self.is_backpressured() && clients.is_some_and(ConnectionSet::has_ready))
             || self
-                .lane_responses
+                .client_loop_responses
                 .iter()
                 .any(|responses| !responses.is_empty())
     }
 
     /// Returns whether client requests are paused because too many bytes are unflushed.
     fn is_backpressured(&self) -> bool {
-        self.member.replica.unflushed_bytes() > self.unflushed_bytes_max
+        self.quorum_member.replica.unflushed_bytes() > self.unflushed_bytes_max
     }
 
     /// Records a fatal error and starts shutting down.
-    fn fail(&mut self, now: Now, error: LoopError) {
-        self.failure.get_or_insert(error);
-        self.member.fail(now);
+    fn stop_with_error(&mut self, now: Now, error: LoopError) {
+        self.fatal_error.get_or_insert(error);
+        self.quorum_member.fail(now);
     }
 
-    fn take_completions(&mut self, now: Now) {
+    fn handle_io_completions(&mut self, now: Now) {
         let at = now.instant;
         let mut completions = std::mem::take(&mut self.completions);
         for Completion { user, kind } in completions.drain(..) {
             let ring = &mut self.ring;
             match (user >> 56) as u8 {
-                tags::CONTROLLERS => self.controllers.on_completion(ring, at, user, kind),
+                tags::CONTROLLERS => self
+                    .controller_connections
+                    .on_completion(ring, at, user, kind),
                 tags::CLIENTS => {
-                    let clients = self.clients.as_mut().expect("only its own completions");
+                    let clients = self
+                        .client_connections
+                        .as_mut()
+                        .expect("only its own completions");
                     clients.on_completion(ring, at, user, kind);
                 }
                 tags::PEERS => self.peers.on_completion(ring, at, user, kind),
@@ -351,7 +358,7 @@ impl RaftLoop {
                         panic!("a log completion without a log writer")
                     };
                     let outcome = driver.on_completion(ring, at, user, kind);
-                    self.on_log_outcome(now, outcome);
+                    self.on_log_writer_result(now, outcome);
                 }
                 tag => panic!("a completion with an unknown tag {tag}"),
             }
@@ -360,33 +367,33 @@ impl RaftLoop {
     }
 
     #[inline(never)]
-    fn take_background_results(&mut self, now: Now) {
-        self.member.replica.needs_full_turn();
-        while let Some(done) = self.background.next_result() {
+    fn handle_background_results(&mut self, now: Now) {
+        self.quorum_member.replica.request_full_iteration();
+        while let Some(done) = self.background_jobs.next_result() {
             match done {
                 Done::Storage(job) => {
                     let Log::Fused(driver) = &mut self.log else {
                         panic!("a storage job of another loop")
                     };
                     let outcome = driver.on_job_done(job);
-                    self.on_log_outcome(now, outcome);
+                    self.on_log_writer_result(now, outcome);
                 }
                 Done::ElectionPersisted { seq, result } => {
-                    let stored = self.member.on_election_persisted(now, seq, result);
-                    self.check_stored(now, stored);
+                    let stored = self.quorum_member.on_election_persisted(now, seq, result);
+                    self.on_state_file_result(now, stored);
                 }
                 Done::HoldersStored { version, result } => {
-                    let stored = self.member.on_holders_stored(now, version, result);
-                    self.check_stored(now, stored);
+                    let stored = self.quorum_member.on_holders_stored(now, version, result);
+                    self.on_state_file_result(now, stored);
                 }
-                Done::DirGone(gone) => self.fail(now, LoopError::DirGone(gone)),
-                Done::Read { id, result } => self.member.replica.on_read(id, result),
-                Done::Snapshot(done) => self.member.replica.on_snapshot_done(now, *done),
+                Done::DirGone(gone) => self.stop_with_error(now, LoopError::DirGone(gone)),
+                Done::Read { id, result } => self.quorum_member.replica.on_read(id, result),
+                Done::Snapshot(done) => self.quorum_member.replica.on_snapshot_done(now, *done),
                 Done::Repaired(done) => {
-                    let replica = &mut self.member.replica;
-                    replica.on_repaired(now, &done.repair, done.result);
+                    let replica = &mut self.quorum_member.replica;
+                    replica.on_repaired(now, &done.segment_repair, done.result);
                 }
-                Done::Checked(checked) => self.member.on_checked(now, checked),
+                Done::Checked(checked) => self.quorum_member.on_checked(now, checked),
                 Done::LeaderSaid(_) | Done::Forwarded(..) => {
                     unreachable!("the loop asks the leader itself")
                 }
@@ -397,46 +404,46 @@ impl RaftLoop {
         }
     }
 
-    fn check_stored(&mut self, now: Now, stored: io::Result<()>) {
-        self.member.replica.needs_full_turn();
+    fn on_state_file_result(&mut self, now: Now, stored: io::Result<()>) {
+        self.quorum_member.replica.request_full_iteration();
         if let Err(error) = stored {
-            self.fail(
+            self.stop_with_error(
                 now,
-                LoopError::of_state_file(self.member.replica.log_dir(), error),
+                LoopError::from_state_file_error(self.quorum_member.replica.log_dir(), error),
             );
         }
     }
 
-    fn take_log_reports(&mut self, now: Now) {
+    fn handle_log_reports(&mut self, now: Now) {
         let Log::Split { reports, .. } = &self.log else {
             return;
         };
         let reports = Arc::clone(reports);
         while let Some(report) = reports.receive() {
-            self.on_log_outcome(now, report.map(Some));
+            self.on_log_writer_result(now, report.map(Some));
         }
     }
 
-    fn on_log_outcome(&mut self, now: Now, outcome: Result<Option<LogDone>, StorageError>) {
-        self.must_run_member |= !matches!(outcome, Ok(None));
+    fn on_log_writer_result(&mut self, now: Now, outcome: Result<Option<LogDone>, StorageError>) {
+        self.should_run_replica |= !matches!(outcome, Ok(None));
         match outcome {
             Ok(Some(done)) => {
-                self.observer.on_log(&done);
+                self.telemetry.on_log(&done);
                 if let Some(times) = done.times {
                     let nanos = times.flushed.0.saturating_sub(times.started.0);
-                    self.member.on_flush_time(nanos);
+                    self.quorum_member.record_flush_duration(nanos);
                 }
                 if let LogEvent::Flushed(flushed) = &done.event {
-                    self.background.durable().on_flushed(flushed);
+                    self.background_jobs.durable_progress().on_flushed(flushed);
                 }
-                self.member.on_log_event(now, &done.event);
+                self.quorum_member.on_log_event(now, &done.event);
             }
             Ok(None) => {}
-            Err(error) => self.fail(now, LoopError::Storage(error)),
+            Err(error) => self.stop_with_error(now, LoopError::Storage(error)),
         }
     }
 
-    fn take_peer_events(&mut self, now: Now) {
+    fn handle_peer_events(&mut self, now: Now) {
         if !self.peers.has_events() {
             return;
         }
@@ -444,19 +451,19 @@ impl RaftLoop {
             self.handle_peer_updates(now);
         }
         if let Some(round_trip_us) = self.peers.take_round_trip_us() {
-            self.member.replica.on_round_trip(round_trip_us);
+            self.quorum_member.replica.on_round_trip(round_trip_us);
         }
         let mut events = std::mem::take(&mut self.peer_events);
         self.peers.take_events(&mut events);
         for event in events.drain(..) {
             let Member {
                 replica, service, ..
-            } = &mut self.member;
+            } = &mut self.quorum_member;
             if !matches!(
                 event,
                 PeerEvent::Response { .. } | PeerEvent::Arriving { .. }
             ) {
-                replica.needs_full_turn();
+                replica.request_full_iteration();
             }
             match event {
                 PeerEvent::Response {
@@ -465,9 +472,9 @@ impl RaftLoop {
                     ref response,
                     ref records,
                 } => {
-                    self.check_cluster(now, from, response);
-                    let replica = &mut self.member.replica;
-                    let stamp = self.peers.stamp_of(from);
+                    self.stop_if_cluster_id_rejected(now, from, response);
+                    let replica = &mut self.quorum_member.replica;
+                    let stamp = self.peers.peer_compatibility_stamp(from);
                     replica.on_stamped_response(now, (from, id), stamp, response, records);
                 }
                 PeerEvent::Failed { from, id, failure } => {
@@ -489,83 +496,95 @@ impl RaftLoop {
                     self.peers.set_directory_complete(complete);
                 }
                 PeerEvent::Resolve { endpoint } => {
-                    self.background.resolve(endpoint);
+                    self.background_jobs.resolve(endpoint);
                 }
             }
         }
         self.peer_events = events;
-        if self.member.replica.raft().is_clone() {
-            self.stop_as_clone(now, "the leader accepted that process");
+        if self.quorum_member.replica.raft().is_clone() {
+            self.mark_as_clone_and_stop(now, "the leader accepted that process");
         }
     }
 
     #[inline(never)]
     fn handle_peer_updates(&mut self, now: Now) {
-        self.member.replica.needs_full_turn();
+        self.quorum_member.replica.request_full_iteration();
         // The core must learn a peer's process identity before it sees that peer's responses.
         for (peer, process) in self.peers.take_introductions() {
-            self.member.replica.on_introduced(now, peer, &process);
+            self.quorum_member
+                .replica
+                .on_introduced(now, peer, &process);
         }
-        self.take_forwarded(now);
-        for (id, endpoint) in self.peers.take_hints() {
-            self.member.replica.on_address_hint(now, id, endpoint);
+        self.handle_forwarded_responses(now);
+        for (id, endpoint) in self.peers.take_voter_address_hints() {
+            self.quorum_member
+                .replica
+                .on_address_hint(now, id, endpoint);
         }
     }
 
-    fn check_cluster(&mut self, now: Now, from: NodeId, response: &Response) {
-        self.report_other_cluster(now, from, response);
-        let raft = self.member.replica.raft();
-        if let Some(voters) = self.refusals.on_response(from, response, raft.voters())
-            && !self.refusals.may_have_old_addresses(raft)
+    fn stop_if_cluster_id_rejected(&mut self, now: Now, from: NodeId, response: &Response) {
+        self.report_cluster_id_mismatch(now, from, response);
+        let raft = self.quorum_member.replica.raft();
+        if let Some(voters) = self
+            .cluster_id_rejections
+            .on_response(from, response, raft.voters())
+            && !self.cluster_id_rejections.voters_may_have_moved(raft)
         {
             let cluster_id = self.raft_service.cluster_id().to_owned();
-            self.fail(now, LoopError::WrongCluster { cluster_id, voters });
+            self.stop_with_error(now, LoopError::WrongCluster { cluster_id, voters });
         }
     }
 
     fn tick_connections(&mut self, now: Now) {
         self.peers.on_tick(now.instant);
-        if self.peers.are_names_due(now.instant) {
-            let voters = self.member.replica.raft().located_voters();
-            self.peers.check_names(&mut self.ring, now.instant, &voters);
+        if self.peers.is_dns_refresh_due(now.instant) {
+            let voters = self
+                .quorum_member
+                .replica
+                .raft()
+                .voters_with_current_addresses();
+            self.peers.refresh_dns(&mut self.ring, now.instant, &voters);
         }
-        self.controllers.on_tick(&mut self.ring, now.instant);
-        for (connection, bytes) in self.controllers.take_progress() {
-            let replica = &mut self.member.replica;
+        self.controller_connections
+            .on_tick(&mut self.ring, now.instant);
+        for (connection, bytes) in self.controller_connections.take_progress() {
+            let replica = &mut self.quorum_member.replica;
             replica.on_response_leaving(now, connection.number(), bytes);
         }
-        if let Some(clients) = &mut self.clients {
+        if let Some(clients) = &mut self.client_connections {
             clients.on_tick(&mut self.ring, now.instant);
         }
     }
 
     /// Queues pending I/O on the ring: network sends first, then disk writes, then pieces of large
     /// responses.
-    fn submit(&mut self, now: Now, worked: Instant) {
+    fn submit_io(&mut self, now: Now, worked: Instant) {
         let ring = &mut self.ring;
-        self.controllers.flush(ring);
+        self.controller_connections.flush(ring);
         if self.peers.needs_flush() {
-            self.peers.set_stamp(self.member.replica.raft().stamp());
+            self.peers
+                .set_compatibility_stamp(self.quorum_member.replica.raft().sender_metadata());
             self.peers.flush(ring, now.instant);
         }
-        if let Some(clients) = &mut self.clients {
+        if let Some(clients) = &mut self.client_connections {
             clients.flush(ring);
         }
-        if self.failure.is_some() {
+        if self.fatal_error.is_some() {
             return;
         }
         match &mut self.log {
-            _ if self.member.held_until().is_some() => {}
+            _ if self.quorum_member.write_hold_deadline().is_some() => {}
             Log::Fused(driver) => driver.start_io(ring, worked),
             Log::Split {
                 commands, pending, ..
             } => {
                 if !pending.is_empty() {
-                    commands.send_from(pending);
+                    commands.send_and_replace(pending);
                 }
             }
         }
-        if let Some(clients) = &mut self.clients {
+        if let Some(clients) = &mut self.client_connections {
             clients.send_pieces(ring);
         }
     }

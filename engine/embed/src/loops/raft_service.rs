@@ -8,10 +8,10 @@ use bytes::Bytes;
 use foldhash::{HashMap, HashMapExt};
 use quorate_net::connection_set::{ConnectionId, ConnectionSet, Origin};
 use quorate_net::raft_wire::{self, FetchTemplate, Identity};
-use quorate_observe::latency::RoundTrip;
+use quorate_observe::latency::RoundTripEstimator;
 use quorate_observe::metrics::ReplicationStages;
 use quorate_raft::{
-    ErrorCode, Instant, Introduction, NodeId, Request, RequestToken, Response, Stamp,
+    ErrorCode, Instant, Introduction, NodeId, Request, RequestToken, Response, SenderMetadata,
 };
 use quorate_wire::fetch::FetchResponse;
 use quorate_wire::{ApiRequest, ApiResponse, LeaderEndpoint};
@@ -20,25 +20,25 @@ use std::sync::Arc;
 /// Routes Raft requests to the core and tracks their connections until it responds.
 pub struct RaftService {
     identity: Arc<Identity>,
-    waiting: HashMap<RequestToken, Origin>,
-    next_token: u64,
-    senders: HashMap<ConnectionId, Sender>,
+    pending_requests: HashMap<RequestToken, Origin>,
+    next_request_token: u64,
+    inbound_peers: HashMap<ConnectionId, InboundPeer>,
     /// This node's log history stamp, attached to responses to Quorate peers.
-    own_stamp: Option<Stamp>,
-    template: FetchTemplate<quorate_raft::FetchResponse>,
-    stages: Arc<ReplicationStages>,
+    local_history_stamp: Option<SenderMetadata>,
+    fetch_response_template: FetchTemplate<quorate_raft::FetchResponse>,
+    replication_latencies: Arc<ReplicationStages>,
 }
 
 /// Information about the peer on an inbound connection.
 #[derive(Default)]
-pub(crate) struct Sender {
+pub(crate) struct InboundPeer {
     /// The peer's process identity, if it announced one.
-    pub process: Option<Introduction>,
+    pub process_identity: Option<Introduction>,
     /// The client listeners that the peer announced, held until the core accepts a request from it.
-    pub listeners: Option<Vec<LeaderEndpoint>>,
+    pub client_listeners: Option<Vec<LeaderEndpoint>>,
     /// The log history stamp of a Quorate peer's last request, or the one implied by its handshake.
-    pub stamp: Option<Stamp>,
-    round_trip: RoundTrip,
+    pub history_stamp: Option<SenderMetadata>,
+    round_trip: RoundTripEstimator,
 }
 
 /// The routing decision for a request on a controller listener.
@@ -55,16 +55,16 @@ pub enum Routed {
 impl RaftService {
     /// Creates a service with no pending requests.
     #[must_use]
-    pub fn new(identity: Arc<Identity>, stages: Arc<ReplicationStages>) -> Self {
+    pub fn new(identity: Arc<Identity>, replication_latencies: Arc<ReplicationStages>) -> Self {
         Self {
             identity,
-            waiting: HashMap::new(),
-            next_token: 1,
-            senders: HashMap::new(),
+            pending_requests: HashMap::new(),
+            next_request_token: 1,
+            inbound_peers: HashMap::new(),
 
-            own_stamp: None,
-            template: FetchTemplate::default(),
-            stages,
+            local_history_stamp: None,
+            fetch_response_template: FetchTemplate::default(),
+            replication_latencies,
         }
     }
 
@@ -77,7 +77,7 @@ impl RaftService {
     /// Replaces the node's identity after it has adopted the quorum's cluster id.
     pub(crate) fn set_identity(&mut self, identity: Arc<Identity>) {
         self.identity = identity;
-        self.template = FetchTemplate::default();
+        self.fetch_response_template = FetchTemplate::default();
     }
 
     /// Returns this node's `cluster.id`.
@@ -88,9 +88,12 @@ impl RaftService {
 
     /// Returns whether node `id` is connected to this node, and has shown this history id.
     pub(crate) fn is_peer_connected(&self, id: NodeId, history: u64) -> bool {
-        self.senders.values().any(|sender| {
-            let caller = sender.process.as_ref().map(|process| process.replica.id);
-            let shown = sender.stamp.map_or(0, |stamp| stamp.history.id);
+        self.inbound_peers.values().any(|sender| {
+            let caller = sender
+                .process_identity
+                .as_ref()
+                .map(|process| process.replica.id);
+            let shown = sender.history_stamp.map_or(0, |stamp| stamp.history_id.id);
             caller == Some(id) && shown != 0 && shown == history
         })
     }
@@ -99,62 +102,66 @@ impl RaftService {
     #[inline]
     pub(crate) fn route(&mut self, origin: &Origin, request: &mut ApiRequest) -> Routed {
         let stamp = match &*request {
-            ApiRequest::ApiVersions(request) => raft_wire::implied_stamp(request),
-            other => raft_wire::request_stamp(other),
+            ApiRequest::ApiVersions(request) => raft_wire::infer_compatibility_stamp(request),
+            other => raft_wire::request_compatibility_stamp(other),
         };
         if stamp.is_some() {
-            self.senders.entry(origin.connection).or_default().stamp = stamp;
+            self.inbound_peers
+                .entry(origin.connection)
+                .or_default()
+                .history_stamp = stamp;
         }
         let worked_us = raft_wire::worked_us(request);
-        match raft_wire::raft_request(&self.identity, request) {
+        match raft_wire::to_raft_request(&self.identity, request) {
             Some(Ok(mut request)) => {
                 match &mut request {
                     Request::Fetch(fetch) => {
                         fetch.connection = origin.connection.number();
-                        if let Some(Sender { round_trip, .. }) =
-                            self.senders.get_mut(&origin.connection)
+                        if let Some(InboundPeer { round_trip, .. }) =
+                            self.inbound_peers.get_mut(&origin.connection)
                             && let Some(nanos) =
                                 round_trip.on_fetch(origin.received, fetch.session, worked_us)
                         {
-                            self.stages.wire.record(nanos);
+                            self.replication_latencies.wire.record(nanos);
                         }
                     }
                     Request::FetchSnapshot(fetch) => fetch.connection = origin.connection.number(),
                     _ => {}
                 }
-                let token = RequestToken(self.next_token);
-                self.next_token += 1;
-                self.waiting.insert(token, *origin);
+                let token = RequestToken(self.next_request_token);
+                self.next_request_token += 1;
+                self.pending_requests.insert(token, *origin);
                 Routed::Raft(token, request)
             }
             Some(Err(refusal)) => Routed::Refused(*refusal),
-            None => self.route_other(origin.connection, stamp, request.take()),
+            None => self.route_non_raft_request(origin.connection, stamp, request.take()),
         }
     }
 
     #[inline(never)]
-    fn route_other(
+    fn route_non_raft_request(
         &mut self,
         connection: ConnectionId,
-        stamp: Option<Stamp>,
+        stamp: Option<SenderMetadata>,
         request: ApiRequest,
     ) -> Routed {
         match &request {
             // Repair Fetches bypass the core, so the history check must happen here.
             ApiRequest::Fetch(_)
-                if (self.own_stamp.zip(stamp)).is_some_and(|(own, its)| may_differ(&own, &its)) =>
+                if (self.local_history_stamp.zip(stamp))
+                    .is_some_and(|(own, its)| histories_may_differ(&own, &its)) =>
             {
                 let mut refusal = ApiResponse::Fetch(FetchResponse {
                     error_code: ErrorCode::INCONSISTENT_VOTER_SET,
                     ..FetchResponse::default()
                 });
-                raft_wire::stamp_response(&mut refusal, self.own_stamp);
+                raft_wire::set_response_compatibility_stamp(&mut refusal, self.local_history_stamp);
                 return Routed::Refused(refusal);
             }
             ApiRequest::ApiVersions(request) if !request.process.is_empty() => {
-                let sender = self.senders.entry(connection).or_default();
-                sender.process = raft_wire::process_from_wire(&request.process);
-                sender.listeners = Some(request.process[0].client_listeners.clone());
+                let sender = self.inbound_peers.entry(connection).or_default();
+                sender.process_identity = raft_wire::process_from_wire(&request.process);
+                sender.client_listeners = Some(request.process[0].client_listeners.clone());
             }
             _ => {}
         }
@@ -162,60 +169,63 @@ impl RaftService {
     }
 
     /// Returns information about the Quorate peer on a connection.
-    pub(crate) fn node_of(&self, connection: ConnectionId) -> Option<&Sender> {
-        self.senders.get(&connection)
+    pub(crate) fn inbound_peer(&self, connection: ConnectionId) -> Option<&InboundPeer> {
+        self.inbound_peers.get(&connection)
     }
 
     /// Returns the recent network round trip to the follower `id`, if it is known.
     pub(crate) fn round_trip_us(&self, now: Instant, id: NodeId) -> Option<u64> {
-        let is_follower = |sender: &&Sender| {
+        let is_follower = |sender: &&InboundPeer| {
             sender
-                .process
+                .process_identity
                 .as_ref()
                 .is_some_and(|one| one.replica.id == id)
         };
-        self.senders
+        self.inbound_peers
             .values()
             .filter(is_follower)
-            .find_map(|sender| sender.round_trip.micros(now))
+            .find_map(|sender| sender.round_trip.mean_us(now))
     }
 
     /// Returns the process identity announced on a connection, if any.
     #[must_use]
     pub fn sender(&self, connection: ConnectionId) -> Option<&Introduction> {
-        self.node_of(connection)?.process.as_ref()
+        self.inbound_peer(connection)?.process_identity.as_ref()
     }
 
     /// Takes the client listeners that a peer announced, if `is_heard` accepts the peer. They are
     /// returned only once.
-    pub(crate) fn take_listeners(
+    pub(crate) fn take_peer_client_listeners(
         &mut self,
         connection: ConnectionId,
         is_heard: impl Fn(&Introduction) -> bool,
     ) -> Option<(&Introduction, Vec<LeaderEndpoint>)> {
-        let sender = self.senders.get_mut(&connection)?;
-        let process = sender.process.as_ref().filter(|one| is_heard(one))?;
-        Some((process, sender.listeners.take()?))
+        let sender = self.inbound_peers.get_mut(&connection)?;
+        let process = sender
+            .process_identity
+            .as_ref()
+            .filter(|one| is_heard(one))?;
+        Some((process, sender.client_listeners.take()?))
     }
 
     /// Sets the log history stamp that is attached to responses and checked against repair
     /// requests.
-    pub(crate) fn set_stamp(&mut self, stamp: Option<Stamp>) {
-        self.own_stamp = stamp;
+    pub(crate) fn set_history_stamp(&mut self, stamp: Option<SenderMetadata>) {
+        self.local_history_stamp = stamp;
     }
 
     /// Removes and returns the peer identities of closed connections.
     pub fn take_senders(&mut self, gone: &[ConnectionId]) -> Vec<Introduction> {
         let senders = gone.iter();
         senders
-            .filter_map(|connection| self.senders.remove(connection)?.process)
+            .filter_map(|connection| self.inbound_peers.remove(connection)?.process_identity)
             .collect()
     }
 
     /// Removes the pending requests of closed connections and returns their tokens.
     pub fn forget(&mut self, gone: &[ConnectionId]) -> Vec<RequestToken> {
         let is_gone = |_: &RequestToken, origin: &mut Origin| gone.contains(&origin.connection);
-        let forgotten = self.waiting.extract_if(is_gone);
+        let forgotten = self.pending_requests.extract_if(is_gone);
         forgotten.map(|(token, _)| token).collect()
     }
 
@@ -229,30 +239,32 @@ impl RaftService {
         response: &Response,
         records: &mut Vec<Bytes>,
     ) {
-        let Some(origin) = self.waiting.remove(&token) else {
+        let Some(origin) = self.pending_requests.remove(&token) else {
             return;
         };
         let mut held_us = None;
-        if let Some(sender) = self.senders.get_mut(&origin.connection) {
+        if let Some(sender) = self.inbound_peers.get_mut(&origin.connection) {
             if let Response::Fetch(_) = response {
                 sender.round_trip.on_response(now, !records.is_empty());
             }
             // A repair sends a stamp, and no introduction.
-            let is_quorate =
-                sender.process.is_some() || sender.stamp.is_some_and(|stamp| !stamp.is_older);
+            let is_quorate = sender.process_identity.is_some()
+                || sender
+                    .history_stamp
+                    .is_some_and(|stamp| !stamp.is_older_release);
             held_us = is_quorate.then(|| {
                 i32::try_from(now.0.saturating_sub(origin.received.0) / 1000).unwrap_or(-1)
             });
         }
         if let (Response::Fetch(fetch), Some(held_us)) = (response, held_us)
-            && let Some(template) = self.template.of(
+            && let Some(template) = self.fetch_response_template.encode(
                 &self.identity,
                 origin.version,
                 fetch,
-                &self.own_stamp,
+                &self.local_history_stamp,
                 held_us,
             )
-            && connections.respond_like(origin, template, records)
+            && connections.respond_from_template(origin, template, records)
         {
             return;
         }
@@ -263,7 +275,7 @@ impl RaftService {
             std::mem::take(records),
         );
         if let Some(held_us) = held_us {
-            raft_wire::stamp_response(&mut wire, self.own_stamp);
+            raft_wire::set_response_compatibility_stamp(&mut wire, self.local_history_stamp);
             if let ApiResponse::Fetch(fetch) = &mut wire {
                 fetch.held_us = held_us;
             }
@@ -274,7 +286,7 @@ impl RaftService {
 
 /// Returns whether a node requesting a repair may have a different log history, which includes
 /// having no history id.
-fn may_differ(own: &Stamp, asking: &Stamp) -> bool {
-    let is_unnamed = !asking.is_older && !asking.history.is_known();
-    own.contradicts(asking) || is_unnamed && own.history.is_known()
+fn histories_may_differ(own: &SenderMetadata, asking: &SenderMetadata) -> bool {
+    let is_unnamed = !asking.is_older_release && !asking.history_id.is_known();
+    own.proves_different_quorum(asking) || is_unnamed && own.history_id.is_known()
 }

@@ -6,13 +6,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// cgroup v1 shows the absence of a memory limit as a number near 2^63.
-const UNLIMITED_BYTES: u64 = 1 << 60;
+const NO_LIMIT_THRESHOLD_BYTES: u64 = 1 << 60;
 
 /// Returns the memory limit of this process's control group in bytes, if it has one. An application
 /// can compare the limit with the largest size of its state.
 #[must_use]
 pub fn memory_limit() -> Option<u64> {
-    ControlGroups::of_process().memory_limit()
+    ControlGroups::for_current_process().memory_limit()
 }
 
 /// The directories of the control groups that limit a process.
@@ -20,7 +20,7 @@ pub(super) struct ControlGroups(Vec<PathBuf>);
 
 impl ControlGroups {
     /// Finds the control groups of this process.
-    pub(super) fn of_process() -> Self {
+    pub(super) fn for_current_process() -> Self {
         let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
         Self::with_ancestors(Path::new("/sys/fs/cgroup"), &membership)
     }
@@ -38,7 +38,7 @@ impl ControlGroups {
         Self(directories.collect())
     }
 
-    fn contents<'a>(&'a self, names: &'a [&str]) -> impl Iterator<Item = String> + 'a {
+    fn read_control_files<'a>(&'a self, names: &'a [&str]) -> impl Iterator<Item = String> + 'a {
         let paths = self
             .0
             .iter()
@@ -48,27 +48,27 @@ impl ControlGroups {
 
     /// Returns the lowest memory limit in bytes, if there is one.
     pub(super) fn memory_limit(&self) -> Option<u64> {
-        self.contents(&["memory.max", "memory.limit_in_bytes"])
+        self.read_control_files(&["memory.max", "memory.limit_in_bytes"])
             .filter_map(|text| text.trim().parse().ok())
-            .filter(|bytes| *bytes < UNLIMITED_BYTES)
+            .filter(|bytes| *bytes < NO_LIMIT_THRESHOLD_BYTES)
             .min()
     }
 
     pub(super) fn has_cpu_quota(&self) -> bool {
-        self.contents(&["cpu.max", "cpu.cfs_quota_us"])
+        self.read_control_files(&["cpu.max", "cpu.cfs_quota_us"])
             .any(|text| text.starts_with(|first: char| first.is_ascii_digit()))
     }
 
     /// Returns how often a CPU quota has suspended the groups so far.
     pub(super) fn throttled_periods(&self) -> u64 {
-        self.contents(&["cpu.stat"])
-            .filter_map(|text| number_after(&text, "nr_throttled"))
+        self.read_control_files(&["cpu.stat"])
+            .filter_map(|text| parse_named_number(&text, "nr_throttled"))
             .sum()
     }
 }
 
 /// Returns the number that follows the word `name` in one of the kernel's tables.
-pub(super) fn number_after(table: &str, name: &str) -> Option<u64> {
+pub(super) fn parse_named_number(table: &str, name: &str) -> Option<u64> {
     table
         .split_whitespace()
         .skip_while(|word| *word != name)

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 /// A way in which a file system may lose acknowledged records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Risk {
+enum DurabilityRisk {
     Container,
     Memory,
     FsyncIgnored,
@@ -20,8 +20,8 @@ enum Risk {
     CopyOnWrite,
 }
 
-impl Risk {
-    fn label(self) -> &'static str {
+impl DurabilityRisk {
+    fn metric_label(self) -> &'static str {
         match self {
             Self::Container => "lost_with_container",
             Self::Memory => "lost_at_reboot",
@@ -31,7 +31,7 @@ impl Risk {
         }
     }
 
-    fn text(self) -> &'static str {
+    fn description(self) -> &'static str {
         match self {
             Self::Container => {
                 "the data is lost when the container is removed. To keep acknowledged records, \
@@ -78,13 +78,13 @@ impl FileSystem {
     /// # Errors
     /// Fails if a directory is not writable, or has a risk that requires `takes_any`.
     #[doc(hidden)]
-    pub fn check(config: &ServerConfig, takes_any: bool) -> Result<Self, DataDirError> {
-        let of_dir = || Self::of(&config.log_dir, takes_any);
+    pub fn check_data_dirs(config: &ServerConfig, takes_any: bool) -> Result<Self, DataDirError> {
+        let of_dir = || Self::detect(&config.log_dir, takes_any);
         let log = config.topic_dir();
-        if !log.is_dir() || mount::is_same(&log, &config.log_dir) {
+        if !log.is_dir() || mount::is_same_mount(&log, &config.log_dir) {
             return of_dir();
         }
-        let of_log = Self::of(&log, takes_any)?;
+        let of_log = Self::detect(&log, takes_any)?;
         let of_dir = of_dir()?;
         Ok(if of_log.risk.is_none() && of_dir.risk.is_some() {
             of_dir
@@ -95,12 +95,12 @@ impl FileSystem {
 
     /// Rejects an unsuitable file system before `dir` is created, by checking its nearest existing
     /// ancestor.
-    pub(crate) fn check_parent(dir: &Path, takes_any: bool) -> Result<(), DataDirError> {
+    pub(crate) fn check_nearest_ancestor(dir: &Path, takes_any: bool) -> Result<(), DataDirError> {
         let Some(parent) = nearest_existing_ancestor(dir) else {
             return Ok(());
         };
-        match FsKind::of_dir(&parent) {
-            Ok(kind) if !takes_any && needs_key(risk_of(kind, &parent)) => {
+        match FsKind::detect_for_dir(&parent) {
+            Ok(kind) if !takes_any && needs_override_setting(durability_risk(kind, &parent)) => {
                 let dir = dir.to_owned();
                 Err(DataDirError::NotDurable { dir, kind })
             }
@@ -108,62 +108,64 @@ impl FileSystem {
         }
     }
 
-    fn of(dir: &Path, takes_any: bool) -> Result<Self, DataDirError> {
+    fn detect(dir: &Path, takes_any: bool) -> Result<Self, DataDirError> {
         let refusal = match check_data_dir(dir) {
             Ok(checked) => return Ok(Self::new(dir, checked.fs_kind, None)),
             Err(refusal) => refusal,
         };
         let (kind, risk) = match &refusal {
-            DataDirError::NotDurable { kind, .. } => (*kind, risk_of(*kind, dir)),
-            DataDirError::CopyOnWrite { .. } => (FsKind::Btrfs, Some(Risk::CopyOnWrite)),
+            DataDirError::NotDurable { kind, .. } => (*kind, durability_risk(*kind, dir)),
+            DataDirError::CopyOnWrite { .. } => (FsKind::Btrfs, Some(DurabilityRisk::CopyOnWrite)),
             DataDirError::NoDirectIo { .. } | DataDirError::Alignment { .. } => {
-                let kind = FsKind::of_dir(dir).map_err(unreadable(dir))?;
+                let kind = FsKind::detect_for_dir(dir).map_err(unreadable_dir_error(dir))?;
                 let dir = dir.display();
                 tracing::info!("{dir} has no direct I/O, so the log uses the page cache and fsync");
                 (kind, None)
             }
             DataDirError::Io { .. } => return Err(refusal),
         };
-        if needs_key(risk) && !takes_any {
+        if needs_override_setting(risk) && !takes_any {
             Err(refusal)
         } else {
             Ok(Self::new(dir, kind, risk))
         }
     }
 
-    fn new(dir: &Path, kind: FsKind, risk: Option<Risk>) -> Self {
-        let warn = |risk: Risk| format!("{} is on {kind}: {}", dir.display(), risk.text());
+    fn new(dir: &Path, kind: FsKind, risk: Option<DurabilityRisk>) -> Self {
+        let warn = |risk: DurabilityRisk| {
+            format!("{} is on {kind}: {}", dir.display(), risk.description())
+        };
         Self {
             name: kind.to_string(),
-            risk: risk.map(Risk::label),
+            risk: risk.map(DurabilityRisk::metric_label),
             warning: risk.map(warn),
         }
     }
 
     /// Logs a warning if the file system has a durability risk.
     #[doc(hidden)]
-    pub fn warn(&self) {
+    pub fn warn_of_durability_risk(&self) {
         if let Some(warning) = &self.warning {
             tracing::warn!("{warning}");
         }
     }
 }
 
-fn needs_key(risk: Option<Risk>) -> bool {
-    risk.is_some_and(|risk| risk != Risk::Container)
+fn needs_override_setting(risk: Option<DurabilityRisk>) -> bool {
+    risk.is_some_and(|risk| risk != DurabilityRisk::Container)
 }
 
 /// Returns the durability risk implied by the file system type and mount options.
-fn risk_of(kind: FsKind, dir: &Path) -> Option<Risk> {
+fn durability_risk(kind: FsKind, dir: &Path) -> Option<DurabilityRisk> {
     Some(match kind {
         FsKind::Ext4 | FsKind::Xfs | FsKind::F2fs | FsKind::Btrfs => return None,
-        FsKind::Tmpfs | FsKind::Ramfs => Risk::Memory,
-        FsKind::Overlay => match mount::is_volatile(dir) {
-            Some(false) => Risk::Container,
-            Some(true) => Risk::FsyncIgnored,
-            None => Risk::FsyncUnverified,
+        FsKind::Tmpfs | FsKind::Ramfs => DurabilityRisk::Memory,
+        FsKind::Overlay => match mount::is_volatile_overlay(dir) {
+            Some(false) => DurabilityRisk::Container,
+            Some(true) => DurabilityRisk::FsyncIgnored,
+            None => DurabilityRisk::FsyncUnverified,
         },
-        _ => Risk::FsyncUnverified,
+        _ => DurabilityRisk::FsyncUnverified,
     })
 }
 
@@ -175,7 +177,7 @@ fn nearest_existing_ancestor(dir: &Path) -> Option<PathBuf> {
         .map(Path::to_owned)
 }
 
-fn unreadable(dir: &Path) -> impl FnOnce(io::Error) -> DataDirError {
+fn unreadable_dir_error(dir: &Path) -> impl FnOnce(io::Error) -> DataDirError {
     let dir = dir.to_owned();
     let what = "read the kind of file system";
     move |source| DataDirError::Io { dir, what, source }

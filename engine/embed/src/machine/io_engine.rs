@@ -21,11 +21,14 @@ pub struct NoUring {
 pub fn choose(wanted: IoEngine) -> Result<Engine, NoUring> {
     match wanted {
         IoEngine::Threads => Ok(Engine::Threads),
-        IoEngine::Uring | IoEngine::Auto => decide(wanted, quorate_ring::probe()),
+        IoEngine::Uring | IoEngine::Auto => choose_from_probe_result(wanted, quorate_ring::probe()),
     }
 }
 
-fn decide(wanted: IoEngine, probed: Result<(), RingError>) -> Result<Engine, NoUring> {
+fn choose_from_probe_result(
+    wanted: IoEngine,
+    probed: Result<(), RingError>,
+) -> Result<Engine, NoUring> {
     let source = match probed {
         Ok(()) => return Ok(Engine::Uring),
         Err(source) => source,
@@ -57,9 +60,9 @@ mod tests {
 
     #[test]
     fn only_auto_falls_back_when_io_uring_is_unavailable() {
-        let auto = decide(IoEngine::Auto, unsupported());
+        let auto = choose_from_probe_result(IoEngine::Auto, unsupported());
         assert_eq!(auto.unwrap(), Engine::Threads);
-        let refused = decide(IoEngine::Uring, unsupported()).unwrap_err();
+        let refused = choose_from_probe_result(IoEngine::Uring, unsupported()).unwrap_err();
         assert!(refused.to_string().contains("lacks this"), "{refused}");
         assert!(refused.to_string().contains("io.engine=auto"), "{refused}");
     }
@@ -71,9 +74,9 @@ mod tests {
             let needed = 8192;
             Err(RingError::LockedMemory { limit, needed })
         };
-        let auto = decide(IoEngine::Auto, lacks_memory());
+        let auto = choose_from_probe_result(IoEngine::Auto, lacks_memory());
         assert_eq!(auto.unwrap(), Engine::Threads);
-        let refused = decide(IoEngine::Uring, lacks_memory()).unwrap_err();
+        let refused = choose_from_probe_result(IoEngine::Uring, lacks_memory()).unwrap_err();
         let told = refused.to_string();
         assert!(told.contains("4096") && told.contains("8192"), "{told}");
     }
@@ -81,19 +84,25 @@ mod tests {
     #[test]
     fn resource_exhaustion_is_not_mistaken_for_missing_io_uring() {
         let out_of_descriptors = std::io::Error::from_raw_os_error(libc::EMFILE);
-        let refused = decide(IoEngine::Auto, Err(out_of_descriptors.into()));
+        let refused = choose_from_probe_result(IoEngine::Auto, Err(out_of_descriptors.into()));
         assert!(refused.is_err());
     }
 
     #[test]
     fn lack_of_contiguous_memory_falls_back_to_threads() {
         let error = RingError::Os(std::io::Error::from_raw_os_error(libc::ENOMEM));
-        assert_eq!(decide(IoEngine::Auto, Err(error)).unwrap(), Engine::Threads);
+        assert_eq!(
+            choose_from_probe_result(IoEngine::Auto, Err(error)).unwrap(),
+            Engine::Threads
+        );
     }
 
     #[test]
     fn thread_engine_does_not_probe_for_io_uring() {
         assert_eq!(choose(IoEngine::Threads).unwrap(), Engine::Threads);
-        assert_eq!(decide(IoEngine::Auto, Ok(())).unwrap(), Engine::Uring);
+        assert_eq!(
+            choose_from_probe_result(IoEngine::Auto, Ok(())).unwrap(),
+            Engine::Uring
+        );
     }
 }

@@ -11,12 +11,12 @@
 use std::fs;
 
 /// Returns whether the running kernel may lack the fix.
-pub(crate) fn may_deadlock_in_freeze() -> bool {
+pub(crate) fn may_deadlock_in_fsfreeze() -> bool {
     let read = |name| fs::read_to_string(format!("/proc/sys/kernel/{name}")).unwrap_or_default();
-    !has_freeze_fix(&read("osrelease"), &read("version"))
+    !has_fsfreeze_deadlock_fix(&read("osrelease"), &read("version"))
 }
 
-fn has_freeze_fix(release: &str, build: &str) -> bool {
+fn has_fsfreeze_deadlock_fix(release: &str, build: &str) -> bool {
     // Debian's release has a constant patch level, and its build text has the real one.
     let version = build
         .split_once(" Debian ")
@@ -51,7 +51,11 @@ mod tests {
             ("7.0.1", "#1 SMP", true),
             ("", "", false),
         ] {
-            assert_eq!(has_freeze_fix(release, build), is_fixed, "{release}");
+            assert_eq!(
+                has_fsfreeze_deadlock_fix(release, build),
+                is_fixed,
+                "{release}"
+            );
         }
     }
 }

@@ -4,7 +4,7 @@
 //! not known in advance, so a thread also watches the memory that the process uses. The thread
 //! exists only if the process has a limit.
 
-use super::cgroup::{ControlGroups, number_after};
+use super::cgroup::{ControlGroups, parse_named_number};
 use crate::thread_group;
 use quorate_config::ServerConfig;
 use quorate_observe::clock::Clock;
@@ -16,20 +16,20 @@ use std::time::Duration;
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The rate limit of each kind of warning.
-const WARNINGS: Throttle = Throttle::new(1, 600_000);
+const WARNING_RATE_LIMIT: Throttle = Throttle::new(1, 600_000);
 
 /// The share of the memory limit above which the node warns.
-const WARN_PERCENT: u64 = 80;
+const MEMORY_WARNING_PERCENT: u64 = 80;
 
 /// The most memory that the key index needs for one key.
-const KEY_BYTES: u64 = 64;
+const INDEX_BYTES_PER_KEY: u64 = 64;
 
 /// Checks the limits now, and keeps watching them. `keys_max` is the capacity of the key index.
 pub(crate) fn watch_limits(config: &ServerConfig, keys_max: u64) {
-    let groups = ControlGroups::of_process();
+    let groups = ControlGroups::for_current_process();
     let limit = groups.memory_limit();
-    let buffers = buffer_bytes(config);
-    let index = keys_max.saturating_mul(KEY_BYTES);
+    let buffers = configured_buffer_bytes(config);
+    let index = keys_max.saturating_mul(INDEX_BYTES_PER_KEY);
     if let Some(limit) = limit.filter(|limit| *limit < buffers.saturating_add(index)) {
         tracing::warn!(
             "the memory limit of this process is {} MiB, but its buffers can take {} MiB and its \
@@ -42,12 +42,12 @@ pub(crate) fn watch_limits(config: &ServerConfig, keys_max: u64) {
     }
     if limit.is_some() || groups.has_cpu_quota() {
         // Without the thread, only its warnings are lost.
-        let _ = thread_group::spawn("limits", move || watch(&groups));
+        let _ = thread_group::spawn("limits", move || monitor_cgroup_usage(&groups));
     }
 }
 
 /// Returns the sum of the configured budgets. Clients and peers have separate ones.
-fn buffer_bytes(config: &ServerConfig) -> u64 {
+fn configured_buffer_bytes(config: &ServerConfig) -> u64 {
     let traffic =
         config.in_flight_bytes_max + config.frame_bytes_max + config.answers_bytes_max / 2 * 3;
     let kinds = if config.client_listeners.is_empty() {
@@ -58,19 +58,19 @@ fn buffer_bytes(config: &ServerConfig) -> u64 {
     (kinds * traffic + config.tail_bytes + config.unflushed_bytes_max) as u64
 }
 
-fn watch(groups: &ControlGroups) {
+fn monitor_cgroup_usage(groups: &ControlGroups) {
     let (stop, stopped) = sync_channel(1);
     let waker = stop.clone();
-    thread_group::wake_at_end(move || _ = waker.try_send(()));
+    thread_group::register_shutdown_waker(move || _ = waker.try_send(()));
     let clock = Clock::new();
-    let mut memory_warnings = WARNINGS;
-    let mut cpu_warnings = WARNINGS;
+    let mut memory_warnings = WARNING_RATE_LIMIT;
+    let mut cpu_warnings = WARNING_RATE_LIMIT;
     let mut throttled = groups.throttled_periods();
     while !thread_group::is_stopping()
         && stopped.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout)
     {
-        if let (Some(limit), Some(used)) = (groups.memory_limit(), used_bytes())
-            && used > limit / 100 * WARN_PERCENT
+        if let (Some(limit), Some(used)) = (groups.memory_limit(), used_memory_bytes())
+            && used > limit / 100 * MEMORY_WARNING_PERCENT
             && memory_warnings.admit(clock.instant()).is_some()
         {
             tracing::warn!(
@@ -92,7 +92,7 @@ fn watch(groups: &ControlGroups) {
 }
 
 /// Returns the memory of the process without the page cache, which the kernel can reclaim.
-fn used_bytes() -> Option<u64> {
+fn used_memory_bytes() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
-    Some(number_after(&status, "RssAnon:")? * 1024)
+    Some(parse_named_number(&status, "RssAnon:")? * 1024)
 }

@@ -18,7 +18,7 @@ pub fn warn_of_own_address(config: &ServerConfig) {
     let bound = config.raft_listener().bind.clone();
     let look = move || {
         let is_here = |ip: IpAddr| UdpSocket::bind((ip, 0)).is_ok();
-        if let Some(difference) = explain_mismatch(&listed, &bound, is_here) {
+        if let Some(difference) = describe_address_mismatch(&listed, &bound, is_here) {
             tracing::warn!(
                 "controller.quorum.voters lists node {id} at {listed}, but {difference}. The other \
                  voters reach another process there, or none. Correct node.id, \
@@ -32,7 +32,10 @@ pub fn warn_of_own_address(config: &ServerConfig) {
 
 /// Explains why other machines cannot reach this node, if its host name has resolved only to the
 /// loopback address that Debian gives a machine's own name. `bound` are the listener's addresses.
-pub(crate) fn loopback_name_fault(config: &ServerConfig, bound: &[IpAddr]) -> Option<String> {
+pub(crate) fn describe_loopback_hostname(
+    config: &ServerConfig,
+    bound: &[IpAddr],
+) -> Option<String> {
     let host = &config.raft_listener().bind.host;
     let voters = config.voters.voters().iter().map(|voter| &voter.endpoint);
     let has_other_hosts = voters
@@ -49,7 +52,7 @@ pub(crate) fn loopback_name_fault(config: &ServerConfig, bound: &[IpAddr]) -> Op
 
 /// Explains why a node bound to `bound` is unreachable at `listed`, or returns `None` if no
 /// mismatch is found.
-fn explain_mismatch(
+fn describe_address_mismatch(
     listed: &Endpoint,
     bound: &Endpoint,
     is_here: impl Fn(IpAddr) -> bool,
@@ -90,7 +93,7 @@ mod tests {
     fn mismatch_is_reported_only_if_the_bound_and_listed_addresses_differ() {
         let listed = endpoint("127.0.0.1", 9093);
         let difference_to = |host, port, is_here: bool| {
-            explain_mismatch(&listed, &endpoint(host, port), |_| is_here)
+            describe_address_mismatch(&listed, &endpoint(host, port), |_| is_here)
         };
         for host in ["127.0.0.1", "0.0.0.0", "::", ""] {
             assert_eq!(difference_to(host, 9093, true), None, "{host}");

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 /// Returns a directory with the files and links that `recorded_sysfs.txt` lists.
-pub(super) fn unpack() -> tempfile::TempDir {
+pub(super) fn unpack_sysfs_fixture() -> tempfile::TempDir {
     let root = tempfile::tempdir().unwrap();
     let lines = include_str!("recorded_sysfs.txt").lines();
     for line in lines.filter(|line| !line.starts_with('#')) {

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::{fs, io};
 
 /// The directory in which the kernel describes the CPUs.
-pub(crate) const SYSFS_CPUS: &str = "/sys/devices/system/cpu";
+pub(crate) const SYSFS_CPU_DIR: &str = "/sys/devices/system/cpu";
 
 /// A physical core of which the process may use at least one hardware thread.
 #[derive(Debug)]
@@ -22,35 +22,35 @@ struct Core {
     /// The hardware threads that the process may use, the isolated ones first.
     cpus: Vec<usize>,
     /// Whether any hardware thread in `cpus` is isolated, and whether the whole core is.
-    isolation: (bool, bool),
+    isolation_rank: (bool, bool),
     /// The lowest CPU that shares the core's L3 cache, if the kernel shows one.
-    cache: Option<usize>,
+    l3_cache_id: Option<usize>,
     numa_node: usize,
     /// The relative speed on ARM, and then whether the core has several hardware threads, which
     /// tells Intel's performance cores from its efficiency cores.
-    speed: (u64, bool),
+    speed_rank: (u64, bool),
 }
 
 /// Picks a core for each of up to `loops` loops, and returns the allowed CPUs of each core.
 ///
 /// # Errors
 /// Fails if the kernel does not show its topology.
-pub(crate) fn dedicated_cores(
+pub(crate) fn pick_dedicated_cores(
     root: &Path,
     allowed: &[usize],
     loops: usize,
 ) -> io::Result<Vec<Vec<usize>>> {
-    Ok(pick(&read_cores(root, allowed)?, loops))
+    Ok(pick_best_cores(&read_cores(root, allowed)?, loops))
 }
 
 /// Returns the CPUs that the scheduler leaves out when it balances the load.
 pub(crate) fn isolated_cpus(root: &Path) -> Vec<usize> {
-    parse_list(&fs::read_to_string(root.join("isolated")).unwrap_or_default())
+    parse_cpu_list(&fs::read_to_string(root.join("isolated")).unwrap_or_default())
 }
 
 /// Returns the CPUs among `cpus` to which the calling thread could pin itself. That depends on its
 /// cpuset and not on its affinity, so the function tries it out.
-pub(crate) fn usable_cpus(cpus: &[usize]) -> io::Result<Vec<usize>> {
+pub(crate) fn pinnable_cpus(cpus: &[usize]) -> io::Result<Vec<usize>> {
     let before = sched_getaffinity(None)?;
     let mut wider = before;
     let known = cpus.iter().filter(|cpu| **cpu < CpuSet::MAX_CPU);
@@ -71,7 +71,7 @@ pub(crate) fn allowed_cpus() -> io::Result<impl Iterator<Item = usize>> {
 }
 
 /// Parses one of the kernel's CPU lists, such as `0-3,8`.
-fn parse_list(text: &str) -> Vec<usize> {
+fn parse_cpu_list(text: &str) -> Vec<usize> {
     let ranges = text.trim().split(',').filter_map(|range| {
         let (first, last) = range.split_once('-').unwrap_or((range, range));
         Some(first.parse::<usize>().ok()?..=last.parse().ok()?)
@@ -79,14 +79,14 @@ fn parse_list(text: &str) -> Vec<usize> {
     ranges.flatten().collect()
 }
 
-fn l3_cache(cpu_dir: &Path) -> Option<usize> {
+fn l3_cache_id(cpu_dir: &Path) -> Option<usize> {
     fs::read_dir(cpu_dir.join("cache"))
         .ok()?
         .flatten()
         .find_map(|cache| {
             let read = |name| fs::read_to_string(cache.path().join(name)).ok();
             read("level").filter(|level| level.trim() == "3")?;
-            parse_list(&read("shared_cpu_list")?).first().copied()
+            parse_cpu_list(&read("shared_cpu_list")?).first().copied()
         })
 }
 
@@ -108,15 +108,15 @@ fn read_cores(root: &Path, allowed: &[usize]) -> io::Result<Vec<Core>> {
         let capacity = fs::read_to_string(dir.join("cpu_capacity")).unwrap_or_default();
         let core = Core {
             cpus: Vec::new(),
-            isolation: (
+            isolation_rank: (
                 isolated.contains(&cpu),
-                parse_list(&siblings)
+                parse_cpu_list(&siblings)
                     .iter()
                     .all(|cpu| isolated.contains(cpu)),
             ),
-            cache: l3_cache(&dir),
+            l3_cache_id: l3_cache_id(&dir),
             numa_node: numa_node.unwrap_or(0),
-            speed: (
+            speed_rank: (
                 capacity.trim().parse().unwrap_or(0),
                 siblings.contains([',', '-']),
             ),
@@ -127,20 +127,20 @@ fn read_cores(root: &Path, allowed: &[usize]) -> io::Result<Vec<Core>> {
 }
 
 /// Builds the best selection around each cache of each NUMA node, and returns the best of those.
-fn pick(cores: &[Core], loops: usize) -> Vec<Vec<usize>> {
+fn pick_best_cores(cores: &[Core], loops: usize) -> Vec<Vec<usize>> {
     let count = loops.min(cores.len().saturating_sub(1));
     let places: BTreeSet<_> = cores
         .iter()
-        .map(|core| (core.numa_node, core.cache))
+        .map(|core| (core.numa_node, core.l3_cache_id))
         .collect();
-    let quality = |core: &Core| (core.isolation, core.speed);
+    let quality = |core: &Core| (core.isolation_rank, core.speed_rank);
     // CPU 0 comes last among equals, because it serves the interrupts that cannot be moved.
     let has_cpu_0 = |core: &Core| core.cpus.contains(&0);
     let selections = places.into_iter().map(|(node, cache)| {
         let mut picked: Vec<_> = cores.iter().filter(|core| core.numa_node == node).collect();
         let node_size = picked.len();
         picked.sort_by_key(|core| {
-            let distance = (core.cache != cache, Reverse(core.cache));
+            let distance = (core.l3_cache_id != cache, Reverse(core.l3_cache_id));
             (
                 Reverse(quality(core)),
                 distance,
@@ -150,7 +150,7 @@ fn pick(cores: &[Core], loops: usize) -> Vec<Vec<usize>> {
         });
         picked.truncate(count);
         let qualities: Vec<_> = picked.iter().map(|core| quality(core)).collect();
-        let caches: BTreeSet<_> = picked.iter().map(|core| core.cache).collect();
+        let caches: BTreeSet<_> = picked.iter().map(|core| core.l3_cache_id).collect();
         let rank = (
             Reverse((picked.len(), qualities)),
             caches.len(),
@@ -206,7 +206,7 @@ pub(crate) mod tests {
         allowed: impl IntoIterator<Item = usize>,
         loops: usize,
     ) -> String {
-        match dedicated_cores(
+        match pick_dedicated_cores(
             sysfs(host, isolated).path(),
             &Vec::from_iter(allowed),
             loops,
@@ -278,9 +278,9 @@ pub(crate) mod tests {
 
     #[test]
     fn isolated_cores_with_one_cache_are_picked_on_a_recorded_host() {
-        let sysfs = crate::machine::recorded_sysfs::unpack();
+        let sysfs = crate::machine::recorded_sysfs::unpack_sysfs_fixture();
         let root = sysfs.path().join("devices/system/cpu");
-        let among = |cpus| dedicated_cores(&root, &Vec::from_iter(0..cpus), 2).unwrap();
+        let among = |cpus| pick_dedicated_cores(&root, &Vec::from_iter(0..cpus), 2).unwrap();
         assert_eq!(among(8), [[6], [7]]);
         assert_eq!(among(5), [[2], [3]]);
     }
@@ -290,7 +290,7 @@ pub(crate) mod tests {
         let all: Vec<_> = allowed_cpus().unwrap().collect();
         quorate_ring::pin_to_cpu(all[0]).unwrap();
         assert_eq!(
-            usable_cpus(&[&all[..], &[1023, 5000]].concat()).unwrap(),
+            pinnable_cpus(&[&all[..], &[1023, 5000]].concat()).unwrap(),
             all
         );
         assert!(allowed_cpus().unwrap().eq([all[0]]));

@@ -7,9 +7,9 @@ use std::{fs, io};
 /// Returns whether each synchronous write in `dir` makes the disk flush its whole write cache. That
 /// is so unless the disk has no such cache or can bypass it (FUA). An unknown disk counts as
 /// flushing.
-pub(crate) fn flushes_for_each_write(dir: &Path) -> bool {
+pub(crate) fn sync_writes_flush_cache(dir: &Path) -> bool {
     device_number(dir).map_or(true, |number| {
-        device_flushes(&Path::new("/sys/dev/block").join(number))
+        device_needs_cache_flush(&Path::new("/sys/dev/block").join(number))
     })
 }
 
@@ -19,7 +19,7 @@ pub(crate) fn device_number(dir: &Path) -> io::Result<String> {
     Ok(format!("{}:{}", major(device), minor(device)))
 }
 
-fn device_flushes(device: &Path) -> bool {
+fn device_needs_cache_flush(device: &Path) -> bool {
     let has = |name: &str, value: &str| {
         // A partition uses the queue of its parent.
         ["queue", "../queue"].into_iter().any(|queue| {
@@ -33,7 +33,7 @@ fn device_flushes(device: &Path) -> bool {
         .flatten()
         .flatten();
     !has("write_cache", "write through")
-        && (!has("fua", "1") || members.any(|member| device_flushes(&member.path())))
+        && (!has("fua", "1") || members.any(|member| device_needs_cache_flush(&member.path())))
 }
 
 #[cfg(test)]
@@ -58,7 +58,8 @@ mod tests {
         ] {
             std::os::unix::fs::symlink(path(member), path(link)).unwrap();
         }
-        let flushes = || ["dm-0", "md0", "md0/part1"].map(|name| device_flushes(&path(name)));
+        let flushes =
+            || ["dm-0", "md0", "md0/part1"].map(|name| device_needs_cache_flush(&path(name)));
         assert_eq!(flushes(), [false; 3]);
         fs::write(path("sdb/queue/fua"), "0\n").unwrap();
         assert_eq!(flushes(), [true; 3]);
@@ -68,16 +69,16 @@ mod tests {
 
     #[test]
     fn a_recorded_mirror_flushes_only_if_it_has_a_disk_without_fua() {
-        let sysfs = crate::machine::recorded_sysfs::unpack();
-        assert!(!device_flushes(&sysfs.path().join("block/md0")));
-        assert!(device_flushes(&sysfs.path().join("block/md1")));
+        let sysfs = crate::machine::recorded_sysfs::unpack_sysfs_fixture();
+        assert!(!device_needs_cache_flush(&sysfs.path().join("block/md0")));
+        assert!(device_needs_cache_flush(&sysfs.path().join("block/md1")));
     }
 
     #[test]
     fn only_a_write_cache_without_fua_is_flushed() {
         let root = tempfile::tempdir().unwrap();
         let disk = root.path().join("sda");
-        assert!(device_flushes(&disk));
+        assert!(device_needs_cache_flush(&disk));
         for name in ["queue", "sda1"] {
             fs::create_dir_all(disk.join(name)).unwrap();
         }
@@ -88,8 +89,8 @@ mod tests {
         ] {
             fs::write(disk.join("queue/write_cache"), cache).unwrap();
             fs::write(disk.join("queue/fua"), fua).unwrap();
-            assert_eq!(device_flushes(&disk), flushes);
-            assert_eq!(device_flushes(&disk.join("sda1")), flushes);
+            assert_eq!(device_needs_cache_flush(&disk), flushes);
+            assert_eq!(device_needs_cache_flush(&disk.join("sda1")), flushes);
         }
     }
 }

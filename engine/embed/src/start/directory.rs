@@ -5,20 +5,20 @@ use super::ports;
 use super::security::security_error;
 use crate::machine::file_system::FileSystem;
 use quorate_config::format::{
-    BackupSource, FirstVoters, FormatError, FormatRequest, Meta, format_with_gap,
+    BackupSource, FirstVoters, FormatError, FormatRequest, Meta, format_with_offset_gap,
 };
 use quorate_config::meta_properties::{FROM_QUORUM, write_durably};
 use quorate_config::{ServerConfig, uuid};
 use quorate_observe::clock::Clock;
-use quorate_security::{SavedAccess, prepare_restore, security_of_node};
-use quorate_storage::{GapRule, is_log_folder, lock_dir, switch_copy_on_write_off};
+use quorate_security::{BackupAccessSummary, load_node_client_security, prepare_restore};
+use quorate_storage::{GapRule, is_log_dir, lock_dir, switch_copy_on_write_off};
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 /// Name of the generated configuration file for offline commands such as `quorate recover`.
-const COMMANDS_FILE: &str = "commands.properties";
+const OFFLINE_CONFIG_FILE: &str = "commands.properties";
 
 /// Formats the data directory unless it is already formatted, restoring `backup` if given. Changes
 /// nothing if the file system or a certificate is unsuitable, or if a port is in use.
@@ -27,7 +27,7 @@ pub(crate) fn format_if_empty(
     backup: Option<&Path>,
 ) -> Result<(), ServerError> {
     let dir = &config.log_dir;
-    let takes_any = config.takes_any_file_system();
+    let takes_any = config.allows_any_file_system();
     if Meta::read(dir).map_err(FormatError::from)?.is_some() {
         return Ok(());
     }
@@ -35,28 +35,28 @@ pub(crate) fn format_if_empty(
         let config = config.path.clone();
         return Err(FormatError::OnlyItself { config }.into());
     }
-    if is_log_folder(dir) {
+    if is_log_dir(dir) {
         let text = format!(
             "{} is a log directory, not a data directory. Use its parent directory",
             dir.display()
         );
-        return Err(ServerError::os("use this directory")(io::Error::other(
-            text,
-        )));
+        return Err(ServerError::wrap_io_error("use this directory")(
+            io::Error::other(text),
+        ));
     }
-    FileSystem::check_parent(dir, takes_any)?;
-    ports::check_free(config)?;
-    security_of_node(&config.security).map_err(security_error(config))?;
+    FileSystem::check_nearest_ancestor(dir, takes_any)?;
+    ports::check_ports_free(config)?;
+    load_node_client_security(&config.security).map_err(security_error(config))?;
     create(dir)?;
     // If this fails, the check names copy-on-write and its remedy.
     let _ = switch_copy_on_write_off(dir);
-    FileSystem::check(config, takes_any)?;
+    FileSystem::check_data_dirs(config, takes_any)?;
     let _lock = lock_dir(dir)?;
     // Formatting reports a backup that cannot be read.
-    let saved = backup.and_then(|path| SavedAccess::in_file(path).ok());
+    let saved = backup.and_then(|path| BackupAccessSummary::from_backup_file(path).ok());
     if let Some(saved) = &saved {
         prepare_restore(&config.security, dir, saved)
-            .map_err(ServerError::os("restore a backup"))?;
+            .map_err(ServerError::wrap_io_error("restore a backup"))?;
     }
     let request = FormatRequest {
         cluster_id: Some(FROM_QUORUM),
@@ -64,14 +64,19 @@ pub(crate) fn format_if_empty(
         now_s: Clock::new().read().wall_ms.unsigned_abs() / 1000,
     };
     let progress = &mut drop;
-    let from = backup.map(|path| (BackupSource { path, progress }, GapRule::or_clock(None)));
-    format_with_gap(config, request, &FirstVoters::Configured, from)?;
-    if let Some(saved) = saved.filter(|saved| saved.is_in_log) {
-        if saved.is_withheld {
-            tracing::info!("{}", saved.restored())
+    let from = backup.map(|path| {
+        (
+            BackupSource { path, progress },
+            GapRule::fixed_or_clock_based(None),
+        )
+    });
+    format_with_offset_gap(config, request, &FirstVoters::Configured, from)?;
+    if let Some(saved) = saved.filter(|saved| saved.is_stored_in_log) {
+        if saved.is_omitted_from_backup {
+            tracing::info!("{}", saved.restore_message())
         } else {
             tracing::info!(
-                users = ?saved.users,
+                users = ?saved.user_names,
                 "restored the users and ACLs of the backup. Repeat any later removals"
             )
         }
@@ -89,9 +94,9 @@ pub(super) fn refuse_etcd_data(dir: &Path) -> Result<(), ServerError> {
          to move the keys to quorate-etcd",
         dir.display()
     );
-    Err(ServerError::os("use this directory")(io::Error::other(
-        text,
-    )))
+    Err(ServerError::wrap_io_error("use this directory")(
+        io::Error::other(text),
+    ))
 }
 
 /// Creates the data directory with mode 0750, so that records are not world-readable.
@@ -136,7 +141,7 @@ pub(super) fn write_offline_config(config: &ServerConfig) {
         ("controller.quorum.bootstrap.servers", &servers.join(",")),
         (
             "log.dirs.any.file.system",
-            if config.takes_any_file_system() {
+            if config.allows_any_file_system() {
                 "true"
             } else {
                 ""
@@ -153,12 +158,12 @@ pub(super) fn write_offline_config(config: &ServerConfig) {
         &[" For --config of `quorate recover`. Each start writes this file."],
         &keys,
     );
-    if fs::read_to_string(config.log_dir.join(COMMANDS_FILE))
+    if fs::read_to_string(config.log_dir.join(OFFLINE_CONFIG_FILE))
         .ok()
         .as_ref()
         != Some(&text)
-        && let Err(error) = write_durably(&config.log_dir, COMMANDS_FILE, text.as_bytes())
+        && let Err(error) = write_durably(&config.log_dir, OFFLINE_CONFIG_FILE, text.as_bytes())
     {
-        tracing::warn!(%error, "cannot write {COMMANDS_FILE}. The next start tries again");
+        tracing::warn!(%error, "cannot write {OFFLINE_CONFIG_FILE}. The next start tries again");
     }
 }

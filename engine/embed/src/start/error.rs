@@ -6,7 +6,9 @@ use quorate_config::format::FormatError;
 use quorate_raft::Offset;
 use quorate_ring::RingError;
 use quorate_security::SecurityError;
-use quorate_storage::{DataDirError, LockError, RecoveryError, StateFileError, end_of_live_copy};
+use quorate_storage::{
+    DataDirError, LockError, RecoveryError, StateFileError, live_copy_recoverable_end,
+};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -117,7 +119,7 @@ pub enum ServerError {
 
 impl ServerError {
     /// Returns a `map_err` adapter that wraps an I/O error from the operation `what`.
-    pub(crate) fn os(what: &'static str) -> impl Fn(io::Error) -> Self + Copy {
+    pub(crate) fn wrap_io_error(what: &'static str) -> impl Fn(io::Error) -> Self + Copy {
         move |source| Self::Os { what, source }
     }
 
@@ -135,11 +137,11 @@ impl ServerError {
 }
 
 /// Converts the `fault` of the log in `dir`, and names the way out if a recovery would accept it.
-pub(crate) fn open_error(dir: &Path, fault: RecoveryError) -> ServerError {
-    let Some(end) = end_of_live_copy(dir, &fault) else {
+pub(crate) fn log_open_error(dir: &Path, fault: RecoveryError) -> ServerError {
+    let Some(end) = live_copy_recoverable_end(dir, &fault) else {
         return fault.into();
     };
-    ServerError::os("open the log")(io::Error::other(format!(
+    ServerError::wrap_io_error("open the log")(io::Error::other(format!(
         "{fault}. If this is a file backup of a running node, and no quorum is left, use `quorate \
          recover` or Config::recover_alone. That keeps the records before offset {end}"
     )))

@@ -29,17 +29,17 @@ use thiserror::Error;
 pub const FILE_NAME: &str = "flush-method";
 
 /// Name of the probe's scratch directory.
-const SCRATCH_NAME: &str = "flush-probe.tmp";
+const SCRATCH_DIR_NAME: &str = "flush-probe.tmp";
 
 /// Duration of each of the probe's two phases, idle and busy. The whole probe takes under two
 /// seconds.
 pub const MEASURED: Duration = Duration::from_millis(750);
 
 /// Number of write groups that each method writes per round.
-const GROUPS_PER_ROUND: usize = 8;
+const WRITE_GROUPS_PER_ROUND: usize = 8;
 
 /// Latency ratio below which another method replaces the default. Smaller gains are noise.
-const LATENCY_RATIO_MAX: f64 = 0.9;
+const SWITCH_LATENCY_RATIO_MAX: f64 = 0.9;
 
 /// Segment size for the probe, large enough that the log never rolls.
 const SEGMENT_BYTES: u64 = 4 * 1024 * 1024;
@@ -117,11 +117,11 @@ fn io_error(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ProbeE
 /// default. Warns if a stored choice is unusable.
 #[must_use]
 pub fn choose(config: &ServerConfig) -> FlushMethod {
-    fixed_method(config).unwrap_or_default()
+    configured_or_stored_method(config).unwrap_or_default()
 }
 
 /// Returns the configured or stored flush method, or `None` if the running node must choose one.
-pub(crate) fn fixed_method(config: &ServerConfig) -> Option<FlushMethod> {
+pub(crate) fn configured_or_stored_method(config: &ServerConfig) -> Option<FlushMethod> {
     if config.flush_method.is_some() {
         return config.flush_method;
     }
@@ -191,14 +191,16 @@ pub fn device_of(dir: &Path) -> Result<String, ProbeError> {
 /// Fails if a log cannot be written in `dir`.
 pub fn probe(dir: &Path, engine: Engine, measured: Duration) -> Result<Choice, ProbeError> {
     let device = device_of(dir)?;
-    let scratch = scratch_in(dir)?;
-    let tried = measure(scratch.path(), engine, measured).map_err(|source| ProbeError::Log {
-        dir: dir.to_path_buf(),
-        source,
+    let scratch = create_scratch_dir(dir)?;
+    let tried = measure_all_methods(scratch.path(), engine, measured).map_err(|source| {
+        ProbeError::Log {
+            dir: dir.to_path_buf(),
+            source,
+        }
     })?;
-    let rows: Vec<Row> = tried.iter().map(MethodTrial::row).collect();
+    let rows: Vec<Row> = tried.iter().map(MethodTrial::to_measurement).collect();
     Ok(Choice {
-        method: best(&rows).to_string(),
+        method: fastest_method(&rows).to_string(),
         device,
         rows,
     })
@@ -206,7 +208,7 @@ pub fn probe(dir: &Path, engine: Engine, measured: Duration) -> Result<Choice, P
 
 /// Returns the method with the lowest product of idle and busy p99 latency, preferring the default
 /// in close cases.
-fn best(rows: &[Row]) -> FlushMethod {
+fn fastest_method(rows: &[Row]) -> FlushMethod {
     let score = |row: &Row| row.idle_p99_us * row.busy_p99_us;
     let score_of = |method: FlushMethod| {
         let row = rows.iter().find(|row| row.method == method.name());
@@ -214,7 +216,7 @@ fn best(rows: &[Row]) -> FlushMethod {
     };
     let usual = FlushMethod::default();
     // Both factors of the product must be better, on average.
-    let to_beat = score_of(usual) * LATENCY_RATIO_MAX * LATENCY_RATIO_MAX;
+    let to_beat = score_of(usual) * SWITCH_LATENCY_RATIO_MAX * SWITCH_LATENCY_RATIO_MAX;
     let others = FlushMethod::DISTINCT
         .into_iter()
         .filter(|method| *method != usual);
@@ -225,8 +227,8 @@ fn best(rows: &[Row]) -> FlushMethod {
 }
 
 /// Creates the probe's scratch directory, which is removed on drop.
-fn scratch_in(dir: &Path) -> Result<tempfile::TempDir, ProbeError> {
-    let path = dir.join(SCRATCH_NAME);
+fn create_scratch_dir(dir: &Path) -> Result<tempfile::TempDir, ProbeError> {
+    let path = dir.join(SCRATCH_DIR_NAME);
     // A killed probe may have left the directory behind.
     if let Err(error) = fs::remove_dir_all(&path)
         && error.kind() != io::ErrorKind::NotFound
@@ -234,13 +236,13 @@ fn scratch_in(dir: &Path) -> Result<tempfile::TempDir, ProbeError> {
         return Err(io_error("remove", &path)(error));
     }
     let made = tempfile::Builder::new()
-        .prefix(SCRATCH_NAME)
+        .prefix(SCRATCH_DIR_NAME)
         .rand_bytes(0)
         .tempdir_in(dir);
     made.map_err(io_error("create", &path))
 }
 
-fn measure(
+fn measure_all_methods(
     dir: &Path,
     engine: Engine,
     measured: Duration,
@@ -249,9 +251,9 @@ fn measure(
     for method in FlushMethod::DISTINCT {
         tried.push(MethodTrial::open(engine, method, dir.join(method.name()))?);
     }
-    run(&mut tried, measured, |tried| &mut tried.idle)?;
+    run_probe_phase(&mut tried, measured, |tried| &mut tried.idle_latencies_ns)?;
     let _busy = CpuLoadGuard::start();
-    run(&mut tried, measured, |tried| &mut tried.busy)?;
+    run_probe_phase(&mut tried, measured, |tried| &mut tried.busy_latencies_ns)?;
     Ok(tried)
 }
 
@@ -260,8 +262,8 @@ struct MethodTrial {
     method: FlushMethod,
     log: LoneLog,
     /// Latency of each write group in the idle phase, in nanoseconds.
-    idle: Vec<u64>,
-    busy: Vec<u64>,
+    idle_latencies_ns: Vec<u64>,
+    busy_latencies_ns: Vec<u64>,
 }
 
 impl MethodTrial {
@@ -279,19 +281,19 @@ impl MethodTrial {
         Ok(Self {
             method,
             log,
-            idle: Vec::new(),
-            busy: Vec::new(),
+            idle_latencies_ns: Vec::new(),
+            busy_latencies_ns: Vec::new(),
         })
     }
 
-    fn row(&self) -> Row {
+    fn to_measurement(&self) -> Row {
         Row {
             method: self.method.to_string(),
-            groups: (self.idle.len() + self.busy.len()) as u64,
-            idle_p50_us: quantile_us(&self.idle, 0.5),
-            idle_p99_us: quantile_us(&self.idle, 0.99),
-            busy_p50_us: quantile_us(&self.busy, 0.5),
-            busy_p99_us: quantile_us(&self.busy, 0.99),
+            groups: (self.idle_latencies_ns.len() + self.busy_latencies_ns.len()) as u64,
+            idle_p50_us: quantile_us(&self.idle_latencies_ns, 0.5),
+            idle_p99_us: quantile_us(&self.idle_latencies_ns, 0.99),
+            busy_p50_us: quantile_us(&self.busy_latencies_ns, 0.5),
+            busy_p99_us: quantile_us(&self.busy_latencies_ns, 0.99),
         }
     }
 }
@@ -309,16 +311,16 @@ fn quantile_us(nanos: &[u64], fraction: f64) -> f64 {
 
 /// Measures the methods round-robin for the duration `measured`.
 #[allow(clippy::disallowed_methods)] // measures
-fn run(
+fn run_probe_phase(
     tried: &mut [MethodTrial],
     measured: Duration,
     times: impl Fn(&mut MethodTrial) -> &mut Vec<u64>,
 ) -> Result<(), LoneLogError> {
-    let batch = record();
+    let batch = sample_record_batch();
     let start = Instant::now();
     while start.elapsed() < measured {
         for one in &mut *tried {
-            for _ in 0..GROUPS_PER_ROUND {
+            for _ in 0..WRITE_GROUPS_PER_ROUND {
                 let begin = Instant::now();
                 one.log.append(batch.clone());
                 one.log.flush()?;
@@ -330,7 +332,7 @@ fn run(
     Ok(())
 }
 
-fn record() -> Vec<u8> {
+fn sample_record_batch() -> Vec<u8> {
     let mut builder = BatchBuilder::produced();
     builder.push(NewRecord::value(0, &[b'x'; 256]));
     builder.build()
@@ -338,15 +340,15 @@ fn record() -> Vec<u8> {
 
 /// A guard that keeps a spinning thread on every CPU until dropped.
 struct CpuLoadGuard {
-    stop: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
 }
 
 impl CpuLoadGuard {
     fn start() -> Self {
-        let stop = Arc::new(AtomicBool::new(false));
+        let should_stop = Arc::new(AtomicBool::new(false));
         let cpus = thread::available_parallelism().map_or(1, usize::from);
         for cpu in allowed_cpus().into_iter().flatten().take(cpus) {
-            let stop = Arc::clone(&stop);
+            let stop = Arc::clone(&should_stop);
             thread::spawn(move || {
                 // If it can't be pinned the scheduler spreads them out by itself.
                 let _ = pin_to_cpu(cpu);
@@ -355,13 +357,13 @@ impl CpuLoadGuard {
                 }
             });
         }
-        Self { stop }
+        Self { should_stop }
     }
 }
 
 impl Drop for CpuLoadGuard {
     fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
+        self.should_stop.store(true, Ordering::Relaxed);
     }
 }
 
@@ -412,10 +414,17 @@ mod tests {
             (row(Dsync, 50.0, 4000.0), Parallel),
             (row(Thread, 150.0, 300.0), Thread),
         ] {
-            assert_eq!(best(&[usual.clone(), other.clone()]), expected, "{other:?}");
+            assert_eq!(
+                fastest_method(&[usual.clone(), other.clone()]),
+                expected,
+                "{other:?}"
+            );
         }
         let two = [row(Thread, 50.0, 500.0), row(Dsync, 40.0, 500.0)];
-        assert_eq!(best(&[usual, two[0].clone(), two[1].clone()]), Dsync);
+        assert_eq!(
+            fastest_method(&[usual, two[0].clone(), two[1].clone()]),
+            Dsync
+        );
     }
 
     #[test]

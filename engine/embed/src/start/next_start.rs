@@ -5,30 +5,30 @@
 //! affects neither readiness nor leadership, because the node still works, and a supervisor must
 //! not restart it. Access control reports the faults of certificates, users and ACLs itself.
 
-use crate::own_problem::OwnProblem;
+use crate::own_problem::LocalProblemReporter;
 use quorate_config::ServerConfig;
 use quorate_config::format::check_formatted;
 use quorate_security::Guard;
-use quorate_storage::NextStart;
+use quorate_storage::RestartabilityCheck;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The pause before a fault is confirmed, in which the node finishes a concurrent write.
-const CONFIRM_AFTER: Duration = Duration::from_millis(200);
+const RECHECK_DELAY: Duration = Duration::from_millis(200);
 
 /// Returns a function that checks the data directory once, with blocking I/O.
 #[allow(clippy::disallowed_methods)] // no loop calls the function
-pub(super) fn checker(
+pub(super) fn restartability_checker(
     config: ServerConfig,
     guard: Arc<Guard>,
-    mut problem: OwnProblem,
+    mut problem: LocalProblemReporter,
 ) -> impl FnMut() + Send + 'static {
-    let mut log = NextStart::default();
+    let mut log = RestartabilityCheck::default();
     move || {
-        let confirmed = check(&config, &guard, &mut log).or_else(|_| {
-            std::thread::sleep(CONFIRM_AFTER);
-            check(&config, &guard, &mut log)
+        let confirmed = check_node_can_restart(&config, &guard, &mut log).or_else(|_| {
+            std::thread::sleep(RECHECK_DELAY);
+            check_node_can_restart(&config, &guard, &mut log)
         });
         // A process that has run out of file descriptors learns nothing about its files.
         if confirmed.is_err() && std::fs::File::open("/dev/null").is_err() {
@@ -37,12 +37,16 @@ pub(super) fn checker(
         let fault = confirmed
             .err()
             .map(|cause| format!("its next start would fail: {cause}"));
-        problem.update(config.log_dir.display(), fault);
+        problem.report_or_resolve(config.log_dir.display(), fault);
     }
 }
 
-fn check(config: &ServerConfig, guard: &Guard, log: &mut NextStart) -> Result<(), Box<dyn Error>> {
+fn check_node_can_restart(
+    config: &ServerConfig,
+    guard: &Guard,
+    log: &mut RestartabilityCheck,
+) -> Result<(), Box<dyn Error>> {
     let meta = check_formatted(config)?;
     log.check(&config.topic_dir(), meta.known_cluster_id())?;
-    Ok(guard.check_next_start()?)
+    Ok(guard.check_restart_would_succeed()?)
 }

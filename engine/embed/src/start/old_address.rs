@@ -21,7 +21,7 @@ use quorate_client::blocking_client::BlockingClient;
 use quorate_config::meta_properties::write_durably;
 use quorate_config::{ServerConfig, parse_remote};
 use quorate_net::raft_wire::process_from_wire;
-use quorate_raft::{DirectoryId, Endpoint, Introduction, NodeId, ReplicaKey, start_id};
+use quorate_raft::{DirectoryId, Endpoint, Introduction, NodeId, ReplicaKey, new_process_start_id};
 use quorate_replica::replica::voters_record;
 use quorate_security::ClientSecurity;
 use quorate_wire::api_versions::{ApiVersionsRequest, PeerProcess};
@@ -36,25 +36,25 @@ const ADDRESS_FILE: &str = "quorate-address";
 const CLIENT_NAME: &str = "quorate-start";
 
 /// How long a start waits for an old address that neither responds nor refuses.
-const TIMEOUT: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the refusal to report if the node is a clone. Otherwise records its current address.
-pub(super) fn refuse_clone(
+pub(super) fn detect_cloned_directory(
     config: &ServerConfig,
     directory_id: DirectoryId,
     opened: &LoadedState,
     security: &ClientSecurity,
 ) -> Result<Option<String>, ServerError> {
-    let failed = ServerError::os("check whether this node has moved");
+    let failed = ServerError::wrap_io_error("check whether this node has moved");
     let dir = config.topic_dir();
     if let Some(refusal) = clone_marker::read(&dir).map_err(failed)? {
         return Ok(Some(refusal));
     }
     let own = ReplicaKey::new(config.node_id, directory_id);
-    let start = start_id(opened.disk_id, 0);
+    let start = new_process_start_id(opened.log_incarnation_id, 0);
     let recorded = read_address(&dir.join(ADDRESS_FILE)).map_err(failed)?;
     let old = old_addresses(config, own, opened, recorded.as_ref());
-    for (address, process) in find_processes(&old, own.id, security).map_err(failed)? {
+    for (address, process) in probe_old_addresses(&old, own.id, security).map_err(failed)? {
         if process.shares_directory_with(own, start) {
             let evidence = format!("node {} still responded at {address}", own.id);
             return Ok(Some(clone_marker::write(&dir, &evidence)));
@@ -125,7 +125,7 @@ fn old_addresses(
 }
 
 /// Returns the processes that respond in time at any address that node `id` has had.
-fn find_processes(
+fn probe_old_addresses(
     old: &OldAddresses,
     id: NodeId,
     security: &ClientSecurity,
@@ -138,9 +138,9 @@ fn find_processes(
         let sender = sender.clone();
         let find = move || {
             if !is_own {
-                address = ask_for_address(&address, id, &security)?;
+                address = query_node_address(&address, id, &security)?;
             }
-            let process = ask_for_process(&address, &security)?;
+            let process = query_process_identity(&address, &security)?;
             sender.send((address, process)).ok()
         };
         // The thread is not joined, because the lookup of a name has no time limit.
@@ -149,7 +149,7 @@ fn find_processes(
             .spawn(find)?;
     }
     Ok(std::iter::from_fn(move || {
-        responses.recv_timeout(TIMEOUT).ok()
+        responses.recv_timeout(PROBE_TIMEOUT).ok()
     }))
 }
 
@@ -157,11 +157,11 @@ fn connect(
     Endpoint { host, port }: &Endpoint,
     security: &ClientSecurity,
 ) -> Option<BlockingClient> {
-    BlockingClient::connect(host, *port, CLIENT_NAME, TIMEOUT, security).ok()
+    BlockingClient::connect(host, *port, CLIENT_NAME, PROBE_TIMEOUT, security).ok()
 }
 
 /// Returns the address that `voter` knows for node `id`.
-fn ask_for_address(voter: &Endpoint, id: NodeId, security: &ClientSecurity) -> Option<Endpoint> {
+fn query_node_address(voter: &Endpoint, id: NodeId, security: &ClientSecurity) -> Option<Endpoint> {
     let request = DescribeClusterRequest {
         endpoint_type: ENDPOINT_TYPE_CONTROLLER,
         ..Default::default()
@@ -180,7 +180,7 @@ fn ask_for_address(voter: &Endpoint, id: NodeId, security: &ClientSecurity) -> O
     })
 }
 
-fn ask_for_process(address: &Endpoint, security: &ClientSecurity) -> Option<Introduction> {
+fn query_process_identity(address: &Endpoint, security: &ClientSecurity) -> Option<Introduction> {
     let mut client = connect(address, security)?;
     let request = ApiVersionsRequest {
         client_software_name: CLIENT_NAME.to_owned(),

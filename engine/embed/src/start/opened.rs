@@ -1,24 +1,24 @@
 //! Reads what a node has on its disk: its vote, its log, and the small files beside them.
 
 use crate::start::error::ServerError;
-use quorate_problems::rejected::history_name;
+use quorate_problems::rejected::format_history_id;
 use quorate_raft::{DirectoryId, ElectionState, HistoryWrite, Holder, NodeId, StoredHistory};
 use quorate_storage::{
-    FileDisk, LogConfig, OpenedLog, history_of_snapshots, open_log, open_quorum_state,
-    read_disk_id, read_history, read_log_version, read_voter_holders, write_history,
+    FileDisk, LogConfig, OpenedLog, newest_snapshot_history_id, open_log, open_quorum_state,
+    read_history, read_log_identity_hash, read_log_version, read_voter_holders, write_history,
 };
 use std::path::Path;
 
 /// The persistent state loaded at startup.
 pub(super) struct LoadedState {
     pub(super) log: OpenedLog<FileDisk>,
-    pub(super) election: ElectionState,
+    pub(super) election_state: ElectionState,
     /// The process recorded for each voter id.
     pub(super) voter_processes: Vec<Holder>,
-    pub(super) history: StoredHistory,
+    pub(super) log_history: StoredHistory,
     pub(super) log_version: u8,
     /// An id that distinguishes this log from earlier logs in the same directory.
-    pub(super) disk_id: u32,
+    pub(super) log_incarnation_id: u32,
 }
 
 impl LoadedState {
@@ -31,12 +31,13 @@ impl LoadedState {
         voters: &[NodeId],
     ) -> Result<Self, ServerError> {
         let dir = config.dir.clone();
-        let mut history = read_history(&FileDisk, &dir)?;
-        if history.history.id == 0 {
-            history.history = history_of_snapshots(&FileDisk, &dir).unwrap_or(history.history);
+        let mut log_history = read_history(&FileDisk, &dir)?;
+        if log_history.history_id.id == 0 {
+            log_history.history_id =
+                newest_snapshot_history_id(&FileDisk, &dir).unwrap_or(log_history.history_id);
         }
-        let election = open_quorum_state(&FileDisk, &dir, id, voters)?;
-        let log = open_log(FileDisk, config, election.epoch)?;
+        let election_state = open_quorum_state(&FileDisk, &dir, id, voters)?;
+        let log = open_log(FileDisk, config, election_state.epoch)?;
         tracing::info!(end_offset = %log.log_end, "log opened: {}", log.report);
         let holders = read_voter_holders(&FileDisk, &dir, own).unwrap_or_else(|error| {
             tracing::warn!(
@@ -54,20 +55,23 @@ impl LoadedState {
                 holders
             },
             log,
-            election,
-            history,
+            election_state,
+            log_history,
             log_version: read_log_version(&FileDisk, &dir)?,
-            disk_id: read_disk_id(&FileDisk, &dir)?,
+            log_incarnation_id: read_log_identity_hash(&FileDisk, &dir)?,
         })
     }
 }
 
 /// Writes a new log's history file and returns whether that succeeded. On failure, the running node
 /// retries and reports the error.
-pub(super) fn store_history(dir: &Path, write: &HistoryWrite) -> bool {
+pub(super) fn write_history_file(dir: &Path, write: &HistoryWrite) -> bool {
     let is_stored = write_history(&FileDisk, dir, write).is_ok();
-    if is_stored && write.content.history.is_known() {
-        tracing::info!("this log has {}", history_name(write.content.history));
+    if is_stored && write.content.history_id.is_known() {
+        tracing::info!(
+            "this log has {}",
+            format_history_id(write.content.history_id)
+        );
     }
     is_stored
 }

@@ -23,27 +23,27 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// Timeout for querying peers at startup. Only hung nodes take this long.
-const TIMEOUT: Duration = Duration::from_millis(500);
+const PEER_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Compares `cluster_id` with that of the configured peers, and succeeds as soon as one matches.
 ///
 /// # Errors
 /// Fails if at least half of the listed nodes belong to another cluster, unless the log has this
 /// node at its current address.
-pub(super) fn refuse_other_quorum(
+pub(super) fn check_peer_cluster_ids(
     config: &ServerConfig,
     cluster_id: &str,
     security: &ClientSecurity,
 ) -> Result<(), ServerError> {
-    let listed = listed_nodes(config);
+    let listed = configured_nodes(config);
     let mut voters = BTreeSet::new();
-    for (id, found) in cluster_ids(config, security) {
+    for (id, found) in query_peer_cluster_ids(config, security) {
         if found == cluster_id {
             return Ok(());
         }
         voters.insert(id);
     }
-    if voters.is_empty() || 2 * voters.len() < listed.len() || is_at_logged_address(config) {
+    if voters.is_empty() || 2 * voters.len() < listed.len() || address_matches_voter_set(config) {
         return Ok(());
     }
     let cluster_id = cluster_id.to_owned();
@@ -51,11 +51,16 @@ pub(super) fn refuse_other_quorum(
 }
 
 /// Returns a listed node that responds and already belongs to a quorum.
-pub(super) fn voter_with_log(config: &ServerConfig, security: &ClientSecurity) -> Option<NodeId> {
-    cluster_ids(config, security).next().map(|(id, _)| id)
+pub(super) fn find_bootstrapped_voter(
+    config: &ServerConfig,
+    security: &ClientSecurity,
+) -> Option<NodeId> {
+    query_peer_cluster_ids(config, security)
+        .next()
+        .map(|(id, _)| id)
 }
 
-fn listed_nodes(config: &ServerConfig) -> Vec<(NodeId, &Endpoint)> {
+fn configured_nodes(config: &ServerConfig) -> Vec<(NodeId, &Endpoint)> {
     match config.voters.voters() {
         // Bootstrap servers have negative ids.
         [] => (1..).map(|at| -at).zip(&config.bootstrap_servers).collect(),
@@ -65,11 +70,11 @@ fn listed_nodes(config: &ServerConfig) -> Vec<(NodeId, &Endpoint)> {
 
 /// Asks all other listed nodes at once, and yields the cluster id of each one that has an id.
 #[allow(clippy::disallowed_methods)] // no loop runs yet
-fn cluster_ids(
+fn query_peer_cluster_ids(
     config: &ServerConfig,
     security: &ClientSecurity,
 ) -> impl Iterator<Item = (NodeId, String)> {
-    let listed = listed_nodes(config);
+    let listed = configured_nodes(config);
     let own = &config.raft_listener().advertised;
     let (sender, responses) = channel();
     for &(id, endpoint) in listed.iter().filter(|one| one.1 != own && one.1.is_known()) {
@@ -77,13 +82,13 @@ fn cluster_ids(
         let security = security.clone();
         let sender = sender.clone();
         // No thread is joined: the look-up of a name has no time limit.
-        let ask = move || _ = sender.send((id, cluster_at(&endpoint, &security)));
+        let ask = move || _ = sender.send((id, query_cluster_id(&endpoint, &security)));
         let _ = thread::Builder::new().name("cluster".into()).spawn(ask);
     }
     let begun = Instant::now();
     let next = move || {
         responses
-            .recv_timeout(TIMEOUT.saturating_sub(begun.elapsed()))
+            .recv_timeout(PEER_QUERY_TIMEOUT.saturating_sub(begun.elapsed()))
             .ok()
     };
     std::iter::from_fn(next).filter_map(|(id, found)| Some((id, found?)))
@@ -91,7 +96,7 @@ fn cluster_ids(
 
 /// Returns whether the log lists this node at its current address. A single-voter log does not
 /// count if voters are configured, because it may be left over from a trial.
-fn is_at_logged_address(config: &ServerConfig) -> bool {
+fn address_matches_voter_set(config: &ServerConfig) -> bool {
     let listener = config.raft_listener();
     let sets = voters_of_damaged_log(&FileDisk, &config.topic_dir());
     let newest = sets.iter().max_by_key(|set| set.offset);
@@ -103,10 +108,10 @@ fn is_at_logged_address(config: &ServerConfig) -> bool {
         && (record.voters.voters().len() > 1 || config.voters.is_empty())
 }
 
-fn cluster_at(endpoint: &Endpoint, security: &ClientSecurity) -> Option<String> {
+fn query_cluster_id(endpoint: &Endpoint, security: &ClientSecurity) -> Option<String> {
     let Endpoint { host, port } = endpoint;
     let mut client =
-        BlockingClient::connect(host, *port, "quorate-start", TIMEOUT, security).ok()?;
+        BlockingClient::connect(host, *port, "quorate-start", PEER_QUERY_TIMEOUT, security).ok()?;
     let request = ApiRequest::DescribeCluster(DescribeClusterRequest {
         endpoint_type: ENDPOINT_TYPE_CONTROLLER,
         ..Default::default()

@@ -8,15 +8,15 @@ use crate::loops::flush_tuner::FlushTuner;
 use crate::loops::log_loop::{COMMANDS_MAX, LogDriver, LogLoop, REPORTS_MAX};
 use crate::loops::raft_loop::{Log, tags};
 use crate::loops::wait::WaitKind;
-use crate::machine::kernel::may_deadlock_in_freeze;
-use crate::machine::mount::may_block_in_writes;
-use crate::machine::write_cache::flushes_for_each_write;
+use crate::machine::kernel::may_deadlock_in_fsfreeze;
+use crate::machine::mount::may_block_on_write_submit;
+use crate::machine::write_cache::sync_writes_flush_cache;
 use crate::start::error::ServerError;
 use crate::thread_group;
-use layout::Layout;
+use layout::CpuLayout;
 use quorate_config::{IoEngine, ServerConfig};
 use quorate_observe::clock::Clock;
-use quorate_observe::metrics::loops::Loops;
+use quorate_observe::metrics::loops::LoopRegistry;
 use quorate_observe::metrics::{Histogram, LogMetrics};
 use quorate_ring::{Engine, Facility, Ring, RingConfig, RingError, Waker};
 use quorate_storage::disk_io::{DiskOps, FlushMethod};
@@ -28,7 +28,7 @@ use std::time::Duration;
 
 /// The longest an adaptive wait spins. Longer spins were measured to turn a disk write of 90 us
 /// into 4 ms when they share a CPU with the disk's interrupts.
-const SPIN: Duration = Duration::from_micros(30);
+const SPIN_DURATION_MAX: Duration = Duration::from_micros(30);
 
 /// Submission queue size of the raft and client loops.
 const RING_ENTRIES: u32 = 4096;
@@ -38,80 +38,87 @@ pub(super) type RingOpenResult = Result<Waker, RingError>;
 
 /// The thread layout, I/O engine and wait strategy of a node's loops.
 #[derive(Clone, Debug)]
-pub(super) struct Placement {
-    engine: Engine,
+pub(super) struct LoopPlacement {
+    io_engine: Engine,
     /// Whether a ring may fall back to threads if locked memory runs out (`io.engine=auto`).
-    may_fall_back: bool,
-    without: Option<Facility>,
+    may_fall_back_to_threads: bool,
+    disabled_uring_feature: Option<Facility>,
     flush_method: FlushMethod,
     /// Whether the log writer may replace `flush_method` with a faster one.
-    tunes_flushes: bool,
-    flushes_for_each_write: bool,
-    layout: Layout,
-    client_loops: usize,
-    pub(super) wait: WaitKind,
-    loops: Arc<Loops>,
+    should_tune_flush_method: bool,
+    sync_writes_flush_cache: bool,
+    layout: CpuLayout,
+    client_loop_count: usize,
+    pub(super) wait_strategy: WaitKind,
+    loop_registry: Arc<LoopRegistry>,
     /// Whether submitting a write may block on the disk.
-    may_block_in_writes: bool,
+    may_block_on_write_submit: bool,
 }
 
-impl Placement {
-    /// Derives the placement from the configuration. Each loop will register itself in `loops`.
-    pub(super) fn of(
+impl LoopPlacement {
+    /// Derives the placement from the configuration. Each loop will register itself in
+    /// `loop_registry`.
+    pub(super) fn from_config(
         config: &ServerConfig,
-        engine: Engine,
+        io_engine: Engine,
         flush_method: Option<FlushMethod>,
-        loops: Arc<Loops>,
+        loop_registry: Arc<LoopRegistry>,
     ) -> Self {
-        let layout = Layout::of(config);
-        let wait = match config.wait {
+        let layout = CpuLayout::from_config(config);
+        let wait_strategy = match config.wait {
             quorate_config::Wait::Block => WaitKind::Block,
-            quorate_config::Wait::Adaptive => WaitKind::Adaptive { spin: SPIN },
-            quorate_config::Wait::Auto if layout.split && layout.has_spare_cpus => {
-                WaitKind::Adaptive { spin: SPIN }
+            quorate_config::Wait::Adaptive => WaitKind::Adaptive {
+                spin: SPIN_DURATION_MAX,
+            },
+            quorate_config::Wait::Auto
+                if layout.has_separate_log_thread && layout.has_spare_cpus =>
+            {
+                WaitKind::Adaptive {
+                    spin: SPIN_DURATION_MAX,
+                }
             }
             quorate_config::Wait::Auto => WaitKind::Block,
         };
         Self {
-            engine,
-            may_fall_back: config.io_engine == IoEngine::Auto,
-            without: config.io_uring_without,
+            io_engine,
+            may_fall_back_to_threads: config.io_engine == IoEngine::Auto,
+            disabled_uring_feature: config.io_uring_without,
             flush_method: flush_method.unwrap_or_default(),
-            tunes_flushes: flush_method.is_none(),
-            flushes_for_each_write: flushes_for_each_write(&config.topic_dir()),
+            should_tune_flush_method: flush_method.is_none(),
+            sync_writes_flush_cache: sync_writes_flush_cache(&config.topic_dir()),
             layout,
-            client_loops: config.client_loops,
-            wait,
-            loops,
-            may_block_in_writes: may_block_in_writes(&config.topic_dir()),
+            client_loop_count: config.client_loops,
+            wait_strategy,
+            loop_registry,
+            may_block_on_write_submit: may_block_on_write_submit(&config.topic_dir()),
         }
     }
 
     /// Opens the raft loop's ring on the calling thread. The loops that follow use its engine.
     pub(super) fn open_raft_ring(&mut self) -> Result<Ring, RingError> {
-        let ring = self.open(&self.raft_ring())?;
-        self.engine = ring.engine();
+        let ring = self.open_ring(&self.raft_ring_config())?;
+        self.io_engine = ring.engine();
         Ok(ring)
     }
 
-    fn raft_ring(&self) -> RingConfig {
-        if self.layout.split {
-            self.ring(RING_ENTRIES)
+    fn raft_ring_config(&self) -> RingConfig {
+        if self.layout.has_separate_log_thread {
+            self.ring_config(RING_ENTRIES)
         } else {
-            self.disk_ring(RING_ENTRIES)
+            self.disk_ring_config(RING_ENTRIES)
         }
     }
 
     /// Opens a ring for the calling thread.
-    fn open(&self, config: &RingConfig) -> Result<Ring, RingError> {
+    fn open_ring(&self, config: &RingConfig) -> Result<Ring, RingError> {
         match Ring::new(config) {
-            Err(source @ RingError::LockedMemory { .. }) if self.may_fall_back => {
+            Err(source @ RingError::LockedMemory { .. }) if self.may_fall_back_to_threads => {
                 let thread = thread::current();
                 tracing::warn!(
                     thread = thread.name(),
                     "{source}. This thread continues with io.engine=threads, which is as durable \
                      but slower. All rings of this node together need {} bytes",
-                    self.locked_bytes()
+                    self.required_memlock_bytes()
                 );
                 Ring::new(&RingConfig {
                     engine: Engine::Threads,
@@ -123,45 +130,50 @@ impl Placement {
     }
 
     /// Returns the locked memory that all of the node's rings need on io_uring.
-    fn locked_bytes(&self) -> u64 {
-        let of_log = self.disk_ring(LogLoop::RING_ENTRIES).locked_bytes();
-        let of_log = if self.layout.split { of_log } else { 0 };
-        let of_clients = self.ring(RING_ENTRIES).locked_bytes() * self.client_loops as u64;
-        self.raft_ring().locked_bytes() + of_log + of_clients
+    fn required_memlock_bytes(&self) -> u64 {
+        let of_log = self.disk_ring_config(LogLoop::RING_ENTRIES).locked_bytes();
+        let of_log = if self.layout.has_separate_log_thread {
+            of_log
+        } else {
+            0
+        };
+        let of_clients =
+            self.ring_config(RING_ENTRIES).locked_bytes() * self.client_loop_count as u64;
+        self.raft_ring_config().locked_bytes() + of_log + of_clients
     }
 
-    fn ring(&self, entries: u32) -> RingConfig {
+    fn ring_config(&self, entries: u32) -> RingConfig {
         RingConfig {
-            engine: self.engine,
+            engine: self.io_engine,
             entries,
             disk_threads: false,
-            without: self.without,
+            without: self.disabled_uring_feature,
         }
     }
 
     /// Returns the ring configuration for the loop that writes the log.
-    fn disk_ring(&self, entries: u32) -> RingConfig {
+    fn disk_ring_config(&self, entries: u32) -> RingConfig {
         RingConfig {
             disk_threads: self.flush_method.needs_disk_threads(),
-            ..self.ring(entries)
+            ..self.ring_config(entries)
         }
     }
 
     /// Opens a client loop's ring on the calling thread, and sends the waker to the thread that
     /// waits for it.
     pub(super) fn open_client_ring(&self, made: &SyncSender<RingOpenResult>) -> Option<Ring> {
-        self.open_and_report(&self.ring(RING_ENTRIES), made)
+        self.open_ring_and_send_waker(&self.ring_config(RING_ENTRIES), made)
     }
 
-    fn open_and_report(
+    fn open_ring_and_send_waker(
         &self,
         config: &RingConfig,
         made: &SyncSender<RingOpenResult>,
     ) -> Option<Ring> {
-        match self.open(config) {
+        match self.open_ring(config) {
             Ok(ring) => {
                 let waker = ring.waker();
-                thread_group::wake_at_end(move || waker.wake());
+                thread_group::register_shutdown_waker(move || waker.wake());
                 let _ = made.send(Ok(ring.waker()));
                 Some(ring)
             }
@@ -174,25 +186,32 @@ impl Placement {
 
     /// Returns the CPUs that all threads other than the pinned loops must avoid.
     pub(super) fn reserved_cpus(&self) -> &[usize] {
-        &self.layout.reserved
+        &self.layout.reserved_cpus
     }
 
     /// Watches the pinned loops, if there are any, until the returned sender is dropped.
-    pub(super) fn watch(&self, clock: Clock) -> Result<Option<SyncSender<()>>, ServerError> {
-        if self.layout.reserved.is_empty() {
+    pub(super) fn start_pinning_watcher(
+        &self,
+        clock: Clock,
+    ) -> Result<Option<SyncSender<()>>, ServerError> {
+        if self.layout.reserved_cpus.is_empty() {
             return Ok(None);
         }
-        watch::start(Arc::clone(&self.loops), self.layout.reserved.clone(), clock)
-            .map(Some)
-            .map_err(ServerError::os(
-                "start the thread that watches the pinned loops",
-            ))
+        watch::start_pinning_watcher(
+            Arc::clone(&self.loop_registry),
+            self.layout.reserved_cpus.clone(),
+            clock,
+        )
+        .map(Some)
+        .map_err(ServerError::wrap_io_error(
+            "start the thread that watches the pinned loops",
+        ))
     }
 
     /// Registers the calling thread as a loop, and pins it if it has a CPU. `index` counts the raft
     /// loop, the log writer and the client loops, in this order.
-    pub(super) fn pin(&self, index: usize, clock: Clock) {
-        let cpu = self.layout.cpus.get(index).copied().flatten();
+    pub(super) fn register_and_pin_thread(&self, index: usize, clock: Clock) {
+        let cpu = self.layout.loop_cpus.get(index).copied().flatten();
         if let Some(cpu) = cpu
             && let Err(error) = quorate_ring::pin_to_cpu(cpu)
         {
@@ -208,26 +227,26 @@ impl Placement {
             1 => "log".to_owned(),
             _ => format!("client-{}", index - 2),
         };
-        self.loops.register(name, cpu, clock.instant());
+        self.loop_registry.register(name, cpu, clock.instant());
     }
 
     /// Prepares the ring that writes the log for the limits of the host and its kernel.
     fn prepare_disk_ring(&self, ring: &mut Ring) -> Result<(), ServerError> {
-        if self.may_block_in_writes && !self.layout.split {
-            ring.write_in_workers();
-        } else if ring.engine() == Engine::Uring && may_deadlock_in_freeze() {
+        if self.may_block_on_write_submit && !self.layout.has_separate_log_thread {
+            ring.offload_writes_to_workers();
+        } else if ring.engine() == Engine::Uring && may_deadlock_in_fsfreeze() {
             tracing::info!(
                 "this kernel may deadlock if the file system is frozen during a write \
                  (CVE-2024-53052), so the log's writes take a slower path. Linux 6.1.116, 6.6.60, \
                  6.11.7 and 6.12 have the fix"
             );
-            ring.write_in_workers();
+            ring.offload_writes_to_workers();
         }
-        ring.reserve_disk_thread()
-            .map_err(ServerError::os("start a disk thread"))
+        ring.prestart_disk_thread()
+            .map_err(ServerError::wrap_io_error("start a disk thread"))
     }
 
-    pub(super) fn start_log(
+    pub(super) fn start_log_writer(
         &self,
         writer: LogWriter<FileDisk>,
         clock: Clock,
@@ -237,9 +256,9 @@ impl Placement {
         syncs: Arc<Histogram>,
     ) -> Result<Log, ServerError> {
         let tuner = self
-            .tunes_flushes
-            .then(|| FlushTuner::new(self.flushes_for_each_write));
-        if !self.layout.split {
+            .should_tune_flush_method
+            .then(|| FlushTuner::new(self.sync_writes_flush_cache));
+        if !self.layout.has_separate_log_thread {
             self.prepare_disk_ring(ring)?;
             let tag = u64::from(tags::LOG) << 56;
             let ops = DiskOps {
@@ -260,11 +279,11 @@ impl Placement {
         let (commands_out, commands_in) = sync_channel(1);
         let to_raft = Arc::clone(&reports);
         let background = background.clone();
-        let wait = self.wait;
+        let wait = self.wait_strategy;
         let placement = self.clone();
-        spawn("log", move || {
-            let config = placement.disk_ring(LogLoop::RING_ENTRIES);
-            let Some(mut ring) = placement.open_and_report(&config, &made) else {
+        spawn_node_thread("log", move || {
+            let config = placement.disk_ring_config(LogLoop::RING_ENTRIES);
+            let Some(mut ring) = placement.open_ring_and_send_waker(&config, &made) else {
                 return;
             };
             let _ = prepared.send(placement.prepare_disk_ring(&mut ring));
@@ -272,7 +291,7 @@ impl Placement {
                 return;
             };
             let background = background.for_loop(ring.waker());
-            placement.pin(1, clock);
+            placement.register_and_pin_thread(1, clock);
             LogLoop::new(
                 ring,
                 clock,
@@ -303,9 +322,9 @@ impl Placement {
 }
 
 /// Starts a thread that lives as long as the node.
-pub(super) fn spawn(
+pub(super) fn spawn_node_thread(
     name: &'static str,
     run: impl FnOnce() + Send + 'static,
 ) -> Result<(), ServerError> {
-    thread_group::spawn(name, run).map_err(ServerError::os("start a thread"))
+    thread_group::spawn(name, run).map_err(ServerError::wrap_io_error("start a thread"))
 }

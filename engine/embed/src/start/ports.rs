@@ -13,39 +13,39 @@ use std::{io, thread};
 
 /// Number of retries for a port in use. They last half a second in total, which allows a restart
 /// right after a kill but still reports real conflicts promptly.
-const BUSY_PORT_TRIES: u32 = 50;
-const BUSY_PORT_PAUSE: Duration = Duration::from_millis(10);
+const BIND_RETRIES_MAX: u32 = 50;
+const BIND_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The listen backlog, which the kernel caps at `somaxconn`.
 const BACKLOG: i32 = 4096;
 
 /// The bound sockets of a set of listeners, one per resolved address.
-pub(super) struct Ports(Vec<Port>);
+pub(super) struct ListenerSockets(Vec<BoundSocket>);
 
-struct Port {
+struct BoundSocket {
     socket: Arc<OwnedFd>,
     address: SocketAddr,
     listener: Listener,
     /// The listener's index in the configuration.
-    index: usize,
+    listener_index: usize,
 }
 
-impl Ports {
+impl ListenerSockets {
     /// Binds all listeners. They refuse connections until [`Self::listen`].
     pub(super) fn bind(listeners: &[Listener]) -> Result<Self, ServerError> {
         let mut ports = Vec::new();
-        for (index, listener) in listeners.iter().enumerate() {
-            let failed = |source| cannot_listen(listener, source);
+        for (listener_index, listener) in listeners.iter().enumerate() {
+            let failed = |source| listen_error(listener, source);
             for bound in bind_with_retries(&listener.bind).map_err(failed)? {
                 let address = bound.local_addr().map_err(failed)?;
                 // The port refuses until the log is open, so clients ask another node meanwhile.
                 let _ = rustix::net::shutdown(&bound, rustix::net::Shutdown::Read);
                 let _ = rustix::net::sockopt::set_socket_reuseaddr(&bound, false);
-                ports.push(Port {
+                ports.push(BoundSocket {
                     socket: Arc::new(bound.into()),
                     address,
                     listener: listener.clone(),
-                    index,
+                    listener_index,
                 });
             }
         }
@@ -58,7 +58,7 @@ impl Ports {
             // Connections of the process before this one may still be ending.
             let _ = rustix::net::sockopt::set_socket_reuseaddr(&port.socket, true);
             rustix::net::listen(&port.socket, BACKLOG)
-                .map_err(|error| cannot_listen(&port.listener, error.into()))?;
+                .map_err(|error| listen_error(&port.listener, error.into()))?;
             let name = &port.listener.name;
             let advertised = &port.listener.advertised;
             tracing::info!(%advertised, "{kind} listener {name} on {}", port.address);
@@ -75,13 +75,13 @@ impl Ports {
     }
 
     /// Returns one security gate per socket, given one per listener.
-    pub(super) fn gates(&self, of_listeners: &[Gate]) -> Vec<Gate> {
-        let gate = |port: &Port| of_listeners[port.index].clone();
+    pub(super) fn security_per_socket(&self, of_listeners: &[Gate]) -> Vec<Gate> {
+        let gate = |port: &BoundSocket| of_listeners[port.listener_index].clone();
         self.0.iter().map(gate).collect()
     }
 }
 
-fn cannot_listen(listener: &Listener, source: io::Error) -> ServerError {
+fn listen_error(listener: &Listener, source: io::Error) -> ServerError {
     ServerError::Listen {
         name: listener.name.clone(),
         address: listener.bind.to_string(),
@@ -91,14 +91,14 @@ fn cannot_listen(listener: &Listener, source: io::Error) -> ServerError {
 
 /// Binds the admin listener, if enabled. With `may_move`, a busy default port is replaced by a free
 /// one, so that several nodes can share a machine.
-pub(super) fn listen_for_admin(
+pub(super) fn bind_admin_listener(
     config: &ServerConfig,
     may_move: bool,
 ) -> Result<Vec<TcpListener>, ServerError> {
     let Some(endpoint) = &config.admin_listener else {
         return Ok(Vec::new());
     };
-    let may_move = may_move && !config.sets_admin_listener();
+    let may_move = may_move && !config.is_admin_listener_explicit();
     let bound = match bind_with_retries(endpoint) {
         Err(error) if may_move && error.kind() == io::ErrorKind::AddrInUse => {
             tracing::warn!(
@@ -116,11 +116,11 @@ pub(super) fn listen_for_admin(
 }
 
 /// Returns the error that startup would return if a configured port is in use.
-pub(super) fn check_free(config: &ServerConfig) -> Result<(), ServerError> {
-    let _controllers = Ports::bind(&config.controller_listeners)?;
-    let _clients = Ports::bind(&config.client_listeners)?;
-    if config.sets_admin_listener() {
-        listen_for_admin(config, false).map(drop)
+pub(super) fn check_ports_free(config: &ServerConfig) -> Result<(), ServerError> {
+    let _controllers = ListenerSockets::bind(&config.controller_listeners)?;
+    let _clients = ListenerSockets::bind(&config.client_listeners)?;
+    if config.is_admin_listener_explicit() {
+        bind_admin_listener(config, false).map(drop)
     } else {
         Ok(())
     }
@@ -131,10 +131,10 @@ pub(super) fn check_free(config: &ServerConfig) -> Result<(), ServerError> {
 #[allow(clippy::disallowed_methods)] // the node does not run yet
 fn bind_with_retries(endpoint: &Endpoint) -> io::Result<Vec<TcpListener>> {
     let listen = || quorate_ring::bind_all(&endpoint.host, endpoint.port);
-    for _ in 0..BUSY_PORT_TRIES {
+    for _ in 0..BIND_RETRIES_MAX {
         match listen() {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-                thread::sleep(BUSY_PORT_PAUSE);
+                thread::sleep(BIND_RETRY_DELAY);
             }
             decided => return decided,
         }

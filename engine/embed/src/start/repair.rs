@@ -1,23 +1,25 @@
 //! Repairs log damage that prevents startup, using other voters' copies.
-//! `quorate_storage::mend_log` decides which repairs are safe.
+//! `quorate_storage::repair_log_from_peers` decides which repairs are safe.
 
-use crate::loops::repair::OtherVoters;
-use crate::start::error::{ServerError, open_error};
+use crate::loops::repair::VoterRepairSource;
+use crate::start::error::{ServerError, log_open_error};
 use quorate_config::ServerConfig;
 use quorate_net::raft_wire::Identity;
 use quorate_raft::Endpoint;
 use quorate_replica::replica::voters_record;
 use quorate_security::ClientSecurity;
-use quorate_storage::{FileDisk, Mended, RecoveryError, mend_log, voters_of_damaged_log};
+use quorate_storage::{
+    FileDisk, PeerRepairOutcome, RecoveryError, repair_log_from_peers, voters_of_damaged_log,
+};
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 /// Time to wait for any other voter to respond, since all may be starting at once.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Time limit for a repair once a voter has responded. That voter may need to create a snapshot
 /// first.
-const WAIT_MAX: Duration = Duration::from_secs(30);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(30);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
@@ -37,7 +39,7 @@ pub(super) fn open_and_repair<T>(
         // Stop if the same damage recurs, or a disk that loses the repair would loop forever.
         let is_new = repaired.replace(damage.to_string()) != Some(damage.to_string());
         if !is_new || !repair(config, identity, security, &damage) {
-            return Err(open_error(&config.topic_dir(), damage));
+            return Err(log_open_error(&config.topic_dir(), damage));
         }
     }
 }
@@ -54,13 +56,13 @@ fn repair(
         return false;
     }
     let dir = config.topic_dir();
-    let mut others = OtherVoters::new(&dir, &endpoints, identity, security);
+    let mut others = VoterRepairSource::new(&dir, &endpoints, identity, security);
     let begun = Instant::now();
     let mut has_waited = false;
     loop {
-        match mend_log(&FileDisk, &dir, damage, &mut others) {
-            Ok(Mended::Done) => {
-                let how = if others.has_responded() {
+        match repair_log_from_peers(&FileDisk, &dir, damage, &mut others) {
+            Ok(PeerRepairOutcome::Done) => {
+                let how = if others.has_any_voter_responded() {
                     "with the copy of another voter"
                 } else {
                     "from its own files"
@@ -72,7 +74,7 @@ fn repair(
                 );
                 return true;
             }
-            Ok(Mended::Lacking) => {}
+            Ok(PeerRepairOutcome::Lacking) => {}
             Ok(_) => return false,
             Err(error) => {
                 tracing::error!(%error, "cannot repair the damaged log");
@@ -85,10 +87,10 @@ fn repair(
                  were copied while they ran, see \"Restore a file backup\" in docs/backup.md"
             );
         }
-        let limit = if others.has_responded() {
-            WAIT_MAX
+        let limit = if others.has_any_voter_responded() {
+            REPAIR_TIMEOUT
         } else {
-            SILENCE_MAX
+            FIRST_RESPONSE_TIMEOUT
         };
         if begun.elapsed() >= limit {
             let asked: Vec<String> = endpoints.iter().map(Endpoint::to_string).collect();

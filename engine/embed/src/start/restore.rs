@@ -15,16 +15,17 @@
 
 use super::directory;
 use super::error::ServerError;
-use super::other_quorum::voter_with_log;
+use super::other_quorum::find_bootstrapped_voter;
 use super::security::security_error;
 use quorate_config::ServerConfig;
 use quorate_config::format::{FormatError, Meta, is_written_by_restore, log_file_names};
 use quorate_config::meta_properties::{FILE_NAME, sync_dir, write_durably};
-use quorate_raft::{DirectoryId, Gap};
-use quorate_security::{forget_restore, security_of_node};
-use quorate_state::driver::Spec;
+use quorate_raft::{DirectoryId, RestoreGapState};
+use quorate_security::{load_node_client_security, remove_restore_markers};
+use quorate_state::driver::StateMachineSpec;
 use quorate_storage::{
-    FileDisk, Remains, inspect_snapshot, is_log_folder, lock_dir, read_history, state_in_snapshot,
+    FileDisk, SurvivingLog, derived_state_in_snapshot, inspect_snapshot, is_log_dir, lock_dir,
+    read_history,
 };
 use std::error::Error;
 use std::fs::{self, File};
@@ -34,7 +35,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// The marker file. It holds the hash of a tentatively restored backup, or one of the words below.
-const MARKER: &str = "quorate-restoring";
+const MARKER_FILE_NAME: &str = "quorate-restoring";
 /// The log is being written or removed, so a crash may have left only a part of it. Further
 /// lines identify the files to remove, so that a log which the operator moves back is kept.
 const UNFINISHED_MARKER: &str = "unfinished";
@@ -46,9 +47,9 @@ const ABANDONED_MARKER: &str = "abandoned";
 ///
 /// # Errors
 /// Fails if a restore is due but the backup is unusable, or if the directory cannot be changed.
-pub fn prepare(config: &ServerConfig, backup: Option<&Path>) -> Result<(), ServerError> {
+pub fn restore_if_needed(config: &ServerConfig, backup: Option<&Path>) -> Result<(), ServerError> {
     let dir = &config.log_dir;
-    if backup.is_none() && !is_tentative(dir) || is_log_folder(dir) {
+    if backup.is_none() && !has_unconfirmed_restore(dir) || is_log_dir(dir) {
         return Ok(());
     }
     directory::refuse_etcd_data(dir)?;
@@ -60,113 +61,116 @@ pub fn prepare(config: &ServerConfig, backup: Option<&Path>) -> Result<(), Serve
         path: dir.clone(),
         source,
     };
-    let marker = match fs::read(dir.join(MARKER)) {
+    let marker = match fs::read(dir.join(MARKER_FILE_NAME)) {
         Ok(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         // The marker of a finished restore has no meaning.
-        Err(_) if meta.is_some() && has_data(config, meta.as_ref(), Some("")) => None,
+        Err(_) if meta.is_some() && may_have_log_data(config, meta.as_ref(), Some("")) => None,
         Err(source) => {
             return Err(ServerError::Format(FormatError::Io {
                 operation: "read",
-                path: dir.join(MARKER),
+                path: dir.join(MARKER_FILE_NAME),
                 source,
             }));
         }
     };
     let marker = marker.as_deref();
-    if has_data(config, meta.as_ref(), marker) {
+    if may_have_log_data(config, meta.as_ref(), marker) {
         if backup.is_some() {
             tracing::info!("the data directory already has data, so the node ignores --from");
         }
-        return Ok(remove_file(dir, MARKER).map_err(cannot_write)?);
+        return Ok(remove_file(dir, MARKER_FILE_NAME).map_err(cannot_write)?);
     }
     let is_complete =
         meta.is_some() && marker.is_some_and(|state| !state.starts_with(UNFINISHED_MARKER));
-    let joins = marker == Some(ABANDONED_MARKER) || has_living_quorum(config)?;
+    let joins = marker == Some(ABANDONED_MARKER) || has_running_quorum(config)?;
     let Some(backup) = backup.filter(|_| !joins) else {
         if marker.is_some() && (joins || !is_complete) {
-            discard(config).map_err(cannot_write)?;
-            remove_file(dir, MARKER).map_err(cannot_write)?;
+            discard_log_and_identity(config).map_err(cannot_write)?;
+            remove_file(dir, MARKER_FILE_NAME).map_err(cannot_write)?;
         }
         return Ok(());
     };
     let hash = match check_backup(backup) {
-        Ok(hash) if is_complete && marker == Some(&hash) && !has_met_quorum(config) => {
+        Ok(hash)
+            if is_complete && marker == Some(&hash) && !has_seen_established_quorum(config) =>
+        {
             return Ok(());
         }
         Ok(hash) => hash,
         Err(_) if is_complete && !backup.exists() => return Ok(()),
-        Err(cause) => return Err(unusable(backup, &*cause)),
+        Err(cause) => return Err(unusable_backup_error(backup, &*cause)),
     };
-    discard(config).map_err(cannot_write)?;
+    discard_log_and_identity(config).map_err(cannot_write)?;
     drop(lock);
     tracing::info!(
         "restoring {}. The quorum begins when all listed voters have restored the same backup",
         backup.display()
     );
     directory::format_if_empty(config, Some(backup))?;
-    Ok(write_durably(dir, MARKER, hash.as_bytes()).map_err(cannot_write)?)
+    Ok(write_durably(dir, MARKER_FILE_NAME, hash.as_bytes()).map_err(cannot_write)?)
 }
 
 /// Returns whether the node in `dir` was started with a tentative restore.
 #[must_use]
-pub fn is_tentative(dir: &Path) -> bool {
-    dir.join(MARKER).exists()
+pub fn has_unconfirmed_restore(dir: &Path) -> bool {
+    dir.join(MARKER_FILE_NAME).exists()
 }
 
 /// Makes the next start discard the tentative restore in `dir`.
 ///
 /// # Errors
 /// Fails if the marker cannot be written.
-pub fn abandon(dir: &Path) -> io::Result<()> {
-    write_durably(dir, MARKER, ABANDONED_MARKER.as_bytes())
+pub fn mark_restore_abandoned(dir: &Path) -> io::Result<()> {
+    write_durably(dir, MARKER_FILE_NAME, ABANDONED_MARKER.as_bytes())
 }
 
 /// Returns whether the directory may hold more than an empty log or a tentative restore. Unreadable
 /// files count as data, and the rest of the start reports them.
-fn has_data(config: &ServerConfig, meta: Option<&Meta>, marker: Option<&str>) -> bool {
+fn may_have_log_data(config: &ServerConfig, meta: Option<&Meta>, marker: Option<&str>) -> bool {
     let log = config.topic_dir();
     let Some(meta) = meta else {
-        let is_leftover = |name: &String| marker.is_some_and(|text| is_leftover(&log, name, text));
+        let is_leftover =
+            |name: &String| marker.is_some_and(|text| is_leftover_file(&log, name, text));
         return !log_file_names(config).is_ok_and(|names| names.iter().all(is_leftover));
     };
     let Ok(stored) = read_history(&FileDisk, &log) else {
         return true;
     };
     let is_at_origin = || {
-        Remains::read(&log, DirectoryId(meta.directory_id))
-            .is_ok_and(|found| found.survivor.last_epoch <= stored.origin_epoch)
+        SurvivingLog::read(&log, DirectoryId(meta.directory_id))
+            .is_ok_and(|found| found.summary.last_epoch <= stored.restore_epoch)
     };
-    let was_restored_by_hand = stored.history.origin != 0 && marker.is_none();
+    let was_restored_by_hand = stored.history_id.restore_origin_id != 0 && marker.is_none();
     meta.known_cluster_id().is_some()
         || meta.node_id != config.node_id
-        || stored.history.id != 0 && !(stored.is_newcomer && marker.is_some())
+        || stored.history_id.id != 0 && !(stored.awaits_quorum_admission && marker.is_some())
         || was_restored_by_hand
-        || stored.gap == Gap::Settled && !is_at_origin()
+        || stored.restore_gap == RestoreGapState::Settled && !is_at_origin()
 }
 
 /// Returns whether a tentative restore has met an established quorum, so that it can begin none.
-fn has_met_quorum(config: &ServerConfig) -> bool {
+fn has_seen_established_quorum(config: &ServerConfig) -> bool {
     read_history(&FileDisk, &config.topic_dir())
-        .is_ok_and(|stored| stored.knows_of_quorum || stored.history.id != 0)
+        .is_ok_and(|stored| stored.has_seen_existing_quorum || stored.history_id.id != 0)
 }
 
 /// Returns whether an interrupted restore or removal has left the file `name` in `log`.
-fn is_leftover(log: &Path, name: &str, marker: &str) -> bool {
+fn is_leftover_file(log: &Path, name: &str, marker: &str) -> bool {
     let is_listed = |identity: String| marker.lines().any(|line| line == identity);
     marker.starts_with(UNFINISHED_MARKER)
-        && (is_written_by_restore(name) || file_identity(log, name).is_ok_and(is_listed))
+        && (is_written_by_restore(name) || file_fingerprint(log, name).is_ok_and(is_listed))
 }
 
 /// Describes a file in one line that differs for another file of the same name.
-fn file_identity(log: &Path, name: &str) -> io::Result<String> {
+fn file_fingerprint(log: &Path, name: &str) -> io::Result<String> {
     let file = fs::symlink_metadata(log.join(name))?;
     Ok(format!("{name:?} {} {}", file.ino(), file.mtime()))
 }
 
-fn has_living_quorum(config: &ServerConfig) -> Result<bool, ServerError> {
-    let security = security_of_node(&config.security).map_err(security_error(config))?;
-    let voter = voter_with_log(config, &security);
+fn has_running_quorum(config: &ServerConfig) -> Result<bool, ServerError> {
+    let security = load_node_client_security(&config.security).map_err(security_error(config))?;
+    let voter = find_bootstrapped_voter(config, &security);
     if let Some(id) = voter {
         tracing::warn!(
             "node {id} still has a log, so this node does not restore the backup and joins as an \
@@ -180,8 +184,8 @@ fn has_living_quorum(config: &ServerConfig) -> Result<bool, ServerError> {
 fn check_backup(path: &Path) -> Result<String, Box<dyn Error>> {
     let mut file = File::open(path)?;
     let info = inspect_snapshot(path, &mut drop)?.info;
-    if let Some(state) = state_in_snapshot(path, info.id.offset)? {
-        Spec::check(None, &state)?;
+    if let Some(state) = derived_state_in_snapshot(path, info.id.offset)? {
+        StateMachineSpec::check_log_compatibility(None, &state)?;
     }
     let mut hasher = DefaultHasher::new();
     let mut buffer = vec![0; 1 << 20];
@@ -193,7 +197,7 @@ fn check_backup(path: &Path) -> Result<String, Box<dyn Error>> {
     }
 }
 
-fn unusable(backup: &Path, cause: &dyn Error) -> ServerError {
+fn unusable_backup_error(backup: &Path, cause: &dyn Error) -> ServerError {
     let source = io::Error::other(format!(
         "{cause}. The data directory is empty, and no other voter with a log responds. Correct \
          --from, or remove it if this node should join an existing quorum"
@@ -206,20 +210,20 @@ fn unusable(backup: &Path, cause: &dyn Error) -> ServerError {
 }
 
 /// Removes the log and the identity of a directory without data. The operator's files stay.
-fn discard(config: &ServerConfig) -> io::Result<()> {
+fn discard_log_and_identity(config: &ServerConfig) -> io::Result<()> {
     let dir = &config.log_dir;
     let log = config.topic_dir();
     let names = log_file_names(config).map_err(io::Error::other)?;
     let mut lines = vec![UNFINISHED_MARKER.to_owned()];
     for name in &names {
-        lines.push(file_identity(&log, name)?);
+        lines.push(file_fingerprint(&log, name)?);
     }
-    write_durably(dir, MARKER, lines.join("\n").as_bytes())?;
+    write_durably(dir, MARKER_FILE_NAME, lines.join("\n").as_bytes())?;
     remove_file(dir, FILE_NAME)?;
     for name in &names {
         remove_file(&log, name)?;
     }
-    forget_restore(dir)?;
+    remove_restore_markers(dir)?;
     sync_dir(dir)
 }
 

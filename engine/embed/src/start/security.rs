@@ -41,7 +41,7 @@ pub(super) fn start_reloader(guard: &Arc<Guard>, must_load: Arc<AtomicBool>) -> 
 }
 
 /// Warns about unencrypted listeners that other machines can reach.
-pub(super) fn warn_of_plain_listeners(config: &ServerConfig) {
+pub(super) fn warn_of_plaintext_listeners(config: &ServerConfig) {
     let names = config.plain_listeners().join(",");
     if !names.is_empty() {
         tracing::warn!(

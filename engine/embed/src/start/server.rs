@@ -10,29 +10,29 @@
 pub use crate::start::error::ServerError;
 mod settings;
 
-use crate::link::LoopEnd;
-use crate::loops::raft_loop::state::State;
+use crate::link::RaftLoopChannels;
+use crate::loops::raft_loop::state::StateMachineHost;
 use crate::machine::file_system::FileSystem;
-use crate::own_problem::OwnProblem;
-use crate::start::old_address::refuse_clone;
-use crate::start::opened::{LoadedState, store_history};
-use crate::start::other_quorum::refuse_other_quorum;
-use crate::start::placement::{Placement, spawn};
-use crate::start::ports::{Ports, listen_for_admin};
+use crate::own_problem::LocalProblemReporter;
+use crate::start::old_address::detect_cloned_directory;
+use crate::start::opened::{LoadedState, write_history_file};
+use crate::start::other_quorum::check_peer_cluster_ids;
+use crate::start::placement::{LoopPlacement, spawn_node_thread};
+use crate::start::ports::{ListenerSockets, bind_admin_listener};
 use crate::start::repair::open_and_repair;
 use crate::start::security::{load_security, security_error, start_reloader};
-use crate::start::warnings::{warn_of_other_name, warn_of_setup};
+use crate::start::warnings::{log_config_warnings, warn_of_quorum_name_mismatch};
 use crate::start::{directory, next_start, restore};
 use crate::thread_group;
 use quorate_raft::{
     DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Raft,
-    ReplicaKey, StoredState, VotersRecord, start_id,
+    ReplicaKey, StoredState, VotersRecord, new_process_start_id,
 };
-use quorate_state::driver::{Agent, Spec};
+use quorate_state::driver::{Agent, StateMachineSpec};
 
 use crate::loops::background::{Background, Mailbox};
 use crate::loops::client_loop::{ClientLane, ClientLoop, LANE_MAX, LaneOut};
-use crate::loops::history_writer::HistoryWriter;
+use crate::loops::history_writer::HistoryFileWriter;
 use crate::loops::raft_loop::{Observer, OpenCluster, Parts, RaftLoop, tags};
 use crate::loops::raft_service::RaftService;
 use crate::machine::io_engine;
@@ -46,24 +46,23 @@ use quorate_net::connection_set::descriptors::ConnectionShares;
 use quorate_net::connection_set::{ConnectionSet, SetLimits};
 use quorate_net::peers::directory::Directory;
 use quorate_net::peers::{PeerOptions, Peers, Traffic};
-use quorate_observe::admin::{Admin, Facts, FileSystemFacts, Pages, Shared, inquiry};
+use quorate_observe::admin::{Admin, Facts, FileSystemInfo, Pages, Shared, inquiry};
 use quorate_observe::clock::Clock;
 use quorate_observe::latency::StatusPage;
-use quorate_observe::metrics::loops::Loops;
+use quorate_observe::metrics::loops::LoopRegistry;
 use quorate_observe::metrics::{LogQueue, Metrics};
 use quorate_replica::client_service::{ClientService, ProducerIds};
-use quorate_replica::replica::{
-    Replica, StoredLog, WholeSnapshot, segment_bytes_within, voters_record,
-};
+use quorate_replica::replica::{Replica, StoredLog, WholeSnapshot, voters_record};
 use quorate_ring::{Engine, Ring, Waker};
 use quorate_security::Guard;
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{
-    DirLock, FileDisk, LogConfig, LoggedSet, RecoveryError, SnapshotInfo, lock_dir, lock_log_dir,
+    DirLock, FileDisk, LoggedSet, RecoveryError, SnapshotInfo, lock_dir, lock_log_dir,
     snapshot_producers,
 };
 use quorate_wire::{KRAFT_VERSIONS, ListenerKind};
 use rustix::process::{Resource, getrlimit};
+use settings::log_config;
 use std::io;
 use std::net::TcpListener;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -98,9 +97,9 @@ pub fn run(
     purpose: Purpose,
     process: impl Process,
 ) -> Result<(), ServerError> {
-    let refusal = run_with(config, purpose, process, None)?;
+    let refusal = run_with_state_machine(config, purpose, process, None)?;
     refusal.map_or(Ok(()), |reason| {
-        Err(ServerError::os("run a server on this log")(
+        Err(ServerError::wrap_io_error("run a server on this log")(
             io::Error::other(reason),
         ))
     })
@@ -108,40 +107,42 @@ pub fn run(
 
 /// Runs a node with an optional state machine. Returns the reason if a failed or missing state
 /// machine stopped it.
-pub(crate) fn run_with(
+pub(crate) fn run_with_state_machine(
     config: ServerConfig,
-    purpose: Purpose,
+    start_mode: Purpose,
     process: impl Process,
-    state: Option<LoopEnd>,
+    state_machine_channels: Option<RaftLoopChannels>,
 ) -> Result<Option<String>, ServerError> {
     let engine = io_engine::choose(config.io_engine)?;
     check_file_size_limit(log_config(&config).segment_file_bytes())?;
-    if purpose == Purpose::Start {
+    if start_mode == Purpose::Start {
         directory::refuse_etcd_data(&config.log_dir)?;
         directory::format_if_empty(&config, None)?;
     }
     let meta = check_formatted(&config)?;
-    let takes_any = purpose == Purpose::Trial || config.takes_any_file_system();
-    let file_system = FileSystem::check(&config, takes_any)?;
-    let mut shared = Shared::default();
-    let guard = load_security(&config, &shared.problems)?;
-    guard.set_tentative_users(config.security.is_secured() && is_restoring(&config, purpose));
-    shared.guard = Some(Arc::clone(&guard));
-    let flush_method = flush_probe::fixed_method(&config);
+    let takes_any = start_mode == Purpose::Trial || config.allows_any_file_system();
+    let file_system = FileSystem::check_data_dirs(&config, takes_any)?;
+    let mut admin_state = Shared::default();
+    let node_security = load_security(&config, &admin_state.problems)?;
+    node_security
+        .set_unconfirmed_restore(config.security.is_secured() && is_restoring(&config, start_mode));
+    admin_state.guard = Some(Arc::clone(&node_security));
+    let flush_method = flush_probe::configured_or_stored_method(&config);
     let locks = Arc::new([
         lock_dir(&config.log_dir)?,
         lock_log_dir(&config.topic_dir())?,
     ]);
-    thread_group::keep(Arc::clone(&locks));
-    if let Some(LoopEnd { link, .. }) = &state {
-        link.guard.get_or_init(|| Arc::clone(&guard));
+    thread_group::keep_alive_until_exit(Arc::clone(&locks));
+    if let Some(RaftLoopChannels { shared: link, .. }) = &state_machine_channels {
+        link.node_security
+            .get_or_init(|| Arc::clone(&node_security));
         link.file_system.get_or_init(|| file_system.clone());
     }
-    let controller_listeners = Ports::bind(&config.controller_listeners)?;
-    let client_listeners = Ports::bind(&config.client_listeners)?;
-    let admin_listener = listen_for_admin(&config, purpose == Purpose::Start)?;
-    if let (Purpose::Start, Some(cluster_id)) = (purpose, meta.known_cluster_id()) {
-        refuse_other_quorum(&config, cluster_id, &guard.peers())?;
+    let controller_listeners = ListenerSockets::bind(&config.controller_listeners)?;
+    let client_listeners = ListenerSockets::bind(&config.client_listeners)?;
+    let admin_listener = bind_admin_listener(&config, start_mode == Purpose::Start)?;
+    if let (Purpose::Start, Some(cluster_id)) = (start_mode, meta.known_cluster_id()) {
+        check_peer_cluster_ids(&config, cluster_id, &node_security.peers())?;
     }
     tracing::info!(
         node = config.node_id,
@@ -157,28 +158,28 @@ pub(crate) fn run_with(
         flush_method = %flush_method.unwrap_or_default(),
         "starting"
     );
-    file_system.warn();
-    warn_of_setup(&config, state.is_some());
+    file_system.warn_of_durability_risk();
+    log_config_warnings(&config, state_machine_channels.is_some());
     let admin_address = admin_listener
         .first()
         .and_then(|socket| socket.local_addr().ok());
     let host = &config.raft_listener().advertised.host;
     let node = Node {
-        page: admin_address.map(|address| StatusPage::new(address, host)),
-        purpose,
-        engine,
+        status_page: admin_address.map(|address| StatusPage::new(address, host)),
+        start_mode,
+        io_engine: engine,
         flush_method,
         file_system,
         metrics: Arc::new(Metrics::new(config.client_loops)),
-        traffic: Arc::default(),
+        peer_traffic: Arc::default(),
         sync_latency: Arc::default(),
-        shared,
-        guard,
+        admin_state,
+        node_security,
         clock: Clock::new(),
         config,
-        meta,
-        _locks: locks,
-        state,
+        meta_properties: meta,
+        _dir_locks: locks,
+        state_machine_channels,
         controller_listeners,
         client_listeners,
     };
@@ -186,16 +187,16 @@ pub(crate) fn run_with(
 }
 
 fn start_admin(sockets: Vec<TcpListener>, pages: Arc<Pages>) -> Result<(), ServerError> {
-    let os = ServerError::os("start the admin listener");
+    let os = ServerError::wrap_io_error("start the admin listener");
     for socket in &sockets {
         let address = socket.local_addr().map_err(os)?;
         tracing::info!("admin listener on http://{address}/");
         let socket = socket.try_clone().map_err(os)?;
-        thread_group::wake_at_end(move || {
+        thread_group::register_shutdown_waker(move || {
             _ = rustix::net::shutdown(&socket, rustix::net::Shutdown::Read)
         });
     }
-    spawn(
+    spawn_node_thread(
         "admin",
         pages
             .serve(sockets, thread_group::is_stopping)
@@ -210,49 +211,28 @@ fn check_file_size_limit(needed: u64) -> Result<(), ServerError> {
     }
 }
 
-/// Returns the segment size. Segments are preallocated, so the size is reduced to fit a small
-/// volume or log size limit.
-fn segment_bytes(config: &ServerConfig) -> u64 {
-    let volume = rustix::fs::statvfs(&config.log_dir).ok();
-    let volume = volume.filter(|_| !config.sets_segment_bytes());
-    let half = volume.map(|volume| volume.f_blocks.saturating_mul(volume.f_frsize) / 2);
-    let bytes = segment_bytes_within(half, config.segment_bytes);
-    segment_bytes_within(config.log_bytes_max, bytes)
-}
-
-fn log_config(config: &ServerConfig) -> LogConfig {
-    LogConfig {
-        dir: config.topic_dir(),
-        topic_id: config.topic_id,
-        segment_bytes: segment_bytes(config),
-        group_bytes_max: config.group_bytes_max,
-        index_interval_bytes: 4096,
-        producers: config.producers,
-    }
-}
-
 fn random_u64() -> io::Result<u64> {
     Ok(getrandom::u64()?)
 }
 
 struct Node {
-    page: Option<StatusPage>,
-    purpose: Purpose,
-    engine: Engine,
+    status_page: Option<StatusPage>,
+    start_mode: Purpose,
+    io_engine: Engine,
     flush_method: Option<FlushMethod>,
     file_system: FileSystem,
     config: ServerConfig,
-    meta: Meta,
-    _locks: Arc<[DirLock; 2]>,
-    state: Option<LoopEnd>,
-    controller_listeners: Ports,
-    client_listeners: Ports,
+    meta_properties: Meta,
+    _dir_locks: Arc<[DirLock; 2]>,
+    state_machine_channels: Option<RaftLoopChannels>,
+    controller_listeners: ListenerSockets,
+    client_listeners: ListenerSockets,
     metrics: Arc<Metrics>,
-    traffic: Arc<Traffic>,
+    peer_traffic: Arc<Traffic>,
     /// Histogram of write group latency, from first write to completed flush.
     sync_latency: Arc<quorate_observe::metrics::Histogram>,
-    shared: Shared,
-    guard: Arc<Guard>,
+    admin_state: Shared,
+    node_security: Arc<Guard>,
     clock: Clock,
 }
 
@@ -262,96 +242,111 @@ impl Node {
         admin_listener: Vec<TcpListener>,
         mut process: P,
     ) -> Result<Option<String>, ServerError> {
-        let os = ServerError::os("handle signals");
+        let os = ServerError::wrap_io_error("handle signals");
         let controls = Controls {
             reload: self.config.security.is_secured().then(Arc::default),
             ..Controls::default()
         };
         process.attach(controls.clone()).map_err(os)?;
         let Controls {
-            stop,
+            stop_request,
             waker,
             reload,
         } = controls;
         if let Some(must_load) = reload {
-            start_reloader(&self.guard, must_load).map_err(os)?;
+            start_reloader(&self.node_security, must_load).map_err(os)?;
         }
         let (inquirer, respondent) = inquiry::inquiry(Arc::clone(&waker));
         // Start the admin listener first, because opening the log may take a long time.
-        let pages = self.pages(inquirer, P::log_queue);
-        let loops = pages.loops();
-        if let Some(LoopEnd { link, .. }) = &self.state {
-            link.pages.get_or_init(|| Arc::downgrade(&pages));
-            thread_group::keep(Arc::clone(&pages));
+        let pages = self.build_admin_endpoints(inquirer, P::log_queue);
+        let loops = pages.loop_registry();
+        if let Some(RaftLoopChannels { shared, .. }) = &self.state_machine_channels {
+            shared
+                .admin_endpoints
+                .get_or_init(|| Arc::downgrade(&pages));
+            thread_group::keep_alive_until_exit(Arc::clone(&pages));
         }
         if !admin_listener.is_empty() {
             start_admin(admin_listener, pages)?;
         }
-        let own = DirectoryId(self.meta.directory_id);
+        let own = DirectoryId(self.meta_properties.directory_id);
         let config = &self.config;
         let voters = self.voter_ids();
-        let cluster_id = self.meta.known_cluster_id();
-        quorate_storage::refuse_stray_snapshots(&FileDisk, &config.topic_dir(), cluster_id)
+        let cluster_id = self.meta_properties.known_cluster_id();
+        quorate_storage::reject_foreign_snapshots(&FileDisk, &config.topic_dir(), cluster_id)
             .map_err(RecoveryError::from)?;
         let open = || LoadedState::read(log_config(config), config.node_id, own, &voters);
-        let opened = open_and_repair(config, &self.identity(), &self.guard.peers(), open)?;
-        let spec = self.state.as_ref().map(|end| &end.link.spec);
-        if let Err(reason) = Spec::check(spec, &opened.log.producers) {
+        let opened = open_and_repair(config, &self.identity(), &self.node_security.peers(), open)?;
+        let spec = self
+            .state_machine_channels
+            .as_ref()
+            .map(|end| &end.shared.state_machine_spec);
+        if let Err(reason) = StateMachineSpec::check_log_compatibility(spec, &opened.log.producers)
+        {
             return Ok(Some(format!("{}: {reason}", config.log_dir.display())));
         }
         let derived = &opened.log.producers;
-        self.guard
-            .begin_enforcing(derived.access.as_deref(), opened.log.log_end.0 > 0)
+        self.node_security
+            .begin_enforcing_access_control(
+                derived.access_tables.as_deref(),
+                opened.log.log_end.0 > 0,
+            )
             .map_err(security_error(config))?;
-        watch_limits(config, self.indexed_keys_max(derived.conditions));
-        if self.formats_itself() {
+        watch_limits(config, self.indexed_keys_max(derived.condition_settings));
+        if self.can_auto_format() {
             directory::write_offline_config(config);
         }
-        if let Some(refusal) = refuse_clone(config, own, &opened, &self.guard.peers())? {
+        if let Some(refusal) =
+            detect_cloned_directory(config, own, &opened, &self.node_security.peers())?
+        {
             return Ok(Some(refusal));
         }
         self.controller_listeners.listen("controller")?;
         self.client_listeners.listen("client")?;
         process.on_log_open();
-        let asked = stop.clone();
+        let asked = stop_request.clone();
         let (ended, result) = sync_channel(1);
-        spawn("raft", move || {
+        spawn_node_thread("raft", move || {
             _ = ended.send(self.run_raft_loop(opened, asked, &waker, respondent, loops, process))
         })?;
         let refusal = result.recv().map_err(|_| ServerError::Panicked("raft"))??;
-        match stop.second_signal() {
+        match stop_request.second_signal() {
             Some(signal) => Err(ServerError::Hurried { signal }),
             None => Ok(refusal),
         }
     }
 
-    fn pages(&self, inquirer: inquiry::Inquirer, log_queue: fn() -> LogQueue) -> Arc<Pages> {
+    fn build_admin_endpoints(
+        &self,
+        inquirer: inquiry::Inquirer,
+        log_queue: fn() -> LogQueue,
+    ) -> Arc<Pages> {
         let admin = Admin {
             facts: Facts {
                 node_id: self.config.node_id,
-                cluster_id: self.meta.cluster_id.clone(),
-                directory_id: uuid::encode(self.meta.directory_id),
+                cluster_id: self.meta_properties.cluster_id.clone(),
+                directory_id: uuid::encode(self.meta_properties.directory_id),
                 started_ms: self.clock.read().wall_ms,
                 topic: self.config.topic_name.clone(),
                 log_dir: self.config.topic_dir(),
                 client_loops: self.config.client_loops,
             },
             metrics: Arc::clone(&self.metrics),
-            shared: self.shared.clone(),
+            shared: self.admin_state.clone(),
             inquirer,
             clock: self.clock,
         };
-        let file_system = FileSystemFacts {
+        let file_system = FileSystemInfo {
             name: self.file_system.name.clone(),
-            risk: self.file_system.risk,
+            durability_risk: self.file_system.risk,
         };
-        let traffic = Arc::clone(&self.traffic);
+        let traffic = Arc::clone(&self.peer_traffic);
         let syncs = Arc::clone(&self.sync_latency);
         Pages::new(admin, traffic, syncs, file_system, log_queue)
     }
 
     /// Loads the producer state of the newest snapshot, if there is one.
-    fn load_snapshot_state(
+    fn load_snapshot_producer_state(
         &self,
         newest: Option<SnapshotInfo>,
     ) -> Result<Option<WholeSnapshot>, ServerError> {
@@ -366,7 +361,7 @@ impl Node {
     }
 
     /// Converts the voter sets stored in the log, which override the configured voters.
-    fn logged_voters(&self, sets: &[LoggedSet]) -> Result<Vec<VotersRecord>, ServerError> {
+    fn voter_sets_from_log(&self, sets: &[LoggedSet]) -> Result<Vec<VotersRecord>, ServerError> {
         let listener = &self.config.raft_listener().name;
         let record = |set: &LoggedSet| {
             let offset = set.offset;
@@ -384,7 +379,7 @@ impl Node {
             let role = if is_voter { "voter" } else { "observer" };
             tracing::info!(role, voters = ?ids, "using the voter set stored in the log");
         }
-        if !records.is_empty() && !self.config.voters.is_empty() && !self.formats_itself() {
+        if !records.is_empty() && !self.config.voters.is_empty() && !self.can_auto_format() {
             tracing::warn!(
                 "controller.quorum.voters has no effect, because the voter set is stored in the \
                  log. Replace the key with controller.quorum.bootstrap.servers"
@@ -395,10 +390,13 @@ impl Node {
 
     /// Builds the identity that this process announces to peers. `voters` are the configured
     /// voters, or empty if the log overrides them.
-    fn own_identity(&self, voters: Vec<NodeId>, disk: u32) -> io::Result<Introduction> {
+    fn build_process_identity(&self, voters: Vec<NodeId>, disk: u32) -> io::Result<Introduction> {
         Ok(Introduction {
-            replica: ReplicaKey::new(self.config.node_id, DirectoryId(self.meta.directory_id)),
-            start: start_id(disk, random_u64()?),
+            replica: ReplicaKey::new(
+                self.config.node_id,
+                DirectoryId(self.meta_properties.directory_id),
+            ),
+            start: new_process_start_id(disk, random_u64()?),
             voters,
             endpoint: self.config.raft_listener().advertised.clone(),
             client_endpoint: self.client_endpoint(),
@@ -426,31 +424,37 @@ impl Node {
         stop: StopRequest,
         waker: &OnceLock<Waker>,
         respondent: inquiry::Respondent,
-        loops: Arc<Loops>,
+        loops: Arc<LoopRegistry>,
         mut process: impl Process,
     ) -> Result<Option<String>, ServerError> {
-        let mut placement = Placement::of(&self.config, self.engine, self.flush_method, loops);
+        let mut placement =
+            LoopPlacement::from_config(&self.config, self.io_engine, self.flush_method, loops);
         process.reserve_cpus(placement.reserved_cpus());
         let clock = self.clock;
         let now = clock.read();
         let mut ring = placement.open_raft_ring()?;
         let _ = waker.set(ring.waker());
-        let own_problem = OwnProblem::new(self.shared.problems.clone(), clock, self.config.node_id);
+        let own_problem = LocalProblemReporter::new(
+            self.admin_state.problems.clone(),
+            clock,
+            self.config.node_id,
+        );
         let background = Background::spawn(
             self.config.topic_dir(),
             self.voter_ids(),
-            Arc::clone(&self.shared.background),
+            Arc::clone(&self.admin_state.background),
             ring.waker(),
-            Some(Arc::clone(&self.guard)),
-            next_start::checker(
+            Some(Arc::clone(&self.node_security)),
+            next_start::restartability_checker(
                 self.config.clone(),
-                Arc::clone(&self.guard),
+                Arc::clone(&self.node_security),
                 own_problem.clone(),
             ),
         )
-        .map_err(ServerError::os("start the background threads"))?;
+        .map_err(ServerError::wrap_io_error("start the background threads"))?;
 
-        let random_failed = ServerError::os("read the kernel's source of random numbers");
+        let random_failed =
+            ServerError::wrap_io_error("read the kernel's source of random numbers");
         let producer_ids = ProducerIds::new(random_u64().map_err(random_failed)?);
         let mut outputs = Outputs::new();
         let log_state = LogState {
@@ -458,9 +462,9 @@ impl Node {
             end_offset: opened.log.log_end,
             epochs: opened.log.epochs,
         };
-        let snapshot = self.load_snapshot_state(opened.log.snapshot)?;
+        let snapshot = self.load_snapshot_producer_state(opened.log.snapshot)?;
         let config = self.raft_config(now.instant.0 ^ now.wall_ms.unsigned_abs());
-        let voters = self.logged_voters(&opened.log.voters)?;
+        let voters = self.voter_sets_from_log(&opened.log.voters)?;
         if voters.is_empty() && self.config.knows_only_itself() {
             let config = self.config.path.clone();
             return Err(FormatError::OnlyItself { config }.into());
@@ -470,43 +474,56 @@ impl Node {
         } else {
             Vec::new()
         };
-        let introduction = self.own_identity(configured, opened.disk_id);
+        let introduction = self.build_process_identity(configured, opened.log_incarnation_id);
         let introduction = introduction.map_err(random_failed)?;
-        let first = quorate_storage::read_first_batch(&FileDisk, &opened.log.index);
+        let first = quorate_storage::read_first_batch_header(&FileDisk, &opened.log.index);
         let random = random_u64().map_err(random_failed)?;
-        warn_of_other_name(&self.config, opened.history.name);
+        warn_of_quorum_name_mismatch(&self.config, opened.log_history.quorum_name_hash);
         let state = StoredState {
-            start_epoch: Some(opened.log.start_epoch),
+            log_start_epoch: Some(opened.log.start_epoch),
             voters,
-            history: Some((opened.history, opened.log_version, random)),
-            first_batch: first.map(|first| (first.epoch, first.crc)),
-            process: Some((introduction.clone(), opened.voter_processes)),
-            may_lead: !self.guard.is_locked(),
-            founding: self.bootstrap_rule(),
-            name: self.config.quorum_name().map(quorate_raft::hash_of_name),
-            has_new_addresses: self.config.has_new_addresses()
-                || (self.state.as_ref()).is_some_and(|end| end.has_new_addresses),
-            notices_silence: self.config.is_fetch_timeout_adaptive(),
-            ..StoredState::plain(opened.election, log_state)
+            log_identity: Some((opened.log_history, opened.log_version, random)),
+            first_batch_fingerprint: first.map(|first| (first.epoch, first.crc)),
+            process_identities: Some((introduction.clone(), opened.voter_processes)),
+            may_lead: !self.node_security.is_locked_out(),
+            bootstrap_policy: self.bootstrap_rule(),
+            quorum_name_hash: self
+                .config
+                .quorum_name()
+                .map(quorate_raft::hash_quorum_name),
+            has_never_used_addresses: self.config.skips_bootstrap_wait()
+                || (self.state_machine_channels.as_ref())
+                    .is_some_and(|end| end.has_ephemeral_ports),
+            has_fast_failure_detection: self.config.is_fetch_timeout_adaptive(),
+            ..StoredState::plain(opened.election_state, log_state)
         };
-        let store = |write: &_| store_history(&self.config.topic_dir(), write);
+        let store = |write: &_| write_history_file(&self.config.topic_dir(), write);
         let raft = Raft::open(config, state, store, now.instant, &mut outputs);
         let stored = StoredLog {
             index: opened.log.index,
-            producers: opened.log.producers,
-            earlier_producers: opened.log.earlier_producers,
+            derived_state: opened.log.producers,
+            earlier_state_checkpoint: opened.log.earlier_producers,
             voters: opened.log.voters,
             snapshot,
         };
         let options = self.replica_options(&raft).map_err(random_failed)?;
         let mut replica = Replica::start(raft, outputs, stored, options, now);
         let session = random_u64().map_err(random_failed)?;
-        let link = self.state.as_ref().map(|end| Arc::clone(&end.link));
-        let state = self.state.take().map(|end| {
-            let spec = end.link.spec;
-            let progress = Arc::clone(&end.link.progress);
-            let agent = Agent::new(&mut replica, spec, self.state_limits(), progress, session);
-            State::new(agent, end, &self.config.log_dir)
+        let link = self
+            .state_machine_channels
+            .as_ref()
+            .map(|end| Arc::clone(&end.shared));
+        let state = self.state_machine_channels.take().map(|end| {
+            let spec = end.shared.state_machine_spec;
+            let progress = Arc::clone(&end.shared.apply_progress);
+            let agent = Agent::new(
+                &mut replica,
+                spec,
+                self.state_machine_limits(),
+                progress,
+                session,
+            );
+            StateMachineHost::new(agent, end, &self.config.log_dir)
         });
 
         let identity = Arc::new(self.identity());
@@ -514,46 +531,54 @@ impl Node {
         let log_metrics = Arc::clone(&self.metrics.log);
         let syncs = Arc::clone(&self.sync_latency);
         let writer = opened.log.writer;
-        let log = placement.start_log(writer, clock, &mut ring, &background, log_metrics, syncs)?;
-        let options = self.service_options();
+        let log = placement.start_log_writer(
+            writer,
+            clock,
+            &mut ring,
+            &background,
+            log_metrics,
+            syncs,
+        )?;
+        let options = self.client_service_options();
         let mut client_service =
             ClientService::start(Arc::clone(&identity), directory, producer_ids, options);
-        client_service.follow_access(now, &mut replica);
+        client_service.sync_access_control(now, &mut replica);
         let client_stop = Arc::new(AtomicBool::new(false));
         let files = process
             .open_files_max()
             .saturating_sub(quorate_observe::admin::connections_max());
         let wanted = self.config.connections_max;
-        let shares = if self.config.sets_connections_max() {
+        let shares = if self.config.is_connections_max_explicit() {
             ConnectionShares::within(files, wanted)
         } else {
-            ConnectionShares::at_least(files, wanted)
+            ConnectionShares::scaled_to_descriptor_limit(files, wanted)
         };
-        let limits = self.limits(shares.clients, CLIENT_BUFFER_BYTES, 1);
+        let limits = self.connection_limits(shares.clients, CLIENT_BUFFER_BYTES, 1);
         let lanes = self.start_client_loops(&placement, clock, &ring, &client_stop, &limits)?;
         let clients = lanes
             .is_empty()
-            .then(|| self.connections(ListenerKind::Client, tags::CLIENTS, limits.clone()));
-        let peer_limits = self.limits(
+            .then(|| self.new_connection_set(ListenerKind::Client, tags::CLIENTS, limits.clone()));
+        let peer_limits = self.connection_limits(
             shares.controllers,
             PEER_BUFFER_BYTES,
             FETCH_PIPELINE_DEPTH_MAX,
         );
         let controllers =
-            self.connections(ListenerKind::Controller, tags::CONTROLLERS, peer_limits);
+            self.new_connection_set(ListenerKind::Controller, tags::CONTROLLERS, peer_limits);
         if let Some(link) = link {
-            link.durable
-                .get_or_init(|| Arc::clone(background.durable()));
-            link.own_problem.get_or_init(|| own_problem);
-            link.peer_pages.get_or_init(|| controllers.http_pages());
+            link.durable_progress
+                .get_or_init(|| Arc::clone(background.durable_progress()));
+            link.local_problem_reporter.get_or_init(|| own_problem);
+            link.peer_http_pages
+                .get_or_init(|| controllers.http_pages());
         }
-        let problems = &self.shared.problems;
+        let problems = &self.admin_state.problems;
         let options = PeerOptions {
-            guard: Some(Arc::clone(&self.guard)),
-            problems: problems.clone(),
-            traffic: Arc::clone(&self.traffic),
-            introduction: Some(introduction),
-            measures_round_trips: self.config.is_pipeline_adaptive,
+            node_security: Some(Arc::clone(&self.node_security)),
+            problem_registry: problems.clone(),
+            traffic_counters: Arc::clone(&self.peer_traffic),
+            local_process_identity: Some(introduction),
+            should_measure_round_trips: self.config.is_pipeline_adaptive,
         };
         let peers = Peers::start(tags::PEERS, Arc::clone(&identity), options);
         let observer = Observer::start(
@@ -563,15 +588,15 @@ impl Node {
             problems.clone(),
         )
         .with_unflushed_bytes_max(self.config.unflushed_bytes_max)
-        .with_page(self.page.take());
-        let _watch = placement.watch(clock)?;
+        .with_status_page(self.status_page.take());
+        let _watch = placement.start_pinning_watcher(clock)?;
         let what = "start the thread that reports to systemd";
         process
             .on_running(Arc::clone(&self.metrics.raft), ring.waker())
-            .map_err(ServerError::os(what))?;
+            .map_err(ServerError::wrap_io_error(what))?;
         let what = "start the thread that stores the history";
-        let history = HistoryWriter::start(self.config.topic_dir(), ring.waker())
-            .map_err(ServerError::os(what))?;
+        let history = HistoryFileWriter::start(self.config.topic_dir(), ring.waker())
+            .map_err(ServerError::wrap_io_error(what))?;
         let parts = Parts {
             ring,
             clock,
@@ -589,37 +614,45 @@ impl Node {
             log,
             background,
             stop,
-            wait: placement.wait,
+            wait: placement.wait_strategy,
             unflushed_bytes_max: self.config.unflushed_bytes_max,
             problems: problems.clone(),
             observer,
             open_cluster: OpenCluster(
-                Some(self.config.log_dir.clone()).filter(|_| self.meta.cluster_id == FROM_QUORUM),
+                Some(self.config.log_dir.clone())
+                    .filter(|_| self.meta_properties.cluster_id == FROM_QUORUM),
             ),
         };
-        let is_restoring = is_restoring(&self.config, self.purpose);
-        let own_fault = self.listener_fault();
-        let guard = self.config.security.is_secured().then_some(self.guard);
-        let listed = self.config.founds_with_all().then_some(self.config.voters);
+        let is_restoring = is_restoring(&self.config, self.start_mode);
+        let own_fault = self.listener_problem();
+        let guard = self
+            .config
+            .security
+            .is_secured()
+            .then_some(self.node_security);
+        let listed = self
+            .config
+            .bootstrap_needs_all_voters()
+            .then_some(self.config.voters);
         let raft_loop = RaftLoop::start(parts, Some(history), guard)
-            .with_first_voters(listed, is_restoring)
-            .with_own_fault(own_fault);
-        placement.pin(0, clock);
-        let result = raft_loop.run_with(state);
+            .with_bootstrap_diagnostics(listed, is_restoring)
+            .with_listener_problem(own_fault);
+        placement.register_and_pin_thread(0, clock);
+        let result = raft_loop.run_with_state_machine(state);
         client_stop.store(true, Ordering::Release);
         Ok(result?)
     }
 
     /// Creates the connection set for listeners of `kind`. Security gates are omitted if there is
     /// nothing to check.
-    fn connections(&self, kind: ListenerKind, tag: u8, limits: SetLimits) -> ConnectionSet {
+    fn new_connection_set(&self, kind: ListenerKind, tag: u8, limits: SetLimits) -> ConnectionSet {
         let clients = self.config.client_listeners.len();
         let ports = match kind {
             ListenerKind::Client => &self.client_listeners,
             ListenerKind::Controller => &self.controller_listeners,
         };
         let gates = if self.config.security.is_secured() || clients > 1 {
-            ports.gates(&self.guard.gates(kind))
+            ports.security_per_socket(&self.node_security.gates(kind))
         } else {
             Vec::new()
         };
@@ -628,7 +661,7 @@ impl Node {
 
     fn start_client_loops(
         &self,
-        placement: &Placement,
+        placement: &LoopPlacement,
         clock: Clock,
         ring: &Ring,
         stop: &Arc<AtomicBool>,
@@ -639,21 +672,21 @@ impl Node {
             let requests = Mailbox::new(LANE_MAX, ring.waker());
             let (made, waker) = sync_channel(1);
             let (responses_out, responses_in) = sync_channel::<Arc<Mailbox<LaneOut>>>(1);
-            let connections = self.connections(ListenerKind::Client, 0, limits.clone());
+            let connections = self.new_connection_set(ListenerKind::Client, 0, limits.clone());
             let unread = Arc::clone(&limits.answers);
             let stop = Arc::clone(stop);
-            let wait = placement.wait;
+            let wait = placement.wait_strategy;
             let to_raft = Arc::clone(&requests);
             let metrics = Arc::clone(&self.metrics.clients[index]);
             let placement = placement.clone();
-            spawn("client", move || {
+            spawn_node_thread("client", move || {
                 let Some(ring) = placement.open_client_ring(&made) else {
                     return;
                 };
                 let Ok(answers) = responses_in.recv() else {
                     return;
                 };
-                placement.pin(2 + index, clock);
+                placement.register_and_pin_thread(2 + index, clock);
                 let lane = ClientLane {
                     requests: to_raft,
                     answers,
@@ -678,5 +711,7 @@ impl Node {
 
 /// Returns whether the node starts with a backup that all voters must still agree on.
 fn is_restoring(config: &ServerConfig, purpose: Purpose) -> bool {
-    purpose == Purpose::Start && config.founds_with_all() && restore::is_tentative(&config.log_dir)
+    purpose == Purpose::Start
+        && config.bootstrap_needs_all_voters()
+        && restore::has_unconfirmed_restore(&config.log_dir)
 }

@@ -1,30 +1,30 @@
 //! Startup warnings for setups that work but are probably unintended.
 
-use crate::machine::file_modes::warn_of_readable_records;
+use crate::machine::file_modes::warn_if_log_world_readable;
 use crate::machine::mount::warn_of_barriers;
 use crate::machine::own_address::warn_of_own_address;
-use crate::start::security::warn_of_plain_listeners;
+use crate::start::security::warn_of_plaintext_listeners;
 use quorate_config::ServerConfig;
 
-pub(super) fn warn_of_setup(config: &ServerConfig, is_embedded: bool) {
+pub(super) fn log_config_warnings(config: &ServerConfig, is_embedded: bool) {
     if !is_embedded {
-        warn_of_listeners(config);
-    } else if config.is_voter() && config.voters.len() > 2 && !config.founds_with_all() {
+        warn_if_no_client_listener(config);
+    } else if config.is_voter() && config.voters.len() > 2 && !config.bootstrap_needs_all_voters() {
         tracing::warn!(
             "if a majority of the initial voters ever start with empty directories, they can \
              bootstrap a second cluster. Set quorum.founding=all on all of them to prevent that"
         );
     }
-    warn_of_plain_listeners(config);
+    warn_of_plaintext_listeners(config);
     // A node that waits for all voters has its own diagnostics, and container names resolve late.
-    if !config.founds_with_all() {
+    if !config.bootstrap_needs_all_voters() {
         warn_of_own_address(config);
     }
-    warn_of_readable_records(&config.log_dir, &config.topic_dir());
+    warn_if_log_world_readable(&config.log_dir, &config.topic_dir());
     warn_of_barriers(&[&config.log_dir, &config.topic_dir()]);
 }
 
-fn warn_of_listeners(config: &ServerConfig) {
+fn warn_if_no_client_listener(config: &ServerConfig) {
     if config.client_listeners.is_empty() && config.is_voter() {
         tracing::warn!(
             "this voter has no client listener: while it leads, clients cannot append or read. Add \
@@ -35,8 +35,8 @@ fn warn_of_listeners(config: &ServerConfig) {
 
 /// Warns if the configured quorum name does not match `stored`, the name hash in the log (0 if
 /// unnamed).
-pub(super) fn warn_of_other_name(config: &ServerConfig, stored: u64) {
-    let differs = |name: &&str| stored != 0 && quorate_raft::hash_of_name(name) != stored;
+pub(super) fn warn_of_quorum_name_mismatch(config: &ServerConfig, stored: u64) {
+    let differs = |name: &&str| stored != 0 && quorate_raft::hash_quorum_name(name) != stored;
     if let Some(name) = config.quorum_name().filter(differs) {
         tracing::warn!(
             "{} belongs to a quorum with another name than {name:?}, and the node stays in that \

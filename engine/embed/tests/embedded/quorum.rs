@@ -9,7 +9,7 @@ use quorate_engine::{
     StateMachine, Status,
 };
 use quorate_testbed::{
-    Cluster, FailureDetection, Network, SKIP_BOOTSTRAP_WAIT, WAIT_LIMIT, capture_embedded_logs,
+    Cluster, FailureDetection, Network, SKIP_BOOTSTRAP_WAIT, WAIT_TIMEOUT, capture_embedded_logs,
     has_finished_bootstrap, wait_for,
 };
 use std::collections::BTreeSet;
@@ -291,7 +291,7 @@ pub fn leader(nodes: &[Node<impl StateMachine>]) -> usize {
 /// Gives a proposal the harness's wait limit as its timeout.
 pub fn with_long_timeout<'a>(proposal: impl Into<Proposal<'a>>) -> Proposal<'a> {
     Proposal {
-        timeout: WAIT_LIMIT,
+        timeout: WAIT_TIMEOUT,
         ..proposal.into()
     }
 }

@@ -1,13 +1,13 @@
 //! Validation of key-value requests that needs no access to the store.
 
 use super::error::{Error, Result};
-use super::interval::Interval;
+use super::interval::KeyRange;
 use super::messages::{Empty, Op, RequestOp, TxnRequest, order, sort};
 use super::schema::messages;
 use prost::Message;
 use std::collections::BTreeSet;
 
-const DEPTH_MAX: usize = 32;
+const TXN_DEPTH_MAX: usize = 32;
 /// The maximum total number of compares and operations in a Txn, including nested Txns.
 pub const TXN_ITEMS_MAX: usize = 32 * 1024;
 
@@ -32,15 +32,15 @@ pub fn check_txn_size(txn: &[u8]) -> Result<()> {
         .unless(txn.len() <= 2 * TXN_ITEMS_MAX || parts(&Shape::decode(txn)?) <= TXN_ITEMS_MAX)
 }
 
-pub fn check(op: Op<'_>, ops_max: usize) -> Result<()> {
-    check_fields(op, ops_max, DEPTH_MAX)?;
+pub fn validate_op(op: Op<'_>, ops_max: usize) -> Result<()> {
+    validate_op_fields(op, ops_max, TXN_DEPTH_MAX)?;
     match op {
-        Op::Txn(txn) => writes_of_txn(txn).map(drop),
+        Op::Txn(txn) => collect_txn_writes(txn).map(drop),
         _ => Ok(()),
     }
 }
 
-fn check_fields(op: Op<'_>, ops_max: usize, depth: usize) -> Result<()> {
+fn validate_op_fields(op: Op<'_>, ops_max: usize, depth: usize) -> Result<()> {
     let has = |key: &[u8]| Error::EMPTY_KEY.unless(!key.is_empty());
     match op {
         Op::Range(range) => {
@@ -65,7 +65,7 @@ fn check_fields(op: Op<'_>, ops_max: usize, depth: usize) -> Result<()> {
             Error::TOO_MANY_OPS.unless(used <= ops_max && depth > 0)?;
             compare.iter().try_for_each(|one| has(&one.key))?;
             success.iter().chain(failure).try_for_each(|one| {
-                check_fields(
+                validate_op_fields(
                     one.op().ok_or(Error::KEY_NOT_FOUND)?,
                     ops_max - used,
                     depth - 1,
@@ -76,16 +76,16 @@ fn check_fields(op: Op<'_>, ops_max: usize, depth: usize) -> Result<()> {
 }
 
 #[derive(Default)]
-struct Writes<'a> {
+struct TxnWriteSet<'a> {
     puts: BTreeSet<&'a [u8]>,
-    deletes: Vec<Interval<'a>>,
+    deletes: Vec<KeyRange<'a>>,
 }
 
 /// Collects the writes of both branches of a Txn. Only one branch runs, so the two may write the
 /// same key.
-fn writes_of_txn(txn: &TxnRequest) -> Result<Writes<'_>> {
-    let mut writes = writes_of(&txn.success)?;
-    let other = writes_of(&txn.failure)?;
+fn collect_txn_writes(txn: &TxnRequest) -> Result<TxnWriteSet<'_>> {
+    let mut writes = collect_branch_writes(&txn.success)?;
+    let other = collect_branch_writes(&txn.failure)?;
     writes.puts.extend(other.puts);
     writes.deletes.extend(other.deletes);
     Ok(writes)
@@ -93,19 +93,19 @@ fn writes_of_txn(txn: &TxnRequest) -> Result<Writes<'_>> {
 
 /// Collects the writes of one Txn branch, and fails if a put conflicts with another put or a
 /// delete. As in etcd, a nested Txn may delete a key that an earlier nested Txn has put.
-fn writes_of(branch: &[RequestOp]) -> Result<Writes<'_>> {
-    let mut all = Writes::default();
+fn collect_branch_writes(branch: &[RequestOp]) -> Result<TxnWriteSet<'_>> {
+    let mut all = TxnWriteSet::default();
     let mut ops: Vec<Op<'_>> = branch.iter().filter_map(RequestOp::op).collect();
     // Iterate in reverse, so that each delete needs only one lookup among the puts that it must not
     // overlap.
     ops.sort_by_key(|op| (matches!(op, Op::Put(_)), matches!(op, Op::Txn(_))));
     for op in ops.into_iter().rev() {
-        let mut own = Writes::default();
+        let mut own = TxnWriteSet::default();
         match op {
             Op::Range(_) => {}
             Op::Put(put) => own.puts.extend([&*put.key]),
-            Op::Delete(delete) => own.deletes.push(Interval(&delete.key, &delete.range_end)),
-            Op::Txn(txn) => own = writes_of_txn(txn)?,
+            Op::Delete(delete) => own.deletes.push(KeyRange(&delete.key, &delete.range_end)),
+            Op::Txn(txn) => own = collect_txn_writes(txn)?,
         }
         let is_apart = own
             .deletes

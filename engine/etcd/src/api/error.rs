@@ -124,7 +124,7 @@ impl Error {
     }
 
     /// The error returned when the deadline set by the client has passed.
-    pub const DEADLINE: Self = Self {
+    pub const DEADLINE_EXPIRED: Self = Self {
         code: DEADLINE_EXCEEDED,
         text: Cow::Borrowed("context deadline exceeded"),
     };

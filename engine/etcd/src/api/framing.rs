@@ -8,14 +8,14 @@ use std::io::Read;
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
+pub enum WireFormat {
     /// gRPC framing: each protobuf message is prefixed with a compression flag and its length.
     Grpc,
     /// A sequence of concatenated JSON objects.
     Json,
 }
 
-impl Format {
+impl WireFormat {
     /// Decodes one message in this format. Empty input yields the default message.
     pub fn decode<M: Message>(self, bytes: Bytes) -> Result<M> {
         if self == Self::Grpc || bytes.is_empty() {
@@ -28,7 +28,7 @@ impl Format {
 }
 
 /// Parses the `grpc-timeout` header, which consists of up to eight digits and a unit.
-pub fn timeout_of(value: &[u8]) -> Result<Duration> {
+pub fn parse_grpc_timeout(value: &[u8]) -> Result<Duration> {
     let parse = || {
         let (unit, digits) = value.split_last()?;
         let is_number = digits.len() <= 8 && digits.iter().all(u8::is_ascii_digit);
@@ -58,37 +58,37 @@ pub fn timeout_of(value: &[u8]) -> Result<Duration> {
 }
 
 pub struct Framer {
-    format: Format,
-    bytes_max: usize,
+    format: WireFormat,
+    message_bytes_max: usize,
     buffer: BytesMut,
-    scan: Scan,
+    json_scan: JsonScanState,
 }
 
 /// The state of an incremental scan for the end of a JSON object, kept so that each byte is read
 /// only once.
 #[derive(Default)]
-struct Scan {
-    at: usize,
+struct JsonScanState {
+    position: usize,
     depth: usize,
-    parts: usize,
-    is_in_text: bool,
+    item_count: usize,
+    is_in_string: bool,
 }
 
 impl Framer {
     /// Creates a framer that accepts messages of up to `bytes_max` bytes. The limit is 50% higher
     /// for JSON, to allow for base64 encoding.
-    pub fn new(format: Format, bytes_max: usize) -> Self {
-        let bytes_max = bytes_max
-            + if format == Format::Json {
+    pub fn new(format: WireFormat, bytes_max: usize) -> Self {
+        let message_bytes_max = bytes_max
+            + if format == WireFormat::Json {
                 bytes_max / 2
             } else {
                 0
             };
         Self {
             format,
-            bytes_max,
+            message_bytes_max,
             buffer: BytesMut::new(),
-            scan: Scan::default(),
+            json_scan: JsonScanState::default(),
         }
     }
 
@@ -96,16 +96,16 @@ impl Framer {
         self.buffer.extend_from_slice(bytes);
     }
 
-    pub fn buffered(&self) -> usize {
+    pub fn buffered_bytes(&self) -> usize {
         self.buffer.len()
     }
 
     /// Removes and returns the next message, or `None` if it has not fully arrived.
     pub fn pop(&mut self) -> Result<Option<Bytes>> {
-        let is_compressed = self.format == Format::Grpc && self.buffer.first() != Some(&0);
+        let is_compressed = self.format == WireFormat::Grpc && self.buffer.first() != Some(&0);
         let length = match self.format {
-            Format::Grpc => self.grpc_length()?,
-            Format::Json => self.json_length()?,
+            WireFormat::Grpc => self.grpc_message_length()?,
+            WireFormat::Json => self.json_message_length()?,
         };
         let message = length.map(|length| self.buffer.split_to(length).freeze());
         if length > Some(self.buffer.len()) {
@@ -121,7 +121,7 @@ impl Framer {
     fn decompress(&self, message: &[u8]) -> Result<Bytes> {
         let mut plain = Vec::new();
         let read = flate2::bufread::GzDecoder::new(message)
-            .take(self.bytes_max as u64 + 1)
+            .take(self.message_bytes_max as u64 + 1)
             .read_to_end(&mut plain);
         read.map_err(|error| {
             Error::new(
@@ -129,20 +129,20 @@ impl Framer {
                 format!("grpc: the message is not valid gzip: {error}"),
             )
         })?;
-        self.check(plain.len()).map(|()| plain.into())
+        self.check_message_size(plain.len()).map(|()| plain.into())
     }
 
     /// Checks that no partial message remains at the end of the body.
-    pub fn finish(&self) -> Result<()> {
-        match (self.buffered(), self.format) {
+    pub fn check_no_partial_message(&self) -> Result<()> {
+        match (self.buffered_bytes(), self.format) {
             (0, _) => Ok(()),
-            (_, Format::Grpc) => Err(Error::new(INTERNAL, "unexpected EOF")),
-            (_, Format::Json) => Err(Error::new(INVALID_ARGUMENT, "unexpected EOF")),
+            (_, WireFormat::Grpc) => Err(Error::new(INTERNAL, "unexpected EOF")),
+            (_, WireFormat::Json) => Err(Error::new(INVALID_ARGUMENT, "unexpected EOF")),
         }
     }
 
-    fn check(&self, length: usize) -> Result<()> {
-        match self.bytes_max {
+    fn check_message_size(&self, length: usize) -> Result<()> {
+        match self.message_bytes_max {
             max if length <= max => Ok(()),
             max => Err(Error::new(
                 RESOURCE_EXHAUSTED,
@@ -151,18 +151,18 @@ impl Framer {
         }
     }
 
-    fn grpc_length(&mut self) -> Result<Option<usize>> {
+    fn grpc_message_length(&mut self) -> Result<Option<usize>> {
         let Some(&[_, ref length @ ..]) = self.buffer.first_chunk::<5>() else {
             return Ok(None);
         };
         let length = u32::from_be_bytes(*length) as usize;
-        self.check(length)?;
+        self.check_message_size(length)?;
         Ok((self.buffer.len() >= 5 + length)
             .then_some(length)
             .inspect(|_| self.buffer.advance(5)))
     }
 
-    fn json_length(&mut self) -> Result<Option<usize>> {
+    fn json_message_length(&mut self) -> Result<Option<usize>> {
         self.buffer
             .advance(self.buffer.len() - self.buffer.trim_ascii_start().len());
         if self.buffer.first().is_some_and(|first| *first != b'{') {
@@ -171,21 +171,23 @@ impl Framer {
                 "the request must be a JSON object",
             ));
         }
-        while let Some(byte) = self.buffer.get(self.scan.at) {
-            self.check(self.scan.at + 1)?;
-            let scan = &mut self.scan;
-            scan.at += 1;
-            match (scan.is_in_text, byte) {
-                (true, b'\\') => scan.at += 1,
-                (_, b'"') => scan.is_in_text ^= true,
-                (false, b'{' | b'[') => (scan.depth, scan.parts) = (scan.depth + 1, scan.parts + 1),
+        while let Some(byte) = self.buffer.get(self.json_scan.position) {
+            self.check_message_size(self.json_scan.position + 1)?;
+            let scan = &mut self.json_scan;
+            scan.position += 1;
+            match (scan.is_in_string, byte) {
+                (true, b'\\') => scan.position += 1,
+                (_, b'"') => scan.is_in_string ^= true,
+                (false, b'{' | b'[') => {
+                    (scan.depth, scan.item_count) = (scan.depth + 1, scan.item_count + 1)
+                }
                 (false, b'}' | b']') => scan.depth -= 1,
-                (false, b',') => scan.parts += 1,
+                (false, b',') => scan.item_count += 1,
                 _ => {}
             }
             if scan.depth == 0 {
-                Error::TOO_MANY_OPS.unless(scan.parts <= 2 * TXN_ITEMS_MAX)?;
-                return Ok(Some(std::mem::take(scan).at));
+                Error::TOO_MANY_OPS.unless(scan.item_count <= 2 * TXN_ITEMS_MAX)?;
+                return Ok(Some(std::mem::take(scan).position));
             }
         }
         Ok(None)

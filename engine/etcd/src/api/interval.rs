@@ -3,9 +3,9 @@
 use std::ops::{Bound, RangeBounds};
 
 #[derive(Clone, Copy)]
-pub struct Interval<'a>(pub &'a [u8], pub &'a [u8]);
+pub struct KeyRange<'a>(pub &'a [u8], pub &'a [u8]);
 
-impl RangeBounds<[u8]> for Interval<'_> {
+impl RangeBounds<[u8]> for KeyRange<'_> {
     fn start_bound(&self) -> Bound<&[u8]> {
         Bound::Included(self.0)
     }
@@ -21,13 +21,13 @@ impl RangeBounds<[u8]> for Interval<'_> {
     }
 }
 
-impl<'a> Interval<'a> {
-    pub fn has(self, key: &[u8]) -> bool {
+impl<'a> KeyRange<'a> {
+    pub fn contains_key(self, key: &[u8]) -> bool {
         self.contains(key)
     }
 
     /// Returns a prefix shared by all keys in the range.
-    pub fn prefix(self) -> &'a [u8] {
+    pub fn common_prefix(self) -> &'a [u8] {
         let Self(key, end) = self;
         let shared = key
             .iter()

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 /// The etcd version that this server reports. It has no suffix, because clients use it for feature
 /// detection.
-pub const VERSION: &str = "3.7.4";
+pub const ETCD_VERSION: &str = "3.7.4";
 /// The reported cluster and storage version. As in etcd, the patch number is always 0.
 pub const CLUSTER_VERSION: &str = "3.7.0";
 

@@ -11,9 +11,9 @@
 //! the rest of their message.
 
 use super::error::{Error, Result};
-use super::framing::Format;
+use super::framing::WireFormat;
 use super::messages::Empty;
-use super::schema::{Message, write_name};
+use super::schema::{Message, write_json_key};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::{Buf, Bytes};
@@ -21,7 +21,7 @@ use std::collections::VecDeque;
 use std::mem::take;
 
 /// The size up to which a list, item or value is encoded immediately instead of lazily.
-pub const EAGER_ENCODING_BYTES: usize = 2048;
+pub const EAGER_ENCODING_BYTES_MAX: usize = 2048;
 
 /// A singular or repeated message field, identified by its protobuf tag and JSON name.
 #[derive(Clone, Copy)]
@@ -31,7 +31,7 @@ pub enum Field {
 }
 
 /// Writes the tag and length prefix of a length-delimited protobuf field.
-pub fn begin_field(field: Field, length: usize, out: &mut Vec<u8>) {
+pub fn write_field_prefix(field: Field, length: usize, out: &mut Vec<u8>) {
     let (Field::One(tag, _) | Field::Many(tag, _)) = field;
     out.push(tag << 3 | 2);
     prost::encode_length_delimiter(length, out).expect("a vector grows");
@@ -46,28 +46,28 @@ pub fn field_len(length: usize) -> usize {
 impl Field {
     /// Writes the prefix of list item `index`: the tag and `length` in protobuf, or a separating
     /// comma in JSON.
-    fn begin(self, format: Format, index: usize, length: usize, out: &mut Vec<u8>) {
+    fn write_item_prefix(self, format: WireFormat, index: usize, length: usize, out: &mut Vec<u8>) {
         match format {
-            Format::Grpc => begin_field(self, length, out),
-            Format::Json => out.extend((index > 0).then_some(b',')),
+            WireFormat::Grpc => write_field_prefix(self, length, out),
+            WireFormat::Json => out.extend((index > 0).then_some(b',')),
         }
     }
 }
 
 /// Encodes items of type `T` as elements of a list in a response.
-pub trait Show<T>: Send + 'static {
+pub trait ItemEncoder<T>: Send + 'static {
     /// Returns the number of bytes that [`Self::encode`] writes for `item`.
     fn encoded_len(&self, item: &T) -> usize;
     /// Appends the complete protobuf encoding of `item` to `out`.
     fn encode(&self, item: &T, out: &mut Vec<u8>);
     /// Converts `item` to a [`Reply`] in the given format, so that it can be sent in chunks.
-    fn reply(&self, format: Format, item: &T) -> Reply;
+    fn to_reply(&self, format: WireFormat, item: &T) -> Reply;
 }
 
 /// Encodes list items by converting each to a small message with the wrapped function.
-pub struct AsMessage<T, M>(pub fn(&T) -> M);
+pub struct MessageItemEncoder<T, M>(pub fn(&T) -> M);
 
-impl<T: 'static, M: Message> Show<T> for AsMessage<T, M> {
+impl<T: 'static, M: Message> ItemEncoder<T> for MessageItemEncoder<T, M> {
     fn encoded_len(&self, item: &T) -> usize {
         self.0(item).encoded_len()
     }
@@ -76,25 +76,26 @@ impl<T: 'static, M: Message> Show<T> for AsMessage<T, M> {
         self.0(item).encode(out).expect("a vector grows");
     }
 
-    fn reply(&self, format: Format, item: &T) -> Reply {
-        Reply::of(format, &self.0(item))
+    fn to_reply(&self, format: WireFormat, item: &T) -> Reply {
+        Reply::from_message(format, &self.0(item))
     }
 }
 
-/// A closure that encodes list items incrementally, with the same contract as [`Piece::write`].
-type Writer = Box<dyn FnMut(&mut Vec<u8>, usize) -> bool + Send>;
+/// A closure that encodes list items incrementally, with the same contract as
+/// [`ReplySegment::write`].
+type LazyListEncoder = Box<dyn FnMut(&mut Vec<u8>, usize) -> bool + Send>;
 
-enum Piece {
+enum ReplySegment {
     Raw(Bytes),
     Base64(Bytes),
-    Items(Writer),
+    Items(LazyListEncoder),
 }
 
-impl Piece {
+impl ReplySegment {
     /// Appends the next bytes of this piece to `out`, and returns whether more remain.
     ///
     /// `out` must be shorter than `goal` on entry, and may exceed it by about
-    /// [`EAGER_ENCODING_BYTES`] on return.
+    /// [`EAGER_ENCODING_BYTES_MAX`] on return.
     fn write(&mut self, out: &mut Vec<u8>, goal: usize) -> bool {
         let room = goal - out.len();
         match self {
@@ -117,67 +118,69 @@ impl Piece {
 
 /// A response message whose large fields are encoded lazily while it is sent.
 pub struct Reply {
-    format: Format,
-    pieces: VecDeque<Piece>,
-    /// The number of encoded bytes that `pieces` have yet to produce.
-    piece_bytes: usize,
-    /// Already encoded bytes that are sent after `pieces`.
-    tail: Vec<u8>,
+    format: WireFormat,
+    segments: VecDeque<ReplySegment>,
+    /// The number of encoded bytes that `segments` have yet to produce.
+    segment_bytes_left: usize,
+    /// Already encoded bytes that are sent after `segments`.
+    encoded_tail: Vec<u8>,
 }
 
 impl Reply {
     /// Creates a reply from already encoded bytes.
-    pub fn raw(format: Format, tail: Vec<u8>) -> Self {
+    pub fn from_encoded(format: WireFormat, encoded_tail: Vec<u8>) -> Self {
         Self {
             format,
-            pieces: VecDeque::new(),
-            piece_bytes: 0,
-            tail,
+            segments: VecDeque::new(),
+            segment_bytes_left: 0,
+            encoded_tail,
         }
     }
 
-    pub fn of(format: Format, message: &impl Message) -> Self {
+    pub fn from_message(format: WireFormat, message: &impl Message) -> Self {
         // Leave spare capacity for the frame header and a short list, to avoid reallocating.
         let mut tail = Vec::with_capacity(message.encoded_len() + 32);
         match format {
-            Format::Grpc => message.encode(&mut tail).expect("a vector grows"),
-            Format::Json => message.write(&[], &mut tail),
+            WireFormat::Grpc => message.encode(&mut tail).expect("a vector grows"),
+            WireFormat::Json => message.write(&[], &mut tail),
         }
-        Self::raw(format, tail)
+        Self::from_encoded(format, tail)
     }
 
     /// Creates a reply that encodes the content of a `bytes` field: raw in protobuf, or as a base64
     /// string in JSON.
-    pub fn of_bytes(format: Format, bytes: Bytes) -> Self {
-        let mut reply = Self::raw(format, Vec::new());
+    pub fn from_bytes_field(format: WireFormat, bytes: Bytes) -> Self {
+        let mut reply = Self::from_encoded(format, Vec::new());
         let length = bytes.len();
         match format {
-            Format::Grpc => reply.add_pieces([Piece::Raw(bytes)], length),
-            Format::Json => {
-                reply.tail.push(b'"');
-                reply.add_pieces([Piece::Base64(bytes)], length.div_ceil(3) * 4);
-                reply.tail.push(b'"');
+            WireFormat::Grpc => reply.add_segments([ReplySegment::Raw(bytes)], length),
+            WireFormat::Json => {
+                reply.encoded_tail.push(b'"');
+                reply.add_segments([ReplySegment::Base64(bytes)], length.div_ceil(3) * 4);
+                reply.encoded_tail.push(b'"');
             }
         }
         reply
     }
 
     /// Returns the number of bytes that remain to be sent.
-    pub fn bytes(&self) -> usize {
-        self.piece_bytes + self.tail.len()
+    pub fn remaining_bytes(&self) -> usize {
+        self.segment_bytes_left + self.encoded_tail.len()
     }
 
     /// Appends a field that contains `items`, each encoded by `show`.
-    pub fn with_items<T: Send + 'static>(
+    pub fn with_list_field<T: Send + 'static>(
         self,
         field: Field,
         items: Vec<T>,
-        show: impl Show<T>,
+        show: impl ItemEncoder<T>,
     ) -> Self {
         let format = self.format;
         let sizes = items.iter().enumerate().map(|(index, item)| match format {
-            Format::Grpc => field_len(show.encoded_len(item)),
-            Format::Json => usize::from(index > 0) + show.reply(format, item).bytes(),
+            WireFormat::Grpc => field_len(show.encoded_len(item)),
+            WireFormat::Json => {
+                usize::from(index > 0) + show.to_reply(format, item).remaining_bytes()
+            }
         });
         let bytes = sizes.sum();
         let mut items = items.into_iter().enumerate();
@@ -185,75 +188,82 @@ impl Reply {
         let mut write = move |out: &mut Vec<u8>, goal: usize| {
             if let Some(reply) = &mut begun {
                 reply.write(out, goal);
-                begun.take_if(|reply| reply.pieces.is_empty());
+                begun.take_if(|reply| reply.segments.is_empty());
             } else if let Some((index, item)) = items.next() {
                 let length = show.encoded_len(&item);
-                field.begin(format, index, length, out);
+                field.write_item_prefix(format, index, length, out);
                 match format {
-                    Format::Grpc
-                        if length <= EAGER_ENCODING_BYTES || out.len() + length <= goal =>
+                    WireFormat::Grpc
+                        if length <= EAGER_ENCODING_BYTES_MAX || out.len() + length <= goal =>
                     {
                         show.encode(&item, out);
                     }
-                    _ => begun = Some(show.reply(format, &item)),
+                    _ => begun = Some(show.to_reply(format, &item)),
                 }
             }
             begun.is_some() || items.len() > 0
         };
         match bytes {
             0 => self,
-            1..=EAGER_ENCODING_BYTES => self.with_field(field, |reply| {
-                reply.tail.reserve(bytes);
-                while write(&mut reply.tail, usize::MAX) {}
+            1..=EAGER_ENCODING_BYTES_MAX => self.with_field(field, |reply| {
+                reply.encoded_tail.reserve(bytes);
+                while write(&mut reply.encoded_tail, usize::MAX) {}
             }),
             _ => self.with_field(field, |reply| {
-                reply.add_pieces([Piece::Items(Box::new(write))], bytes);
+                reply.add_segments([ReplySegment::Items(Box::new(write))], bytes);
             }),
         }
     }
 
     /// Appends a `bytes` field, unless `bytes` is `None`.
-    pub fn with_bytes(self, field: Field, bytes: Option<Bytes>) -> Self {
+    pub fn with_bytes_field(self, field: Field, bytes: Option<Bytes>) -> Self {
         let Some(bytes) = bytes else { return self };
-        let inner = Self::of_bytes(self.format, bytes);
-        self.with_replies(field, vec![inner])
+        let inner = Self::from_bytes_field(self.format, bytes);
+        self.with_nested_replies(field, vec![inner])
     }
 
     /// Appends a field whose values are the given nested replies.
-    pub fn with_replies(self, field: Field, replies: Vec<Self>) -> Self {
+    pub fn with_nested_replies(self, field: Field, replies: Vec<Self>) -> Self {
         if replies.is_empty() {
             return self;
         }
         self.with_field(field, |outer| {
             for (index, inner) in replies.into_iter().enumerate() {
-                field.begin(outer.format, index, inner.bytes(), &mut outer.tail);
+                field.write_item_prefix(
+                    outer.format,
+                    index,
+                    inner.remaining_bytes(),
+                    &mut outer.encoded_tail,
+                );
                 outer.append(inner);
             }
         })
     }
 
     /// Wraps this reply in an outer message, as that message's only field.
-    pub fn wrap_in(self, tag: u8, name: &'static str) -> Self {
-        Self::of(self.format, &Empty {}).with_replies(Field::One(tag, name), vec![self])
+    pub fn wrap_in_message(self, tag: u8, name: &'static str) -> Self {
+        Self::from_message(self.format, &Empty {})
+            .with_nested_replies(Field::One(tag, name), vec![self])
     }
 
     /// Adds the framing required in an HTTP body: the gRPC length prefix, or a `result` wrapper and
     /// newline for streamed JSON. Fails if the reply is 2 GiB or larger.
-    pub fn framed(mut self, is_in_stream: bool) -> Result<Self> {
-        let length = i32::try_from(self.bytes()).map_err(|_| Error::RESPONSE_TOO_LARGE)?;
+    pub fn with_framing(mut self, is_in_stream: bool) -> Result<Self> {
+        let length =
+            i32::try_from(self.remaining_bytes()).map_err(|_| Error::RESPONSE_TOO_LARGE)?;
         match self.format {
-            Format::Json if !is_in_stream => {}
-            Format::Json => {
-                self = self.wrap_in(1, "result");
-                self.tail.push(b'\n');
+            WireFormat::Json if !is_in_stream => {}
+            WireFormat::Json => {
+                self = self.wrap_in_message(1, "result");
+                self.encoded_tail.push(b'\n');
             }
-            Format::Grpc => {
+            WireFormat::Grpc => {
                 let mut head = [0; 5];
                 head[1..].copy_from_slice(&length.to_be_bytes());
-                if self.pieces.is_empty() {
-                    drop(self.tail.splice(..0, head))
+                if self.segments.is_empty() {
+                    drop(self.encoded_tail.splice(..0, head))
                 } else {
-                    self.put_first(head.to_vec())
+                    self.prepend_bytes(head.to_vec())
                 }
             }
         }
@@ -261,74 +271,74 @@ impl Reply {
     }
 
     pub fn is_sent(&self) -> bool {
-        self.bytes() == 0
+        self.remaining_bytes() == 0
     }
 
     /// Encodes and returns the next `length` bytes, or fewer at the end of the reply.
     pub fn next_chunk(&mut self, length: usize) -> Vec<u8> {
-        if self.pieces.is_empty() && self.tail.len() <= length {
-            return take(&mut self.tail);
+        if self.segments.is_empty() && self.encoded_tail.len() <= length {
+            return take(&mut self.encoded_tail);
         }
         let mut chunk = Vec::with_capacity(
-            self.bytes()
-                .min(length.saturating_add(EAGER_ENCODING_BYTES)),
+            self.remaining_bytes()
+                .min(length.saturating_add(EAGER_ENCODING_BYTES_MAX)),
         );
         self.write(&mut chunk, length);
         if chunk.len() > length {
-            self.put_first(chunk.split_off(length));
+            self.prepend_bytes(chunk.split_off(length));
         }
         chunk
     }
 
     /// Encodes into `out` until it holds at least `goal` bytes or the reply is exhausted. Always
-    /// leaves `tail` empty.
+    /// leaves `encoded_tail` empty.
     fn write(&mut self, out: &mut Vec<u8>, goal: usize) {
-        if !self.tail.is_empty() {
-            self.add_pieces([], 0);
+        if !self.encoded_tail.is_empty() {
+            self.add_segments([], 0);
         }
         let before = out.len();
-        while out.len() < goal && !self.pieces.is_empty() {
-            self.pieces.pop_front_if(|piece| !piece.write(out, goal));
+        while out.len() < goal && !self.segments.is_empty() {
+            self.segments.pop_front_if(|piece| !piece.write(out, goal));
         }
-        self.piece_bytes -= out.len() - before;
-        assert!(!self.pieces.is_empty() || self.piece_bytes == 0);
+        self.segment_bytes_left -= out.len() - before;
+        assert!(!self.segments.is_empty() || self.segment_bytes_left == 0);
     }
 
     fn with_field(mut self, field: Field, write: impl FnOnce(&mut Self)) -> Self {
         let (name, open, close) = match field {
-            _ if self.format == Format::Grpc => {
+            _ if self.format == WireFormat::Grpc => {
                 write(&mut self);
                 return self;
             }
             Field::One(_, name) => (name, "", "}"),
             Field::Many(_, name) => (name, "[", "]}"),
         };
-        assert_eq!(self.tail.pop(), Some(b'}'));
-        write_name(name, &mut self.tail);
-        self.tail.extend(open.bytes());
+        assert_eq!(self.encoded_tail.pop(), Some(b'}'));
+        write_json_key(name, &mut self.encoded_tail);
+        self.encoded_tail.extend(open.bytes());
         write(&mut self);
-        self.tail.extend(close.bytes());
+        self.encoded_tail.extend(close.bytes());
         self
     }
 
     fn append(&mut self, other: Self) {
-        if !other.pieces.is_empty() {
-            self.add_pieces(other.pieces, other.piece_bytes);
+        if !other.segments.is_empty() {
+            self.add_segments(other.segments, other.segment_bytes_left);
         }
-        self.tail.extend(other.tail);
+        self.encoded_tail.extend(other.encoded_tail);
     }
 
-    fn put_first(&mut self, bytes: Vec<u8>) {
-        self.piece_bytes += bytes.len();
-        self.pieces.push_front(Piece::Raw(bytes.into()));
+    fn prepend_bytes(&mut self, bytes: Vec<u8>) {
+        self.segment_bytes_left += bytes.len();
+        self.segments.push_front(ReplySegment::Raw(bytes.into()));
     }
 
-    fn add_pieces(&mut self, pieces: impl IntoIterator<Item = Piece>, bytes: usize) {
-        self.piece_bytes += self.tail.len() + bytes;
-        if !self.tail.is_empty() {
-            self.pieces
-                .push_back(Piece::Raw(take(&mut self.tail).into()));
+    fn add_segments(&mut self, pieces: impl IntoIterator<Item = ReplySegment>, bytes: usize) {
+        self.segment_bytes_left += self.encoded_tail.len() + bytes;
+        if !self.encoded_tail.is_empty() {
+            self.segments
+                .push_back(ReplySegment::Raw(take(&mut self.encoded_tail).into()));
         }
-        self.pieces.extend(pieces);
+        self.segments.extend(pieces);
     }
 }

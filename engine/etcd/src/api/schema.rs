@@ -102,11 +102,11 @@ macro_rules! messages {
 pub(crate) use messages;
 
 /// Appends `"name":` to the unfinished JSON object in `out`, preceded by a comma if needed.
-pub(crate) fn write_name(name: &str, out: &mut Vec<u8>) {
+pub(crate) fn write_json_key(name: &str, out: &mut Vec<u8>) {
     if out.last() != Some(&b'{') {
         out.push(b',');
     }
-    write_plain(name, out);
+    write_serde_json(name, out);
     out.push(b':');
 }
 
@@ -117,7 +117,7 @@ pub(crate) fn write_field<T: Json + Default + PartialEq>(
     out: &mut Vec<u8>,
 ) {
     if *field != T::default() {
-        write_name(name, out);
+        write_json_key(name, out);
         field.write(names, out);
     }
 }
@@ -141,11 +141,11 @@ pub(crate) fn read_field<T: Json>(
     Ok(())
 }
 
-fn write_plain(value: impl serde::Serialize, out: &mut Vec<u8>) {
+fn write_serde_json(value: impl serde::Serialize, out: &mut Vec<u8>) {
     serde_json::to_writer(out, &value).expect("memory takes a plain value");
 }
 
-fn number<T: std::str::FromStr>(value: &Value) -> Result<T, String> {
+fn parse_json_number<T: std::str::FromStr>(value: &Value) -> Result<T, String> {
     let text = value
         .as_str()
         .map_or_else(|| value.to_string(), str::to_owned);
@@ -160,7 +160,7 @@ fn number<T: std::str::FromStr>(value: &Value) -> Result<T, String> {
 }
 
 /// Decodes a standard or URL-safe base64 string, with or without padding.
-fn base64(value: &Value) -> Option<Bytes> {
+fn decode_base64(value: &Value) -> Option<Bytes> {
     const LENIENT: GeneralPurpose = GeneralPurpose::new(
         &base64::alphabet::STANDARD,
         NO_PAD.with_decode_allow_trailing_bits(true),
@@ -181,7 +181,7 @@ macro_rules! plain {
         impl Json for $type {
             fn write(&self, _: &[&str], out: &mut Vec<u8>) {
                 let $own = self;
-                write_plain($write, out);
+                write_serde_json($write, out);
             }
 
             fn read($value: &Value, _: &[&str]) -> Result<Self, String> {
@@ -191,18 +191,22 @@ macro_rules! plain {
     };
 }
 
-plain! { i64, |own| own.to_string(), |value| number(value) }
-plain! { u64, |own| own.to_string(), |value| number(value) }
-plain! { u32, |own| own, |value| number(value) }
+plain! { i64, |own| own.to_string(), |value| parse_json_number(value) }
+plain! { u64, |own| own.to_string(), |value| parse_json_number(value) }
+plain! { u32, |own| own, |value| parse_json_number(value) }
 plain! { bool, |own| own, |value| value.as_bool().ok_or("expected true or false") }
 plain! { String, |own| own, |value| value.as_str().map(str::to_owned).ok_or("expected a string") }
-plain! { Bytes, |own| BASE64_STANDARD.encode(own), |value| base64(value).ok_or("expected base64") }
+plain! {
+    Bytes,
+    |own| BASE64_STANDARD.encode(own),
+    |value| decode_base64(value).ok_or("expected base64")
+}
 
 impl Json for i32 {
     fn write(&self, names: &[&str], out: &mut Vec<u8>) {
         match names.get(*self as usize) {
-            Some(name) => write_plain(name, out),
-            None => write_plain(self, out),
+            Some(name) => write_serde_json(name, out),
+            None => write_serde_json(self, out),
         }
     }
 
@@ -212,7 +216,7 @@ impl Json for i32 {
             .find(|(_, name)| value == **name)
             .map(|(number, _)| number);
         named
-            .or_else(|| number(value).ok())
+            .or_else(|| parse_json_number(value).ok())
             // etcd ignores unknown enum names.
             .or(value.is_string().then_some(0))
             .ok_or_else(|| format!("expected one of {}", names.join(", ")))

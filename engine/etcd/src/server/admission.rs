@@ -2,15 +2,15 @@
 
 use super::call::Call;
 use super::member::Member;
-use super::tokens::Tokens;
+use super::tokens::TokenProvider;
 use crate::api::error::{Error, Result};
 use crate::state::rights::Caller;
-use crate::state::sessions::hash_of;
+use crate::state::sessions::hash_token_secret;
 use hyper::header::HeaderValue;
 
 /// The permission that an RPC requires while authentication is enabled.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Requirement {
+pub enum RequiredPermission {
     Nothing,
     /// Any authenticated user may call the RPC.
     Login,
@@ -26,58 +26,72 @@ pub enum Requirement {
 
 /// Authenticates the caller and checks the required permission. Without a token, the caller is
 /// identified by the name in its client certificate.
-pub async fn admit(call: &mut Call, right: Requirement, token: Option<&HeaderValue>) -> Result<()> {
-    if let Some(token) = token.filter(|_| right != Requirement::Nothing) {
+pub async fn authorize_call(
+    call: &mut Call,
+    right: RequiredPermission,
+    token: Option<&HeaderValue>,
+) -> Result<()> {
+    if let Some(token) = token.filter(|_| right != RequiredPermission::Nothing) {
         // Boxed so that this rarely used path does not enlarge the future of every call.
-        match Box::pin(owner(&call.member, token, right)).await {
-            Ok(owner) => (call.caller, call.token) = (owner, Some(token.clone().into())),
-            Err(_) if !call.member.machine.is_auth_enabled() => {}
-            Err(error) if right == Requirement::Watches => call.login_error = Some(error.into()),
+        match Box::pin(token_owner(&call.member, token, right)).await {
+            Ok(owner) => (call.caller, call.auth_token) = (owner, Some(token.clone().into())),
+            Err(_) if !call.member.state_machine.is_auth_enabled() => {}
+            Err(error) if right == RequiredPermission::Watches => {
+                call.login_error = Some(error.into())
+            }
             Err(error) => return Err(error),
         }
     }
     let caller = &call.caller;
     match right {
-        Requirement::Nothing | Requirement::KeysIfAny | Requirement::Watches => Ok(()),
-        Requirement::Login | Requirement::Keys => {
-            call.check(|state| state.store.auth.check_login(caller))
+        RequiredPermission::Nothing
+        | RequiredPermission::KeysIfAny
+        | RequiredPermission::Watches => Ok(()),
+        RequiredPermission::Login | RequiredPermission::Keys => {
+            call.check_permission(|state| state.store.auth.require_login(caller))
                 .await
         }
-        Requirement::Root => {
-            call.check(|state| state.store.auth.check_root(caller))
+        RequiredPermission::Root => {
+            call.check_permission(|state| state.store.auth.require_root_role(caller))
                 .await
         }
     }
 }
 
 /// Checks that a stream's auth token is still valid before serving another request on it.
-pub async fn check_token_again(call: &Call, right: Requirement) -> Result<()> {
-    match &call.token {
-        Some(token) if call.member.machine.is_auth_enabled() => {
-            Box::pin(owner(&call.member, token, right)).await.map(drop)
+pub async fn revalidate_token(call: &Call, right: RequiredPermission) -> Result<()> {
+    match &call.auth_token {
+        Some(token) if call.member.state_machine.is_auth_enabled() => {
+            Box::pin(token_owner(&call.member, token, right))
+                .await
+                .map(drop)
         }
         _ => Ok(()),
     }
 }
 
-async fn owner(member: &Member, token: &HeaderValue, right: Requirement) -> Result<Caller> {
+async fn token_owner(
+    member: &Member,
+    token: &HeaderValue,
+    right: RequiredPermission,
+) -> Result<Caller> {
     let token = token.to_str().map_err(|_| Error::INVALID_TOKEN)?;
     let token = token.strip_prefix("Bearer ").unwrap_or(token);
-    let Tokens::Signed(signer) = &member.tokens else {
+    let TokenProvider::Signed(signer) = &member.token_provider else {
         return simple_token_owner(member, token).await;
     };
     let caller = signer.verify(token).ok_or(Error::INVALID_TOKEN)?;
-    if caller.login_revision > member.machine.lock().store.auth.revision {
+    if caller.login_revision > member.state_machine.lock().store.auth.revision {
         member.catch_up().await?;
     }
-    let auth = &member.machine.lock().store.auth;
+    let auth = &member.state_machine.lock().store.auth;
     // A token issued before a restore can have a future revision, and would then survive password
     // changes.
     Error::OLD_TOKEN.unless(caller.login_revision <= auth.revision)?;
     // As in etcd, any change to users or roles invalidates a JWT for key access.
     let is_old = caller.login_revision < auth.revision;
-    let is_enough =
-        matches!(right, Requirement::Login | Requirement::Root) && auth.user_of(&caller).is_ok();
+    let is_enough = matches!(right, RequiredPermission::Login | RequiredPermission::Root)
+        && auth.caller_user(&caller).is_ok();
     Error::OLD_TOKEN
         .unless(!is_old || is_enough)
         .map(|()| caller)
@@ -90,11 +104,16 @@ async fn owner(member: &Member, token: &HeaderValue, right: Requirement) -> Resu
 async fn simple_token_owner(member: &Member, token: &str) -> Result<Caller> {
     let (secret, offset) = token.split_once('.').ok_or(Error::INVALID_TOKEN)?;
     let offset: u64 = offset.parse().map_err(|_| Error::INVALID_TOKEN)?;
-    let hash = hash_of(secret);
+    let hash = hash_token_secret(secret);
     let find = || {
-        let state = &mut *member.machine.lock();
-        let caller = state.sessions.caller(&hash)?;
-        state.store.auth.user_of(&caller).is_ok().then_some(caller)
+        let state = &mut *member.state_machine.lock();
+        let caller = state.auth_tokens.authenticate_token(&hash)?;
+        state
+            .store
+            .auth
+            .caller_user(&caller)
+            .is_ok()
+            .then_some(caller)
     };
     if let Some(caller) = find() {
         return Ok(caller);

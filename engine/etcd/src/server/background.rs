@@ -5,7 +5,7 @@ use super::member::{HealthState, Member};
 use super::{members, memory, pages, renewals, voters};
 use crate::api::messages::Revision;
 use crate::state::ids::member_id;
-use crate::state::life_cycle::Phase;
+use crate::state::life_cycle::MemberPhase;
 use crate::state::store::Command;
 use quorate_engine::Fault;
 use std::collections::VecDeque;
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-const TICK: Duration = Duration::from_millis(100);
+const TICK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the member may be without a leader before calls that require one fail.
 const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
 /// The minimum time that a leader takes to detect the loss of its quorum, with the default
@@ -23,42 +23,42 @@ const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
 const QUORUM_LOSS_DETECTION_TIME: Duration = Duration::from_millis(1500);
 /// How long a member with a disk fault may lag before it is considered stalled. This is longer than
 /// an election takes.
-const STUCK_AFTER: Duration = Duration::from_secs(2);
-const EXPIRIES_PER_TICK: usize = 2000;
+const DISK_FAULT_STALL_THRESHOLD: Duration = Duration::from_secs(2);
+const LEASE_EXPIRIES_PER_TICK: usize = 2000;
 
 /// How much key history auto-compaction retains.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Retention {
+pub enum CompactionRetention {
     Time(Duration),
     Revisions(i64),
 }
 
 /// Spawns the member's background tasks. Dropping the returned set aborts them.
-pub fn start(member: &Arc<Member>, retention: Option<Retention>) -> JoinSet<()> {
+pub fn spawn_tasks(member: &Arc<Member>, retention: Option<CompactionRetention>) -> JoinSet<()> {
     let mut all = JoinSet::new();
     let leading = Arc::clone(member);
     all.spawn(async move { voters::reconcile(&leading).await });
-    all.spawn(maintain_auth(Arc::clone(member)));
-    all.spawn(follow_leader(Arc::clone(member)));
-    all.spawn(expire(Arc::clone(member)));
+    all.spawn(run_auth_maintenance(Arc::clone(member)));
+    all.spawn(monitor_leader_and_health(Arc::clone(member)));
+    all.spawn(expire_leases_and_members(Arc::clone(member)));
     all.spawn(super::round_trips::measure(Arc::clone(member)));
     all.spawn(super::reachability::run_probes(Arc::clone(member)));
     all.spawn(memory::reclaim(Arc::clone(member)));
-    for member in std::iter::repeat_n(Arc::clone(member), renewals::WORKERS) {
+    for member in std::iter::repeat_n(Arc::clone(member), renewals::WORKER_COUNT) {
         all.spawn(async move { renewals::run_worker(&member).await });
     }
-    retention.map(|retention| all.spawn(compact(Arc::clone(member), retention)));
+    retention.map(|retention| all.spawn(run_auto_compaction(Arc::clone(member), retention)));
     all
 }
 
 /// Periodically removes expired auth tokens, and warns if an unprotected peer port allows bypassing
 /// authentication.
-async fn maintain_auth(member: Arc<Member>) {
+async fn run_auth_maintenance(member: Arc<Member>) {
     let mut was_auth_enabled = false;
     for round in 0_u64.. {
-        sleep(5 * TICK).await;
-        let is_auth_enabled = member.machine.is_auth_enabled();
-        if let Some(url) = member.open_peer_port.as_ref()
+        sleep(5 * TICK_INTERVAL).await;
+        let is_auth_enabled = member.state_machine.is_auth_enabled();
+        if let Some(url) = member.unauthenticated_peer_url.as_ref()
             && is_auth_enabled
             && !was_auth_enabled
         {
@@ -69,12 +69,12 @@ async fn maintain_auth(member: Arc<Member>) {
         }
         was_auth_enabled = is_auth_enabled;
         if round.is_multiple_of(60) {
-            member.machine.lock().sessions.forget_ended();
+            member.state_machine.lock().auth_tokens.remove_expired();
         }
     }
 }
 
-async fn follow_leader(member: Arc<Member>) {
+async fn monitor_leader_and_health(member: Arc<Member>) {
     let mut leaderless = Duration::ZERO;
     let mut current_at = Instant::now();
     let mut epoch = 0;
@@ -91,41 +91,45 @@ async fn follow_leader(member: Arc<Member>) {
         // Count ticks instead of wall-clock time, because a paused process has had no chance to
         // find a leader.
         leaderless = match (status.leader, status.health.fault) {
-            (None, _) => leaderless + TICK,
+            (None, _) => leaderless + TICK_INTERVAL,
             (_, Some(Fault::NoMajority)) if had_majority => QUORUM_LOSS_DETECTION_TIME,
-            (_, Some(Fault::NoMajority)) => leaderless + TICK,
+            (_, Some(Fault::NoMajority)) => leaderless + TICK_INTERVAL,
             _ => Duration::ZERO,
         };
         had_majority = status.leads && leaderless.is_zero();
         if status.health.is_current {
             current_at = Instant::now();
         }
-        let of_disk = status.health.fault.filter(|fault| fault.is_of_disk());
-        if leaderless >= LEADERLESS_TIMEOUT && !member.condition().is_cut_off {
-            warn_of_missing_votes(&member);
+        let of_disk = status.health.fault.filter(|fault| fault.is_disk_fault());
+        if leaderless >= LEADERLESS_TIMEOUT && !member.health_state().is_leaderless {
+            warn_of_pending_voters(&member);
         }
         let listed = members::local_member_list(&member);
         if published.as_ref() != Some(&listed) {
-            pages::publish_for_peers(&member, listed.clone());
+            pages::publish_peer_port_pages(&member, listed.clone());
             published = Some(listed);
         }
-        member.condition.send_if_modified(|known| {
+        member.health_state.send_if_modified(|known| {
             let now = HealthState {
-                is_cut_off: leaderless >= LEADERLESS_TIMEOUT,
-                blocking_disk_fault: of_disk.filter(|_| current_at.elapsed() > STUCK_AFTER),
+                is_leaderless: leaderless >= LEADERLESS_TIMEOUT,
+                blocking_disk_fault: of_disk
+                    .filter(|_| current_at.elapsed() > DISK_FAULT_STALL_THRESHOLD),
                 ..*known
             };
             std::mem::replace(known, now) != now
         });
-        sleep(TICK).await;
+        sleep(TICK_INTERVAL).await;
     }
 }
 
 /// Explains why there may be no leader although most listed voters run.
-fn warn_of_missing_votes(member: &Member) {
+fn warn_of_pending_voters(member: &Member) {
     let membership = member.membership();
     for id in membership.members_needing_action() {
-        if matches!(membership.phase(id), Phase::Joining | Phase::Emptied) {
+        if matches!(
+            membership.member_phase(id),
+            MemberPhase::Joining | MemberPhase::Emptied
+        ) {
             tracing::warn!(
                 "there is no leader, and member {id:x} cannot vote until it has caught up with \
                  one. Start the other voters. If a majority is permanently lost, stop all members \
@@ -136,23 +140,23 @@ fn warn_of_missing_votes(member: &Member) {
 }
 
 /// Periodically expires leases and unlists unresponsive non-voters while this member is the leader.
-async fn expire(member: Arc<Member>) {
+async fn expire_leases_and_members(member: Arc<Member>) {
     loop {
-        sleep(TICK).await;
+        sleep(TICK_INTERVAL).await;
         if member.node.status().leads
             && member.catch_up().await.is_ok()
-            && let Some((epoch, due)) = tick(&member)
+            && let Some((epoch, due)) = next_expiry_command(&member)
         {
             // On failure, the next tick retries.
-            let _ = member.propose_in(epoch, due).await;
+            let _ = member.propose_in_epoch(epoch, due).await;
         }
     }
 }
 
-fn tick(member: &Member) -> Option<(u32, Command)> {
+fn next_expiry_command(member: &Member) -> Option<(u32, Command)> {
     let voters = member.node.status().voters;
-    let state = &mut *member.machine.lock();
-    let deadlines = state.deadlines.as_mut()?;
+    let state = &mut *member.state_machine.lock();
+    let deadlines = state.lease_deadlines.as_mut()?;
     let store = &state.store;
     deadlines.tick();
     let mut others = store
@@ -161,11 +165,11 @@ fn tick(member: &Member) -> Option<(u32, Command)> {
         .iter()
         .map(|one| one.id)
         .filter(|id| voters.iter().all(|voter| member_id(*voter) != *id))
-        .filter(|id| store.roster.wish_of(*id) == 0);
-    let expiries = if store.is_frozen() {
+        .filter(|id| store.roster.requested_role(*id) == 0);
+    let expiries = if store.has_corrupt_alarm() {
         0
     } else {
-        EXPIRIES_PER_TICK
+        LEASE_EXPIRIES_PER_TICK
     };
     let due = Command {
         expire: deadlines
@@ -173,26 +177,28 @@ fn tick(member: &Member) -> Option<(u32, Command)> {
             .take(expiries)
             .map(|id| store.leases[&id].clone())
             .collect(),
-        forget_member: others.find(|id| deadlines.is_silent(*id)).unwrap_or(0),
+        forget_member: others
+            .find(|id| deadlines.is_member_unresponsive(*id))
+            .unwrap_or(0),
         ..Command::default()
     };
-    (due != Command::default()).then_some((deadlines.epoch, due))
+    (due != Command::default()).then_some((deadlines.leader_epoch, due))
 }
 
 /// Runs auto-compaction. Only the leader compacts, but every member samples its revision over time,
 /// so that a new leader knows the age of revisions.
-async fn compact(member: Arc<Member>, retention: Retention) {
+async fn run_auto_compaction(member: Arc<Member>, retention: CompactionRetention) {
     // Give lagging watches a grace period, even if few revisions are retained.
     let (age, kept) = match retention {
-        Retention::Time(age) => (age, 0),
-        Retention::Revisions(kept) => (Duration::from_secs(10), kept),
+        CompactionRetention::Time(age) => (age, 0),
+        CompactionRetention::Revisions(kept) => (Duration::from_secs(10), kept),
     };
     let mut noted = VecDeque::new();
-    member.cluster.wait().await;
+    member.cluster_id_and_term_offset.wait().await;
     loop {
         let (revision, compacted) = {
-            let keys = &member.machine.lock().store.keys;
-            (keys.revision, keys.compacted)
+            let keys = &member.state_machine.lock().store.keys;
+            (keys.revision, keys.compact_revision)
         };
         noted.push_back((Instant::now(), revision - kept));
         let old = std::iter::from_fn(|| noted.pop_front_if(|(at, _)| at.elapsed() >= age)).last();
@@ -204,6 +210,6 @@ async fn compact(member: Arc<Member>, retention: Retention) {
                 .propose(|command| command.compact = Some(Revision { revision }))
                 .await;
         }
-        sleep((age / 10).clamp(TICK, Duration::from_secs(60))).await;
+        sleep((age / 10).clamp(TICK_INTERVAL, Duration::from_secs(60))).await;
     }
 }

@@ -1,14 +1,14 @@
 //! Streams a backup to `etcdctl snapshot save`.
 
 use super::call::Call;
-use super::sink::Sink;
+use super::sink::ResponseSink;
 use crate::api::error::{Error, INTERNAL, Result};
 use crate::api::messages::{CLUSTER_VERSION, Empty, SnapshotResponse};
-use crate::state::backup::{Plan, sort_bytes};
+use crate::state::backup::{PreparedBackup, sort_buffer_bytes};
 use std::io::{self, BufWriter, Write};
 use tokio::sync::mpsc;
 
-const BLOB_BYTES: usize = 64 << 10;
+const SNAPSHOT_CHUNK_BYTES: usize = 64 << 10;
 
 /// A writer that sends backup data from a blocking thread to the async task that serves the client.
 struct BackupChunkWriter {
@@ -20,7 +20,7 @@ struct BackupChunkWriter {
 
 impl Write for BackupChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let blob = &bytes[..bytes.len().min(BLOB_BYTES)];
+        let blob = &bytes[..bytes.len().min(SNAPSHOT_CHUNK_BYTES)];
         let remaining_bytes = self.remaining_bytes - blob.len() as u64;
         let response = SnapshotResponse {
             remaining_bytes,
@@ -37,33 +37,35 @@ impl Write for BackupChunkWriter {
     }
 }
 
-pub async fn snapshot(call: &Call, _: Empty, sink: &Sink) -> Result<()> {
+pub async fn snapshot(call: &Call, _: Empty, sink: &ResponseSink) -> Result<()> {
     // A backup must still be possible after the cluster has lost its quorum.
     if call.member.catch_up().await.is_err() {
         tracing::warn!(
             "this member cannot reach a majority, so its backup may lack the latest writes"
         );
     }
-    let mut store = call.member.state().await?.store.clone();
-    store.auth.check_root(&call.caller)?;
+    let mut store = call.member.lock_state().await?.store.clone();
+    store.auth.require_root_role(&call.caller)?;
     // The version never decreases, so one read after the clone can represent all of its data.
-    let version = call.member.version();
-    store.cluster.earlier_terms = call.member.header(0).unwrap_or_default().raft_term;
+    let version = call.member.state_version();
+    store.cluster.earlier_terms = call.member.response_header(0).unwrap_or_default().raft_term;
     let view = store.clone();
-    let (bytes, _) = call.scan(0, move || Ok(sort_bytes(&view))).await?;
-    let charge = call.account.take_list(bytes).await;
+    let (bytes, _) = call
+        .run_blocking_scan(0, move || Ok(sort_buffer_bytes(&view)))
+        .await?;
+    let charge = call.connection_budget.reserve_result_memory(bytes).await;
     let (responses, mut written) = mpsc::channel(2);
     let writer = tokio::task::spawn_blocking(move || {
         let _charge = charge;
-        let plan = Plan::of(&store, version)?;
+        let plan = PreparedBackup::from_store(&store, version)?;
         let blobs = BackupChunkWriter {
             responses,
-            remaining_bytes: plan.bytes,
+            remaining_bytes: plan.file_bytes,
         };
-        plan.write(BufWriter::with_capacity(BLOB_BYTES, blobs))
+        plan.write(BufWriter::with_capacity(SNAPSHOT_CHUNK_BYTES, blobs))
     });
     while let Some(response) = written.recv().await {
-        sink.send(call.reply(&response)).await?;
+        sink.send(call.encode_reply(&response)).await?;
     }
     writer
         .await

@@ -1,8 +1,9 @@
 //! Limits on the calls and memory that clients can tie up in this member.
 //!
-//! Each resource has its own [`Pool`], so that one kind of call cannot starve another. Every pool
-//! has a per-connection limit, tracked by an [`Account`], and a global limit, tracked by the
-//! [`Budget`]. A [`Reservation`] reserves capacity from both and releases it on drop.
+//! Each resource has its own [`ResourcePool`], so that one kind of call cannot starve another.
+//! Every pool has a per-connection limit, tracked by an [`ConnectionBudget`], and a global limit,
+//! tracked by the [`ServerBudget`]. A [`Reservation`] reserves capacity from both and releases it
+//! on drop.
 //!
 //! New calls and request bytes are rejected when their pool is full, while responses wait for
 //! capacity. If the pool of unsent bytes stops making progress, the connections that hold the most
@@ -21,7 +22,7 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::{sleep, timeout};
 
 #[derive(Clone, Copy, PartialEq)]
-pub enum Pool {
+pub enum ResourcePool {
     /// The pool that limits concurrent short-lived unary calls.
     Calls,
     /// The pool that limits open streams and calls that are waiting for a lock.
@@ -45,9 +46,9 @@ pub enum Pool {
     Compacted,
 }
 
-const POOLS: usize = 9;
+const POOL_COUNT: usize = 9;
 /// The per-connection limit, global limit and hit counter of each pool.
-const LIMITS: [(usize, usize, Limit); POOLS] = [
+const POOL_LIMITS: [(usize, usize, Limit); POOL_COUNT] = [
     (8192, 32_768, Limit::Calls),
     (65_536, 131_072, Limit::Streams),
     (8192, 65_536, Limit::Renewals),
@@ -71,67 +72,67 @@ pub const SOCKET_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const POOL_STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The retry interval of a response that is waiting for memory for its result list.
-const LIST_RETRY: Duration = Duration::from_millis(10);
+const RESULT_MEMORY_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
-struct Share {
-    free: Semaphore,
+struct PoolCapacity {
+    free_permits: Semaphore,
     /// The number of responses waiting for memory from this pool for their result lists.
-    waiting: AtomicUsize,
+    waiter_count: AtomicUsize,
     /// The number of completed waits for capacity, used to detect a stalled pool.
-    grants: AtomicU64,
+    completed_waits: AtomicU64,
 }
 
-impl Share {
+impl PoolCapacity {
     fn new(limit: usize) -> Self {
         Self {
-            free: Semaphore::new(limit),
-            waiting: AtomicUsize::new(0),
-            grants: AtomicU64::new(0),
+            free_permits: Semaphore::new(limit),
+            waiter_count: AtomicUsize::new(0),
+            completed_waits: AtomicU64::new(0),
         }
     }
 
-    async fn wait_for(&self, amount: usize) -> tokio::sync::SemaphorePermit<'_> {
-        let granted = self.free.acquire_many(amount as u32).await;
-        self.grants.fetch_add(1, Ordering::Relaxed);
+    async fn acquire_permits(&self, amount: usize) -> tokio::sync::SemaphorePermit<'_> {
+        let granted = self.free_permits.acquire_many(amount as u32).await;
+        self.completed_waits.fetch_add(1, Ordering::Relaxed);
         granted.expect("no pool closes")
     }
 }
 
 /// A guard that counts as one waiter on a pool until it is dropped.
-struct Waiting<'a>(&'a Share);
+struct PoolWaiterGuard<'a>(&'a PoolCapacity);
 
-impl<'a> Waiting<'a> {
-    fn at(share: &'a Share) -> Self {
-        share.waiting.fetch_add(1, Ordering::Relaxed);
+impl<'a> PoolWaiterGuard<'a> {
+    fn register(share: &'a PoolCapacity) -> Self {
+        share.waiter_count.fetch_add(1, Ordering::Relaxed);
         Self(share)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for PoolWaiterGuard<'_> {
     fn drop(&mut self) {
-        self.0.waiting.fetch_sub(1, Ordering::Relaxed);
+        self.0.waiter_count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-pub struct Budget {
-    pools: [Share; POOLS],
-    accounts: Mutex<Vec<Weak<Account>>>,
+pub struct ServerBudget {
+    pools: [PoolCapacity; POOL_COUNT],
+    connection_budgets: Mutex<Vec<Weak<ConnectionBudget>>>,
 }
 
 /// The resource accounting of one client connection.
-pub struct Account {
-    budget: Arc<Budget>,
-    pools: [Share; POOLS],
-    pub client: SocketAddr,
+pub struct ConnectionBudget {
+    server_budget: Arc<ServerBudget>,
+    pools: [PoolCapacity; POOL_COUNT],
+    pub client_address: SocketAddr,
     /// A lock that limits the connection to one password hash or check at a time.
-    pub password_lock: tokio::sync::Mutex<()>,
+    pub password_hashing_lock: tokio::sync::Mutex<()>,
     /// Notified when the connection must be closed.
-    pub evicted: Notify,
+    pub eviction_signal: Notify,
 }
 
 /// A reservation of capacity in a resource pool, released on drop.
 #[derive(Default)]
-pub struct Reservation(Option<(Arc<Account>, Pool, usize)>);
+pub struct Reservation(Option<(Arc<ConnectionBudget>, ResourcePool, usize)>);
 
 impl Reservation {
     pub fn amount(&self) -> usize {
@@ -148,8 +149,8 @@ impl Reservation {
                 0
             }
             .min(*amount);
-            for share in account.shares(*pool) {
-                share.free.add_permits(*amount - kept);
+            for share in account.connection_and_server_pools(*pool) {
+                share.free_permits.add_permits(*amount - kept);
             }
             *amount = kept;
         }
@@ -158,8 +159,13 @@ impl Reservation {
     /// Returns whether this reservation holds capacity that another call is waiting for.
     pub fn has_waiters(&self) -> bool {
         self.0.as_ref().is_some_and(|(account, pool, amount)| {
-            let has_waiting = |share: &&Share| share.waiting.load(Ordering::Relaxed) > 0;
-            *amount > 0 && account.shares(*pool).iter().any(has_waiting)
+            let has_waiting =
+                |share: &&PoolCapacity| share.waiter_count.load(Ordering::Relaxed) > 0;
+            *amount > 0
+                && account
+                    .connection_and_server_pools(*pool)
+                    .iter()
+                    .any(has_waiting)
         })
     }
 }
@@ -170,23 +176,26 @@ impl Drop for Reservation {
     }
 }
 
-impl Budget {
+impl ServerBudget {
     pub fn new() -> Arc<Self> {
         Arc::new(Self {
-            pools: LIMITS.map(|(_, all, _)| Share::new(all)),
-            accounts: Mutex::default(),
+            pools: POOL_LIMITS.map(|(_, all, _)| PoolCapacity::new(all)),
+            connection_budgets: Mutex::default(),
         })
     }
 
-    pub fn open(self: &Arc<Self>, client: SocketAddr) -> Arc<Account> {
-        let account = Arc::new(Account {
-            budget: Arc::clone(self),
-            pools: LIMITS.map(|(own, ..)| Share::new(own)),
-            client,
-            password_lock: tokio::sync::Mutex::default(),
-            evicted: Notify::new(),
+    pub fn register_connection(
+        self: &Arc<Self>,
+        client_address: SocketAddr,
+    ) -> Arc<ConnectionBudget> {
+        let account = Arc::new(ConnectionBudget {
+            server_budget: Arc::clone(self),
+            pools: POOL_LIMITS.map(|(own, ..)| PoolCapacity::new(own)),
+            client_address,
+            password_hashing_lock: tokio::sync::Mutex::default(),
+            eviction_signal: Notify::new(),
         });
-        let mut accounts = self.accounts.lock();
+        let mut accounts = self.connection_budgets.lock();
         if accounts.len() == accounts.capacity() {
             accounts.retain(|account| account.strong_count() > 0);
         }
@@ -195,54 +204,56 @@ impl Budget {
     }
 
     /// Closes the connections that hold the most of `pool`, until half of it is free.
-    fn evict(&self, pool: usize) {
-        let held = |one: &Account| LIMITS[pool].0 - one.pools[pool].free.available_permits();
-        let mut holders: Vec<_> = (self.accounts.lock().iter())
+    fn evict_largest_connections(&self, pool: usize) {
+        let held = |one: &ConnectionBudget| {
+            POOL_LIMITS[pool].0 - one.pools[pool].free_permits.available_permits()
+        };
+        let mut holders: Vec<_> = (self.connection_budgets.lock().iter())
             .filter_map(Weak::upgrade)
             .map(|one| (held(&one), one))
             .collect();
         holders.sort_by_key(|(held, _)| Reverse(*held));
         let mut total: usize = holders.iter().map(|(held, _)| held).sum();
         for (held, account) in holders {
-            if total <= LIMITS[pool].1 / 2 {
+            if total <= POOL_LIMITS[pool].1 / 2 {
                 break;
             }
             total -= held;
-            account.evicted.notify_one();
+            account.eviction_signal.notify_one();
         }
     }
 }
 
-impl Account {
-    fn shares(&self, pool: Pool) -> [&Share; 2] {
-        [&self.pools, &self.budget.pools].map(|pools| &pools[pool as usize])
+impl ConnectionBudget {
+    fn connection_and_server_pools(&self, pool: ResourcePool) -> [&PoolCapacity; 2] {
+        [&self.pools, &self.server_budget.pools].map(|pools| &pools[pool as usize])
     }
 
-    pub fn hit(&self, limit: Limit) {
-        limit.hit(Some(self.client));
+    pub fn record_limit_hit(&self, limit: Limit) {
+        limit.record_hit(Some(self.client_address));
     }
 
     /// Caps the amount charged for one reservation at a quarter of the per-connection limit, to
     /// leave capacity for other calls.
-    fn capped_charge(pool: Pool, amount: usize) -> usize {
-        amount.min(LIMITS[pool as usize].0 / 4)
+    fn capped_reservation_size(pool: ResourcePool, amount: usize) -> usize {
+        amount.min(POOL_LIMITS[pool as usize].0 / 4)
     }
 
     /// Reserves `amount` from `pool` without waiting. Fails if the connection's limit or the global
     /// limit is reached.
-    pub fn try_take(self: &Arc<Self>, pool: Pool, amount: usize) -> Result<Reservation> {
-        let amount = Self::capped_charge(pool, amount);
-        let take = |share: &'_ Share| {
+    pub fn try_reserve(self: &Arc<Self>, pool: ResourcePool, amount: usize) -> Result<Reservation> {
+        let amount = Self::capped_reservation_size(pool, amount);
+        let take = |share: &'_ PoolCapacity| {
             share
-                .free
+                .free_permits
                 .try_acquire_many(amount as u32)
                 .map(|got| got.forget())
         };
-        let [own, shared] = self.shares(pool);
-        let taken =
-            take(own).and_then(|()| take(shared).inspect_err(|_| own.free.add_permits(amount)));
+        let [own, shared] = self.connection_and_server_pools(pool);
+        let taken = take(own)
+            .and_then(|()| take(shared).inspect_err(|_| own.free_permits.add_permits(amount)));
         if taken.is_err() {
-            self.hit(LIMITS[pool as usize].2);
+            self.record_limit_hit(POOL_LIMITS[pool as usize].2);
             return Err(Error::BUSY);
         }
         Ok(Reservation(Some((Arc::clone(self), pool, amount))))
@@ -253,58 +264,67 @@ impl Account {
     ///
     /// A list may use at most half of the free capacity, so that large lists cannot block much
     /// smaller ones.
-    fn try_take_list(self: &Arc<Self>, bytes: usize) -> std::result::Result<Reservation, &Share> {
+    fn reserve_result_or_get_full_pool(
+        self: &Arc<Self>,
+        bytes: usize,
+    ) -> std::result::Result<Reservation, &PoolCapacity> {
         if bytes <= UNACCOUNTED_BYTES_MAX {
             return Ok(Reservation::default());
         }
-        let shares = self.shares(Pool::Lists);
-        let needed = 2 * Self::capped_charge(Pool::Lists, bytes);
+        let shares = self.connection_and_server_pools(ResourcePool::Lists);
+        let needed = 2 * Self::capped_reservation_size(ResourcePool::Lists, bytes);
         match shares
             .into_iter()
-            .find(|one| one.free.available_permits() < needed)
+            .find(|one| one.free_permits.available_permits() < needed)
         {
             Some(full) => Err(full),
-            None => self.try_take(Pool::Lists, bytes).map_err(|_| shares[1]),
+            None => self
+                .try_reserve(ResourcePool::Lists, bytes)
+                .map_err(|_| shares[1]),
         }
     }
 
-    pub fn take_list_at_once(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
-        self.try_take_list(bytes).ok()
+    pub fn try_reserve_result_memory(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
+        self.reserve_result_or_get_full_pool(bytes).ok()
     }
 
     /// Reserves memory for a response's result list, waiting if necessary. While it waits, calls
     /// whose clients have stopped reading are cancelled to free their lists.
-    pub async fn take_list(self: &Arc<Self>, bytes: usize) -> Reservation {
+    pub async fn reserve_result_memory(self: &Arc<Self>, bytes: usize) -> Reservation {
         let mut waiting = None;
         loop {
-            match self.try_take_list(bytes) {
+            match self.reserve_result_or_get_full_pool(bytes) {
                 Ok(charge) => return charge,
                 Err(full) => {
-                    if waiting.replace(Waiting::at(full)).is_none() {
-                        self.hit(Limit::Lists);
+                    if waiting.replace(PoolWaiterGuard::register(full)).is_none() {
+                        self.record_limit_hit(Limit::Lists);
                     }
                 }
             }
-            sleep(LIST_RETRY).await;
+            sleep(RESULT_MEMORY_RETRY_INTERVAL).await;
         }
     }
 
     /// Reserves memory for an encoded response chunk, waiting if necessary.
-    pub async fn take_chunk(self: &Arc<Self>, bytes: usize) -> Result<Reservation> {
-        match self.try_take(Pool::Chunks, bytes) {
+    pub async fn reserve_chunk_memory(self: &Arc<Self>, bytes: usize) -> Result<Reservation> {
+        match self.try_reserve(ResourcePool::Chunks, bytes) {
             Ok(charge) => Ok(charge),
-            Err(_) => Box::pin(self.wait_for(Pool::Chunks, bytes)).await,
+            Err(_) => Box::pin(self.wait_for_capacity(ResourcePool::Chunks, bytes)).await,
         }
     }
 
-    async fn wait_for(self: &Arc<Self>, pool: Pool, bytes: usize) -> Result<Reservation> {
-        let [own, shared] = self.shares(pool);
-        let Ok(own) = timeout(SOCKET_STALL_TIMEOUT, own.wait_for(bytes)).await else {
-            self.evicted.notify_one();
+    async fn wait_for_capacity(
+        self: &Arc<Self>,
+        pool: ResourcePool,
+        bytes: usize,
+    ) -> Result<Reservation> {
+        let [own, shared] = self.connection_and_server_pools(pool);
+        let Ok(own) = timeout(SOCKET_STALL_TIMEOUT, own.acquire_permits(bytes)).await else {
+            self.eviction_signal.notify_one();
             return Err(Error::TIMEOUT);
         };
-        let mut waiting = pin!(shared.wait_for(bytes));
-        let grants = &shared.grants;
+        let mut waiting = pin!(shared.acquire_permits(bytes));
+        let grants = &shared.completed_waits;
         loop {
             let before = grants.load(Ordering::Relaxed);
             if let Ok(shared) = timeout(POOL_STALL_TIMEOUT, &mut waiting).await {
@@ -316,7 +336,7 @@ impl Account {
                 .compare_exchange(before, before + 1, Ordering::Relaxed, Ordering::Relaxed)
                 .is_ok()
             {
-                self.budget.evict(pool as usize);
+                self.server_budget.evict_largest_connections(pool as usize);
             }
         }
     }

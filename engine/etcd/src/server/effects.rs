@@ -1,21 +1,21 @@
 //! Converts the result of a key-value operation into its response message.
 
-use crate::api::framing::Format;
+use crate::api::framing::WireFormat;
 use crate::api::messages::{DeleteResponse, Done, Header, RangeResponse, TxnResponse};
 use crate::api::reply::{Field, Reply};
 use crate::state::shown::FieldSelection;
-use crate::state::txn::{Effect, Outcome};
+use crate::state::txn::{OpOutcome, OpResult};
 
-pub fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
+pub fn encode_op_result(format: WireFormat, header: Option<Header>, effect: OpResult) -> Reply {
     match effect {
-        Effect::None | Effect::Put(None) => Reply::of(format, &Done { header }),
-        Effect::Put(Some(old)) => Reply::of(format, &Done { header }).with_items(
+        OpResult::None | OpResult::Put(None) => Reply::from_message(format, &Done { header }),
+        OpResult::Put(Some(old)) => Reply::from_message(format, &Done { header }).with_list_field(
             Field::One(2, "prev_kv"),
             vec![old],
             FieldSelection::All,
         ),
-        Effect::Range(found) => {
-            let head = Reply::of(
+        OpResult::Range(found) => {
+            let head = Reply::from_message(
                 format,
                 &RangeResponse {
                     header,
@@ -24,10 +24,10 @@ pub fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
                     count: found.count,
                 },
             );
-            head.with_items(Field::Many(2, "kvs"), found.entries, found.shown)
+            head.with_list_field(Field::Many(2, "kvs"), found.entries, found.field_selection)
         }
-        Effect::Delete(deleted, old) => {
-            let head = Reply::of(
+        OpResult::Delete(deleted, old) => {
+            let head = Reply::from_message(
                 format,
                 &DeleteResponse {
                     header,
@@ -35,29 +35,30 @@ pub fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
                     prev_kvs: Vec::new(),
                 },
             );
-            head.with_items(Field::Many(3, "prev_kvs"), old, FieldSelection::All)
+            head.with_list_field(Field::Many(3, "prev_kvs"), old, FieldSelection::All)
         }
-        Effect::Txn(succeeded, all) => {
-            let inner = all.into_iter().map(|Outcome { revision, effect }| {
-                let (tag, name, revision) = match effect {
-                    Effect::Put(_) => (2, "response_put", revision),
-                    Effect::Delete(..) => (3, "response_delete_range", revision),
-                    Effect::Txn(..) => (4, "response_txn", 0),
+        OpResult::Txn(succeeded, all) => {
+            let inner = all.into_iter().map(|OpOutcome { revision, result }| {
+                let (tag, name, revision) = match result {
+                    OpResult::Put(_) => (2, "response_put", revision),
+                    OpResult::Delete(..) => (3, "response_delete_range", revision),
+                    OpResult::Txn(..) => (4, "response_txn", 0),
                     _ => (1, "response_range", revision),
                 };
                 let header = Header {
                     revision,
                     ..Header::default()
                 };
-                reply(format, Some(header), effect).wrap_in(tag, name)
+                encode_op_result(format, Some(header), result).wrap_in_message(tag, name)
             });
             let head = TxnResponse {
                 header,
                 succeeded,
                 responses: Vec::new(),
             };
-            Reply::of(format, &head).with_replies(Field::Many(3, "responses"), inner.collect())
+            Reply::from_message(format, &head)
+                .with_nested_replies(Field::Many(3, "responses"), inner.collect())
         }
-        Effect::Deferred(_) => unreachable!("the outcome is complete"),
+        OpResult::Deferred(_) => unreachable!("the outcome is complete"),
     }
 }

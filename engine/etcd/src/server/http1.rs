@@ -1,6 +1,6 @@
 //! Serves an HTTP/1.1 connection: the JSON gateway and the plain HTTP endpoints.
 
-use super::outlet::{Body, Outlet};
+use super::outlet::{Http1Body, HttpResponder};
 use super::routes::{self, Connection};
 use super::socket::Stream;
 use super::source::RequestBody;
@@ -27,13 +27,18 @@ pub async fn serve(
         let (messages, body) = mpsc::unbounded_channel();
         let head = Some(head);
         let connection = Arc::clone(connection);
-        let outlet = Outlet::Http1 { head, messages };
+        let outlet = HttpResponder::Http1 { head, messages };
         tokio::spawn(async move {
             routes::serve(&connection, request.map(RequestBody::Http1), outlet).await
         });
         async {
             let messages = body;
-            (response.await).map(|head| head.map(|length| Body { messages, length }))
+            (response.await).map(|head| {
+                head.map(|content_length| Http1Body {
+                    messages,
+                    content_length,
+                })
+            })
         }
     });
     let (reader, writer) = tokio::io::split(stream);

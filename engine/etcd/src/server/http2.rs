@@ -2,9 +2,9 @@
 //! that become ready together are sent in one write.
 
 use super::budget::{SOCKET_STALL_TIMEOUT, STREAMS_MAX};
-use super::outlet::{Chunk, Outlet};
+use super::outlet::{Http2Chunk, HttpResponder};
 use super::routes::{self, Connection};
-use super::sink::CHUNK_BYTES;
+use super::sink::SEND_BUFFER_BYTES_MAX;
 use super::socket::Socket;
 use super::source::RequestBody;
 use futures_util::StreamExt;
@@ -18,18 +18,19 @@ use std::time::Duration;
 use tokio::task::coop::unconstrained;
 use tokio::time::{sleep, timeout};
 
-const PING_EVERY: Duration = Duration::from_secs(600);
+const PING_INTERVAL: Duration = Duration::from_secs(600);
 
-fn builder() -> Builder {
+fn h2_server_builder() -> Builder {
     let mut builder = Builder::new();
     builder
         .max_concurrent_streams(STREAMS_MAX)
         // Clients cancel many calls after a pause of this member.
         .max_pending_accept_reset_streams(8192)
         .max_header_list_size(256 << 10)
-        .max_send_buffer_size(CHUNK_BYTES)
+        .max_send_buffer_size(SEND_BUFFER_BYTES_MAX)
         .initial_window_size(256 << 10)
-        // The window exceeds the request budget, which is what bounds memory. See `Source::buffer`.
+        // The window exceeds the request budget, which is what bounds memory. See
+        // `Source::read_ahead`.
         .initial_connection_window_size(1 << 30);
     builder
 }
@@ -41,11 +42,14 @@ pub async fn serve(connection: &Connection, socket: Socket, ending: impl Future<
     // meanwhile. Probes send their request without waiting for it.
     tokio::select! {
         biased;
-        _ = connection.member.cluster.wait() => {}
-        () = poll_fn(|cx| socket.poll_request(cx)) => {}
+        _ = connection.member.cluster_id_and_term_offset.wait() => {}
+        () = poll_fn(|cx| socket.poll_first_request(cx)) => {}
         () = &mut ending => return,
     }
-    let Ok(mut http) = builder().handshake::<_, Chunk>(socket.clone()).await else {
+    let Ok(mut http) = h2_server_builder()
+        .handshake::<_, Http2Chunk>(socket.clone())
+        .await
+    else {
         return;
     };
     let pings = http.ping_pong().expect("it is taken once");
@@ -56,12 +60,12 @@ pub async fn serve(connection: &Connection, socket: Socket, ending: impl Future<
             is_ending = true;
             http.graceful_shutdown();
         }
-        run_woken(&mut calls, cx);
+        poll_woken_calls(&mut calls, cx);
         while let Poll::Ready(next) = http.poll_accept(cx) {
             let Some(Ok((request, head))) = next else {
                 return Poll::Ready(());
             };
-            let outlet = Outlet::Http2 { head, body: None };
+            let outlet = HttpResponder::Http2 { head, body: None };
             calls.push(routes::serve(
                 connection,
                 request.map(RequestBody::Http2),
@@ -69,7 +73,7 @@ pub async fn serve(connection: &Connection, socket: Socket, ending: impl Future<
             ));
         }
         // If these calls respond immediately, `h2` wakes this task again.
-        run_woken(&mut calls, cx);
+        poll_woken_calls(&mut calls, cx);
         match socket.poll_send(cx) {
             Poll::Ready(Err(_)) => Poll::Ready(()),
             _ => Poll::Pending,
@@ -78,7 +82,7 @@ pub async fn serve(connection: &Connection, socket: Socket, ending: impl Future<
     tokio::select! {
         biased;
         () = rounds => {}
-        () = until_silent(pings) => {}
+        () = wait_for_ping_timeout(pings) => {}
     }
 }
 
@@ -86,16 +90,16 @@ pub async fn serve(connection: &Connection, socket: Socket, ending: impl Future<
 ///
 /// Tokio's cooperative budget is disabled, because with it each iteration would poll every woken
 /// call but let only a few make progress.
-fn run_woken(calls: &mut FuturesUnordered<impl Future<Output = ()>>, cx: &mut Context<'_>) {
+fn poll_woken_calls(calls: &mut FuturesUnordered<impl Future<Output = ()>>, cx: &mut Context<'_>) {
     let _ = pin!(unconstrained(async {
         while calls.next().await.is_some() {}
     }))
     .poll(cx);
 }
 
-async fn until_silent(mut pings: PingPong) {
+async fn wait_for_ping_timeout(mut pings: PingPong) {
     loop {
-        sleep(PING_EVERY).await;
+        sleep(PING_INTERVAL).await;
         if !matches!(
             timeout(2 * SOCKET_STALL_TIMEOUT, pings.ping(Ping::opaque())).await,
             Ok(Ok(_))

@@ -1,11 +1,11 @@
 //! etcd's KV service: Range, Put, DeleteRange, Txn and Compact.
 
 use super::budget::Reservation;
-use super::call::{Call, ChargedResponse};
+use super::call::{BudgetedResponse, Call};
 use super::dry_run::check_response_size;
-use super::effects::reply;
-use super::sink::Sink;
-use crate::api::checks::check;
+use super::effects::encode_op_result;
+use super::sink::ResponseSink;
+use crate::api::checks::validate_op;
 use crate::api::error::{Error, Result, UNIMPLEMENTED, UNKNOWN};
 use crate::api::messages::{
     DeleteRequest, Header, Op, PutRequest, RangeRequest, Revision, TxnRequest, order, sort,
@@ -13,61 +13,61 @@ use crate::api::messages::{
 use crate::state::entry::Entry;
 use crate::state::keys::WorkBudget;
 use crate::state::machine::State;
-use crate::state::range::{RangeResult, is_sorted, limit_of};
-use crate::state::txn::{self, Effect, Outcome};
+use crate::state::range::{RangeResult, effective_limit, needs_sorting};
+use crate::state::txn::{self, OpOutcome, OpResult};
 use parking_lot::MutexGuard;
 use prost::Message;
 
 /// The target size of one RangeStream response, which may be exceeded by one key-value pair.
-const STREAM_BYTES: i64 = 512 << 10;
+const RANGE_STREAM_RESPONSE_BYTES: i64 = 512 << 10;
 /// The number of keys that RangeStream reads at a time, so that a slow client does not pin a long
 /// result list.
-const STREAM_KEYS: usize = 256;
+const RANGE_STREAM_PAGE_KEYS: usize = 256;
 /// The key that `etcdctl endpoint health` reads. It calls no health service, so this read is the
 /// only way to tell it that a member is unhealthy.
-const HEALTH_KEY: &[u8] = b"health";
+const ETCDCTL_HEALTH_KEY: &[u8] = b"health";
 
-pub async fn range(call: &Call, request: RangeRequest) -> Result<ChargedResponse> {
-    if request.key == HEALTH_KEY && request.range_end.is_empty() && !request.serializable {
+pub async fn range(call: &Call, request: RangeRequest) -> Result<BudgetedResponse> {
+    if request.key == ETCDCTL_HEALTH_KEY && request.range_end.is_empty() && !request.serializable {
         super::probes::endpoint_health(&call.member).await?;
     }
-    answer(call, read(call, &request).await?, None).await
+    build_response(call, start_range_read(call, &request).await?, None).await
 }
 
-pub async fn put(call: &Call, request: PutRequest) -> Result<ChargedResponse> {
-    answer_write(call, run_put(call, request).await?).await
+pub async fn put(call: &Call, request: PutRequest) -> Result<BudgetedResponse> {
+    build_write_response(call, execute_put(call, request).await?).await
 }
 
-pub async fn run_put(call: &Call, request: PutRequest) -> Result<Outcome> {
+pub async fn execute_put(call: &Call, request: PutRequest) -> Result<OpOutcome> {
     check_write(call, Op::Put(&request), &request).await?;
     call.propose(|command| command.put = Some(request)).await
 }
 
-pub async fn delete(call: &Call, request: DeleteRequest) -> Result<ChargedResponse> {
+pub async fn delete(call: &Call, request: DeleteRequest) -> Result<BudgetedResponse> {
     check_write(call, Op::Delete(&request), &request).await?;
     check_response_size(call, Op::Delete(&request)).await?;
     let proposal = call.propose(|command| command.delete = Some(request.into()));
-    answer_write(call, proposal.await?).await
+    build_write_response(call, proposal.await?).await
 }
 
-pub async fn compact(call: &Call, request: Revision) -> Result<ChargedResponse> {
+pub async fn compact(call: &Call, request: Revision) -> Result<BudgetedResponse> {
     let proposal = call.propose(|command| command.compact = Some(request));
-    answer_write(call, proposal.await?).await
+    build_write_response(call, proposal.await?).await
 }
 
-pub async fn txn(call: &Call, request: TxnRequest) -> Result<ChargedResponse> {
-    let writes = reads_of(&request).is_none();
-    let outcome = run_txn(call, request).await?;
+pub async fn txn(call: &Call, request: TxnRequest) -> Result<BudgetedResponse> {
+    let writes = read_only_txn_is_linearizable(&request).is_none();
+    let outcome = execute_txn(call, request).await?;
     if writes {
-        answer_write(call, outcome).await
+        build_write_response(call, outcome).await
     } else {
-        answer(call, outcome, None).await
+        build_response(call, outcome, None).await
     }
 }
 
 /// Returns whether a read-only Txn contains a linearizable Range, or `None` if the Txn contains any
 /// operation other than Range.
-fn reads_of(request: &TxnRequest) -> Option<bool> {
+fn read_only_txn_is_linearizable(request: &TxnRequest) -> Option<bool> {
     let mut ops = request.success.iter().chain(&request.failure);
     ops.try_fold(false, |is_linearizable, one| match one.op() {
         Some(Op::Range(range)) => Some(is_linearizable || !range.serializable),
@@ -75,9 +75,9 @@ fn reads_of(request: &TxnRequest) -> Option<bool> {
     })
 }
 
-pub async fn run_txn(call: &Call, request: TxnRequest) -> Result<Outcome> {
+pub async fn execute_txn(call: &Call, request: TxnRequest) -> Result<OpOutcome> {
     check_write(call, Op::Txn(&request), &request).await?;
-    match reads_of(&request) {
+    match read_only_txn_is_linearizable(&request) {
         None => {
             check_response_size(call, Op::Txn(&request)).await?;
             return call
@@ -93,17 +93,30 @@ pub async fn run_txn(call: &Call, request: TxnRequest) -> Result<Outcome> {
         .all(|compare| compare.range_end.is_empty())
     {
         let op = Op::Txn(&request);
-        return txn::read(op, &mut state_for(call, op).await?.store.keys);
+        return txn::execute_read_only(
+            op,
+            &mut lock_state_and_authorize(call, op).await?.store.keys,
+        );
     }
-    let mut view = state_for(call, Op::Txn(&request)).await?.store.keys.clone();
+    let mut view = lock_state_and_authorize(call, Op::Txn(&request))
+        .await?
+        .store
+        .keys
+        .clone();
     Ok(call
-        .scan(0, move || txn::read(Op::Txn(&request), &mut view))
+        .run_blocking_scan(0, move || {
+            txn::execute_read_only(Op::Txn(&request), &mut view)
+        })
         .await?
         .0)
 }
 
-pub async fn range_stream(call: &Call, mut request: RangeRequest, sink: &Sink) -> Result<()> {
-    check(Op::Range(&request), 0)?;
+pub async fn range_stream(
+    call: &Call,
+    mut request: RangeRequest,
+    sink: &ResponseSink,
+) -> Result<()> {
+    validate_op(Op::Range(&request), 0)?;
     let unsupported = |what| {
         Error::new(
             UNIMPLEMENTED,
@@ -121,13 +134,13 @@ pub async fn range_stream(call: &Call, mut request: RangeRequest, sink: &Sink) -
         request.max_create_revision,
     ];
     unsupported("revision filters").unless(filters == [0; 4])?;
-    let mut left = limit_of(&request);
+    let mut left = effective_limit(&request);
     let mut whole = None;
     loop {
-        let keys = if is_sorted(&request) {
+        let keys = if needs_sorting(&request) {
             left
         } else {
-            left.min(STREAM_KEYS)
+            left.min(RANGE_STREAM_PAGE_KEYS)
         };
         request.limit = i64::try_from(keys).unwrap_or(0);
         let (now, mut page, lists) = execute_range(call, &request).await?;
@@ -137,8 +150,8 @@ pub async fn range_stream(call: &Call, mut request: RangeRequest, sink: &Sink) -
         let next_key = last.map(|last| [last.key(), &[0]].concat());
         let is_last = next_key.is_none();
         (page.count, page.more) = (count * i64::from(is_last), page.more && is_last);
-        let header = call.member.header(revision).filter(|_| is_last);
-        send_page(call, page, header, (sink, &lists)).await?;
+        let header = call.member.response_header(revision).filter(|_| is_last);
+        send_range_page(call, page, header, (sink, &lists)).await?;
         let Some(key) = next_key else { return Ok(()) };
         (request.key, request.serializable) = (key.into(), true);
         if request.revision <= 0 {
@@ -149,28 +162,28 @@ pub async fn range_stream(call: &Call, mut request: RangeRequest, sink: &Sink) -
 
 /// Sends one page of keys as one or more RangeStream responses. Only the last carries `header`,
 /// `count` and `more`.
-async fn send_page(
+async fn send_range_page(
     call: &Call,
     mut page: RangeResult,
     header: Option<Header>,
-    (sink, lists): (&Sink, &Reservation),
+    (sink, lists): (&ResponseSink, &Reservation),
 ) -> Result<()> {
     let send = |header, found| {
-        let response = reply(call.format, header, Effect::Range(found));
-        sink.send_listed(response.wrap_in(1, "range_response"), lists)
+        let response = encode_op_result(call.format, header, OpResult::Range(found));
+        sink.send_with_reservation(response.wrap_in_message(1, "range_response"), lists)
     };
     let mut bytes = 0;
     for entry in std::mem::take(&mut page.entries) {
-        if bytes >= STREAM_BYTES {
+        if bytes >= RANGE_STREAM_RESPONSE_BYTES {
             let part = RangeResult {
                 entries: std::mem::take(&mut page.entries),
-                shown: page.shown,
+                field_selection: page.field_selection,
                 ..RangeResult::default()
             };
             send(None, part).await?;
             bytes = 0;
         }
-        bytes += entry.bytes();
+        bytes += entry.size_bytes();
         page.entries.push(entry);
     }
     send(header, page).await
@@ -182,9 +195,14 @@ pub async fn execute_range(
     call: &Call,
     request: &RangeRequest,
 ) -> Result<(i64, RangeResult, Reservation)> {
-    let (outcome, charge) =
-        complete(call, read(call, request).await?, None, |outcome| outcome).await?;
-    let Effect::Range(found) = outcome.effect else {
+    let (outcome, charge) = run_deferred_ranges(
+        call,
+        start_range_read(call, request).await?,
+        None,
+        |outcome| outcome,
+    )
+    .await?;
+    let OpResult::Range(found) = outcome.result else {
         unreachable!("a Range finds keys")
     };
     Ok((outcome.revision, found, charge))
@@ -193,48 +211,55 @@ pub async fn execute_range(
 /// Validates a write and checks its permissions, to keep rejected writes out of the log. The state
 /// machine checks the permissions again when it applies the write.
 async fn check_write(call: &Call, op: Op<'_>, request: &impl Message) -> Result<()> {
-    check(op, call.member.limits.txn_ops)?;
-    Error::TOO_LARGE.unless(request.encoded_len() <= call.member.limits.request_bytes)?;
-    call.check(|state| check_permissions(call, op, state)).await
+    validate_op(op, call.member.limits.txn_ops_max)?;
+    Error::TOO_LARGE.unless(request.encoded_len() <= call.member.limits.request_bytes_max)?;
+    call.check_permission(|state| check_permissions(call, op, state))
+        .await
 }
 
 fn check_permissions(call: &Call, op: Op<'_>, State { store, .. }: &State) -> Result<()> {
-    store.auth.rights(&call.caller).check_op(op, &store.keys)
+    store
+        .auth
+        .key_permissions(&call.caller)
+        .check_op(op, &store.keys)
 }
 
 /// Locks the state for a read, and checks the caller's permissions under that same lock.
-async fn state_for<'a>(call: &'a Call, op: Op<'_>) -> Result<MutexGuard<'a, State>> {
-    let state = call.member.state().await?;
+async fn lock_state_and_authorize<'a>(call: &'a Call, op: Op<'_>) -> Result<MutexGuard<'a, State>> {
+    let state = call.member.lock_state().await?;
     check_permissions(call, op, &state).map(|()| state)
 }
 
-async fn read(call: &Call, request: &RangeRequest) -> Result<Outcome> {
+async fn start_range_read(call: &Call, request: &RangeRequest) -> Result<OpOutcome> {
     let op = Op::Range(request);
-    check(op, 0)?;
+    validate_op(op, 0)?;
     if !request.serializable {
         call.member.catch_up().await?;
     }
-    txn::read(op, &mut state_for(call, op).await?.store.keys)
+    txn::execute_read_only(
+        op,
+        &mut lock_state_and_authorize(call, op).await?.store.keys,
+    )
 }
 
 /// Executes any deferred Ranges in `outcome` and passes the result to `then`, on a blocking thread
 /// if it is large. `steps` overrides the default work limit.
-async fn complete<T: Send + 'static>(
+async fn run_deferred_ranges<T: Send + 'static>(
     call: &Call,
-    mut outcome: Outcome,
+    mut outcome: OpOutcome,
     mut steps: Option<WorkBudget>,
-    then: impl FnOnce(Outcome) -> T + Send + 'static,
+    then: impl FnOnce(OpOutcome) -> T + Send + 'static,
 ) -> Result<(T, Reservation)> {
-    if !outcome.is_long() {
+    if !outcome.needs_blocking_thread() {
         return Ok((then(outcome), Reservation::default()));
     }
-    let bytes = |outcome: &Outcome| outcome.keys() * size_of::<Entry>();
+    let bytes = |outcome: &OpOutcome| outcome.response_item_count() * size_of::<Entry>();
     let work = (bytes(&outcome), move || {
         outcome
-            .complete(&mut steps)
+            .run_deferred_ranges(&mut steps)
             .map(|()| (bytes(&outcome), then(outcome)))
     });
-    let ((needed, result), mut charge) = call.scan(work.0, work.1).await?;
+    let ((needed, result), mut charge) = call.run_blocking_scan(work.0, work.1).await?;
     charge.shrink_to(needed);
     Ok((result, charge))
 }
@@ -243,25 +268,25 @@ async fn complete<T: Send + 'static>(
 ///
 /// No work limit applies, because the write can no longer be rejected, even if the store has grown
 /// since its dry run.
-pub async fn answer_write(call: &Call, outcome: Outcome) -> Result<ChargedResponse> {
+pub async fn build_write_response(call: &Call, outcome: OpOutcome) -> Result<BudgetedResponse> {
     const STORED: &str = "the write is stored, but its response has more than 2 GiB";
-    let answer = answer(call, outcome, Some(WorkBudget(usize::MAX))).await?;
-    match i32::try_from(answer.0.bytes()) {
+    let answer = build_response(call, outcome, Some(WorkBudget(usize::MAX))).await?;
+    match i32::try_from(answer.0.remaining_bytes()) {
         Ok(_) => Ok(answer),
         Err(_) => Err(Error::new(UNKNOWN, STORED)),
     }
 }
 
-async fn answer(
+async fn build_response(
     call: &Call,
-    outcome: Outcome,
+    outcome: OpOutcome,
     steps: Option<WorkBudget>,
-) -> Result<ChargedResponse> {
+) -> Result<BudgetedResponse> {
     let format = call.format;
-    let header = call.member.header(outcome.revision);
-    let (reply, charge) = complete(call, outcome, steps, move |outcome| {
-        reply(format, header, outcome.effect)
+    let header = call.member.response_header(outcome.revision);
+    let (reply, charge) = run_deferred_ranges(call, outcome, steps, move |outcome| {
+        encode_op_result(format, header, outcome.result)
     })
     .await?;
-    Ok(ChargedResponse(reply, charge))
+    Ok(BudgetedResponse(reply, charge))
 }

@@ -1,12 +1,12 @@
 //! Accepts connections. One port serves HTTP/1.1 and HTTP/2.
 
-use super::budget::{Budget, SOCKET_STALL_TIMEOUT};
+use super::budget::{SOCKET_STALL_TIMEOUT, ServerBudget};
 use super::handshake::Acceptor;
 use super::member::Member;
-use super::port::{Accepted, Listening};
-pub use super::routes::Apis;
+use super::port::{AcceptedSocket, ListenSocket};
 use super::routes::Connection;
-use super::socket::{PREFACE, Socket, Stream};
+pub use super::routes::EnabledApis;
+use super::socket::{HTTP2_PREFACE, Socket, Stream};
 use super::{http1, http2};
 use crate::limit_hits::Limit;
 use std::net::SocketAddr;
@@ -19,32 +19,35 @@ use tokio::time::{sleep, timeout};
 
 /// The time within which a new connection must start its first request. gRPC clients reconnect if
 /// it is closed.
-const FIRST_REQUEST: Duration = Duration::from_secs(60);
+const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The first byte of a TLS handshake, which no HTTP request starts with.
-const TLS_HANDSHAKE: u8 = 22;
+const TLS_HANDSHAKE_FIRST_BYTE: u8 = 22;
 
 pub struct Port {
-    pub socket: Listening,
-    pub schemes: Schemes,
+    pub socket: ListenSocket,
+    pub apis_by_scheme: ApisByScheme,
 }
 
 /// The APIs that a port serves over plaintext and over TLS.
 #[derive(Clone, Default)]
-pub struct Schemes {
-    pub plain: Option<Apis>,
-    pub tls: Option<(Arc<Acceptor>, Apis)>,
+pub struct ApisByScheme {
+    pub plaintext: Option<EnabledApis>,
+    pub tls: Option<(Arc<Acceptor>, EnabledApis)>,
 }
 
-impl Schemes {
+impl ApisByScheme {
     /// Removes the plaintext scheme if the client starts a TLS handshake on a port that has both.
     /// Returns `None` if that client sends nothing.
-    pub(super) async fn chosen_by(mut self, stream: &Accepted) -> Option<Self> {
-        if self.plain.is_some()
+    pub(super) async fn detect_client_scheme(mut self, stream: &AcceptedSocket) -> Option<Self> {
+        if self.plaintext.is_some()
             && self.tls.is_some()
-            && timeout(FIRST_REQUEST, stream.first_byte()).await.ok()?? == TLS_HANDSHAKE
+            && timeout(FIRST_REQUEST_TIMEOUT, stream.peek_first_byte())
+                .await
+                .ok()??
+                == TLS_HANDSHAKE_FIRST_BYTE
         {
-            self.plain = None;
+            self.plaintext = None;
         }
         Some(self)
     }
@@ -53,8 +56,8 @@ impl Schemes {
 /// The server state shared by all client ports.
 pub struct Server {
     member: Arc<Member>,
-    budget: Arc<Budget>,
-    connections: Arc<Semaphore>,
+    budget: Arc<ServerBudget>,
+    connection_permits: Arc<Semaphore>,
     connections_max: u32,
 }
 
@@ -62,8 +65,8 @@ impl Server {
     pub fn new(member: Arc<Member>, connections_max: u32) -> Arc<Self> {
         Arc::new(Self {
             member,
-            budget: Budget::new(),
-            connections: Semaphore::new(connections_max as usize).into(),
+            budget: ServerBudget::new(),
+            connection_permits: Semaphore::new(connections_max as usize).into(),
             connections_max,
         })
     }
@@ -72,17 +75,17 @@ impl Server {
         loop {
             match (
                 port.socket.accept().await,
-                Arc::clone(&self.connections).try_acquire_owned(),
+                Arc::clone(&self.connection_permits).try_acquire_owned(),
             ) {
                 (Ok((stream, client)), Ok(place)) => {
                     let server = Arc::clone(&self);
-                    let schemes = port.schemes.clone();
+                    let schemes = port.apis_by_scheme.clone();
                     tokio::spawn(async move {
-                        server.negotiate(stream, client, schemes).await;
+                        server.handshake_and_serve(stream, client, schemes).await;
                         drop(place);
                     });
                 }
-                (Ok((_, client)), Err(_)) => Limit::Connections.hit(Some(client)),
+                (Ok((_, client)), Err(_)) => Limit::Connections.record_hit(Some(client)),
                 (Err(error), _) => {
                     tracing::warn!(%error, "cannot accept a connection");
                     sleep(Duration::from_millis(200)).await;
@@ -93,28 +96,34 @@ impl Server {
 
     /// Shuts down gracefully: ends all streams, and gives other calls up to 2 s to finish.
     pub async fn stop(&self) {
-        (self.member.condition).send_modify(|condition| condition.is_stopping = true);
+        (self.member.health_state).send_modify(|condition| condition.is_stopping = true);
         let _ = timeout(
             Duration::from_secs(2),
-            self.connections.acquire_many(self.connections_max),
+            self.connection_permits.acquire_many(self.connections_max),
         )
         .await;
     }
 
-    async fn negotiate(&self, stream: Accepted, client: SocketAddr, schemes: Schemes) {
-        let Some(schemes) = schemes.chosen_by(&stream).await else {
+    async fn handshake_and_serve(
+        &self,
+        stream: AcceptedSocket,
+        client: SocketAddr,
+        schemes: ApisByScheme,
+    ) {
+        let Some(schemes) = schemes.detect_client_scheme(&stream).await else {
             return;
         };
-        if let Some(apis) = schemes.plain {
-            self.serve(stream.boxed(), client, apis, None).await;
+        if let Some(apis) = schemes.plaintext {
+            self.serve(stream.into_boxed_stream(), client, apis, None)
+                .await;
         } else if let Some((tls, apis)) = schemes.tls
-            && let Some(accepted) = tls.accept(stream.boxed(), client).await
+            && let Some(accepted) = tls.accept(stream.into_boxed_stream(), client).await
         {
             tokio::select! {
                 biased;
                 // Polled first, because the TLS files may have changed during the handshake.
-                () = tls.until_refused(accepted.client_chain, client) => {}
-                () = self.serve(accepted.stream, client, apis, accepted.name) => {}
+                () = tls.wait_for_cert_rejection(accepted.client_cert_chain, client) => {}
+                () = self.serve(accepted.stream, client, apis, accepted.certificate_name) => {}
             }
         }
     }
@@ -123,25 +132,29 @@ impl Server {
         &self,
         mut stream: Box<dyn Stream>,
         client: SocketAddr,
-        apis: Apis,
+        apis: EnabledApis,
         certificate_name: Option<Arc<str>>,
     ) {
         let member = Arc::clone(&self.member);
-        let account = self.budget.open(client);
+        let account = self.budget.register_connection(client);
         let connection = Arc::new(Connection::new(member, account, apis, certificate_name));
         let ending = || async {
-            let mut condition = self.member.condition.subscribe();
-            let _ = timeout(FIRST_REQUEST, condition.wait_for(|now| now.is_stopping)).await;
-            if connection.is_used.load(Ordering::Relaxed) {
+            let mut condition = self.member.health_state.subscribe();
+            let _ = timeout(
+                FIRST_REQUEST_TIMEOUT,
+                condition.wait_for(|now| now.is_stopping),
+            )
+            .await;
+            if connection.has_received_request.load(Ordering::Relaxed) {
                 let _ = condition.wait_for(|now| now.is_stopping).await;
             }
         };
         let served = async {
             let received = tokio::select! {
-                received = first_bytes(&mut stream) => received?,
+                received = read_http_preface(&mut stream) => received?,
                 () = ending() => return None,
             };
-            if received.starts_with(PREFACE) {
+            if received.starts_with(HTTP2_PREFACE) {
                 http2::serve(&connection, Socket::new(stream, &received), ending()).await;
             } else {
                 http1::serve(&connection, stream, received, ending()).await;
@@ -155,8 +168,8 @@ impl Server {
         tokio::select! {
             biased;
             _ = served => {}
-            () = connection.account.evicted.notified() => {
-                connection.account.hit(Limit::SlowConnection);
+            () = connection.connection_budget.eviction_signal.notified() => {
+                connection.connection_budget.record_limit_hit(Limit::SlowConnection);
             }
             () = overdue => {}
         }
@@ -164,9 +177,9 @@ impl Server {
 }
 
 /// Reads enough bytes to distinguish HTTP/2 from HTTP/1. Returns `None` if the client disconnects.
-async fn first_bytes(stream: &mut Box<dyn Stream>) -> Option<Vec<u8>> {
-    let mut received = Vec::with_capacity(PREFACE.len());
-    while received.len() < PREFACE.len() && PREFACE.starts_with(&received) {
+async fn read_http_preface(stream: &mut Box<dyn Stream>) -> Option<Vec<u8>> {
+    let mut received = Vec::with_capacity(HTTP2_PREFACE.len());
+    while received.len() < HTTP2_PREFACE.len() && HTTP2_PREFACE.starts_with(&received) {
         stream
             .read_buf(&mut received)
             .await

@@ -5,12 +5,12 @@
 //! own. The Go client's `concurrency` recipes use the same keys, so the two interoperate.
 
 use super::budget::Reservation;
-use super::call::{Call, ChargedResponse};
-use super::sink::Sink;
-use super::watch::Watcher;
+use super::call::{BudgetedResponse, Call};
+use super::sink::ResponseSink;
+use super::watch::WatchStreamHandle;
 use super::{kv, leases, member};
 use crate::api::error::{Error, Result, UNKNOWN};
-use crate::api::interval::Interval;
+use crate::api::interval::KeyRange;
 use crate::api::messages::{
     CampaignResponse, Claim, Compare, DeleteRequest, Done, GrantRequest, LeaderKey, LockResponse,
     Op, Proclamation, PutRequest, RangeRequest, TxnRequest, UnlockRequest, WatchCreate, order,
@@ -18,24 +18,24 @@ use crate::api::messages::{
 };
 use crate::api::reply::{Field, Reply};
 use crate::state::entry::Entry;
-use crate::state::rights::{Access, Caller};
+use crate::state::rights::{AccessKind, Caller};
 use crate::state::shown::FieldSelection;
-use crate::state::txn::Effect;
-use crate::state::watches::Progress;
+use crate::state::txn::OpResult;
+use crate::state::watches::ProgressNotifyTrigger;
 use bytes::Bytes;
 
 /// The TTL in seconds of the lease that is granted when a Lock or Campaign request specifies none.
-const DEFAULT_TTL: i64 = 60;
+const DEFAULT_LEASE_TTL_S: i64 = 60;
 
-pub async fn lock(call: &Call, claim: Claim) -> Result<ChargedResponse> {
+pub async fn lock(call: &Call, claim: Claim) -> Result<BudgetedResponse> {
     let (revision, LeaderKey { key, .. }) = acquire(call, claim).await?;
-    Ok(call.answer(&LockResponse {
-        header: call.member.header(revision),
+    Ok(call.unary_response(&LockResponse {
+        header: call.member.response_header(revision),
         key,
     }))
 }
 
-pub async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) -> Result<ChargedResponse> {
+pub async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) -> Result<BudgetedResponse> {
     kv::delete(
         call,
         DeleteRequest {
@@ -44,15 +44,15 @@ pub async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) -> Result
         },
     )
     .await?;
-    Ok(call.answer(&Done {
-        header: call.member.current_header(),
+    Ok(call.unary_response(&Done {
+        header: call.member.current_response_header(),
     }))
 }
 
-pub async fn campaign(call: &Call, claim: Claim) -> Result<ChargedResponse> {
+pub async fn campaign(call: &Call, claim: Claim) -> Result<BudgetedResponse> {
     let (revision, leader) = acquire(call, claim).await?;
-    Ok(call.answer(&CampaignResponse {
-        header: call.member.header(revision),
+    Ok(call.unary_response(&CampaignResponse {
+        header: call.member.response_header(revision),
         leader: Some(leader),
     }))
 }
@@ -60,40 +60,43 @@ pub async fn campaign(call: &Call, claim: Claim) -> Result<ChargedResponse> {
 pub async fn proclaim(
     call: &Call,
     Proclamation { leader, value }: Proclamation,
-) -> Result<ChargedResponse> {
-    let (revision, is_set) = set(call, &require_leader_key(leader)?, Some(value)).await?;
+) -> Result<BudgetedResponse> {
+    let (revision, is_set) =
+        write_contender_key(call, &require_leader_key(leader)?, Some(value)).await?;
     Error::new(UNKNOWN, "election: not leader").unless(is_set)?;
-    Ok(call.answer(&Done {
-        header: call.member.header(revision),
+    Ok(call.unary_response(&Done {
+        header: call.member.response_header(revision),
     }))
 }
 
-pub async fn resign(call: &Call, request: Proclamation) -> Result<ChargedResponse> {
-    let (revision, _) = set(call, &require_leader_key(request.leader)?, None).await?;
-    Ok(call.answer(&Done {
-        header: call.member.header(revision),
+pub async fn resign(call: &Call, request: Proclamation) -> Result<BudgetedResponse> {
+    let (revision, _) =
+        write_contender_key(call, &require_leader_key(request.leader)?, None).await?;
+    Ok(call.unary_response(&Done {
+        header: call.member.response_header(revision),
     }))
 }
 
-pub async fn leader(call: &Call, claim: Claim) -> Result<ChargedResponse> {
-    let (revision, first) = first_of(call, &contenders_request(&claim.name, order::ASCEND)).await?;
+pub async fn get_election_leader(call: &Call, claim: Claim) -> Result<BudgetedResponse> {
+    let (revision, first) =
+        first_key_in_range(call, &contenders_request(&claim.name, order::ASCEND)).await?;
     let first = first.ok_or(Error::new(UNKNOWN, "election: no leader"))?;
-    Ok(ChargedResponse(
+    Ok(BudgetedResponse(
         leader_response(call, revision, &first),
         Reservation::default(),
     ))
 }
 
-pub async fn observe(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
-    call.until_interrupted(show_leaders(call, claim, sink))
+pub async fn observe(call: &Call, claim: Claim, sink: &ResponseSink) -> Result<()> {
+    call.run_until_interrupted(stream_election_leaders(call, claim, sink))
         .await
 }
 
-async fn show_leaders(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
+async fn stream_election_leaders(call: &Call, claim: Claim, sink: &ResponseSink) -> Result<()> {
     let mut oldest = contenders_request(&claim.name, order::ASCEND);
     let mut shown = None;
     loop {
-        let (now, first) = match first_of(call, &oldest).await {
+        let (now, first) = match first_key_in_range(call, &oldest).await {
             Err(error) if error == Error::COMPACTED => {
                 oldest.revision = 0;
                 continue;
@@ -109,17 +112,18 @@ async fn show_leaders(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
             sink.send(leader_response(call, revision, shown.insert(first)))
                 .await?;
         }
-        oldest.revision = next_change(call, &[(&oldest.key, &oldest.range_end)], revision).await?;
+        oldest.revision =
+            wait_for_key_change(call, &[(&oldest.key, &oldest.range_end)], revision).await?;
         oldest.serializable = true;
     }
 }
 
 /// Builds a `LeaderResponse` for the leader's key, without copying a large value.
 fn leader_response(call: &Call, revision: i64, first: &Entry) -> Reply {
-    let head = call.reply(&Done {
-        header: call.member.header(revision),
+    let head = call.encode_reply(&Done {
+        header: call.member.response_header(revision),
     });
-    head.with_items(
+    head.with_list_field(
         Field::One(2, "kv"),
         vec![first.clone()],
         FieldSelection::All,
@@ -144,7 +148,7 @@ fn contenders_request(name: &[u8], sort_order: i32) -> RangeRequest {
     }
 }
 
-async fn first_of(call: &Call, range: &RangeRequest) -> Result<(i64, Option<Entry>)> {
+async fn first_key_in_range(call: &Call, range: &RangeRequest) -> Result<(i64, Option<Entry>)> {
     kv::execute_range(call, range)
         .await
         .map(|(revision, mut found, _)| (revision, found.entries.pop()))
@@ -152,8 +156,12 @@ async fn first_of(call: &Call, range: &RangeRequest) -> Result<(i64, Option<Entr
 
 /// Waits for a change after `revision` in any of the key ranges. Returns the revision of the
 /// change, or 0 if that part of the history has been compacted.
-async fn next_change(call: &Call, intervals: &[(&Bytes, &Bytes)], revision: i64) -> Result<i64> {
-    let watcher = Watcher::open(call);
+async fn wait_for_key_change(
+    call: &Call,
+    intervals: &[(&Bytes, &Bytes)],
+    revision: i64,
+) -> Result<i64> {
+    let watcher = WatchStreamHandle::open(call);
     for &(key, end) in intervals {
         let create = WatchCreate {
             key: key.clone(),
@@ -161,21 +169,29 @@ async fn next_change(call: &Call, intervals: &[(&Bytes, &Bytes)], revision: i64)
             start_revision: revision + 1,
             ..WatchCreate::default()
         };
-        watcher.create(call, create)?.0.map_err(|_| Error::BUSY)?;
+        watcher
+            .create_watch(call, create)?
+            .0
+            .map_err(|_| Error::BUSY)?;
     }
     loop {
         let woken = async {
-            watcher.wake.notified().await;
-            watcher.take_due(call, Progress::None).await
+            watcher.wake_signal.notified().await;
+            watcher
+                .take_pending_responses(call, ProgressNotifyTrigger::None)
+                .await
         };
-        let (due, _) = call.until_interrupted(woken).await?;
+        let (due, _) = call.run_until_interrupted(woken).await?;
         if let Some(error) = due.auth_error {
             return Err(error);
         }
-        let first = due.queued.iter().find_map(|(_, changes)| changes.first());
+        let first = due
+            .queued_events
+            .iter()
+            .find_map(|(_, changes)| changes.first());
         if let Some(revision) = first
             .map(|change| change.new.mod_revision())
-            .or(due.compacted.map(|_| 0))
+            .or(due.compacted_watch.map(|_| 0))
         {
             return Ok(revision);
         }
@@ -184,7 +200,11 @@ async fn next_change(call: &Call, intervals: &[(&Bytes, &Bytes)], revision: i64)
 
 /// Updates a contender's key, or deletes it if `value` is `None`, provided its create revision is
 /// still `own.rev`. Returns the store's revision and whether the write happened.
-async fn set(call: &Call, own: &LeaderKey, value: Option<Bytes>) -> Result<(i64, bool)> {
+async fn write_contender_key(
+    call: &Call,
+    own: &LeaderKey,
+    value: Option<Bytes>,
+) -> Result<(i64, bool)> {
     let key = own.key.clone();
     let compare = Compare {
         target: target::CREATE,
@@ -206,7 +226,7 @@ async fn set(call: &Call, own: &LeaderKey, value: Option<Bytes>) -> Result<(i64,
         })
         .into(),
     };
-    let outcome = kv::run_txn(
+    let outcome = kv::execute_txn(
         call,
         TxnRequest {
             compare: vec![compare],
@@ -217,7 +237,7 @@ async fn set(call: &Call, own: &LeaderKey, value: Option<Bytes>) -> Result<(i64,
     .await?;
     Ok((
         outcome.revision,
-        matches!(outcome.effect, Effect::Txn(true, _)),
+        matches!(outcome.result, OpResult::Txn(true, _)),
     ))
 }
 
@@ -228,8 +248,8 @@ impl Drop for ContenderGuard {
     fn drop(&mut self) {
         if let Some((mut call, txn)) = self.0.take() {
             // Act as the member, because the call may have ended when its user lost permission.
-            call.caller = Caller::member();
-            tokio::spawn(async move { kv::run_txn(&call, txn).await });
+            call.caller = Caller::internal();
+            tokio::spawn(async move { kv::execute_txn(&call, txn).await });
         }
     }
 }
@@ -238,7 +258,7 @@ impl Drop for ContenderGuard {
 ///
 /// The Txn may be applied late. It therefore keeps the key if another call has rewritten it, or if
 /// it has become the oldest, since the client may have acquired the lock in another way.
-fn withdrawal_txn(own: &LeaderKey, written: i64) -> TxnRequest {
+fn remove_contender_txn(own: &LeaderKey, written: i64) -> TxnRequest {
     let RangeRequest { key, range_end, .. } = contenders_request(&own.name, order::NONE);
     let is_oldest = Compare {
         target: target::CREATE,
@@ -282,7 +302,7 @@ async fn join_queue(call: Call, claim: Claim) -> Result<(LeaderKey, ContenderGua
         leases::grant(
             &call,
             GrantRequest {
-                ttl: DEFAULT_TTL,
+                ttl: DEFAULT_LEASE_TTL_S,
                 id: lease,
             },
         )
@@ -301,9 +321,9 @@ async fn join_queue(call: Call, claim: Claim) -> Result<(LeaderKey, ContenderGua
         prev_kv: true,
         ..PutRequest::default()
     };
-    let outcome = kv::run_put(&call, put).await?;
-    let rev = match outcome.effect {
-        Effect::Put(Some(old)) => old.create_revision(),
+    let outcome = kv::execute_put(&call, put).await?;
+    let rev = match outcome.result {
+        OpResult::Put(Some(old)) => old.create_revision(),
         _ => outcome.revision,
     };
     let own = LeaderKey {
@@ -312,15 +332,17 @@ async fn join_queue(call: Call, claim: Claim) -> Result<(LeaderKey, ContenderGua
         rev,
         lease,
     };
-    let waiting = ContenderGuard(Some((call, withdrawal_txn(&own, outcome.revision))));
+    let waiting = ContenderGuard(Some((call, remove_contender_txn(&own, outcome.revision))));
     Ok((own, waiting))
 }
 
 async fn acquire(call: &Call, claim: Claim) -> Result<(i64, LeaderKey)> {
     let queue = contenders_request(&claim.name, order::NONE);
-    let keys = Interval(&queue.key, &queue.range_end);
-    call.check(|state| (state.store.auth.rights(&call.caller)).check_keys(Access::Read, keys))
-        .await?;
+    let keys = KeyRange(&queue.key, &queue.range_end);
+    call.check_permission(|state| {
+        (state.store.auth.key_permissions(&call.caller)).check_keys(AccessKind::Read, keys)
+    })
+    .await?;
     // A separate task completes the write even if the client disconnects, and then withdraws the
     // claim.
     let (own, mut waiting) = tokio::spawn(join_queue(call.clone(), claim))
@@ -336,9 +358,12 @@ async fn acquire(call: &Call, claim: Claim) -> Result<(i64, LeaderKey)> {
                 return Ok((revision, own));
             }
             [first, before] if first.key() == own.key => {
-                next_change(
+                wait_for_key_change(
                     call,
-                    &[(&own.key, &Bytes::new()), (&before.kv().key, &Bytes::new())],
+                    &[
+                        (&own.key, &Bytes::new()),
+                        (&before.to_key_value().key, &Bytes::new()),
+                    ],
                     revision,
                 )
                 .await?

@@ -1,12 +1,12 @@
 //! etcd's Maintenance service: alarms, status, hashes and leadership transfer.
 
-use super::call::{Call, ChargedResponse};
-use super::member::{Member, TIMEOUT};
+use super::call::{BudgetedResponse, Call};
+use super::member::{Member, QUORUM_TIMEOUT};
 use crate::api::error::{Error, FAILED_PRECONDITION, Result, UNAVAILABLE, UNIMPLEMENTED};
-use crate::api::interval::Interval;
+use crate::api::interval::KeyRange;
 use crate::api::messages::{
-    Alarm, AlarmRequest, AlarmResponse, CLUSTER_VERSION, Done, Empty, HashResponse,
-    MoveLeaderRequest, Revision, StatusResponse, Upgrade, VERSION, action, alarm,
+    Alarm, AlarmRequest, AlarmResponse, CLUSTER_VERSION, Done, ETCD_VERSION, Empty, HashResponse,
+    MoveLeaderRequest, Revision, StatusResponse, Upgrade, action, alarm,
 };
 use crate::state::ids::member_id;
 use crate::state::keys::WorkBudget;
@@ -15,20 +15,21 @@ use std::hash::Hasher;
 
 /// Returns a NOSPACE alarm for this member if the store has reached its quota or the disk is full.
 fn local_nospace_alarm(member: &Member) -> Option<Alarm> {
-    let is_full = member.machine.lock().store.bytes() >= member.limits.quota;
+    let is_full =
+        member.state_machine.lock().store.used_quota_bytes() >= member.limits.storage_quota_bytes;
     (is_full || member.health().is_disk_full).then_some(Alarm {
         member_id: member.info.id,
         alarm: alarm::NOSPACE,
     })
 }
 
-pub fn alarms(member: &Member) -> Vec<Alarm> {
-    let mut alarms = member.machine.lock().store.cluster.alarms.clone();
+pub fn active_alarms(member: &Member) -> Vec<Alarm> {
+    let mut alarms = member.state_machine.lock().store.cluster.alarms.clone();
     alarms.extend(local_nospace_alarm(member).filter(|own| !alarms.contains(own)));
     alarms
 }
 
-pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<ChargedResponse> {
+pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<BudgetedResponse> {
     let member = &call.member;
     let action = request.action;
     let named = Alarm {
@@ -36,11 +37,16 @@ pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<ChargedResponse
         alarm: request.alarm,
     };
     member.catch_up().await?;
-    let mut listed = alarms(member);
+    let mut listed = active_alarms(member);
     if action == action::GET {
         listed.retain(|one| [alarm::NONE, one.alarm].contains(&named.alarm));
     } else {
-        member.machine.lock().store.auth.check_root(&call.caller)?;
+        member
+            .state_machine
+            .lock()
+            .store
+            .auth
+            .require_root_role(&call.caller)?;
         let is_known = [alarm::NOSPACE, alarm::CORRUPT].contains(&named.alarm);
         Error::new(
             UNIMPLEMENTED,
@@ -56,39 +62,46 @@ pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<ChargedResponse
             (action == action::ACTIVATE || listed.contains(&named)).then_some(named),
         );
     }
-    Ok(call.answer(&AlarmResponse {
-        header: member.current_header(),
+    Ok(call.unary_response(&AlarmResponse {
+        header: member.current_response_header(),
         alarms: listed,
     }))
 }
 
-pub async fn status(call: &Call, _: Empty) -> Result<ChargedResponse> {
+pub async fn status(call: &Call, _: Empty) -> Result<BudgetedResponse> {
     let member = &call.member;
     let status = call.member.node.status();
-    let header = member.current_header();
-    let alarms = alarms(member);
+    let header = member.current_response_header();
+    let alarms = active_alarms(member);
     let alarms = alarms.iter().map(|one| match one.alarm {
         alarm::CORRUPT => format!("memberID:{} alarm:CORRUPT", one.member_id),
         _ => format!("memberID:{} alarm:NOSPACE", one.member_id),
     });
     let (bytes, is_loading) = {
-        let state = member.machine.lock();
-        (state.store.bytes().max(1), state.is_loading())
+        let state = member.state_machine.lock();
+        (
+            state.store.used_quota_bytes().max(1),
+            state.is_loading_snapshot(),
+        )
     };
     let loading = is_loading.then(|| "this member is loading a snapshot".to_owned());
-    Ok(call.answer(&StatusResponse {
-        version: VERSION.to_owned(),
+    Ok(call.unary_response(&StatusResponse {
+        version: ETCD_VERSION.to_owned(),
         storage_version: CLUSTER_VERSION.to_owned(),
         db_size: bytes,
         db_size_in_use: bytes,
-        db_size_quota: member.limits.quota,
+        db_size_quota: member.limits.storage_quota_bytes,
         leader: status.leader.map_or(0, member_id),
         raft_index: status.committed,
         raft_applied_index: status.applied,
         raft_term: header.as_ref().map_or(0, |header| header.raft_term),
-        errors: errors(&status)
+        errors: status_error_messages(&status)
             .chain(loading)
-            .chain(member.lacks_vote().then(|| Error::NO_VOTE.to_string()))
+            .chain(
+                member
+                    .is_pending_voter()
+                    .then(|| Error::NO_VOTE.to_string()),
+            )
             .chain(alarms)
             .collect(),
         is_learner: !status.is_voter,
@@ -99,7 +112,7 @@ pub async fn status(call: &Call, _: Empty) -> Result<ChargedResponse> {
 
 /// Returns the error messages for a Status response. A missing leader is reported in etcd's
 /// wording, because clients match on it.
-fn errors(status: &Status) -> impl Iterator<Item = String> {
+fn status_error_messages(status: &Status) -> impl Iterator<Item = String> {
     let no_leader = status
         .leader
         .is_none()
@@ -114,24 +127,24 @@ fn errors(status: &Status) -> impl Iterator<Item = String> {
 }
 
 /// Responds with only a header. Used for RPCs that are no-ops here, such as Defragment.
-pub async fn header_only(call: &Call, _: Empty) -> Result<ChargedResponse> {
-    Ok(call.answer(&Done {
-        header: call.member.current_header(),
+pub async fn respond_with_header_only(call: &Call, _: Empty) -> Result<BudgetedResponse> {
+    Ok(call.unary_response(&Done {
+        header: call.member.current_response_header(),
     }))
 }
 
-pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<ChargedResponse> {
-    let store = call.member.state().await?.store.clone();
-    store.auth.check_root(&call.caller)?;
+pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<BudgetedResponse> {
+    let store = call.member.lock_state().await?.store.clone();
+    store.auth.require_root_role(&call.caller)?;
     let keys = store.keys;
-    let header = call.member.header(keys.revision);
-    let hash_revision = keys.readable(revision)?;
+    let header = call.member.response_header(keys.revision);
+    let hash_revision = keys.resolve_read_revision(revision)?;
     let (response, _) = call
-        .scan(0, move || {
+        .run_blocking_scan(0, move || {
             let mut hasher = siphasher::sip::SipHasher13::new();
             let mut bytes = Vec::new();
             keys.scan(
-                Interval(&[0], &[0]),
+                KeyRange(&[0], &[0]),
                 hash_revision,
                 &mut WorkBudget(usize::MAX),
                 |entry| {
@@ -144,31 +157,31 @@ pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Charge
             Ok(HashResponse {
                 header,
                 hash: hasher.finish() as u32,
-                compact_revision: keys.compacted,
+                compact_revision: keys.compact_revision,
                 hash_revision,
             })
         })
         .await?;
-    Ok(call.answer(&response))
+    Ok(call.unary_response(&response))
 }
 
 /// Raises the cluster's state version. Members cannot be downgraded to an older release afterwards.
-pub async fn upgrade(call: &Call, request: Upgrade) -> Result<ChargedResponse> {
+pub async fn upgrade_state_version(call: &Call, request: Upgrade) -> Result<BudgetedResponse> {
     let member = &call.member;
     let version = u16::try_from(request.version.max(2)).unwrap_or(u16::MAX);
-    if member.version() < version
+    if member.state_version() < version
         && let Err(error) = member.node.raise_version(version).await
     {
         let text = error.to_string().replace("quorate-engine", "quorate-etcd");
         return Err(Error::new(FAILED_PRECONDITION, text));
     }
-    Ok(call.answer(&Upgrade {
-        header: member.current_header(),
-        version: version.max(member.version()).into(),
+    Ok(call.unary_response(&Upgrade {
+        header: member.current_response_header(),
+        version: version.max(member.state_version()).into(),
     }))
 }
 
-pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<ChargedResponse> {
+pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<BudgetedResponse> {
     let node = &call.member.node;
     let status = call.member.node.status();
     Error::NOT_LEADER.unless(status.leads)?;
@@ -184,7 +197,7 @@ pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Char
             .await
             .map_err(|error| Error::new(UNAVAILABLE, error))
     };
-    tokio::time::timeout(TIMEOUT, order)
+    tokio::time::timeout(QUORUM_TIMEOUT, order)
         .await
         .map_err(|_| Error::TIMEOUT)??;
     call.member.catch_up().await?;
@@ -193,5 +206,5 @@ pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Char
         "another member has won the election. Try again",
     )
     .unless(node.status().leader == Some(target))?;
-    header_only(call, Empty {}).await
+    respond_with_header_only(call, Empty {}).await
 }

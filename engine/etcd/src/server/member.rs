@@ -1,15 +1,15 @@
 //! The local cluster member, through which RPC handlers read the state and propose commands.
 
-use super::passwords::Passwords;
-use super::tokens::Tokens;
+use super::passwords::PasswordHasher;
+use super::tokens::TokenProvider;
 use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::messages::{Header, MemberInfo};
 use crate::state::ids::member_id;
 use crate::state::life_cycle::Membership;
-use crate::state::machine::{Machine, State};
+use crate::state::machine::{EtcdStateMachine, State};
 use crate::state::rights::Caller;
 use crate::state::store::Command;
-use crate::state::txn::Outcome;
+use crate::state::txn::OpOutcome;
 use parking_lot::MutexGuard;
 use prost::Message;
 use quorate_engine::{Fault, Health, Node, Pending, Proposal};
@@ -18,28 +18,28 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Semaphore, SetOnce, mpsc, oneshot, watch};
 
 /// How long a call waits for the quorum before it fails.
-pub const TIMEOUT: Duration = Duration::from_secs(5);
+pub const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The timeout for a linearizable read on a member that is stalled by a disk fault. The read is
 /// still attempted, because the local state may be recent enough.
-const STUCK_TIMEOUT: Duration = Duration::from_millis(300);
+const DISK_FAULT_READ_TIMEOUT: Duration = Duration::from_millis(300);
 
 #[derive(Clone)]
 pub struct Limits {
-    pub quota: i64,
-    pub txn_ops: usize,
-    pub request_bytes: usize,
-    pub progress_interval: Duration,
+    pub storage_quota_bytes: i64,
+    pub txn_ops_max: usize,
+    pub request_bytes_max: usize,
+    pub watch_progress_interval: Duration,
 }
 
 /// The settings for authentication and membership changes.
-pub struct Rules {
-    pub tokens: Tokens,
+pub struct AuthAndMembershipSettings {
+    pub token_provider: TokenProvider,
     pub bcrypt_cost: u32,
     pub learners_max: u32,
     /// Whether to reject a membership change after which the started voters would not form a
     /// majority (`--strict-reconfig-check`).
-    pub is_strict: bool,
+    pub has_strict_reconfig_check: bool,
 }
 
 /// The identity of this member and the cluster settings that it started with.
@@ -49,10 +49,10 @@ pub struct MemberSetup {
     /// started.
     pub initial_members: Vec<MemberInfo>,
     /// This member's peer listener URL, if it accepts peers without a certificate.
-    pub open_peer_port: Option<String>,
+    pub unauthenticated_peer_url: Option<String>,
     /// Whether the member was started with `--force-new-cluster`, and must therefore remove all
     /// other members.
-    pub is_forced: bool,
+    pub is_force_new_cluster: bool,
     /// Whether this member's peer URL comes from a MemberUpdate RPC instead of its flags.
     pub has_updated_peer_url: bool,
 }
@@ -61,52 +61,52 @@ pub struct MemberSetup {
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct HealthState {
     /// Whether the member has been without a quorum-backed leader for several seconds.
-    pub is_cut_off: bool,
+    pub is_leaderless: bool,
     /// The disk fault that currently prevents this member from following the log, if any. Clients
     /// must then use other members.
     pub blocking_disk_fault: Option<Fault>,
     pub is_stopping: bool,
-    /// The latest result of [`Member::lacks_vote`], for streams that wait for it to change.
-    pub lacks_vote: bool,
+    /// The latest result of [`Member::is_pending_voter`], for streams that wait for it to change.
+    pub is_pending_voter: bool,
 }
 
-pub struct Renewal {
+pub struct LeaseRenewalRequest {
     pub leases: Vec<i64>,
     /// The channel that receives the response header and the new TTL of each lease.
-    pub done: oneshot::Sender<Result<(Option<Header>, Vec<i64>)>>,
+    pub result_sender: oneshot::Sender<Result<(Option<Header>, Vec<i64>)>>,
 }
 
 pub struct Member {
-    pub node: Node<Machine>,
-    pub machine: Machine,
+    pub node: Node<EtcdStateMachine>,
+    pub state_machine: EtcdStateMachine,
     pub limits: Limits,
     pub info: MemberInfo,
     /// A random number that distinguishes this start of the member from its others.
-    pub start_id: i64,
+    pub incarnation_id: i64,
     pub initial_members: Vec<MemberInfo>,
-    pub open_peer_port: Option<String>,
-    pub is_forced: bool,
+    pub unauthenticated_peer_url: Option<String>,
+    pub is_force_new_cluster: bool,
     /// Whether this member's peer URL comes from a MemberUpdate RPC instead of its flags.
     pub has_updated_peer_url: bool,
-    pub tokens: Tokens,
-    pub passwords: Passwords,
+    pub token_provider: TokenProvider,
+    pub password_hasher: PasswordHasher,
     pub learners_max: u32,
-    pub is_strict: bool,
+    pub has_strict_reconfig_check: bool,
     /// The cluster ID and the Raft term offset carried over from a restore or import. Set once the
     /// member has caught up and is ready to serve.
-    pub cluster: SetOnce<(u64, u64)>,
-    pub condition: watch::Sender<HealthState>,
+    pub cluster_id_and_term_offset: SetOnce<(u64, u64)>,
+    pub health_state: watch::Sender<HealthState>,
     /// The queue of lease renewals that are waiting to be sent to the leader.
-    pub renewals: (
-        mpsc::UnboundedSender<Renewal>,
-        Mutex<mpsc::UnboundedReceiver<Renewal>>,
+    pub lease_renewal_queue: (
+        mpsc::UnboundedSender<LeaseRenewalRequest>,
+        Mutex<mpsc::UnboundedReceiver<LeaseRenewalRequest>>,
     ),
     pub leader_changes: AtomicU64,
     pub failed_proposals: AtomicU64,
     pub pending_proposals: AtomicU64,
-    pub renewal_rounds: AtomicU64,
+    pub lease_renewal_rounds: AtomicU64,
     /// A semaphore that limits the number of threads running slow reads.
-    pub scan_permits: std::sync::Arc<Semaphore>,
+    pub blocking_scan_permits: std::sync::Arc<Semaphore>,
 }
 
 /// Counts a proposal as pending until it completes or its call is dropped.
@@ -132,56 +132,65 @@ pub fn random_id() -> i64 {
 }
 
 pub async fn with_timeout<T>(call: Pending<T>) -> Result<T> {
-    Ok(tokio::time::timeout(TIMEOUT, call)
+    Ok(tokio::time::timeout(QUORUM_TIMEOUT, call)
         .await
         .map_err(|_| Error::TIMEOUT)??)
 }
 
 /// Converts a node fault to an UNAVAILABLE error, which makes clients try another member.
-pub fn unavailable(fault: Fault) -> Error {
+pub fn unavailable_error(fault: Fault) -> Error {
     Error::new(UNAVAILABLE, format!("etcdserver: {fault}"))
 }
 
 impl Member {
     pub fn new(
-        node: Node<Machine>,
-        machine: Machine,
+        node: Node<EtcdStateMachine>,
+        state_machine: EtcdStateMachine,
         limits: Limits,
-        rules: Rules,
+        rules: AuthAndMembershipSettings,
         place: MemberSetup,
     ) -> Self {
-        let (cluster, condition, leader_changes, failed_proposals, renewal_rounds) =
-            Default::default();
+        let (
+            cluster_id_and_term_offset,
+            health_state,
+            leader_changes,
+            failed_proposals,
+            lease_renewal_rounds,
+        ) = Default::default();
         let (renewals, waiting) = mpsc::unbounded_channel();
-        let scan_permits =
+        let blocking_scan_permits =
             Semaphore::new(1 + tokio::runtime::Handle::current().metrics().num_workers()).into();
         Self {
             node,
-            machine,
+            state_machine,
             limits,
             info: place.info,
-            start_id: random_id(),
+            incarnation_id: random_id(),
             initial_members: place.initial_members,
-            open_peer_port: place.open_peer_port,
-            is_forced: place.is_forced,
+            unauthenticated_peer_url: place.unauthenticated_peer_url,
+            is_force_new_cluster: place.is_force_new_cluster,
             has_updated_peer_url: place.has_updated_peer_url,
-            tokens: rules.tokens,
-            passwords: Passwords::new(rules.bcrypt_cost),
+            token_provider: rules.token_provider,
+            password_hasher: PasswordHasher::new(rules.bcrypt_cost),
             learners_max: rules.learners_max,
-            is_strict: rules.is_strict,
-            cluster,
-            condition,
-            renewals: (renewals, waiting.into()),
+            has_strict_reconfig_check: rules.has_strict_reconfig_check,
+            cluster_id_and_term_offset,
+            health_state,
+            lease_renewal_queue: (renewals, waiting.into()),
             leader_changes,
             failed_proposals,
             pending_proposals: AtomicU64::new(0),
-            renewal_rounds,
-            scan_permits,
+            lease_renewal_rounds,
+            blocking_scan_permits,
         }
     }
 
-    pub fn header(&self, revision: i64) -> Option<Header> {
-        let (cluster_id, earlier_terms) = self.cluster.get().copied().unwrap_or_default();
+    pub fn response_header(&self, revision: i64) -> Option<Header> {
+        let (cluster_id, earlier_terms) = self
+            .cluster_id_and_term_offset
+            .get()
+            .copied()
+            .unwrap_or_default();
         Some(Header {
             cluster_id,
             member_id: self.info.id,
@@ -191,7 +200,7 @@ impl Member {
     }
 
     /// Returns the cluster's active state version, or 0 until this member has caught up.
-    pub fn version(&self) -> u16 {
+    pub fn state_version(&self) -> u16 {
         self.node.status().lowest_version
     }
 
@@ -204,24 +213,24 @@ impl Member {
             .into_iter()
             .map(member_id)
             .collect();
-        self.machine.lock().membership(voters)
+        self.state_machine.lock().membership(voters)
     }
 
     /// Returns whether this member is listed as a voter, although its vote does not count yet.
-    pub fn lacks_vote(&self) -> bool {
+    pub fn is_pending_voter(&self) -> bool {
         self.membership()
-            .lacks_vote(self.info.id, self.node.status().is_voter)
+            .is_pending_voter(self.info.id, self.node.status().is_voter)
     }
 
-    pub fn condition(&self) -> HealthState {
-        *self.condition.borrow()
+    pub fn health_state(&self) -> HealthState {
+        *self.health_state.borrow()
     }
 
     /// Locks the state, first waiting for any snapshot that is being loaded.
-    pub async fn lock_when_loaded(&self) -> MutexGuard<'_, State> {
+    pub async fn lock_state_when_loaded(&self) -> MutexGuard<'_, State> {
         loop {
-            if let state = self.machine.lock()
-                && !state.is_loading()
+            if let state = self.state_machine.lock()
+                && !state.is_loading_snapshot()
             {
                 return state;
             }
@@ -229,9 +238,9 @@ impl Member {
         }
     }
 
-    /// Locks the state, waiting at most `TIMEOUT` for any snapshot that is being loaded.
-    pub async fn state(&self) -> Result<MutexGuard<'_, State>> {
-        let loaded = tokio::time::timeout(TIMEOUT, self.lock_when_loaded()).await;
+    /// Locks the state, waiting at most `QUORUM_TIMEOUT` for any snapshot that is being loaded.
+    pub async fn lock_state(&self) -> Result<MutexGuard<'_, State>> {
+        let loaded = tokio::time::timeout(QUORUM_TIMEOUT, self.lock_state_when_loaded()).await;
         loaded.map_err(|_| Error::TIMEOUT)
     }
 
@@ -239,18 +248,21 @@ impl Member {
         self.node.health()
     }
 
-    pub fn current_header(&self) -> Option<Header> {
-        let revision = self.machine.lock().store.keys.revision;
-        self.header(revision)
+    pub fn current_response_header(&self) -> Option<Header> {
+        let revision = self.state_machine.lock().store.keys.revision;
+        self.response_header(revision)
     }
 
     /// Waits until the member has caught up after startup. Until then, its state can be older than
     /// what it served before the restart.
-    pub async fn ready(&self) -> Result<()> {
-        if !self.cluster.initialized() {
-            Box::pin(tokio::time::timeout(TIMEOUT, self.cluster.wait()))
-                .await
-                .map_err(|_| Error::TIMEOUT)?;
+    pub async fn wait_until_ready(&self) -> Result<()> {
+        if !self.cluster_id_and_term_offset.initialized() {
+            Box::pin(tokio::time::timeout(
+                QUORUM_TIMEOUT,
+                self.cluster_id_and_term_offset.wait(),
+            ))
+            .await
+            .map_err(|_| Error::TIMEOUT)?;
         }
         Ok(())
     }
@@ -259,12 +271,12 @@ impl Member {
     /// linearizable.
     pub async fn catch_up(&self) -> Result<()> {
         let read = self.node.read(|_| ());
-        let stuck = self.condition().blocking_disk_fault;
+        let stuck = self.health_state().blocking_disk_fault;
         match stuck {
             None => with_timeout(read).await,
             Some(fault) => {
-                let result = Box::pin(tokio::time::timeout(STUCK_TIMEOUT, read)).await;
-                Ok(result.map_err(|_| unavailable(fault))??)
+                let result = Box::pin(tokio::time::timeout(DISK_FAULT_READ_TIMEOUT, read)).await;
+                Ok(result.map_err(|_| unavailable_error(fault))??)
             }
         }
     }
@@ -273,44 +285,47 @@ impl Member {
     pub fn propose(
         &self,
         fill: impl FnOnce(&mut Command),
-    ) -> impl Future<Output = Result<Outcome>> {
-        self.commit(None, self.encode(Command::with(fill), &Caller::member()))
+    ) -> impl Future<Output = Result<OpOutcome>> {
+        self.propose_encoded(
+            None,
+            self.encode_command(Command::build(fill), &Caller::internal()),
+        )
     }
 
-    pub fn propose_for(
+    pub fn propose_as_caller(
         &self,
         caller: &Caller,
         fill: impl FnOnce(&mut Command),
-    ) -> impl Future<Output = Result<Outcome>> {
-        self.commit(None, self.encode(Command::with(fill), caller))
+    ) -> impl Future<Output = Result<OpOutcome>> {
+        self.propose_encoded(None, self.encode_command(Command::build(fill), caller))
     }
 
-    pub async fn propose_in(&self, epoch: u32, command: Command) -> Result<Outcome> {
-        let encoded = self.encode(command, &Caller::member());
-        self.commit(Some(epoch), encoded).await
+    pub async fn propose_in_epoch(&self, epoch: u32, command: Command) -> Result<OpOutcome> {
+        let encoded = self.encode_command(command, &Caller::internal());
+        self.propose_encoded(Some(epoch), encoded).await
     }
 
     /// Encodes a command, and returns its required state version and its bytes. A pending call
     /// keeps only these, so that its future stays small.
-    fn encode(&self, mut command: Command, caller: &Caller) -> (u16, Vec<u8>) {
-        command.quota = self.limits.quota;
+    fn encode_command(&self, mut command: Command, caller: &Caller) -> (u16, Vec<u8>) {
+        command.quota = self.limits.storage_quota_bytes;
         command.caller = (*caller != Caller::default()).then(|| caller.clone());
-        (command.version(), command.encode_to_vec())
+        (command.required_state_version(), command.encode_to_vec())
     }
 
-    async fn commit(
+    async fn propose_encoded(
         &self,
         only_in_epoch: Option<u32>,
         (version, bytes): (u16, Vec<u8>),
-    ) -> Result<Outcome> {
+    ) -> Result<OpOutcome> {
         let start = Instant::now();
-        let stuck = self.condition().blocking_disk_fault;
+        let stuck = self.health_state().blocking_disk_fault;
         // Fail early: the leader would commit the command, but this member would never learn the
         // result.
-        stuck.map(unavailable).map_or(Ok(()), Err)?;
+        stuck.map(unavailable_error).map_or(Ok(()), Err)?;
         let _pending = PendingProposal::begin(&self.pending_proposals);
         loop {
-            let timeout = TIMEOUT.saturating_sub(start.elapsed());
+            let timeout = QUORUM_TIMEOUT.saturating_sub(start.elapsed());
             let proposal = Proposal {
                 only_in_epoch,
                 timeout,

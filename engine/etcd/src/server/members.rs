@@ -1,29 +1,29 @@
 //! etcd's Cluster service. A membership RPC validates the change and records it in the replicated
 //! roster as a pending change (a *wish*), which the leader carries out in `voters.rs`.
 
-use super::call::{Call, ChargedResponse};
+use super::call::{BudgetedResponse, Call};
 use super::member::{Member, random_id, with_timeout};
 use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::messages::{
     MemberAddRequest, MemberAddResponse, MemberInfo, MemberListRequest, MemberListResponse,
     MemberRequest,
 };
-use crate::state::ids::{added_member_id, member_id, node_id_of};
-use crate::state::life_cycle::{Membership, Phase};
-use crate::state::roster::{Roster, RosterChange, Seat, check_urls_are_free, wish};
+use crate::state::ids::{choose_new_member_id, member_id, node_id_from_member_id};
+use crate::state::life_cycle::{MemberPhase, Membership};
+use crate::state::roster::{Roster, RosterChange, Seat, check_peer_urls_unused, wish};
 use crate::url::Url;
 use quorate_engine::Peer;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-const URLS_MAX: usize = 8;
+const PEER_URLS_MAX: usize = 8;
 const URL_BYTES_MAX: usize = 300;
 /// How long an RPC waits for its membership change to complete. This allows for the leadership
 /// transfer that precedes the removal of a leader.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum number of records by which a learner may lag and still be promoted.
-const LAG_MAX: u64 = 10_000;
+const PROMOTION_LAG_RECORDS_MAX: u64 = 10_000;
 
 /// Returns the member list according to this member's local state.
 pub fn local_member_list(member: &Member) -> Vec<MemberInfo> {
@@ -43,17 +43,17 @@ pub fn local_member_list(member: &Member) -> Vec<MemberInfo> {
     all
 }
 
-pub async fn list(call: &Call, request: MemberListRequest) -> Result<ChargedResponse> {
+pub async fn list(call: &Call, request: MemberListRequest) -> Result<BudgetedResponse> {
     if request.linearizable {
         call.member.catch_up().await?;
     }
-    Ok(call.answer(&MemberListResponse {
-        header: call.member.header(0),
+    Ok(call.unary_response(&MemberListResponse {
+        header: call.member.response_header(0),
         members: local_member_list(&call.member),
     }))
 }
 
-async fn list_now(call: &Call) -> Result<ChargedResponse> {
+async fn local_member_list_response(call: &Call) -> Result<BudgetedResponse> {
     list(call, MemberListRequest::default()).await
 }
 
@@ -61,11 +61,11 @@ async fn list_now(call: &Call) -> Result<ChargedResponse> {
 /// membership changes.
 async fn read_current_members(call: &Call) -> Result<Vec<MemberInfo>> {
     call.member.catch_up().await?;
-    Error::NEEDS_UPGRADE.unless(call.member.version() >= 2)?;
+    Error::NEEDS_UPGRADE.unless(call.member.state_version() >= 2)?;
     Ok(local_member_list(&call.member))
 }
 
-async fn change(call: &Call, change: RosterChange) -> Result<()> {
+async fn propose_member_change(call: &Call, change: RosterChange) -> Result<()> {
     let proposal = call.propose(|command| command.roster = Some(change.into()));
     proposal.await.map(drop)
 }
@@ -73,7 +73,7 @@ async fn change(call: &Call, change: RosterChange) -> Result<()> {
 /// Validates peer URLs and normalizes them as etcd does, because installers find their member by
 /// comparing these strings.
 fn normalize_urls(urls: &[String]) -> Result<Vec<String>> {
-    Error::BAD_URLS.unless((1..=URLS_MAX).contains(&urls.len()))?;
+    Error::BAD_URLS.unless((1..=PEER_URLS_MAX).contains(&urls.len()))?;
     let tidy = |url: &String| {
         let (scheme, address) = url.trim().split_once("://")?;
         let url = format!("{}://{address}", scheme.to_lowercase());
@@ -90,7 +90,14 @@ fn normalize_urls(urls: &[String]) -> Result<Vec<String>> {
 /// must record every voter's directory ID.
 async fn check_initial_voters_started(call: &Call) -> Result<()> {
     let peers = with_timeout(call.member.node.peers()).await?;
-    let announced = call.member.machine.lock().store.cluster.members.clone();
+    let announced = call
+        .member
+        .state_machine
+        .lock()
+        .store
+        .cluster
+        .members
+        .clone();
     let silent = peers
         .iter()
         .filter(|peer| peer.is_voter && !peer.is_reachable);
@@ -108,29 +115,33 @@ async fn check_initial_voters_started(call: &Call) -> Result<()> {
 
 /// Checks that a majority of `voters` has started at least once, if `--strict-reconfig-check` is
 /// enabled.
-fn check_started<'a>(call: &Call, voters: impl Iterator<Item = &'a MemberInfo>) -> Result<()> {
+fn check_majority_started<'a>(
+    call: &Call,
+    voters: impl Iterator<Item = &'a MemberInfo>,
+) -> Result<()> {
     let has_run = Vec::from_iter(voters.map(|one| !one.name.is_empty()));
     let started = has_run.iter().filter(|has_run| **has_run).count();
-    Error::TOO_FEW_STARTED.unless(!call.member.is_strict || started > has_run.len() / 2)
+    Error::TOO_FEW_STARTED
+        .unless(!call.member.has_strict_reconfig_check || started > has_run.len() / 2)
 }
 
-pub async fn add(call: &Call, request: MemberAddRequest) -> Result<ChargedResponse> {
-    match add_once(call, &request).await {
+pub async fn add(call: &Call, request: MemberAddRequest) -> Result<BudgetedResponse> {
+    match try_add_member(call, &request).await {
         // A member that starts early may have announced its URL just before the addition.
-        Err(error) if error == Error::URL_EXISTS => add_once(call, &request).await,
+        Err(error) if error == Error::URL_EXISTS => try_add_member(call, &request).await,
         result => result,
     }
 }
 
-async fn add_once(call: &Call, request: &MemberAddRequest) -> Result<ChargedResponse> {
+async fn try_add_member(call: &Call, request: &MemberAddRequest) -> Result<BudgetedResponse> {
     let peer_urls = normalize_urls(&request.peer_urls)?;
     let all = read_current_members(call).await?;
     let membership = call.member.membership();
     let guest = all.iter().find(|one| {
-        membership.phase(one.id) == Phase::Guest
+        membership.member_phase(one.id) == MemberPhase::Guest
             && one.peer_urls.iter().any(|url| peer_urls.contains(url))
     });
-    let unused_id = added_member_id(random_id().unsigned_abs(), call.member.version());
+    let unused_id = choose_new_member_id(random_id().unsigned_abs(), call.member.state_version());
     let new = MemberInfo {
         id: guest.map_or(unused_id, |guest| guest.id),
         name: guest.map(|guest| guest.name.clone()).unwrap_or_default(),
@@ -140,33 +151,33 @@ async fn add_once(call: &Call, request: &MemberAddRequest) -> Result<ChargedResp
     };
     let voters = all.iter().filter(|one| !one.is_learner);
     if !new.is_learner && voters.clone().count() > 1 {
-        check_started(call, voters.chain([&new]))?;
+        check_majority_started(call, voters.chain([&new]))?;
     }
     let seat = Seat {
         id: new.id,
         peer_urls: new.peer_urls.clone(),
         wish: if new.is_learner {
-            wish::LEARN
+            wish::STAY_LEARNER
         } else {
-            wish::VOTE
+            wish::BECOME_VOTER
         },
     };
-    check_urls_are_free(&seat, &all)?;
+    check_peer_urls_unused(&seat, &all)?;
     if !new.is_learner {
         check_initial_voters_started(call).await?;
     }
     if guest.is_some() {
-        adopt(call, &membership, seat).await?;
+        adopt_started_member(call, &membership, seat).await?;
     } else {
         let addition = RosterChange {
             add: Some(seat),
             learners_max: call.member.learners_max,
             ..RosterChange::default()
         };
-        change(call, addition).await?;
+        propose_member_change(call, addition).await?;
     }
-    Ok(call.answer(&MemberAddResponse {
-        header: call.member.header(0),
+    Ok(call.unary_response(&MemberAddResponse {
+        header: call.member.response_header(0),
         member: Some(MemberInfo {
             name: String::new(),
             ..new
@@ -176,26 +187,26 @@ async fn add_once(call: &Call, request: &MemberAddRequest) -> Result<ChargedResp
 }
 
 /// Gives the requested role and URLs to a member that has started before its MemberAdd.
-async fn adopt(call: &Call, membership: &Membership, seat: Seat) -> Result<()> {
+async fn adopt_started_member(call: &Call, membership: &Membership, seat: Seat) -> Result<()> {
     membership
         .roster
         .check_learner_limit(&seat, call.member.learners_max)?;
-    change(call, RosterChange::wish(seat.id, seat.wish)).await?;
-    set_urls(call, seat).await
+    propose_member_change(call, RosterChange::request_role(seat.id, seat.wish)).await?;
+    set_peer_urls(call, seat).await
 }
 
-async fn set_urls(call: &Call, seat: Seat) -> Result<()> {
+async fn set_peer_urls(call: &Call, seat: Seat) -> Result<()> {
     let update = RosterChange {
         set_urls: Some(seat),
         ..RosterChange::default()
     };
-    change(call, update).await
+    propose_member_change(call, update).await
 }
 
 pub async fn update(
     call: &Call,
     MemberRequest { id, peer_urls }: MemberRequest,
-) -> Result<ChargedResponse> {
+) -> Result<BudgetedResponse> {
     let peer_urls = normalize_urls(&peer_urls)?;
     let all = read_current_members(call).await?;
     Error::NO_MEMBER.unless(all.iter().any(|one| one.id == id))?;
@@ -204,44 +215,46 @@ pub async fn update(
         peer_urls,
         ..Seat::default()
     };
-    check_urls_are_free(&seat, &all)?;
-    set_urls(call, seat).await?;
-    list_now(call).await
+    check_peer_urls_unused(&seat, &all)?;
+    set_peer_urls(call, seat).await?;
+    local_member_list_response(call).await
 }
 
 pub async fn promote(
     call: &Call,
     MemberRequest { id, .. }: MemberRequest,
-) -> Result<ChargedResponse> {
+) -> Result<BudgetedResponse> {
     let all = read_current_members(call).await?;
     let learner = all
         .iter()
         .find(|one| one.id == id)
         .ok_or(Error::NO_MEMBER)?;
     if !learner.is_learner {
-        await_returned_vote(call, id).await?;
-        return list_now(call).await;
+        wait_for_wiped_voter_promotion(call, id).await?;
+        return local_member_list_response(call).await;
     }
     let committed = call.member.node.status().committed;
     let is_ready = |peer: &Peer| {
-        let is_near = peer.log_end.is_some_and(|end| end + LAG_MAX >= committed);
+        let is_near = peer
+            .log_end
+            .is_some_and(|end| end + PROMOTION_LAG_RECORDS_MAX >= committed);
         member_id(peer.id) == id && !peer.is_voter && peer.is_reachable && is_near
     };
     let peers = with_timeout(call.member.node.peers()).await?;
     Error::LEARNER_BEHIND.unless(!learner.name.is_empty() && peers.iter().any(is_ready))?;
     let voters = all.iter().filter(|one| !one.is_learner || one.id == id);
-    check_started(call, voters)?;
+    check_majority_started(call, voters)?;
     check_initial_voters_started(call).await?;
-    let roster = submit_change(call, id, wish::VOTE).await?;
+    let roster = submit_change(call, id, wish::BECOME_VOTER).await?;
     Error::NO_MEMBER.unless(!roster.removed.contains(&id))?;
-    list_now(call).await
+    local_member_list_response(call).await
 }
 
 /// Waits until a voter that has returned with an empty disk has its vote again.
 ///
 /// The leader needs no call for that. But scripts for release 0.4.0 promote such a member, and they
 /// must succeed whether they come before or after the leader.
-async fn await_returned_vote(call: &Call, id: u64) -> Result<()> {
+async fn wait_for_wiped_voter_promotion(call: &Call, id: u64) -> Result<()> {
     let member = &call.member;
     let is_observer = |peer: &Peer| member_id(peer.id) == id && !peer.is_voter && peer.is_reachable;
     let is_returning = with_timeout(member.node.peers())
@@ -249,7 +262,7 @@ async fn await_returned_vote(call: &Call, id: u64) -> Result<()> {
         .iter()
         .any(is_observer)
         && member.membership().voters.contains(&id);
-    let has_returned = member.machine.lock().returned_members.contains(&id);
+    let has_returned = member.state_machine.lock().wiped_voter_ids.contains(&id);
     Error::NO_LEARNER.unless(is_returning || has_returned)?;
     let voting = async {
         let is_voter = |peer: &Peer| member_id(peer.id) == id && peer.is_voter && peer.is_reachable;
@@ -257,17 +270,22 @@ async fn await_returned_vote(call: &Call, id: u64) -> Result<()> {
             let peers = with_timeout(member.node.peers()).await?;
             // A member with a new peer URL needs this request, and so does a leader of 0.4.0.
             let is_replaced = peers.iter().any(is_observer) && !peers.iter().any(is_voter);
-            if is_replaced && matches!(member.membership().phase(id), Phase::Emptied | Phase::Voter)
+            if is_replaced
+                && matches!(
+                    member.membership().member_phase(id),
+                    MemberPhase::Emptied | MemberPhase::Voter
+                )
             {
-                change(call, RosterChange::wish(id, wish::VOTE)).await?;
+                propose_member_change(call, RosterChange::request_role(id, wish::BECOME_VOTER))
+                    .await?;
             }
             if peers.iter().any(is_voter)
                 && !peers.iter().any(is_observer)
-                && member.membership().phase(id) == Phase::Voter
+                && member.membership().member_phase(id) == MemberPhase::Voter
             {
                 return Ok(());
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
     timeout(CHANGE_TIMEOUT, voting)
@@ -278,35 +296,35 @@ async fn await_returned_vote(call: &Call, id: u64) -> Result<()> {
 pub async fn remove(
     call: &Call,
     MemberRequest { id, .. }: MemberRequest,
-) -> Result<ChargedResponse> {
+) -> Result<BudgetedResponse> {
     let all = read_current_members(call).await?;
     Error::NO_MEMBER.unless(all.iter().any(|one| one.id == id))?;
     let voters = call.member.node.status().voters;
-    if node_id_of(id).is_some_and(|id| voters.contains(&id)) {
+    if node_id_from_member_id(id).is_some_and(|id| voters.contains(&id)) {
         check_remaining_majority(call, &all, id).await?;
     }
-    let roster = submit_change(call, id, wish::LEAVE).await?;
+    let roster = submit_change(call, id, wish::LEAVE_CLUSTER).await?;
     Error::UNHEALTHY.unless(roster.removed.contains(&id))?;
-    list_now(call).await
+    local_member_list_response(call).await
 }
 
 /// Checks that a majority of the voters that remain after removing `leaving` is reachable. A member
 /// that is about to become a voter counts if it is reachable.
 async fn check_remaining_majority(call: &Call, all: &[MemberInfo], leaving: u64) -> Result<()> {
     let peers = with_timeout(call.member.node.peers()).await?;
-    let roster = call.member.machine.lock().store.roster.clone();
+    let roster = call.member.state_machine.lock().store.roster.clone();
     let staying = peers.iter().filter(|peer| {
         let id = member_id(peer.id);
-        let wish = roster.wish_of(member_id(peer.id));
-        let is_joining = wish == wish::VOTE && peer.is_reachable;
-        id != leaving && wish != wish::LEAVE && (peer.is_voter || is_joining)
+        let wish = roster.requested_role(member_id(peer.id));
+        let is_joining = wish == wish::BECOME_VOTER && peer.is_reachable;
+        id != leaving && wish != wish::LEAVE_CLUSTER && (peer.is_voter || is_joining)
     });
     let running = staying.clone().filter(|peer| peer.is_reachable).count();
     Error::TOO_FEW_STARTED.unless(staying.clone().count() > 0)?;
     let others = all
         .iter()
         .filter(|one| !one.is_learner && one.id != leaving);
-    check_started(call, others)?;
+    check_majority_started(call, others)?;
     Error::UNHEALTHY.unless(running > staying.count() / 2)
 }
 
@@ -314,17 +332,17 @@ async fn check_remaining_majority(call: &Call, all: &[MemberInfo], leaving: u64)
 /// remains pending after a timeout.
 async fn submit_change(call: &Call, id: u64, wish: i32) -> Result<Roster> {
     assert!(
-        matches!(wish, wish::VOTE | wish::LEAVE),
+        matches!(wish, wish::BECOME_VOTER | wish::LEAVE_CLUSTER),
         "only a promotion or a removal is awaited"
     );
-    change(call, RosterChange::wish(id, wish)).await?;
+    propose_member_change(call, RosterChange::request_role(id, wish)).await?;
     let settled = async {
         loop {
-            let roster = call.member.machine.lock().store.roster.clone();
-            if roster.wish_of(id) != wish {
+            let roster = call.member.state_machine.lock().store.roster.clone();
+            if roster.requested_role(id) != wish {
                 return roster;
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
     (timeout(CHANGE_TIMEOUT, settled).await).map_err(|_| Error::TIMEOUT)

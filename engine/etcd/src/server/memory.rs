@@ -4,14 +4,14 @@
 //! only from the thread that allocated them.
 
 use super::member::Member;
-use crate::state::machine::Machine;
+use crate::state::machine::EtcdStateMachine;
 use std::sync::Arc;
 use std::time::Duration;
 
-const TICK: Duration = Duration::from_millis(100);
+const RECLAIM_INTERVAL: Duration = Duration::from_millis(100);
 /// The expected memory usage of a member, excluding its store.
-const BASE_BYTES: i64 = 256 << 20;
-const REPACK_SLICE_BYTES: i64 = 128 << 10;
+const BASELINE_MEMORY_BYTES: i64 = 256 << 20;
+const DEFRAGMENT_STEP_BYTES: i64 = 128 << 10;
 
 /// Frees compacted versions in an endless loop, and defragments the heap when resident memory far
 /// exceeds the store's size.
@@ -19,29 +19,47 @@ pub async fn reclaim(member: Arc<Member>) {
     // The total of compacted bytes at the time of the last repack.
     let mut repacked_at = 0;
     loop {
-        tokio::time::sleep(TICK).await;
-        if member.machine.lock().store.keys.unswept() == 0 {
+        tokio::time::sleep(RECLAIM_INTERVAL).await;
+        if member
+            .state_machine
+            .lock()
+            .store
+            .keys
+            .unfreed_change_count()
+            == 0
+        {
             continue;
         }
-        while let Ok(true) = member.node.read_stale(Machine::sweep).await {}
+        while let Ok(true) = member
+            .node
+            .read_stale(EtcdStateMachine::free_compacted_batch)
+            .await
+        {}
         let (bytes, given_up) = {
-            let keys = &member.machine.lock().store.keys;
-            (keys.bytes, keys.discarded_bytes())
+            let keys = &member.state_machine.lock().store.keys;
+            (keys.used_quota_bytes, keys.discarded_bytes())
         };
         // Amortize repacking, so that it costs no more than the writes that fragmented the heap.
         let is_earned = given_up.abs_diff(repacked_at) >= bytes.unsigned_abs();
-        if is_earned && resident_bytes().is_some_and(|used| used > 2 * bytes + BASE_BYTES) {
+        if is_earned
+            && resident_bytes().is_some_and(|used| used > 2 * bytes + BASELINE_MEMORY_BYTES)
+        {
             repacked_at = given_up;
-            repack(&member).await;
+            defragment_heap(&member).await;
         }
     }
 }
 
-async fn repack(member: &Member) {
+async fn defragment_heap(member: &Member) {
     let mut next = Some(Vec::new());
     while let Some(from) = next {
-        let slice =
-            move |machine: &Machine| machine.lock().store.keys.repack(&from, REPACK_SLICE_BYTES);
+        let slice = move |machine: &EtcdStateMachine| {
+            machine
+                .lock()
+                .store
+                .keys
+                .defragment_heap(&from, DEFRAGMENT_STEP_BYTES)
+        };
         next = member.node.read_stale(slice).await.unwrap_or_default();
     }
 }

@@ -14,25 +14,25 @@ use std::task::{Context, Poll};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// The number of bytes of an HTTP/1 response message that are encoded at a time.
-const PART_BYTES: usize = 32 << 10;
+const HTTP1_ENCODE_STEP_BYTES: usize = 32 << 10;
 
 /// Encoded response bytes and their memory reservation, held by `h2` until they are written to the
 /// socket.
-pub struct Chunk {
+pub struct Http2Chunk {
     bytes: Cursor<Vec<u8>>,
-    _charge: Reservation,
+    _reservation: Reservation,
 }
 
-impl Chunk {
+impl Http2Chunk {
     pub fn new(bytes: Vec<u8>, charge: Reservation) -> Self {
         Self {
             bytes: Cursor::new(bytes),
-            _charge: charge,
+            _reservation: charge,
         }
     }
 }
 
-impl Buf for Chunk {
+impl Buf for Http2Chunk {
     fn remaining(&self) -> usize {
         self.bytes.remaining()
     }
@@ -48,36 +48,36 @@ impl Buf for Chunk {
 
 /// A response message that is sent as a single HTTP/1 chunk and encoded as the socket drains. It
 /// must be one chunk, however large, because some gateway clients parse each chunk as a message.
-pub struct Message {
-    part: Bytes,
-    unsent: Reply,
+pub struct Http1Message {
+    encoded_part: Bytes,
+    unsent_reply: Reply,
     /// A channel that signals each time part of the message has been written, and closes when all
     /// of it has.
-    progress: Option<watch::Sender<()>>,
+    write_progress: Option<watch::Sender<()>>,
 }
 
-impl Message {
-    pub fn new(mut reply: Reply, progress: Option<watch::Sender<()>>) -> Self {
+impl Http1Message {
+    pub fn new(mut reply: Reply, write_progress: Option<watch::Sender<()>>) -> Self {
         Self {
-            part: reply.next_chunk(PART_BYTES).into(),
-            unsent: reply,
-            progress,
+            encoded_part: reply.next_chunk(HTTP1_ENCODE_STEP_BYTES).into(),
+            unsent_reply: reply,
+            write_progress,
         }
     }
 }
 
-impl Buf for Message {
+impl Buf for Http1Message {
     fn remaining(&self) -> usize {
-        self.part.len() + self.unsent.bytes()
+        self.encoded_part.len() + self.unsent_reply.remaining_bytes()
     }
 
     fn chunk(&self) -> &[u8] {
-        &self.part
+        &self.encoded_part
     }
 
     fn chunks_vectored<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
-        let filled = self.part.chunks_vectored(slices);
-        if self.unsent.is_sent() {
+        let filled = self.encoded_part.chunks_vectored(slices);
+        if self.unsent_reply.is_sent() {
             return filled;
         }
         // Fill the remaining slices, or a chained buffer would put the bytes that follow this
@@ -87,70 +87,73 @@ impl Buf for Message {
     }
 
     fn advance(&mut self, count: usize) {
-        self.part.advance(count);
-        if self.part.is_empty() && !self.unsent.is_sent() {
-            self.part = self.unsent.next_chunk(PART_BYTES).into();
-            self.progress.iter().for_each(|to| to.send_replace(()));
+        self.encoded_part.advance(count);
+        if self.encoded_part.is_empty() && !self.unsent_reply.is_sent() {
+            self.encoded_part = self.unsent_reply.next_chunk(HTTP1_ENCODE_STEP_BYTES).into();
+            self.write_progress
+                .iter()
+                .for_each(|to| to.send_replace(()));
         }
     }
 }
 
 /// A streaming HTTP/1 response body.
-pub struct Body {
-    pub messages: mpsc::UnboundedReceiver<Message>,
-    pub length: Option<usize>,
+pub struct Http1Body {
+    pub messages: mpsc::UnboundedReceiver<Http1Message>,
+    pub content_length: Option<usize>,
 }
 
-impl hyper::body::Body for Body {
-    type Data = Message;
+impl hyper::body::Body for Http1Body {
+    type Data = Http1Message;
     type Error = Infallible;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Message>, Infallible>>> {
+    ) -> Poll<Option<Result<Frame<Http1Message>, Infallible>>> {
         let message = self.messages.poll_recv(cx);
         message.map(|message| message.map(Frame::data).map(Ok))
     }
 
     fn size_hint(&self) -> SizeHint {
-        (self.length).map_or_else(SizeHint::new, |length| SizeHint::with_exact(length as u64))
+        (self.content_length)
+            .map_or_else(SizeHint::new, |length| SizeHint::with_exact(length as u64))
     }
 }
 
 /// The status and headers of a response. The body slot holds the content length, if known.
-pub type Head = Response<Option<usize>>;
+pub type ResponseHead = Response<Option<usize>>;
 
-pub enum Outlet {
+pub enum HttpResponder {
     Http1 {
-        head: Option<oneshot::Sender<Head>>,
-        messages: mpsc::UnboundedSender<Message>,
+        head: Option<oneshot::Sender<ResponseHead>>,
+        messages: mpsc::UnboundedSender<Http1Message>,
     },
     Http2 {
-        head: SendResponse<Chunk>,
-        body: Option<SendStream<Chunk>>,
+        head: SendResponse<Http2Chunk>,
+        body: Option<SendStream<Http2Chunk>>,
     },
 }
 
 // Send errors are ignored. They mean that the client has disconnected, which the call learns from
 // `poll_reset` or from its channel.
-impl Outlet {
+impl HttpResponder {
     /// Returns the channel that feeds an HTTP/1 response body, or `None` for HTTP/2.
-    pub fn messages(&self) -> Option<mpsc::UnboundedSender<Message>> {
+    pub fn http1_body_sender(&self) -> Option<mpsc::UnboundedSender<Http1Message>> {
         match self {
             Self::Http1 { messages, .. } => Some(messages.clone()),
             Self::Http2 { .. } => None,
         }
     }
 
-    pub fn has_begun(&self) -> bool {
+    pub fn has_sent_headers(&self) -> bool {
         match self {
             Self::Http1 { head, .. } => head.is_none(),
             Self::Http2 { body, .. } => body.is_some(),
         }
     }
 
-    pub fn begin(&mut self, response: Head) {
+    pub fn send_headers(&mut self, response: ResponseHead) {
         match self {
             Self::Http1 { head, .. } => _ = head.take().map(|to| to.send(response)),
             Self::Http2 { head, body } => {
@@ -162,29 +165,31 @@ impl Outlet {
 
     /// Queues a whole reply without waiting for flow control. With HTTP/2, `charge` is held until
     /// the bytes are written.
-    pub fn put(&mut self, mut reply: Reply, charge: Reservation) {
+    pub fn queue_reply(&mut self, mut reply: Reply, charge: Reservation) {
         match self {
-            Self::Http1 { messages, .. } => _ = messages.send(Message::new(reply, None)),
-            Self::Http2 { .. } => self.put_chunk(Chunk::new(reply.next_chunk(usize::MAX), charge)),
+            Self::Http1 { messages, .. } => _ = messages.send(Http1Message::new(reply, None)),
+            Self::Http2 { .. } => {
+                self.queue_chunk(Http2Chunk::new(reply.next_chunk(usize::MAX), charge))
+            }
         }
     }
 
-    pub fn put_chunk(&mut self, chunk: Chunk) {
-        if let Some(body) = self.stream() {
+    pub fn queue_chunk(&mut self, chunk: Http2Chunk) {
+        if let Some(body) = self.http2_stream() {
             let _ = body.send_data(chunk, false);
         }
     }
 
-    pub fn end(&mut self, trailers: Option<HeaderMap>) {
-        if let Some(body) = self.stream() {
+    pub fn end_response(&mut self, trailers: Option<HeaderMap>) {
+        if let Some(body) = self.http2_stream() {
             let _ = match trailers {
                 Some(trailers) => body.send_trailers(trailers),
-                None => body.send_data(Chunk::new(Vec::new(), Reservation::default()), true),
+                None => body.send_data(Http2Chunk::new(Vec::new(), Reservation::default()), true),
             };
         }
     }
 
-    fn stream(&mut self) -> Option<&mut SendStream<Chunk>> {
+    fn http2_stream(&mut self) -> Option<&mut SendStream<Http2Chunk>> {
         match self {
             Self::Http1 { .. } => None,
             Self::Http2 { body, .. } => body.as_mut(),
@@ -193,7 +198,7 @@ impl Outlet {
 
     /// Polls for HTTP/2 send capacity, up to `wanted` bytes. Yields `None` if the stream is closed.
     pub fn poll_capacity(&mut self, wanted: usize, cx: &mut Context<'_>) -> Poll<Option<usize>> {
-        let Some(body) = self.stream() else {
+        let Some(body) = self.http2_stream() else {
             return Poll::Ready(None);
         };
         body.reserve_capacity(wanted);

@@ -1,51 +1,60 @@
 //! Routes the plain HTTP endpoints: version, health probes, metrics and the peer port's pages.
 
 use super::member::Member;
-use super::sink::Page;
+use super::sink::PlainHttpResponse;
 use super::{metrics, probes};
-use crate::api::messages::{CLUSTER_VERSION, MemberInfo, VERSION};
+use crate::api::messages::{CLUSTER_VERSION, ETCD_VERSION, MemberInfo};
 use hyper::Uri;
 use rustix::process::{Resource, getrlimit};
 use serde_json::json;
 
-const JSON: &str = "application/json";
-const TEXT: &str = "text/plain; charset=utf-8";
-const PROMETHEUS: &str = "text/plain; version=0.0.4";
+const JSON_CONTENT_TYPE: &str = "application/json";
+const TEXT_CONTENT_TYPE: &str = "text/plain; charset=utf-8";
+const PROMETHEUS_CONTENT_TYPE: &str = "text/plain; version=0.0.4";
 
 /// Serves one page. `member` is `None` while the process waits for its cluster.
-pub async fn serve(member: Option<&Member>, uri: &Uri) -> Page {
-    let query = probes::Query(uri.query().unwrap_or_default());
-    let (content_type, (status, text)) = match uri.path() {
-        "/version" => (JSON, (200, versions())),
+pub async fn serve(member: Option<&Member>, uri: &Uri) -> PlainHttpResponse {
+    let query = probes::QueryString(uri.query().unwrap_or_default());
+    let (content_type, (status, body)) = match uri.path() {
+        "/version" => (JSON_CONTENT_TYPE, (200, version_json())),
         // Unlike etcd, omit the command line, which can contain secrets.
         "/debug/vars" => {
             let limit = getrlimit(Resource::Nofile).current;
             (
-                JSON,
+                JSON_CONTENT_TYPE,
                 (200, json!({ "file_descriptor_limit": limit }).to_string()),
             )
         }
         "/metrics" => match member {
-            Some(member) => (PROMETHEUS, (200, metrics::text(member).await)),
-            None => (PROMETHEUS, (200, metrics::text_while_waiting())),
+            Some(member) => (
+                PROMETHEUS_CONTENT_TYPE,
+                (200, metrics::render_metrics(member).await),
+            ),
+            None => (
+                PROMETHEUS_CONTENT_TYPE,
+                (200, metrics::render_startup_metrics()),
+            ),
         },
-        "/health" => (JSON, probes::health(member, query).await),
+        "/health" => (JSON_CONTENT_TYPE, probes::serve_health(member, query).await),
         path => match probes::run_checks(member, path, query).await {
-            Some(report) => (TEXT, report),
-            None if member.is_none() => (TEXT, (503, format!("{}\n", probes::WAITING))),
-            None => (TEXT, (404, "404 page not found\n".to_owned())),
+            Some(report) => (TEXT_CONTENT_TYPE, report),
+            None if member.is_none() => (
+                TEXT_CONTENT_TYPE,
+                (503, format!("{}\n", probes::WAITING_FOR_LEADER_MESSAGE)),
+            ),
+            None => (TEXT_CONTENT_TYPE, (404, "404 page not found\n".to_owned())),
         },
     };
-    Page {
+    PlainHttpResponse {
         status,
         content_type,
-        text,
+        body,
     }
 }
 
-fn versions() -> String {
+fn version_json() -> String {
     let all = json!({
-        "etcdserver": VERSION,
+        "etcdserver": ETCD_VERSION,
         "etcdcluster": CLUSTER_VERSION,
         "storage": CLUSTER_VERSION,
     });
@@ -53,7 +62,7 @@ fn versions() -> String {
 }
 
 /// Updates `/members` and `/version` on the peer port, which the engine serves.
-pub fn publish_for_peers(member: &Member, listed: Vec<MemberInfo>) {
+pub fn publish_peer_port_pages(member: &Member, listed: Vec<MemberInfo>) {
     let listed = listed.into_iter().map(|one| {
         // Like etcd, omit empty fields.
         let mut entry = json!({ "id": one.id, "peerURLs": one.peer_urls });
@@ -69,5 +78,5 @@ pub fn publish_for_peers(member: &Member, listed: Vec<MemberInfo>) {
     let listed = serde_json::Value::from_iter(listed).to_string();
     member
         .node
-        .publish_peer_pages(vec![("/members", listed), ("/version", versions())]);
+        .publish_peer_http_pages(vec![("/members", listed), ("/version", version_json())]);
 }

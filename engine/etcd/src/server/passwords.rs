@@ -11,19 +11,19 @@ use tokio::sync::{Semaphore, oneshot};
 const PASSWORD_BYTES_MAX: usize = 72;
 /// The nice increment of bcrypt threads, which gives them a third of the CPU share of a normal
 /// thread.
-const NICENESS: i32 = 5;
+const BCRYPT_THREAD_NICENESS: i32 = 5;
 
-pub struct Passwords {
-    cost: u32,
-    threads: Arc<Semaphore>,
+pub struct PasswordHasher {
+    bcrypt_cost: u32,
+    thread_permits: Arc<Semaphore>,
 }
 
-impl Passwords {
-    pub fn new(cost: u32) -> Self {
+impl PasswordHasher {
+    pub fn new(bcrypt_cost: u32) -> Self {
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
-            cost,
-            threads: Semaphore::new(cpus.div_ceil(2)).into(),
+            bcrypt_cost,
+            thread_permits: Semaphore::new(cpus.div_ceil(2)).into(),
         }
     }
 
@@ -39,25 +39,28 @@ impl Passwords {
         }
         Error::new(UNKNOWN, "bcrypt: password length exceeds 72 bytes")
             .unless(password.len() <= PASSWORD_BYTES_MAX)?;
-        let cost = self.cost;
-        let parts = self.run(move || bcrypt::hash_with_result(password, cost));
+        let cost = self.bcrypt_cost;
+        let parts = self.run_at_low_priority(move || bcrypt::hash_with_result(password, cost));
         let parts = parts.await?.map_err(|error| Error::new(UNKNOWN, error))?;
         Ok(parts.format_for_version(bcrypt::Version::TwoA).into())
     }
 
-    pub async fn matches(&self, password: String, hash: Bytes) -> Result<bool> {
+    pub async fn verify(&self, password: String, hash: Bytes) -> Result<bool> {
         let verify = move || bcrypt::verify(password, str::from_utf8(&hash).ok()?).ok();
-        Ok(self.run(verify).await? == Some(true))
+        Ok(self.run_at_low_priority(verify).await? == Some(true))
     }
 
     /// Runs `work` on a new low-priority thread. Pool threads cannot be used, because a thread
     /// cannot raise its priority again.
-    async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
-        let turn = Arc::clone(&self.threads).acquire_owned().await;
+    async fn run_at_low_priority<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T> {
+        let turn = Arc::clone(&self.thread_permits).acquire_owned().await;
         let (done, result) = oneshot::channel();
         let thread = std::thread::Builder::new().name("passwords".into());
         let begun = thread.spawn(move || {
-            let _ = rustix::process::nice(NICENESS);
+            let _ = rustix::process::nice(BCRYPT_THREAD_NICENESS);
             let _ = done.send(work());
             drop(turn);
         });

@@ -13,20 +13,21 @@ use tokio::time::timeout;
 /// The timeout of a probe. It allows for one SYN retransmission, which the kernel sends after 1 s.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a proxy gets to close a connection for which it has no backend.
-const CLOSE_TIMEOUT: Duration = Duration::from_millis(10);
+const PROXY_CLOSE_TIMEOUT: Duration = Duration::from_millis(10);
 
 /// Returns whether a connection to any address of `url` opens in time, and stays open for a moment.
-pub async fn is_open(url: &Url) -> bool {
+pub async fn accepts_connections(url: &Url) -> bool {
     let probe = async {
         let addresses = resolve(url).await.into_iter();
-        let attempts = Vec::from_iter(addresses.map(|address| Box::pin(stay_connected(address))));
+        let attempts =
+            Vec::from_iter(addresses.map(|address| Box::pin(check_connection_stays_open(address))));
         !attempts.is_empty() && select_ok(attempts).await.is_ok()
     };
     timeout(PROBE_TIMEOUT, probe).await == Ok(true)
 }
 
 /// Measures the first successful connect to `urls`, excluding DNS resolution and failed attempts.
-pub async fn connect_time(urls: &[String]) -> Option<Duration> {
+pub async fn measure_connect_time(urls: &[String]) -> Option<Duration> {
     for url in urls {
         let Ok(url) = url.parse() else { continue };
         for address in resolve(&url).await {
@@ -53,11 +54,11 @@ async fn connect(address: SocketAddr) -> io::Result<(std::net::TcpStream, Durati
     spawn_blocking(timed).await?
 }
 
-async fn stay_connected(address: SocketAddr) -> io::Result<()> {
+async fn check_connection_stays_open(address: SocketAddr) -> io::Result<()> {
     let (stream, round_trip) = connect(address).await?;
     stream.set_nonblocking(true)?;
     let mut stream = TcpStream::from_std(stream)?;
-    let wait = CLOSE_TIMEOUT + round_trip.min(10 * CLOSE_TIMEOUT);
+    let wait = PROXY_CLOSE_TIMEOUT + round_trip.min(10 * PROXY_CLOSE_TIMEOUT);
     match timeout(wait, stream.read_u8()).await {
         Ok(Err(closed)) => Err(closed),
         _ => Ok(()),

@@ -5,11 +5,11 @@
 //! that trusted it would stop the cluster together with the leader. A member cannot test its own
 //! URL from outside, so it asks the leader to connect.
 
-use super::member::{Member, TIMEOUT};
+use super::member::{Member, QUORUM_TIMEOUT};
 use super::peer_probe;
 use crate::api::error::{Error, Result};
 use crate::state::machine::{Question, Reachability};
-use crate::state::reachability::{Process, verdict};
+use crate::state::reachability::{MemberIncarnation, verdict};
 use crate::url::Url;
 use prost::Message;
 use std::sync::Arc;
@@ -17,64 +17,73 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-const QUESTION_TIMEOUT: Duration = Duration::from_secs(1);
+const LEADER_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Fails if this member is a voter to which its leader cannot connect. It passes if no leader
 /// responds, because the check of a linearizable read reports that.
-pub async fn check(member: &Member) -> Result<()> {
+pub async fn check_reachable_from_leader(member: &Member) -> Result<()> {
     let status = member.node.status();
     if !status.is_voter || status.leads || status.leader.is_none() {
         return Ok(());
     }
     let began = Instant::now();
-    while began.elapsed() < TIMEOUT {
-        match ask_leader(member).await {
+    while began.elapsed() < QUORUM_TIMEOUT {
+        match query_leader_probe_result(member).await {
             Some(verdict::PENDING) => sleep(POLL_INTERVAL.max(began.elapsed() / 4)).await,
-            Some(verdict::UNREACHED) => return Err(Error::PEER_URL_UNREACHABLE),
+            Some(verdict::UNREACHABLE) => return Err(Error::PEER_URL_UNREACHABLE),
             _ => return Ok(()),
         }
     }
     Err(Error::TIMEOUT)
 }
 
-async fn ask_leader(member: &Member) -> Option<u32> {
+async fn query_leader_probe_result(member: &Member) -> Option<u32> {
     let question = Question {
         member: member.info.id,
-        probed_start: member.start_id,
+        probed_start: member.incarnation_id,
         ..Question::default()
     };
     let response = member.node.ask_leader(question.encode_to_vec());
-    let response = timeout(QUESTION_TIMEOUT, response).await.ok()?.ok()?;
+    let response = timeout(LEADER_QUERY_TIMEOUT, response).await.ok()?.ok()?;
     Some(Reachability::decode(&response[..]).ok()?.verdict)
 }
 
 /// Runs the probes that other members request while this member leads. Never returns.
 pub async fn run_probes(member: Arc<Member>) {
-    let requested = Arc::clone(&member.machine.lock().peer_probes.requested);
+    let requested = Arc::clone(&member.state_machine.lock().peer_probes.request_signal);
     let mut running = JoinSet::new();
     loop {
         requested.notified().await;
         while running.try_join_next().is_some() {}
-        let processes = member.machine.lock().peer_probes.start_requested();
+        let processes = member
+            .state_machine
+            .lock()
+            .peer_probes
+            .start_requested_probes();
         for process in processes {
             running.spawn(probe(Arc::clone(&member), process));
         }
     }
 }
 
-async fn probe(member: Arc<Member>, process: Process) {
+async fn probe(member: Arc<Member>, process: MemberIncarnation) {
     let is_reached = match announced_url(&member, process.0) {
-        Some(url) => peer_probe::is_open(&url).await,
+        Some(url) => peer_probe::accepts_connections(&url).await,
         // A member fails its other checks until it has announced itself.
         None => true,
     };
-    let mut state = member.machine.lock();
-    state.peer_probes.finish(process, is_reached);
+    let mut state = member.state_machine.lock();
+    state.peer_probes.record_result(process, is_reached);
 }
 
 /// Returns the URL that a member advertises. After MemberUpdate, the list already has its next one.
 fn announced_url(member: &Member, id: u64) -> Option<Url> {
     let membership = member.membership();
-    membership.announcement(id)?.peer_urls.first()?.parse().ok()
+    membership
+        .announced_member_info(id)?
+        .peer_urls
+        .first()?
+        .parse()
+        .ok()
 }

@@ -2,11 +2,11 @@
 //! member list current, and decides when it is ready to serve or must stop.
 
 use super::member::{Member, random_id, with_timeout};
-use super::tokens::Tokens;
+use super::tokens::TokenProvider;
 use crate::api::error::{Error, Result};
 use crate::api::messages::MemberInfo;
 use crate::state::ids::member_id;
-use crate::state::life_cycle::{Membership, Phase};
+use crate::state::life_cycle::{MemberPhase, Membership};
 use crate::state::machine::Question;
 use crate::state::roster::{RosterChange, wish};
 use crate::state::store::Announcement;
@@ -15,12 +15,12 @@ use prost::Message;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-const TICK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a member that has caught up waits for its vote before it serves clients anyway.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long another data directory must fetch under this member's ID before this member gives up.
 /// The leader takes 2.5 s to notice that a process has gone.
-const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(6);
+const DUPLICATE_ID_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The reason why a process cannot go on under its member ID.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -36,27 +36,31 @@ pub enum ExitReason {
 pub async fn catch_up(member: &Member) {
     while let Err(error) = member.node.read(|_| ()).await {
         tracing::warn!("this member cannot serve keys yet: {error}");
-        sleep(5 * TICK).await;
+        sleep(5 * POLL_INTERVAL).await;
     }
-    while member.version() == 0 || !is_alone_if_forced(member).await {
-        sleep(TICK / 10).await;
+    while member.state_version() == 0 || !remove_other_members_if_forced(member).await {
+        sleep(POLL_INTERVAL / 10).await;
     }
 }
 
 /// Announces a member that has caught up, and marks it ready to serve. `has_served` says whether
 /// its data directory has served clients before.
-pub async fn maintain(member: &Member, has_served: bool) -> ExitReason {
-    if let Tokens::Simple(ttl) = member.tokens {
-        member.machine.lock().sessions.begin(ttl);
+pub async fn maintain_registration(member: &Member, has_served: bool) -> ExitReason {
+    if let TokenProvider::Simple(ttl) = member.token_provider {
+        member
+            .state_machine
+            .lock()
+            .auth_tokens
+            .start_accepting_logins(ttl);
     }
     let mut listed_since = None;
     let mut contested_since = None;
     let mut round = 0_u64;
     loop {
         let (membership, is_voter) = (member.membership(), member.node.status().is_voter);
-        let phase = membership.phase(member.info.id);
+        let phase = membership.member_phase(member.info.id);
         // The check may look up names, and a guest can stay one for long.
-        let is_check_due = phase != Phase::Guest || round.is_multiple_of(10);
+        let is_check_due = phase != MemberPhase::Guest || round.is_multiple_of(10);
         // A removed voter keeps running, because the quorum may need it to commit its removal.
         if !is_voter
             && is_check_due
@@ -65,36 +69,43 @@ pub async fn maintain(member: &Member, has_served: bool) -> ExitReason {
             return departure;
         }
         let is_new = !has_served && listed_since.is_none();
-        match is_contested(member, phase, is_voter).await {
+        match is_member_id_taken(member, phase, is_voter).await {
             Ok(true)
                 if contested_since.get_or_insert_with(Instant::now).elapsed()
-                    > DUPLICATE_TIMEOUT =>
+                    > DUPLICATE_ID_TIMEOUT =>
             {
                 return ExitReason::Duplicate;
             }
             Ok(true) => {}
             Err(_) => contested_since = None,
-            Ok(false) if is_new && !is_voter && shares_only_name(&member.info, &membership) => {
+            Ok(false)
+                if is_new
+                    && !is_voter
+                    && matches_member_only_by_name(&member.info, &membership) =>
+            {
                 contested_since = None;
                 if round.is_multiple_of(50) {
-                    warn_of_other_url(&member.info);
+                    warn_of_peer_url_mismatch(&member.info);
                 }
             }
             Ok(false) => {
                 contested_since = None;
                 // On failure, the next iteration retries.
-                if phase != Phase::Removed && announce(member, is_voter, phase, round).await.is_ok()
+                if phase != MemberPhase::Removed
+                    && announce_member(member, is_voter, phase, round)
+                        .await
+                        .is_ok()
                 {
                     update_readiness(member, *listed_since.get_or_insert_with(Instant::now));
                 }
             }
         }
         round += 1;
-        sleep(TICK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-fn warn_of_other_url(own: &MemberInfo) {
+fn warn_of_peer_url_mismatch(own: &MemberInfo) {
     tracing::warn!(
         "the member {} is listed with another peer URL. If this process replaces it, run `etcdctl \
          member update {:x} --peer-urls={}`. Otherwise give it its own --name and an empty \
@@ -106,13 +117,15 @@ fn warn_of_other_url(own: &MemberInfo) {
 }
 
 fn update_readiness(member: &Member, listed_since: Instant) {
-    let lacks_vote = member.lacks_vote();
-    member.condition.send_if_modified(|known| {
-        std::mem::replace(&mut known.lacks_vote, lacks_vote) != lacks_vote
+    let lacks_vote = member.is_pending_voter();
+    member.health_state.send_if_modified(|known| {
+        std::mem::replace(&mut known.is_pending_voter, lacks_vote) != lacks_vote
     });
     if !lacks_vote || listed_since.elapsed() > PROMOTION_TIMEOUT {
-        let cluster = &member.machine.lock().store.cluster;
-        let _ = member.cluster.set((cluster.id, cluster.earlier_terms));
+        let cluster = &member.state_machine.lock().store.cluster;
+        let _ = member
+            .cluster_id_and_term_offset
+            .set((cluster.id, cluster.earlier_terms));
     }
 }
 
@@ -122,16 +135,20 @@ fn exit_reason(member: &Member, membership: &Membership, has_served: bool) -> Op
     let has_other_entry = || {
         let is_own = |entry: &MemberInfo| {
             entry.id != own.id
-                && membership.phase(entry.id) != Phase::Guest
+                && membership.member_phase(entry.id) != MemberPhase::Guest
                 && (entry.name.is_empty() || !has_served)
                 && has_peer_url(entry, &own.peer_urls[0])
         };
         membership.list().iter().any(is_own)
     };
-    match membership.phase(own.id) {
-        Phase::Removed if has_served || member.cluster.initialized() => Some(ExitReason::Removed),
-        Phase::Removed | Phase::Guest if has_other_entry() => Some(ExitReason::ListedUnderOtherId),
-        Phase::Removed => Some(ExitReason::Removed),
+    match membership.member_phase(own.id) {
+        MemberPhase::Removed if has_served || member.cluster_id_and_term_offset.initialized() => {
+            Some(ExitReason::Removed)
+        }
+        MemberPhase::Removed | MemberPhase::Guest if has_other_entry() => {
+            Some(ExitReason::ListedUnderOtherId)
+        }
+        MemberPhase::Removed => Some(ExitReason::Removed),
         _ => None,
     }
 }
@@ -145,31 +162,38 @@ pub fn has_peer_url(entry: &MemberInfo, peer_url: &str) -> bool {
 
 /// Returns whether a new data directory has only its name in common with the listed member. It
 /// must not take that member's place, which may just be restarting, unless the operator says so.
-fn shares_only_name(own: &MemberInfo, membership: &Membership) -> bool {
+fn matches_member_only_by_name(own: &MemberInfo, membership: &Membership) -> bool {
     let is_elsewhere = |entry: &MemberInfo| {
         entry.id == own.id && !entry.name.is_empty() && !has_peer_url(entry, &own.peer_urls[0])
     };
-    !matches!(membership.phase(own.id), Phase::Guest | Phase::Joining)
-        && membership.list().iter().any(is_elsewhere)
+    !matches!(
+        membership.member_phase(own.id),
+        MemberPhase::Guest | MemberPhase::Joining
+    ) && membership.list().iter().any(is_elsewhere)
 }
 
 /// Returns whether another data directory with a better claim fetches under this member's ID. A
 /// voter has a better claim than an observer, and a member that serves than one that starts.
-async fn is_contested(member: &Member, phase: Phase, is_voter: bool) -> Result<bool> {
-    let serves = member.cluster.initialized();
-    if is_voter || serves && matches!(phase, Phase::Guest | Phase::Learner) {
+async fn is_member_id_taken(member: &Member, phase: MemberPhase, is_voter: bool) -> Result<bool> {
+    let serves = member.cluster_id_and_term_offset.initialized();
+    if is_voter || serves && matches!(phase, MemberPhase::Guest | MemberPhase::Learner) {
         return Ok(false);
     }
     let mut peers = match member.node.peers().await {
         // A leader of release 0.3.0 does not list its peers.
-        Err(_) if member.version() < 2 => return Ok(false),
+        Err(_) if member.state_version() < 2 => return Ok(false),
         peers => peers.map_err(Error::from)?,
     };
     peers.retain(|peer| member_id(peer.id) == member.info.id && peer.is_reachable);
     Ok(peers.iter().any(|peer| peer.is_voter) || !serves && peers.len() > 1)
 }
 
-async fn announce(member: &Member, is_voter: bool, phase: Phase, round: u64) -> Result<()> {
+async fn announce_member(
+    member: &Member,
+    is_voter: bool,
+    phase: MemberPhase,
+    round: u64,
+) -> Result<()> {
     let own = MemberInfo {
         is_learner: !is_voter,
         ..member.info.clone()
@@ -181,10 +205,17 @@ async fn announce(member: &Member, is_voter: bool, phase: Phase, round: u64) -> 
         };
         with_timeout(member.node.ask_leader(heartbeat.encode_to_vec())).await?;
     }
-    if member.machine.lock().store.cluster.members.contains(&own) {
+    if member
+        .state_machine
+        .lock()
+        .store
+        .cluster
+        .members
+        .contains(&own)
+    {
         return Ok(());
     }
-    if own.is_learner && phase == Phase::Guest {
+    if own.is_learner && phase == MemberPhase::Guest {
         tracing::warn!(
             "member {0:x} is not a voter. To make it one, run `etcdctl member add`, `etcdctl \
              member promote {0:x}` or `quorate quorum reassign`",
@@ -206,8 +237,8 @@ async fn announce(member: &Member, is_voter: bool, phase: Phase, round: u64) -> 
 ///
 /// Recovery only unlists the others, and a member that was already the sole voter keeps its
 /// learners. Removing them explicitly makes them shut down if they come back.
-async fn is_alone_if_forced(member: &Member) -> bool {
-    if !member.is_forced || member.version() < 2 {
+async fn remove_other_members_if_forced(member: &Member) -> bool {
+    if !member.is_force_new_cluster || member.state_version() < 2 {
         return true;
     }
     let mut others = Vec::from_iter(
@@ -216,13 +247,13 @@ async fn is_alone_if_forced(member: &Member) -> bool {
             .map(|one| one.id),
     );
     {
-        let state = member.machine.lock();
+        let state = member.state_machine.lock();
         let is_open = |id: &&u64| !state.store.roster.removed.contains(id);
-        others.extend(state.former_members.iter().filter(is_open));
+        others.extend(state.pre_restore_member_ids.iter().filter(is_open));
     }
     others.retain(|id| *id != member.info.id);
     for id in &others {
-        let change = RosterChange::wish(*id, wish::LEAVE);
+        let change = RosterChange::request_role(*id, wish::LEAVE_CLUSTER);
         let _ = (member.propose(|command| command.roster = Some(change.into()))).await;
     }
     others.is_empty()

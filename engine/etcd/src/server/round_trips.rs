@@ -8,36 +8,36 @@ use super::{members, peer_probe};
 use crate::state::ids::member_id;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use quorate_engine::exposition::{Exposition, Kind};
+use quorate_engine::exposition::{Exposition, MetricType};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-const INTERVAL: Duration = Duration::from_secs(2);
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of histogram buckets. As in etcd, their bounds start at 0.1 ms and double each time.
-const BUCKETS: usize = 16;
+const HISTOGRAM_BUCKET_COUNT: usize = 16;
 
 #[derive(Default)]
-struct Link {
+struct PeerRttStats {
     /// The cumulative bucket counts of the round-trip time histogram.
-    buckets: [u64; BUCKETS],
+    buckets: [u64; HISTOGRAM_BUCKET_COUNT],
     count: u64,
     sum: Duration,
     failures: u64,
     /// Whether the latest probe has succeeded.
-    is_active: bool,
+    is_reachable: bool,
 }
 
 /// The round-trip statistics of each peer, keyed by member ID.
-static LINKS: Mutex<BTreeMap<u64, Link>> = Mutex::new(BTreeMap::new());
+static RTT_STATS_BY_PEER: Mutex<BTreeMap<u64, PeerRttStats>> = Mutex::new(BTreeMap::new());
 
-fn bounds() -> impl Iterator<Item = Duration> {
-    (0..BUCKETS).map(|bucket| Duration::from_micros(100 << bucket))
+fn bucket_bounds() -> impl Iterator<Item = Duration> {
+    (0..HISTOGRAM_BUCKET_COUNT).map(|bucket| Duration::from_micros(100 << bucket))
 }
 
-impl Link {
+impl PeerRttStats {
     fn record_round_trip(&mut self, time: Duration) {
-        for (bucket, bound) in self.buckets.iter_mut().zip(bounds()) {
+        for (bucket, bound) in self.buckets.iter_mut().zip(bucket_bounds()) {
             *bucket += u64::from(time <= bound);
         }
         self.count += 1;
@@ -48,7 +48,7 @@ impl Link {
 /// Periodically measures the round-trip time to all peers. Never returns.
 pub async fn measure(member: Arc<Member>) {
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(PROBE_INTERVAL).await;
         measure_once(&member).await;
     }
 }
@@ -59,20 +59,20 @@ async fn measure_once(member: &Member) {
     others.retain(|one| one.id != member.info.id && !one.name.is_empty());
     let connects = others
         .iter()
-        .map(|one| peer_probe::connect_time(&one.peer_urls));
+        .map(|one| peer_probe::measure_connect_time(&one.peer_urls));
     let times = join_all(connects).await;
     let heard = if others.is_empty() {
         None
     } else {
         fetching_member_ids(member).await
     };
-    let mut links = LINKS.lock();
+    let mut links = RTT_STATS_BY_PEER.lock();
     links.retain(|id, _| others.iter().any(|one| one.id == *id));
     for (other, time) in others.iter().zip(times) {
         let link = links.entry(other.id).or_default();
         let is_silent = heard.as_ref().is_some_and(|ids| !ids.contains(&other.id));
-        link.is_active = time.is_some() && !is_silent;
-        link.failures += u64::from(!link.is_active);
+        link.is_reachable = time.is_some() && !is_silent;
+        link.failures += u64::from(!link.is_reachable);
         if let Some(time) = time {
             link.record_round_trip(time);
         }
@@ -96,25 +96,25 @@ pub fn write_metrics(text: &mut Exposition, own_id: u64) {
     const ACTIVE: &str = "etcd_network_active_peers";
     const TIME: &str = "etcd_network_peer_round_trip_time_seconds";
     const FAILURES: &str = "etcd_network_peer_sent_failures_total";
-    let links = LINKS.lock();
+    let links = RTT_STATS_BY_PEER.lock();
     let links = Vec::from_iter(links.iter().map(|(id, link)| (format!("{id:x}"), link)));
     let help = "TCP connect time to a member's peer port, probed every 2 s.";
-    text.family(TIME, Kind::Histogram, help);
+    text.begin_family(TIME, MetricType::Histogram, help);
     for (id, link) in &links {
-        let bounds = bounds().map(|bound| (bound.as_micros() as f64 / 1e6).to_string());
+        let bounds = bucket_bounds().map(|bound| (bound.as_micros() as f64 / 1e6).to_string());
         let buckets = bounds.zip(link.buckets);
         let sum = link.sum.as_secs_f64();
-        text.buckets(TIME, &[("To", id)], buckets, sum, link.count);
+        text.write_buckets(TIME, &[("To", id)], buckets, sum, link.count);
     }
     let help = "Peer probes that failed, or whose member was out of contact with the leader.";
-    text.family(FAILURES, Kind::Counter, help);
+    text.begin_family(FAILURES, MetricType::Counter, help);
     for (id, link) in &links {
-        text.sample(FAILURES, &[("To", id)], link.failures);
+        text.write_sample(FAILURES, &[("To", id)], link.failures);
     }
-    text.family(ACTIVE, Kind::Gauge, "");
+    text.begin_family(ACTIVE, MetricType::Gauge, "");
     let own_id = format!("{own_id:x}");
     for (id, link) in &links {
-        let is_active = u8::from(link.is_active);
-        text.sample(ACTIVE, &[("Local", &own_id), ("Remote", id)], is_active);
+        let is_active = u8::from(link.is_reachable);
+        text.write_sample(ACTIVE, &[("Local", &own_id), ("Remote", id)], is_active);
     }
 }

@@ -1,37 +1,37 @@
 //! The routing table of all RPCs. Every entry must state its required permission, and unlisted RPCs
 //! are rejected.
 
-use super::admission::Requirement;
-use super::budget::Pool;
+use super::admission::RequiredPermission;
+use super::budget::ResourcePool;
 use super::call::Call;
-use super::sink::Sink;
-use super::source::Source;
+use super::sink::ResponseSink;
+use super::source::RequestSource;
 use super::{auth, backups, health, kv, leases, locks, maintenance, members, watch};
 use crate::api::checks::check_txn_size;
 use crate::api::error::Result;
-use crate::api::framing::Format;
+use crate::api::framing::WireFormat;
 use foldhash::HashMap;
 use std::pin::Pin;
 use std::sync::LazyLock;
 
-type Served<'a> = Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>>;
+type HandlerFuture<'a> = Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>>;
 
 pub struct Route {
     /// The gRPC path of the RPC, such as `/etcdserverpb.KV/Put`.
-    pub method: &'static str,
+    pub grpc_path: &'static str,
     /// The JSON gateway paths of the RPC, without the `/v3/` prefix.
-    paths: &'static [&'static str],
-    pub right: Requirement,
-    pub function: Function,
+    json_paths: &'static [&'static str],
+    pub required_permission: RequiredPermission,
+    pub handler: RpcHandler,
 }
 
-pub struct Function {
+pub struct RpcHandler {
     /// The RPC's type as reported in the `grpc_type` metric label, such as `unary`.
-    pub kind: &'static str,
+    pub grpc_type: &'static str,
     /// The two resource pools that the RPC is charged to: one for the call itself and one for its
     /// request bytes.
-    pub pools: [Pool; 2],
-    pub serve: for<'a> fn(&'a Call, &'a Source, &'a Sink) -> Served<'a>,
+    pub resource_pools: [ResourcePool; 2],
+    pub serve: for<'a> fn(&'a Call, &'a RequestSource, &'a ResponseSink) -> HandlerFuture<'a>,
 }
 
 macro_rules! unary {
@@ -42,33 +42,34 @@ macro_rules! unary {
         unary!($serve, $pool, |_| Result::Ok(()))
     };
     ($serve:path, $pool:ident, $check:expr) => {
-        Function {
-            kind: "unary",
-            pools: [Pool::$pool, Pool::Requests],
+        RpcHandler {
+            grpc_type: "unary",
+            resource_pools: [ResourcePool::$pool, ResourcePool::Requests],
             serve: |call, source, sink| {
                 Box::pin(async move {
                     let request = source.read_single_message().await?;
-                    (call.format == Format::Grpc)
+                    (call.format == WireFormat::Grpc)
                         .then_some(&*request)
                         .map_or(Ok(()), $check)?;
                     let answer = $serve(call, call.format.decode(request)?).await?;
-                    sink.respond(answer).await
+                    sink.send_unary_response(answer).await
                 })
             },
         }
     };
 }
 
-/// Defines the handler of a server-streaming RPC. See [`Sink::open`] for `waits_forever`.
+/// Defines the handler of a server-streaming RPC. See [`ResponseSink::start_stream`] for
+/// `is_send_timeout_disabled`.
 macro_rules! server_stream {
     ($serve:path, $pool:ident, waits_forever: $waits_forever:literal) => {
-        Function {
-            kind: "server_stream",
-            pools: [Pool::$pool, Pool::Backlog],
+        RpcHandler {
+            grpc_type: "server_stream",
+            resource_pools: [ResourcePool::$pool, ResourcePool::Backlog],
             serve: |call, source, sink| {
                 Box::pin(async move {
                     let request = call.format.decode(source.read_single_message().await?)?;
-                    sink.open($waits_forever);
+                    sink.start_stream($waits_forever);
                     $serve(call, request, sink).await
                 })
             },
@@ -78,12 +79,12 @@ macro_rules! server_stream {
 
 macro_rules! bidi_stream {
     ($serve:path, $pool:ident) => {
-        Function {
-            kind: "bidi_stream",
-            pools: [Pool::$pool, Pool::Backlog],
+        RpcHandler {
+            grpc_type: "bidi_stream",
+            resource_pools: [ResourcePool::$pool, ResourcePool::Backlog],
             serve: |call, source, sink| {
-                sink.open(true);
-                Box::pin(call.until_interrupted($serve(call, source, sink)))
+                sink.start_stream(true);
+                Box::pin(call.run_until_interrupted($serve(call, source, sink)))
             },
         }
     };
@@ -92,10 +93,10 @@ macro_rules! bidi_stream {
 macro_rules! routes {
     ($($service:literal { $($method:literal $paths:tt $right:ident $function:expr;)* })*) => {
         pub static ROUTES: &[Route] = &[$($(Route {
-            method: concat!("/", $service, "/", $method),
-            paths: &$paths,
-            right: Requirement::$right,
-            function: $function,
+            grpc_path: concat!("/", $service, "/", $method),
+            json_paths: &$paths,
+            required_permission: RequiredPermission::$right,
+            handler: $function,
         },)*)*];
     };
 }
@@ -130,7 +131,7 @@ routes! {
     "etcdserverpb.Maintenance" {
         "Status" ["maintenance/status"] Login unary!(maintenance::status);
         "Alarm" ["maintenance/alarm"] Login unary!(maintenance::alarm);
-        "Defragment" ["maintenance/defragment"] Root unary!(maintenance::header_only);
+        "Defragment" ["maintenance/defragment"] Root unary!(maintenance::respond_with_header_only);
         "Hash" ["maintenance/hash"] Root unary!(maintenance::hash);
         "HashKV" ["maintenance/hashkv"] Root unary!(maintenance::hash);
         "MoveLeader" ["maintenance/transfer-leadership"] Root unary!(maintenance::move_leader);
@@ -138,7 +139,7 @@ routes! {
             server_stream!(backups::snapshot, Backups, waits_forever: false);
     }
     "quorate.Quorate" {
-        "Upgrade" [] Root unary!(maintenance::upgrade);
+        "Upgrade" [] Root unary!(maintenance::upgrade_state_version);
     }
     "etcdserverpb.Auth" {
         "AuthStatus" ["auth/status"] Nothing unary!(auth::status);
@@ -146,15 +147,15 @@ routes! {
         "AuthEnable" ["auth/enable"] Root unary!(auth::enable);
         "AuthDisable" ["auth/disable"] Root unary!(auth::disable);
         "UserAdd" ["auth/user/add"] Root unary!(auth::add_user);
-        "UserGet" ["auth/user/get"] Login unary!(auth::user);
-        "UserList" ["auth/user/list"] Root unary!(auth::users);
+        "UserGet" ["auth/user/get"] Login unary!(auth::get_user);
+        "UserList" ["auth/user/list"] Root unary!(auth::list_users);
         "UserDelete" ["auth/user/delete"] Root unary!(auth::delete_user);
         "UserChangePassword" ["auth/user/changepw"] Root unary!(auth::set_password);
         "UserGrantRole" ["auth/user/grant"] Root unary!(auth::grant_role);
         "UserRevokeRole" ["auth/user/revoke"] Root unary!(auth::revoke_role);
         "RoleAdd" ["auth/role/add"] Root unary!(auth::add_role);
-        "RoleGet" ["auth/role/get"] Login unary!(auth::role);
-        "RoleList" ["auth/role/list"] Root unary!(auth::roles);
+        "RoleGet" ["auth/role/get"] Login unary!(auth::get_role);
+        "RoleList" ["auth/role/list"] Root unary!(auth::list_roles);
         "RoleDelete" ["auth/role/delete"] Root unary!(auth::delete_role);
         "RoleGrantPermission" ["auth/role/grant"] Root unary!(auth::grant_permission);
         "RoleRevokePermission" ["auth/role/revoke"] Root unary!(auth::revoke_permission);
@@ -167,7 +168,7 @@ routes! {
         "Campaign" ["election/campaign"] Keys unary!(locks::campaign, Streams);
         "Proclaim" ["election/proclaim"] Keys unary!(locks::proclaim);
         "Resign" ["election/resign"] Keys unary!(locks::resign);
-        "Leader" ["election/leader"] Keys unary!(locks::leader);
+        "Leader" ["election/leader"] Keys unary!(locks::get_election_leader);
         "Observe" ["election/observe"] Keys
             server_stream!(locks::observe, Streams, waits_forever: true);
     }
@@ -180,15 +181,15 @@ routes! {
 
 /// Returns the index in [`ROUTES`] of the RPC at `path`. JSON paths are given without their version
 /// prefix.
-pub fn find(format: Format, path: &str) -> Option<usize> {
+pub fn find_route(format: WireFormat, path: &str) -> Option<usize> {
     static PLACES: LazyLock<[HashMap<&str, usize>; 2]> = LazyLock::new(|| {
         let places = || ROUTES.iter().zip(0..);
-        let paths =
-            places().flat_map(|(route, place)| route.paths.iter().map(move |path| (*path, place)));
-        let methods = places().map(|(route, place)| (route.method, place));
+        let paths = places()
+            .flat_map(|(route, place)| route.json_paths.iter().map(move |path| (*path, place)));
+        let methods = places().map(|(route, place)| (route.grpc_path, place));
         [methods.collect(), paths.collect()]
     });
-    PLACES[usize::from(format == Format::Json)]
+    PLACES[usize::from(format == WireFormat::Json)]
         .get(path)
         .copied()
 }

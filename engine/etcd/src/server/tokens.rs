@@ -12,16 +12,16 @@ use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo};
 
 const JWT_TTL: Duration = Duration::from_mins(5);
 
-pub enum Tokens {
+pub enum TokenProvider {
     /// Random tokens that expire after being unused for the given duration.
     Simple(Duration),
-    Signed(Box<Signer>),
+    Signed(Box<JwtSigner>),
 }
 
-pub struct Signer {
+pub struct JwtSigner {
     /// The JWT signing key, or `None` if tokens are signed externally and only verified here.
-    private: Option<EncodingKey>,
-    public: DecodingKey,
+    private_key: Option<EncodingKey>,
+    public_key: DecodingKey,
     validation: Validation,
     ttl: Duration,
 }
@@ -35,10 +35,10 @@ struct Claims {
     exp: Option<serde_json::Number>,
 }
 
-impl Tokens {
+impl TokenProvider {
     /// Parses the value of `--auth-token`, such as `simple` or
     /// `jwt,priv-key=FILE,sign-method=RS256,ttl=10m`.
-    pub fn of(text: &str, simple_ttl: Duration) -> std::result::Result<Self, String> {
+    pub fn parse(text: &str, simple_ttl: Duration) -> std::result::Result<Self, String> {
         let (kind, rest) = text.split_once(',').unwrap_or((text, ""));
         let mut options = BTreeMap::new();
         for option in rest.split_terminator(',') {
@@ -51,14 +51,14 @@ impl Tokens {
         }
         match kind {
             "" | "simple" => Ok(Self::Simple(simple_ttl)),
-            "jwt" => Ok(Self::Signed(Signer::of(options)?.into())),
+            "jwt" => Ok(Self::Signed(JwtSigner::from_options(options)?.into())),
             _ => Err("use simple, or jwt with its options".to_owned()),
         }
     }
 }
 
-impl Signer {
-    fn of(mut options: BTreeMap<&str, &str>) -> std::result::Result<Self, String> {
+impl JwtSigner {
+    fn from_options(mut options: BTreeMap<&str, &str>) -> std::result::Result<Self, String> {
         let mut take = |name| options.remove(name).filter(|value| !value.is_empty());
         let algorithm: Algorithm = (take("sign-method").and_then(|name| name.parse().ok())).ok_or(
             "set sign-method to HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, PS512, \
@@ -66,7 +66,8 @@ impl Signer {
         )?;
         let ttl = take("ttl").map(humantime::parse_duration).transpose();
         let ttl = ttl.map_err(|error| format!("ttl: {error}"))?;
-        let (private, public) = keys(algorithm, take("priv-key"), take("pub-key"))?;
+        let (private_key, public_key) =
+            load_jwt_keys(algorithm, take("priv-key"), take("pub-key"))?;
         if let Some(name) = options.keys().next() {
             tracing::warn!("--auth-token has no option {name}");
         }
@@ -77,12 +78,12 @@ impl Signer {
         validation.reject_tokens_expiring_in_less_than = 1;
         validation.validate_aud = false;
         let mut signer = Self {
-            private,
-            public,
+            private_key,
+            public_key,
             validation,
             ttl: JWT_TTL,
         };
-        if signer.private.is_some() {
+        if signer.private_key.is_some() {
             let token = signer.sign("probe", 1).map_err(|error| error.to_string())?;
             (signer.verify(&token)).ok_or("pub-key does not belong to priv-key")?;
         }
@@ -92,7 +93,7 @@ impl Signer {
 
     pub fn sign(&self, name: &str, revision: u64) -> Result<String> {
         let only_verifies = "auth: token signing attempted with verify-only key";
-        let key = (self.private.as_ref()).ok_or(Error::new(UNKNOWN, only_verifies))?;
+        let key = (self.private_key.as_ref()).ok_or(Error::new(UNKNOWN, only_verifies))?;
         let end = jsonwebtoken::get_current_timestamp().saturating_add(self.ttl.as_secs());
         let claims = Claims {
             username: name.to_owned(),
@@ -111,7 +112,8 @@ impl Signer {
 
     /// Verifies a JWT and returns its user, or `None` if the token is invalid or expired.
     pub fn verify(&self, token: &str) -> Option<Caller> {
-        let data = jsonwebtoken::decode::<Claims>(token, &self.public, &self.validation).ok()?;
+        let data =
+            jsonwebtoken::decode::<Claims>(token, &self.public_key, &self.validation).ok()?;
         let revision = data.claims.revision.as_f64()? as u64;
         (revision > 0).then(|| Caller {
             name: data.claims.username.into(),
@@ -121,7 +123,7 @@ impl Signer {
     }
 }
 
-fn keys(
+fn load_jwt_keys(
     algorithm: Algorithm,
     private: Option<&str>,
     public: Option<&str>,
@@ -135,9 +137,11 @@ fn keys(
         let public = DecodingKey::from_secret(&secret).map_err(unusable)?;
         return Ok((Some(private), public));
     }
-    let private = private.map(|path| private_key(path, family)).transpose()?;
+    let private = private
+        .map(|path| load_private_key(path, family))
+        .transpose()?;
     let bits = match (public, &private) {
-        (Some(path), _) => public_key(path)?,
+        (Some(path), _) => load_public_key(path)?,
         (None, Some((_, bits))) => bits.clone(),
         (None, None) => return Err("jwt needs priv-key or pub-key".to_owned()),
     };
@@ -150,7 +154,7 @@ fn keys(
 }
 
 /// Loads a PEM private key. Returns the signing key and the raw bytes of its public key.
-fn private_key(
+fn load_private_key(
     path: &str,
     family: AlgorithmFamily,
 ) -> std::result::Result<(EncodingKey, Vec<u8>), String> {
@@ -192,7 +196,7 @@ fn private_key(
 }
 
 /// Loads the raw bytes of a public key from a PEM file that contains the key or a certificate.
-fn public_key(path: &str) -> std::result::Result<Vec<u8>, String> {
+fn load_public_key(path: &str) -> std::result::Result<Vec<u8>, String> {
     let pem = crate::tls::read(path)?;
     let bits = |info: &SubjectPublicKeyInfo<'_>| info.subject_public_key.data.to_vec();
     let of_key = || {

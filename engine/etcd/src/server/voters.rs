@@ -6,8 +6,8 @@
 //! remains the only owner of the voter set, so `quorate quorum` works alongside these RPCs.
 
 use super::member::Member;
-use crate::state::ids::node_id_of;
-use crate::state::life_cycle::{Contact, Membership, Phase, Step};
+use crate::state::ids::node_id_from_member_id;
+use crate::state::life_cycle::{MemberObservation, MemberPhase, Membership, ReconcileAction};
 use crate::url::Url;
 use quorate_engine::Peer;
 use quorate_engine::client::ErrorCode;
@@ -16,24 +16,24 @@ use std::error::Error;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
-const TICK: Duration = Duration::from_millis(50);
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout for one step of a membership change. The step is retried after those for the other
 /// members.
-const STEP_TIMEOUT: Duration = Duration::from_secs(3);
+const CHANGE_STEP_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the leader tries to remove a voter before giving up. This is shorter than the RPC's
 /// timeout, so that a voter is not removed long after the operator saw an error.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a new leader waits for a voter's first Fetch before it takes the voter for silent.
 const FIRST_FETCH_TIMEOUT: Duration = Duration::from_millis(2500);
-const INVITATION_INTERVAL: Duration = Duration::from_secs(1);
+const JOIN_INVITATION_INTERVAL: Duration = Duration::from_secs(1);
 
 type StepResult = Result<(), Box<dyn Error + Send + Sync>>;
 
 /// The timers of one leader epoch.
-struct Leadership {
-    since: Instant,
-    leaving_since: BTreeMap<u64, Instant>,
-    invited_at: BTreeMap<u64, Instant>,
+struct LeaderEpochTimers {
+    elected_at: Instant,
+    removal_started_at: BTreeMap<u64, Instant>,
+    join_invitation_sent_at: BTreeMap<u64, Instant>,
 }
 
 /// Carries out pending membership changes whenever this member is the leader. Never returns.
@@ -44,66 +44,70 @@ pub async fn reconcile(member: &Member) {
             .map(|now| now.epoch)
     };
     loop {
-        sleep(TICK).await;
+        sleep(RECONCILE_INTERVAL).await;
         let epoch = led_epoch();
-        let mut leadership = Leadership {
-            since: Instant::now(),
-            leaving_since: BTreeMap::new(),
-            invited_at: BTreeMap::new(),
+        let mut leadership = LeaderEpochTimers {
+            elected_at: Instant::now(),
+            removal_started_at: BTreeMap::new(),
+            join_invitation_sent_at: BTreeMap::new(),
         };
         while epoch.is_some() && epoch == led_epoch() {
-            leadership.advance_all(member).await;
-            sleep(TICK).await;
+            leadership.reconcile_all_members(member).await;
+            sleep(RECONCILE_INTERVAL).await;
         }
     }
 }
 
-impl Leadership {
-    async fn advance_all(&mut self, member: &Member) {
+impl LeaderEpochTimers {
+    async fn reconcile_all_members(&mut self, member: &Member) {
         let membership = member.membership();
-        self.leaving_since
-            .retain(|id, _| membership.phase(*id) == Phase::Leaving);
-        self.invited_at
-            .retain(|_, at| at.elapsed() < INVITATION_INTERVAL);
+        self.removal_started_at
+            .retain(|id, _| membership.member_phase(*id) == MemberPhase::Leaving);
+        self.join_invitation_sent_at
+            .retain(|_, at| at.elapsed() < JOIN_INVITATION_INTERVAL);
         for id in membership.members_needing_action() {
-            if let Ok(Err(error)) = timeout(STEP_TIMEOUT, self.advance(member, id)).await {
+            if let Ok(Err(error)) =
+                timeout(CHANGE_STEP_TIMEOUT, self.reconcile_member(member, id)).await
+            {
                 tracing::debug!(%error, "the membership change for member {id:x} cannot proceed \
                                          yet");
-                sleep(4 * TICK).await;
+                sleep(4 * RECONCILE_INTERVAL).await;
             }
         }
     }
 
-    async fn advance(&mut self, member: &Member, id: u64) -> StepResult {
+    async fn reconcile_member(&mut self, member: &Member, id: u64) -> StepResult {
         let node = &member.node;
-        let node_id = node_id_of(id).unwrap_or(-1);
+        let node_id = node_id_from_member_id(id).unwrap_or(-1);
         let peers = node.peers().await?;
         let membership = member.membership();
         if !node.status().leads {
             return Ok(());
         }
-        match membership.next_step(id, self.contact(&membership, id, &peers)) {
+        match membership.next_reconcile_action(id, self.observe_member(&membership, id, &peers)) {
             None => {}
             // Version 1 has no roster, so its only step is to replace a lost directory. The engine
             // does that in a reassignment to the same IDs.
-            Some(_) if member.version() < 2 => node.change_voters(&node.status().voters).await?,
-            Some(Step::Propose(change)) => {
+            Some(_) if member.state_version() < 2 => {
+                node.change_voters(&node.status().voters).await?
+            }
+            Some(ReconcileAction::Propose(change)) => {
                 member
                     .propose(|command| command.roster = Some(change))
                     .await?;
             }
-            Some(Step::AddVoter) => {
+            Some(ReconcileAction::AddVoter) => {
                 node.client().await?.add_voter(node_id).await?;
                 tracing::info!("member {id:x} is a voter now");
             }
-            Some(Step::RemoveVoter) => {
-                remove_voter(member, node_id, membership.phase(id)).await?;
+            Some(ReconcileAction::RemoveVoter) => {
+                remove_voter(member, node_id, membership.member_phase(id)).await?;
                 tracing::info!("member {id:x} is no longer a voter");
             }
-            Some(Step::Invite) => {
-                self.invited_at.entry(id).or_insert_with(|| {
+            Some(ReconcileAction::Invite) => {
+                self.join_invitation_sent_at.entry(id).or_insert_with(|| {
                     if let Some(url) = peer_url(&membership, id) {
-                        node.invite(node_id, &url.address());
+                        node.invite_observer(node_id, &url.address());
                     }
                     Instant::now()
                 });
@@ -112,15 +116,22 @@ impl Leadership {
         Ok(())
     }
 
-    fn contact(&mut self, membership: &Membership, id: u64, peers: &[Peer]) -> Contact {
-        let mut own = peers.iter().filter(|peer| Some(peer.id) == node_id_of(id));
-        Contact {
-            is_voter_silent: self.since.elapsed() > FIRST_FETCH_TIMEOUT
+    fn observe_member(
+        &mut self,
+        membership: &Membership,
+        id: u64,
+        peers: &[Peer],
+    ) -> MemberObservation {
+        let mut own = peers
+            .iter()
+            .filter(|peer| Some(peer.id) == node_id_from_member_id(id));
+        MemberObservation {
+            has_voter_stopped_fetching: self.elected_at.elapsed() > FIRST_FETCH_TIMEOUT
                 && own.clone().any(|peer| peer.is_voter && !peer.is_reachable),
-            has_observer: own.any(|peer| !peer.is_voter && peer.is_reachable),
-            is_removal_overdue: membership.phase(id) == Phase::Leaving
+            is_fetching_as_observer: own.any(|peer| !peer.is_voter && peer.is_reachable),
+            is_removal_overdue: membership.member_phase(id) == MemberPhase::Leaving
                 && self
-                    .leaving_since
+                    .removal_started_at
                     .entry(id)
                     .or_insert_with(Instant::now)
                     .elapsed()
@@ -131,12 +142,12 @@ impl Leadership {
 
 /// Returns the peer URL of a member that has started at least once.
 fn peer_url(membership: &Membership, id: u64) -> Option<Url> {
-    membership.announcement(id)?;
+    membership.announced_member_info(id)?;
     let own = membership.list().into_iter().find(|one| one.id == id)?;
     own.peer_urls.first()?.parse().ok()
 }
 
-async fn remove_voter(member: &Member, id: i32, phase: Phase) -> StepResult {
+async fn remove_voter(member: &Member, id: i32, phase: MemberPhase) -> StepResult {
     let Err(error) = member.node.client().await?.remove_voter(id).await else {
         return Ok(());
     };
@@ -146,7 +157,7 @@ async fn remove_voter(member: &Member, id: i32, phase: Phase) -> StepResult {
         error.error_code(),
         Some(ErrorCode::UNSUPPORTED_VERSION | ErrorCode::REASSIGNMENT_IN_PROGRESS)
     );
-    if !needs_reassignment || phase == Phase::Joining {
+    if !needs_reassignment || phase == MemberPhase::Joining {
         return Err(error.into());
     }
     let mut voters = member.node.status().voters;

@@ -1,23 +1,23 @@
 //! etcd's Watch service. This module sends the events that `state/watches.rs` selects for each
 //! stream.
 
-use super::admission::{Requirement, check_token_again};
-use super::budget::{Pool, Reservation};
+use super::admission::{RequiredPermission, revalidate_token};
+use super::budget::{Reservation, ResourcePool};
 use super::call::Call;
-use super::sink::Sink;
-use super::source::Source;
+use super::sink::ResponseSink;
+use super::source::RequestSource;
 use crate::api::error::{Error, Result, UNAVAILABLE};
-use crate::api::interval::Interval;
+use crate::api::interval::KeyRange;
 use crate::api::messages::{WatchCreate, WatchRequest, WatchResponse};
 use crate::api::reply::Field;
 use crate::state::auth::Auth;
-use crate::state::catch_up::{INLINE_STEPS_MAX, Watch};
+use crate::state::catch_up::{INLINE_SCAN_STEPS_MAX, Watch};
 use crate::state::history::Change;
 use crate::state::keys::WorkBudget;
-use crate::state::machine::{Machine, State};
-use crate::state::rights::Access;
-use crate::state::shown::AsEvent;
-use crate::state::watches::{PendingResponses, Progress};
+use crate::state::machine::{EtcdStateMachine, State};
+use crate::state::rights::AccessKind;
+use crate::state::shown::WatchEventEncoder;
+use crate::state::watches::{PendingResponses, ProgressNotifyTrigger};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,51 +25,54 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
 /// The target size of a watch response. Larger responses are split at the next revision boundary.
-const RESPONSE_BYTES: i64 = 256 << 10;
+const RESPONSE_TARGET_BYTES: i64 = 256 << 10;
 
 /// The registration of a watch stream with this member. Dropping it cancels the stream's watches.
-pub struct Watcher {
-    machine: Machine,
-    number: u64,
-    pub wake: Arc<Notify>,
+pub struct WatchStreamHandle {
+    state_machine: EtcdStateMachine,
+    stream_id: u64,
+    pub wake_signal: Arc<Notify>,
     /// The auth state (enabled flag and revision) against which the stream's watch permissions were
     /// last checked.
-    checked: Mutex<(bool, u64)>,
+    checked_auth_version: Mutex<(bool, u64)>,
 }
 
-impl Drop for Watcher {
+impl Drop for WatchStreamHandle {
     fn drop(&mut self) {
-        self.machine.lock().watches.close(self.number);
+        self.state_machine
+            .lock()
+            .watches
+            .close_stream(self.stream_id);
     }
 }
 
-impl Watcher {
+impl WatchStreamHandle {
     pub fn open(call: &Call) -> Self {
-        let machine = call.member.machine.clone();
-        let ((number, wake), checked) = {
-            let mut state = machine.lock();
-            (state.watches.open(), state.store.auth.change_stamp())
+        let state_machine = call.member.state_machine.clone();
+        let ((stream_id, wake_signal), checked) = {
+            let mut state = state_machine.lock();
+            (state.watches.open_stream(), state.store.auth.auth_version())
         };
         Self {
-            machine,
-            number,
-            wake,
-            checked: checked.into(),
+            state_machine,
+            stream_id,
+            wake_signal,
+            checked_auth_version: checked.into(),
         }
     }
 
     /// Adds a watch to the stream. Returns the watch ID or the reason for rejecting it, along with
     /// the store's current revision.
-    pub fn create(
+    pub fn create_watch(
         &self,
         call: &Call,
         request: WatchCreate,
     ) -> Result<(std::result::Result<i64, &'static str>, i64)> {
-        let state = &mut *self.machine.lock();
-        check_permission(call, &state.store.auth, keys_of(&request))?;
+        let state = &mut *self.state_machine.lock();
+        check_permission(call, &state.store.auth, watched_key_range(&request))?;
         let keys = &state.store.keys;
         Ok((
-            state.watches.create(self.number, request, keys),
+            state.watches.create(self.stream_id, request, keys),
             keys.revision,
         ))
     }
@@ -78,16 +81,16 @@ impl Watcher {
     ///
     /// Events for a lagging watch are read from the history before returning, so that a stalled
     /// client does not pin a snapshot of the keys.
-    pub async fn take_due(
+    pub async fn take_pending_responses(
         &self,
         call: &Call,
-        progress: Progress,
+        progress: ProgressNotifyTrigger,
     ) -> Result<(PendingResponses, Reservation)> {
         let mut due = {
-            let State { store, watches, .. } = &mut *call.member.lock_when_loaded().await;
-            let stamp = store.auth.change_stamp();
-            if std::mem::replace(&mut *self.checked.lock(), stamp) != stamp {
-                let mut all = watches.intervals(self.number);
+            let State { store, watches, .. } = &mut *call.member.lock_state_when_loaded().await;
+            let stamp = store.auth.auth_version();
+            if std::mem::replace(&mut *self.checked_auth_version.lock(), stamp) != stamp {
+                let mut all = watches.watched_key_ranges(self.stream_id);
                 let auth_error =
                     all.find_map(|keys| check_permission(call, &store.auth, keys).err());
                 if auth_error.is_some() {
@@ -98,13 +101,13 @@ impl Watcher {
                     return Ok((due, Reservation::default()));
                 }
             }
-            watches.take_due(self.number, &store.keys, progress)
+            watches.take_pending_responses(self.stream_id, &store.keys, progress)
         };
         let Some(span) = due.history_read.take() else {
             return Ok((due, Reservation::default()));
         };
         let watch = Arc::clone(&span.watch);
-        let ((changes, behind), charge) = match span.read(&mut WorkBudget(INLINE_STEPS_MAX)) {
+        let ((changes, behind), charge) = match span.read(&mut WorkBudget(INLINE_SCAN_STEPS_MAX)) {
             Some(read) => (read, Reservation::default()),
             None => {
                 let read = move || {
@@ -112,64 +115,70 @@ impl Watcher {
                     let bytes = size_of_val(&read.0[..]);
                     (read, bytes)
                 };
-                call.scan_and_count(read).await?
+                call.run_scan_of_unknown_size(read).await?
             }
         };
-        (self.machine.lock().watches).advance(self.number, watch.0.watch_id, behind);
-        due.queued.push((watch, changes));
+        (self.state_machine.lock().watches).advance_lagging_watch(
+            self.stream_id,
+            watch.0.watch_id,
+            behind,
+        );
+        due.queued_events.push((watch, changes));
         tokio::task::yield_now().await;
         Ok((due, charge))
     }
 }
 
 /// Returns the key range of a watch request. An empty key means the smallest possible key.
-fn keys_of(request: &WatchCreate) -> Interval<'_> {
-    Interval(std::cmp::max(&request.key, &[0]), &request.range_end)
+fn watched_key_range(request: &WatchCreate) -> KeyRange<'_> {
+    KeyRange(std::cmp::max(&request.key, &[0]), &request.range_end)
 }
 
-fn check_permission(call: &Call, auth: &Auth, keys: Interval<'_>) -> Result<()> {
+fn check_permission(call: &Call, auth: &Auth, keys: KeyRange<'_>) -> Result<()> {
     match &call.login_error {
         Some(error) if auth.is_enabled => Err(Error::clone(error)),
-        _ => auth.rights(&call.caller).check_keys(Access::Read, keys),
+        _ => auth
+            .key_permissions(&call.caller)
+            .check_keys(AccessKind::Read, keys),
     }
 }
 
-fn response(call: &Call, watch_id: i64, revision: i64) -> WatchResponse {
+fn empty_watch_response(call: &Call, watch_id: i64, revision: i64) -> WatchResponse {
     WatchResponse {
-        header: call.member.header(revision),
+        header: call.member.response_header(revision),
         watch_id,
         ..WatchResponse::default()
     }
 }
 
-pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
-    let watcher = Watcher::open(call);
-    let interval = call.member.limits.progress_interval;
+pub async fn serve(call: &Call, source: &RequestSource, sink: &ResponseSink) -> Result<()> {
+    let watcher = WatchStreamHandle::open(call);
+    let interval = call.member.limits.watch_progress_interval;
     let mut ticks = interval_at(Instant::now() + interval, interval);
     let mut has_requests = true;
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let progress = tokio::select! {
-            () = watcher.wake.notified() => Progress::None,
-            _ = ticks.tick() => Progress::Periodic,
+            () = watcher.wake_signal.notified() => ProgressNotifyTrigger::None,
+            _ = ticks.tick() => ProgressNotifyTrigger::Periodic,
             request = source.next(), if has_requests => {
                 let request = request?;
                 has_requests = request.is_some();
                 let request: WatchRequest = call.format.decode(request.unwrap_or_default())?;
                 if request.create_request.is_some()
-                    && let Err(cause) = check_token_again(call, Requirement::Watches).await
+                    && let Err(cause) = revalidate_token(call, RequiredPermission::Watches).await
                 {
-                    return ask_to_resume(call, &watcher, sink, &cause).await;
+                    return end_with_retryable_error(call, &watcher, sink, &cause).await;
                 }
                 handle_request(call, &watcher, request, sink).await?
             }
         };
-        let (due, lists) = watcher.take_due(call, progress).await?;
+        let (due, lists) = watcher.take_pending_responses(call, progress).await?;
         if let Some(cause) = &due.auth_error {
-            return ask_to_resume(call, &watcher, sink, cause).await;
+            return end_with_retryable_error(call, &watcher, sink, cause).await;
         }
         let sent = async {
-            for (watch, changes) in &due.queued {
+            for (watch, changes) in &due.queued_events {
                 send_events(call, watch, changes, (sink, &lists)).await?;
             }
             Result::Ok(())
@@ -179,17 +188,17 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
             result = sent => result?,
             error = fail_on_compacted_backlog(call, &due) => return Err(error),
         }
-        drop((due.queued, lists));
-        if let Some((id, compact_revision)) = due.compacted {
-            sink.send(call.reply(&WatchResponse {
+        drop((due.queued_events, lists));
+        if let Some((id, compact_revision)) = due.compacted_watch {
+            sink.send(call.encode_reply(&WatchResponse {
                 canceled: true,
                 compact_revision,
-                ..response(call, id, 0)
+                ..empty_watch_response(call, id, 0)
             }))
             .await?;
         }
-        for id in due.progress {
-            sink.send(call.reply(&response(call, id, due.revision)))
+        for id in due.progress_notify_ids {
+            sink.send(call.encode_reply(&empty_watch_response(call, id, due.revision)))
                 .await?;
         }
     }
@@ -200,18 +209,24 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
 /// Cancelling the watch instead would make the Go client close it silently, even if a new login
 /// would help. After this error, the client logs in again, resumes each watch from its last known
 /// revision, and reports those that are denied.
-async fn ask_to_resume(call: &Call, watcher: &Watcher, sink: &Sink, cause: &Error) -> Result<()> {
+async fn end_with_retryable_error(
+    call: &Call,
+    watcher: &WatchStreamHandle,
+    sink: &ResponseSink,
+    cause: &Error,
+) -> Result<()> {
     let reached = {
-        let State { store, watches, .. } = &*call.member.lock_when_loaded().await;
+        let State { store, watches, .. } = &*call.member.lock_state_when_loaded().await;
         let may_resume = |(watch, _): &(&Watch, i64)| {
-            check_permission(call, &store.auth, watch.interval()) != Err(Error::DENIED)
+            check_permission(call, &store.auth, watch.key_range()) != Err(Error::DENIED)
         };
-        let all = watches.delivered_revisions(watcher.number, store.keys.revision);
+        let all = watches.delivered_revisions(watcher.stream_id, store.keys.revision);
         let all = all.filter(may_resume);
         Vec::from_iter(all.map(|(watch, revision)| (watch.0.watch_id, revision)))
     };
     for (id, revision) in reached.into_iter().filter(|(_, revision)| *revision > 0) {
-        sink.send(call.reply(&response(call, id, revision))).await?;
+        sink.send(call.encode_reply(&empty_watch_response(call, id, revision)))
+            .await?;
     }
     let text =
         format!("a watch has lost its permission ({cause}). Log in again, and resume the watches");
@@ -223,14 +238,19 @@ async fn ask_to_resume(call: &Call, watcher: &Watcher, sink: &Sink, cause: &Erro
 /// Events share memory with the history, so they are charged to the connection only after
 /// compaction.
 async fn fail_on_compacted_backlog(call: &Call, due: &PendingResponses) -> Error {
-    let events = || due.queued.iter().flat_map(|(_, changes)| changes);
+    let events = || due.queued_events.iter().flat_map(|(_, changes)| changes);
     let mut first = None;
-    while first.is_none_or(|first| first > call.member.machine.lock().store.keys.compacted) {
+    while first
+        .is_none_or(|first| first > call.member.state_machine.lock().store.keys.compact_revision)
+    {
         sleep(Duration::from_secs(1)).await;
         first = first.or_else(|| events().map(|change| change.new.mod_revision()).min());
     }
-    let bytes = events().map(Change::bytes).sum::<i64>() as usize;
-    match call.account.try_take(Pool::Compacted, bytes) {
+    let bytes = events().map(Change::size_bytes).sum::<i64>() as usize;
+    match call
+        .connection_budget
+        .try_reserve(ResourcePool::Compacted, bytes)
+    {
         Ok(_charge) => std::future::pending().await,
         Err(_) => Error::TIMEOUT,
     }
@@ -238,45 +258,51 @@ async fn fail_on_compacted_backlog(call: &Call, due: &PendingResponses) -> Error
 
 async fn handle_request(
     call: &Call,
-    watcher: &Watcher,
+    watcher: &WatchStreamHandle,
     request: WatchRequest,
-    sink: &Sink,
-) -> Result<Progress> {
+    sink: &ResponseSink,
+) -> Result<ProgressNotifyTrigger> {
     if let Some(create) = request.create_request {
-        let allowed =
-            call.check(|state| check_permission(call, &state.store.auth, keys_of(&create)));
-        let (id, revision) = match allowed.await.and_then(|()| watcher.create(call, create)) {
+        let allowed = call.check_permission(|state| {
+            check_permission(call, &state.store.auth, watched_key_range(&create))
+        });
+        let (id, revision) = match allowed
+            .await
+            .and_then(|()| watcher.create_watch(call, create))
+        {
             Ok((id, revision)) => (id.map_err(str::to_owned), revision),
             Err(error) => (
                 Err(error.to_go_grpc_string()),
-                watcher.machine.lock().store.keys.revision,
+                watcher.state_machine.lock().store.keys.revision,
             ),
         };
-        sink.send(call.reply(&WatchResponse {
+        sink.send(call.encode_reply(&WatchResponse {
             created: true,
             canceled: id.is_err(),
             cancel_reason: id.clone().err().unwrap_or_default(),
-            ..response(call, id.unwrap_or(-1), revision)
+            ..empty_watch_response(call, id.unwrap_or(-1), revision)
         }))
         .await?;
     } else if let Some(cancel) = request.cancel_request {
         let existed = watcher
-            .machine
+            .state_machine
             .lock()
             .watches
-            .cancel(watcher.number, cancel.watch_id);
+            .cancel(watcher.stream_id, cancel.watch_id);
         if existed {
-            sink.send(call.reply(&WatchResponse {
-                header: call.member.current_header(),
+            sink.send(call.encode_reply(&WatchResponse {
+                header: call.member.current_response_header(),
                 canceled: true,
-                ..response(call, cancel.watch_id, 0)
+                ..empty_watch_response(call, cancel.watch_id, 0)
             }))
             .await?;
         }
     }
     Ok(request
         .progress_request
-        .map_or(Progress::None, |_| Progress::Requested))
+        .map_or(ProgressNotifyTrigger::None, |_| {
+            ProgressNotifyTrigger::Requested
+        }))
 }
 
 /// Sends `changes` as one or more watch responses. Each header carries the revision of its last
@@ -285,34 +311,35 @@ async fn send_events(
     call: &Call,
     watch: &Watch,
     mut changes: &[Change],
-    (sink, lists): (&Sink, &Reservation),
+    (sink, lists): (&ResponseSink, &Reservation),
 ) -> Result<()> {
     let is_one_revision =
         |one: &Change, other: &Change| one.new.mod_revision() == other.new.mod_revision();
     while !changes.is_empty() {
-        let mut bytes = changes[0].bytes();
+        let mut bytes = changes[0].size_bytes();
         let end = changes.windows(2).position(|pair| {
-            bytes += pair[1].bytes();
+            bytes += pair[1].size_bytes();
             if is_one_revision(&pair[0], &pair[1]) {
-                watch.0.fragment && bytes > call.member.limits.request_bytes as i64
+                watch.0.fragment && bytes > call.member.limits.request_bytes_max as i64
             } else {
-                bytes > RESPONSE_BYTES
+                bytes > RESPONSE_TARGET_BYTES
             }
         });
         let (part, rest) = changes.split_at(end.map_or(changes.len(), |last| last + 1));
         let last = &part[part.len() - 1];
         let head = WatchResponse {
             fragment: rest.first().is_some_and(|next| is_one_revision(last, next)),
-            ..response(call, watch.0.watch_id, last.new.mod_revision())
+            ..empty_watch_response(call, watch.0.watch_id, last.new.mod_revision())
         };
-        let head = call.reply(&head);
+        let head = call.encode_reply(&head);
         let events = part.to_vec();
-        let encode = move || Ok(head.with_items(Field::Many(11, "events"), events, AsEvent));
+        let encode =
+            move || Ok(head.with_list_field(Field::Many(11, "events"), events, WatchEventEncoder));
         let reply = match part.len() {
-            ..=INLINE_STEPS_MAX => encode()?,
-            _ => call.scan(0, encode).await?.0,
+            ..=INLINE_SCAN_STEPS_MAX => encode()?,
+            _ => call.run_blocking_scan(0, encode).await?.0,
         };
-        sink.send_listed(reply, lists).await?;
+        sink.send_with_reservation(reply, lists).await?;
         changes = rest;
     }
     Ok(())

@@ -8,10 +8,13 @@
 //! 3. `member` has been moved aside. The first start continues as after `quorate-etcd restore`.
 
 use super::directory::{
-    self, BACKUP, FIRST_FLAGS, FirstFlags, INITIAL_MEMBERS, RESTORING, WITNESS, sync_dir,
+    self, COPY_DETECTION_FILE, FirstFlags, INITIAL_MEMBERS_FILE, RESTORE_BACKUP_FILE,
+    RESTORE_IN_PROGRESS_MARKER, STORED_FLAGS_FILE, sync_dir,
 };
-use super::layout::{self, DATABASE, ENGINE_LOG, ENGINE_META, Layout, MEMBER};
-use super::member_folder::{self, Owner};
+use super::layout::{
+    self, DataDirLayout, ENGINE_LOG_DIR, ENGINE_META_FILE, ETCD_DATABASE_PATH, MEMBER_DIR,
+};
+use super::member_folder::{self, MemberDirKind};
 use super::wal::{self, InitialCluster};
 use crate::state::backup::{self, Backup};
 use rustix::fs::{FlockOperation, flock};
@@ -21,87 +24,100 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-const SCRATCH: &str = "conversion.unfinished";
+const SCRATCH_DIR: &str = "conversion.unfinished";
 
 /// The startup information found in a data directory.
 pub struct StartupInfo {
     /// The stored cluster settings. On a first start, they exist only if the directory was restored
     /// by etcdutl.
-    pub flags: Option<FirstFlags>,
+    pub stored_flags: Option<FirstFlags>,
     pub is_first_start: bool,
     /// The layout of the existing data, if there is any.
-    pub layout: Option<Layout>,
+    pub layout: Option<DataDirLayout>,
 }
 
 /// Converts or resets the data directory if etcd's tools have restored or wiped it, and reads its
 /// stored settings. `wal_dir` is the value of `--wal-dir`.
-pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<StartupInfo, String> {
-    layout::check_depth(dir)?;
+pub fn prepare_data_dir(dir: &Path, wal_dir: Option<&Path>) -> Result<StartupInfo, String> {
+    layout::check_member_dir_nesting(dir)?;
     layout::check_readable(dir)?;
-    if is_of_etcd_2(dir, wal_dir)? {
-        return Err(refusal(dir, "it uses the etcd 2 directory layout"));
+    if has_only_etcd_v2_data(dir, wal_dir)? {
+        return Err(refusal_message(dir, "it uses the etcd 2 directory layout"));
     }
-    if dir.join(RESTORING).exists() {
+    if dir.join(RESTORE_IN_PROGRESS_MARKER).exists() {
         return Err(format!(
             "`quorate-etcd restore` has not finished in {}. Wait for it, or empty the directory \
              and run it again",
             dir.display()
         ));
     }
-    if let Some(target) = Layout::unfinished_move(dir) {
-        let _locks = lock(dir)?;
-        target.finish_move(dir)?;
+    if let Some(target) = DataDirLayout::unfinished_migration(dir) {
+        let _locks = lock_data_dir(dir)?;
+        target.finish_migration(dir)?;
     }
-    if member_folder::owner(dir)? == Owner::Quorate {
-        layout::check_no_database(dir)?;
+    if member_folder::detect_member_dir_kind(dir)? == MemberDirKind::Quorate {
+        layout::check_no_etcd_database(dir)?;
     }
-    if member_folder::owner(dir)? == Owner::Etcd || is_wiped(dir)? {
-        let _locks = lock(dir)?;
+    if member_folder::detect_member_dir_kind(dir)? == MemberDirKind::Etcd
+        || is_member_dir_wiped(dir)?
+    {
+        let _locks = lock_data_dir(dir)?;
         // Check again, because another process may have done the work before the lock was acquired.
-        let restored =
-            (member_folder::owner(dir)? == Owner::Etcd).then(|| read_restored(dir, wal_dir));
+        let restored = (member_folder::detect_member_dir_kind(dir)? == MemberDirKind::Etcd)
+            .then(|| read_etcdutl_restore(dir, wal_dir));
         let restored = restored.transpose()?;
-        if is_wiped(dir)? {
-            set_own_files_aside(dir)?;
+        if is_member_dir_wiped(dir)? {
+            move_data_files_aside(dir)?;
         }
         if let Some((initial_members, backup)) = restored {
-            convert(dir, &initial_members, &backup)?;
+            convert_restored_dir(dir, &initial_members, &backup)?;
         }
     }
     check_member_dir_matches(dir)?;
-    let layout = Layout::found_in(dir)?.or(match member_folder::owner(dir)? {
-        Owner::Placeholder => Some(Layout::Flat),
-        Owner::Quorate => Some(Layout::Nested),
-        Owner::Nobody | Owner::Etcd => None,
-    });
-    let files = layout.unwrap_or(Layout::Flat).files(dir);
-    set_unfinished_log_aside(dir, &files)?;
-    let (flags, is_first_start) = match directory::first_flags(&files)? {
-        None => (directory::read_flags(&dir.join(INITIAL_MEMBERS))?, true),
+    let layout =
+        DataDirLayout::detect(dir)?.or(match member_folder::detect_member_dir_kind(dir)? {
+            MemberDirKind::Placeholder => Some(DataDirLayout::Flat),
+            MemberDirKind::Quorate => Some(DataDirLayout::Nested),
+            MemberDirKind::Nobody | MemberDirKind::Etcd => None,
+        });
+    let files = layout.unwrap_or(DataDirLayout::Flat).engine_dir(dir);
+    move_partial_log_aside(dir, &files)?;
+    let (stored_flags, is_first_start) = match directory::read_stored_flags(&files)? {
+        None => (
+            directory::read_flags_file(&dir.join(INITIAL_MEMBERS_FILE))?,
+            true,
+        ),
         stored => (stored, false),
     };
-    let is_converted = is_first_start && flags.as_ref().is_some_and(|flags| !flags.joins);
-    if is_converted && !dir.join(BACKUP).exists() && !files.join(ENGINE_META).exists() {
+    let is_converted = is_first_start && stored_flags.as_ref().is_some_and(|flags| !flags.joins);
+    if is_converted
+        && !dir.join(RESTORE_BACKUP_FILE).exists()
+        && !files.join(ENGINE_META_FILE).exists()
+    {
         return Err(format!(
-            "{} has {INITIAL_MEMBERS}, but {BACKUP} is missing. Restore into an empty \
-             directory again",
+            "{} has {INITIAL_MEMBERS_FILE}, but {RESTORE_BACKUP_FILE} is missing. Restore into an \
+             empty directory again",
             dir.display()
         ));
     }
     Ok(StartupInfo {
-        flags,
+        stored_flags,
         is_first_start,
         layout,
     })
 }
 
 /// Returns whether the only data in `dir` is that of etcd 2, which has no `member` directory.
-fn is_of_etcd_2(dir: &Path, wal_dir: Option<&Path>) -> Result<bool, String> {
-    let is_in_use = member_folder::owner(dir)? != Owner::Nobody
-        || Layout::Flat.has_data(dir)
-        || [BACKUP, INITIAL_MEMBERS, WITNESS]
-            .iter()
-            .any(|name| dir.join(name).exists());
+fn has_only_etcd_v2_data(dir: &Path, wal_dir: Option<&Path>) -> Result<bool, String> {
+    let is_in_use = member_folder::detect_member_dir_kind(dir)? != MemberDirKind::Nobody
+        || DataDirLayout::Flat.has_data(dir)
+        || [
+            RESTORE_BACKUP_FILE,
+            INITIAL_MEMBERS_FILE,
+            COPY_DETECTION_FILE,
+        ]
+        .iter()
+        .any(|name| dir.join(name).exists());
     if is_in_use {
         return Ok(false);
     }
@@ -127,16 +143,20 @@ fn is_of_etcd_2(dir: &Path, wal_dir: Option<&Path>) -> Result<bool, String> {
 
 /// Moves aside a partial log left by a crash while restoring a backup, so that the restore can
 /// start over.
-fn set_unfinished_log_aside(dir: &Path, files: &Path) -> Result<(), String> {
+fn move_partial_log_aside(dir: &Path, files: &Path) -> Result<(), String> {
     let has = |name: &str| files.join(name).exists();
-    let is_unfinished =
-        || dir.join(BACKUP).exists() && has(ENGINE_LOG) && !has(ENGINE_META) && !has(FIRST_FLAGS);
+    let is_unfinished = || {
+        dir.join(RESTORE_BACKUP_FILE).exists()
+            && has(ENGINE_LOG_DIR)
+            && !has(ENGINE_META_FILE)
+            && !has(STORED_FLAGS_FILE)
+    };
     if !is_unfinished() {
         return Ok(());
     }
-    let _locks = lock(dir)?;
+    let _locks = lock_data_dir(dir)?;
     if is_unfinished() {
-        let aside = move_aside(files, "unfinished", &[ENGINE_LOG.into()]);
+        let aside = move_aside(files, "unfinished", &[ENGINE_LOG_DIR.into()]);
         let aside = aside.map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
         tracing::warn!(
             "the first start was interrupted, so initialization starts over. Remove {} once the \
@@ -152,12 +172,12 @@ fn set_unfinished_log_aside(dir: &Path, files: &Path) -> Result<(), String> {
 /// With etcd, a copy of `member` is a backup. A placeholder holds no data, so starting would
 /// falsely suggest that the copy had been restored.
 fn check_member_dir_matches(dir: &Path) -> Result<(), String> {
-    if member_folder::owner(dir)? != Owner::Placeholder {
+    if member_folder::detect_member_dir_kind(dir)? != MemberDirKind::Placeholder {
         return Ok(());
     }
-    let fits = match directory::first_flags(dir)?.and_then(|first| first.member_folder) {
-        Some(noted) => member_folder::mark(dir)?.is_successor_of(noted),
-        None => [ENGINE_META, BACKUP]
+    let fits = match directory::read_stored_flags(dir)?.and_then(|first| first.member_folder) {
+        Some(noted) => member_folder::read_directory_stamp(dir)?.is_same_or_newer(noted),
+        None => [ENGINE_META_FILE, RESTORE_BACKUP_FILE]
             .iter()
             .any(|name| dir.join(name).exists()),
     };
@@ -175,12 +195,13 @@ fn check_member_dir_matches(dir: &Path) -> Result<(), String> {
 }
 
 /// Returns whether the `member` directory that quorate-etcd created has been removed or replaced.
-pub fn is_wiped(dir: &Path) -> Result<bool, String> {
-    let had_ours = directory::first_flags(dir)?.is_some_and(|first| first.member_folder.is_some());
-    Ok(had_ours && member_folder::owner(dir)? != Owner::Placeholder)
+pub fn is_member_dir_wiped(dir: &Path) -> Result<bool, String> {
+    let had_ours =
+        directory::read_stored_flags(dir)?.is_some_and(|first| first.member_folder.is_some());
+    Ok(had_ours && member_folder::detect_member_dir_kind(dir)? != MemberDirKind::Placeholder)
 }
 
-fn refusal(dir: &Path, cause: &str) -> String {
+fn refusal_message(dir: &Path, cause: &str) -> String {
     format!(
         "{} is a data directory of etcd, and stays untouched because {cause}. Start etcd on it, \
          and run `quorate-etcd import` or `etcdctl snapshot save`. Then restore that file into an \
@@ -191,13 +212,13 @@ fn refusal(dir: &Path, cause: &str) -> String {
 
 /// Locks the data directory against a concurrent conversion, a running member and a running etcd,
 /// without creating any file.
-pub fn lock(dir: &Path) -> Result<Vec<File>, String> {
+pub fn lock_data_dir(dir: &Path) -> Result<Vec<File>, String> {
     let mut locks = Vec::new();
     for path in [
         dir.to_owned(),
         dir.join(".lock"),
-        Layout::Nested.files(dir).join(".lock"),
-        dir.join(DATABASE),
+        DataDirLayout::Nested.engine_dir(dir).join(".lock"),
+        dir.join(ETCD_DATABASE_PATH),
     ] {
         if !path.is_file() && path != dir {
             continue;
@@ -223,22 +244,30 @@ pub fn lock(dir: &Path) -> Result<Vec<File>, String> {
 
 /// Reads the cluster settings and the store from a `member` directory restored by etcdutl, without
 /// modifying it.
-fn read_restored(dir: &Path, wal_dir: Option<&Path>) -> Result<(FirstFlags, Backup), String> {
+fn read_etcdutl_restore(
+    dir: &Path,
+    wal_dir: Option<&Path>,
+) -> Result<(FirstFlags, Backup), String> {
     let inner = dir.join("member/wal");
     let wal_dir = wal_dir.filter(|_| !inner.exists()).unwrap_or(&inner);
-    let cluster = wal::read(wal_dir).map_err(|cause| refusal(dir, &cause))?;
-    let path = dir.join(DATABASE);
+    let cluster =
+        wal::read_initial_cluster(wal_dir).map_err(|cause| refusal_message(dir, &cause))?;
+    let path = dir.join(ETCD_DATABASE_PATH);
     let unreadable = |error| format!("cannot restore {}: {error}", path.display());
     let open = || File::open(&path);
     let index = (open().and_then(backup::read_consistent_index)).map_err(unreadable)?;
     if index != Some(cluster.members.len() as u64) {
-        return Err(refusal(dir, "its database does not belong to its WAL"));
+        return Err(refusal_message(
+            dir,
+            "its database does not belong to its WAL",
+        ));
     }
-    let is_begun = dir.join(INITIAL_MEMBERS).exists();
-    let own = [FIRST_FLAGS, ENGINE_META, BACKUP].into_iter();
-    let mut own = own.filter(|name| dir.join(name).exists() && !(*name == BACKUP && is_begun));
+    let is_begun = dir.join(INITIAL_MEMBERS_FILE).exists();
+    let own = [STORED_FLAGS_FILE, ENGINE_META_FILE, RESTORE_BACKUP_FILE].into_iter();
+    let mut own =
+        own.filter(|name| dir.join(name).exists() && !(*name == RESTORE_BACKUP_FILE && is_begun));
     if let Some(name) = own.next()
-        && !is_wiped(dir)?
+        && !is_member_dir_wiped(dir)?
     {
         return Err(format!(
             "{} contains both a `member` directory from etcdutl and {name} from quorate-etcd. Move \
@@ -249,10 +278,10 @@ fn read_restored(dir: &Path, wal_dir: Option<&Path>) -> Result<(FirstFlags, Back
     let mut backup = (open().and_then(|file| backup::read(file, false))).map_err(unreadable)?;
     // Releases of etcdutl store different terms, but all initial voters need identical bytes.
     (backup.store.cluster.id, backup.store.cluster.earlier_terms) = (cluster.cluster_id, 0);
-    Ok((initial_members(&cluster), backup))
+    Ok((flags_from_initial_cluster(&cluster), backup))
 }
 
-fn initial_members(cluster: &InitialCluster) -> FirstFlags {
+fn flags_from_initial_cluster(cluster: &InitialCluster) -> FirstFlags {
     let own = (cluster.members.iter()).find(|one| one.id == cluster.own_id);
     let listed = (cluster.members.iter()).map(|one| format!("{}={}", one.name, one.peer_urls[0]));
     FirstFlags {
@@ -262,23 +291,30 @@ fn initial_members(cluster: &InitialCluster) -> FirstFlags {
     }
 }
 
-fn convert(dir: &Path, initial_members: &FirstFlags, backup: &Backup) -> Result<(), String> {
+fn convert_restored_dir(
+    dir: &Path,
+    initial_members: &FirstFlags,
+    backup: &Backup,
+) -> Result<(), String> {
     directory::write_initial_members(dir, initial_members)?;
     let steps = || {
         // A crash leaves a large partial file, which the next start removes with this directory.
-        let scratch = dir.join(SCRATCH);
+        let scratch = dir.join(SCRATCH_DIR);
         if scratch.exists() {
             fs::remove_dir_all(&scratch)?;
         }
         fs::create_dir(&scratch)?;
-        backup.write_for_engine(&scratch.join(BACKUP))?;
-        fs::rename(scratch.join(BACKUP), dir.join(BACKUP))?;
+        backup.write_in_engine_format(&scratch.join(RESTORE_BACKUP_FILE))?;
+        fs::rename(
+            scratch.join(RESTORE_BACKUP_FILE),
+            dir.join(RESTORE_BACKUP_FILE),
+        )?;
         fs::remove_dir(scratch)?;
-        move_aside(dir, "etcdutl", &[MEMBER.into()])
+        move_aside(dir, "etcdutl", &[MEMBER_DIR.into()])
     };
     let aside = steps().map_err(|error| format!("cannot convert {}: {error}", dir.display()))?;
     tracing::info!(
-        keys = backup.store.keys.live(),
+        keys = backup.store.keys.live_key_count(),
         revision = backup.store.keys.revision,
         members = initial_members.cluster,
         "converted the directory that etcdutl restored. Remove the original in {} once the cluster \
@@ -289,13 +325,17 @@ fn convert(dir: &Path, initial_members: &FirstFlags, backup: &Backup) -> Result<
 }
 
 /// Moves the data of a stopped member aside, so that its next start joins with `flags`.
-pub fn reset_to_join(dir: &Path, layout: Layout, flags: &FirstFlags) -> Result<(), String> {
-    let _locks = lock(dir)?;
+pub fn reset_data_dir_for_rejoin(
+    dir: &Path,
+    layout: DataDirLayout,
+    flags: &FirstFlags,
+) -> Result<(), String> {
+    let _locks = lock_data_dir(dir)?;
     directory::write_initial_members(dir, flags)?;
     let steps = || {
-        let mut names = Vec::from_iter(dir.join(MEMBER).exists().then(|| MEMBER.into()));
-        if layout == Layout::Flat {
-            names.extend(layout::own_files(dir)?);
+        let mut names = Vec::from_iter(dir.join(MEMBER_DIR).exists().then(|| MEMBER_DIR.into()));
+        if layout == DataDirLayout::Flat {
+            names.extend(layout::list_data_files(dir)?);
         }
         move_aside(dir, "wiped", &names)
     };
@@ -310,14 +350,14 @@ pub fn reset_to_join(dir: &Path, layout: Layout, flags: &FirstFlags) -> Result<(
 
 /// Moves quorate-etcd's data files into a `wiped-N` subdirectory. Unrelated files stay, because the
 /// data directory may be the root of a volume.
-fn set_own_files_aside(dir: &Path) -> Result<(), String> {
+fn move_data_files_aside(dir: &Path) -> Result<(), String> {
     let steps = || {
         let mut names = Vec::from_iter(
-            dir.join(INITIAL_MEMBERS)
+            dir.join(INITIAL_MEMBERS_FILE)
                 .exists()
-                .then(|| INITIAL_MEMBERS.into()),
+                .then(|| INITIAL_MEMBERS_FILE.into()),
         );
-        names.extend(layout::own_files(dir)?);
+        names.extend(layout::list_data_files(dir)?);
         move_aside(dir, "wiped", &names)
     };
     let aside = steps().map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;

@@ -11,10 +11,10 @@
 //! If all members are copies, there will be no leader. They then choose the most complete log
 //! (`survey`), and its member recovers it for all of them (`kept_members`).
 
-use super::cluster::Cluster;
-use super::directory::{self, BACKUP, FirstFlags, KeptMember};
-use super::layout::{ENGINE_LOG, Layout};
-use super::survey::{self, Choice, LogEnd, Survey};
+use super::cluster::ClusterConfig;
+use super::directory::{self, FirstFlags, KeptMember, RESTORE_BACKUP_FILE};
+use super::layout::{DataDirLayout, ENGINE_LOG_DIR};
+use super::survey::{self, LogEnd, RecoveryChoice, RecoverySurvey};
 use super::{conversion, joining, ports, witness};
 use crate::api::messages::MemberInfo;
 use crate::server::registration::has_peer_url;
@@ -32,16 +32,16 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep, timeout};
 
 /// How long a copy listens for running members, which call each second, before it recovers.
-const LISTENING_TIME: Duration = Duration::from_secs(3);
+const RUNNING_PEER_DETECTION_TIME: Duration = Duration::from_secs(3);
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_millis(500);
-const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(3);
-const SURVEY_INTERVAL: Duration = Duration::from_millis(300);
+const PEER_EXCHANGE_TIMEOUT: Duration = Duration::from_secs(3);
+const PEER_SURVEY_INTERVAL: Duration = Duration::from_millis(300);
 /// What a waiting copy sends to a caller that closes its side without a byte. Running members take
 /// such a call for a port check, so it needs no TLS and leaves no warning in their logs.
-const COPY_NOTICE: &[u8] = b"quorate-etcd: a copy waits here\n";
+const COPIED_MEMBER_BANNER: &[u8] = b"quorate-etcd: a copy waits here\n";
 
 /// The way in which a copy gets back into service.
-pub enum Outcome {
+pub enum RecoveryAction {
     /// The copy is set aside, and the member joins these members.
     Rejoin(Vec<MemberInfo>),
     RecoverAlone,
@@ -50,34 +50,40 @@ pub enum Outcome {
 }
 
 /// Waits until it is known what to do with a copy.
-pub async fn decide(dir: &Path, config: &Config, cluster: &Cluster) -> Result<Outcome, String> {
-    let others = witness::other_members(dir, &cluster.first);
+pub async fn choose_recovery_action(
+    dir: &Path,
+    config: &Config,
+    cluster: &ClusterConfig,
+) -> Result<RecoveryAction, String> {
+    let others = witness::other_peer_urls(dir, &cluster.stored_flags);
     if others.is_empty() {
         check_no_peer_connects(dir, cluster).await?;
-        return Ok(Outcome::RecoverAlone);
+        return Ok(RecoveryAction::RecoverAlone);
     }
     let mut known = BTreeSet::from_iter(cluster.configured_peer_urls.iter().map(Url::address));
-    known.extend(others.iter().filter_map(|url| survey::address_of(url)));
+    known.extend(others.iter().filter_map(|url| survey::url_to_address(url)));
     // The members of the first start may have left long ago, so only a leader is sought there.
-    let leaders = Mutex::new(&known | &cluster.addresses());
-    let survey = Arc::new(Survey::new(cluster, known));
+    let leaders = Mutex::new(&known | &cluster.other_peer_addresses());
+    let survey = Arc::new(RecoverySurvey::new(cluster, known));
     let exchange = Arc::new(PeerExchange::new(config)?);
     let listener = listen_for_peers(cluster).await?;
     tokio::select! {
-        members = wait_for_leader(dir, config, cluster, &leaders) => members.map(Outcome::Rejoin),
-        members = wait_until_chosen(dir, cluster, &survey, &exchange, &leaders) => {
-            Ok(Outcome::RecoverForAll(members))
+        members = wait_for_leader(dir, config, cluster, &leaders) => {
+            members.map(RecoveryAction::Rejoin)
         }
-        never = announce_copy(listener, &survey, &exchange) => match never {},
+        members = wait_until_chosen_to_recover(dir, cluster, &survey, &exchange, &leaders) => {
+            Ok(RecoveryAction::RecoverForAll(members))
+        }
+        never = serve_recovery_queries(listener, &survey, &exchange) => match never {},
     }
 }
 
 /// Returns the members once all of them are copies and have chosen this one. If another copy is
 /// chosen, its address is added to `leaders`.
-async fn wait_until_chosen(
+async fn wait_until_chosen_to_recover(
     dir: &Path,
-    cluster: &Cluster,
-    survey: &Survey,
+    cluster: &ClusterConfig,
+    survey: &RecoverySurvey,
     exchange: &PeerExchange,
     leaders: &Mutex<BTreeSet<String>>,
 ) -> Vec<KeptMember> {
@@ -85,21 +91,28 @@ async fn wait_until_chosen(
     let mut log = None;
     let mut reported = String::new();
     loop {
-        sleep(SURVEY_INTERVAL).await;
-        let ask = async |address: &str, request: &[u8]| ask_copy(exchange, address, request).await;
-        let choice = survey.collect(ask).await.and_then(|reports| {
+        sleep(PEER_SURVEY_INTERVAL).await;
+        let ask = async |address: &str, request: &[u8]| {
+            query_copied_member(exchange, address, request).await
+        };
+        let choice = survey.collect_reports(ask).await.and_then(|reports| {
             // Reading may trim the log, so a copy that can rejoin a leader is never read.
-            survey.set_log(log.get_or_insert_with(|| read_log(dir, cluster)).clone()?);
-            survey::choose(&reports)
+            survey.set_log_end(
+                log.get_or_insert_with(|| read_log_end(dir, cluster))
+                    .clone()?,
+            );
+            survey::choose_most_complete_log(&reports)
         });
-        if begun.elapsed() < LISTENING_TIME {
+        if begun.elapsed() < RUNNING_PEER_DETECTION_TIME {
             continue;
         }
-        survey.set_choice(choice.as_ref().ok().map(|choice| choice.id));
+        survey.set_chosen_node(choice.as_ref().ok().map(|choice| choice.node_id));
         let state = match choice {
-            Ok(choice) if choice.id == cluster.id && choice.is_unanimous => return choice.members,
-            Ok(Choice { url, .. }) => {
-                leaders.lock().extend(survey::address_of(&url));
+            Ok(choice) if choice.node_id == cluster.node_id && choice.is_unanimous => {
+                return choice.members;
+            }
+            Ok(RecoveryChoice { url, .. }) => {
+                leaders.lock().extend(survey::url_to_address(&url));
                 format!("all members are copies. They recover the most complete one, at {url}")
             }
             Err(cause) => format!("this copy keeps waiting, because {cause}"),
@@ -111,13 +124,13 @@ async fn wait_until_chosen(
     }
 }
 
-fn read_log(dir: &Path, cluster: &Cluster) -> Result<LogEnd, String> {
-    let _locks = conversion::lock(dir)?;
-    let log = Layout::Nested.files(dir).join(ENGINE_LOG);
-    let (end, mut voters) = quorate_engine::read_copied_log(&log)
+fn read_log_end(dir: &Path, cluster: &ClusterConfig) -> Result<LogEnd, String> {
+    let _locks = conversion::lock_data_dir(dir)?;
+    let log = DataDirLayout::Nested.engine_dir(dir).join(ENGINE_LOG_DIR);
+    let (end, mut voters) = quorate_engine::inspect_copied_log(&log)
         .map_err(|error| format!("its log cannot be recovered: {error}"))?;
     // After an interrupted recovery, the log names only this member.
-    let kept = cluster.first.kept_members.iter();
+    let kept = cluster.stored_flags.kept_members.iter();
     voters.extend(kept.filter(|one| one.is_voter).map(|one| one.id));
     Ok(LogEnd {
         epoch: end.epoch.0,
@@ -126,16 +139,21 @@ fn read_log(dir: &Path, cluster: &Cluster) -> Result<LogEnd, String> {
     })
 }
 
-async fn ask_copy(
+async fn query_copied_member(
     exchange: &PeerExchange,
     address: &str,
     request: &[u8],
 ) -> Result<Vec<u8>, String> {
     // A running member would log a warning about the request.
-    if !has_waiting_copy(address).await {
+    if !is_peer_awaiting_recovery(address).await {
         return Err("it is down, or has other data".to_owned());
     }
-    match timeout(EXCHANGE_TIMEOUT, exchange.ask(address, request)).await {
+    match timeout(
+        PEER_EXCHANGE_TIMEOUT,
+        exchange.send_request(address, request),
+    )
+    .await
+    {
         Ok(Ok(response)) => Ok(response),
         Ok(Err(error)) => Err(format!(
             "{error}. Check its release and the peer certificates"
@@ -147,7 +165,7 @@ async fn ask_copy(
 async fn wait_for_leader(
     dir: &Path,
     config: &Config,
-    cluster: &Cluster,
+    cluster: &ClusterConfig,
     addresses: &Mutex<BTreeSet<String>>,
 ) -> Result<Vec<MemberInfo>, String> {
     loop {
@@ -160,22 +178,25 @@ async fn wait_for_leader(
              members, and start the newest with --force-new-cluster",
             dir.display()
         );
-        let listing = joining::listing_at(config, addresses, cluster.id).await;
+        let listing = joining::fetch_member_list(config, addresses, cluster.node_id).await;
         if listing.cluster_id != 0
             && cluster
-                .first
+                .stored_flags
                 .cluster_id
                 .is_none_or(|own| own == listing.cluster_id)
         {
-            let url = cluster.advertised.to_string();
+            let url = cluster.advertised_peer_url.to_string();
             if listing.is_removed && !listing.members.iter().any(|one| has_peer_url(one, &url)) {
                 return Err(format!(
                     "the member {0} was removed. Run `etcdctl member add {0} --peer-urls={url}` \
                      first",
-                    cluster.name
+                    cluster.member_name
                 ));
             }
-            if listing.members.iter().any(|one| one.name == cluster.name)
+            if listing
+                .members
+                .iter()
+                .any(|one| one.name == cluster.member_name)
                 && !listing.members.iter().any(|one| has_peer_url(one, &url))
             {
                 return Err(format!(
@@ -183,7 +204,7 @@ async fn wait_for_leader(
                      untouched. To move the member here, run `etcdctl member update` with \
                      --peer-urls={url}. To test the backup as a separate cluster, start with \
                      --force-new-cluster --assume-stopped",
-                    cluster.name
+                    cluster.member_name
                 ));
             }
             return Ok(listing.members);
@@ -192,16 +213,16 @@ async fn wait_for_leader(
     }
 }
 
-async fn listen_for_peers(cluster: &Cluster) -> Result<TcpListener, String> {
-    let address = ports::peer_address(&cluster.listener);
+async fn listen_for_peers(cluster: &ClusterConfig) -> Result<TcpListener, String> {
+    let address = ports::peer_listen_address(&cluster.listen_peer_url);
     TcpListener::bind(&address)
         .await
         .map_err(|error| format!("cannot listen on {address}: {error}"))
 }
 
-async fn announce_copy(
+async fn serve_recovery_queries(
     listener: TcpListener,
-    survey: &Arc<Survey>,
+    survey: &Arc<RecoverySurvey>,
     exchange: &Arc<PeerExchange>,
 ) -> Infallible {
     loop {
@@ -211,35 +232,41 @@ async fn announce_copy(
         };
         let survey = Arc::clone(survey);
         let exchange = Arc::clone(exchange);
-        tokio::spawn(timeout(EXCHANGE_TIMEOUT, async move {
+        tokio::spawn(timeout(PEER_EXCHANGE_TIMEOUT, async move {
             if matches!(stream.peek(&mut [0]).await, Ok(0)) {
-                return stream.write_all(COPY_NOTICE).await;
+                return stream.write_all(COPIED_MEMBER_BANNER).await;
             }
-            let respond = |request: &[u8]| survey.respond(caller.ip(), request);
-            exchange.serve(stream, respond).await
+            let respond = |request: &[u8]| survey.respond_to_peer(caller.ip(), request);
+            exchange.serve_one_request(stream, respond).await
         }));
     }
 }
 
-async fn has_waiting_copy(address: &str) -> bool {
-    let mut response = [0; COPY_NOTICE.len()];
+async fn is_peer_awaiting_recovery(address: &str) -> bool {
+    let mut response = [0; COPIED_MEMBER_BANNER.len()];
     let ask = async {
         let mut stream = TcpStream::connect(address).await?;
         stream.shutdown().await?;
         stream.read_exact(&mut response).await
     };
     let _ = timeout(FIRST_BYTE_TIMEOUT, ask).await;
-    response == COPY_NOTICE
+    response == COPIED_MEMBER_BANNER
 }
 
 /// Turns a member that would found an empty cluster into one that joins, if a peer waits with a
 /// copy. The decision is stored, because that peer must stop before it can be forced to start.
-pub async fn join_if_peer_has_copy(dir: &Path, cluster: &Cluster) -> Result<bool, String> {
-    if !cluster.is_first_start || cluster.first.joins || dir.join(BACKUP).exists() {
+pub async fn join_if_peer_awaits_recovery(
+    dir: &Path,
+    cluster: &ClusterConfig,
+) -> Result<bool, String> {
+    if !cluster.is_first_start
+        || cluster.stored_flags.joins
+        || dir.join(RESTORE_BACKUP_FILE).exists()
+    {
         return Ok(false);
     }
-    let ask = async |address: String| has_waiting_copy(&address).await.then_some(address);
-    let responses = join_all(cluster.addresses().into_iter().map(ask)).await;
+    let ask = async |address: String| is_peer_awaiting_recovery(&address).await.then_some(address);
+    let responses = join_all(cluster.other_peer_addresses().into_iter().map(ask)).await;
     let Some(address) = responses.into_iter().flatten().next() else {
         return Ok(false);
     };
@@ -250,16 +277,16 @@ pub async fn join_if_peer_has_copy(dir: &Path, cluster: &Cluster) -> Result<bool
     );
     let flags = FirstFlags {
         joins: true,
-        ..cluster.first.clone()
+        ..cluster.stored_flags.clone()
     };
-    directory::create(dir)?;
+    directory::create_private_dir(dir)?;
     directory::write_initial_members(dir, &flags)?;
     Ok(true)
 }
 
 /// Fails if a node calls the peer port, which means that the cluster has grown since the copy.
-async fn check_no_peer_connects(dir: &Path, cluster: &Cluster) -> Result<(), String> {
-    if cluster.takes_free_port() {
+async fn check_no_peer_connects(dir: &Path, cluster: &ClusterConfig) -> Result<(), String> {
+    if cluster.has_ephemeral_peer_port() {
         return Ok(());
     }
     let listener = listen_for_peers(cluster).await?;
@@ -273,7 +300,7 @@ async fn check_no_peer_connects(dir: &Path, cluster: &Cluster) -> Result<(), Str
         }
         None
     };
-    match timeout(LISTENING_TIME, call).await {
+    match timeout(RUNNING_PEER_DETECTION_TIME, call).await {
         Ok(Some(caller)) => Err(format!(
             "the `member` directory in {} is a copy of a cluster's only member, but a peer at \
              {caller} is connecting to this member. To rejoin that peer, move `member` away, and \
@@ -286,10 +313,10 @@ async fn check_no_peer_connects(dir: &Path, cluster: &Cluster) -> Result<(), Str
 }
 
 /// Prepares a copy for the engine, which then opens it as after a crash.
-pub fn accept(dir: &Path) -> Result<(), String> {
-    let _locks = conversion::lock(dir)?;
+pub fn accept_copied_directory(dir: &Path) -> Result<(), String> {
+    let _locks = conversion::lock_data_dir(dir)?;
     tracing::warn!("the `member` directory is a copy. Writes since that copy was taken are lost");
-    let log = Layout::Nested.files(dir).join(ENGINE_LOG);
+    let log = DataDirLayout::Nested.engine_dir(dir).join(ENGINE_LOG_DIR);
     quorate_engine::trim_live_copy(&log)
         .map_err(|error| format!("cannot prepare {}: {error}", log.display()))
 }

@@ -7,15 +7,15 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, absolute};
 
 /// The name of the backup file that the first start restores into the log and then deletes.
-pub const BACKUP: &str = "restore.backup";
+pub const RESTORE_BACKUP_FILE: &str = "restore.backup";
 /// The name of the file with the cluster settings for a first start that must ignore its flags,
 /// after `etcdutl snapshot restore` or before a member rejoins. That start deletes it.
-pub const INITIAL_MEMBERS: &str = "restore.json";
+pub const INITIAL_MEMBERS_FILE: &str = "restore.json";
 /// The name of a marker directory that exists while the `restore` command runs.
-pub const RESTORING: &str = "restore.unfinished";
-pub const FIRST_FLAGS: &str = "first-flags.json";
+pub const RESTORE_IN_PROGRESS_MARKER: &str = "restore.unfinished";
+pub const STORED_FLAGS_FILE: &str = "first-flags.json";
 /// The name of the file outside `member` by which a start recognizes a copy of that directory.
-pub const WITNESS: &str = "member-mark.json";
+pub const COPY_DETECTION_FILE: &str = "member-mark.json";
 
 /// An identifier that ties the `member` directory to its data directory.
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ impl Mark {
     ///
     /// `self` comes from the `member` subdirectory, and `noted` is the copy outside of it.
     /// The subdirectory is updated first, so its count can be ahead after a crash.
-    pub fn is_successor_of(self, noted: Self) -> bool {
+    pub fn is_same_or_newer(self, noted: Self) -> bool {
         self.random == noted.random && self.starts >= noted.starts
     }
 }
@@ -82,12 +82,12 @@ pub struct KeptMember {
 }
 
 /// Reads the settings stored at the first start. Returns `None` if the member has never started.
-pub fn first_flags(dir: &Path) -> Result<Option<FirstFlags>, String> {
-    read_flags(&dir.join(FIRST_FLAGS))
+pub fn read_stored_flags(dir: &Path) -> Result<Option<FirstFlags>, String> {
+    read_flags_file(&dir.join(STORED_FLAGS_FILE))
 }
 
 /// Reads stored cluster settings from `path`. Returns `None` if the file does not exist.
-pub fn read_flags(path: &Path) -> Result<Option<FirstFlags>, String> {
+pub fn read_flags_file(path: &Path) -> Result<Option<FirstFlags>, String> {
     match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(format!("cannot read {}: {error}", path.display())),
@@ -102,7 +102,7 @@ pub fn read_flags(path: &Path) -> Result<Option<FirstFlags>, String> {
 }
 
 /// Reads a text file. Returns `None` only if it does not exist.
-pub fn read_if_any(path: &Path) -> Result<Option<String>, String> {
+pub fn read_file_if_exists(path: &Path) -> Result<Option<String>, String> {
     use io::ErrorKind::{NotADirectory, NotFound};
     match fs::read(path) {
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
@@ -115,7 +115,7 @@ pub fn read_if_any(path: &Path) -> Result<Option<String>, String> {
 }
 
 /// Creates `dir` and its parents with mode 0700, so that only the owner can read the data.
-pub fn create(dir: &Path) -> Result<(), String> {
+pub fn create_private_dir(dir: &Path) -> Result<(), String> {
     DirBuilder::new()
         .recursive(true)
         .mode(0o700)
@@ -126,9 +126,9 @@ pub fn create(dir: &Path) -> Result<(), String> {
 /// Persists the flags of the first start in `files`, and deletes the restored backup in `dir`. Call
 /// this once the engine has created its log.
 pub fn record_first_start(dir: &Path, files: &Path, flags: &FirstFlags) -> Result<(), String> {
-    write_atomically(&files.join(FIRST_FLAGS), |file| {
-        if dir.join(BACKUP).exists() {
-            fs::remove_file(dir.join(BACKUP))?;
+    write_atomically(&files.join(STORED_FLAGS_FILE), |file| {
+        if dir.join(RESTORE_BACKUP_FILE).exists() {
+            fs::remove_file(dir.join(RESTORE_BACKUP_FILE))?;
             sync_dir(dir)?;
         }
         Ok(serde_json::to_writer(file, flags)?)
@@ -136,9 +136,9 @@ pub fn record_first_start(dir: &Path, files: &Path, flags: &FirstFlags) -> Resul
 }
 
 /// Changes the stored flags of a member that has started.
-pub fn update(dir: &Path, change: impl FnOnce(&mut FirstFlags)) -> Result<(), String> {
+pub fn update_stored_flags(dir: &Path, change: impl FnOnce(&mut FirstFlags)) -> Result<(), String> {
     static ONE_AT_A_TIME: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
-    let (_guard, path) = (ONE_AT_A_TIME.lock(), dir.join(FIRST_FLAGS));
+    let (_guard, path) = (ONE_AT_A_TIME.lock(), dir.join(STORED_FLAGS_FILE));
     let read = || io::Result::Ok(serde_json::from_slice(&fs::read(&path)?)?);
     let mut flags = read().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     change(&mut flags);
@@ -163,7 +163,7 @@ pub fn write_atomically(
 
 /// Stores the flags that the first start in `dir` uses instead of its own.
 pub fn write_initial_members(dir: &Path, flags: &FirstFlags) -> Result<(), String> {
-    write_atomically(&dir.join(INITIAL_MEMBERS), |file| {
+    write_atomically(&dir.join(INITIAL_MEMBERS_FILE), |file| {
         Ok(serde_json::to_writer(file, flags)?)
     })
 }

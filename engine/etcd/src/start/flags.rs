@@ -38,8 +38,8 @@ const IGNORED_FLAGS: &str = "snapshot-count heartbeat-interval election-timeout 
 
 /// The `ETCD_*` variables used by the scripts in Bitnami's container image, which are ignored here.
 /// Those scripts also copy each `ETCD_CFG_*` variable into the config file.
-const BITNAMI: &str = "CONF_FILE CONF_DIR DEFAULT_CONF_DIR BASE_DIR VOLUME_DIR BIN_DIR TMP_DIR \
-    SNAPSHOTS_DIR SNAPSHOT_HISTORY_LIMIT INIT_SNAPSHOTS_DIR INIT_SNAPSHOT_FILENAME ON_K8S \
+const BITNAMI_ENV_VARS: &str = "CONF_FILE CONF_DIR DEFAULT_CONF_DIR BASE_DIR VOLUME_DIR BIN_DIR \
+    TMP_DIR SNAPSHOTS_DIR SNAPSHOT_HISTORY_LIMIT INIT_SNAPSHOTS_DIR INIT_SNAPSHOT_FILENAME ON_K8S \
     NEW_MEMBERS_ENV_FILE DAEMON_USER DAEMON_GROUP ROOT_PASSWORD CLUSTER_DOMAIN ACTIVE_ENDPOINTS \
     START_FROM_SNAPSHOT DISASTER_RECOVERY PREUPGRADE_START_DELAY EXTRA_AUTH_FLAGS PID_FILE \
     DISABLE_STORE_MEMBER_ID DISABLE_PRESTOP";
@@ -61,19 +61,19 @@ const UNSUPPORTED_FLAGS: [(&str, &str); 2] = [
 pub struct Flags {
     values: BTreeMap<String, String>,
     /// The `KEY=VALUE` engine settings passed with `--quorate`.
-    pub engine: Vec<String>,
-    pub ignored: Vec<String>,
+    pub engine_settings: Vec<String>,
+    pub ignored_flags: Vec<String>,
     /// The flags whose values were overridden by the config file.
-    pub overridden: Vec<String>,
+    pub overridden_flags: Vec<String>,
 }
 
-fn is_of_bitnami(variable: &str) -> bool {
+fn is_bitnami_env_var(variable: &str) -> bool {
     let name = variable.strip_prefix("ETCD_");
-    BITNAMI.split(' ').any(|known| Some(known) == name)
+    BITNAMI_ENV_VARS.split(' ').any(|known| Some(known) == name)
 }
 
 /// Parses a boolean in Go or YAML syntax.
-fn boolean(text: &str) -> Option<bool> {
+fn parse_bool(text: &str) -> Option<bool> {
     match &*text.to_lowercase() {
         "true" | "t" | "1" | "yes" | "y" | "on" => Some(true),
         "false" | "f" | "0" | "no" | "n" | "off" => Some(false),
@@ -83,7 +83,7 @@ fn boolean(text: &str) -> Option<bool> {
 
 /// Converts an integer in another Go or YAML notation, such as `0x10` or `8.5e+09`, to plain
 /// decimal digits.
-fn in_digits(text: &str) -> Option<String> {
+fn normalize_integer(text: &str) -> Option<String> {
     let text = text.replace('_', "").to_lowercase();
     let radix = [("0x", 16), ("0o", 8), ("0b", 2)]
         .into_iter()
@@ -112,7 +112,7 @@ fn unsupported_flags() -> impl Iterator<Item = ((&'static str, &'static str), &'
 }
 
 /// Returns a supported or rejected flag of which `name` is a likely misspelling.
-fn similar(name: &str) -> Option<&'static str> {
+fn suggest_similar_flag(name: &str) -> Option<&'static str> {
     let known = supported_flags().chain(unsupported_flags().map(|((name, _), _)| name));
     known
         .filter(|known| known.len() > 7)
@@ -120,7 +120,7 @@ fn similar(name: &str) -> Option<&'static str> {
 }
 
 impl Flags {
-    pub fn read(
+    pub fn from_args_and_env(
         arguments: &[String],
         variables: impl Iterator<Item = (String, String)>,
     ) -> Result<Self, String> {
@@ -155,8 +155,8 @@ impl Flags {
             flags.set(&format!("--{name}"), name, value, true)?;
         }
         for (variable, value) in variables.filter(|(_, value)| !value.is_empty()) {
-            if variable.starts_with("etcd_") || is_of_bitnami(&variable) {
-                flags.ignored.push(variable);
+            if variable.starts_with("etcd_") || is_bitnami_env_var(&variable) {
+                flags.ignored_flags.push(variable);
             } else if let Some(name) = variable.strip_prefix("ETCD_") {
                 // Unknown names are allowed, because other software also sets `ETCD_*` variables.
                 flags.set(
@@ -170,25 +170,28 @@ impl Flags {
         if let Some(path) = flags.get::<String>("config-file")? {
             let bytes = crate::tls::read(&path)?;
             flags
-                .set_from_file(&bytes)
+                .apply_config_file(&bytes)
                 .map_err(|error| format!("{path}: {error}"))?;
         }
-        flags.check_ignored().map(|()| flags)
+        flags.check_misnamed_settings().map(|()| flags)
     }
 
     /// Returns whether `ETCD_ROOT_PASSWORD` is set, which asks Bitnami's scripts to enable
     /// authentication.
     pub fn has_root_password(&self) -> bool {
-        self.ignored.iter().any(|name| name == "ETCD_ROOT_PASSWORD")
+        self.ignored_flags
+            .iter()
+            .any(|name| name == "ETCD_ROOT_PASSWORD")
     }
 
     /// Fails if an ignored setting looks like a misnamed config file or CA setting, and the real
     /// setting is missing.
-    fn check_ignored(&self) -> Result<(), String> {
-        let has_file = !self.text("config-file").is_empty();
+    fn check_misnamed_settings(&self) -> Result<(), String> {
+        let has_file = !self.get_str("config-file").is_empty();
         let unknown = || {
             let is_in_file = |name: &str| has_file && name.starts_with("ETCD_CFG_");
-            (self.ignored.iter()).filter(move |name| !is_of_bitnami(name) && !is_in_file(name))
+            (self.ignored_flags.iter())
+                .filter(move |name| !is_bitnami_env_var(name) && !is_in_file(name))
         };
         let is_file = |name: &&String| name.to_uppercase().starts_with("ETCD_CONF");
         if let Some(name) = unknown().find(is_file).filter(|_| !has_file) {
@@ -210,8 +213,8 @@ impl Flags {
         };
         for side in ["", "peer-"] {
             let [cert, authority] =
-                ["cert-file", "trusted-ca-file"].map(|name| self.text(&format!("{side}{name}")));
-            let is_auto = self.switch(&format!("{side}auto-tls"))? == Some(true);
+                ["cert-file", "trusted-ca-file"].map(|name| self.get_str(&format!("{side}{name}")));
+            let is_auto = self.get_bool(&format!("{side}auto-tls"))? == Some(true);
             if let Some(name) = unknown()
                 .find(is_guard)
                 .filter(|_| (!cert.is_empty() || is_auto) && authority.is_empty())
@@ -225,36 +228,36 @@ impl Flags {
     }
 
     /// Applies the config file. As in etcd, it overrides flags and environment variables.
-    fn set_from_file(&mut self, bytes: &[u8]) -> Result<(), String> {
+    fn apply_config_file(&mut self, bytes: &[u8]) -> Result<(), String> {
         let before = self.values.clone();
-        for entry in config_file::entries(bytes)? {
-            self.set_entry(entry)?;
+        for entry in config_file::parse_entries(bytes)? {
+            self.apply_config_entry(entry)?;
         }
         let differs = |(name, old): &(String, String)| {
             let new = &self.values[name];
             !old.is_empty()
                 && new != old
-                && (boolean(new).is_none() || boolean(new) != boolean(old))
+                && (parse_bool(new).is_none() || parse_bool(new) != parse_bool(old))
         };
         let names = before.into_iter().filter(differs);
-        self.overridden = names.map(|(name, _)| format!("--{name}")).collect();
+        self.overridden_flags = names.map(|(name, _)| format!("--{name}")).collect();
         Ok(())
     }
 
-    fn set_entry(&mut self, entry: Entry) -> Result<(), String> {
+    fn apply_config_entry(&mut self, entry: Entry) -> Result<(), String> {
         let key = &entry.key;
-        let name = entry.flag.trim_start_matches("experimental-");
+        let name = entry.flag_name.trim_start_matches("experimental-");
         let matters = supported_flags().any(|known| known == name)
             || unsupported_flags().any(|((known, _), _)| known == name);
-        let items = match entry.items {
+        let items = match entry.values {
             Some(items) => items,
             None if matters => return Err(format!("{key} needs a value, not a section")),
             None => Vec::new(),
         };
         let is_unclear = |item: &String| item.is_empty() || item.contains(',');
         match name {
-            "config-file" => self.ignored.push(entry.key),
-            "quorate" => self.engine.extend(items),
+            "config-file" => self.ignored_flags.push(entry.key),
+            "quorate" => self.engine_settings.extend(items),
             // The flag is comma-separated, so such an item would allow unintended names.
             _ if name.contains("cert-allowed") && entry.is_list && items.iter().any(is_unclear) => {
                 return Err(format!("{key} has an empty name, or one with a comma"));
@@ -262,7 +265,7 @@ impl Flags {
             _ => {
                 let value = items.join(",");
                 self.values.remove(name);
-                let must_be_known = entry.is_about_tls && boolean(&value) != Some(false);
+                let must_be_known = entry.is_in_tls_section && parse_bool(&value) != Some(false);
                 self.set(key, name, &value, must_be_known)?;
             }
         }
@@ -278,7 +281,7 @@ impl Flags {
     ) -> Result<(), String> {
         let name = name.trim_start_matches("experimental-");
         if name == "quorate" {
-            self.engine.push(value.to_owned());
+            self.engine_settings.push(value.to_owned());
         } else if supported_flags().any(|known| known == name) {
             if self
                 .values
@@ -292,52 +295,56 @@ impl Flags {
         } else if let Some(((_, harmless), advice)) =
             unsupported_flags().find(|((known, _), _)| *known == name)
         {
-            let is_off = [value, harmless].map(boolean) == [Some(false); 2];
+            let is_off = [value, harmless].map(parse_bool) == [Some(false); 2];
             if !value.is_empty() && !value.eq_ignore_ascii_case(harmless) && !is_off {
                 return Err(format!("{shown} is not supported. {advice}"));
             }
         } else {
-            match similar(name) {
+            match suggest_similar_flag(name) {
                 _ if IGNORED_FLAGS.split(' ').any(|known| known == name) => {}
                 Some(meant) => return Err(format!("{shown} is unknown. Did you mean --{meant}?")),
                 None if must_be_known => return Err(format!("{shown} is unknown. See --help")),
                 None => {}
             }
-            self.ignored.push(shown.to_owned());
+            self.ignored_flags.push(shown.to_owned());
         }
         Ok(())
     }
 
     /// Returns the value of a flag, or an empty string if it is not set.
-    pub fn text(&self, name: &str) -> &str {
+    pub fn get_str(&self, name: &str) -> &str {
         assert!(supported_flags().any(|known| known == name), "{name}");
         self.values.get(name).map_or("", |text| text)
     }
 
-    pub fn parse<T, E: Display>(
+    pub fn parse_value<T, E: Display>(
         &self,
         name: &str,
         parse: impl Fn(&str) -> Result<T, E>,
     ) -> Result<Option<T>, String> {
-        let text = self.text(name);
+        let text = self.get_str(name);
         (!text.is_empty())
-            .then(|| parse(text).or_else(|error| parse(&in_digits(text).ok_or(error)?)))
+            .then(|| parse(text).or_else(|error| parse(&normalize_integer(text).ok_or(error)?)))
             .transpose()
             .map_err(|error| format!("--{name}={text}: {error}"))
     }
 
     pub fn get<T: FromStr<Err: Display>>(&self, name: &str) -> Result<Option<T>, String> {
-        self.parse(name, str::parse)
+        self.parse_value(name, str::parse)
     }
 
-    pub fn list<T: FromStr<Err: Display>>(&self, name: &str) -> Result<Option<Vec<T>>, String> {
-        self.parse(name, |text| {
+    pub fn get_list<T: FromStr<Err: Display>>(&self, name: &str) -> Result<Option<Vec<T>>, String> {
+        self.parse_value(name, |text| {
             text.split_terminator(',').map(str::parse).collect()
         })
     }
 
-    pub fn choice<T: Copy>(&self, name: &str, choices: &[(&str, T)]) -> Result<Option<T>, String> {
-        self.parse(name, |text| {
+    pub fn get_choice<T: Copy>(
+        &self,
+        name: &str,
+        choices: &[(&str, T)],
+    ) -> Result<Option<T>, String> {
+        self.parse_value(name, |text| {
             let found = choices
                 .iter()
                 .find(|(word, _)| word.eq_ignore_ascii_case(text));
@@ -348,7 +355,7 @@ impl Flags {
         })
     }
 
-    pub fn switch(&self, name: &str) -> Result<Option<bool>, String> {
-        self.parse(name, |text| boolean(text).ok_or("use true or false"))
+    pub fn get_bool(&self, name: &str) -> Result<Option<bool>, String> {
+        self.parse_value(name, |text| parse_bool(text).ok_or("use true or false"))
     }
 }

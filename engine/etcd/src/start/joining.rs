@@ -1,13 +1,13 @@
 //! Queries peers as an outside client, to obtain this member's ID and to detect removal, a cluster
 //! ID mismatch or a split cluster.
 
-use super::cluster::Cluster;
-use super::layout::Layout;
-use super::node::BOOTSTRAP;
+use super::cluster::ClusterConfig;
+use super::layout::DataDirLayout;
+use super::node::BOOTSTRAP_SERVERS_SETTING;
 use super::notices;
 use crate::server::member::Member;
 use crate::server::registration::has_peer_url;
-use crate::state::ids::{member_id, node_id, node_id_of};
+use crate::state::ids::{member_id, node_id, node_id_from_member_id};
 use crate::state::machine::{Listing, Question};
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
 use prost::Message;
@@ -26,17 +26,20 @@ const PEER_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// The member is found by the peer URL given to MemberAdd, by its name, or else by a listed peer
 /// URL. If none matches, the ID is `None`, and is then derived from the name.
-pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<(Option<i32>, Layout), String> {
+pub async fn fetch_node_id_and_layout(
+    config: &Config,
+    cluster: &ClusterConfig,
+) -> Result<(Option<i32>, DataDirLayout), String> {
     let Listing {
         members,
         is_removed,
         state_version,
         leader,
         ..
-    } = ask(config, cluster.id).await?;
-    let name = &cluster.name;
-    let url = cluster.advertised.to_string();
-    let layout = Layout::of_version(state_version);
+    } = query_member_list(config, cluster.node_id).await?;
+    let name = &cluster.member_name;
+    let url = cluster.advertised_peer_url.to_string();
+    let layout = DataDirLayout::for_state_version(state_version);
     let reserved = members
         .iter()
         .find(|one| one.name.is_empty() && has_peer_url(one, &url));
@@ -47,7 +50,7 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<(Option<i32>,
         .min_by_key(|one| {
             (
                 !one.peer_urls.contains(&url),
-                one.id == member_id(cluster.id),
+                one.id == member_id(cluster.node_id),
             )
         });
     let renamed = members.iter().find(|one| has_peer_url(one, &url));
@@ -55,16 +58,19 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<(Option<i32>,
         if own.id == member_id(leader) {
             return Err(notices::duplicate_id_error(own.id, name));
         }
-        return Ok((node_id_of(own.id), layout));
+        return Ok((node_id_from_member_id(own.id), layout));
     }
     let remedy = format!("Run `etcdctl member add {name} --peer-urls={url}` first");
     if is_removed
-        || ask(config, node_id(&cluster.advertised.address()))
+        || query_member_list(config, node_id(&cluster.advertised_peer_url.address()))
             .await?
             .is_removed
     {
         Err(format!("the member {name} was removed. {remedy}"))
-    } else if members.iter().any(|one| one.id == member_id(cluster.id)) {
+    } else if members
+        .iter()
+        .any(|one| one.id == member_id(cluster.node_id))
+    {
         // A renamed member keeps the ID derived from its original name.
         Err(format!(
             "the name {name} maps to the id of another member. {remedy}"
@@ -75,12 +81,16 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<(Option<i32>,
 }
 
 /// Logs an error if the peers belong to a different cluster than this data directory.
-pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
-    let addresses = Vec::from_iter(cluster.addresses());
-    let Some(own) = cluster.first.cluster_id.filter(|_| !addresses.is_empty()) else {
+pub async fn log_if_cluster_mismatch(config: &Config, cluster: &ClusterConfig) {
+    let addresses = Vec::from_iter(cluster.other_peer_addresses());
+    let Some(own) = cluster
+        .stored_flags
+        .cluster_id
+        .filter(|_| !addresses.is_empty())
+    else {
         return;
     };
-    let listing = listing_at(config, addresses.join(","), cluster.id).await;
+    let listing = fetch_member_list(config, addresses.join(","), cluster.node_id).await;
     if ![0, own].contains(&listing.cluster_id) {
         // Installer scripts search the log for the start of this message.
         tracing::error!(
@@ -98,9 +108,12 @@ pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
 /// After `--force-new-cluster`, only the survivor knows of the removal, and the old members would
 /// otherwise form a second cluster. The flag may have been a mistake, though, so a working cluster
 /// that still includes this member takes precedence.
-pub async fn find_peer_reporting_removal(config: &Config, cluster: &Cluster) -> Option<String> {
-    let own = cluster.first.cluster_id?;
-    let mut removal_reports = removal_reports(config, cluster, own);
+pub async fn find_peer_reporting_removal(
+    config: &Config,
+    cluster: &ClusterConfig,
+) -> Option<String> {
+    let own = cluster.stored_flags.cluster_id?;
+    let mut removal_reports = query_peers_for_removal(config, cluster, own);
     let mut remover = None;
     let mut deadline = Instant::now() + STARTUP_QUERY_TIMEOUT;
     while let Ok(Some(report)) = timeout_at(deadline, removal_reports.next()).await {
@@ -117,13 +130,18 @@ pub async fn find_peer_reporting_removal(config: &Config, cluster: &Cluster) -> 
 
 /// Periodically checks whether a peer has split off with `--force-new-cluster`, and logs an error
 /// if so. Never returns.
-pub async fn watch_for_split(member: &Member, config: &Config, cluster: &Cluster, own: u64) {
+pub async fn watch_for_cluster_split(
+    member: &Member,
+    config: &Config,
+    cluster: &ClusterConfig,
+    own: u64,
+) {
     loop {
         sleep(PEER_CHECK_INTERVAL).await;
-        if !misses_a_voter(member).await {
+        if !has_unreachable_voter(member).await {
             continue;
         }
-        let mut removal_reports = removal_reports(config, cluster, own);
+        let mut removal_reports = query_peers_for_removal(config, cluster, own);
         let deadline = Instant::now() + PEER_QUERY_TIMEOUT;
         while let Ok(Some(report)) = timeout_at(deadline, removal_reports.next()).await {
             if let Some((address, true)) = report {
@@ -139,20 +157,20 @@ pub async fn watch_for_split(member: &Member, config: &Config, cluster: &Cluster
 
 /// Asks all known peers whether this member was removed. Yields `(address, is_removed)` for each
 /// peer that responds with the cluster ID `own`.
-fn removal_reports(
+fn query_peers_for_removal(
     config: &Config,
-    cluster: &Cluster,
+    cluster: &ClusterConfig,
     own: u64,
 ) -> impl Stream<Item = Option<(String, bool)>> + Unpin {
     let ask = move |address: String| async move {
         TcpStream::connect(&address).await.ok()?;
-        let listing = listing_at(config, address.clone(), cluster.id).await;
+        let listing = fetch_member_list(config, address.clone(), cluster.node_id).await;
         (listing.cluster_id == own).then_some((address, listing.is_removed))
     };
-    FuturesUnordered::from_iter(cluster.addresses().into_iter().map(ask))
+    FuturesUnordered::from_iter(cluster.other_peer_addresses().into_iter().map(ask))
 }
 
-async fn misses_a_voter(member: &Member) -> bool {
+async fn has_unreachable_voter(member: &Member) -> bool {
     let status = member.node.status();
     let is_missed = |peer: &Peer| peer.is_voter && !peer.is_reachable;
     if status.leads {
@@ -164,13 +182,13 @@ async fn misses_a_voter(member: &Member) -> bool {
 
 /// Fetches the member list from the leader, through `addresses`. Returns an empty list if no leader
 /// responds.
-pub async fn listing_at(config: &Config, addresses: String, id: i32) -> Listing {
-    let config = config.clone().set(BOOTSTRAP, addresses);
-    let response = config.ask_leader(question(id)).await;
+pub async fn fetch_member_list(config: &Config, addresses: String, id: i32) -> Listing {
+    let config = config.clone().set(BOOTSTRAP_SERVERS_SETTING, addresses);
+    let response = config.ask_leader(member_list_request(id)).await;
     Listing::decode(&*response.unwrap_or_default()).unwrap_or_default()
 }
 
-fn question(id: i32) -> Vec<u8> {
+fn member_list_request(id: i32) -> Vec<u8> {
     let question = Question {
         member: member_id(id),
         lists_members: true,
@@ -179,9 +197,9 @@ fn question(id: i32) -> Vec<u8> {
     question.encode_to_vec()
 }
 
-async fn ask(config: &Config, id: i32) -> Result<Listing, String> {
+async fn query_member_list(config: &Config, id: i32) -> Result<Listing, String> {
     loop {
-        match config.ask_leader(question(id)).await {
+        match config.ask_leader(member_list_request(id)).await {
             Ok(response) => return Listing::decode(&*response).map_err(|error| error.to_string()),
             // A cluster whose leader runs release 0.3 has no MemberAdd.
             Err(Error::Invalid(_)) => return Ok(Listing::default()),

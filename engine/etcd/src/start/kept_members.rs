@@ -14,38 +14,38 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::time::sleep;
 
-const TICK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Lists the `kept` members, and waits for most of their voters. `files` has the stored flags.
-pub async fn restore(member: &Member, files: &Path, kept: &[KeptMember]) {
+pub async fn restore_member_list(member: &Member, files: &Path, kept: &[KeptMember]) {
     if kept.is_empty() {
         return;
     }
     for one in kept {
-        while let Err(error) = list(member, one).await {
+        while let Err(error) = add_to_member_list(member, one).await {
             tracing::warn!("cannot list the member at {} yet: {error}", one.url);
-            sleep(10 * TICK).await;
+            sleep(10 * POLL_INTERVAL).await;
         }
     }
-    member.machine.lock().is_list_incomplete = false;
+    member.state_machine.lock().is_member_list_incomplete = false;
     tracing::warn!("this member serves once a majority has rejoined. Keep the others running");
     let voters = kept.iter().filter(|one| one.is_voter).count();
     while member.node.status().voters.len() <= voters / 2 {
-        sleep(TICK).await;
+        sleep(POLL_INTERVAL).await;
     }
-    if let Err(error) = directory::update(files, |first| first.kept_members.clear()) {
+    if let Err(error) = directory::update_stored_flags(files, |first| first.kept_members.clear()) {
         tracing::warn!("{error}. This will be retried at the next start");
     }
 }
 
-async fn list(member: &Member, kept: &KeptMember) -> Result<()> {
+async fn add_to_member_list(member: &Member, kept: &KeptMember) -> Result<()> {
     let seat = Seat {
         id: member_id(kept.id),
         peer_urls: vec![kept.url.clone()],
         wish: if kept.is_voter {
-            wish::VOTE
+            wish::BECOME_VOTER
         } else {
-            wish::LEARN
+            wish::STAY_LEARNER
         },
     };
     let change = RosterChange {

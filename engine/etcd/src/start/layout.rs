@@ -8,37 +8,38 @@
 //! A member learns the version only from its cluster, so it moves its files, in either direction,
 //! between catching up and serving. A marker makes the next start finish an interrupted move.
 
-use super::directory::{self, FIRST_FLAGS, WITNESS, sync_dir};
+use super::directory::{self, COPY_DETECTION_FILE, STORED_FLAGS_FILE, sync_dir};
 use std::ffi::OsString;
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-pub const MEMBER: &str = "member";
-pub const DATABASE: &str = "member/snap/db";
+pub const MEMBER_DIR: &str = "member";
+pub const ETCD_DATABASE_PATH: &str = "member/snap/db";
 /// The file that etcd writes to test its permissions, before it creates its database. A directory
-/// of this name keeps etcd out, and leaves no [`DATABASE`] that a backup job could copy.
-pub const ETCD_BARRIER: &str = "member/snap/.touch";
+/// of this name keeps etcd out, and leaves no [`ETCD_DATABASE_PATH`] that a backup job could copy.
+pub const ETCD_START_BLOCKER_PATH: &str = "member/snap/.touch";
 /// The engine's metadata file, whose presence means that the log has been initialized.
-pub const ENGINE_META: &str = "meta.properties";
-pub const ENGINE_LOG: &str = "__cluster_metadata-0";
+pub const ENGINE_META_FILE: &str = "meta.properties";
+pub const ENGINE_LOG_DIR: &str = "__cluster_metadata-0";
 /// The file in `member/wal` that installers take for etcd's log.
-pub const WAL_FILE: &str = "quorate-etcd.wal";
-const NOTE_FILE: &str = "README.txt";
-const NOTE: &str = "This directory belongs to quorate-etcd 0.5.0 or later, which keeps all data \
-                    in member/wal.\nNeither etcd nor an earlier quorate-etcd can start on it.\n";
+pub const PLACEHOLDER_WAL_FILE: &str = "quorate-etcd.wal";
+const README_FILE: &str = "README.txt";
+const README_TEXT: &str = "This directory belongs to quorate-etcd 0.5.0 or later, which keeps all \
+                    data in member/wal.\nNeither etcd nor an earlier quorate-etcd can start on \
+                    it.\n";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Layout {
+pub enum DataDirLayout {
     /// The files are directly in the data directory, and `member` is at most a placeholder.
     Flat,
     /// The files are in `member/wal`.
     Nested,
 }
 
-impl Layout {
-    pub fn of_version(state_version: u32) -> Self {
+impl DataDirLayout {
+    pub fn for_state_version(state_version: u32) -> Self {
         match state_version {
             ..3 => Self::Flat,
             3.. => Self::Nested,
@@ -46,7 +47,7 @@ impl Layout {
     }
 
     /// Returns the layout in which `dir` has data, or `None` if it has none.
-    pub fn found_in(dir: &Path) -> Result<Option<Self>, String> {
+    pub fn detect(dir: &Path) -> Result<Option<Self>, String> {
         match [Self::Flat, Self::Nested].map(|layout| layout.has_data(dir)) {
             [true, true] => Err(format!(
                 "{} has data both in the `member` directory and next to it, so two copies were \
@@ -59,13 +60,13 @@ impl Layout {
     }
 
     pub fn has_data(self, dir: &Path) -> bool {
-        [FIRST_FLAGS, ENGINE_META, ENGINE_LOG]
+        [STORED_FLAGS_FILE, ENGINE_META_FILE, ENGINE_LOG_DIR]
             .iter()
-            .any(|name| self.files(dir).join(name).exists())
+            .any(|name| self.engine_dir(dir).join(name).exists())
     }
 
     /// Returns the directory of the engine's files and the stored flags.
-    pub fn files(self, dir: &Path) -> PathBuf {
+    pub fn engine_dir(self, dir: &Path) -> PathBuf {
         match self {
             Self::Flat => dir.to_owned(),
             Self::Nested => dir.join("member/wal"),
@@ -75,34 +76,34 @@ impl Layout {
     /// Creates the directories of this layout, and the files that keep other programs out.
     pub fn create(self, dir: &Path) -> Result<(), String> {
         if self == Self::Flat {
-            return directory::create(dir);
+            return directory::create_private_dir(dir);
         }
         // Release 0.5.0 has a directory in the place of the database. Renaming it needs no space.
-        let old_barrier = dir.join(DATABASE);
-        if old_barrier.is_dir() && !dir.join(ETCD_BARRIER).exists() {
-            let _ = fs::rename(&old_barrier, dir.join(ETCD_BARRIER));
+        let old_barrier = dir.join(ETCD_DATABASE_PATH);
+        if old_barrier.is_dir() && !dir.join(ETCD_START_BLOCKER_PATH).exists() {
+            let _ = fs::rename(&old_barrier, dir.join(ETCD_START_BLOCKER_PATH));
         }
         let notes = [
-            dir.join(ETCD_BARRIER).join(NOTE_FILE),
-            self.files(dir).join(WAL_FILE),
+            dir.join(ETCD_START_BLOCKER_PATH).join(README_FILE),
+            self.engine_dir(dir).join(PLACEHOLDER_WAL_FILE),
         ];
         for path in notes.iter().filter(|path| !path.exists()) {
             let parent = path.parent().expect("the path has a directory");
-            directory::create(parent)?;
-            directory::write_atomically(path, |mut file| file.write_all(NOTE.as_bytes()))?;
+            directory::create_private_dir(parent)?;
+            directory::write_atomically(path, |mut file| file.write_all(README_TEXT.as_bytes()))?;
             let mut created = parent.ancestors().take_while(|one| one.starts_with(dir));
             created
                 .try_for_each(sync_dir)
                 .map_err(|error| format!("cannot write {}: {error}", parent.display()))?;
         }
         // Both exist after a rollback to that release.
-        let _ = fs::remove_file(old_barrier.join(NOTE_FILE));
+        let _ = fs::remove_file(old_barrier.join(README_FILE));
         let _ = fs::remove_dir(old_barrier);
         Ok(())
     }
 
     /// Returns the path of the marker that exists while the files move to this layout.
-    fn marker(self, dir: &Path) -> PathBuf {
+    fn migration_marker_path(self, dir: &Path) -> PathBuf {
         dir.join(match self {
             Self::Flat => "move-out.unfinished",
             Self::Nested => "move-in.unfinished",
@@ -110,54 +111,55 @@ impl Layout {
     }
 
     /// Returns the target of a move that has begun in `dir`.
-    pub fn unfinished_move(dir: &Path) -> Option<Self> {
+    pub fn unfinished_migration(dir: &Path) -> Option<Self> {
         [Self::Flat, Self::Nested]
             .into_iter()
-            .find(|target| target.marker(dir).exists())
+            .find(|target| target.migration_marker_path(dir).exists())
     }
 
     /// Makes the next start move the files to this layout.
-    pub fn schedule_move(self, dir: &Path) -> Result<(), String> {
+    pub fn schedule_migration(self, dir: &Path) -> Result<(), String> {
         let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
-        if device(&Self::Nested.files(dir)).is_some_and(|own| Some(own) != device(dir)) {
+        if device(&Self::Nested.engine_dir(dir)).is_some_and(|own| Some(own) != device(dir)) {
             return Err("the `member` directory is on another file system".to_owned());
         }
-        directory::write_atomically(&self.marker(dir), |_| Ok(()))
+        directory::write_atomically(&self.migration_marker_path(dir), |_| Ok(()))
     }
 
     /// Moves the files of a stopped member to this layout. Each step can be repeated.
-    pub fn finish_move(self, dir: &Path) -> Result<(), String> {
+    pub fn finish_migration(self, dir: &Path) -> Result<(), String> {
         let failed = |error| format!("cannot move the data in {}: {error}", dir.display());
-        let nested = Self::Nested.files(dir);
+        let nested = Self::Nested.engine_dir(dir);
         let snap = dir.join("member/snap");
         match self {
             Self::Nested => {
                 if snap.is_file() {
-                    unless_gone(fs::remove_file(nested.join(WAL_FILE))).map_err(failed)?;
+                    ignore_not_found(fs::remove_file(nested.join(PLACEHOLDER_WAL_FILE)))
+                        .map_err(failed)?;
                     fs::remove_file(snap).map_err(failed)?;
                 }
                 self.create(dir)?;
                 move_files(dir, &nested).map_err(failed)?;
             }
             Self::Flat => {
-                unless_gone(move_files(&nested, dir)).map_err(failed)?;
+                ignore_not_found(move_files(&nested, dir)).map_err(failed)?;
                 assert!(!Self::Nested.has_data(dir), "no data is deleted");
-                unless_gone(fs::remove_dir_all(dir.join(MEMBER))).map_err(failed)?;
-                unless_gone(fs::remove_file(dir.join(WITNESS))).map_err(failed)?;
+                ignore_not_found(fs::remove_dir_all(dir.join(MEMBER_DIR))).map_err(failed)?;
+                ignore_not_found(fs::remove_file(dir.join(COPY_DETECTION_FILE))).map_err(failed)?;
             }
         }
-        directory::update(&self.files(dir), |first| {
+        directory::update_stored_flags(&self.engine_dir(dir), |first| {
             (first.member_folder, first.data_mark) = (None, None)
         })?;
-        fs::remove_file(self.marker(dir))
+        fs::remove_file(self.migration_marker_path(dir))
             .and_then(|()| sync_dir(dir))
             .map_err(failed)?;
-        tracing::info!("moved the data to {}", self.files(dir).display());
+        tracing::info!("moved the data to {}", self.engine_dir(dir).display());
         Ok(())
     }
 }
 
-fn unless_gone(result: io::Result<()>) -> io::Result<()> {
+fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
@@ -167,18 +169,26 @@ fn unless_gone(result: io::Result<()>) -> io::Result<()> {
 /// Fails if a file that decides what `dir` holds cannot be read. If it counted as missing, the
 /// member would take its own data for a copy, or for that of etcd.
 pub fn check_readable(dir: &Path) -> Result<(), String> {
-    if directory::read_if_any(&Layout::Nested.files(dir).join(FIRST_FLAGS))?.is_some() {
-        directory::read_if_any(&dir.join(WITNESS))?;
+    if directory::read_file_if_exists(
+        &DataDirLayout::Nested
+            .engine_dir(dir)
+            .join(STORED_FLAGS_FILE),
+    )?
+    .is_some()
+    {
+        directory::read_file_if_exists(&dir.join(COPY_DETECTION_FILE))?;
     }
     Ok(())
 }
 
 /// Fails if a nested `member` directory was copied to the wrong level, or is named as `dir` itself.
-pub fn check_depth(dir: &Path) -> Result<(), String> {
+pub fn check_member_dir_nesting(dir: &Path) -> Result<(), String> {
     let mut places = ["", "wal", "member/member/wal"]
         .into_iter()
         .map(|place| dir.join(place));
-    match places.find(|place| place.join(WAL_FILE).exists() && place.join(FIRST_FLAGS).exists()) {
+    match places.find(|place| {
+        place.join(PLACEHOLDER_WAL_FILE).exists() && place.join(STORED_FLAGS_FILE).exists()
+    }) {
         None => Ok(()),
         Some(place) => Err(format!(
             "the data of a member is in {}, but belongs in member/wal below --data-dir. Move it, \
@@ -189,8 +199,8 @@ pub fn check_depth(dir: &Path) -> Result<(), String> {
 }
 
 /// Fails if somebody has put a database of etcd into our `member` directory, expecting a restore.
-pub fn check_no_database(dir: &Path) -> Result<(), String> {
-    let path = dir.join(DATABASE);
+pub fn check_no_etcd_database(dir: &Path) -> Result<(), String> {
+    let path = dir.join(ETCD_DATABASE_PATH);
     let mut names = path
         .read_dir()
         .into_iter()
@@ -198,7 +208,7 @@ pub fn check_no_database(dir: &Path) -> Result<(), String> {
         .flatten()
         .map(|entry| entry.file_name());
     if path.is_file()
-        || names.any(|name| name != NOTE_FILE && !name.as_encoded_bytes().starts_with(b"."))
+        || names.any(|name| name != README_FILE && !name.as_encoded_bytes().starts_with(b"."))
     {
         return Err(format!(
             "a file was copied to {}, but quorate-etcd does not keep its keys there. Move the file \
@@ -211,12 +221,12 @@ pub fn check_no_database(dir: &Path) -> Result<(), String> {
 
 /// Lists quorate-etcd's own files in `files`, which may be the root of a volume with other files.
 /// The stored flags come last, because they tell the next start that a move is unfinished.
-pub fn own_files(files: &Path) -> io::Result<Vec<OsString>> {
+pub fn list_data_files(files: &Path) -> io::Result<Vec<OsString>> {
     let is_own = |name: &str| {
         [
-            ENGINE_META,
-            ENGINE_LOG,
-            FIRST_FLAGS,
+            ENGINE_META_FILE,
+            ENGINE_LOG_DIR,
+            STORED_FLAGS_FILE,
             "commands.properties",
             "flush-method",
         ]
@@ -227,7 +237,7 @@ pub fn own_files(files: &Path) -> io::Result<Vec<OsString>> {
     let names = files.read_dir()?.map(|entry| Ok(entry?.file_name()));
     let mut names = names.collect::<io::Result<Vec<_>>>()?;
     names.retain(|name| name.to_str().is_some_and(is_own));
-    names.sort_by_key(|name| (name == FIRST_FLAGS, name != ENGINE_LOG));
+    names.sort_by_key(|name| (name == STORED_FLAGS_FILE, name != ENGINE_LOG_DIR));
     Ok(names)
 }
 
@@ -235,7 +245,7 @@ fn move_files(from: &Path, to: &Path) -> io::Result<()> {
     // The engine looks for these optional files next to its own.
     let optional = ["users.txt", "acls.txt", ".lock"].map(OsString::from);
     let mut names = Vec::from_iter(optional.into_iter().filter(|name| from.join(name).exists()));
-    names.extend(own_files(from)?);
+    names.extend(list_data_files(from)?);
     rename_durably(from, to, &names)
 }
 

@@ -6,7 +6,7 @@ use crate::server::member::Member;
 use crate::server::members::local_member_list;
 use std::path::Path;
 
-pub fn log_removal(dir: &Path) {
+pub fn log_member_removed(dir: &Path) {
     tracing::warn!(
         "the member has been permanently removed from the cluster. To bring it back, empty {} and \
          run `etcdctl member add`",
@@ -14,7 +14,7 @@ pub fn log_removal(dir: &Path) {
     );
 }
 
-pub fn log_removal_by_peer(dir: &Path, address: &str) {
+pub fn log_removal_reported_by_peer(dir: &Path, address: &str) {
     tracing::warn!(
         "the member has been permanently removed from the cluster at {address}. If that member was \
          given --force-new-cluster by mistake, stop it and start this one again. Otherwise empty \
@@ -31,7 +31,7 @@ pub fn duplicate_id_error(id: u64, name: &str) -> String {
     )
 }
 
-pub fn warn_of_empty_backups(dir: &Path) {
+pub fn warn_member_dir_is_no_backup(dir: &Path) {
     tracing::warn!(
         "a copy of `member` is not a backup, because the data is stored next to that directory. \
          Copy all of {}, or run `quorate-etcd upgrade --to 3` and restart each member",

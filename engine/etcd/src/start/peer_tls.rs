@@ -1,8 +1,8 @@
 //! Translates the peer TLS flags into engine settings.
 
-use super::cluster::Cluster;
+use super::cluster::ClusterConfig;
 use super::flags::Flags;
-use super::self_signed::SelfSigned;
+use super::self_signed::SelfSignedCert;
 use super::tls_flags;
 use crate::tls::{self, Files};
 use quorate_engine::Config;
@@ -15,17 +15,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The longest name that Linux allows for an in-memory file.
-const NAME_BYTES_MAX: usize = 249;
+const MEMFD_NAME_BYTES_MAX: usize = 249;
 
-pub type LoadIdentity = fn(&Files) -> Result<Arc<CertifiedKey>, String>;
+pub type CertificateLoader = fn(&Files) -> Result<Arc<CertifiedKey>, String>;
 
 #[derive(Default)]
-pub struct Peers {
+pub struct PeerTls {
     /// Whether the peer port requires a client certificate.
-    pub need_certificate: bool,
-    self_signed: Option<SelfSigned>,
+    pub requires_client_cert: bool,
+    self_signed_cert: Option<SelfSignedCert>,
     /// The files that the next start needs, each with the function that loads its certificate.
-    pub files: Vec<(Files, LoadIdentity)>,
+    pub certificate_files: Vec<(Files, CertificateLoader)>,
 }
 
 /// Validates the peer TLS flags and files, and applies them to `config`. Writes nothing to disk.
@@ -33,63 +33,63 @@ pub fn configure(
     mut config: Config,
     flags: &Flags,
     dir: &Path,
-    cluster: &Cluster,
-) -> Result<(Config, Peers), Box<dyn Error>> {
-    let mut peers = Peers::default();
-    let files = tls_flags::files(flags, "peer-", cluster.listener.is_tls)?;
+    cluster: &ClusterConfig,
+) -> Result<(Config, PeerTls), Box<dyn Error>> {
+    let mut peers = PeerTls::default();
+    let files = tls_flags::parse_tls_files(flags, "peer-", cluster.listen_peer_url.is_tls)?;
     let caller = client_certificate_files(flags, files.as_ref())?;
     if let Some(files) = files {
-        files.rules()?;
-        peers.need_certificate = !files.authority.is_empty();
+        files.load_certificate_rules()?;
+        peers.requires_client_cert = !files.authority.is_empty();
         config = with_tls_settings(config, &files);
         if files.cert.is_empty() {
-            let urls = [&cluster.listener, &cluster.advertised].into_iter();
-            let own = SelfSigned::new(flags, dir, "peer", urls)?;
+            let urls = [&cluster.listen_peer_url, &cluster.advertised_peer_url].into_iter();
+            let own = SelfSignedCert::new(flags, dir, "peer", urls)?;
             config = config
                 .set("ssl.keystore.certificate.chain", &own.cert)
                 .set("ssl.keystore.key", &own.key)
                 .set("quorate.ssl.server.verified", false);
-            peers.self_signed = Some(own);
+            peers.self_signed_cert = Some(own);
         } else {
-            let path = peers.join_in_memory(files, Files::identity)?;
+            let path = peers.combine_cert_and_key_in_memfd(files, Files::load_server_identity)?;
             config = config.set("ssl.keystore.location", path);
         }
     }
     if let Some(files) = caller {
-        let path = peers.join_in_memory(files, Files::client_identity)?;
+        let path = peers.combine_cert_and_key_in_memfd(files, Files::load_client_identity)?;
         config = config.set("quorate.ssl.client.keystore.location", path);
     }
-    if !peers.need_certificate && !flags.text("trusted-ca-file").is_empty() {
-        if flags.text("listen-peer-urls").is_empty() && cluster.other_peer_urls.is_empty() {
+    if !peers.requires_client_cert && !flags.get_str("trusted-ca-file").is_empty() {
+        if flags.get_str("listen-peer-urls").is_empty() && cluster.other_peer_urls.is_empty() {
             config = lock_down_peer_port(config)?;
-            peers.need_certificate = true;
+            peers.requires_client_cert = true;
         } else {
             tracing::warn!(
                 "any client can read all keys at {}, without a certificate. Use https and \
                  --peer-trusted-ca-file",
-                cluster.listener
+                cluster.listen_peer_url
             );
         }
     }
     Ok((config, peers))
 }
 
-impl Peers {
+impl PeerTls {
     /// Saves the self-signed peer certificate, if there is one. Call this once the node has
     /// started.
     pub fn save_certificate(&self) {
-        self.self_signed.iter().for_each(SelfSigned::save);
+        self.self_signed_cert.iter().for_each(SelfSignedCert::save);
     }
 
     /// Combines a certificate and its key into the single file that the engine expects, and returns
     /// its path. The file exists only in memory, and is updated when the originals change.
-    fn join_in_memory(
+    fn combine_cert_and_key_in_memfd(
         &mut self,
         files: Files,
-        check: LoadIdentity,
+        check: CertificateLoader,
     ) -> Result<String, Box<dyn Error>> {
         // The engine's messages show this name.
-        let name = if files.cert.len() <= NAME_BYTES_MAX {
+        let name = if files.cert.len() <= MEMFD_NAME_BYTES_MAX {
             &files.cert
         } else {
             "the peer certificate"
@@ -97,7 +97,7 @@ impl Peers {
         let file = File::from(memfd_create(name, MemfdFlags::CLOEXEC)?);
         let path = move || format!("/proc/self/fd/{}", file.as_raw_fd());
         let joined = path();
-        self.files.push((files.clone(), check));
+        self.certificate_files.push((files.clone(), check));
         files.load_and_watch(move |files| {
             check(files)?;
             let mut parts = vec![tls::read(&files.cert)?, tls::read(&files.key)?];
@@ -114,7 +114,7 @@ fn client_certificate_files(
     flags: &Flags,
     own: Option<&Files>,
 ) -> Result<Option<Files>, &'static str> {
-    match ["peer-client-cert-file", "peer-client-key-file"].map(|name| flags.text(name)) {
+    match ["peer-client-cert-file", "peer-client-key-file"].map(|name| flags.get_str(name)) {
         ["", ""] => Ok(None),
         ["", _] | [_, ""] => {
             Err("--peer-client-cert-file and --peer-client-key-file need each other")
@@ -148,7 +148,10 @@ fn with_tls_settings(config: Config, files: &Files) -> Config {
         rustls::ProtocolVersion::TLSv1_2 => "TLSv1.2",
         _ => "TLSv1.3",
     });
-    let suites = files.suites.iter().filter_map(|one| one.suite().as_str());
+    let suites = files
+        .cipher_suites
+        .iter()
+        .filter_map(|one| one.suite().as_str());
     let client_auth = if files.authority.is_empty() {
         ""
     } else {
@@ -163,7 +166,7 @@ fn with_tls_settings(config: Config, files: &Files) -> Config {
             "quorate.ssl.cipher.suites",
             &Vec::from_iter(suites).join(","),
         ),
-        ("quorate.ssl.crl.location", &files.revoked),
+        ("quorate.ssl.crl.location", &files.crl_file),
         (
             "quorate.ssl.allowed.common.names",
             &files.allowed_common_names.join(","),

@@ -2,8 +2,8 @@
 
 use super::settings::Settings;
 use crate::server::handshake::Acceptor;
-use crate::server::listener::{Apis, Port, Schemes};
-use crate::server::port::Listening;
+use crate::server::listener::{ApisByScheme, EnabledApis, Port};
+use crate::server::port::ListenSocket;
 use crate::url::{ClientUrl, Url};
 use rustix::net::sockopt;
 use std::collections::BTreeSet;
@@ -18,24 +18,24 @@ pub struct SocketFile {
     path: String,
     /// The inode number and modification time of the socket file. The time is needed because inode
     /// numbers are reused.
-    identity: (u64, i64, i64),
+    inode_and_mtime: (u64, i64, i64),
 }
 
-fn identity_of(path: &str) -> io::Result<(u64, i64, i64)> {
+fn read_inode_and_mtime(path: &str) -> io::Result<(u64, i64, i64)> {
     fs::symlink_metadata(path).map(|file| (file.ino(), file.mtime(), file.mtime_nsec()))
 }
 
 impl Drop for SocketFile {
     fn drop(&mut self) {
         // A newer process may already have replaced the socket.
-        if identity_of(&self.path).is_ok_and(|now| now == self.identity) {
+        if read_inode_and_mtime(&self.path).is_ok_and(|now| now == self.inode_and_mtime) {
             let _ = fs::remove_file(&self.path);
         }
     }
 }
 
 #[derive(PartialEq)]
-enum Place {
+enum BindTarget {
     /// All TCP addresses that the URL's host resolves to, of which the locally available ones are
     /// bound.
     Tcp(BTreeSet<SocketAddr>),
@@ -45,43 +45,46 @@ enum Place {
 /// An address to listen on, with the first URL that refers to it and the schemes it serves.
 struct ListenAddress<'a> {
     url: &'a ClientUrl,
-    place: Place,
-    schemes: Schemes,
+    bind_target: BindTarget,
+    apis_by_scheme: ApisByScheme,
 }
 
-fn cannot_listen(url: &ClientUrl, error: io::Error) -> String {
+fn listen_error_message(url: &ClientUrl, error: io::Error) -> String {
     format!("cannot listen on {url}: {error}. Free the address, or use another URL")
 }
 
 /// Opens the ports for clients and for metrics.
 pub async fn open(settings: &Settings) -> Result<(Vec<Port>, Vec<SocketFile>), String> {
-    let own = (settings.self_signed.as_ref()).map(|own| Arc::clone(&own.identity));
+    let own = (settings.self_signed_cert.as_ref()).map(|own| Arc::clone(&own.certified_key));
     let tls = (settings.tls.clone())
-        .map(|files| Acceptor::new(files, own, settings.certificates_name_users))
+        .map(|files| Acceptor::new(files, own, settings.uses_common_name_as_user))
         .transpose()?;
-    let wanted = group_by_address(&settings.ports, tls.as_ref())?;
+    let wanted = group_by_address(&settings.listen_urls, tls.as_ref())?;
     let named: Vec<SocketAddr> = (wanted.iter())
-        .flat_map(|one| match &one.place {
-            Place::Tcp(addresses) => Vec::from_iter(addresses.iter().copied()),
-            Place::Unix(_) => Vec::new(),
+        .flat_map(|one| match &one.bind_target {
+            BindTarget::Tcp(addresses) => Vec::from_iter(addresses.iter().copied()),
+            BindTarget::Unix(_) => Vec::new(),
         })
         .collect();
     let mut ports = Vec::new();
     let mut files = Vec::new();
     for one in wanted {
-        let failed = |error| cannot_listen(one.url, error);
-        let sockets = match one.place {
-            Place::Tcp(addresses) => bind_all(one.url, addresses, &named).map_err(failed)?,
-            Place::Unix(path) => {
+        let failed = |error| listen_error_message(one.url, error);
+        let sockets = match one.bind_target {
+            BindTarget::Tcp(addresses) => bind_all(one.url, addresses, &named).map_err(failed)?,
+            BindTarget::Unix(path) => {
                 let socket = bind_unix(&path).await.map_err(failed)?;
-                let identity = identity_of(&path).map_err(failed)?;
-                files.push(SocketFile { path, identity });
-                vec![Listening::Unix(socket)]
+                let inode_and_mtime = read_inode_and_mtime(&path).map_err(failed)?;
+                files.push(SocketFile {
+                    path,
+                    inode_and_mtime,
+                });
+                vec![ListenSocket::Unix(socket)]
             }
         };
         ports.extend(sockets.into_iter().map(|socket| Port {
             socket,
-            schemes: one.schemes.clone(),
+            apis_by_scheme: one.apis_by_scheme.clone(),
         }));
     }
     Ok((ports, files))
@@ -89,35 +92,41 @@ pub async fn open(settings: &Settings) -> Result<(Vec<Port>, Vec<SocketFile>), S
 
 /// Groups the listen URLs by socket address. A TLS URL and a plaintext URL can share one address.
 fn group_by_address<'a>(
-    urls: &'a [(ClientUrl, Apis)],
+    urls: &'a [(ClientUrl, EnabledApis)],
     tls: Option<&Arc<Acceptor>>,
 ) -> Result<Vec<ListenAddress<'a>>, String> {
     let mut all: Vec<ListenAddress<'_>> = Vec::new();
     for (url, apis) in urls {
-        let place = match url {
+        let bind_target = match url {
             ClientUrl::Tcp(tcp) => {
                 let addresses = tcp.address().to_socket_addrs();
-                Place::Tcp(addresses.map_err(|e| cannot_listen(url, e))?.collect())
+                BindTarget::Tcp(
+                    addresses
+                        .map_err(|e| listen_error_message(url, e))?
+                        .collect(),
+                )
             }
-            ClientUrl::Unix { path, .. } => Place::Unix(path.clone()),
+            ClientUrl::Unix { path, .. } => BindTarget::Unix(path.clone()),
         };
-        let is_fixed = url.tcp().is_none_or(|tcp| tcp.port != 0);
-        let known = all.iter().position(|one| is_fixed && one.place == place);
+        let is_fixed = url.as_tcp_url().is_none_or(|tcp| tcp.port != 0);
+        let known = all
+            .iter()
+            .position(|one| is_fixed && one.bind_target == bind_target);
         let index = known.unwrap_or_else(|| {
-            let schemes = Schemes::default();
+            let apis_by_scheme = ApisByScheme::default();
             all.push(ListenAddress {
                 url,
-                place,
-                schemes,
+                bind_target,
+                apis_by_scheme,
             });
             all.len() - 1
         });
-        let schemes = &mut all[index].schemes;
+        let schemes = &mut all[index].apis_by_scheme;
         let earlier = if url.is_tls() {
             let tls = Arc::clone(tls.ok_or_else(|| format!("{url} needs a certificate"))?);
             schemes.tls.replace((tls, *apis)).map(|(_, apis)| apis)
         } else {
-            schemes.plain.replace(*apis)
+            schemes.plaintext.replace(*apis)
         };
         if earlier.is_some_and(|earlier| earlier != *apis) {
             return Err(format!(
@@ -134,7 +143,7 @@ fn bind_all(
     url: &ClientUrl,
     addresses: BTreeSet<SocketAddr>,
     named: &[SocketAddr],
-) -> io::Result<Vec<Listening>> {
+) -> io::Result<Vec<ListenSocket>> {
     let has_other_family = |own: SocketAddr| {
         (named.iter()).any(|one| one.port() == own.port() && one.is_ipv4() != own.is_ipv4())
     };
@@ -151,7 +160,7 @@ fn bind_all(
     for socket in all {
         let socket = socket?;
         let address = socket.local_addr()?;
-        if url.tcp().is_some_and(|tcp| tcp.port == 0) {
+        if url.as_tcp_url().is_some_and(|tcp| tcp.port == 0) {
             tracing::info!(%address, "{url} was bound to a free port");
         }
         sockets.push(socket);
@@ -167,7 +176,7 @@ fn bind_all(
             }
         }
     }
-    Ok(sockets.into_iter().map(Listening::Tcp).collect())
+    Ok(sockets.into_iter().map(ListenSocket::Tcp).collect())
 }
 
 /// Binds a TCP listener. Unless `is_one_family` is true, `[::]` also accepts IPv4 connections.
@@ -202,7 +211,7 @@ async fn bind_unix(path: &str) -> io::Result<UnixListener> {
 
 /// Returns the address on which the engine listens for peers. On dual-stack hosts, `0.0.0.0` is
 /// replaced with `[::]`.
-pub fn peer_address(url: &Url) -> String {
+pub fn peer_listen_address(url: &Url) -> String {
     let has_both = || TcpSocket::new_v6().is_ok_and(|one| sockopt::ipv6_v6only(&one) == Ok(false));
     if url.host == "0.0.0.0" && has_both() {
         format!("[::]:{}", url.port)

@@ -6,10 +6,10 @@
 //!   directory. Only the operator knows which, so the member serves, and reports the problem until
 //!   the operator removes a note file.
 
-use super::cluster::Cluster;
-use super::directory::{self, BACKUP, WITNESS};
-use super::layout::{self, ENGINE_LOG, Layout};
-use super::peer_tls::LoadIdentity;
+use super::cluster::ClusterConfig;
+use super::directory::{self, COPY_DETECTION_FILE, RESTORE_BACKUP_FILE};
+use super::layout::{self, DataDirLayout, ENGINE_LOG_DIR};
+use super::peer_tls::CertificateLoader;
 use crate::server::member::Member;
 use crate::tls::Files;
 use std::io::Write;
@@ -20,53 +20,65 @@ use tokio::task::{JoinSet, block_in_place};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The note, next to the engine's files, that a member has started empty beside an old mark.
-const EMPTY_START: &str = "quorate-began-empty";
+const EMPTY_BOOTSTRAP_MARKER_FILE: &str = "quorate-began-empty";
 /// The engine's marker of a directory whose quorum existed before it.
-const JOINED_MARKER: &str = "quorate-joined";
-const BEGAN_EMPTY: &str = "this member has bootstrapped an empty cluster in a directory that had \
-    data before. If you meant to restore a snapshot, etcdutl has refused the directory: stop all \
-    members, remove both `member` and member-mark.json, and restore again. If you want the empty \
-    cluster, remove this file";
+const JOINED_QUORUM_MARKER_FILE: &str = "quorate-joined";
+const EMPTY_BOOTSTRAP_WARNING: &str = "this member has bootstrapped an empty cluster in a \
+    directory that had data before. If you meant to restore a snapshot, etcdutl has refused the \
+    directory: stop all members, remove both `member` and member-mark.json, and restore again. If \
+    you want the empty cluster, remove this file";
 
 /// Leaves a note in `files` if this start may bootstrap an empty cluster beside an old mark.
-pub fn note_empty_start(dir: &Path, files: &Path, cluster: &Cluster) -> Result<(), String> {
-    let may_bootstrap = cluster.is_first_start && !cluster.first.joins;
-    let is_empty = !dir.join(BACKUP).exists() && !files.join(ENGINE_LOG).exists();
-    if may_bootstrap && is_empty && dir.join(WITNESS).exists() {
-        directory::write_atomically(&files.join(EMPTY_START), |mut file| {
-            writeln!(file, "{BEGAN_EMPTY}")
+pub fn record_empty_bootstrap(
+    dir: &Path,
+    files: &Path,
+    cluster: &ClusterConfig,
+) -> Result<(), String> {
+    let may_bootstrap = cluster.is_first_start && !cluster.stored_flags.joins;
+    let is_empty = !dir.join(RESTORE_BACKUP_FILE).exists() && !files.join(ENGINE_LOG_DIR).exists();
+    if may_bootstrap && is_empty && dir.join(COPY_DETECTION_FILE).exists() {
+        directory::write_atomically(&files.join(EMPTY_BOOTSTRAP_MARKER_FILE), |mut file| {
+            writeln!(file, "{EMPTY_BOOTSTRAP_WARNING}")
         })?;
     }
     Ok(())
 }
 
 /// The files that a start of this member reads, in addition to the engine's.
-pub struct StartFiles {
-    pub dir: PathBuf,
-    pub layout: Layout,
+pub struct StartupFiles {
+    pub data_dir: PathBuf,
+    pub layout: DataDirLayout,
     pub client_tls: Option<Files>,
-    pub peer_tls: Vec<(Files, LoadIdentity)>,
+    pub peer_tls: Vec<(Files, CertificateLoader)>,
 }
 
-impl StartFiles {
+impl StartupFiles {
     /// Checks the files every few seconds, until the result is dropped.
-    pub fn watch(self, member: Arc<Member>) -> JoinSet<()> {
+    pub fn spawn_periodic_check(self, member: Arc<Member>) -> JoinSet<()> {
         let mut task = JoinSet::new();
         task.spawn(async move {
-            let mut next_start = member.node.own_problem();
-            let mut empty_start = member.node.own_problem();
-            let files = self.layout.files(&self.dir);
-            let note = files.join(EMPTY_START);
-            member.cluster.wait().await;
+            let mut next_start = member.node.local_problem_reporter();
+            let mut empty_start = member.node.local_problem_reporter();
+            let files = self.layout.engine_dir(&self.data_dir);
+            let note = files.join(EMPTY_BOOTSTRAP_MARKER_FILE);
+            member.cluster_id_and_term_offset.wait().await;
             loop {
                 block_in_place(|| {
-                    let fault = self.check().err();
+                    let fault = self.check_restartable().err();
                     let fault = fault.map(|cause| format!("its next start would fail: {cause}"));
-                    next_start.update(self.dir.display(), fault);
-                    if note.exists() && files.join(ENGINE_LOG).join(JOINED_MARKER).exists() {
+                    next_start.report_or_resolve(self.data_dir.display(), fault);
+                    if note.exists()
+                        && files
+                            .join(ENGINE_LOG_DIR)
+                            .join(JOINED_QUORUM_MARKER_FILE)
+                            .exists()
+                    {
                         let _ = std::fs::remove_file(&note);
                     }
-                    empty_start.update(note.display(), note.exists().then(|| BEGAN_EMPTY.into()));
+                    empty_start.report_or_resolve(
+                        note.display(),
+                        note.exists().then(|| EMPTY_BOOTSTRAP_WARNING.into()),
+                    );
                 });
                 tokio::time::sleep(CHECK_INTERVAL).await;
             }
@@ -74,17 +86,17 @@ impl StartFiles {
         task
     }
 
-    fn check(&self) -> Result<(), String> {
-        layout::check_depth(&self.dir)?;
-        layout::check_readable(&self.dir)?;
-        if Layout::found_in(&self.dir)? == Some(Layout::Nested) {
-            layout::check_no_database(&self.dir)?;
+    fn check_restartable(&self) -> Result<(), String> {
+        layout::check_member_dir_nesting(&self.data_dir)?;
+        layout::check_readable(&self.data_dir)?;
+        if DataDirLayout::detect(&self.data_dir)? == Some(DataDirLayout::Nested) {
+            layout::check_no_etcd_database(&self.data_dir)?;
         }
-        directory::first_flags(&self.layout.files(&self.dir))?;
+        directory::read_stored_flags(&self.layout.engine_dir(&self.data_dir))?;
         if let Some(files) = &self.client_tls {
             files.check()?;
             if !files.authority.is_empty() {
-                files.trusted()?;
+                files.load_trusted_cas()?;
             }
         }
         // The engine itself watches the peers' CAs and revocation list.

@@ -1,17 +1,17 @@
 //! Interprets the flags for authentication and membership changes.
 
 use super::flags::Flags;
-use crate::server::member::Rules;
-use crate::server::tokens::Tokens;
+use crate::server::member::AuthAndMembershipSettings;
+use crate::server::tokens::TokenProvider;
 use std::time::Duration;
 
 const BCRYPT_COST: u32 = 10;
 const TOKEN_TTL_S: u32 = 300;
 
-pub fn of(flags: &Flags) -> Result<Rules, String> {
+pub fn settings_from_flags(flags: &Flags) -> Result<AuthAndMembershipSettings, String> {
     let ttl = flags.get::<u32>("auth-token-ttl")?.filter(|ttl| *ttl > 0);
     let ttl = Duration::from_secs(ttl.unwrap_or(TOKEN_TTL_S).into());
-    let tokens = flags.parse("auth-token", |text| Tokens::of(text, ttl))?;
+    let tokens = flags.parse_value("auth-token", |text| TokenProvider::parse(text, ttl))?;
     let mut bcrypt_cost = flags.get("bcrypt-cost")?.unwrap_or(BCRYPT_COST);
     if !(4..=31).contains(&bcrypt_cost) {
         tracing::warn!(
@@ -19,10 +19,10 @@ pub fn of(flags: &Flags) -> Result<Rules, String> {
         );
         bcrypt_cost = BCRYPT_COST;
     }
-    Ok(Rules {
-        tokens: tokens.unwrap_or(Tokens::Simple(ttl)),
+    Ok(AuthAndMembershipSettings {
+        token_provider: tokens.unwrap_or(TokenProvider::Simple(ttl)),
         bcrypt_cost,
         learners_max: flags.get("max-learners")?.unwrap_or(1),
-        is_strict: flags.switch("strict-reconfig-check")?.unwrap_or(true),
+        has_strict_reconfig_check: flags.get_bool("strict-reconfig-check")?.unwrap_or(true),
     })
 }

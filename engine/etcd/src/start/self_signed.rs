@@ -21,18 +21,18 @@ use x509_parser::time::ASN1Time;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// The maximum certificate validity in years, which keeps the expiry year within X.509's four
 /// digits.
-const YEARS_MAX: u32 = 5000;
+const VALIDITY_YEARS_MAX: u32 = 5000;
 
-pub struct SelfSigned {
+pub struct SelfSignedCert {
     /// The PEM-encoded certificate.
     pub cert: String,
     pub key: String,
-    pub identity: Arc<CertifiedKey>,
+    pub certified_key: Arc<CertifiedKey>,
     dir: PathBuf,
-    is_new: bool,
+    is_newly_generated: bool,
 }
 
-impl SelfSigned {
+impl SelfSignedCert {
     /// Loads the stored certificate if it is still valid, or generates one for `urls`. `side` is
     /// `client` or `peer`.
     ///
@@ -46,9 +46,9 @@ impl SelfSigned {
         let years = flags.get("self-signed-cert-validity")?.unwrap_or(1_u32);
         let dir = data_dir.join("fixtures").join(side);
         // Clients may have pinned the certificate, so an unreadable one is not replaced.
-        let read = |name| directory::read_if_any(&dir.join(name));
+        let read = |name| directory::read_file_if_exists(&dir.join(name));
         let stored = read("cert.pem")?.zip(read("key.pem")?);
-        if let Some(stored) = stored.and_then(|pair| Self::if_valid(pair, &dir, false)) {
+        if let Some(stored) = stored.and_then(|pair| Self::from_pem_if_valid(pair, &dir, false)) {
             return Ok(stored);
         }
         let failed = |cause| {
@@ -57,12 +57,17 @@ impl SelfSigned {
                 dir.display()
             )
         };
-        let pair = generate(urls, years.clamp(1, YEARS_MAX));
+        let pair = generate(urls, years.clamp(1, VALIDITY_YEARS_MAX));
         let pair = pair.map_err(|error| failed(error.to_string()))?;
-        Self::if_valid(pair, &dir, true).ok_or_else(|| failed("check the clock".to_owned()))
+        Self::from_pem_if_valid(pair, &dir, true)
+            .ok_or_else(|| failed("check the clock".to_owned()))
     }
 
-    fn if_valid((cert, key): (String, String), dir: &Path, is_new: bool) -> Option<Self> {
+    fn from_pem_if_valid(
+        (cert, key): (String, String),
+        dir: &Path,
+        is_newly_generated: bool,
+    ) -> Option<Self> {
         let der = CertificateDer::from_pem_slice(cert.as_bytes()).ok()?;
         let (_, details) = x509_parser::parse_x509_certificate(&der).ok()?;
         if !details.validity().is_valid() {
@@ -73,9 +78,9 @@ impl SelfSigned {
         Some(Self {
             cert,
             key,
-            identity: identity.ok()?.into(),
+            certified_key: identity.ok()?.into(),
             dir: dir.to_owned(),
-            is_new,
+            is_newly_generated,
         })
     }
 
@@ -89,11 +94,11 @@ impl SelfSigned {
             })
         };
         let write_all = || {
-            directory::create(&self.dir)?;
+            directory::create_private_dir(&self.dir)?;
             write("key.pem", &self.key, 0o600)?;
             write("cert.pem", &self.cert, 0o644)
         };
-        match self.is_new.then(write_all) {
+        match self.is_newly_generated.then(write_all) {
             None => {}
             Some(Ok(())) => {
                 tracing::info!(
@@ -114,7 +119,7 @@ fn generate<'a>(
     urls: impl Iterator<Item = &'a Url>,
     years: u32,
 ) -> Result<(String, String), rcgen::Error> {
-    let hosts = urls.map(|url| url.reachable().host.replace(['[', ']'], ""));
+    let hosts = urls.map(|url| url.wildcard_to_loopback().host.replace(['[', ']'], ""));
     let mut params = CertificateParams::new(Vec::from_iter(BTreeSet::from_iter(hosts)))?;
     params.distinguished_name = DistinguishedName::new();
     (params.distinguished_name).push(DnType::OrganizationName, "etcd");

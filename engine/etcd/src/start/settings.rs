@@ -1,10 +1,10 @@
 //! Interprets the flags for client listeners, limits, logging and auto-compaction.
 
 use super::flags::Flags;
-use super::self_signed::SelfSigned;
+use super::self_signed::SelfSignedCert;
 use super::tls_flags;
-use crate::server::background::Retention;
-use crate::server::listener::Apis;
+use crate::server::background::CompactionRetention;
+use crate::server::listener::EnabledApis;
 use crate::server::member::Limits;
 use crate::tls::Files;
 use crate::url::ClientUrl;
@@ -19,90 +19,105 @@ const REQUEST_BYTES_MAX: usize = 7 << 20;
 
 /// The error for an https metrics URL without a certificate. It uses etcd's wording, because
 /// scripts match on it.
-const NO_CERTIFICATE_FOR_METRICS: &str = "client TLS key/cert (--cert-file, --key-file) must be \
+const METRICS_CERT_MISSING_ERROR: &str = "client TLS key/cert (--cert-file, --key-file) must be \
     provided for metrics secure url. Add them, or use http in --listen-metrics-urls";
 
 pub struct Settings {
-    pub dir: PathBuf,
-    pub ports: Vec<(ClientUrl, Apis)>,
-    pub advertised: Vec<String>,
+    pub data_dir: PathBuf,
+    pub listen_urls: Vec<(ClientUrl, EnabledApis)>,
+    pub advertised_client_urls: Vec<String>,
     pub tls: Option<Files>,
     /// The `--auto-tls` certificate, which replaces the certificate and key in `tls`.
-    pub self_signed: Option<SelfSigned>,
+    pub self_signed_cert: Option<SelfSignedCert>,
     /// Whether the common name of a client certificate is used as the user name.
-    pub certificates_name_users: bool,
+    pub uses_common_name_as_user: bool,
     pub limits: Limits,
-    pub retention: Option<Retention>,
+    pub compaction_retention: Option<CompactionRetention>,
 }
 
 impl Settings {
-    pub fn of(flags: &Flags) -> Result<Self, String> {
+    pub fn from_flags(flags: &Flags) -> Result<Self, String> {
         let clients: Vec<ClientUrl> = flags
-            .list("listen-client-urls")?
+            .get_list("listen-client-urls")?
             .unwrap_or(vec!["http://127.0.0.1:2379".parse()?]);
-        let advertised: Vec<ClientUrl> = flags
-            .list("advertise-client-urls")?
-            .unwrap_or_else(|| clients.iter().map(ClientUrl::reachable).collect());
-        let [http, metrics] = ["listen-client-http-urls", "listen-metrics-urls"]
-            .map(|name| flags.list::<ClientUrl>(name).map(Option::unwrap_or_default));
-        let json = flags.switch("enable-grpc-gateway")?.unwrap_or(true);
+        let advertised: Vec<ClientUrl> =
+            flags.get_list("advertise-client-urls")?.unwrap_or_else(|| {
+                clients
+                    .iter()
+                    .map(ClientUrl::wildcard_to_loopback)
+                    .collect()
+            });
+        let [http, metrics] = ["listen-client-http-urls", "listen-metrics-urls"].map(|name| {
+            flags
+                .get_list::<ClientUrl>(name)
+                .map(Option::unwrap_or_default)
+        });
+        let json = flags.get_bool("enable-grpc-gateway")?.unwrap_or(true);
         let kinds = [
             (clients, true, json),
             (http?, false, json),
             (metrics?, false, false),
         ];
-        let ports: Vec<_> = kinds
+        let listen_urls: Vec<_> = kinds
             .into_iter()
             .flat_map(|(urls, grpc, json)| {
-                urls.into_iter().map(move |url| (url, Apis { grpc, json }))
+                urls.into_iter()
+                    .map(move |url| (url, EnabledApis { grpc, json }))
             })
             .collect();
-        let serves_keys = |apis: &Apis| apis.grpc || apis.json;
-        let secure: Vec<_> = ports.iter().filter(|(url, _)| url.is_tls()).collect();
-        let tls = tls_flags::files(flags, "", !secure.is_empty()).map_err(|error| {
+        let serves_keys = |apis: &EnabledApis| apis.grpc || apis.json;
+        let secure: Vec<_> = listen_urls.iter().filter(|(url, _)| url.is_tls()).collect();
+        let tls = tls_flags::parse_tls_files(flags, "", !secure.is_empty()).map_err(|error| {
             let is_for_metrics = secure.iter().all(|(_, apis)| !serves_keys(apis));
-            if error == tls_flags::no_certificate("") && is_for_metrics {
-                NO_CERTIFICATE_FOR_METRICS.to_owned()
+            if error == tls_flags::missing_certificate_error("") && is_for_metrics {
+                METRICS_CERT_MISSING_ERROR.to_owned()
             } else {
                 error
             }
         })?;
-        for (url, _) in ports
+        for (url, _) in listen_urls
             .iter()
             .filter(|(url, apis)| tls.is_some() && !url.is_tls() && serves_keys(apis))
         {
             tracing::warn!("{url} serves all keys without TLS and without certificates");
         }
         let name = flags.get("name")?.unwrap_or("default".to_owned());
-        let dir: PathBuf = flags
+        let data_dir: PathBuf = flags
             .get("data-dir")?
             .unwrap_or(format!("{name}.etcd").into());
-        let urls = ports.iter().map(|(url, _)| url).chain(&advertised);
-        let self_signed = (tls.as_ref().filter(|files| files.cert.is_empty()))
-            .map(|_| SelfSigned::new(flags, &dir, "client", urls.filter_map(ClientUrl::tcp)))
+        let urls = listen_urls.iter().map(|(url, _)| url).chain(&advertised);
+        let self_signed_cert = (tls.as_ref().filter(|files| files.cert.is_empty()))
+            .map(|_| {
+                SelfSignedCert::new(
+                    flags,
+                    &data_dir,
+                    "client",
+                    urls.filter_map(ClientUrl::as_tcp_url),
+                )
+            })
             .transpose()?;
         Ok(Self {
-            dir,
-            advertised: advertised.iter().map(ClientUrl::to_string).collect(),
-            ports,
+            data_dir,
+            advertised_client_urls: advertised.iter().map(ClientUrl::to_string).collect(),
+            listen_urls,
             tls,
-            self_signed,
-            certificates_name_users: flags.switch("client-cert-auth")? == Some(true),
-            limits: limits(flags)?,
-            retention: retention(flags)?,
+            self_signed_cert,
+            uses_common_name_as_user: flags.get_bool("client-cert-auth")? == Some(true),
+            limits: parse_limits(flags)?,
+            compaction_retention: parse_retention(flags)?,
         })
     }
 }
 
 pub fn log_level(flags: &Flags) -> Result<Level, String> {
-    match flags.text("log-level") {
+    match flags.get_str("log-level") {
         "panic" | "fatal" => Ok(Level::ERROR),
         _ => Ok(flags.get("log-level")?.unwrap_or(Level::INFO)),
     }
 }
 
 /// Parses a duration in Go syntax. A bare integer is interpreted in `unit`.
-fn duration(text: &str, unit: &str) -> Result<Duration, humantime::DurationError> {
+fn parse_go_duration(text: &str, unit: &str) -> Result<Duration, humantime::DurationError> {
     let unit = if text.parse::<u64>().is_ok() {
         unit
     } else {
@@ -117,7 +132,7 @@ fn duration(text: &str, unit: &str) -> Result<Duration, humantime::DurationError
         .map(|time| time.min(Duration::from_secs(1 << 32)))
 }
 
-fn limits(flags: &Flags) -> Result<Limits, String> {
+fn parse_limits(flags: &Flags) -> Result<Limits, String> {
     let request_bytes = flags
         .get("max-request-bytes")?
         .filter(|bytes| *bytes > 0)
@@ -128,41 +143,41 @@ fn limits(flags: &Flags) -> Result<Limits, String> {
         );
     }
     let interval = flags
-        .parse("watch-progress-notify-interval", |text| {
-            duration(text, "ns")
+        .parse_value("watch-progress-notify-interval", |text| {
+            parse_go_duration(text, "ns")
         })?
         .filter(|time| !time.is_zero());
-    let quota = match flags.get("quota-backend-bytes")?.unwrap_or(0) {
+    let storage_quota_bytes = match flags.get("quota-backend-bytes")?.unwrap_or(0) {
         ..0 => i64::MAX,
         0 => 2 << 30,
         bytes => bytes,
     };
-    warn_of_memory_limit(quota.unsigned_abs());
+    warn_of_memory_limit(storage_quota_bytes.unsigned_abs());
     Ok(Limits {
-        quota,
-        txn_ops: flags.get("max-txn-ops")?.unwrap_or(128),
-        request_bytes: request_bytes.min(REQUEST_BYTES_MAX),
-        progress_interval: interval
+        storage_quota_bytes,
+        txn_ops_max: flags.get("max-txn-ops")?.unwrap_or(128),
+        request_bytes_max: request_bytes.min(REQUEST_BYTES_MAX),
+        watch_progress_interval: interval
             .unwrap_or(Duration::from_secs(600))
             .max(Duration::from_millis(100)),
     })
 }
 
-fn retention(flags: &Flags) -> Result<Option<Retention>, String> {
+fn parse_retention(flags: &Flags) -> Result<Option<CompactionRetention>, String> {
     let name = "auto-compaction-retention";
     Ok(
-        match flags.choice(
+        match flags.get_choice(
             "auto-compaction-mode",
             &[("periodic", false), ("revision", true)],
         )? {
             Some(true) => flags
                 .get::<u32>(name)?
                 .filter(|kept| *kept > 0)
-                .map(|kept| Retention::Revisions(kept.into())),
+                .map(|kept| CompactionRetention::Revisions(kept.into())),
             _ => flags
-                .parse(name, |text| duration(text, "h"))?
+                .parse_value(name, |text| parse_go_duration(text, "h"))?
                 .filter(|age| !age.is_zero())
-                .map(Retention::Time),
+                .map(CompactionRetention::Time),
         },
     )
 }

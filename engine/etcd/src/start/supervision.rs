@@ -1,8 +1,8 @@
 //! Watches over a running member, keeps its metadata files current, and decides when it must stop.
 
-use super::cluster::Cluster;
+use super::cluster::ClusterConfig;
 use super::flags::Flags;
-use super::layout::Layout;
+use super::layout::DataDirLayout;
 use super::settings::Settings;
 use super::{conversion, directory, joining, kept_members, member_folder, node, notices, updates};
 use crate::server::member::Member;
@@ -11,7 +11,7 @@ use quorate_engine::Config;
 use std::path::Path;
 
 /// The reason why a member's node stops.
-pub enum Stop {
+pub enum StopReason {
     /// The process was signalled, or the node has failed.
     Exit,
     NewPeerUrl,
@@ -23,95 +23,105 @@ pub enum Stop {
 pub struct Supervisor<'a> {
     pub member: &'a Member,
     pub flags: &'a Flags,
-    pub dir: &'a Path,
-    pub layout: Layout,
-    pub config: &'a Config,
-    pub cluster: &'a Cluster,
+    pub data_dir: &'a Path,
+    pub layout: DataDirLayout,
+    pub engine_config: &'a Config,
+    pub cluster_config: &'a ClusterConfig,
 }
 
 impl Supervisor<'_> {
-    pub async fn run(&self) -> Stop {
+    pub async fn run(&self) -> StopReason {
         let looking = async {
             loop {
                 tokio::time::sleep(joining::PEER_CHECK_INTERVAL).await;
-                joining::look_for_other_cluster(self.config, self.cluster).await;
+                joining::log_if_cluster_mismatch(self.engine_config, self.cluster_config).await;
             }
         };
         tokio::select! {
             () = registration::catch_up(self.member) => {}
             never = looking => never,
         }
-        let kept = &self.cluster.first.kept_members;
-        kept_members::restore(self.member, &self.layout.files(self.dir), kept).await;
-        let due = Layout::of_version(self.member.version().into());
+        let kept = &self.cluster_config.stored_flags.kept_members;
+        kept_members::restore_member_list(
+            self.member,
+            &self.layout.engine_dir(self.data_dir),
+            kept,
+        )
+        .await;
+        let due = DataDirLayout::for_state_version(self.member.state_version().into());
         if due != self.layout {
-            match due.schedule_move(self.dir) {
-                Ok(()) => return Stop::NewLayout,
+            match due.schedule_migration(self.data_dir) {
+                Ok(()) => return StopReason::NewLayout,
                 Err(cause) => tracing::warn!(
                     "cannot change the layout of the data directory yet, so the data stays where \
                      it is: {cause}"
                 ),
             }
         }
-        let has_served = self.cluster.first.cluster_id.is_some();
+        let has_served = self.cluster_config.stored_flags.cluster_id.is_some();
         tokio::select! {
-            reason = registration::maintain(self.member, has_served) => Stop::Departure(reason),
-            () = self.keep_files_current() => Stop::NewPeerUrl,
+            reason = registration::maintain_registration(self.member, has_served) => {
+                StopReason::Departure(reason)
+            }
+            () = self.maintain_data_dir_files() => StopReason::NewPeerUrl,
         }
     }
 
     /// Logs the member's readiness and maintains its files. Returns when its peer URL has changed.
-    async fn keep_files_current(&self) {
+    async fn maintain_data_dir_files(&self) {
         let Self {
             member,
-            dir,
+            data_dir: dir,
             layout,
-            cluster,
+            cluster_config: cluster,
             ..
         } = *self;
-        let (id, _) = *member.cluster.wait().await;
-        if cluster.first.cluster_id != Some(id)
-            && let Err(error) =
-                directory::update(&layout.files(dir), |first| first.cluster_id = Some(id))
+        let (id, _) = *member.cluster_id_and_term_offset.wait().await;
+        if cluster.stored_flags.cluster_id != Some(id)
+            && let Err(error) = directory::update_stored_flags(&layout.engine_dir(dir), |first| {
+                first.cluster_id = Some(id)
+            })
         {
             tracing::warn!("{error}. This will be retried at the next start");
         }
-        if self.flags.has_root_password() && !member.machine.is_auth_enabled() {
+        if self.flags.has_root_password() && !member.state_machine.is_auth_enabled() {
             tracing::warn!(
                 "ETCD_ROOT_PASSWORD is set, but authentication is off. Run `etcdctl auth enable`"
             );
         }
-        if layout == Layout::Flat {
-            notices::warn_of_empty_backups(dir);
+        if layout == DataDirLayout::Flat {
+            notices::warn_member_dir_is_no_backup(dir);
         }
         let has_folder =
-            layout == Layout::Nested || member_folder::create_if_needed(member, dir).await;
+            layout == DataDirLayout::Nested || member_folder::create_if_needed(member, dir).await;
         notices::notify_ready(member);
         let endless = async {
             tokio::join!(
                 member_folder::retry_creation(member, dir, has_folder),
-                joining::watch_for_split(member, self.config, cluster, id),
+                joining::watch_for_cluster_split(member, self.engine_config, cluster, id),
             )
         };
+        let check = || self.check_restartable();
         tokio::select! {
-            () = updates::persist_urls(member, dir, layout, cluster, || self.check_start()) => {}
+            () = updates::persist_peer_url_changes(member, dir, layout, cluster, check) => {}
             _ = endless => {}
         }
     }
 
     /// Checks that the node could restart, by validating the data directory and TLS files. A
     /// running member keeps working when these are broken.
-    fn check_start(&self) -> Result<(), String> {
-        if conversion::is_wiped(self.dir)? || !self.layout.has_data(self.dir) {
+    fn check_restartable(&self) -> Result<(), String> {
+        if conversion::is_member_dir_wiped(self.data_dir)? || !self.layout.has_data(self.data_dir) {
             return Err("its `member` directory is gone".to_owned());
         }
-        if let Some(files) = Settings::of(self.flags)
+        if let Some(files) = Settings::from_flags(self.flags)
             .map_err(|error| error.to_string())?
             .tls
         {
             files.check()?;
         }
-        node::configure(self.flags, self.dir, self.cluster).map_err(|error| error.to_string())?;
+        node::configure(self.flags, self.data_dir, self.cluster_config)
+            .map_err(|error| error.to_string())?;
         Ok(())
     }
 }

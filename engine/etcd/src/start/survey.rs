@@ -10,7 +10,7 @@
 //! only when all have chosen it. A copy also asks every copy that has ever asked it, so copies with
 //! different member lists cannot choose two logs.
 
-use super::cluster::Cluster;
+use super::cluster::ClusterConfig;
 use super::directory::KeptMember;
 use crate::url::Url;
 use futures_util::future::join_all;
@@ -23,10 +23,10 @@ use std::time::{Duration, Instant};
 /// The maximum number of addresses that a survey asks, and of callers that it remembers.
 const MEMBERS_MAX: usize = 256;
 /// How long a node counts as running after its last call.
-const CALLER_TTL: Duration = Duration::from_secs(5);
+const RUNNING_NODE_TTL: Duration = Duration::from_secs(5);
 /// The start of the client id that a running node sends, and its position in a request.
-const NODE_CLIENT_ID: &[u8] = b"raft-client-";
-const CLIENT_ID_POSITION: usize = 10;
+const NODE_CLIENT_ID_PREFIX: &[u8] = b"raft-client-";
+const CLIENT_ID_BYTE_OFFSET: usize = 10;
 
 /// The end of a copy's log, and the voters that the log names.
 #[derive(Clone, Serialize, Deserialize)]
@@ -50,64 +50,64 @@ pub struct Report {
 }
 
 /// The reports of all members, by node id.
-pub type Reports = BTreeMap<i32, Report>;
+pub type ReportsByNodeId = BTreeMap<i32, Report>;
 
 /// One copy's state, which its listener and its own questions share.
-pub struct Survey {
+pub struct RecoverySurvey {
     own_report: Mutex<Report>,
     /// The node ids and peer addresses of the copies that have asked this one.
-    callers: Mutex<BTreeSet<(i32, String)>>,
-    last_node_call: Mutex<Option<(IpAddr, Instant)>>,
+    requesting_members: Mutex<BTreeSet<(i32, String)>>,
+    last_running_node_contact: Mutex<Option<(IpAddr, Instant)>>,
 }
 
-pub fn address_of(url: &str) -> Option<String> {
+pub fn url_to_address(url: &str) -> Option<String> {
     Some(url.parse::<Url>().ok()?.address())
 }
 
-impl Survey {
-    pub fn new(cluster: &Cluster, known: BTreeSet<String>) -> Self {
+impl RecoverySurvey {
+    pub fn new(cluster: &ClusterConfig, known: BTreeSet<String>) -> Self {
         Self {
             own_report: Mutex::new(Report {
-                cluster_id: cluster.first.cluster_id,
-                id: cluster.id,
-                url: cluster.advertised.to_string(),
+                cluster_id: cluster.stored_flags.cluster_id,
+                id: cluster.node_id,
+                url: cluster.advertised_peer_url.to_string(),
                 known,
                 log: None,
                 choice: None,
             }),
-            callers: Mutex::default(),
-            last_node_call: Mutex::default(),
+            requesting_members: Mutex::default(),
+            last_running_node_contact: Mutex::default(),
         }
     }
 
     /// Handles the first message on a connection from `host`, and returns the response.
-    pub fn respond(&self, host: IpAddr, request: &[u8]) -> Option<Vec<u8>> {
-        let client_id = request.get(CLIENT_ID_POSITION..)?;
-        if client_id.starts_with(NODE_CLIENT_ID) {
-            *self.last_node_call.lock() = Some((host, Instant::now()));
+    pub fn respond_to_peer(&self, host: IpAddr, request: &[u8]) -> Option<Vec<u8>> {
+        let client_id = request.get(CLIENT_ID_BYTE_OFFSET..)?;
+        if client_id.starts_with(NODE_CLIENT_ID_PREFIX) {
+            *self.last_running_node_contact.lock() = Some((host, Instant::now()));
         }
         let caller: Report = serde_json::from_slice(request).ok()?;
         let own = self.own_report.lock().clone();
-        let mut callers = self.callers.lock();
+        let mut callers = self.requesting_members.lock();
         if caller.cluster_id == own.cluster_id && callers.len() < MEMBERS_MAX {
-            callers.insert((caller.id, address_of(&caller.url)?));
+            callers.insert((caller.id, url_to_address(&caller.url)?));
         }
         serde_json::to_vec(&own).ok()
     }
 
     /// Collects the reports of all members with `ask`, or returns what to wait for.
-    pub async fn collect(
+    pub async fn collect_reports(
         &self,
         ask: impl AsyncFn(&str, &[u8]) -> Result<Vec<u8>, String>,
-    ) -> Result<Reports, String> {
+    ) -> Result<ReportsByNodeId, String> {
         let own = self.own_report.lock().clone();
         let request = serde_json::to_vec(&own).expect("numbers and strings");
-        let mut asked = BTreeSet::from_iter(address_of(&own.url));
-        let mut reports = Reports::from([(own.id, own.clone())]);
+        let mut asked = BTreeSet::from_iter(url_to_address(&own.url));
+        let mut reports = ReportsByNodeId::from([(own.id, own.clone())]);
         while asked.len() <= MEMBERS_MAX {
-            let addresses = self.next_addresses(&reports, &asked);
+            let addresses = self.unqueried_addresses(&reports, &asked);
             if addresses.is_empty() {
-                return self.check_no_node_calls().map(|()| reports);
+                return self.check_no_running_node().map(|()| reports);
             }
             let responses = join_all(addresses.iter().map(|one| ask(one, &request))).await;
             for (address, response) in addresses.iter().zip(responses) {
@@ -128,38 +128,42 @@ impl Survey {
         Err(format!("the copies name more than {MEMBERS_MAX} members"))
     }
 
-    fn next_addresses(&self, reports: &Reports, asked: &BTreeSet<String>) -> BTreeSet<String> {
+    fn unqueried_addresses(
+        &self,
+        reports: &ReportsByNodeId,
+        asked: &BTreeSet<String>,
+    ) -> BTreeSet<String> {
         let named = BTreeSet::from_iter(reports.values().flat_map(|one| one.known.clone()));
         if !named.is_subset(asked) {
             return &named - asked;
         }
         // Callers come last, so that a trial with a second copy of a member blocks nothing.
-        let callers = self.callers.lock();
+        let callers = self.requesting_members.lock();
         let unknown = callers.iter().filter(|(id, _)| !reports.contains_key(id));
         &BTreeSet::from_iter(unknown.map(|(_, address)| address.clone())) - asked
     }
 
-    fn check_no_node_calls(&self) -> Result<(), String> {
-        match *self.last_node_call.lock() {
-            Some((host, at)) if at.elapsed() < CALLER_TTL => Err(format!(
+    fn check_no_running_node(&self) -> Result<(), String> {
+        match *self.last_running_node_contact.lock() {
+            Some((host, at)) if at.elapsed() < RUNNING_NODE_TTL => Err(format!(
                 "a member at {host} that is not a copy is connecting to this member"
             )),
             _ => Ok(()),
         }
     }
 
-    pub fn set_log(&self, log: LogEnd) {
+    pub fn set_log_end(&self, log: LogEnd) {
         self.own_report.lock().log = Some(log);
     }
 
-    pub fn set_choice(&self, choice: Option<i32>) {
+    pub fn set_chosen_node(&self, choice: Option<i32>) {
         self.own_report.lock().choice = choice;
     }
 }
 
 /// The copy with the most complete log.
-pub struct Choice {
-    pub id: i32,
+pub struct RecoveryChoice {
+    pub node_id: i32,
     pub url: String,
     /// All members, with the roles that the chosen log gives them.
     pub members: Vec<KeptMember>,
@@ -167,7 +171,7 @@ pub struct Choice {
 }
 
 /// Chooses the log to recover, or returns what to wait for.
-pub fn choose(reports: &Reports) -> Result<Choice, String> {
+pub fn choose_most_complete_log(reports: &ReportsByNodeId) -> Result<RecoveryChoice, String> {
     let mut logs = Vec::new();
     for report in reports.values() {
         let url = &report.url;
@@ -190,8 +194,8 @@ pub fn choose(reports: &Reports) -> Result<Choice, String> {
         url: one.url.clone(),
         is_voter: one.id == best.id || log.voters.contains(&one.id),
     });
-    Ok(Choice {
-        id: best.id,
+    Ok(RecoveryChoice {
+        node_id: best.id,
         url: best.url.clone(),
         members: members.collect(),
         is_unanimous: reports.values().all(|one| one.choice == Some(best.id)),

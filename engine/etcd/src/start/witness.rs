@@ -9,8 +9,8 @@
 //! the witness how far the member's epoch and log have advanced. Commits do not wait for that
 //! thread, so the witness may lag behind the log, but is never ahead of it.
 
-use super::directory::{self, FirstFlags, Mark, WITNESS};
-use super::layout::{ENGINE_LOG, Layout};
+use super::directory::{self, COPY_DETECTION_FILE, FirstFlags, Mark};
+use super::layout::{DataDirLayout, ENGINE_LOG_DIR};
 use crate::server::member::random_id;
 use quorate_engine::{DurablePosition, DurableProgress};
 use serde::Deserialize;
@@ -24,25 +24,25 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 /// The shortest time between two updates of the position. Copying a log takes longer than this.
-const WRITE_INTERVAL: Duration = Duration::from_millis(10);
+const POSITION_WRITE_INTERVAL: Duration = Duration::from_millis(10);
 /// The shortest time between two flushes of the position, which only a power failure needs.
-const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
+const POSITION_FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Deserialize)]
 struct Witness {
-    /// The fields of a [`DurablePosition`], in the order of [`head`].
+    /// The fields of a [`DurablePosition`], in the order of [`format_position_prefix`].
     position: (i32, i32, i64),
     mark: Mark,
     /// The peer URLs of the other members, of which an old copy may know nothing.
     others: Vec<String>,
 }
 
-fn read(dir: &Path) -> Option<Witness> {
-    serde_json::from_slice(&fs::read(dir.join(WITNESS)).ok()?).ok()
+fn read_copy_detection_file(dir: &Path) -> Option<Witness> {
+    serde_json::from_slice(&fs::read(dir.join(COPY_DETECTION_FILE)).ok()?).ok()
 }
 
 /// Formats the start of the witness file. Its length is fixed, so it can be overwritten in place.
-fn head(position: DurablePosition) -> String {
+fn format_position_prefix(position: DurablePosition) -> String {
     let DurablePosition {
         epoch,
         log_epoch,
@@ -52,19 +52,19 @@ fn head(position: DurablePosition) -> String {
 }
 
 /// Keeps the position in the witness current until it is dropped.
-pub struct Recorder(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
+pub struct LogPositionRecorder(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
 
-impl Recorder {
+impl LogPositionRecorder {
     pub fn start(dir: &Path, progress: Arc<DurableProgress>) -> io::Result<Self> {
         let (alive, dropped) = mpsc::channel();
-        let path = dir.join(WITNESS);
+        let path = dir.join(COPY_DETECTION_FILE);
         let builder = thread::Builder::new().name("witness".to_owned());
-        let thread = builder.spawn(move || record(&path, &progress, &dropped))?;
+        let thread = builder.spawn(move || run_position_recorder(&path, &progress, &dropped))?;
         Ok(Self(Some((alive, thread))))
     }
 }
 
-impl Drop for Recorder {
+impl Drop for LogPositionRecorder {
     fn drop(&mut self) {
         if let Some((alive, thread)) = self.0.take() {
             drop(alive);
@@ -74,68 +74,68 @@ impl Drop for Recorder {
     }
 }
 
-fn record(path: &Path, progress: &DurableProgress, dropped: &mpsc::Receiver<()>) {
+fn run_position_recorder(path: &Path, progress: &DurableProgress, dropped: &mpsc::Receiver<()>) {
     let mut recorded = DurablePosition::default();
     let mut unflushed = None::<File>;
     let mut flushed_at = Instant::now();
     while dropped.try_recv() == Err(TryRecvError::Empty) {
-        let position = progress.watch();
+        let position = progress.read_and_subscribe();
         if std::mem::replace(&mut recorded, position) == position {
-            thread::park_timeout(FLUSH_INTERVAL);
-            if progress.watch() != recorded {
+            thread::park_timeout(POSITION_FLUSH_INTERVAL);
+            if progress.read_and_subscribe() != recorded {
                 continue;
             }
         } else {
             // After a failure, the older position is still a valid lower bound.
-            unflushed = overwrite_position(path, position).ok();
-            thread::sleep(WRITE_INTERVAL);
+            unflushed = overwrite_log_position(path, position).ok();
+            thread::sleep(POSITION_WRITE_INTERVAL);
         }
-        if let Some(file) = unflushed.take_if(|_| flushed_at.elapsed() >= FLUSH_INTERVAL) {
+        if let Some(file) = unflushed.take_if(|_| flushed_at.elapsed() >= POSITION_FLUSH_INTERVAL) {
             let _ = file.sync_data();
             flushed_at = Instant::now();
         }
     }
 }
 
-/// Opens the file for each update, because [`advance`] replaces it.
-fn overwrite_position(path: &Path, position: DurablePosition) -> io::Result<File> {
+/// Opens the file for each update, because [`increment_start_count`] replaces it.
+fn overwrite_log_position(path: &Path, position: DurablePosition) -> io::Result<File> {
     let mut file = File::options().write(true).open(path)?;
-    file.write_all(head(position).as_bytes())?;
+    file.write_all(format_position_prefix(position).as_bytes())?;
     Ok(file)
 }
 
 /// Returns whether the `member` directory with the flags `first` may have forgotten something.
-pub fn is_copy(dir: &Path, first: &FirstFlags) -> bool {
+pub fn is_member_dir_a_copy(dir: &Path, first: &FirstFlags) -> bool {
     first
         .data_mark
-        .is_some_and(|mark| is_outdated(dir, mark) || is_log_rolled_back(dir))
+        .is_some_and(|mark| is_stamp_outdated(dir, mark) || is_log_rolled_back(dir))
 }
 
-fn is_outdated(dir: &Path, mark: Mark) -> bool {
-    read(dir).is_none_or(|witness| !mark.is_successor_of(witness.mark))
+fn is_stamp_outdated(dir: &Path, mark: Mark) -> bool {
+    read_copy_detection_file(dir).is_none_or(|witness| !mark.is_same_or_newer(witness.mark))
 }
 
 /// Returns whether the stopped member's log is behind the position in the witness.
 pub fn is_log_rolled_back(dir: &Path) -> bool {
-    read(dir).is_some_and(|witness| {
+    read_copy_detection_file(dir).is_some_and(|witness| {
         let (epoch, log_epoch, log_end) = witness.position;
         let position = DurablePosition {
             epoch,
             log_epoch,
             log_end,
         };
-        position.is_ahead_of(&Layout::Nested.files(dir).join(ENGINE_LOG))
+        position.is_ahead_of_stored_log(&DataDirLayout::Nested.engine_dir(dir).join(ENGINE_LOG_DIR))
     })
 }
 
 /// Returns the peer URLs of all other members that a copy or its witness knows of.
-pub fn other_members(dir: &Path, first: &FirstFlags) -> Vec<String> {
+pub fn other_peer_urls(dir: &Path, first: &FirstFlags) -> Vec<String> {
     let is_related = |witness: &Witness| {
         first
             .data_mark
             .is_some_and(|mark| mark.random == witness.mark.random)
     };
-    let witnessed = read(dir)
+    let witnessed = read_copy_detection_file(dir)
         .filter(is_related)
         .into_iter()
         .flat_map(|witness| witness.others);
@@ -144,26 +144,26 @@ pub fn other_members(dir: &Path, first: &FirstFlags) -> Vec<String> {
 
 /// Raises the counter, which outdates all existing copies. A crash at any point leaves `member`
 /// level with its witness or ahead of it. With `accepts_copy`, a copy becomes the original.
-pub fn advance(dir: &Path, accepts_copy: bool) -> Result<(), String> {
-    let files = Layout::Nested.files(dir);
-    let Some(first) = directory::first_flags(&files)? else {
+pub fn increment_start_count(dir: &Path, accepts_copy: bool) -> Result<(), String> {
+    let files = DataDirLayout::Nested.engine_dir(dir);
+    let Some(first) = directory::read_stored_flags(&files)? else {
         return Ok(());
     };
     let write = |mark: Mark| {
-        let head = head(DurablePosition::default());
+        let head = format_position_prefix(DurablePosition::default());
         let text = format!(
             r#"{head}"mark":{},"others":{}}}"#,
             json!(mark),
             json!(first.others)
         );
-        directory::write_atomically(&dir.join(WITNESS), |mut file| {
+        directory::write_atomically(&dir.join(COPY_DETECTION_FILE), |mut file| {
             file.write_all(text.as_bytes())
         })
     };
     match first.data_mark {
-        Some(mut mark) if !is_outdated(dir, mark) => {
+        Some(mut mark) if !is_stamp_outdated(dir, mark) => {
             mark.starts += 1;
-            directory::update(&files, |first| first.data_mark = Some(mark))?;
+            directory::update_stored_flags(&files, |first| first.data_mark = Some(mark))?;
             write(mark)
         }
         // Somebody has replaced `member` under the running process.
@@ -175,7 +175,7 @@ pub fn advance(dir: &Path, accepts_copy: bool) -> Result<(), String> {
                 starts: 0,
             };
             write(mark)?;
-            directory::update(&files, |first| first.data_mark = Some(mark))
+            directory::update_stored_flags(&files, |first| first.data_mark = Some(mark))
         }
     }
 }

@@ -9,20 +9,20 @@ use yaml_rust2::scanner::{ScanError, Scanner, TScalarStyle};
 
 const DEPTH_MAX: usize = 64;
 /// The maximum total size (bytes plus nodes) that alias expansion may add to a YAML document.
-const EXPANSION_MAX: usize = 1 << 20;
+const ALIAS_EXPANSION_SIZE_MAX: usize = 1 << 20;
 /// The maximum total number of bytes scanned while fixing whitespace. Each fix rescans the whole
 /// text.
-const REPAIR_BYTES_MAX: usize = 4 << 20;
+const WHITESPACE_SCAN_BYTES_MAX: usize = 4 << 20;
 
 /// A YAML mapping, sorted in the order in which etcd applies the keys. A duplicate key keeps its
 /// last value.
-pub type Section = BTreeMap<String, Rc<Node>>;
+pub type Mapping = BTreeMap<String, Rc<Node>>;
 
 pub enum Node {
     /// A YAML scalar. Null is represented as the empty string.
     Text(String),
     List(Vec<Rc<Node>>),
-    Section(Section),
+    Section(Mapping),
 }
 
 impl Node {
@@ -46,26 +46,26 @@ struct SizedNode {
 struct Reader<'a> {
     parser: Parser<Chars<'a>>,
     anchors: HashMap<usize, SizedNode>,
-    expansion: usize,
+    alias_expansion_size: usize,
     line: usize,
 }
 
 /// Parses the first YAML document, and also returns whether another one follows.
-pub fn first_document(bytes: &[u8]) -> Result<(Rc<Node>, bool), String> {
-    let text = decode(bytes).ok_or("the file is neither UTF-8 nor UTF-16")?;
-    let text = with_strict_spaces(text.replace("\r\n", "\n").replace('\r', "\n"));
+pub fn parse_first_document(bytes: &[u8]) -> Result<(Rc<Node>, bool), String> {
+    let text = decode_text(bytes).ok_or("the file is neither UTF-8 nor UTF-16")?;
+    let text = insert_required_whitespace(text.replace("\r\n", "\n").replace('\r', "\n"));
     let mut reader = Reader {
         parser: Parser::new_from_str(&text),
         anchors: HashMap::new(),
-        expansion: 0,
+        alias_expansion_size: 0,
         line: 1,
     };
-    let first = reader.document()?;
-    let has_more = (reader.document()).map_or(true, |next| !next.is_empty());
+    let first = reader.parse_document()?;
+    let has_more = (reader.parse_document()).map_or(true, |next| !next.is_empty());
     Ok((first, has_more))
 }
 
-fn decode(bytes: &[u8]) -> Option<String> {
+fn decode_text(bytes: &[u8]) -> Option<String> {
     let (unit, rest): (fn([u8; 2]) -> u16, _) = match bytes {
         [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
         [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
@@ -77,12 +77,15 @@ fn decode(bytes: &[u8]) -> Option<String> {
 
 /// Inserts whitespace that the YAML standard requires but Go's parser does not, preserving values
 /// and line numbers.
-fn with_strict_spaces(mut text: String) -> String {
+fn insert_required_whitespace(mut text: String) -> String {
     let mut read = 0;
-    while read < REPAIR_BYTES_MAX {
+    while read < WHITESPACE_SCAN_BYTES_MAX {
         let mut scanner = Scanner::new(text.chars());
         scanner.by_ref().for_each(drop);
-        match scanner.get_error().and_then(|error| repair(&text, &error)) {
+        match scanner
+            .get_error()
+            .and_then(|error| fix_whitespace_error(&text, &error))
+        {
             Some(repaired) => text = repaired,
             None => break,
         }
@@ -92,7 +95,7 @@ fn with_strict_spaces(mut text: String) -> String {
 }
 
 /// Tries to fix a YAML scan error by inserting spaces. Returns `None` if spaces cannot fix it.
-fn repair(text: &str, error: &ScanError) -> Option<String> {
+fn fix_whitespace_error(text: &str, error: &ScanError) -> Option<String> {
     let lines = text.split_inclusive('\n').take(error.marker().line() - 1);
     let line: usize = lines.map(str::len).sum();
     let (column, _) = text[line..].char_indices().nth(error.marker().col())?;
@@ -101,7 +104,7 @@ fn repair(text: &str, error: &ScanError) -> Option<String> {
     let rest = match error.info() {
         "invalid indentation" | "invalid indentation in flow construct" => indent + rest,
         "invalid indentation in quoted scalar" => {
-            let (quoted, rest) = rest.split_at(closing_quote(rest)?);
+            let (quoted, rest) = rest.split_at(find_closing_quote(rest)?);
             quoted.replace('\n', &format!("\n{indent}")) + rest
         }
         "comments must be separated from other tokens by whitespace" => format!(" {rest}"),
@@ -114,7 +117,7 @@ fn repair(text: &str, error: &ScanError) -> Option<String> {
 }
 
 /// Returns the index of the closing quote of the quoted string at the start of `text`.
-fn closing_quote(text: &str) -> Option<usize> {
+fn find_closing_quote(text: &str) -> Option<usize> {
     let bytes = text.as_bytes();
     let mut at = 1;
     loop {
@@ -138,52 +141,53 @@ fn normalize_plain_scalar(text: String) -> String {
 }
 
 impl Reader<'_> {
-    fn event(&mut self) -> Result<Event, String> {
+    fn next_event(&mut self) -> Result<Event, String> {
         let (event, place) = self.parser.next_token().map_err(|e| e.to_string())?;
         self.line = place.line();
         Ok(event)
     }
 
-    fn fault(&self, cause: &str) -> String {
+    fn error_at_line(&self, cause: &str) -> String {
         format!("line {}: {cause}", self.line)
     }
 
     /// Parses the next YAML document. Returns an empty node at the end of the file.
-    fn document(&mut self) -> Result<Rc<Node>, String> {
+    fn parse_document(&mut self) -> Result<Rc<Node>, String> {
         let value = loop {
-            match self.event()? {
-                Event::DocumentStart => break self.value(0)?,
+            match self.next_event()? {
+                Event::DocumentStart => break self.parse_value(0)?,
                 Event::StreamEnd => break None,
                 _ => {}
             }
         };
         if value.is_some() {
             // Read one more event to detect trailing garbage.
-            self.event()?;
+            self.next_event()?;
         }
         Ok(value.map_or_else(|| Node::Text(String::new()).into(), |value| value.node))
     }
 
     /// Parses the next YAML value. Returns `None` at the end of a sequence or mapping.
-    fn value(&mut self, level: usize) -> Result<Option<SizedNode>, String> {
+    fn parse_value(&mut self, level: usize) -> Result<Option<SizedNode>, String> {
         if level > DEPTH_MAX {
-            return Err(self.fault("the values are nested too deeply"));
+            return Err(self.error_at_line("the values are nested too deeply"));
         }
         let mut size = 1;
         let mut depth = 0;
         let mut children = |reader: &mut Self| {
             let mut all = Vec::new();
-            while let Some(child) = reader.value(level + 1)? {
+            while let Some(child) = reader.parse_value(level + 1)? {
                 (size, depth) = (size + child.size, depth.max(child.depth + 1));
                 all.push(child.node);
             }
             Ok::<_, String>(all)
         };
-        let (node, anchor) = match self.event()? {
-            Event::Alias(anchor) => return self.alias(anchor, level).map(Some),
+        let (node, anchor) = match self.next_event()? {
+            Event::Alias(anchor) => return self.resolve_alias(anchor, level).map(Some),
             Event::SequenceStart(anchor, _) => (Node::List(children(self)?), anchor),
             Event::MappingStart(anchor, _) => {
-                let section = section(&children(self)?).map_err(|cause| self.fault(cause))?;
+                let section =
+                    build_mapping(&children(self)?).map_err(|cause| self.error_at_line(cause))?;
                 (Node::Section(section), anchor)
             }
             Event::Scalar(text, style, anchor, tag) => {
@@ -207,12 +211,12 @@ impl Reader<'_> {
         Ok(Some(value))
     }
 
-    fn alias(&mut self, anchor: usize, level: usize) -> Result<SizedNode, String> {
+    fn resolve_alias(&mut self, anchor: usize, level: usize) -> Result<SizedNode, String> {
         let value = self.anchors.get(&anchor).cloned();
-        let value = value.ok_or_else(|| self.fault("an anchor contains itself"))?;
-        self.expansion += value.size;
-        if self.expansion > EXPANSION_MAX || level + value.depth > DEPTH_MAX {
-            return Err(self.fault("the aliases expand too far"));
+        let value = value.ok_or_else(|| self.error_at_line("an anchor contains itself"))?;
+        self.alias_expansion_size += value.size;
+        if self.alias_expansion_size > ALIAS_EXPANSION_SIZE_MAX || level + value.depth > DEPTH_MAX {
+            return Err(self.error_at_line("the aliases expand too far"));
         }
         Ok(value)
     }
@@ -220,8 +224,8 @@ impl Reader<'_> {
 
 /// Builds a mapping from alternating keys and values. As in Go, the merge key `<<` also overrides
 /// keys that precede it.
-fn section(children: &[Rc<Node>]) -> Result<Section, &'static str> {
-    let mut section = Section::new();
+fn build_mapping(children: &[Rc<Node>]) -> Result<Mapping, &'static str> {
+    let mut section = Mapping::new();
     for pair in children.chunks_exact(2) {
         let Node::Text(key) = &*pair[0] else {
             return Err("a mapping key is not a string");

@@ -1,9 +1,9 @@
 //! The replicated users and roles, and the commands that change them. Permission checks are in
 //! `rights.rs`.
 
-use super::spans::Spans;
+use super::spans::KeyRangeSet;
 use crate::api::error::{Error, Result};
-use crate::api::interval::Interval;
+use crate::api::interval::KeyRange;
 use crate::api::messages::{
     Name, Permission, PermissionGrant, PermissionRevoke, RoleGrant, RoleName, RoleRevoke,
     UserOptions, access,
@@ -15,8 +15,8 @@ use prost::Message;
 use std::sync::Arc;
 
 /// The name of both the administrator user and the role that permits everything.
-pub const ROOT: &str = "root";
-const BYTES_MAX: usize = 32 << 20;
+pub const ROOT_USER_AND_ROLE: &str = "root";
+const AUTH_QUOTA_BYTES: usize = 32 << 20;
 /// The fixed overhead charged against the auth quota for each user, role and permission.
 const ITEM_OVERHEAD_BYTES: usize = 128;
 /// The maximum length of a user or role name, which is the key size limit of etcd's database.
@@ -52,7 +52,7 @@ impl User {
         !self.options.as_ref().is_some_and(|all| all.no_password)
     }
 
-    fn bytes(&self) -> usize {
+    fn quota_bytes(&self) -> usize {
         let roles = self
             .roles
             .iter()
@@ -62,7 +62,7 @@ impl User {
 }
 
 impl Role {
-    fn bytes(&self) -> usize {
+    fn quota_bytes(&self) -> usize {
         ITEM_OVERHEAD_BYTES * (1 + self.permissions.len()) + self.encoded_len()
     }
 }
@@ -71,22 +71,22 @@ impl Role {
 #[derive(Debug, PartialEq)]
 pub(super) struct IndexedRole {
     role: Role,
-    pub readable: Spans,
-    pub writable: Spans,
+    pub readable_ranges: KeyRangeSet,
+    pub writable_ranges: KeyRangeSet,
 }
 
 impl IndexedRole {
-    fn of(role: Role) -> Arc<Self> {
+    fn from_role(role: Role) -> Arc<Self> {
         let spans = |wanted| {
             // Old etcd releases stored permissions with an empty key. As in etcd, they grant
             // nothing.
             let all = role.permissions.iter().filter(|one| !one.key.is_empty());
             let fitting = all.filter(|one| [wanted, access::READWRITE].contains(&one.access));
-            Spans::of(fitting.map(|one| (&one.key, &one.range_end)))
+            KeyRangeSet::from_ranges(fitting.map(|one| (&one.key, &one.range_end)))
         };
         Arc::new(Self {
-            readable: spans(access::READ),
-            writable: spans(access::WRITE),
+            readable_ranges: spans(access::READ),
+            writable_ranges: spans(access::WRITE),
             role,
         })
     }
@@ -102,31 +102,32 @@ pub struct Auth {
     pub revision: u64,
     users: OrdMap<String, Arc<User>>,
     roles: OrdMap<String, Arc<IndexedRole>>,
-    bytes: usize,
+    used_quota_bytes: usize,
 }
 
 impl Default for Auth {
     fn default() -> Self {
-        Self::of(false, 1, Vec::new(), Vec::new())
+        Self::from_parts(false, 1, Vec::new(), Vec::new())
     }
 }
 
 impl Auth {
-    pub fn of(is_enabled: bool, revision: u64, users: Vec<User>, roles: Vec<Role>) -> Self {
+    pub fn from_parts(is_enabled: bool, revision: u64, users: Vec<User>, roles: Vec<Role>) -> Self {
         let users = users.into_iter().map(|mut user| {
             user.roles.sort();
             (user.name.clone(), Arc::new(user))
         });
-        let roles = (roles.into_iter()).map(|role| (role.name.clone(), IndexedRole::of(role)));
+        let roles =
+            (roles.into_iter()).map(|role| (role.name.clone(), IndexedRole::from_role(role)));
         let mut auth = Self {
             is_enabled,
             revision: revision.max(1),
             users: users.collect(),
             roles: roles.collect(),
-            bytes: 0,
+            used_quota_bytes: 0,
         };
-        let all = (auth.users().map(User::bytes)).chain(auth.roles().map(Role::bytes));
-        auth.bytes = all.sum();
+        let all = (auth.users().map(User::quota_bytes)).chain(auth.roles().map(Role::quota_bytes));
+        auth.used_quota_bytes = all.sum();
         auth
     }
 
@@ -154,14 +155,16 @@ impl Auth {
     }
 
     /// Returns a value that changes whenever the auth state changes.
-    pub fn change_stamp(&self) -> (bool, u64) {
+    pub fn auth_version(&self) -> (bool, u64) {
         (self.is_enabled, self.revision)
     }
 
     pub fn apply(&mut self, change: &AuthChange) -> Result<()> {
         let has_changed = if change.enable {
-            let root = self.user(ROOT).map_err(|_| Error::NO_ROOT_USER)?;
-            Error::NO_ROOT_ROLE.unless(self.is_enabled || root.has_role(ROOT))?;
+            let root = self
+                .user(ROOT_USER_AND_ROLE)
+                .map_err(|_| Error::NO_ROOT_USER)?;
+            Error::NO_ROOT_ROLE.unless(self.is_enabled || root.has_role(ROOT_USER_AND_ROLE))?;
             self.is_enabled = true;
             false
         } else if change.disable {
@@ -187,8 +190,8 @@ impl Auth {
                 ..new.clone()
             })
         } else if let Some(Name { name }) = &change.delete_user {
-            Error::INVALID_AUTH_CHANGE.unless(!self.is_enabled || name != ROOT)?;
-            self.bytes -= self.users.remove(name).ok_or(Error::NO_USER)?.bytes();
+            Error::INVALID_AUTH_CHANGE.unless(!self.is_enabled || name != ROOT_USER_AND_ROLE)?;
+            self.used_quota_bytes -= self.users.remove(name).ok_or(Error::NO_USER)?.quota_bytes();
             Ok(())
         } else if let Some(new) = &change.set_password {
             let old = self.user(&new.name)?.clone();
@@ -199,7 +202,9 @@ impl Auth {
             };
             self.put_user(User { hash, since, ..old })
         } else if let Some(RoleRevoke { name, role }) = &change.revoke_role {
-            Error::INVALID_AUTH_CHANGE.unless(!self.is_enabled || name != ROOT || role != ROOT)?;
+            Error::INVALID_AUTH_CHANGE.unless(
+                !self.is_enabled || name != ROOT_USER_AND_ROLE || role != ROOT_USER_AND_ROLE,
+            )?;
             self.revoke_role(name, role)
         } else if let Some(Name { name }) = &change.add_role {
             Error::EMPTY_ROLE.unless(!name.is_empty())?;
@@ -222,7 +227,7 @@ impl Auth {
     /// Grants a role to a user. Returns `false` if the user already had it.
     fn grant_role(&mut self, RoleGrant { user, role }: &RoleGrant) -> Result<bool> {
         let mut user = self.user(user)?.clone();
-        Error::NO_ROLE.unless(role == ROOT || self.role(role).is_ok())?;
+        Error::NO_ROLE.unless(role == ROOT_USER_AND_ROLE || self.role(role).is_ok())?;
         let Err(place) = user.roles.binary_search(role) else {
             return Ok(false);
         };
@@ -238,8 +243,13 @@ impl Auth {
     }
 
     fn delete_role(&mut self, role: &str) -> Result<()> {
-        Error::INVALID_AUTH_CHANGE.unless(!self.is_enabled || role != ROOT)?;
-        self.bytes -= self.roles.remove(role).ok_or(Error::NO_ROLE)?.role.bytes();
+        Error::INVALID_AUTH_CHANGE.unless(!self.is_enabled || role != ROOT_USER_AND_ROLE)?;
+        self.used_quota_bytes -= self
+            .roles
+            .remove(role)
+            .ok_or(Error::NO_ROLE)?
+            .role
+            .quota_bytes();
         let holders = self.users().filter(|user| user.has_role(role));
         for name in Vec::from_iter(holders.map(|user| user.name.clone())) {
             self.revoke_role(&name, role)?;
@@ -249,7 +259,8 @@ impl Auth {
 
     fn grant_permission(&mut self, PermissionGrant { name, perm }: &PermissionGrant) -> Result<()> {
         let new = perm.as_ref().ok_or(Error::NO_PERMISSION)?;
-        let has_keys = !new.key.is_empty() && Interval(&new.key, &new.range_end).has(&new.key);
+        let has_keys =
+            !new.key.is_empty() && KeyRange(&new.key, &new.range_end).contains_key(&new.key);
         Error::INVALID_AUTH_CHANGE.unless(has_keys)?;
         let mut role = self.role(name)?.clone();
         let all = &mut role.permissions;
@@ -271,34 +282,35 @@ impl Auth {
     }
 
     fn put_user(&mut self, user: User) -> Result<()> {
-        let old = self.user(&user.name).map_or(0, User::bytes);
-        self.count(&user.name, old, user.bytes())?;
+        let old = self.user(&user.name).map_or(0, User::quota_bytes);
+        self.update_quota_usage(&user.name, old, user.quota_bytes())?;
         self.users.insert(user.name.clone(), Arc::new(user));
         Ok(())
     }
 
     fn put_role(&mut self, role: Role) -> Result<()> {
-        let old = self.role(&role.name).map_or(0, Role::bytes);
-        self.count(&role.name, old, role.bytes())?;
-        self.roles.insert(role.name.clone(), IndexedRole::of(role));
+        let old = self.role(&role.name).map_or(0, Role::quota_bytes);
+        self.update_quota_usage(&role.name, old, role.quota_bytes())?;
+        self.roles
+            .insert(role.name.clone(), IndexedRole::from_role(role));
         Ok(())
     }
 
     /// Updates the auth quota usage for a user or role that changes from `old` to `new` bytes.
     /// Growth beyond the limits fails, but shrinking always succeeds.
-    fn count(&mut self, name: &str, old: usize, new: usize) -> Result<()> {
-        let bytes = self.bytes - old + new;
+    fn update_quota_usage(&mut self, name: &str, old: usize, new: usize) -> Result<()> {
+        let bytes = self.used_quota_bytes - old + new;
         Error::TOO_LARGE.unless(new <= old || name.len() <= NAME_BYTES_MAX)?;
-        Error::AUTH_FULL.unless(new <= old || bytes <= BYTES_MAX)?;
-        self.bytes = bytes;
+        Error::AUTH_FULL.unless(new <= old || bytes <= AUTH_QUOTA_BYTES)?;
+        self.used_quota_bytes = bytes;
         Ok(())
     }
 
     /// Panics unless the auth quota usage is exact and each user's roles are sorted.
     pub(super) fn check_invariants(&self) {
-        let users: usize = self.users().map(User::bytes).sum();
-        let roles: usize = self.roles().map(Role::bytes).sum();
-        assert_eq!(self.bytes, users + roles);
+        let users: usize = self.users().map(User::quota_bytes).sum();
+        let roles: usize = self.roles().map(Role::quota_bytes).sum();
+        assert_eq!(self.used_quota_bytes, users + roles);
         assert!(self.users().all(|user| user.roles.is_sorted()));
     }
 }

@@ -10,18 +10,18 @@ pub const ITEM_OVERHEAD_BYTES: i64 = 256;
 
 // Layout of an entry: fixed fields at these offsets, then the key, the value and an optional lease
 // ID.
-const MOD_REVISION: usize = 0;
-const CREATE_REVISION: usize = 8;
-const VERSION: usize = 16;
-const NUMBER: usize = 24;
+const MOD_REVISION_OFFSET: usize = 0;
+const CREATE_REVISION_OFFSET: usize = 8;
+const VERSION_OFFSET: usize = 16;
+const HISTORY_POSITION_OFFSET: usize = 24;
 /// The offset of the field that holds the key length shifted left by one. Its lowest bit is set if
 /// the entry has a lease.
-const KEY_LENGTH: usize = 28;
-const KEY: usize = 32;
+const KEY_LENGTH_OFFSET: usize = 28;
+const KEY_OFFSET: usize = 32;
 
 /// The borrowed fields of a key version. A tombstone sets only `key` and `mod_revision`.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Fields<'a> {
+pub struct EntryFields<'a> {
     pub key: &'a [u8],
     pub value: &'a [u8],
     pub create_revision: i64,
@@ -30,7 +30,7 @@ pub struct Fields<'a> {
     pub lease: i64,
 }
 
-impl<'a> From<&'a KeyValue> for Fields<'a> {
+impl<'a> From<&'a KeyValue> for EntryFields<'a> {
     fn from(kv: &'a KeyValue) -> Self {
         Self {
             key: &kv.key,
@@ -50,7 +50,7 @@ pub struct Entry(Arc<[u8]>);
 impl Entry {
     /// Packs `fields` into a new entry. `number` is the low 32 bits of the entry's position in the
     /// history.
-    pub fn new(fields: Fields<'_>, number: u32) -> Self {
+    pub fn new(fields: EntryFields<'_>, number: u32) -> Self {
         let has_lease = fields.lease != 0;
         let key_length = u32::try_from(fields.key.len() << 1).expect("a key is below 2 GiB");
         let parts: [&[u8]; 8] = [
@@ -73,20 +73,21 @@ impl Entry {
         Self(bytes)
     }
 
-    fn read<const N: usize>(&self, at: usize) -> [u8; N] {
+    fn read_field_bytes<const N: usize>(&self, at: usize) -> [u8; N] {
         *self.0[at..].first_chunk().expect("the layout has it")
     }
 
     fn key_end(&self) -> usize {
-        KEY + (u32::from_ne_bytes(self.read(KEY_LENGTH)) >> 1) as usize
+        KEY_OFFSET + (u32::from_ne_bytes(self.read_field_bytes(KEY_LENGTH_OFFSET)) >> 1) as usize
     }
 
     fn value_end(&self) -> usize {
-        self.0.len() - 8 * (u32::from_ne_bytes(self.read(KEY_LENGTH)) & 1) as usize
+        self.0.len()
+            - 8 * (u32::from_ne_bytes(self.read_field_bytes(KEY_LENGTH_OFFSET)) & 1) as usize
     }
 
     pub fn key(&self) -> &[u8] {
-        &self.0[KEY..self.key_end()]
+        &self.0[KEY_OFFSET..self.key_end()]
     }
 
     pub fn value(&self) -> &[u8] {
@@ -94,15 +95,15 @@ impl Entry {
     }
 
     pub fn mod_revision(&self) -> i64 {
-        i64::from_ne_bytes(self.read(MOD_REVISION))
+        i64::from_ne_bytes(self.read_field_bytes(MOD_REVISION_OFFSET))
     }
 
     pub fn create_revision(&self) -> i64 {
-        i64::from_ne_bytes(self.read(CREATE_REVISION))
+        i64::from_ne_bytes(self.read_field_bytes(CREATE_REVISION_OFFSET))
     }
 
     pub fn version(&self) -> i64 {
-        i64::from_ne_bytes(self.read(VERSION))
+        i64::from_ne_bytes(self.read_field_bytes(VERSION_OFFSET))
     }
 
     pub fn lease(&self) -> i64 {
@@ -110,8 +111,8 @@ impl Entry {
         lease.map_or(0, |bytes| i64::from_ne_bytes(*bytes))
     }
 
-    pub fn number(&self) -> u32 {
-        u32::from_ne_bytes(self.read(NUMBER))
+    pub fn history_position_low_bits(&self) -> u32 {
+        u32::from_ne_bytes(self.read_field_bytes(HISTORY_POSITION_OFFSET))
     }
 
     pub fn is_live(&self) -> bool {
@@ -119,22 +120,22 @@ impl Entry {
     }
 
     /// Returns whether both entries point to the same allocation.
-    pub fn is(&self, other: &Self) -> bool {
+    pub fn ptr_eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    pub fn bytes(&self) -> i64 {
-        (self.value_end() - KEY) as i64 + ITEM_OVERHEAD_BYTES
+    pub fn size_bytes(&self) -> i64 {
+        (self.value_end() - KEY_OFFSET) as i64 + ITEM_OVERHEAD_BYTES
     }
 
     /// Returns the size charged against the storage quota. Tombstones are free, because compaction
     /// retains the most recent ones, which could otherwise keep a store full forever.
     pub fn quota_bytes(&self) -> i64 {
-        self.bytes() * i64::from(self.is_live())
+        self.size_bytes() * i64::from(self.is_live())
     }
 
-    pub fn fields(&self) -> Fields<'_> {
-        Fields {
+    pub fn fields(&self) -> EntryFields<'_> {
+        EntryFields {
             key: self.key(),
             value: self.value(),
             create_revision: self.create_revision(),
@@ -145,10 +146,10 @@ impl Entry {
     }
 
     /// Converts the entry to a `KeyValue` message without copying the key or value.
-    pub fn kv(&self) -> KeyValue {
+    pub fn to_key_value(&self) -> KeyValue {
         let bytes = Bytes::from_owner(Arc::clone(&self.0));
         KeyValue {
-            key: bytes.slice(KEY..self.key_end()),
+            key: bytes.slice(KEY_OFFSET..self.key_end()),
             value: bytes.slice(self.key_end()..self.value_end()),
             create_revision: self.create_revision(),
             mod_revision: self.mod_revision(),
@@ -166,12 +167,12 @@ impl PartialEq for Entry {
 
 impl std::fmt::Debug for Entry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.kv().fmt(f)
+        self.to_key_value().fmt(f)
     }
 }
 
-impl Fields<'_> {
-    fn numbers(&self) -> [i64; 4] {
+impl EntryFields<'_> {
+    fn integer_fields(&self) -> [i64; 4] {
         [
             self.create_revision,
             self.mod_revision,
@@ -187,7 +188,9 @@ impl Fields<'_> {
             _ => 1 + prost::encoding::encoded_len_varint(value),
         };
         let bytes = [self.key, self.value].map(|part| number(part.len() as u64) + part.len());
-        let numbers = self.numbers().map(|value| number(value.cast_unsigned()));
+        let numbers = self
+            .integer_fields()
+            .map(|value| number(value.cast_unsigned()));
         bytes.iter().chain(&numbers).sum()
     }
 

@@ -5,30 +5,30 @@
 //! read at a past revision starts in the tree and follows those links backwards. Both structures
 //! are copy-on-write, so a clone is a cheap snapshot for another thread.
 //!
-//! Compaction only advances a marker, and [`Keys::sweep`] frees the memory later, in small steps.
-//! The history keeps cumulative sizes, so the quota is released without waiting for the sweep.
-//! Members sweep at different speeds, so no command outcome, size, hash or snapshot byte may depend
-//! on the progress of the sweep.
+//! Compaction only advances a marker, and [`MvccStore::free_compacted_changes`] frees the memory
+//! later, in small steps. The history keeps cumulative sizes, so the quota is released without
+//! waiting for the sweep. Members sweep at different speeds, so no command outcome, size, hash or
+//! snapshot byte may depend on the progress of the sweep.
 
 use super::count_cache::CountCache;
-use super::entry::{Entry, Fields};
+use super::entry::{Entry, EntryFields};
 use super::history::{Change, History};
-use super::tree::{Tree, Visited, WalkAction};
+use super::tree::{Tree, WalkAction, WalkItem};
 use crate::api::error::{Error, Result};
-use crate::api::interval::Interval;
+use crate::api::interval::KeyRange;
 use crate::api::messages::KeyValue;
 use imbl::OrdSet;
 use std::cmp::Ordering;
 use std::ops::Range;
 
 /// The number of steps above which the result of counting a key range is cached.
-const CHEAP_COUNT_STEPS: usize = 256;
+const COUNT_CACHING_THRESHOLD_STEPS: usize = 256;
 
 /// A work limit: the number of keys, subtrees and versions that an operation may still visit.
 pub struct WorkBudget(pub usize);
 
 impl WorkBudget {
-    pub fn take(&mut self, count: usize) -> Result<()> {
+    pub fn consume(&mut self, count: usize) -> Result<()> {
         self.0
             .checked_sub(count)
             .map(|left| self.0 = left)
@@ -37,104 +37,115 @@ impl WorkBudget {
 
     /// Returns a work limit that allows a few full scans of `versions` key versions, so that a
     /// small request cannot run for minutes.
-    fn for_scans_of(versions: usize) -> Self {
+    fn for_full_scans(versions: usize) -> Self {
         Self(4 * versions + 1_000_000)
     }
 }
 
 /// A wrapper that orders entries by lease ID and then by key.
 #[derive(Clone)]
-struct ByLease(Entry);
+struct LeaseOrderedEntry(Entry);
 
-impl Ord for ByLease {
+impl Ord for LeaseOrderedEntry {
     fn cmp(&self, other: &Self) -> Ordering {
         (self.0.lease(), self.0.key()).cmp(&(other.0.lease(), other.0.key()))
     }
 }
 
-impl PartialOrd for ByLease {
+impl PartialOrd for LeaseOrderedEntry {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for ByLease {
+impl PartialEq for LeaseOrderedEntry {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for ByLease {}
+impl Eq for LeaseOrderedEntry {}
 
 /// Bookkeeping for the data that compaction has discarded and that is freed incrementally.
 #[derive(Clone, Default)]
-struct Garbage {
+struct CompactionGarbage {
     /// The position of the first retained change in the history. All earlier changes can be freed.
-    kept_from: u64,
+    first_retained_position: u64,
     /// The history positions of the changes at the compaction revision whose previous versions have
     /// yet to be freed.
-    replaced: Range<u64>,
+    unfreed_replaced_positions: Range<u64>,
     /// The cumulative quota size of all versions discarded by compactions.
-    bytes: i64,
+    discarded_bytes: i64,
 }
 
 /// The multi-version key-value store. Each retained version is either the latest of its key or the
 /// `old` value of exactly one change in the history.
 #[derive(Clone)]
-pub struct Keys {
-    latest: Tree,
+pub struct MvccStore {
+    latest_versions: Tree,
     history: History,
-    leased: OrdSet<ByLease>,
-    garbage: Garbage,
+    entries_by_lease: OrdSet<LeaseOrderedEntry>,
+    compaction_garbage: CompactionGarbage,
     count_cache: CountCache,
     pub revision: i64,
     /// The compaction revision, which is the oldest readable revision, or -1 before the first
     /// compaction.
-    pub compacted: i64,
+    pub compact_revision: i64,
     /// The oldest revision from which all watch events are available. After an import this is
-    /// `compacted + 1`, because the imported revision has no events.
-    pub history_from: i64,
-    pub bytes: i64,
+    /// `compact_revision + 1`, because the imported revision has no events.
+    pub oldest_watchable_revision: i64,
+    pub used_quota_bytes: i64,
 }
 
-impl Default for Keys {
+impl Default for MvccStore {
     fn default() -> Self {
-        Self::at(1, -1, 0)
+        Self::empty_at_revision(1, -1, 0)
     }
 }
 
-impl PartialEq for Keys {
+impl PartialEq for MvccStore {
     fn eq(&self, other: &Self) -> bool {
-        let marks = |keys: &Self| (keys.revision, keys.compacted, keys.history_from);
-        marks(self) == marks(other) && self.versions().eq(other.versions())
+        let marks = |keys: &Self| {
+            (
+                keys.revision,
+                keys.compact_revision,
+                keys.oldest_watchable_revision,
+            )
+        };
+        marks(self) == marks(other) && self.retained_versions().eq(other.retained_versions())
     }
 }
 
-impl std::fmt::Debug for Keys {
+impl std::fmt::Debug for MvccStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} to {} ", self.compacted, self.revision)?;
-        f.debug_list().entries(self.versions()).finish()
+        write!(f, "{} to {} ", self.compact_revision, self.revision)?;
+        f.debug_list().entries(self.retained_versions()).finish()
     }
 }
 
-impl Keys {
-    pub fn at(revision: i64, compacted: i64, history_from: i64) -> Self {
-        let (latest, history, leased, garbage, count_cache) = Default::default();
+impl MvccStore {
+    pub fn empty_at_revision(
+        revision: i64,
+        compact_revision: i64,
+        oldest_watchable_revision: i64,
+    ) -> Self {
+        let (latest_versions, history, entries_by_lease, compaction_garbage, count_cache) =
+            Default::default();
         Self {
-            latest,
+            latest_versions,
             history,
-            leased,
-            garbage,
+            entries_by_lease,
+            compaction_garbage,
             count_cache,
             revision,
-            compacted,
-            history_from,
-            bytes: 0,
+            compact_revision,
+            oldest_watchable_revision,
+            used_quota_bytes: 0,
         }
     }
 
-    pub fn live(&self) -> usize {
-        self.latest.live()
+    pub fn live_key_count(&self) -> usize {
+        self.latest_versions.live_key_count()
     }
 
     pub fn history(&self) -> &History {
@@ -142,38 +153,42 @@ impl Keys {
     }
 
     /// Returns an upper bound on the number of steps in one full scan of the keys.
-    pub fn scan_steps(&self) -> usize {
-        let Range { start, end } = self.history.positions();
-        self.latest.entry_count() + (end - start) as usize
+    pub fn full_scan_steps(&self) -> usize {
+        let Range { start, end } = self.history.position_range();
+        self.latest_versions.entry_count() + (end - start) as usize
     }
 
     /// Returns the work limit for one operation. The limit is inflated while compacted data has yet
     /// to be freed.
-    pub fn steps_max(&self) -> WorkBudget {
-        WorkBudget::for_scans_of(self.scan_steps())
+    pub fn work_budget(&self) -> WorkBudget {
+        WorkBudget::for_full_scans(self.full_scan_steps())
     }
 
-    /// Returns a conservative work limit, which never exceeds what [`Self::steps_max`] will be once
-    /// all compacted data is freed.
-    pub fn conservative_steps(&self) -> WorkBudget {
-        match self.unswept() {
-            0 => self.steps_max(),
-            _ => WorkBudget::for_scans_of(self.live()),
+    /// Returns a conservative work limit, which never exceeds what [`Self::work_budget`] will be
+    /// once all compacted data is freed.
+    pub fn conservative_work_budget(&self) -> WorkBudget {
+        match self.unfreed_change_count() {
+            0 => self.work_budget(),
+            _ => WorkBudget::for_full_scans(self.live_key_count()),
         }
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&Entry> {
-        self.latest.get(key).filter(|entry| entry.is_live())
+        self.latest_versions
+            .get(key)
+            .filter(|entry| entry.is_live())
     }
 
     /// Returns the latest version of every live key, in key order.
     pub fn live_entries(&self) -> impl Iterator<Item = &Entry> {
-        self.latest.entries().filter(|entry| entry.is_live())
+        self.latest_versions
+            .entries()
+            .filter(|entry| entry.is_live())
     }
 
     /// Resolves the revision of a read, where 0 or less means the current one. Fails if it is
     /// compacted or in the future.
-    pub fn readable(&self, revision: i64) -> Result<i64> {
+    pub fn resolve_read_revision(&self, revision: i64) -> Result<i64> {
         let revision = if revision > 0 {
             revision
         } else {
@@ -181,27 +196,27 @@ impl Keys {
         };
         Error::FUTURE.unless(revision <= self.revision)?;
         Error::COMPACTED
-            .unless(revision >= self.compacted)
+            .unless(revision >= self.compact_revision)
             .map(|()| revision)
     }
 
     /// Panics if `revision` is compacted or in the future. A revision from a request must pass
-    /// [`Self::readable`] first.
-    fn assert_readable(&self, revision: i64) {
+    /// [`Self::resolve_read_revision`] first.
+    fn assert_revision_readable(&self, revision: i64) {
         assert!(
-            (self.compacted..=self.revision).contains(&revision),
+            (self.compact_revision..=self.revision).contains(&revision),
             "revision {revision} is readable"
         );
     }
 
     /// Traverses a key range with a fallible visitor, stopping at the first error.
-    fn walk<'a>(
+    fn walk_range<'a>(
         &'a self,
-        keys: Interval<'_>,
-        mut visit: impl FnMut(Visited<'a>) -> Result<WalkAction>,
+        keys: KeyRange<'_>,
+        mut visit: impl FnMut(WalkItem<'a>) -> Result<WalkAction>,
     ) -> Result<()> {
         let mut result = Ok(());
-        self.latest.walk(keys, |met| {
+        self.latest_versions.walk(keys, |met| {
             visit(met).unwrap_or_else(|error| {
                 result = Err(error);
                 WalkAction::Stop
@@ -214,21 +229,22 @@ impl Keys {
     ///
     /// Each key and each uncompacted tombstone costs exactly one step. This must be identical on
     /// all members and in all releases.
-    pub fn scan_current(
+    pub fn scan_current_revision(
         &self,
-        keys: Interval<'_>,
+        keys: KeyRange<'_>,
         steps: &mut WorkBudget,
         mut visit: impl FnMut(&Entry),
     ) -> Result<()> {
-        self.walk(keys, |met| {
+        self.walk_range(keys, |met| {
             match met {
-                Visited::Group(group)
-                    if group.live_keys == 0 && group.written_revision < self.compacted =>
+                WalkItem::Group(group)
+                    if group.live_key_count == 0
+                        && group.last_write_revision < self.compact_revision =>
                 {
                     return Ok(WalkAction::Skip);
                 }
-                Visited::Key(entry) if !is_garbage(entry, self.compacted) => {
-                    steps.take(1)?;
+                WalkItem::Key(entry) if !is_compacted_tombstone(entry, self.compact_revision) => {
+                    steps.consume(1)?;
                     entry.is_live().then(|| visit(entry));
                 }
                 _ => {}
@@ -241,22 +257,23 @@ impl Keys {
     /// The revision must not be compacted.
     pub fn scan(
         &self,
-        keys: Interval<'_>,
+        keys: KeyRange<'_>,
         revision: i64,
         steps: &mut WorkBudget,
         mut visit: impl FnMut(&Entry) -> bool,
     ) -> Result<()> {
-        self.assert_readable(revision);
-        self.walk(keys, |met| {
+        self.assert_revision_readable(revision);
+        self.walk_range(keys, |met| {
             Ok(match met {
-                Visited::Group(group)
-                    if group.live_keys == 0 && group.created_or_deleted_revision <= revision =>
+                WalkItem::Group(group)
+                    if group.live_key_count == 0
+                        && group.last_create_or_delete_revision <= revision =>
                 {
-                    steps.take(1)?;
+                    steps.consume(1)?;
                     WalkAction::Skip
                 }
-                Visited::Group(_) => WalkAction::Enter,
-                Visited::Key(latest) => match self.version_at(latest, revision, steps)? {
+                WalkItem::Group(_) => WalkAction::Enter,
+                WalkItem::Key(latest) => match self.version_at_revision(latest, revision, steps)? {
                     Some(entry) if !visit(entry) => WalkAction::Stop,
                     _ => WalkAction::Enter,
                 },
@@ -267,26 +284,28 @@ impl Keys {
     /// Counts the keys in a range as of `revision`, which must not be compacted.
     pub fn count(
         &self,
-        keys: Interval<'_>,
+        keys: KeyRange<'_>,
         revision: i64,
         steps: &mut WorkBudget,
     ) -> Result<usize> {
-        self.assert_readable(revision);
+        self.assert_revision_readable(revision);
         // Do not cache counts for the current revision, which a running Txn can still change.
-        if revision == self.revision || keys.1.is_empty() || !keys.has(keys.0) {
+        if revision == self.revision || keys.1.is_empty() || !keys.contains_key(keys.0) {
             return self.count_uncached(keys, revision, steps);
         }
         let known = self.count_cache.take(keys, revision);
         let before = steps.0;
         let count = match &known {
             Some(known) if known.key == keys.0 => Ok(known.count),
-            Some(known) => (self.count_uncached(Interval(&known.key, keys.0), revision, steps))
+            Some(known) => (self.count_uncached(KeyRange(&known.key, keys.0), revision, steps))
                 .map(|passed| known.count - passed),
             None => self.count_uncached(keys, revision, steps),
         };
         match (&count, known) {
-            (Err(_), Some(known)) => self.count_cache.put_back(known),
-            (Ok(count), known) if known.is_some() || before - steps.0 > CHEAP_COUNT_STEPS => {
+            (Err(_), Some(known)) => self.count_cache.reinsert(known),
+            (Ok(count), known)
+                if known.is_some() || before - steps.0 > COUNT_CACHING_THRESHOLD_STEPS =>
+            {
                 self.count_cache.add(keys, revision, *count);
             }
             _ => {}
@@ -298,21 +317,24 @@ impl Keys {
     /// were created or deleted after `revision`.
     fn count_uncached(
         &self,
-        keys: Interval<'_>,
+        keys: KeyRange<'_>,
         revision: i64,
         steps: &mut WorkBudget,
     ) -> Result<usize> {
         let mut count = 0;
-        self.walk(keys, |met| {
-            steps.take(1)?;
+        self.walk_range(keys, |met| {
+            steps.consume(1)?;
             count += match met {
-                Visited::Group(group) if group.created_or_deleted_revision > revision => {
+                WalkItem::Group(group) if group.last_create_or_delete_revision > revision => {
                     return Ok(WalkAction::Enter);
                 }
-                Visited::Group(group) => group.live_keys,
-                Visited::Key(entry) if entry.mod_revision() <= revision => entry.is_live().into(),
-                Visited::Key(entry) if entry.is_live() && entry.create_revision() <= revision => 1,
-                Visited::Key(entry) => self.version_at(entry, revision, steps)?.is_some().into(),
+                WalkItem::Group(group) => group.live_key_count,
+                WalkItem::Key(entry) if entry.mod_revision() <= revision => entry.is_live().into(),
+                WalkItem::Key(entry) if entry.is_live() && entry.create_revision() <= revision => 1,
+                WalkItem::Key(entry) => self
+                    .version_at_revision(entry, revision, steps)?
+                    .is_some()
+                    .into(),
             };
             Ok(WalkAction::Skip)
         })?;
@@ -321,99 +343,106 @@ impl Keys {
 
     /// Returns the version that `from`'s key had at `revision`, or `None` if the key did not exist
     /// then.
-    fn version_at<'a>(
+    fn version_at_revision<'a>(
         &'a self,
         from: &'a Entry,
         revision: i64,
         steps: &mut WorkBudget,
     ) -> Result<Option<&'a Entry>> {
         let mut entry = Some(from);
-        steps.take(1)?;
+        steps.consume(1)?;
         while let Some(newer) = entry.filter(|entry| entry.mod_revision() > revision) {
-            steps.take(1)?;
-            entry = self.history.step_back(newer, revision);
+            steps.consume(1)?;
+            entry = self.history.earlier_key_version(newer, revision);
         }
         Ok(entry.filter(|entry| entry.is_live()))
     }
 
     /// Returns the history positions of all changes at or after `revision`, which must be at least
-    /// `history_from`.
-    pub fn positions_from(&self, revision: i64) -> Range<u64> {
-        self.history.position_of(revision)..self.history.positions().end
+    /// `oldest_watchable_revision`.
+    pub fn positions_since_revision(&self, revision: i64) -> Range<u64> {
+        self.history.position_for_revision(revision)..self.history.position_range().end
     }
 
     /// Returns the changes to a key range at or after `revision`, which must be above the
     /// compaction revision. Searches by key, so changes to other keys add no cost.
-    pub fn changes_of(
+    pub fn changes_in_range(
         &self,
-        keys: Interval<'_>,
+        keys: KeyRange<'_>,
         revision: i64,
         steps: &mut WorkBudget,
     ) -> Result<Vec<&Change>> {
-        assert!(revision > self.compacted);
+        assert!(revision > self.compact_revision);
         let mut changes = Vec::new();
-        self.walk(keys, |met| {
-            steps.take(1)?;
+        self.walk_range(keys, |met| {
+            steps.consume(1)?;
             let mut next = match met {
-                Visited::Group(group) if group.written_revision < revision => {
+                WalkItem::Group(group) if group.last_write_revision < revision => {
                     return Ok(WalkAction::Skip);
                 }
-                Visited::Group(_) => None,
-                Visited::Key(entry) => Some(entry),
+                WalkItem::Group(_) => None,
+                WalkItem::Key(entry) => Some(entry),
             };
             while let Some(entry) = next.filter(|entry| entry.mod_revision() >= revision) {
                 // The result keeps its values in memory, so large ones count more.
-                steps.take(1 + (entry.value().len() >> 10))?;
-                let change = self.history.change_of(entry);
+                steps.consume(1 + (entry.value().len() >> 10))?;
+                let change = self.history.change_for_entry(entry);
                 changes.push(change);
                 next = change.old.as_ref();
             }
             Ok(WalkAction::Enter)
         })?;
-        changes.sort_by_cached_key(|change| self.history.position(&change.new));
+        changes.sort_by_cached_key(|change| self.history.entry_position(&change.new));
         Ok(changes)
     }
 
     /// Returns the `prev_kv` of a watch event, which is the key's version one revision before the
     /// change.
-    pub fn before(&self, Change { new, old }: &Change) -> Option<Entry> {
-        let has_one = new.version() != 1 && new.mod_revision() > self.compacted;
+    pub fn prev_kv(&self, Change { new, old }: &Change) -> Option<Entry> {
+        let has_one = new.version() != 1 && new.mod_revision() > self.compact_revision;
         let old = old.as_ref().filter(|_| has_one)?;
-        self.version_at(old, new.mod_revision() - 1, &mut WorkBudget(usize::MAX))
+        self.version_at_revision(old, new.mod_revision() - 1, &mut WorkBudget(usize::MAX))
             .ok()?
             .cloned()
     }
 
-    pub fn of_lease(&self, lease: i64) -> impl Iterator<Item = &Entry> {
-        self.of_lease_from(lease, &[])
+    pub fn lease_entries(&self, lease: i64) -> impl Iterator<Item = &Entry> {
+        self.lease_entries_from_key(lease, &[])
     }
 
     /// Returns the keys attached to `lease` in key order, starting at `key`.
-    pub fn of_lease_from<'a>(
+    pub fn lease_entries_from_key<'a>(
         &'a self,
         lease: i64,
         key: &[u8],
     ) -> impl Iterator<Item = &'a Entry> + use<'a> {
-        let fields = Fields {
+        let fields = EntryFields {
             key,
             lease,
-            ..Fields::default()
+            ..EntryFields::default()
         };
-        let all = self.leased.range(ByLease(Entry::new(fields, 0))..);
+        let all = self
+            .entries_by_lease
+            .range(LeaseOrderedEntry(Entry::new(fields, 0))..);
         all.map(|leased| &leased.0)
             .take_while(move |entry| entry.lease() == lease)
     }
 
     /// Returns all retained key versions, in an order that rebuilds the same store when they are
     /// replayed.
-    pub fn versions(&self) -> impl Iterator<Item = &Entry> {
-        let end = self.history.positions().end;
-        let latest = (self.latest.entries()).filter(|entry| !is_garbage(entry, self.compacted));
-        let replacing = self.history.changes(self.garbage.replaced.end..end);
+    pub fn retained_versions(&self) -> impl Iterator<Item = &Entry> {
+        let end = self.history.position_range().end;
+        let latest = (self.latest_versions.entries())
+            .filter(|entry| !is_compacted_tombstone(entry, self.compact_revision));
+        let replacing = self
+            .history
+            .changes(self.compaction_garbage.unfreed_replaced_positions.end..end);
         let early = latest
             .chain(replacing.filter_map(|change| change.old.as_ref()))
-            .filter(|entry| entry.mod_revision() < self.history_from);
-        let kept = self.history.changes(self.garbage.kept_from..end);
+            .filter(|entry| entry.mod_revision() < self.oldest_watchable_revision);
+        let kept = self
+            .history
+            .changes(self.compaction_garbage.first_retained_position..end);
         early.chain(kept.map(|change| &change.new))
     }
 
@@ -424,21 +453,23 @@ impl Keys {
         key: &[u8],
         make: impl FnOnce(Option<&Entry>, u32) -> Entry,
     ) -> Option<Entry> {
-        let number = self.history.positions().end as u32;
+        let number = self.history.position_range().end as u32;
         let (old, new) =
-            (self.latest).write(key, |old| make(old.filter(|old| old.is_live()), number));
-        let old = old.filter(|old| !is_garbage(old, self.compacted));
+            (self.latest_versions).upsert(key, |old| make(old.filter(|old| old.is_live()), number));
+        let old = old.filter(|old| !is_compacted_tombstone(old, self.compact_revision));
         let live = old.clone().filter(Entry::is_live);
         if let Some(old) = live.as_ref().filter(|old| old.lease() != 0) {
-            self.leased.remove(&ByLease(old.clone()));
+            self.entries_by_lease
+                .remove(&LeaseOrderedEntry(old.clone()));
         }
         if new.lease() != 0 {
-            self.leased.insert(ByLease(new.clone()));
+            self.entries_by_lease.insert(LeaseOrderedEntry(new.clone()));
         }
-        self.bytes += new.quota_bytes();
+        self.used_quota_bytes += new.quota_bytes();
         self.revision = self.revision.max(new.mod_revision());
-        if new.mod_revision() >= self.history_from {
-            self.history.push(Change { new, old }, self.history_from);
+        if new.mod_revision() >= self.oldest_watchable_revision {
+            self.history
+                .push(Change { new, old }, self.oldest_watchable_revision);
         }
         live
     }
@@ -454,10 +485,10 @@ impl Keys {
             (self.revision..=self.revision + 1).contains(&mod_revision),
             "a delete has the current or the next revision"
         );
-        let tombstone = Fields {
+        let tombstone = EntryFields {
             key,
             mod_revision,
-            ..Fields::default()
+            ..EntryFields::default()
         };
         self.write(key, |_, number| Entry::new(tombstone, number));
     }
@@ -465,42 +496,56 @@ impl Keys {
     /// Discards all versions that reads and watches at or after `revision` do not need. The memory
     /// is freed later, so the cost does not depend on the amount discarded.
     pub fn compact(&mut self, revision: i64) {
-        assert!((self.compacted..=self.revision).contains(&revision));
-        (self.compacted, self.history_from) = (revision, self.history_from.max(revision));
-        let [kept_from, end] = [revision, revision + 1].map(|at| self.history.position_of(at));
-        let bytes = (self.history.replaced_bytes(end)).unwrap_or(self.garbage.bytes);
-        self.bytes -= bytes - self.garbage.bytes;
-        assert!(self.bytes >= 0 && bytes >= self.garbage.bytes);
-        self.garbage = Garbage {
-            kept_from,
-            replaced: kept_from..end,
-            bytes,
+        assert!((self.compact_revision..=self.revision).contains(&revision));
+        (self.compact_revision, self.oldest_watchable_revision) =
+            (revision, self.oldest_watchable_revision.max(revision));
+        let [first_retained_position, end] =
+            [revision, revision + 1].map(|at| self.history.position_for_revision(at));
+        let discarded_bytes = (self.history.cumulative_replaced_bytes(end))
+            .unwrap_or(self.compaction_garbage.discarded_bytes);
+        self.used_quota_bytes -= discarded_bytes - self.compaction_garbage.discarded_bytes;
+        assert!(
+            self.used_quota_bytes >= 0
+                && discarded_bytes >= self.compaction_garbage.discarded_bytes
+        );
+        self.compaction_garbage = CompactionGarbage {
+            first_retained_position,
+            unfreed_replaced_positions: first_retained_position..end,
+            discarded_bytes,
         };
     }
 
     /// Returns the number of compacted changes whose memory has yet to be freed.
-    pub fn unswept(&self) -> u64 {
-        let Range { start, end } = self.garbage.replaced;
-        (self.garbage.kept_from - self.history.positions().start) + (end - start)
+    pub fn unfreed_change_count(&self) -> u64 {
+        let Range { start, end } = self.compaction_garbage.unfreed_replaced_positions;
+        (self.compaction_garbage.first_retained_position - self.history.position_range().start)
+            + (end - start)
     }
 
     /// Frees the memory of up to `changes` compacted changes.
-    pub fn sweep(&mut self, changes: u64) {
-        for _ in 0..changes.min(self.unswept()) {
-            if self.history.positions().start < self.garbage.kept_from {
+    pub fn free_compacted_changes(&mut self, changes: u64) {
+        for _ in 0..changes.min(self.unfreed_change_count()) {
+            if self.history.position_range().start < self.compaction_garbage.first_retained_position
+            {
                 let Change { new, .. } = self.history.pop_first();
-                if !new.is_live() && self.latest.get(new.key()).is_some_and(|one| one.is(&new)) {
-                    self.latest.remove_tombstone(new.key());
+                if !new.is_live()
+                    && self
+                        .latest_versions
+                        .get(new.key())
+                        .is_some_and(|one| one.ptr_eq(&new))
+                {
+                    self.latest_versions.remove_tombstone(new.key());
                 }
-            } else if let Some(position) = self.garbage.replaced.next() {
-                self.history.forget_old(position);
+            } else if let Some(position) = self.compaction_garbage.unfreed_replaced_positions.next()
+            {
+                self.history.drop_previous_version(position);
             }
         }
     }
 
     /// Returns the cumulative quota size of all versions discarded by compactions.
     pub fn discarded_bytes(&self) -> i64 {
-        self.garbage.bytes
+        self.compaction_garbage.discarded_bytes
     }
 
     /// Defragments the heap by reallocating old keys, so that a few survivors do not pin whole
@@ -508,29 +553,34 @@ impl Keys {
     ///
     /// Processes about `bytes` bytes starting at key `from`. Returns the key at which to continue,
     /// or `None` when done.
-    pub fn repack(&mut self, from: &[u8], mut bytes: i64) -> Option<Vec<u8>> {
+    pub fn defragment_heap(&mut self, from: &[u8], mut bytes: i64) -> Option<Vec<u8>> {
         let mut old = Vec::new();
         let mut next = None;
-        self.latest.walk(Interval(from, &[0]), |met| match met {
-            Visited::Group(_) => WalkAction::Enter,
-            Visited::Key(entry) if bytes <= 0 => {
-                next = Some(entry.key().to_vec());
-                WalkAction::Stop
-            }
-            Visited::Key(entry) => {
-                bytes -= entry.bytes();
-                // Newer entries cannot move, because the history also points to them.
-                if entry.is_live() && entry.mod_revision() < self.history_from {
-                    old.push(entry.clone());
+        self.latest_versions
+            .walk(KeyRange(from, &[0]), |met| match met {
+                WalkItem::Group(_) => WalkAction::Enter,
+                WalkItem::Key(entry) if bytes <= 0 => {
+                    next = Some(entry.key().to_vec());
+                    WalkAction::Stop
                 }
-                WalkAction::Enter
-            }
-        });
+                WalkItem::Key(entry) => {
+                    bytes -= entry.size_bytes();
+                    // Newer entries cannot move, because the history also points to them.
+                    if entry.is_live() && entry.mod_revision() < self.oldest_watchable_revision {
+                        old.push(entry.clone());
+                    }
+                    WalkAction::Enter
+                }
+            });
         for entry in old {
-            let copy = Entry::new(entry.fields(), entry.number());
-            let (_, copy) = self.latest.write(entry.key(), |_| copy);
-            if self.leased.remove(&ByLease(entry)).is_some() {
-                self.leased.insert(ByLease(copy));
+            let copy = Entry::new(entry.fields(), entry.history_position_low_bits());
+            let (_, copy) = self.latest_versions.upsert(entry.key(), |_| copy);
+            if self
+                .entries_by_lease
+                .remove(&LeaseOrderedEntry(entry))
+                .is_some()
+            {
+                self.entries_by_lease.insert(LeaseOrderedEntry(copy));
             }
         }
         next
@@ -540,37 +590,59 @@ impl Keys {
     /// every version, so it is meant for tests.
     #[doc(hidden)]
     pub fn check_invariants(&self) {
-        self.latest.check_invariants();
+        self.latest_versions.check_invariants();
         self.history.check_invariants();
-        assert!((-1..=self.revision).contains(&self.compacted));
-        assert!((self.compacted..=self.compacted + 1).contains(&self.history_from));
+        assert!((-1..=self.revision).contains(&self.compact_revision));
+        assert!(
+            (self.compact_revision..=self.compact_revision + 1)
+                .contains(&self.oldest_watchable_revision)
+        );
 
-        let Range { start, end } = self.history.positions();
-        let Garbage {
-            kept_from,
-            replaced,
+        let Range { start, end } = self.history.position_range();
+        let CompactionGarbage {
+            first_retained_position,
+            unfreed_replaced_positions: replaced,
             ..
-        } = &self.garbage;
-        assert!([start, *kept_from, replaced.start, replaced.end, end].is_sorted());
-        assert_eq!(*kept_from, self.history.position_of(self.compacted));
+        } = &self.compaction_garbage;
+        assert!(
+            [
+                start,
+                *first_retained_position,
+                replaced.start,
+                replaced.end,
+                end
+            ]
+            .is_sorted()
+        );
+        assert_eq!(
+            *first_retained_position,
+            self.history.position_for_revision(self.compact_revision)
+        );
 
         let changes = self.history.changes(replaced.end..end);
         let superseded = changes.filter_map(|change| change.old.as_ref());
         let mut bytes = 0;
-        for entry in self.latest.entries().chain(superseded) {
+        for entry in self.latest_versions.entries().chain(superseded) {
             assert!(entry.mod_revision() <= self.revision);
-            if entry.mod_revision() >= self.history_from {
-                assert!(self.history.change_of(entry).new.is(entry));
+            if entry.mod_revision() >= self.oldest_watchable_revision {
+                assert!(self.history.change_for_entry(entry).new.ptr_eq(entry));
             }
             bytes += entry.quota_bytes();
         }
-        assert_eq!(self.bytes, bytes, "the quota counts each version once");
+        assert_eq!(
+            self.used_quota_bytes, bytes,
+            "the quota counts each version once"
+        );
 
         let leased = self.live_entries().filter(|entry| entry.lease() != 0);
-        assert_eq!(self.leased.len(), leased.count(), "leased keys are indexed");
-        for ByLease(entry) in &self.leased {
+        assert_eq!(
+            self.entries_by_lease.len(),
+            leased.count(),
+            "leased keys are indexed"
+        );
+        for LeaseOrderedEntry(entry) in &self.entries_by_lease {
             assert!(
-                entry.lease() != 0 && self.get(entry.key()).is_some_and(|live| live.is(entry)),
+                entry.lease() != 0 && self.get(entry.key()).is_some_and(|live| live.ptr_eq(entry)),
                 "the lease index holds only the latest versions of leased keys"
             );
         }
@@ -578,6 +650,6 @@ impl Keys {
 }
 
 /// Returns whether `entry` is a tombstone that compaction has discarded.
-fn is_garbage(entry: &Entry, compacted: i64) -> bool {
+fn is_compacted_tombstone(entry: &Entry, compacted: i64) -> bool {
     !entry.is_live() && entry.mod_revision() < compacted
 }

@@ -1,21 +1,21 @@
 //! Implements the `StateMachine` trait of `quorate-engine` for the etcd store.
 //!
-//! The engine calls [`Machine`] to apply committed commands and to save or load snapshots, while
-//! RPC handlers read the same [`State`] under a mutex. Applying a command also updates the member's
-//! watches, lease deadlines and auth tokens under that lock. Requests that only the leader can
-//! answer, such as lease renewals, arrive as a [`Question`] and bypass the log.
+//! The engine calls [`EtcdStateMachine`] to apply committed commands and to save or load snapshots,
+//! while RPC handlers read the same [`State`] under a mutex. Applying a command also updates the
+//! member's watches, lease deadlines and auth tokens under that lock. Requests that only the leader
+//! can answer, such as lease renewals, arrive as a [`Question`] and bypass the log.
 //!
 //! Only the apply thread holds the mutex for long. Publishing a clone of the store after each
 //! command would avoid the lock, but every put would then copy a path in each copy-on-write tree.
 
-use super::deadlines::Deadlines;
-use super::keys::Keys;
-use super::life_cycle::{Membership, aliases};
+use super::deadlines::LeaseDeadlines;
+use super::keys::MvccStore;
+use super::life_cycle::{Membership, alias_member_ids};
 use super::reachability::PeerProbes;
-use super::saved::{load, save};
-use super::sessions::Sessions;
+use super::saved::{load_store, save_store};
+use super::sessions::SimpleTokenStore;
 use super::store::{Command, Store};
-use super::txn::Outcome;
+use super::txn::OpOutcome;
 use super::watches::Watches;
 use crate::api::error::Result;
 use crate::api::messages::{LeaseResponse, MemberInfo};
@@ -31,7 +31,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The number of compacted changes freed per lock acquisition, which bounds how long calls and
 /// commands are blocked.
-const SWEEP_CHANGES: u64 = 256;
+const CHANGES_FREED_PER_SWEEP: u64 = 256;
 
 messages! {
     /// A request to the leader that bypasses the log: a lease query or renewal, a member heartbeat,
@@ -60,65 +60,66 @@ messages! {
 pub struct State {
     pub store: Store,
     pub watches: Watches,
-    pub sessions: Sessions,
+    pub auth_tokens: SimpleTokenStore,
     pub peer_probes: PeerProbes,
     /// The lease expiry times, present only while this member is the leader.
-    pub deadlines: Option<Deadlines>,
+    pub lease_deadlines: Option<LeaseDeadlines>,
     /// The IDs and aliases of all members before the last restore or forced recovery, if this
     /// process has applied one.
-    pub former_members: Vec<u64>,
+    pub pre_restore_member_ids: Vec<u64>,
     /// Whether this member has yet to list the members of a recovered cluster of copies. It hides
     /// the cluster ID meanwhile, so that no copy rejoins before it can find its member ID.
-    pub is_list_incomplete: bool,
+    pub is_member_list_incomplete: bool,
     /// The IDs of the voters that this process has seen return without their vote.
-    pub returned_members: BTreeSet<u64>,
+    pub wiped_voter_ids: BTreeSet<u64>,
     /// The number of puts that this process has applied.
-    pub puts: u64,
+    pub applied_put_count: u64,
     /// The cluster's state version according to the engine's latest status.
-    version: u16,
+    state_version: u16,
     leader: Option<i32>,
     /// The number of keys that were freed to make room for a snapshot, or `None` if no snapshot is
     /// being loaded. While this is set, only the store's revisions and size remain, and keys must
     /// not be read.
-    freed_keys: Option<usize>,
+    key_count_before_snapshot_load: Option<usize>,
 }
 
 impl State {
     pub fn membership(&self, voters: Vec<u64>) -> Membership {
         Membership {
             roster: self.store.roster.clone(),
-            announced: self.store.cluster.members.clone(),
+            announced_members: self.store.cluster.members.clone(),
             voters,
         }
     }
 
     /// Notes a former voter that announces itself as an observer.
-    fn on_announcing(&mut self, new: &MemberInfo) {
+    fn on_member_announcement(&mut self, new: &MemberInfo) {
         let mut announced = self.store.cluster.members.iter();
         if new.is_learner && announced.any(|old| old.id == new.id && !old.is_learner) {
-            self.returned_members.insert(new.id);
+            self.wiped_voter_ids.insert(new.id);
         }
     }
 
-    pub fn is_loading(&self) -> bool {
-        self.freed_keys.is_some()
+    pub fn is_loading_snapshot(&self) -> bool {
+        self.key_count_before_snapshot_load.is_some()
     }
 
     /// Returns the number of live keys at the store's current revision.
-    pub fn live_keys(&self) -> usize {
-        self.freed_keys.unwrap_or(self.store.keys.live())
+    pub fn live_key_count(&self) -> usize {
+        self.key_count_before_snapshot_load
+            .unwrap_or(self.store.keys.live_key_count())
     }
 }
 
 /// A handle to the state shared by the engine and the server. The server must hold its lock only
 /// briefly.
 #[derive(Clone, Default)]
-pub struct Machine {
+pub struct EtcdStateMachine {
     state: Arc<Mutex<State>>,
     is_auth_enabled: Arc<AtomicBool>,
 }
 
-impl Machine {
+impl EtcdStateMachine {
     pub fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
@@ -136,54 +137,61 @@ impl Machine {
         self.is_auth_enabled.store(is_enabled, Ordering::Release);
         state.watches.wake_all();
         if !is_enabled {
-            state.sessions.clear();
+            state.auth_tokens.clear();
         }
     }
 
-    pub fn replace(&self, store: Store) {
+    pub fn replace_store(&self, store: Store) {
         let mut state = self.lock();
         let old = std::mem::replace(&mut state.store, store);
-        state.freed_keys = None;
+        state.key_count_before_snapshot_load = None;
         self.on_auth_changed(&mut state);
-        state.watches.on_replaced(old.keys.revision);
-        state.deadlines = state
-            .deadlines
+        state.watches.on_store_replaced(old.keys.revision);
+        state.lease_deadlines = state
+            .lease_deadlines
             .take()
-            .map(|old| Deadlines::new(old.epoch, state.store.leases.values()));
+            .map(|old| LeaseDeadlines::new(old.leader_epoch, state.store.leases.values()));
         // Unlock before freeing the old store.
         drop(state);
     }
 
     /// Frees the current keys before a snapshot is loaded, so that both are never in memory
     /// together.
-    fn free_keys(&self) {
+    fn free_keys_before_snapshot(&self) {
         let mut state = self.lock();
         let keys = &mut state.store.keys;
-        let mut empty = Keys::at(keys.revision, keys.compacted, keys.history_from);
-        empty.bytes = keys.bytes;
+        let mut empty = MvccStore::empty_at_revision(
+            keys.revision,
+            keys.compact_revision,
+            keys.oldest_watchable_revision,
+        );
+        empty.used_quota_bytes = keys.used_quota_bytes;
         let old = std::mem::replace(keys, empty);
-        state.freed_keys = Some(old.live());
+        state.key_count_before_snapshot_load = Some(old.live_key_count());
         // Unlock before freeing the old keys.
         drop(state);
     }
 
     /// Frees one batch of compacted data, and returns whether more remains.
-    pub fn sweep(&self) -> bool {
+    pub fn free_compacted_batch(&self) -> bool {
         let mut state = self.lock();
-        state.store.keys.sweep(SWEEP_CHANGES);
-        let has_more = state.store.keys.unswept() > 0;
+        state
+            .store
+            .keys
+            .free_compacted_changes(CHANGES_FREED_PER_SWEEP);
+        let has_more = state.store.keys.unfreed_change_count() > 0;
         MutexGuard::unlock_fair(state);
         has_more
     }
 }
 
-impl StateMachine for Machine {
+impl StateMachine for EtcdStateMachine {
     const NAME: &'static str = "etcd";
     /// The newest supported state version. Version 2 adds authentication, membership changes and
     /// the CORRUPT alarm. Version 3 adds wide member IDs, and keeps the data in `member`.
     const VERSION: u16 = 3;
     const OLDEST_VERSION: Option<u16> = Some(1);
-    type Output = Result<Outcome>;
+    type Output = Result<OpOutcome>;
 
     fn apply(&mut self, batch: &Committed<'_>) -> io::Result<Self::Output> {
         let command = match Command::decode(Bytes::copy_from_slice(batch.value)) {
@@ -196,32 +204,34 @@ impl StateMachine for Machine {
             .as_ref()
             .and_then(|one| one.member.as_ref())
         {
-            state.on_announcing(member);
+            state.on_member_announcement(member);
         }
         let State {
             store,
             watches,
-            puts,
-            deadlines,
+            applied_put_count,
+            lease_deadlines,
             ..
         } = state;
-        let end = |store: &Store| store.keys.history().positions().end;
+        let end = |store: &Store| store.keys.history().position_range().end;
         let known = end(store);
         let outcome = store.apply(&command);
         let written = known..end(store);
         let changes = store.keys.history().changes(written.clone());
-        *puts += changes.filter(|change| change.new.is_live()).count() as u64;
+        *applied_put_count += changes.filter(|change| change.new.is_live()).count() as u64;
         // Sweep one change per write, so that sweeping keeps up even if its background task is
         // starved.
-        store.keys.sweep(written.end - written.start);
+        store
+            .keys
+            .free_compacted_changes(written.end - written.start);
         watches.on_changes(&store.keys, written);
-        if let Some(deadlines) = deadlines {
+        if let Some(deadlines) = lease_deadlines {
             command
-                .leases()
-                .for_each(|id| deadlines.sync_lease(id, store.leases.get(&id)));
+                .affected_lease_ids()
+                .for_each(|id| deadlines.update_lease_tracking(id, store.leases.get(&id)));
         }
         match (&outcome, &command.login) {
-            (Ok(_), Some(login)) => state.sessions.add(login),
+            (Ok(_), Some(login)) => state.auth_tokens.add(login),
             (Ok(_), None) if command.auth.is_some() => self.on_auth_changed(state),
             _ => {}
         }
@@ -234,33 +244,40 @@ impl StateMachine for Machine {
 
     fn snapshot_as(&self, version: u16) -> Option<Save> {
         let view = self.lock().store.clone();
-        Some(Box::new(move |out| save(&view, version, out)))
+        Some(Box::new(move |out| save_store(&view, version, out)))
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
-        self.free_keys();
-        load(snapshot).map(|store| self.replace(store))
+        self.free_keys_before_snapshot();
+        load_store(snapshot).map(|store| self.replace_store(store))
     }
 
     fn on_backup_restored(&mut self, offset: u64) -> io::Result<()> {
         let mut store = self.lock().store.clone();
-        let former = store.roster.entries(&store.cluster.members, &[]);
+        let former = store.roster.member_infos(&store.cluster.members, &[]);
         let ids = former
             .iter()
             .map(|one| one.id)
-            .chain(former.iter().flat_map(aliases));
-        self.lock().former_members = ids.chain(store.roster.removed.iter().copied()).collect();
+            .chain(former.iter().flat_map(alias_member_ids));
+        self.lock().pre_restore_member_ids =
+            ids.chain(store.roster.removed.iter().copied()).collect();
         store.on_restored(offset.cast_signed());
-        self.replace(store);
+        self.replace_store(store);
         Ok(())
     }
 
     fn on_status(&mut self, status: &Status) {
         let state = &mut *self.lock();
-        (state.version, state.leader) = (status.lowest_version, status.leader);
+        (state.state_version, state.leader) = (status.lowest_version, status.leader);
         let led = status.leads.then_some(status.epoch);
-        if led != state.deadlines.as_ref().map(|deadlines| deadlines.epoch) {
-            state.deadlines = led.map(|epoch| Deadlines::new(epoch, state.store.leases.values()));
+        if led
+            != state
+                .lease_deadlines
+                .as_ref()
+                .map(|deadlines| deadlines.leader_epoch)
+        {
+            state.lease_deadlines =
+                led.map(|epoch| LeaseDeadlines::new(epoch, state.store.leases.values()));
         }
     }
 
@@ -269,7 +286,7 @@ impl StateMachine for Machine {
         let (state, id) = (&mut *self.lock(), question.lease);
         if question.probed_start != 0 {
             let process = (question.member, question.probed_start);
-            let verdict = state.peer_probes.verdict(process);
+            let verdict = state.peer_probes.get_or_request_result(process);
             return Reachability { verdict }.encode_to_vec();
         }
         if question.lists_members {
@@ -278,10 +295,10 @@ impl StateMachine for Machine {
             } = &state.store;
             let listing = Listing {
                 members: state.membership(Vec::new()).list(),
-                state_version: state.version.into(),
+                state_version: state.state_version.into(),
                 leader: state.leader.unwrap_or_default(),
                 is_removed: roster.removed.contains(&question.member),
-                cluster_id: if state.is_list_incomplete {
+                cluster_id: if state.is_member_list_incomplete {
                     0
                 } else {
                     cluster.id
@@ -289,8 +306,8 @@ impl StateMachine for Machine {
             };
             return listing.encode_to_vec();
         }
-        let deadlines = state.deadlines.as_mut().expect("this member leads");
-        deadlines.record_contact(question.member);
+        let deadlines = state.lease_deadlines.as_mut().expect("this member leads");
+        deadlines.record_member_contact(question.member);
         let mut renew = |id| match state.store.leases.get(&id) {
             Some(lease) if deadlines.time_left(id).is_some() => {
                 deadlines.renew(lease);

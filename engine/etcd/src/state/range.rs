@@ -1,55 +1,59 @@
 //! Finds, filters and sorts the keys of a Range.
 
 use super::entry::Entry;
-use super::keys::{Keys, WorkBudget};
+use super::keys::{MvccStore, WorkBudget};
 use super::shown::FieldSelection;
 use crate::api::error::Result;
-use crate::api::interval::Interval;
+use crate::api::interval::KeyRange;
 use crate::api::messages::{RangeRequest, order, sort};
 
 #[derive(Debug, Default, PartialEq)]
 pub struct RangeResult {
     pub entries: Vec<Entry>,
-    pub shown: FieldSelection,
+    pub field_selection: FieldSelection,
     pub count: i64,
     pub more: bool,
 }
 
 /// Returns whether the Range request needs sorting, because it asks for something other than
 /// ascending key order.
-pub fn is_sorted(range: &RangeRequest) -> bool {
+pub fn needs_sorting(range: &RangeRequest) -> bool {
     range.sort_target != sort::KEY || range.sort_order == order::DESCEND
 }
 
-pub fn limit_of(range: &RangeRequest) -> usize {
+pub fn effective_limit(range: &RangeRequest) -> usize {
     usize::try_from(range.limit)
         .ok()
         .filter(|limit| *limit > 0)
         .unwrap_or(usize::MAX)
 }
 
-/// Returns an upper bound on the number of entries that [`find`] collects for `range`.
-pub fn entries_max(keys: &Keys, range: &RangeRequest) -> usize {
-    let interval = Interval(&range.key, &range.range_end);
+/// Returns an upper bound on the number of entries that [`execute_range`] collects for `range`.
+pub fn result_entries_max(keys: &MvccStore, range: &RangeRequest) -> usize {
+    let interval = KeyRange(&range.key, &range.range_end);
     let now = (keys.count(interval, keys.revision, &mut WorkBudget(usize::MAX))).expect("no limit");
     let later = match range.revision {
         ..=0 => 0..0,
-        revision => keys.positions_from(revision + 1),
+        revision => keys.positions_since_revision(revision + 1),
     };
     let all = now + (later.end - later.start) as usize;
     match () {
         () if range.count_only => 0,
-        () if is_sorted(range) => all,
-        () => all.min(limit_of(range).saturating_add(1)),
+        () if needs_sorting(range) => all,
+        () => all.min(effective_limit(range).saturating_add(1)),
     }
 }
 
-pub fn find(keys: &Keys, range: &RangeRequest, steps: &mut WorkBudget) -> Result<RangeResult> {
-    let limit = limit_of(range);
-    let is_sorted = is_sorted(range);
+pub fn execute_range(
+    keys: &MvccStore,
+    range: &RangeRequest,
+    steps: &mut WorkBudget,
+) -> Result<RangeResult> {
+    let limit = effective_limit(range);
+    let is_sorted = needs_sorting(range);
     let within = |revision, min, max| revision >= min && (max == 0 || revision <= max);
-    let interval = Interval(&range.key, &range.range_end);
-    let revision = keys.readable(range.revision)?;
+    let interval = KeyRange(&range.key, &range.range_end);
+    let revision = keys.resolve_read_revision(range.revision)?;
     let mut entries = Vec::new();
     let mut count = 0;
     let mut has_all = !range.count_only;
@@ -75,7 +79,7 @@ pub fn find(keys: &Keys, range: &RangeRequest, steps: &mut WorkBudget) -> Result
         count = keys.count(interval, revision, steps)?;
     }
     if range.sort_target == sort::VALUE {
-        steps.take(entries.iter().map(|entry| entry.value().len() >> 14).sum())?;
+        steps.consume(entries.iter().map(|entry| entry.value().len() >> 14).sum())?;
     }
     if is_sorted {
         entries.sort_by(|one, other| {
@@ -96,14 +100,14 @@ pub fn find(keys: &Keys, range: &RangeRequest, steps: &mut WorkBudget) -> Result
     let more = entries.len() > limit;
     entries.truncate(limit);
     entries.shrink_to(16);
-    let shown = match (range.keys_only, range.sort_target) {
+    let field_selection = match (range.keys_only, range.sort_target) {
         (false, _) => FieldSelection::All,
         (true, sort::VALUE) => FieldSelection::NoValue,
         (true, _) => FieldSelection::NoValueOrLease,
     };
     Ok(RangeResult {
         entries,
-        shown,
+        field_selection,
         count: count as i64,
         more,
     })

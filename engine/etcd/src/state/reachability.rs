@@ -8,18 +8,18 @@ use tokio::sync::Notify;
 /// The values of `Reachability::verdict`. A leader of an older release responds with 0.
 pub mod verdict {
     pub const PENDING: u32 = 1;
-    pub const REACHED: u32 = 2;
-    pub const UNREACHED: u32 = 3;
+    pub const REACHABLE: u32 = 2;
+    pub const UNREACHABLE: u32 = 3;
 }
 
 /// How long a result is reused, which limits the rate of connections to a member.
-const LIFETIME: Duration = Duration::from_secs(1);
+const PROBE_RESULT_TTL: Duration = Duration::from_secs(1);
 
 /// A member ID, and a random number that differs for each start of that member. The number keeps a
 /// restarted member from getting a result that is about its previous process.
-pub type Process = (u64, i64);
+pub type MemberIncarnation = (u64, i64);
 
-enum Probe {
+enum ProbeState {
     Requested,
     Running,
     Done { at: Instant, is_reached: bool },
@@ -27,41 +27,45 @@ enum Probe {
 
 #[derive(Default)]
 pub struct PeerProbes {
-    probes: BTreeMap<Process, Probe>,
-    /// Notified when [`Self::start_requested`] has work.
-    pub requested: Arc<Notify>,
+    probes: BTreeMap<MemberIncarnation, ProbeState>,
+    /// Notified when [`Self::start_requested_probes`] has work.
+    pub request_signal: Arc<Notify>,
 }
 
 impl PeerProbes {
     /// Returns a recent verdict about `process`, or requests a probe.
-    pub fn verdict(&mut self, process: Process) -> u32 {
-        self.probes
-            .retain(|_, probe| !matches!(probe, Probe::Done { at, .. } if at.elapsed() > LIFETIME));
-        match *self.probes.entry(process).or_insert(Probe::Requested) {
-            Probe::Done { is_reached, .. } if is_reached => verdict::REACHED,
-            Probe::Done { .. } => verdict::UNREACHED,
-            Probe::Running => verdict::PENDING,
-            Probe::Requested => {
-                self.requested.notify_one();
+    pub fn get_or_request_result(&mut self, process: MemberIncarnation) -> u32 {
+        self.probes.retain(|_, probe| {
+            !matches!(probe, ProbeState::Done { at, .. }
+                if at.elapsed() > PROBE_RESULT_TTL)
+        });
+        match *self.probes.entry(process).or_insert(ProbeState::Requested) {
+            ProbeState::Done { is_reached, .. } if is_reached => verdict::REACHABLE,
+            ProbeState::Done { .. } => verdict::UNREACHABLE,
+            ProbeState::Running => verdict::PENDING,
+            ProbeState::Requested => {
+                self.request_signal.notify_one();
                 verdict::PENDING
             }
         }
     }
 
-    /// Returns the processes to probe. The caller must call [`Self::finish`] for each of them.
-    pub fn start_requested(&mut self) -> Vec<Process> {
+    /// Returns the processes to probe. The caller must call [`Self::record_result`] for each of
+    /// them.
+    pub fn start_requested_probes(&mut self) -> Vec<MemberIncarnation> {
         let mut started = Vec::new();
         for (process, probe) in &mut self.probes {
-            if matches!(probe, Probe::Requested) {
-                *probe = Probe::Running;
+            if matches!(probe, ProbeState::Requested) {
+                *probe = ProbeState::Running;
                 started.push(*process);
             }
         }
         started
     }
 
-    pub fn finish(&mut self, process: Process, is_reached: bool) {
+    pub fn record_result(&mut self, process: MemberIncarnation, is_reached: bool) {
         let at = Instant::now();
-        self.probes.insert(process, Probe::Done { at, is_reached });
+        self.probes
+            .insert(process, ProbeState::Done { at, is_reached });
     }
 }

@@ -12,15 +12,15 @@ use crate::api::messages::MemberInfo;
 use crate::api::schema::messages;
 use std::collections::BTreeSet;
 
-const SEATS_MAX: usize = 128;
+const MEMBERS_MAX: usize = 128;
 
 /// The roles that can be requested for a member in [`Seat::wish`]. The value 0 means that no change
 /// is pending.
 pub mod wish {
     /// The member should remain listed as a non-voting learner.
-    pub const LEARN: i32 = 1;
-    pub const VOTE: i32 = 2;
-    pub const LEAVE: i32 = 3;
+    pub const STAY_LEARNER: i32 = 1;
+    pub const BECOME_VOTER: i32 = 2;
+    pub const LEAVE_CLUSTER: i32 = 3;
 }
 
 messages! {
@@ -30,8 +30,9 @@ messages! {
     /// The replicated results of membership RPCs. `removed` lists the member IDs that may never
     /// rejoin.
     Roster { 1 seats: many(Seat), 2 removed: many(uint64) }
-    /// A replicated membership change, with exactly one of the first five fields set. `settle`
-    /// clears a member's pending role request, unless that request has changed in the meantime.
+    /// A replicated membership change, with exactly one of the first five fields set.
+    /// `settle` clears a member's pending role request, unless that request has changed
+    /// in the meantime.
     RosterChange {
         1 add: one(Seat), 2 set_wish: one(Seat), 3 set_urls: one(Seat), 4 settle: one(Seat),
         5 remove: uint64, 6 learners_max: uint32
@@ -39,9 +40,9 @@ messages! {
 }
 
 impl RosterChange {
-    pub fn wish(id: u64, wish: i32) -> Self {
+    pub fn request_role(id: u64, wish: i32) -> Self {
         assert!(
-            (wish::LEARN..=wish::LEAVE).contains(&wish),
+            (wish::STAY_LEARNER..=wish::LEAVE_CLUSTER).contains(&wish),
             "a known role is requested"
         );
         let seat = Seat {
@@ -55,9 +56,9 @@ impl RosterChange {
         }
     }
 
-    pub fn settle(id: u64, wish: i32) -> Self {
+    pub fn clear_role_request(id: u64, wish: i32) -> Self {
         Self {
-            settle: Self::wish(id, wish).set_wish,
+            settle: Self::request_role(id, wish).set_wish,
             ..Self::default()
         }
     }
@@ -71,16 +72,16 @@ impl RosterChange {
 }
 
 impl Roster {
-    pub fn seat(&self, id: u64) -> Option<&Seat> {
+    pub fn member_record(&self, id: u64) -> Option<&Seat> {
         self.seats.iter().find(|seat| seat.id == id)
     }
 
-    pub fn wish_of(&self, id: u64) -> i32 {
-        self.seat(id).map_or(0, |seat| seat.wish)
+    pub fn requested_role(&self, id: u64) -> i32 {
+        self.member_record(id).map_or(0, |seat| seat.wish)
     }
 
     /// Returns the names and URLs of all members, sorted by ID, without deciding their roles.
-    pub fn entries(&self, announced: &[MemberInfo], voters: &[u64]) -> Vec<MemberInfo> {
+    pub fn member_infos(&self, announced: &[MemberInfo], voters: &[u64]) -> Vec<MemberInfo> {
         let ids = self.seats.iter().map(|seat| &seat.id).chain(voters);
         let nameless = ids.map(|&id| MemberInfo {
             id,
@@ -91,7 +92,10 @@ impl Roster {
         all.sort_by_key(|one| one.id);
         all.dedup_by_key(|one| one.id);
         for one in &mut all {
-            if let Some(seat) = self.seat(one.id).filter(|seat| !seat.peer_urls.is_empty()) {
+            if let Some(seat) = self
+                .member_record(one.id)
+                .filter(|seat| !seat.peer_urls.is_empty())
+            {
                 one.peer_urls.clone_from(&seat.peer_urls);
             }
         }
@@ -99,31 +103,38 @@ impl Roster {
     }
 
     pub fn check_learner_limit(&self, new: &Seat, learners_max: u32) -> Result<()> {
-        let learners = self.seats.iter().filter(|seat| seat.wish == wish::LEARN);
+        let learners = self
+            .seats
+            .iter()
+            .filter(|seat| seat.wish == wish::STAY_LEARNER);
         let has_room = learners.count() < learners_max as usize;
-        Error::TOO_MANY_LEARNERS.unless(new.wish != wish::LEARN || has_room)
+        Error::TOO_MANY_LEARNERS.unless(new.wish != wish::STAY_LEARNER || has_room)
     }
 
     pub fn apply(&mut self, change: &RosterChange, announced: &mut Vec<MemberInfo>) -> Result<()> {
         if let Some(new) = &change.add {
-            let listed = self.entries(announced, &[]);
+            let listed = self.member_infos(announced, &[]);
             let is_used =
                 self.removed.contains(&new.id) || listed.iter().any(|one| one.id == new.id);
             Error::MEMBER_EXISTS.unless(!is_used)?;
-            check_urls_are_free(new, &listed)?;
+            check_peer_urls_unused(new, &listed)?;
             self.check_learner_limit(new, change.learners_max)?;
             assert!(
-                self.seat(new.id).is_none(),
+                self.member_record(new.id).is_none(),
                 "an addition overwrites no seat"
             );
-            self.seat_for(new.id)?.clone_from(new);
+            self.get_or_insert_member(new.id)?.clone_from(new);
         } else if let Some(new) = &change.set_wish {
-            Error::NO_MEMBER
-                .unless(self.wish_of(new.id) != wish::LEAVE || new.wish == wish::LEAVE)?;
-            self.seat_for(new.id)?.wish = new.wish;
+            Error::NO_MEMBER.unless(
+                self.requested_role(new.id) != wish::LEAVE_CLUSTER
+                    || new.wish == wish::LEAVE_CLUSTER,
+            )?;
+            self.get_or_insert_member(new.id)?.wish = new.wish;
         } else if let Some(new) = &change.set_urls {
-            check_urls_are_free(new, &self.entries(announced, &[]))?;
-            self.seat_for(new.id)?.peer_urls.clone_from(&new.peer_urls);
+            check_peer_urls_unused(new, &self.member_infos(announced, &[]))?;
+            self.get_or_insert_member(new.id)?
+                .peer_urls
+                .clone_from(&new.peer_urls);
         } else if let Some(done) = &change.settle {
             let is_it = |seat: &&mut Seat| (seat.id, seat.wish) == (done.id, done.wish);
             if let Some(seat) = self.seats.iter_mut().find(is_it) {
@@ -139,7 +150,7 @@ impl Roster {
 
     /// Records the name and URLs that a member has announced. If its flags have changed its peer
     /// URL, the new URL replaces any set by a membership RPC.
-    pub fn announce(
+    pub fn record_announcement(
         &mut self,
         new: &MemberInfo,
         follows_update: bool,
@@ -161,18 +172,18 @@ impl Roster {
 
     /// Drops an unresponsive non-voter from the member list, unless a membership RPC has requested
     /// a role for it.
-    pub fn forget(&mut self, id: u64, announced: &mut Vec<MemberInfo>) {
-        if self.wish_of(id) == 0 {
+    pub fn drop_unresponsive_member(&mut self, id: u64, announced: &mut Vec<MemberInfo>) {
+        if self.requested_role(id) == 0 {
             self.seats.retain(|seat| seat.id != id);
             announced.retain(|member| member.id != id);
         }
     }
 
-    fn seat_for(&mut self, id: u64) -> Result<&mut Seat> {
+    fn get_or_insert_member(&mut self, id: u64) -> Result<&mut Seat> {
         Error::NO_MEMBER.unless(!self.removed.contains(&id))?;
-        if self.seat(id).is_none() {
-            let full = format!("a cluster has at most {SEATS_MAX} members. Remove some");
-            Error::new(RESOURCE_EXHAUSTED, full).unless(self.seats.len() < SEATS_MAX)?;
+        if self.member_record(id).is_none() {
+            let full = format!("a cluster has at most {MEMBERS_MAX} members. Remove some");
+            Error::new(RESOURCE_EXHAUSTED, full).unless(self.seats.len() < MEMBERS_MAX)?;
             self.seats.push(Seat {
                 id,
                 ..Seat::default()
@@ -195,14 +206,14 @@ impl Roster {
             removed.is_disjoint(&seated) && removed.is_disjoint(&started),
             "a removed member never returns"
         );
-        assert!(self.seats.len() <= SEATS_MAX);
+        assert!(self.seats.len() <= MEMBERS_MAX);
         for seat in &self.seats {
-            assert!((0..=wish::LEAVE).contains(&seat.wish));
+            assert!((0..=wish::LEAVE_CLUSTER).contains(&seat.wish));
         }
     }
 }
 
-pub fn check_urls_are_free(new: &Seat, listed: &[MemberInfo]) -> Result<()> {
+pub fn check_peer_urls_unused(new: &Seat, listed: &[MemberInfo]) -> Result<()> {
     let others = listed.iter().filter(|one| one.id != new.id);
     let mut used = others.flat_map(|one| &one.peer_urls);
     Error::URL_EXISTS.unless(!used.any(|url| new.peer_urls.contains(url)))

@@ -7,7 +7,7 @@
 
 use super::auth::Auth;
 use super::entry::Entry;
-use super::keys::Keys;
+use super::keys::MvccStore;
 use super::roster::Roster;
 use super::store::{Cluster, Lease, Store};
 use crate::api::messages::{Empty, KeyValue};
@@ -25,7 +25,7 @@ messages! {
     }
 }
 
-pub fn save(store: &Store, version: u16, out: &mut dyn Write) -> io::Result<()> {
+pub fn save_store(store: &Store, version: u16, out: &mut dyn Write) -> io::Result<()> {
     fn write(message: &impl Message, out: &mut dyn Write) -> io::Result<()> {
         let bytes = message.encode_to_vec();
         out.write_all(&(bytes.len() as u32).to_be_bytes())?;
@@ -40,8 +40,8 @@ pub fn save(store: &Store, version: u16, out: &mut dyn Write) -> io::Result<()> 
     }
     let head = Head {
         revision: keys.revision,
-        compacted: keys.compacted,
-        history_from: keys.history_from,
+        compacted: keys.compact_revision,
+        history_from: keys.oldest_watchable_revision,
         cluster: Some(store.cluster.clone()),
         auth_revision: if version < 2 { 0 } else { auth.revision },
         has_auth: auth.is_enabled,
@@ -55,7 +55,7 @@ pub fn save(store: &Store, version: u16, out: &mut dyn Write) -> io::Result<()> 
     write(&Empty {}, out)?;
     let mut message = Vec::new();
     let mut bytes = 0;
-    for entry in keys.versions() {
+    for entry in keys.retained_versions() {
         let fields = entry.fields();
         message.clear();
         message.extend((fields.encoded_len() as u32).to_be_bytes());
@@ -65,7 +65,10 @@ pub fn save(store: &Store, version: u16, out: &mut dyn Write) -> io::Result<()> 
     }
     // The sizes can differ: a version that was written and replaced within the compaction revision
     // is retained but not counted.
-    assert!(keys.bytes <= bytes, "the quota counts only saved versions");
+    assert!(
+        keys.used_quota_bytes <= bytes,
+        "the quota counts only saved versions"
+    );
     if version >= 2 {
         write(&Empty {}, out)?;
         auth.users().try_for_each(|user| write(user, out))?;
@@ -75,7 +78,7 @@ pub fn save(store: &Store, version: u16, out: &mut dyn Write) -> io::Result<()> 
     write(&Empty {}, out)
 }
 
-pub fn load(input: &mut dyn Read) -> io::Result<Store> {
+pub fn load_store(input: &mut dyn Read) -> io::Result<Store> {
     let Head {
         revision,
         compacted,
@@ -84,53 +87,62 @@ pub fn load(input: &mut dyn Read) -> io::Result<Store> {
         auth_revision,
         has_auth,
         roster,
-    } = read(input)?.unwrap_or_default();
-    check((1..1 << 62).contains(&revision) && (-1..=revision).contains(&compacted))?;
-    check((compacted..=compacted + 1).contains(&history_from))?;
+    } = read_message(input)?.unwrap_or_default();
+    ensure_valid_data((1..1 << 62).contains(&revision) && (-1..=revision).contains(&compacted))?;
+    ensure_valid_data((compacted..=compacted + 1).contains(&history_from))?;
     let mut store = Store {
-        keys: Keys::at(revision, -1, history_from),
+        keys: MvccStore::empty_at_revision(revision, -1, history_from),
         cluster: cluster.unwrap_or_default(),
         roster: roster.unwrap_or_default(),
         ..Store::default()
     };
-    check((0..1 << 60).contains(&store.cluster.bump.unwrap_or(0)))?;
-    while let Some(lease) = read::<Lease>(input)? {
+    ensure_valid_data((0..1 << 60).contains(&store.cluster.bump.unwrap_or(0)))?;
+    while let Some(lease) = read_message::<Lease>(input)? {
         store.leases.insert(lease.id, lease);
     }
     let mut last = i64::MIN;
-    while let Some(kv) = read::<KeyValue>(input)? {
-        check(kv.mod_revision <= revision && (last < history_from || last <= kv.mod_revision))?;
+    while let Some(kv) = read_message::<KeyValue>(input)? {
+        ensure_valid_data(
+            kv.mod_revision <= revision && (last < history_from || last <= kv.mod_revision),
+        )?;
         last = kv.mod_revision;
         store.keys.import_version(&kv);
     }
     store.keys.compact(compacted);
-    check(store.keys.bytes <= store.keys.versions().map(Entry::quota_bytes).sum::<i64>())?;
+    ensure_valid_data(
+        store.keys.used_quota_bytes
+            <= store
+                .keys
+                .retained_versions()
+                .map(Entry::quota_bytes)
+                .sum::<i64>(),
+    )?;
     if auth_revision > 0 {
-        store.auth = Auth::of(
+        store.auth = Auth::from_parts(
             has_auth,
             auth_revision,
-            read_list(input)?,
-            read_list(input)?,
+            read_message_list(input)?,
+            read_message_list(input)?,
         );
     }
     Ok(store)
 }
 
-fn read_list<M: Message>(input: &mut dyn Read) -> io::Result<Vec<M>> {
-    std::iter::from_fn(|| read(input).transpose()).collect()
+fn read_message_list<M: Message>(input: &mut dyn Read) -> io::Result<Vec<M>> {
+    std::iter::from_fn(|| read_message(input).transpose()).collect()
 }
 
-fn check(holds: bool) -> io::Result<()> {
+fn ensure_valid_data(holds: bool) -> io::Result<()> {
     holds
         .then_some(())
         .ok_or_else(|| io::Error::other("the saved store is damaged"))
 }
 
-fn read<M: Message>(input: &mut dyn Read) -> io::Result<Option<M>> {
+fn read_message<M: Message>(input: &mut dyn Read) -> io::Result<Option<M>> {
     let mut length = [0; 4];
     input.read_exact(&mut length)?;
     let length = u32::from_be_bytes(length) as usize;
-    check(length <= MESSAGE_BYTES_MAX)?;
+    ensure_valid_data(length <= MESSAGE_BYTES_MAX)?;
     let mut bytes = vec![0; length];
     input.read_exact(&mut bytes)?;
     (length > 0)

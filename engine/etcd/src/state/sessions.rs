@@ -19,21 +19,21 @@ messages! {
     Login { 1 caller: one(Caller), 2 token_hash: bytes }
 }
 
-pub fn hash_of(secret: &str) -> Bytes {
+pub fn hash_token_secret(secret: &str) -> Bytes {
     Bytes::copy_from_slice(digest(&SHA256, secret.as_bytes()).as_ref())
 }
 
 #[derive(Default)]
-pub struct Sessions {
+pub struct SimpleTokenStore {
     /// The owner and last use time of each token, keyed by the token's hash.
-    by_hash: HashMap<Bytes, (Caller, Instant)>,
+    tokens_by_hash: HashMap<Bytes, (Caller, Instant)>,
     /// The idle timeout of tokens. It is `None`, and logins are ignored, until the member has
     /// caught up, because logins replayed at startup can be of any age.
     ttl: Option<Duration>,
 }
 
-impl Sessions {
-    pub fn begin(&mut self, ttl: Duration) {
+impl SimpleTokenStore {
+    pub fn start_accepting_logins(&mut self, ttl: Duration) {
         self.ttl = Some(ttl);
     }
 
@@ -41,15 +41,15 @@ impl Sessions {
         let Some(caller) = login.caller.clone().filter(|_| self.ttl.is_some()) else {
             return;
         };
-        if self.by_hash.len() >= TOKENS_MAX {
-            self.by_hash.extract_if(|_, _| true).next();
+        if self.tokens_by_hash.len() >= TOKENS_MAX {
+            self.tokens_by_hash.extract_if(|_, _| true).next();
         }
-        (self.by_hash).insert(login.token_hash.clone(), (caller, Instant::now()));
+        (self.tokens_by_hash).insert(login.token_hash.clone(), (caller, Instant::now()));
     }
 
     /// Returns the owner of an unexpired token, and resets the token's idle timer.
-    pub fn caller(&mut self, hash: &[u8]) -> Option<Caller> {
-        let (caller, used) = self.by_hash.get_mut(hash)?;
+    pub fn authenticate_token(&mut self, hash: &[u8]) -> Option<Caller> {
+        let (caller, used) = self.tokens_by_hash.get_mut(hash)?;
         let now = Instant::now();
         if now - *used >= self.ttl? {
             return None;
@@ -58,13 +58,13 @@ impl Sessions {
         Some(caller.clone())
     }
 
-    pub fn forget_ended(&mut self) {
+    pub fn remove_expired(&mut self) {
         let ttl = self.ttl.unwrap_or_default();
         let now = Instant::now();
-        self.by_hash.retain(|_, (_, used)| now - *used < ttl);
+        self.tokens_by_hash.retain(|_, (_, used)| now - *used < ttl);
     }
 
     pub fn clear(&mut self) {
-        self.by_hash = HashMap::new();
+        self.tokens_by_hash = HashMap::new();
     }
 }

@@ -1,10 +1,12 @@
 //! Encodes key versions and watch events as list items of a response.
 
-use super::entry::{Entry, Fields};
+use super::entry::{Entry, EntryFields};
 use super::history::Change;
-use crate::api::framing::Format;
+use crate::api::framing::WireFormat;
 use crate::api::messages::{Event, KeyValue, event};
-use crate::api::reply::{EAGER_ENCODING_BYTES, Field, Reply, Show, begin_field, field_len};
+use crate::api::reply::{
+    EAGER_ENCODING_BYTES_MAX, Field, ItemEncoder, Reply, field_len, write_field_prefix,
+};
 use bytes::Bytes;
 use std::mem::take;
 
@@ -18,9 +20,9 @@ pub enum FieldSelection {
 }
 
 impl FieldSelection {
-    fn fields(self, entry: &Entry) -> Fields<'_> {
+    fn select_fields(self, entry: &Entry) -> EntryFields<'_> {
         let all = entry.fields();
-        Fields {
+        EntryFields {
             value: if self == Self::All { all.value } else { &[] },
             lease: match self {
                 Self::NoValueOrLease => 0,
@@ -31,36 +33,36 @@ impl FieldSelection {
     }
 }
 
-impl Show<Entry> for FieldSelection {
+impl ItemEncoder<Entry> for FieldSelection {
     fn encoded_len(&self, entry: &Entry) -> usize {
-        self.fields(entry).encoded_len()
+        self.select_fields(entry).encoded_len()
     }
 
     fn encode(&self, entry: &Entry, out: &mut Vec<u8>) {
-        self.fields(entry).encode(out);
+        self.select_fields(entry).encode(out);
     }
 
-    fn reply(&self, format: Format, entry: &Entry) -> Reply {
-        let fields = self.fields(entry);
-        let all = entry.kv();
+    fn to_reply(&self, format: WireFormat, entry: &Entry) -> Reply {
+        let fields = self.select_fields(entry);
+        let all = entry.to_key_value();
         let mut kv = KeyValue {
             value: all.value.slice(..fields.value.len()),
             lease: fields.lease,
             ..all
         };
-        let large = |part: &mut Bytes| (part.len() > EAGER_ENCODING_BYTES).then(|| take(part));
+        let large = |part: &mut Bytes| (part.len() > EAGER_ENCODING_BYTES_MAX).then(|| take(part));
         let key = large(&mut kv.key);
         let value = large(&mut kv.value);
-        Reply::of(format, &kv)
-            .with_bytes(Field::One(1, "key"), key)
-            .with_bytes(Field::One(5, "value"), value)
+        Reply::from_message(format, &kv)
+            .with_bytes_field(Field::One(1, "key"), key)
+            .with_bytes_field(Field::One(5, "value"), value)
     }
 }
 
 /// Encodes only an entry's key, as an item of a repeated `bytes` field.
-pub struct AsKey;
+pub struct KeyOnlyEncoder;
 
-impl Show<Entry> for AsKey {
+impl ItemEncoder<Entry> for KeyOnlyEncoder {
     fn encoded_len(&self, entry: &Entry) -> usize {
         entry.key().len()
     }
@@ -69,15 +71,15 @@ impl Show<Entry> for AsKey {
         out.extend_from_slice(entry.key());
     }
 
-    fn reply(&self, format: Format, entry: &Entry) -> Reply {
-        Reply::of_bytes(format, entry.kv().key)
+    fn to_reply(&self, format: WireFormat, entry: &Entry) -> Reply {
+        Reply::from_bytes_field(format, entry.to_key_value().key)
     }
 }
 
 /// Encodes a change as a watch [`Event`].
-pub struct AsEvent;
+pub struct WatchEventEncoder;
 
-fn head(change: &Change) -> Event {
+fn event_without_kvs(change: &Change) -> Event {
     Event {
         kind: if change.new.is_live() {
             event::PUT
@@ -88,29 +90,33 @@ fn head(change: &Change) -> Event {
     }
 }
 
-fn entries(change: &Change) -> impl Iterator<Item = (Field, &Entry)> {
+fn event_kv_fields(change: &Change) -> impl Iterator<Item = (Field, &Entry)> {
     let old = (change.old.as_ref()).map(|old| (Field::One(3, "prev_kv"), old));
     [(Field::One(2, "kv"), &change.new)].into_iter().chain(old)
 }
 
-impl Show<Change> for AsEvent {
+impl ItemEncoder<Change> for WatchEventEncoder {
     fn encoded_len(&self, change: &Change) -> usize {
-        let fields = entries(change).map(|(_, entry)| field_len(entry.fields().encoded_len()));
-        prost::Message::encoded_len(&head(change)) + fields.sum::<usize>()
+        let fields =
+            event_kv_fields(change).map(|(_, entry)| field_len(entry.fields().encoded_len()));
+        prost::Message::encoded_len(&event_without_kvs(change)) + fields.sum::<usize>()
     }
 
     fn encode(&self, change: &Change, out: &mut Vec<u8>) {
-        prost::Message::encode(&head(change), out).expect("a vector grows");
-        for (field, entry) in entries(change) {
+        prost::Message::encode(&event_without_kvs(change), out).expect("a vector grows");
+        for (field, entry) in event_kv_fields(change) {
             let fields = entry.fields();
-            begin_field(field, fields.encoded_len(), out);
+            write_field_prefix(field, fields.encoded_len(), out);
             fields.encode(out);
         }
     }
 
-    fn reply(&self, format: Format, change: &Change) -> Reply {
-        entries(change).fold(Reply::of(format, &head(change)), |reply, (field, entry)| {
-            reply.with_replies(field, vec![FieldSelection::All.reply(format, entry)])
-        })
+    fn to_reply(&self, format: WireFormat, change: &Change) -> Reply {
+        event_kv_fields(change).fold(
+            Reply::from_message(format, &event_without_kvs(change)),
+            |reply, (field, entry)| {
+                reply.with_nested_replies(field, vec![FieldSelection::All.to_reply(format, entry)])
+            },
+        )
     }
 }

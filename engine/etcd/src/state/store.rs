@@ -7,11 +7,11 @@
 
 use super::auth::{Auth, AuthChange};
 use super::entry::ITEM_OVERHEAD_BYTES;
-use super::keys::Keys;
-use super::rights::{Access, Caller};
+use super::keys::MvccStore;
+use super::rights::{AccessKind, Caller};
 use super::roster::{Roster, RosterChange};
 use super::sessions::Login;
-use super::txn::{Effect, Outcome, Plan};
+use super::txn::{ExecutionPlan, OpOutcome, OpResult};
 use crate::api::error::{Error, Result};
 use crate::api::messages::{
     Alarm, AlarmRequest, DeleteRequest, GrantRequest, LeaseId, MemberInfo, Op, PutRequest,
@@ -20,33 +20,33 @@ use crate::api::messages::{
 use crate::api::schema::messages;
 use imbl::OrdMap;
 
-pub const TTL_MIN: i64 = 2;
-const TTL_MAX: i64 = 9_000_000_000;
+pub const LEASE_TTL_S_MIN: i64 = 2;
+const LEASE_TTL_S_MAX: i64 = 9_000_000_000;
 /// The number of bytes by which the last accepted write may exceed the storage quota.
-const OVERSHOOT_BYTES: i64 = 16 << 20;
+const QUOTA_OVERSHOOT_BYTES_MAX: i64 = 16 << 20;
 const ALARMS_MAX: usize = 64;
 /// The number of revisions that a restore skips when the new revision cannot be derived from the
 /// wall clock.
 const RESTORE_REVISION_BUMP: i64 = 1_000_000_000;
 /// The lowest log offset that a restore derives from the wall clock. Such offsets advance by four
 /// million per second.
-const FIRST_CLOCK_OFFSET: i64 = 2_000_000_000_000_000;
+const CLOCK_DERIVED_OFFSET_MIN: i64 = 2_000_000_000_000_000;
 /// The divisor that converts a clock-derived log offset to a revision after a restore.
 ///
 /// It gives 250,000 revisions per second, which stay within 14 digits, the precision of Lua's JSON
 /// encoder, until 2038.
-const OFFSETS_PER_REVISION: i64 = 16;
+const CLOCK_OFFSETS_PER_REVISION: i64 = 16;
 /// The maximum additional revision bump when a restored backup is already ahead of the
 /// clock-derived revision. It corresponds to about 11 days.
 const EXTRA_REVISION_BUMP_MAX: i64 = 250_000_000_000;
 /// The lowest revision that a restore can have derived from the clock.
-pub const FIRST_CLOCK_REVISION: i64 = 1_000_000_000_000;
+pub const CLOCK_DERIVED_REVISION_MIN: i64 = 1_000_000_000_000;
 /// The values of `--bump-revision` that are a guess at how far the lost cluster has come.
 ///
 /// That cluster may have jumped to the clock's revision, which no such guess reaches, so the
 /// restore follows the clock instead. Adding the guess on top would put the revision ahead of the
 /// clock, and the next restore below it.
-pub const GUESSED_BUMPS: std::ops::Range<i64> = 1_000_000..FIRST_CLOCK_REVISION;
+pub const GUESSED_REVISION_BUMP_RANGE: std::ops::Range<i64> = 1_000_000..CLOCK_DERIVED_REVISION_MIN;
 
 messages! {
     /// The payload of a log record: one request, plus the proposer's storage quota and the caller.
@@ -76,7 +76,7 @@ messages! {
 
 impl Command {
     /// Creates an empty command and lets `fill` set its fields.
-    pub fn with(fill: impl FnOnce(&mut Self)) -> Self {
+    pub fn build(fill: impl FnOnce(&mut Self)) -> Self {
         let mut command = Self::default();
         fill(&mut command);
         command
@@ -90,7 +90,7 @@ impl Command {
 
     /// Returns the lowest state version that supports this command. Release 0.3 would ignore a
     /// newer command and report success.
-    pub fn version(&self) -> u16 {
+    pub fn required_state_version(&self) -> u16 {
         let freezes = (self.alarm.as_ref())
             .is_some_and(|one| one.alarm == alarm::CORRUPT && one.action == action::ACTIVATE);
         if self.auth.is_some() || self.login.is_some() || self.roster.is_some() || freezes {
@@ -101,12 +101,12 @@ impl Command {
     }
 
     /// Returns whether the command can modify keys or leases.
-    fn writes(&self) -> bool {
-        self.op().is_some() || self.compact.is_some() || self.leases().next().is_some()
+    fn modifies_keys_or_leases(&self) -> bool {
+        self.op().is_some() || self.compact.is_some() || self.affected_lease_ids().next().is_some()
     }
 
     /// Returns the IDs of the leases that the command may grant, revoke or expire.
-    pub fn leases(&self) -> impl Iterator<Item = i64> {
+    pub fn affected_lease_ids(&self) -> impl Iterator<Item = i64> {
         let expired = self.expire.iter().map(|lease| lease.id);
         expired
             .chain(self.grant.as_ref().map(|grant| grant.id))
@@ -117,7 +117,7 @@ impl Command {
 /// The state that is replicated on all members and saved in snapshots.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Store {
-    pub keys: Keys,
+    pub keys: MvccStore,
     pub leases: OrdMap<i64, Lease>,
     pub cluster: Cluster,
     /// The users and roles. Like `roster`, this is always empty at state version 1.
@@ -127,12 +127,12 @@ pub struct Store {
 
 impl Store {
     /// Returns the size of the store as charged against the storage quota.
-    pub fn bytes(&self) -> i64 {
-        self.keys.bytes + self.leases.len() as i64 * ITEM_OVERHEAD_BYTES
+    pub fn used_quota_bytes(&self) -> i64 {
+        self.keys.used_quota_bytes + self.leases.len() as i64 * ITEM_OVERHEAD_BYTES
     }
 
     /// Returns whether the CORRUPT alarm is active, which blocks all changes to keys and leases.
-    pub fn is_frozen(&self) -> bool {
+    pub fn has_corrupt_alarm(&self) -> bool {
         (self.cluster.alarms.iter()).any(|one| one.alarm == alarm::CORRUPT)
     }
 
@@ -143,64 +143,67 @@ impl Store {
         let nobody = Caller::default();
         let caller = command.caller.as_ref().unwrap_or(&nobody);
         if let Some(op) = command.op() {
-            auth.rights(caller).check_op(op, &self.keys)
+            auth.key_permissions(caller).check_op(op, &self.keys)
         } else if command.grant.is_some() {
-            auth.check_login(caller)
+            auth.require_login(caller)
         } else if let Some(lease) = &command.revoke {
-            auth.check_login(caller)?;
-            (auth.rights(caller)).check_lease(Access::Write, lease.id, &self.keys)
+            auth.require_login(caller)?;
+            (auth.key_permissions(caller)).check_lease(AccessKind::Write, lease.id, &self.keys)
         } else if command.compact.is_some()
             || command.alarm.is_some()
             || command.auth.is_some()
             || command.roster.is_some()
         {
-            auth.check_root(caller)
+            auth.require_root_role(caller)
         } else {
             Ok(())
         }
     }
 
-    pub fn apply(&mut self, command: &Command) -> Result<Outcome> {
+    pub fn apply(&mut self, command: &Command) -> Result<OpOutcome> {
         if self.auth.is_enabled {
             self.check_permissions(command)?;
         }
-        Error::FROZEN.unless(!self.is_frozen() || !command.writes())?;
+        Error::FROZEN.unless(!self.has_corrupt_alarm() || !command.modifies_keys_or_leases())?;
         if let Some(op) = command.op() {
-            let mut plan = self.plan(op)?;
-            self.check_quota(plan.quota_growth, command.quota)?;
+            let mut plan = self.plan_op(op)?;
+            self.check_quota(plan.quota_bytes_needed, command.quota)?;
             return Ok(plan.run(op, &mut self.keys));
         } else if let Some(Revision { revision }) = command.compact {
-            Error::COMPACTED.unless(revision > self.keys.compacted)?;
+            Error::COMPACTED.unless(revision > self.keys.compact_revision)?;
             Error::FUTURE.unless(revision <= self.keys.revision)?;
             self.keys.compact(revision);
         } else if let Some(grant) = &command.grant {
             self.check_quota(ITEM_OVERHEAD_BYTES, command.quota)?;
-            self.grant(grant.id, grant.ttl)?;
+            self.grant_lease(grant.id, grant.ttl)?;
         } else if let Some(lease) = &command.revoke {
-            self.revoke(lease.id)?;
+            self.revoke_lease(lease.id)?;
         } else if let Some(request) = &command.alarm {
             self.set_alarm(request)?;
         } else if let Some(announcement) = &command.announce {
-            self.announce(announcement);
+            self.apply_member_announcement(announcement);
         } else if let Some(change) = &command.auth {
             self.auth.apply(change)?;
         } else if let Some(login) = &command.login {
             Error::NO_AUTH.unless(self.auth.is_enabled)?;
             let caller = login.caller.as_ref().ok_or(Error::NO_LOGIN)?;
-            self.auth.user_of(caller).map_err(|_| Error::WRONG_LOGIN)?;
+            self.auth
+                .caller_user(caller)
+                .map_err(|_| Error::WRONG_LOGIN)?;
         } else if let Some(change) = &command.roster {
             self.roster.apply(change, &mut self.cluster.members)?;
         } else {
-            (self.roster).forget(command.forget_member, &mut self.cluster.members);
+            (self.roster)
+                .drop_unresponsive_member(command.forget_member, &mut self.cluster.members);
             for lease in &command.expire {
                 if self.leases.get(&lease.id) == Some(lease) {
-                    self.revoke(lease.id)?;
+                    self.revoke_lease(lease.id)?;
                 }
             }
         }
-        Ok(Outcome {
+        Ok(OpOutcome {
             revision: self.keys.revision,
-            effect: Effect::None,
+            result: OpResult::None,
         })
     }
 
@@ -209,24 +212,31 @@ impl Store {
     /// The exact limit depends on the store's size after all compacted data is freed. A lower bound
     /// is tried first, and only an operation that exceeds it (over a million steps) forces that
     /// cleanup.
-    fn plan(&mut self, op: Op<'_>) -> Result<Plan> {
+    fn plan_op(&mut self, op: Op<'_>) -> Result<ExecutionPlan> {
         loop {
             let has_lease = |id| self.leases.contains_key(&id);
-            match Plan::of(op, &self.keys, self.keys.conservative_steps(), &has_lease) {
-                Err(error) if error == Error::TOO_MANY_OPS && self.keys.unswept() > 0 => {
-                    self.keys.sweep(u64::MAX);
+            match ExecutionPlan::for_op(
+                op,
+                &self.keys,
+                self.keys.conservative_work_budget(),
+                &has_lease,
+            ) {
+                Err(error)
+                    if error == Error::TOO_MANY_OPS && self.keys.unfreed_change_count() > 0 =>
+                {
+                    self.keys.free_compacted_changes(u64::MAX);
                 }
                 plan => return plan,
             }
         }
     }
 
-    pub fn grant(&mut self, id: i64, ttl: i64) -> Result<()> {
+    pub fn grant_lease(&mut self, id: i64, ttl: i64) -> Result<()> {
         Error::NO_LEASE.unless(id != 0)?;
-        Error::TTL_TOO_LARGE.unless(ttl <= TTL_MAX)?;
+        Error::TTL_TOO_LARGE.unless(ttl <= LEASE_TTL_S_MAX)?;
         Error::LEASE_EXISTS.unless(!self.leases.contains_key(&id))?;
         self.cluster.grants += 1;
-        let ttl = ttl.max(TTL_MIN);
+        let ttl = ttl.max(LEASE_TTL_S_MIN);
         let serial = self.cluster.grants;
         self.leases.insert(id, Lease { id, ttl, serial });
         Ok(())
@@ -240,7 +250,7 @@ impl Store {
     /// writes, so a later restore never reuses a revision.
     pub fn on_restored(&mut self, offset: i64) {
         let saved = self.keys.revision;
-        let by_clock = (offset - FIRST_CLOCK_OFFSET) / OFFSETS_PER_REVISION;
+        let by_clock = (offset - CLOCK_DERIVED_OFFSET_MIN) / CLOCK_OFFSETS_PER_REVISION;
         let rise = match self.cluster.bump {
             Some(bump) => bump,
             None if by_clock < 0 => RESTORE_REVISION_BUMP,
@@ -256,13 +266,13 @@ impl Store {
     }
 
     fn check_quota(&self, growth: i64, quota: i64) -> Result<()> {
-        let fits = self.bytes() + (growth - OVERSHOOT_BYTES).max(0) < quota;
+        let fits = self.used_quota_bytes() + (growth - QUOTA_OVERSHOOT_BYTES_MAX).max(0) < quota;
         Error::NO_SPACE.unless(growth == 0 || fits && self.cluster.alarms.is_empty())
     }
 
-    fn revoke(&mut self, id: i64) -> Result<()> {
+    fn revoke_lease(&mut self, id: i64) -> Result<()> {
         self.leases.remove(&id).ok_or(Error::NO_LEASE)?;
-        let keys: Vec<_> = self.keys.of_lease(id).cloned().collect();
+        let keys: Vec<_> = self.keys.lease_entries(id).cloned().collect();
         let revision = self.keys.revision + 1;
         for entry in keys {
             self.keys.delete(entry.key(), revision);
@@ -286,13 +296,13 @@ impl Store {
         Ok(())
     }
 
-    fn announce(&mut self, announcement: &Announcement) {
+    fn apply_member_announcement(&mut self, announcement: &Announcement) {
         if self.cluster.id == 0 {
             self.cluster.id = announcement.cluster_id;
         }
         if let Some(member) = &announcement.member {
             let announced = &mut self.cluster.members;
-            (self.roster).announce(member, announcement.follows_update, announced);
+            (self.roster).record_announcement(member, announcement.follows_update, announced);
         }
     }
 
@@ -308,7 +318,7 @@ impl Store {
         assert!(self.cluster.alarms.len() <= ALARMS_MAX);
         for (&id, lease) in &self.leases {
             assert!(id != 0 && id == lease.id);
-            assert!((TTL_MIN..=TTL_MAX).contains(&lease.ttl));
+            assert!((LEASE_TTL_S_MIN..=LEASE_TTL_S_MAX).contains(&lease.ttl));
             assert!((1..=self.cluster.grants).contains(&lease.serial));
         }
         for entry in self.keys.live_entries() {

@@ -1,14 +1,14 @@
 //! A copy-on-write B+ tree that holds the latest version of each key.
 //!
-//! Each subtree has a [`Summary`], so that counting keys or searching for changes can skip it
-//! without visiting its leaves. The summary's key count is exact, while its revisions are upper
+//! Each subtree has a [`SubtreeSummary`], so that counting keys or searching for changes can skip
+//! it without visiting its leaves. The summary's key count is exact, while its revisions are upper
 //! bounds. Deleting a key stores a tombstone, which is removed only after compaction. Clones share
 //! nodes until they are modified.
 //!
 //! The tree is implemented here because existing libraries of persistent maps lack such summaries.
 
 use super::entry::Entry;
-use crate::api::interval::Interval;
+use crate::api::interval::KeyRange;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
@@ -16,45 +16,45 @@ use std::sync::Arc;
 const FANOUT: usize = 32;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Summary {
+pub struct SubtreeSummary {
     /// The number of keys in the subtree, excluding tombstones.
-    pub live_keys: usize,
+    pub live_key_count: usize,
     /// An upper bound on the last revision at which a key in the subtree was created or deleted.
-    pub created_or_deleted_revision: i64,
+    pub last_create_or_delete_revision: i64,
     /// An upper bound on the last revision at which a key in the subtree was written.
-    pub written_revision: i64,
+    pub last_write_revision: i64,
 }
 
-impl Summary {
-    fn of(entry: &Entry) -> Self {
-        let written_revision = entry.mod_revision();
+impl SubtreeSummary {
+    fn from_entry(entry: &Entry) -> Self {
+        let last_write_revision = entry.mod_revision();
         Self {
-            live_keys: entry.is_live().into(),
-            created_or_deleted_revision: if entry.is_live() {
+            live_key_count: entry.is_live().into(),
+            last_create_or_delete_revision: if entry.is_live() {
                 entry.create_revision()
             } else {
-                written_revision
+                last_write_revision
             },
-            written_revision,
+            last_write_revision,
         }
     }
 
-    fn and(self, other: Self) -> Self {
+    fn merge(self, other: Self) -> Self {
         Self {
-            live_keys: self.live_keys + other.live_keys,
-            created_or_deleted_revision: self
-                .created_or_deleted_revision
-                .max(other.created_or_deleted_revision),
-            written_revision: self.written_revision.max(other.written_revision),
+            live_key_count: self.live_key_count + other.live_key_count,
+            last_create_or_delete_revision: self
+                .last_create_or_delete_revision
+                .max(other.last_create_or_delete_revision),
+            last_write_revision: self.last_write_revision.max(other.last_write_revision),
         }
     }
 }
 
 /// An item passed to the visitor during a tree traversal.
 #[derive(Clone, Copy)]
-pub enum Visited<'a> {
+pub enum WalkItem<'a> {
     /// The summary of a subtree that lies entirely within the traversed key range.
-    Group(Summary),
+    Group(SubtreeSummary),
     Key(&'a Entry),
 }
 
@@ -78,11 +78,11 @@ struct Subtree {
     /// The separator key: an inclusive lower bound for this subtree, and an exclusive upper bound
     /// for its left sibling. Ignored for the first child of a node.
     separator_key: Arc<[u8]>,
-    summary: Summary,
+    summary: SubtreeSummary,
     node: Arc<Node>,
 }
 
-fn place_in(entries: &[Entry], key: &[u8]) -> Result<usize, usize> {
+fn search_entries(entries: &[Entry], key: &[u8]) -> Result<usize, usize> {
     entries.binary_search_by(|entry| entry.key().cmp(key))
 }
 
@@ -91,7 +91,7 @@ fn child_index(subtrees: &[Subtree], key: &[u8]) -> usize {
 }
 
 /// Inserts `item` at index `at`. If the node is full, splits it and returns the upper part.
-fn insert<T>(items: &mut Vec<T>, at: usize, item: T) -> Option<Vec<T>> {
+fn insert_or_split<T>(items: &mut Vec<T>, at: usize, item: T) -> Option<Vec<T>> {
     if items.len() < FANOUT {
         items.reserve_exact(FANOUT - items.len());
         items.insert(at, item);
@@ -116,10 +116,16 @@ impl Node {
         }
     }
 
-    fn summary(&self) -> Summary {
+    fn summary(&self) -> SubtreeSummary {
         match self {
-            Self::Leaf(entries) => entries.iter().map(Summary::of).reduce(Summary::and),
-            Self::Inner(subtrees) => subtrees.iter().map(|one| one.summary).reduce(Summary::and),
+            Self::Leaf(entries) => entries
+                .iter()
+                .map(SubtreeSummary::from_entry)
+                .reduce(SubtreeSummary::merge),
+            Self::Inner(subtrees) => subtrees
+                .iter()
+                .map(|one| one.summary)
+                .reduce(SubtreeSummary::merge),
         }
         .unwrap_or_default()
     }
@@ -136,13 +142,13 @@ impl Node {
     fn walk<'a>(
         &'a self,
         (from, to): (Option<&[u8]>, Option<&[u8]>),
-        visit: &mut impl FnMut(Visited<'a>) -> WalkAction,
+        visit: &mut impl FnMut(WalkItem<'a>) -> WalkAction,
     ) -> Option<()> {
         match self {
             Self::Leaf(entries) => {
-                let place = |key| place_in(entries, key).unwrap_or_else(|gap| gap);
+                let place = |key| search_entries(entries, key).unwrap_or_else(|gap| gap);
                 for entry in &entries[from.map_or(0, place)..to.map_or(entries.len(), place)] {
-                    (visit(Visited::Key(entry)) != WalkAction::Stop).then_some(())?;
+                    (visit(WalkItem::Key(entry)) != WalkAction::Stop).then_some(())?;
                 }
             }
             Self::Inner(subtrees) => {
@@ -152,7 +158,7 @@ impl Node {
                 for (at, subtree) in (first..).zip(&subtrees[first..=last]) {
                     let edges = (from.filter(|_| at == first), to.filter(|_| at == last));
                     let then = match edges {
-                        (None, None) => visit(Visited::Group(subtree.summary)),
+                        (None, None) => visit(WalkItem::Group(subtree.summary)),
                         _ => WalkAction::Enter,
                     };
                     match then {
@@ -168,10 +174,10 @@ impl Node {
 }
 
 /// The result of a tree write: the replaced entry, if any, and the new entry.
-pub type Written = (Option<Entry>, Entry);
+pub type OldAndNewEntry = (Option<Entry>, Entry);
 
 impl Subtree {
-    fn of(node: Node) -> Self {
+    fn from_node(node: Node) -> Self {
         let separator_key = match &node {
             Node::Leaf(entries) => entries.first().map_or(&[][..], Entry::key).into(),
             Node::Inner(subtrees) => Arc::clone(&subtrees[0].separator_key),
@@ -185,13 +191,13 @@ impl Subtree {
 
     /// Inserts or replaces the entry for `key`. Also returns the new right sibling if this subtree
     /// was split.
-    fn write(
+    fn upsert(
         &mut self,
         key: &[u8],
         make: impl FnOnce(Option<&Entry>) -> Entry,
-    ) -> (Written, Option<Self>) {
+    ) -> (OldAndNewEntry, Option<Self>) {
         let ((old, new), upper) = match Arc::make_mut(&mut self.node) {
-            Node::Leaf(entries) => match place_in(entries, key) {
+            Node::Leaf(entries) => match search_entries(entries, key) {
                 Ok(at) => {
                     let new = make(Some(&entries[at]));
                     let old = std::mem::replace(&mut entries[at], new.clone());
@@ -199,24 +205,24 @@ impl Subtree {
                 }
                 Err(at) => {
                     let new = make(None);
-                    let upper = insert(entries, at, new.clone());
+                    let upper = insert_or_split(entries, at, new.clone());
                     ((None, new), upper.map(Node::Leaf))
                 }
             },
             Node::Inner(subtrees) => {
                 let at = child_index(subtrees, key);
-                let (written, split) = subtrees[at].write(key, make);
-                let upper = split.and_then(|split| insert(subtrees, at + 1, split));
+                let (written, split) = subtrees[at].upsert(key, make);
+                let upper = split.and_then(|split| insert_or_split(subtrees, at + 1, split));
                 (written, upper.map(Node::Inner))
             }
         };
         if upper.is_some() {
             self.summary = self.node.summary();
         } else {
-            self.summary = self.summary.and(Summary::of(&new));
-            self.summary.live_keys -= usize::from(old.as_ref().is_some_and(Entry::is_live));
+            self.summary = self.summary.merge(SubtreeSummary::from_entry(&new));
+            self.summary.live_key_count -= usize::from(old.as_ref().is_some_and(Entry::is_live));
         }
-        ((old, new), upper.map(Self::of))
+        ((old, new), upper.map(Self::from_node))
     }
 
     /// Removes the tombstone for `key`. Subtree summaries stay valid, because they do not count
@@ -224,7 +230,8 @@ impl Subtree {
     fn remove_tombstone(&mut self, key: &[u8]) {
         match Arc::make_mut(&mut self.node) {
             Node::Leaf(entries) => {
-                let removed = entries.remove(place_in(entries, key).expect("the key is there"));
+                let removed =
+                    entries.remove(search_entries(entries, key).expect("the key is there"));
                 assert!(!removed.is_live(), "only a tombstone leaves the tree");
             }
             Node::Inner(subtrees) => {
@@ -233,8 +240,8 @@ impl Subtree {
                 if subtrees[at].node.len() == 0 {
                     subtrees.remove(at);
                 } else if subtrees[at].node.len() < FANOUT / 2 {
-                    join_if_small(subtrees, at + 1);
-                    join_if_small(subtrees, at);
+                    merge_small_siblings(subtrees, at + 1);
+                    merge_small_siblings(subtrees, at);
                 }
             }
         }
@@ -245,12 +252,12 @@ impl Subtree {
         assert!(self.node.len() <= FANOUT, "no node is overfull");
         let actual = self.node.summary();
         assert_eq!(
-            self.summary.live_keys, actual.live_keys,
+            self.summary.live_key_count, actual.live_key_count,
             "key counts are exact"
         );
         assert!(
-            self.summary.created_or_deleted_revision >= actual.created_or_deleted_revision
-                && self.summary.written_revision >= actual.written_revision,
+            self.summary.last_create_or_delete_revision >= actual.last_create_or_delete_revision
+                && self.summary.last_write_revision >= actual.last_write_revision,
             "a summary's revisions are upper bounds"
         );
         let Node::Inner(children) = &*self.node else {
@@ -272,14 +279,14 @@ impl Subtree {
 
 /// Merges the subtree at index `upper` into its left sibling, if together they fill at most three
 /// quarters of a node.
-fn join_if_small(subtrees: &mut Vec<Subtree>, upper: usize) {
+fn merge_small_siblings(subtrees: &mut Vec<Subtree>, upper: usize) {
     let pair = subtrees.get(upper.saturating_sub(1)..=upper);
     if !matches!(pair, Some([one, other]) if one.node.len() + other.node.len() <= FANOUT * 3 / 4) {
         return;
     }
     let taken = subtrees.remove(upper);
     let lower = &mut subtrees[upper - 1];
-    lower.summary = lower.summary.and(taken.summary);
+    lower.summary = lower.summary.merge(taken.summary);
     match (
         Arc::make_mut(&mut lower.node),
         Arc::unwrap_or_clone(taken.node),
@@ -302,7 +309,7 @@ pub struct Tree {
 impl Default for Tree {
     fn default() -> Self {
         Self {
-            root: Subtree::of(Node::Leaf(Vec::new())),
+            root: Subtree::from_node(Node::Leaf(Vec::new())),
             entry_count: 0,
         }
     }
@@ -314,15 +321,17 @@ impl Tree {
         self.entry_count
     }
 
-    pub fn live(&self) -> usize {
-        self.root.summary.live_keys
+    pub fn live_key_count(&self) -> usize {
+        self.root.summary.live_key_count
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&Entry> {
         let mut node = &*self.root.node;
         loop {
             match node {
-                Node::Leaf(entries) => return place_in(entries, key).ok().map(|at| &entries[at]),
+                Node::Leaf(entries) => {
+                    return search_entries(entries, key).ok().map(|at| &entries[at]);
+                }
                 Node::Inner(subtrees) => node = &subtrees[child_index(subtrees, key)].node,
             }
         }
@@ -335,11 +344,11 @@ impl Tree {
     /// Traverses a key range in key order.
     pub fn walk<'a>(
         &'a self,
-        keys: Interval<'_>,
-        mut visit: impl FnMut(Visited<'a>) -> WalkAction,
+        keys: KeyRange<'_>,
+        mut visit: impl FnMut(WalkItem<'a>) -> WalkAction,
     ) {
         match keys.end_bound() {
-            Bound::Included(key) => _ = self.get(key).map(|entry| visit(Visited::Key(entry))),
+            Bound::Included(key) => _ = self.get(key).map(|entry| visit(WalkItem::Key(entry))),
             Bound::Excluded(end) => _ = self.root.node.walk((Some(keys.0), Some(end)), &mut visit),
             Bound::Unbounded => _ = self.root.node.walk((Some(keys.0), None), &mut visit),
         }
@@ -347,14 +356,18 @@ impl Tree {
 
     /// Inserts or replaces the entry for `key`. `make` builds the new entry from the existing one,
     /// if any.
-    pub fn write(&mut self, key: &[u8], make: impl FnOnce(Option<&Entry>) -> Entry) -> Written {
-        let (written, upper) = self.root.write(key, make);
+    pub fn upsert(
+        &mut self,
+        key: &[u8],
+        make: impl FnOnce(Option<&Entry>) -> Entry,
+    ) -> OldAndNewEntry {
+        let (written, upper) = self.root.upsert(key, make);
         assert!(
             written.1.key() == key,
             "an entry is stored under its own key"
         );
         if let Some(upper) = upper {
-            self.root = Subtree::of(Node::Inner(vec![self.root.clone(), upper]));
+            self.root = Subtree::from_node(Node::Inner(vec![self.root.clone(), upper]));
         }
         self.entry_count += usize::from(written.0.is_none());
         written

@@ -1,53 +1,53 @@
 //! Executes key-value operations atomically, in two phases.
 //!
-//! [`Plan::of`] evaluates all compares and detects all errors without changing the store, so a
-//! failed Txn writes nothing. [`Plan::run`] then executes the chosen branches and cannot fail. All
-//! writes of one operation share a revision. A large Range is deferred with a snapshot of the keys,
-//! so that it does not block the state machine.
+//! [`ExecutionPlan::for_op`] evaluates all compares and detects all errors without changing the
+//! store, so a failed Txn writes nothing. [`ExecutionPlan::run`] then executes the chosen branches
+//! and cannot fail. All writes of one operation share a revision. A large Range is deferred with a
+//! snapshot of the keys, so that it does not block the state machine.
 
-use super::entry::{Entry, Fields, ITEM_OVERHEAD_BYTES};
-use super::keys::{Keys, WorkBudget};
-use super::range::{RangeResult, entries_max, find};
+use super::entry::{Entry, EntryFields, ITEM_OVERHEAD_BYTES};
+use super::keys::{MvccStore, WorkBudget};
+use super::range::{RangeResult, execute_range, result_entries_max};
 use crate::api::error::{Error, Result};
-use crate::api::interval::Interval;
+use crate::api::interval::KeyRange;
 use crate::api::messages::{Compare, Op, RangeRequest, RequestOp, TxnRequest, result, target};
 use std::collections::VecDeque;
 
 /// The work limit for reads under the state lock. Longer reads are deferred and run on a snapshot
 /// of the keys.
-const INLINE_STEPS_MAX: usize = 512;
+const INLINE_READ_STEPS_MAX: usize = 512;
 
 /// The result of an operation, and the store's revision after it.
 #[derive(Debug, PartialEq)]
-pub struct Outcome {
+pub struct OpOutcome {
     pub revision: i64,
-    pub effect: Effect,
+    pub result: OpResult,
 }
 
 #[derive(Debug, PartialEq)]
-pub enum Effect {
+pub enum OpResult {
     None,
     Range(RangeResult),
     /// A large Range that has not run yet, with a snapshot of the keys. Only the member that
     /// responds to the client executes it.
-    Deferred(Box<(Keys, RangeRequest)>),
+    Deferred(Box<(MvccStore, RangeRequest)>),
     Put(Option<Entry>),
     Delete(i64, Vec<Entry>),
-    Txn(bool, Vec<Outcome>),
+    Txn(bool, Vec<OpOutcome>),
 }
 
-pub struct Plan {
+pub struct ExecutionPlan {
     /// Whether the compares of each Txn succeeded, including nested Txns, in execution order.
-    branches: VecDeque<bool>,
-    steps: WorkBudget,
+    compare_results: VecDeque<bool>,
+    work_budget: WorkBudget,
     /// The revision assigned to all writes of the operation.
     revision: i64,
-    puts: usize,
+    put_count: usize,
     /// The number of bytes that the operation's puts need from the storage quota.
-    pub quota_growth: i64,
+    pub quota_bytes_needed: i64,
 }
 
-fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = Op<'_>> {
+fn branch_ops(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = Op<'_>> {
     let ops = if succeeded {
         &txn.success
     } else {
@@ -56,7 +56,7 @@ fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = Op<'_>> {
     ops.iter().filter_map(RequestOp::op)
 }
 
-fn holds(compare: &Compare, kv: Fields<'_>) -> bool {
+fn evaluate_compare(compare: &Compare, kv: EntryFields<'_>) -> bool {
     let against = |own: i64, operand: Option<i64>| own.cmp(&operand.unwrap_or(0));
     let order = match compare.target {
         target::VERSION => against(kv.version, compare.version),
@@ -76,86 +76,95 @@ fn holds(compare: &Compare, kv: Fields<'_>) -> bool {
     }
 }
 
-impl Plan {
-    pub fn of(
+impl ExecutionPlan {
+    pub fn for_op(
         op: Op<'_>,
-        keys: &Keys,
-        steps: WorkBudget,
+        keys: &MvccStore,
+        work_budget: WorkBudget,
         has_lease: &impl Fn(i64) -> bool,
     ) -> Result<Self> {
         let mut plan = Self {
-            branches: VecDeque::new(),
-            steps,
+            compare_results: VecDeque::new(),
+            work_budget,
             revision: keys.revision + 1,
-            puts: 0,
-            quota_growth: 0,
+            put_count: 0,
+            quota_bytes_needed: 0,
         };
         match op {
-            Op::Range(range) => _ = keys.readable(range.revision)?,
+            Op::Range(range) => _ = keys.resolve_read_revision(range.revision)?,
             Op::Delete(_) => {}
-            _ => plan.add(op, keys, has_lease)?,
+            _ => plan.add_op(op, keys, has_lease)?,
         }
-        plan.steps = WorkBudget(INLINE_STEPS_MAX);
+        plan.work_budget = WorkBudget(INLINE_READ_STEPS_MAX);
         Ok(plan)
     }
 
-    fn add(&mut self, op: Op<'_>, keys: &Keys, has_lease: &impl Fn(i64) -> bool) -> Result<()> {
+    fn add_op(
+        &mut self,
+        op: Op<'_>,
+        keys: &MvccStore,
+        has_lease: &impl Fn(i64) -> bool,
+    ) -> Result<()> {
         match op {
             Op::Range(range) => {
                 // Inside a Txn, etcd treats a negative revision as a past one.
-                Error::COMPACTED.unless(range.revision == 0 || range.revision >= keys.compacted)?;
-                keys.readable(range.revision).map(drop)
+                Error::COMPACTED
+                    .unless(range.revision == 0 || range.revision >= keys.compact_revision)?;
+                keys.resolve_read_revision(range.revision).map(drop)
             }
             Op::Put(put) => {
                 Error::NO_LEASE.unless(put.lease == 0 || has_lease(put.lease))?;
-                self.puts += 1;
-                self.quota_growth += (put.key.len() + put.value.len()) as i64 + ITEM_OVERHEAD_BYTES;
+                self.put_count += 1;
+                self.quota_bytes_needed +=
+                    (put.key.len() + put.value.len()) as i64 + ITEM_OVERHEAD_BYTES;
                 if put.ignore_value || put.ignore_lease {
-                    self.quota_growth += keys.get(&put.key).ok_or(Error::KEY_NOT_FOUND)?.bytes();
+                    self.quota_bytes_needed +=
+                        keys.get(&put.key).ok_or(Error::KEY_NOT_FOUND)?.size_bytes();
                 }
                 Ok(())
             }
             Op::Delete(delete) if delete.range_end.is_empty() => Ok(()),
             Op::Delete(delete) => {
                 // The delete may also visit each key that this Txn has put.
-                self.steps.take(self.puts)?;
-                keys.scan_current(
-                    Interval(&delete.key, &delete.range_end),
-                    &mut self.steps,
+                self.work_budget.consume(self.put_count)?;
+                keys.scan_current_revision(
+                    KeyRange(&delete.key, &delete.range_end),
+                    &mut self.work_budget,
                     |_| (),
                 )
             }
             Op::Txn(txn) => {
                 let mut succeeded = true;
                 for compare in &txn.compare {
-                    let interval = Interval(&compare.key, &compare.range_end);
+                    let interval = KeyRange(&compare.key, &compare.range_end);
                     let mut all = None;
-                    keys.scan_current(interval, &mut self.steps, |entry| {
-                        all = Some(all != Some(false) && holds(compare, entry.fields()));
+                    keys.scan_current_revision(interval, &mut self.work_budget, |entry| {
+                        all = Some(all != Some(false) && evaluate_compare(compare, entry.fields()));
                     })?;
-                    succeeded &= all.unwrap_or_else(|| holds(compare, Fields::default()));
+                    succeeded &=
+                        all.unwrap_or_else(|| evaluate_compare(compare, EntryFields::default()));
                 }
-                self.branches.push_back(succeeded);
-                branch(txn, succeeded).try_for_each(|op| self.add(op, keys, has_lease))
+                self.compare_results.push_back(succeeded);
+                branch_ops(txn, succeeded).try_for_each(|op| self.add_op(op, keys, has_lease))
             }
         }
     }
 
     /// Executes `op`. Both `op` and `keys` must be those that the plan was made for.
-    pub fn run(&mut self, op: Op<'_>, keys: &mut Keys) -> Outcome {
+    pub fn run(&mut self, op: Op<'_>, keys: &mut MvccStore) -> OpOutcome {
         assert!(
             (self.revision - 1..=self.revision).contains(&keys.revision),
             "a plan runs at the revision that it was made for"
         );
-        let effect = match op {
-            Op::Range(range) => find(keys, range, &mut self.steps).map_or_else(
-                |_| Effect::Deferred(Box::new((keys.clone(), range.clone()))),
-                Effect::Range,
+        let result = match op {
+            Op::Range(range) => execute_range(keys, range, &mut self.work_budget).map_or_else(
+                |_| OpResult::Deferred(Box::new((keys.clone(), range.clone()))),
+                OpResult::Range,
             ),
             Op::Put(put) => {
                 let old = keys.write(&put.key, |old, number| {
                     let old = old.map(Entry::fields);
-                    let fields = Fields {
+                    let fields = EntryFields {
                         key: &put.key,
                         create_revision: old.map_or(self.revision, |old| old.create_revision),
                         mod_revision: self.revision,
@@ -169,77 +178,80 @@ impl Plan {
                     };
                     Entry::new(fields, number)
                 });
-                Effect::Put(old.filter(|_| put.prev_kv))
+                OpResult::Put(old.filter(|_| put.prev_kv))
             }
             Op::Delete(delete) => {
-                let interval = Interval(&delete.key, &delete.range_end);
+                let interval = KeyRange(&delete.key, &delete.range_end);
                 let mut old = Vec::new();
-                keys.scan_current(interval, &mut WorkBudget(usize::MAX), |entry| {
+                keys.scan_current_revision(interval, &mut WorkBudget(usize::MAX), |entry| {
                     old.push(entry.clone())
                 })
                 .expect("no limit");
                 old.iter()
                     .for_each(|entry| keys.delete(entry.key(), self.revision));
-                Effect::Delete(
+                OpResult::Delete(
                     old.len() as i64,
                     if delete.prev_kv { old } else { Vec::new() },
                 )
             }
             Op::Txn(txn) => {
-                let succeeded = self.branches.pop_front().expect("a planned Txn");
-                Effect::Txn(
+                let succeeded = self.compare_results.pop_front().expect("a planned Txn");
+                OpResult::Txn(
                     succeeded,
-                    branch(txn, succeeded)
+                    branch_ops(txn, succeeded)
                         .map(|op| self.run(op, keys))
                         .collect(),
                 )
             }
         };
-        Outcome {
+        OpOutcome {
             revision: keys.revision,
-            effect,
+            result,
         }
     }
 }
 
 /// Executes a read-only operation.
-pub fn read(op: Op<'_>, keys: &mut Keys) -> Result<Outcome> {
-    Ok(Plan::of(op, keys, keys.steps_max(), &|_| false)?.run(op, keys))
+pub fn execute_read_only(op: Op<'_>, keys: &mut MvccStore) -> Result<OpOutcome> {
+    Ok(ExecutionPlan::for_op(op, keys, keys.work_budget(), &|_| false)?.run(op, keys))
 }
 
-impl Outcome {
+impl OpOutcome {
     /// Returns whether building the response would take too long for a thread that serves
     /// connections.
-    pub fn is_long(&self) -> bool {
-        self.keys() > INLINE_STEPS_MAX
+    pub fn needs_blocking_thread(&self) -> bool {
+        self.response_item_count() > INLINE_READ_STEPS_MAX
     }
 
     /// Returns the number of items in the response. This is an upper bound if it includes a
     /// deferred Range.
-    pub fn keys(&self) -> usize {
-        match &self.effect {
-            Effect::Range(RangeResult { entries, .. }) | Effect::Delete(_, entries) => {
+    pub fn response_item_count(&self) -> usize {
+        match &self.result {
+            OpResult::Range(RangeResult { entries, .. }) | OpResult::Delete(_, entries) => {
                 entries.len()
             }
-            Effect::Deferred(deferred) => {
-                entries_max(&deferred.0, &deferred.1).max(INLINE_STEPS_MAX + 1)
+            OpResult::Deferred(deferred) => {
+                result_entries_max(&deferred.0, &deferred.1).max(INLINE_READ_STEPS_MAX + 1)
             }
-            Effect::Txn(_, all) => all.iter().map(|one| 1 + one.keys()).sum(),
-            Effect::Put(_) | Effect::None => 1,
+            OpResult::Txn(_, all) => all.iter().map(|one| 1 + one.response_item_count()).sum(),
+            OpResult::Put(_) | OpResult::None => 1,
         }
     }
 
     /// Executes all deferred Ranges under one shared work limit. If `steps` is `None`, the first
     /// Range sets the default limit.
-    pub fn complete(&mut self, steps: &mut Option<WorkBudget>) -> Result<()> {
-        match &mut self.effect {
-            Effect::Deferred(deferred) => {
+    pub fn run_deferred_ranges(&mut self, steps: &mut Option<WorkBudget>) -> Result<()> {
+        match &mut self.result {
+            OpResult::Deferred(deferred) => {
                 let (keys, range) = &**deferred;
-                let found = find(keys, range, steps.get_or_insert_with(|| keys.steps_max()));
-                self.effect = Effect::Range(found.map_err(|_| Error::RESPONSE_TOO_LARGE)?);
+                let found =
+                    execute_range(keys, range, steps.get_or_insert_with(|| keys.work_budget()));
+                self.result = OpResult::Range(found.map_err(|_| Error::RESPONSE_TOO_LARGE)?);
                 Ok(())
             }
-            Effect::Txn(_, all) => all.iter_mut().try_for_each(|one| one.complete(steps)),
+            OpResult::Txn(_, all) => all
+                .iter_mut()
+                .try_for_each(|one| one.run_deferred_ranges(steps)),
             _ => Ok(()),
         }
     }

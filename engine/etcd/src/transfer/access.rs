@@ -51,7 +51,7 @@ impl Access {
         let mut client = (Client::connect(url, &files).await)
             .map_err(|error| format!("cannot connect to {url}: {error}"))?;
         if let Some(user) = self.user()
-            && let Err(error) = client.stay_logged_in(&user).await
+            && let Err(error) = client.log_in_with_auto_renewal(&user).await
             && error != Error::NO_AUTH
         {
             return Err(format!("cannot log in at {url}: {error}"));
@@ -61,7 +61,7 @@ impl Access {
 
     /// Returns an `etcdctl` command prefix that connects to `url` with the same credentials. The
     /// password is omitted, so that etcdctl prompts for it.
-    pub fn etcdctl(&self, url: &str) -> String {
+    pub fn etcdctl_command_prefix(&self, url: &str) -> String {
         let name = self.user.as_ref().and_then(|user| user.split(':').next());
         let flags = [
             ("endpoints", Some(url)),
@@ -77,7 +77,7 @@ impl Access {
 }
 
 /// Formats a server error, adding a hint about `--user` if logging in would help.
-pub fn with_login_hint(error: &Error) -> String {
+pub fn format_error_with_login_hint(error: &Error) -> String {
     if [Error::NO_LOGIN, Error::DENIED].contains(error) {
         format!("{error}. Pass a user with the root role in --user")
     } else {

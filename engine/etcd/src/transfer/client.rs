@@ -1,7 +1,7 @@
 //! A minimal gRPC client for etcd's API, over a single connection.
 
 use crate::api::error::{Error, Result, UNAVAILABLE, UNKNOWN};
-use crate::api::framing::{Format, Framer};
+use crate::api::framing::{Framer, WireFormat};
 use crate::api::messages::{LoginRequest, LoginResponse};
 use crate::api::reply::Reply;
 use crate::api::schema::Message;
@@ -19,14 +19,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The errors that indicate an expired auth token. Such a call had no effect, so it is safe to
 /// retry.
 const TOKEN_EXPIRED_ERRORS: [Error; 2] = [Error::INVALID_TOKEN, Error::OLD_TOKEN];
 
 #[derive(Clone)]
 pub struct Client {
-    requests: SendRequest<Bytes>,
+    request_sender: SendRequest<Bytes>,
     url: Url,
     pub metadata: HeaderMap,
     login: Option<Arc<Login>>,
@@ -34,7 +34,7 @@ pub struct Client {
 
 /// The credentials and latest auth token, shared by all clones of a client.
 struct Login {
-    user: String,
+    user_and_password: String,
     token: Mutex<HeaderValue>,
 }
 
@@ -45,18 +45,18 @@ pub struct Stream {
     framer: Framer,
 }
 
-fn broken(error: impl ToString) -> Error {
+fn connection_error(error: impl ToString) -> Error {
     Error::new(UNAVAILABLE, error)
 }
 
-async fn begin(
+async fn http2_handshake(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
 ) -> Result<SendRequest<Bytes>> {
     let mut builder = h2::client::Builder::new();
     builder
         .initial_window_size(1 << 20)
         .initial_connection_window_size(16 << 20);
-    let (requests, connection) = builder.handshake(stream).await.map_err(broken)?;
+    let (requests, connection) = builder.handshake(stream).await.map_err(connection_error)?;
     tokio::spawn(connection);
     Ok(requests)
 }
@@ -70,26 +70,37 @@ impl Client {
             false if *files == Files::default() => "http://",
             false => "https://",
         };
-        let url: Url = format!("{scheme}{url}").parse().map_err(broken)?;
+        let url: Url = format!("{scheme}{url}").parse().map_err(connection_error)?;
         let open = async {
-            let stream = TcpStream::connect(url.address()).await.map_err(broken)?;
-            stream.set_nodelay(true).map_err(broken)?;
+            let stream = TcpStream::connect(url.address())
+                .await
+                .map_err(connection_error)?;
+            stream.set_nodelay(true).map_err(connection_error)?;
             if !url.is_tls {
-                return begin(stream).await;
+                return http2_handshake(stream).await;
             }
             let name = url
                 .host
                 .trim_matches(['[', ']'])
                 .to_owned()
                 .try_into()
-                .map_err(broken)?;
-            let connector =
-                tokio_rustls::TlsConnector::from(Arc::new(files.for_client().map_err(broken)?));
-            begin(connector.connect(name, stream).await.map_err(broken)?).await
+                .map_err(connection_error)?;
+            let connector = tokio_rustls::TlsConnector::from(Arc::new(
+                files.client_config().map_err(connection_error)?,
+            ));
+            http2_handshake(
+                connector
+                    .connect(name, stream)
+                    .await
+                    .map_err(connection_error)?,
+            )
+            .await
         };
-        let requests = timeout(SILENCE_MAX / 6, open).await.map_err(broken)??;
+        let request_sender = timeout(RESPONSE_TIMEOUT / 6, open)
+            .await
+            .map_err(connection_error)??;
         Ok(Self {
-            requests,
+            request_sender,
             url,
             metadata: HeaderMap::new(),
             login: None,
@@ -97,7 +108,7 @@ impl Client {
     }
 
     /// Authenticates with `user`, given as `NAME:PASSWORD`, and returns the auth token.
-    async fn token(&self, user: &str) -> Result<HeaderValue> {
+    async fn request_token(&self, user: &str) -> Result<HeaderValue> {
         let (name, password) = user.split_once(':').unwrap_or((user, ""));
         let request = LoginRequest {
             name: name.into(),
@@ -110,19 +121,25 @@ impl Client {
         };
         let LoginResponse { token, .. } =
             anonymous.call_once("Auth/Authenticate", &request).await?;
-        token.parse().map_err(broken)
+        token.parse().map_err(connection_error)
     }
 
     pub async fn log_in(&mut self, user: &str) -> Result<()> {
-        let token = self.token(user).await?;
+        let token = self.request_token(user).await?;
         self.metadata.insert("token", token);
         Ok(())
     }
 
     /// Logs in now, and again whenever [`Self::call`] finds that the token has expired.
-    pub async fn stay_logged_in(&mut self, user: &str) -> Result<()> {
-        let (user, token) = (user.to_owned(), self.token(user).await?.into());
-        self.login = Some(Login { user, token }.into());
+    pub async fn log_in_with_auto_renewal(&mut self, user: &str) -> Result<()> {
+        let (user_and_password, token) = (user.to_owned(), self.request_token(user).await?.into());
+        self.login = Some(
+            Login {
+                user_and_password,
+                token,
+            }
+            .into(),
+        );
         Ok(())
     }
 
@@ -130,7 +147,7 @@ impl Client {
     /// retried when the token has expired.
     pub async fn renew_token(&self) -> Result<()> {
         if let Some(login) = &self.login {
-            let token = self.token(&login.user).await?;
+            let token = self.request_token(&login.user_and_password).await?;
             *login.token.lock() = token;
         }
         Ok(())
@@ -147,19 +164,26 @@ impl Client {
         let request = Request::post(format!("{}/{package}{method}", self.url))
             .header("content-type", "application/grpc")
             .header("te", "trailers");
-        let mut request = request.body(()).map_err(broken)?;
+        let mut request = request.body(()).map_err(connection_error)?;
         request.headers_mut().extend(self.metadata.clone());
         if let Some(login) = &self.login {
             let token = login.token.lock().clone();
             request.headers_mut().insert("token", token);
         }
-        let mut connection = self.requests.clone().ready().await.map_err(broken)?;
-        let (response, requests) = connection.send_request(request, false).map_err(broken)?;
+        let mut connection = self
+            .request_sender
+            .clone()
+            .ready()
+            .await
+            .map_err(connection_error)?;
+        let (response, requests) = connection
+            .send_request(request, false)
+            .map_err(connection_error)?;
         Ok(Stream {
             requests,
             response,
             body: None,
-            framer: Framer::new(Format::Grpc, i32::MAX as usize),
+            framer: Framer::new(WireFormat::Grpc, i32::MAX as usize),
         })
     }
 
@@ -185,7 +209,10 @@ impl Client {
     async fn call_once<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
         let mut stream = self.open(method).await?;
         stream.send(request, true);
-        let response = stream.next().await?.ok_or_else(|| broken("no response"))?;
+        let response = stream
+            .next()
+            .await?
+            .ok_or_else(|| connection_error("no response"))?;
         stream.next::<R>().await.map(|_| response)
     }
 }
@@ -194,8 +221,8 @@ impl Stream {
     /// Sends a request message. Any failure is reported later by [`Self::next`], with the server's
     /// reason.
     pub fn send(&mut self, request: &impl Message, is_last: bool) {
-        let mut framed = Reply::of(Format::Grpc, request)
-            .framed(true)
+        let mut framed = Reply::from_message(WireFormat::Grpc, request)
+            .with_framing(true)
             .expect("a request is below 2 GiB");
         let _ = self
             .requests
@@ -203,28 +230,34 @@ impl Stream {
     }
 
     pub async fn next<R: Message>(&mut self) -> Result<Option<R>> {
-        let silent = |_| broken("no response within a minute");
+        let silent = |_| connection_error("no response within a minute");
         if self.body.is_none() {
-            let response = timeout(SILENCE_MAX, &mut self.response)
+            let response = timeout(RESPONSE_TIMEOUT, &mut self.response)
                 .await
                 .map_err(silent)?
-                .map_err(broken)?;
-            check(response.headers())?;
+                .map_err(connection_error)?;
+            check_grpc_status(response.headers())?;
             self.body = Some(response.into_body());
         }
         let body = self.body.as_mut().expect("it was just set");
         loop {
             if let Some(message) = self.framer.pop()? {
-                return Format::Grpc.decode(message).map(Some);
+                return WireFormat::Grpc.decode(message).map(Some);
             }
-            let Some(data) = timeout(SILENCE_MAX, body.data())
+            let Some(data) = timeout(RESPONSE_TIMEOUT, body.data())
                 .await
                 .map_err(silent)?
                 .transpose()
-                .map_err(broken)?
+                .map_err(connection_error)?
             else {
-                check(&body.trailers().await.map_err(broken)?.unwrap_or_default())?;
-                return self.framer.finish().map(|()| None);
+                check_grpc_status(
+                    &body
+                        .trailers()
+                        .await
+                        .map_err(connection_error)?
+                        .unwrap_or_default(),
+                )?;
+                return self.framer.check_no_partial_message().map(|()| None);
             };
             let _ = body.flow_control().release_capacity(data.len());
             self.framer.push(&data);
@@ -232,7 +265,7 @@ impl Stream {
     }
 }
 
-fn check(headers: &HeaderMap) -> Result<()> {
+fn check_grpc_status(headers: &HeaderMap) -> Result<()> {
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
     match text("grpc-status") {
         None | Some("0") => Ok(()),

@@ -5,15 +5,15 @@
 //! is still needed, the copy starts over.
 
 use super::client::{Client, Stream};
-use super::freeze::Freeze;
+use super::freeze::WriteFreeze;
 use super::progress::Progress;
 use crate::api::error::{Error, Result};
 use crate::api::messages::{
     Empty, Header, LeaseId, LeaseResponse, LeasesResponse, RangeRequest, RangeResponse,
     WatchCreate, WatchRequest, WatchResponse,
 };
-use crate::state::keys::Keys;
-use crate::state::store::{Store, TTL_MIN};
+use crate::state::keys::MvccStore;
+use crate::state::store::{LEASE_TTL_S_MIN, Store};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use prost::Message;
@@ -22,28 +22,28 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
 /// The value that selects all keys when used as both `key` and `range_end`.
-pub const ALL: Bytes = Bytes::from_static(&[0]);
+pub const ALL_KEYS: Bytes = Bytes::from_static(&[0]);
 const PAGE_BYTES: i64 = 16 << 20;
 /// How long the source must be unchanged before its writers are considered stopped.
-const QUIET_PERIOD: Duration = Duration::from_secs(3);
+const SOURCE_IDLE_PERIOD: Duration = Duration::from_secs(3);
 /// The catch-up duration below which the copy is close enough to freeze the source. After
-/// `ROUNDS_MAX` rounds, the source is frozen regardless.
-const SHORT_ROUND: Duration = Duration::from_millis(200);
-const ROUNDS_MAX: usize = 10;
-const LEASES_AT_ONCE: usize = 64;
+/// `CATCH_UP_ROUNDS_MAX` rounds, the source is frozen regardless.
+const FREEZE_CATCH_UP_THRESHOLD: Duration = Duration::from_millis(200);
+const CATCH_UP_ROUNDS_MAX: usize = 10;
+const CONCURRENT_LEASE_READS: usize = 64;
 
 /// The condition under which copying a running cluster stops.
 #[derive(Clone, Copy)]
-pub enum End<'a> {
+pub enum StopCondition<'a> {
     /// Copy only the revision that was current at the start.
     AtOnce,
     /// Follow changes until the source has had no writes for a few seconds.
     Quiet,
     /// Catch up, block writes on the source, and then copy the remaining changes.
-    Frozen(&'a Freeze),
+    Frozen(&'a WriteFreeze),
 }
 
-pub async fn copy(source: &Client, end: End<'_>) -> Result<Store> {
+pub async fn copy(source: &Client, end: StopCondition<'_>) -> Result<Store> {
     for _ in 0..4 {
         match copy_once(source, end).await {
             Err(error) if error == Error::COMPACTED => {
@@ -58,25 +58,25 @@ pub async fn copy(source: &Client, end: End<'_>) -> Result<Store> {
 }
 
 /// Performs a linearizable read and returns its response header.
-pub async fn header(source: &Client) -> Result<Header> {
+pub async fn read_current_header(source: &Client) -> Result<Header> {
     let request = RangeRequest {
-        key: ALL,
+        key: ALL_KEYS,
         ..RangeRequest::default()
     };
     let probe: RangeResponse = source.call("KV/Range", &request).await?;
     Ok(probe.header.unwrap_or_default())
 }
 
-async fn copy_once(source: &Client, end: End<'_>) -> Result<Store> {
+async fn copy_once(source: &Client, end: StopCondition<'_>) -> Result<Store> {
     let mut keys = read_keys(source).await?;
     let mut progress = Progress::default();
     loop {
         match end {
-            End::AtOnce => {}
-            End::Quiet => {
-                let mut changes = Changes::after(source, &keys).await?;
+            StopCondition::AtOnce => {}
+            StopCondition::Quiet => {
+                let mut changes = SourceWatch::open_after_revision(source, &keys).await?;
                 while let Ok(taken) =
-                    timeout(QUIET_PERIOD, changes.apply_next_events(&mut keys)).await
+                    timeout(SOURCE_IDLE_PERIOD, changes.apply_next_events(&mut keys)).await
                 {
                     taken?;
                     progress.show(format_args!(
@@ -85,17 +85,17 @@ async fn copy_once(source: &Client, end: End<'_>) -> Result<Store> {
                     ));
                 }
             }
-            End::Frozen(freeze) => {
-                let mut changes = Changes::after(source, &keys).await?;
+            StopCondition::Frozen(freeze) => {
+                let mut changes = SourceWatch::open_after_revision(source, &keys).await?;
                 // Writers are blocked only during the last round, so it should be short.
-                for _ in 0..ROUNDS_MAX {
+                for _ in 0..CATCH_UP_ROUNDS_MAX {
                     let start = Instant::now();
                     changes.catch_up(source, &mut keys).await?;
-                    if start.elapsed() < SHORT_ROUND {
+                    if start.elapsed() < FREEZE_CATCH_UP_THRESHOLD {
                         break;
                     }
                 }
-                freeze.raise(source).await?;
+                freeze.raise_alarm(source).await?;
                 changes.catch_up(source, &mut keys).await?;
             }
         }
@@ -104,32 +104,35 @@ async fn copy_once(source: &Client, end: End<'_>) -> Result<Store> {
             ..Store::default()
         };
         read_leases(source, &mut store).await?;
-        let header = header(source).await?;
-        if let End::Frozen(freeze) = end {
-            freeze.check(source).await?;
+        let header = read_current_header(source).await?;
+        if let StopCondition::Frozen(freeze) = end {
+            freeze.check_alarm_active(source).await?;
         }
-        if matches!(end, End::AtOnce) || header.revision == keys.revision {
+        if matches!(end, StopCondition::AtOnce) || header.revision == keys.revision {
             (store.cluster.id, store.cluster.earlier_terms) = (header.cluster_id, header.raft_term);
             return Ok(store);
         }
     }
 }
 
-async fn read_keys(source: &Client) -> Result<Keys> {
+async fn read_keys(source: &Client) -> Result<MvccStore> {
     let mut request = RangeRequest {
-        key: ALL,
-        range_end: ALL,
+        key: ALL_KEYS,
+        range_end: ALL_KEYS,
         limit: 100,
         ..RangeRequest::default()
     };
     let mut page: RangeResponse = source.call("KV/Range", &request).await?;
     let revision = page.header.take().unwrap_or_default().revision;
     let total = page.count;
-    let mut keys = Keys::at(revision, revision, revision + 1);
+    let mut keys = MvccStore::empty_at_revision(revision, revision, revision + 1);
     let mut progress = Progress::default();
     loop {
         page.kvs.iter().for_each(|kv| keys.import_version(kv));
-        progress.show(format_args!("copied {} of {total} keys", keys.live()));
+        progress.show(format_args!(
+            "copied {} of {total} keys",
+            keys.live_key_count()
+        ));
         let Some(last) = page.kvs.last().filter(|_| page.more) else {
             return Ok(keys);
         };
@@ -141,15 +144,15 @@ async fn read_keys(source: &Client) -> Result<Keys> {
 }
 
 /// A watch stream on all keys of the source cluster.
-struct Changes(Stream);
+struct SourceWatch(Stream);
 
-impl Changes {
-    async fn after(source: &Client, keys: &Keys) -> Result<Self> {
+impl SourceWatch {
+    async fn open_after_revision(source: &Client, keys: &MvccStore) -> Result<Self> {
         source.renew_token().await?;
         let mut stream = source.open("Watch/Watch").await?;
         let create = WatchCreate {
-            key: ALL,
-            range_end: ALL,
+            key: ALL_KEYS,
+            range_end: ALL_KEYS,
             start_revision: keys.revision + 1,
             ..WatchCreate::default()
         };
@@ -162,7 +165,7 @@ impl Changes {
     }
 
     /// Waits for the next batch of watch events and applies it to `keys`.
-    async fn apply_next_events(&mut self, keys: &mut Keys) -> Result<()> {
+    async fn apply_next_events(&mut self, keys: &mut MvccStore) -> Result<()> {
         loop {
             let response: WatchResponse = self.0.next().await?.ok_or(Error::STOPPED)?;
             Error::COMPACTED.unless(response.compact_revision == 0)?;
@@ -174,15 +177,15 @@ impl Changes {
             let versions = response.events.iter().flat_map(|event| &event.kv);
             versions.for_each(|kv| keys.import_version(kv));
             keys.compact(keys.revision);
-            keys.sweep(u64::MAX);
+            keys.free_compacted_changes(u64::MAX);
             return Ok(());
         }
     }
 
     /// Applies watch events until `keys` reaches the source's current revision. This terminates
     /// because every revision has at least one event.
-    async fn catch_up(&mut self, source: &Client, keys: &mut Keys) -> Result<()> {
-        let revision = header(source).await?.revision;
+    async fn catch_up(&mut self, source: &Client, keys: &mut MvccStore) -> Result<()> {
+        let revision = read_current_header(source).await?.revision;
         while keys.revision < revision {
             self.apply_next_events(keys).await?;
         }
@@ -204,12 +207,12 @@ async fn read_leases(source: &Client, store: &mut Store) -> Result<()> {
         let request = LeaseId { id, keys: false };
         (source.call::<LeaseResponse>("Lease/LeaseTimeToLive", &request)).await
     };
-    let mut responses = stream::iter(&all).map(ask).buffered(LEASES_AT_ONCE);
+    let mut responses = stream::iter(&all).map(ask).buffered(CONCURRENT_LEASE_READS);
     for (done, &id) in (1..).zip(&all) {
         let lease = responses.next().await.expect("each id has a response")?;
         // Keep a lease that has just expired if keys use it, so that they still get deleted.
         if lease.granted_ttl > 0 || used.contains(&id) {
-            store.grant(id, lease.granted_ttl.max(TTL_MIN))?;
+            store.grant_lease(id, lease.granted_ttl.max(LEASE_TTL_S_MIN))?;
         }
         progress.show(format_args!("copied {done} of {} leases", all.len()));
     }

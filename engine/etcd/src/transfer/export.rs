@@ -1,8 +1,8 @@
 //! Writes a store into an empty etcd.
 
 use super::client::Client;
-use super::copy::ALL;
-use super::leases::Leases;
+use super::copy::ALL_KEYS;
+use super::leases::LeaseRenewer;
 use super::progress::Progress;
 use crate::api::error::Result;
 use crate::api::messages::{Done, Op, PutRequest, RangeRequest, RangeResponse, TxnRequest};
@@ -11,17 +11,17 @@ use crate::state::store::Store;
 use std::collections::BTreeSet;
 
 /// The maximum number of puts per exported Txn, which is within etcd's default limit.
-const TXN_OPS: usize = 128;
-const TXN_BYTES: i64 = 1 << 20;
+const TXN_OPS_MAX: usize = 128;
+const TXN_BYTES_MAX: i64 = 1 << 20;
 
-type Outcome = std::result::Result<(), Box<dyn std::error::Error>>;
+type ExportResult = std::result::Result<(), Box<dyn std::error::Error>>;
 
 /// Checks that the export target is empty and, unless `allows_lower` is set, that its revision is
 /// above the source's revision `needed`.
-pub async fn check_target(target: &Client, needed: i64, allows_lower: bool) -> Outcome {
+pub async fn check_target(target: &Client, needed: i64, allows_lower: bool) -> ExportResult {
     let all = RangeRequest {
-        key: ALL,
-        range_end: ALL,
+        key: ALL_KEYS,
+        range_end: ALL_KEYS,
         count_only: true,
         ..RangeRequest::default()
     };
@@ -41,10 +41,10 @@ pub async fn check_target(target: &Client, needed: i64, allows_lower: bool) -> O
     Ok(())
 }
 
-pub async fn export(store: &Store, target: &Client, allows_lower: bool) -> Outcome {
+pub async fn export(store: &Store, target: &Client, allows_lower: bool) -> ExportResult {
     check_target(target, store.keys.revision, allows_lower).await?;
-    let leases = Leases::at(target);
-    let written = leases.kept_alive(write(store, target, &leases));
+    let leases = LeaseRenewer::new(target);
+    let written = leases.run_with_keep_alive(write_keys_and_leases(store, target, &leases));
     Ok(written.await.map_err(|error| {
         format!(
             "{error}. The target now holds only some of the keys, so run the export again with an \
@@ -57,7 +57,11 @@ pub async fn export(store: &Store, target: &Client, allows_lower: bool) -> Outco
 ///
 /// Locks depend on the creation order of leased keys. That order is therefore preserved, and keys
 /// with different leases never share a revision.
-async fn write(store: &Store, target: &Client, leases: &Leases<'_>) -> Result<()> {
+async fn write_keys_and_leases(
+    store: &Store,
+    target: &Client,
+    leases: &LeaseRenewer<'_>,
+) -> Result<()> {
     let mut entries: Vec<&Entry> = store.keys.live_entries().collect();
     entries.sort_by_key(|entry| (entry.lease() != 0, entry.create_revision()));
     let mut rest = &entries[..];
@@ -68,17 +72,17 @@ async fn write(store: &Store, target: &Client, leases: &Leases<'_>) -> Result<()
             leases.grant(&store.leases[&first.lease()]).await?;
         }
         let mut bytes = 0;
-        let fitting = rest.iter().take(TXN_OPS).take_while(|entry| {
-            bytes += entry.bytes();
-            bytes <= TXN_BYTES && entry.lease() == first.lease()
+        let fitting = rest.iter().take(TXN_OPS_MAX).take_while(|entry| {
+            bytes += entry.size_bytes();
+            bytes <= TXN_BYTES_MAX && entry.lease() == first.lease()
         });
         let part = rest
             .split_off(..fitting.count().max(1))
             .expect("they were counted");
         let put = |entry: &&Entry| {
             Op::Put(&PutRequest {
-                key: entry.kv().key,
-                value: entry.kv().value,
+                key: entry.to_key_value().key,
+                value: entry.to_key_value().value,
                 lease: entry.lease(),
                 ..PutRequest::default()
             })

@@ -9,21 +9,21 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const TICK: Duration = Duration::from_millis(100);
+const RENEWAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of lease renewals sent before reading their responses.
-const IN_FLIGHT_MAX: usize = 1024;
+const IN_FLIGHT_RENEWALS_MAX: usize = 1024;
 
-pub struct Leases<'a> {
-    target: &'a Client,
+pub struct LeaseRenewer<'a> {
+    target_client: &'a Client,
     /// The renewal schedule, as `(next renewal time, lease ID)`.
     renewal_schedule: Mutex<BTreeSet<(Instant, i64)>>,
 }
 
-impl<'a> Leases<'a> {
-    pub fn at(target: &'a Client) -> Self {
+impl<'a> LeaseRenewer<'a> {
+    pub fn new(target_client: &'a Client) -> Self {
         let renewal_schedule = Mutex::default();
         Self {
-            target,
+            target_client,
             renewal_schedule,
         }
     }
@@ -31,17 +31,20 @@ impl<'a> Leases<'a> {
     pub async fn grant(&self, &Lease { id, ttl, .. }: &Lease) -> Result<()> {
         let sent = Instant::now();
         let request = GrantRequest { id, ttl };
-        let _: Done = self.target.call("Lease/LeaseGrant", &request).await?;
-        self.plan(sent, id, ttl);
+        let _: Done = self
+            .target_client
+            .call("Lease/LeaseGrant", &request)
+            .await?;
+        self.schedule_renewal(sent, id, ttl);
         Ok(())
     }
 
     /// Renews the leases while `work` runs, and once more afterwards, so that each has its full TTL
     /// and no expiry goes unnoticed.
-    pub async fn kept_alive(&self, work: impl Future<Output = Result<()>>) -> Result<()> {
+    pub async fn run_with_keep_alive(&self, work: impl Future<Output = Result<()>>) -> Result<()> {
         let renew = async {
             loop {
-                sleep(TICK).await;
+                sleep(RENEWAL_POLL_INTERVAL).await;
                 let now = Instant::now();
                 if let Err(error) = self.renew(|at| at <= now).await {
                     return error;
@@ -55,14 +58,14 @@ impl<'a> Leases<'a> {
         self.renew(|_| true).await
     }
 
-    fn plan(&self, renewed: Instant, id: i64, ttl: i64) {
+    fn schedule_renewal(&self, renewed: Instant, id: i64, ttl: i64) {
         let pause = Duration::from_secs(ttl.unsigned_abs()) / 3;
         self.renewal_schedule.lock().insert((renewed + pause, id));
     }
 
     async fn renew(&self, is_due: impl Fn(Instant) -> bool) -> Result<()> {
         let attempt = || self.renew_once(&is_due);
-        self.target.with_valid_token(attempt).await
+        self.target_client.with_valid_token(attempt).await
     }
 
     async fn renew_once(&self, is_due: impl Fn(Instant) -> bool) -> Result<()> {
@@ -76,8 +79,8 @@ impl<'a> Leases<'a> {
         if due.is_empty() {
             return Ok(());
         }
-        let mut stream = self.target.open("Lease/LeaseKeepAlive").await?;
-        for part in due.chunks(IN_FLIGHT_MAX) {
+        let mut stream = self.target_client.open("Lease/LeaseKeepAlive").await?;
+        for part in due.chunks(IN_FLIGHT_RENEWALS_MAX) {
             let sent = Instant::now();
             for &(_, id) in part {
                 stream.send(&LeaseId { id, keys: false }, false);
@@ -89,7 +92,7 @@ impl<'a> Leases<'a> {
                     || Error::new(UNAVAILABLE, format!("lease {id:x} could not be renewed"));
                 let ttl = ttl.ok_or_else(ended)?;
                 self.renewal_schedule.lock().remove(&(at, id));
-                self.plan(sent, id, ttl);
+                self.schedule_renewal(sent, id, ttl);
             }
         }
         Ok(())

@@ -1,20 +1,22 @@
 //! The `restore` subcommand, which prepares a data directory from a backup, and the store summaries
 //! that subcommands print.
 
-use crate::start::directory::{self, BACKUP, RESTORING, WITNESS, sync_dir};
+use crate::start::directory::{
+    self, COPY_DETECTION_FILE, RESTORE_BACKUP_FILE, RESTORE_IN_PROGRESS_MARKER, sync_dir,
+};
 use crate::state::backup;
-use crate::state::store::{GUESSED_BUMPS, Store};
+use crate::state::store::{GUESSED_REVISION_BUMP_RANGE, Store};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::Path;
 
 /// The default of `--quota-backend-bytes`.
-pub const DEFAULT_QUOTA: i64 = 2 << 30;
+pub const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
 
-pub fn describe(store: &Store) -> String {
+pub fn describe_store(store: &Store) -> String {
     format!(
         "{} keys and {} leases of revision {}",
-        store.keys.live(),
+        store.keys.live_key_count(),
         store.leases.len(),
         store.keys.revision
     )
@@ -34,8 +36,8 @@ pub fn describe_auth(store: &Store) -> String {
 
 /// Prints a warning if the store reaches `quota`. This can happen to data that fitted in etcd,
 /// because Quorate charges more per key.
-pub fn warn_of_quota(store: &Store, quota: i64) {
-    let bytes = store.bytes();
+pub fn warn_if_over_quota(store: &Store, quota: i64) {
+    let bytes = store.used_quota_bytes();
     if bytes >= quota {
         eprintln!(
             "warning: the store takes {bytes} bytes of the quota, so a member with a quota of \
@@ -53,9 +55,13 @@ pub fn restore(
 ) -> Result<(), String> {
     let mut names = dir.read_dir().into_iter().flatten().flatten();
     if names.any(|entry| {
-        !["lost+found", RESTORING, WITNESS]
-            .map(OsString::from)
-            .contains(&entry.file_name())
+        ![
+            "lost+found",
+            RESTORE_IN_PROGRESS_MARKER,
+            COPY_DETECTION_FILE,
+        ]
+        .map(OsString::from)
+        .contains(&entry.file_name())
     }) {
         return Err(format!(
             "{} is not empty. Move it away, or choose another directory",
@@ -63,9 +69,9 @@ pub fn restore(
         ));
     }
     // This marker survives a crash, so that no member mistakes the data directory for a new one.
-    let scratch = dir.join(RESTORING);
+    let scratch = dir.join(RESTORE_IN_PROGRESS_MARKER);
     let unwritable = |error| format!("cannot write to {}: {error}", dir.display());
-    directory::create(&scratch)?;
+    directory::create_private_dir(&scratch)?;
     sync_dir(dir).map_err(unwritable)?;
     let steps = || {
         let mut backup = File::open(file)
@@ -73,9 +79,14 @@ pub fn restore(
             .map_err(|error| format!("cannot restore {}: {error}", file.display()))?;
         backup.store.cluster.bump = bump
             .or(backup.store.cluster.bump)
-            .filter(|bump| !GUESSED_BUMPS.contains(bump));
-        (backup.write_for_engine(&scratch.join(BACKUP)))
-            .and_then(|()| fs::rename(scratch.join(BACKUP), dir.join(BACKUP)))
+            .filter(|bump| !GUESSED_REVISION_BUMP_RANGE.contains(bump));
+        (backup.write_in_engine_format(&scratch.join(RESTORE_BACKUP_FILE)))
+            .and_then(|()| {
+                fs::rename(
+                    scratch.join(RESTORE_BACKUP_FILE),
+                    dir.join(RESTORE_BACKUP_FILE),
+                )
+            })
             .and_then(|()| sync_dir(dir))
             .map_err(unwritable)?;
         Ok::<_, String>(backup)
@@ -93,9 +104,9 @@ pub fn restore(
         "{} has {}{}. The new cluster begins at {begin}. Start all its members with the same \
          --initial-cluster: without that flag, each one is a cluster of its own",
         dir.display(),
-        describe(store),
+        describe_store(store),
         describe_auth(store)
     );
-    warn_of_quota(store, DEFAULT_QUOTA);
+    warn_if_over_quota(store, DEFAULT_QUOTA_BYTES);
     Ok(())
 }

@@ -11,7 +11,7 @@ use std::io::{self, Seek, Write};
 
 /// Returns whether the source has any user or role. Lists them instead of calling AuthStatus, which
 /// etcd 3.4 lacks.
-pub async fn has_any(source: &Client) -> Result<bool> {
+pub async fn has_users_or_roles(source: &Client) -> Result<bool> {
     for method in ["Auth/UserList", "Auth/RoleList"] {
         // Both responses have the same fields.
         match source.call::<RolesResponse>(method, &Empty {}).await {
@@ -27,8 +27,8 @@ pub async fn has_any(source: &Client) -> Result<bool> {
 
 /// Downloads a backup into `scratch` and extracts the users and roles. Returns `None` if the source
 /// has none.
-pub async fn read(source: &Client, mut scratch: &File) -> Result<Option<Auth>> {
-    if !has_any(source).await? {
+pub async fn download_users_and_roles(source: &Client, mut scratch: &File) -> Result<Option<Auth>> {
+    if !has_users_or_roles(source).await? {
         return Ok(None);
     }
     eprintln!("downloading a snapshot, for the users and roles");
@@ -46,19 +46,24 @@ pub async fn read(source: &Client, mut scratch: &File) -> Result<Option<Auth>> {
     Ok(Some(auth))
 }
 
-/// Checks that the source's users and roles have not changed since [`read`] returned `copied`.
+/// Checks that the source's users and roles have not changed since [`download_users_and_roles`]
+/// returned `copied`.
 pub async fn check_unchanged(source: &Client, copied: Option<&Auth>, scratch: &File) -> Result<()> {
     // AuthEnable does not raise the revision.
     let marks = |auth: &Auth| (auth.is_enabled, auth.revision);
     let is_same = match copied.map(marks) {
-        None => !has_any(source).await?,
+        None => !has_users_or_roles(source).await?,
         Some(before) => match source
             .call::<AuthStatusResponse>("Auth/AuthStatus", &Empty {})
             .await
         {
             Ok(now) => (now.enabled, now.auth_revision) == before,
             Err(error) if error.code == UNIMPLEMENTED => {
-                read(source, scratch).await?.as_ref().map(marks) == Some(before)
+                download_users_and_roles(source, scratch)
+                    .await?
+                    .as_ref()
+                    .map(marks)
+                    == Some(before)
             }
             Err(error) => return Err(error),
         },

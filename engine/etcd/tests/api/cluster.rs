@@ -5,7 +5,7 @@ use crate::common::members::Members;
 use crate::common::script::Session;
 use crate::common::{assert_has, block_on, output, pause};
 use quorate_etcd::transfer::client::Client;
-use quorate_testbed::{FailureDetection, WAIT_LIMIT};
+use quorate_testbed::{FailureDetection, WAIT_TIMEOUT};
 use std::io::ErrorKind;
 use std::time::Instant;
 
@@ -173,7 +173,7 @@ fn starting_member_delays_http2_settings_until_it_can_serve() {
     assert_eq!(waiting.next().unwrap_err().kind(), ErrorKind::WouldBlock);
     waiting.0.set_nonblocking(false).unwrap();
     members.start(1);
-    waiting.0.set_read_timeout(Some(WAIT_LIMIT)).unwrap();
+    waiting.0.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     assert_eq!(waiting.next().unwrap().0, SETTINGS);
 }
 

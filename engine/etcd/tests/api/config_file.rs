@@ -10,7 +10,7 @@ fn read(text: impl AsRef<[u8]>, words: &str) -> Result<Flags, String> {
     fs::write(&file, text).unwrap();
     let mut words = Vec::from_iter(words.split_whitespace().map(String::from));
     words.push(format!("--config-file={}", file.path().display()));
-    Flags::read(&words, std::iter::empty())
+    Flags::from_args_and_env(&words, std::iter::empty())
 }
 
 #[test]
@@ -40,11 +40,11 @@ fn yaml_values_parse_as_they_do_in_etcd() {
         "name: a\npeer-transport-security: {peer-client-cert-auth: no, ca-file: , other: ''}",
     ] {
         let flags = read(text, "").unwrap_or_else(|error| panic!("{text}: {error}"));
-        assert_eq!(flags.text("name"), "a", "{text}");
+        assert_eq!(flags.get_str("name"), "a", "{text}");
     }
     let wide = "\u{feff}name: a".encode_utf16().flat_map(u16::to_le_bytes);
-    assert_eq!(read(Vec::from_iter(wide), "").unwrap().text("name"), "a");
-    assert_eq!(read("# nothing", "--name a").unwrap().text("name"), "a");
+    assert_eq!(read(Vec::from_iter(wide), "").unwrap().get_str("name"), "a");
+    assert_eq!(read("# nothing", "--name a").unwrap().get_str("name"), "a");
     for number in ["8.589934592e+09", "8_589_934_592", "0x200000000"] {
         let flags = read(format!("quota-backend-bytes: {number}"), "").unwrap();
         assert_eq!(flags.get("quota-backend-bytes"), Ok(Some(8_i64 << 30)));
@@ -57,7 +57,7 @@ fn client_and_peer_tls_sections_set_their_respective_flags() {
                 peer-transport-security:\n  <<: *both\n  allowed-hostname: c\n  \
                 client-cert-file: d\nClientTLSInfo: {CRLFile: e}";
     let flags = read(text, "").unwrap();
-    assert_eq!(flags.switch("peer-client-cert-auth"), Ok(Some(true)));
+    assert_eq!(flags.get_bool("peer-client-cert-auth"), Ok(Some(true)));
     for (name, value) in [
         ("client-cert-allowed-cn", "a,b"),
         ("peer-cert-allowed-cn", "a,b"),
@@ -65,7 +65,7 @@ fn client_and_peer_tls_sections_set_their_respective_flags() {
         ("peer-client-cert-file", "d"),
         ("client-crl-file", "e"),
     ] {
-        assert_eq!(flags.text(name), value);
+        assert_eq!(flags.get_str(name), value);
     }
 }
 

@@ -5,7 +5,7 @@ use crate::common::assert_has;
 use crate::common::members::Members;
 use crate::common::random::Random;
 use quorate_etcd::api::messages::PutRequest;
-use quorate_etcd::state::backup::{self, Plan};
+use quorate_etcd::state::backup::{self, PreparedBackup};
 use quorate_etcd::state::entry::Entry;
 use quorate_etcd::state::store::{Command, Store};
 use std::fs;
@@ -32,7 +32,7 @@ fn filled_store(count: usize, bytes: usize) -> Store {
             value: vec![b'v'; bytes].into(),
             ..PutRequest::default()
         };
-        let command = Command::with(|one| (one.put, one.quota) = (Some(put), i64::MAX));
+        let command = Command::build(|one| (one.put, one.quota) = (Some(put), i64::MAX));
         store.apply(&command).unwrap();
     }
     store
@@ -57,17 +57,29 @@ fn branches(file: &[u8]) -> Vec<(usize, usize)> {
 fn backup_file_preserves_history_leases_and_quota() {
     // A snapshot file omits compacted tombstones, because no request can read them.
     let versions = |store: &Store| -> Vec<Entry> {
-        let is_needed =
-            |one: &&Entry| one.is_live() || one.mod_revision() >= store.keys.history_from;
-        let mut all: Vec<_> = store.keys.versions().filter(is_needed).cloned().collect();
-        let early = all.partition_point(|one| one.mod_revision() < store.keys.history_from);
+        let is_needed = |one: &&Entry| {
+            one.is_live() || one.mod_revision() >= store.keys.oldest_watchable_revision
+        };
+        let mut all: Vec<_> = store
+            .keys
+            .retained_versions()
+            .filter(is_needed)
+            .cloned()
+            .collect();
+        let early =
+            all.partition_point(|one| one.mod_revision() < store.keys.oldest_watchable_revision);
         all[..early].sort_by(|a, b| a.key().cmp(b.key()));
         all
     };
     let facts = |store: &Store| {
         let leases = Vec::from_iter(store.leases.values().map(|lease| (lease.id, lease.ttl)));
         let keys = &store.keys;
-        (keys.revision, keys.compacted, keys.history_from, leases)
+        (
+            keys.revision,
+            keys.compact_revision,
+            keys.oldest_watchable_revision,
+            leases,
+        )
     };
     let mut store = Store::default();
     for seed in 0..1500 {
@@ -86,7 +98,11 @@ fn backup_file_preserves_history_leases_and_quota() {
         let again = read(&file, true).unwrap();
         assert_eq!(facts(&again), facts(&store), "seed {seed}");
         assert_eq!(versions(&again), versions(&store), "seed {seed}");
-        assert_eq!(again.bytes(), store.bytes(), "seed {seed}");
+        assert_eq!(
+            again.used_quota_bytes(),
+            store.used_quota_bytes(),
+            "seed {seed}"
+        );
         assert!(file_of(&again) == file, "seed {seed}");
     }
 }
@@ -97,7 +113,10 @@ fn no_bbolt_branch_page_has_a_single_child() {
     for count in (1..4).chain(96..104).chain(196..202) {
         let store = filled_store(count, 9000);
         let file = file_of(&store);
-        assert_eq!(Plan::of(&store, 2).unwrap().bytes, file.len() as u64);
+        assert_eq!(
+            PreparedBackup::from_store(&store, 2).unwrap().file_bytes,
+            file.len() as u64
+        );
         assert_eq!(branches(&file).is_empty(), count == 1);
         assert!(branches(&file).iter().all(|branch| branch.1 >= 2));
         assert_eq!(read(&file, true).unwrap().keys, store.keys);

@@ -4,17 +4,17 @@ use crate::common::random::Random;
 use crate::common::script::message;
 use bytes::Bytes;
 use quorate_etcd::api::error::Error;
-use quorate_etcd::api::interval::Interval;
+use quorate_etcd::api::interval::KeyRange;
 use quorate_etcd::api::messages::*;
-use quorate_etcd::state::catch_up::{HistoryRead, LaggingPosition, Watch};
-use quorate_etcd::state::keys::{Keys, WorkBudget};
-use quorate_etcd::state::machine::Machine;
-use quorate_etcd::state::range::{RangeResult, find};
+use quorate_etcd::state::catch_up::{HistoryRead, LaggingWatchPosition, Watch};
+use quorate_etcd::state::keys::{MvccStore, WorkBudget};
+use quorate_etcd::state::machine::EtcdStateMachine;
+use quorate_etcd::state::range::{RangeResult, execute_range};
 use quorate_etcd::state::store::{Command, Store};
-use quorate_etcd::state::watch_index::Index;
+use quorate_etcd::state::watch_index::WatchIndex;
 use std::sync::Arc;
 
-fn put(keys: &mut Keys, key: &str) {
+fn put(keys: &mut MvccStore, key: &str) {
     let old = keys.get(key.as_bytes());
     let revision = keys.revision + 1;
     keys.import_version(&KeyValue {
@@ -26,19 +26,22 @@ fn put(keys: &mut Keys, key: &str) {
     });
 }
 
-fn filled_keys(count: usize) -> Keys {
-    let mut keys = Keys::default();
+fn filled_keys(count: usize) -> MvccStore {
+    let mut keys = MvccStore::default();
     (0..count).for_each(|number| put(&mut keys, &format!("k{number:06}")));
     keys
 }
 
-fn find_counting_steps(keys: &Keys, range: &RangeRequest) -> (RangeResult, usize) {
+fn find_counting_steps(keys: &MvccStore, range: &RangeRequest) -> (RangeResult, usize) {
     let mut steps = WorkBudget(usize::MAX);
-    (find(keys, range, &mut steps).unwrap(), usize::MAX - steps.0)
+    (
+        execute_range(keys, range, &mut steps).unwrap(),
+        usize::MAX - steps.0,
+    )
 }
 
 /// Lists `count` keys in pages of 100, and returns the number of steps that each page took.
-fn list(keys: &Keys, revision: i64, count: usize) -> Vec<usize> {
+fn list(keys: &MvccStore, revision: i64, count: usize) -> Vec<usize> {
     let mut range: RangeRequest = message("{key: k, end: l, limit: 100}");
     range.revision = revision;
     let pages = (0..count / 100).map(|page| {
@@ -70,18 +73,18 @@ fn paginated_list_cost_is_linear_in_its_keys() {
 
 #[test]
 fn historical_read_cost_is_logarithmic_in_the_number_of_versions() {
-    let mut keys = Keys::default();
+    let mut keys = MvccStore::default();
     let mut range = message::<RangeRequest>("{key: a}");
     for round in 1..=2 {
         (0..20_000).for_each(|_| put(&mut keys, "a"));
-        for revision in (keys.compacted.max(2)..=keys.revision).step_by(7) {
+        for revision in (keys.compact_revision.max(2)..=keys.revision).step_by(7) {
             range.revision = revision;
             let (found, steps) = find_counting_steps(&keys, &range);
             assert_eq!(found.entries[0].mod_revision(), revision);
             assert!(steps <= 3 * 15, "{steps} steps at {revision}");
         }
         keys.compact(12_345 * round);
-        keys.sweep(u64::MAX);
+        keys.free_compacted_changes(u64::MAX);
     }
 }
 
@@ -92,20 +95,23 @@ fn compaction_defers_freeing_to_an_incremental_sweep() {
         ..Store::default()
     };
     let delete = message::<DeleteRequest>("{key: k, end: l}").into();
-    (store.apply(&Command::with(|command| command.delete = Some(delete)))).unwrap();
+    (store.apply(&Command::build(|command| command.delete = Some(delete)))).unwrap();
     put(&mut store.keys, "a");
     let revision = store.keys.revision;
-    let held = store.keys.scan_steps();
-    let compact = Command::with(|command| command.compact = Some(Revision { revision }));
+    let held = store.keys.full_scan_steps();
+    let compact = Command::build(|command| command.compact = Some(Revision { revision }));
     store.apply(&compact).unwrap();
-    assert_eq!((store.keys.scan_steps(), store.bytes()), (held, 257));
-    let machine = Machine::default();
-    machine.replace(store);
-    let left = || machine.lock().store.keys.scan_steps();
+    assert_eq!(
+        (store.keys.full_scan_steps(), store.used_quota_bytes()),
+        (held, 257)
+    );
+    let machine = EtcdStateMachine::default();
+    machine.replace_store(store);
+    let left = || machine.lock().store.keys.full_scan_steps();
     let mut before = held;
     let mut has_more = true;
     while has_more {
-        has_more = machine.sweep();
+        has_more = machine.free_compacted_batch();
         assert!(before - left() <= 2 * 256);
         before = left();
     }
@@ -128,7 +134,7 @@ fn txn_work_limit_ignores_compacted_versions_not_yet_freed() {
             keys: keys.clone(),
             ..Store::default()
         };
-        let outcome = store.apply(&Command::with(|command| command.txn = Some(txn.into())));
+        let outcome = store.apply(&Command::build(|command| command.txn = Some(txn.into())));
         assert_eq!(outcome.err(), error);
     }
 }
@@ -141,9 +147,13 @@ fn cost_of_resuming_a_watch_depends_only_on_its_own_events() {
     put(&mut keys, "k000007");
     for request in ["{key: k000007}", "{key: k, end: l}"] {
         let watch = Arc::new(Watch(message(request)));
-        let span = HistoryRead::new(watch, keys.clone(), LaggingPosition::from(start));
+        let span = HistoryRead::new(
+            watch,
+            keys.clone(),
+            LaggingWatchPosition::from_revision(start),
+        );
         let (events, behind) = span.read(&mut WorkBudget(300)).expect(request);
-        assert_eq!((events.len(), behind.next), (1, keys.revision + 1));
+        assert_eq!((events.len(), behind.next_revision), (1, keys.revision + 1));
     }
 }
 
@@ -159,18 +169,19 @@ fn a_write_visits_only_the_watches_of_its_key() {
         bytes.collect::<Vec<u8>>().into()
     };
     let mut watches: Vec<(Bytes, Bytes)> = (0..3000).map(|_| (key(1), key(0))).collect();
-    watches.retain(|(key, end)| Interval(key, end).has(key));
-    let mut index = Index::default();
+    watches.retain(|(key, end)| KeyRange(key, end).contains_key(key));
+    let mut index = WatchIndex::default();
     let ids = 0..watches.len();
     for (is_listed, step) in [(true, 1), (false, 2), (false, 1)] {
         for id in ids.clone().step_by(step) {
-            index.set(&watches[id].0, &watches[id].1, (0, id as i64), is_listed);
+            index.insert_or_remove(&watches[id].0, &watches[id].1, (0, id as i64), is_listed);
         }
         for key in (0..100).map(|_| key(1)) {
-            let mut found = Vec::from_iter(index.containing(&key).map(|(_, id)| id as usize));
+            let mut found = Vec::from_iter(index.watches_for_key(&key).map(|(_, id)| id as usize));
             found.sort_unstable();
             let listed = ids.clone().filter(|id| is_listed || id % step != 0);
-            let wanted = listed.filter(|id| Interval(&watches[*id].0, &watches[*id].1).has(&key));
+            let wanted =
+                listed.filter(|id| KeyRange(&watches[*id].0, &watches[*id].1).contains_key(&key));
             assert!(wanted.eq(found), "{key:?}");
         }
     }

@@ -70,12 +70,12 @@ fn a_call_ends_at_its_timeout() {
     let [mut holder, mut hasty] = [0, 0].map(|member| members.session(member));
     holder.run("lock {name: l}");
     (hasty.client.metadata).insert("grpc-timeout", "1S".parse().unwrap());
-    assert_eq!(hasty.call("lock {name: l}"), Err(Error::DEADLINE));
+    assert_eq!(hasty.call("lock {name: l}"), Err(Error::DEADLINE_EXPIRED));
     // The holder's lease would expire first, so an expiry cannot produce this result.
     holder.run("until get {key: l/, end: l0} => {count: 1, kvs: [{create_revision: 2}]}");
     hasty.run("send {create_request: {key: a}}");
     let error = std::iter::repeat_with(|| hasty.response()).find_map(Result::err);
-    assert_eq!(error, Some(Error::DEADLINE));
+    assert_eq!(error, Some(Error::DEADLINE_EXPIRED));
     for (value, code) in [
         ("99999999H", None),
         ("0S", Some(4)),

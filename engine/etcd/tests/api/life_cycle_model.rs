@@ -5,8 +5,10 @@
 
 use crate::common::random::Random;
 use quorate_etcd::api::messages::MemberInfo;
-use quorate_etcd::state::ids::{added_member_id, member_id, node_id};
-use quorate_etcd::state::life_cycle::{Contact, Membership, Phase, Step};
+use quorate_etcd::state::ids::{choose_new_member_id, member_id, node_id};
+use quorate_etcd::state::life_cycle::{
+    MemberObservation, MemberPhase, Membership, ReconcileAction,
+};
 use quorate_etcd::state::roster::{RosterChange, Seat, wish};
 use std::collections::BTreeMap;
 
@@ -82,7 +84,8 @@ impl Model {
                 .iter()
                 .find(|one| Some(one.id) == self.hosts[*host].id);
             self.fetches(*host)
-                && own.is_some_and(|own| !self.view.lacks_vote(own.id, self.holds_vote(*host)))
+                && own
+                    .is_some_and(|own| !self.view.is_pending_voter(own.id, self.holds_vote(*host)))
         };
         failure_tolerance((0..HOSTS).filter(is_healthy).count(), voters.len())
     }
@@ -98,7 +101,10 @@ impl Model {
 
     /// Commits a change. A repeated or conflicting one may be refused.
     fn commit(&mut self, change: &RosterChange) {
-        let _ = self.view.roster.apply(change, &mut self.view.announced);
+        let _ = self
+            .view
+            .roster
+            .apply(change, &mut self.view.announced_members);
     }
 
     /// Lets a host find its ID if it has none, and announce itself.
@@ -121,20 +127,22 @@ impl Model {
         };
         self.view
             .roster
-            .announce(&own, false, &mut self.view.announced);
+            .record_announcement(&own, false, &mut self.view.announced_members);
     }
 
     /// Adds, promotes or removes the member of a host, depending on `role`.
     fn call(&mut self, host: usize, role: i32, random: u64) {
         match self.listed_id(host) {
-            Some(id) if role == wish::LEARN && self.view.phase(id) != Phase::Guest => {}
-            Some(id) => self.commit(&RosterChange::wish(id, role)),
-            None if role == wish::LEAVE => {}
+            Some(id)
+                if role == wish::STAY_LEARNER
+                    && self.view.member_phase(id) != MemberPhase::Guest => {}
+            Some(id) => self.commit(&RosterChange::request_role(id, role)),
+            None if role == wish::LEAVE_CLUSTER => {}
             None => {
                 self.wipe(host);
                 self.hosts[host].is_removed = false;
                 let seat = Seat {
-                    id: added_member_id(random, 3),
+                    id: choose_new_member_id(random, 3),
                     peer_urls: urls(host),
                     wish: role,
                 };
@@ -162,38 +170,38 @@ impl Model {
         };
         let fetches = self.fetches(host) && self.hosts[host].id == Some(id);
         let is_heard = hears_old || fetches && self.holds_vote(host);
-        let contact = Contact {
-            is_voter_silent: self.votes.contains_key(&id) && !is_heard,
-            has_observer: fetches && !self.holds_vote(host),
+        let contact = MemberObservation {
+            has_voter_stopped_fetching: self.votes.contains_key(&id) && !is_heard,
+            is_fetching_as_observer: fetches && !self.holds_vote(host),
             is_removal_overdue,
         };
-        let phase = self.view.phase(id);
+        let phase = self.view.member_phase(id);
         let before = self.votes.clone();
-        match self.view.next_step(id, contact) {
-            Some(Step::Propose(change)) => self.commit(&change),
-            Some(Step::AddVoter) => {
-                assert!(phase == Phase::Joining && fetches);
+        match self.view.next_reconcile_action(id, contact) {
+            Some(ReconcileAction::Propose(change)) => self.commit(&change),
+            Some(ReconcileAction::AddVoter) => {
+                assert!(phase == MemberPhase::Joining && fetches);
                 assert_eq!(
                     self.votes.insert(id, (host, self.hosts[host].directory)),
                     None
                 );
             }
-            Some(Step::RemoveVoter) => {
+            Some(ReconcileAction::RemoveVoter) => {
                 assert!(
-                    phase == Phase::Leaving || !is_heard,
+                    phase == MemberPhase::Leaving || !is_heard,
                     "a live voter lost its vote"
                 );
-                self.replaced_directories += usize::from(phase != Phase::Leaving);
+                self.replaced_directories += usize::from(phase != MemberPhase::Leaving);
                 self.votes.remove(&id).unwrap();
             }
-            Some(Step::Invite) | None => {}
+            Some(ReconcileAction::Invite) | None => {}
         }
         // The engine refuses a change that would leave no majority.
         if self.tolerance() < 0 {
             self.votes = before;
         }
         self.view.voters = self.votes.keys().copied().collect();
-        self.hosts[host].is_removed = self.view.phase(id) == Phase::Removed;
+        self.hosts[host].is_removed = self.view.member_phase(id) == MemberPhase::Removed;
     }
 
     fn step(&mut self, random: &mut Random) {
@@ -206,8 +214,12 @@ impl Model {
             8 if self.shown_tolerance() > 0 => self.wipe(host),
             _ if self.tolerance() < 0 => {}
             9 | 10 => {
-                let role =
-                    [wish::LEARN, wish::VOTE, wish::VOTE, wish::LEAVE][random.below(4) as usize];
+                let role = [
+                    wish::STAY_LEARNER,
+                    wish::BECOME_VOTER,
+                    wish::BECOME_VOTER,
+                    wish::LEAVE_CLUSTER,
+                ][random.below(4) as usize];
                 for _ in 0..=random.below(2) {
                     self.call(host, role, random.seed);
                 }

@@ -3,25 +3,25 @@
 
 use crate::common::random::Random;
 use prost::Message;
-use quorate_etcd::api::framing::Format;
-use quorate_etcd::api::interval::Interval;
+use quorate_etcd::api::framing::WireFormat;
+use quorate_etcd::api::interval::KeyRange;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::api::reply::{Field, Reply};
 use quorate_etcd::api::schema::Json;
-use quorate_etcd::state::catch_up::{HistoryRead, LaggingPosition, Watch};
+use quorate_etcd::state::catch_up::{HistoryRead, LaggingWatchPosition, Watch};
 use quorate_etcd::state::entry::Entry;
 use quorate_etcd::state::history::Change;
-use quorate_etcd::state::keys::{Keys, WorkBudget};
-use quorate_etcd::state::range::find;
-use quorate_etcd::state::saved::{load, save};
-use quorate_etcd::state::shown::AsEvent;
+use quorate_etcd::state::keys::{MvccStore, WorkBudget};
+use quorate_etcd::state::range::execute_range;
+use quorate_etcd::state::saved::{load_store, save_store};
+use quorate_etcd::state::shown::WatchEventEncoder;
 use quorate_etcd::state::store::{Command, Store};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 fn snapshot_bytes(store: &Store) -> Vec<u8> {
     let mut bytes = Vec::new();
-    save(store, 1, &mut bytes).unwrap();
+    save_store(store, 1, &mut bytes).unwrap();
     bytes
 }
 
@@ -37,25 +37,29 @@ fn the_results_sizes_and_snapshots_do_not_depend_on_the_compaction_sweep() {
                 ..random.command()
             };
             let outcome = eager.apply(&command);
-            eager.keys.sweep(u64::MAX);
+            eager.keys.free_compacted_changes(u64::MAX);
             eager.check_invariants();
-            slow.keys.sweep(random.below(3) as u64);
+            slow.keys.free_compacted_changes(random.below(3) as u64);
             for other in [&mut slow, &mut lazy] {
                 assert_eq!(other.apply(&command), outcome, "seed {seed}");
                 other.check_invariants();
-                assert_eq!(other.bytes(), eager.bytes(), "seed {seed}");
+                assert_eq!(
+                    other.used_quota_bytes(),
+                    eager.used_quota_bytes(),
+                    "seed {seed}"
+                );
                 assert!(
                     snapshot_bytes(other) == snapshot_bytes(&eager),
                     "seed {seed}"
                 );
             }
             if round % 100 == 99 {
-                slow = load(&mut &snapshot_bytes(&slow)[..]).unwrap();
+                slow = load_store(&mut &snapshot_bytes(&slow)[..]).unwrap();
             }
         }
-        assert!(lazy.keys.unswept() > 100);
-        lazy.keys.sweep(u64::MAX);
-        assert_eq!(lazy.keys.scan_steps(), eager.keys.scan_steps());
+        assert!(lazy.keys.unfreed_change_count() > 100);
+        lazy.keys.free_compacted_changes(u64::MAX);
+        assert_eq!(lazy.keys.full_scan_steps(), eager.keys.full_scan_steps());
     }
 }
 
@@ -64,7 +68,7 @@ fn the_results_sizes_and_snapshots_do_not_depend_on_the_compaction_sweep() {
 struct Model(BTreeMap<Vec<u8>, Vec<KeyValue>>);
 
 impl Model {
-    fn write(&mut self, keys: &mut Keys, key: Vec<u8>, is_put: bool) {
+    fn write(&mut self, keys: &mut MvccStore, key: Vec<u8>, is_put: bool) {
         let versions = self.0.entry(key.clone()).or_default();
         let revision = keys.revision + 1;
         let live = versions.last().filter(|last| last.version > 0);
@@ -83,11 +87,11 @@ impl Model {
         versions.push(kv);
     }
 
-    fn within(&self, keys: Interval<'_>) -> impl Iterator<Item = &Vec<KeyValue>> {
+    fn within(&self, keys: KeyRange<'_>) -> impl Iterator<Item = &Vec<KeyValue>> {
         self.0.range::<[u8], _>(keys).map(|(_, versions)| versions)
     }
 
-    fn at(&self, keys: Interval<'_>, revision: i64) -> Vec<KeyValue> {
+    fn at(&self, keys: KeyRange<'_>, revision: i64) -> Vec<KeyValue> {
         let latest = self.within(keys).filter_map(|versions| {
             (versions.iter()).rfind(|version| version.mod_revision <= revision)
         });
@@ -100,8 +104,8 @@ fn key(number: i64) -> Vec<u8> {
 }
 
 /// Lists a key range with a random revision and page size, and compares each page with the model.
-fn check_list(keys: &Keys, model: &Model, random: &mut Random, interval: Interval<'_>) {
-    let first = keys.compacted.max(1);
+fn check_list(keys: &MvccStore, model: &Model, random: &mut Random, interval: KeyRange<'_>) {
+    let first = keys.compact_revision.max(1);
     let mut range = RangeRequest {
         key: interval.0.to_vec().into(),
         range_end: interval.1.to_vec().into(),
@@ -112,14 +116,14 @@ fn check_list(keys: &Keys, model: &Model, random: &mut Random, interval: Interva
     let all = model.at(interval, range.revision);
     let mut rest = &all[..];
     loop {
-        let found = find(keys, &range, &mut WorkBudget(usize::MAX)).unwrap();
+        let found = execute_range(keys, &range, &mut WorkBudget(usize::MAX)).unwrap();
         assert_eq!(found.count as usize, rest.len());
         let page = rest.split_off(..rest.len().min(range.limit as usize));
         assert!(
             found
                 .entries
                 .iter()
-                .map(Entry::kv)
+                .map(Entry::to_key_value)
                 .eq(page.unwrap().to_vec())
         );
         assert_eq!(found.more, !rest.is_empty());
@@ -130,20 +134,20 @@ fn check_list(keys: &Keys, model: &Model, random: &mut Random, interval: Interva
     }
 }
 
-fn check_watch(keys: &Keys, model: &Model, random: &mut Random, interval: Interval<'_>) {
-    let first = keys.history_from.max(1);
+fn check_watch(keys: &MvccStore, model: &Model, random: &mut Random, interval: KeyRange<'_>) {
+    let first = keys.oldest_watchable_revision.max(1);
     let start = first + random.below(keys.revision - first + 1);
     let watch = Arc::new(Watch(WatchCreate {
         key: interval.0.to_vec().into(),
         range_end: interval.1.to_vec().into(),
         ..WatchCreate::default()
     }));
-    let mut behind = LaggingPosition::from(start);
+    let mut behind = LaggingWatchPosition::from_revision(start);
     let mut events = Vec::new();
-    while behind.next <= keys.revision {
+    while behind.next_revision <= keys.revision {
         let span = HistoryRead::new(Arc::clone(&watch), keys.clone(), behind);
         let (changes, next) = span.read(&mut WorkBudget(usize::MAX)).unwrap();
-        events.extend(changes.iter().map(|change| change.new.kv()));
+        events.extend(changes.iter().map(|change| change.new.to_key_value()));
         behind = next;
     }
     let mut wanted: Vec<_> = model.within(interval).flatten().cloned().collect();
@@ -156,7 +160,7 @@ fn check_watch(keys: &Keys, model: &Model, random: &mut Random, interval: Interv
 #[test]
 fn lists_counts_and_watches_agree_with_a_plain_model() {
     for seed in 0..2 {
-        let mut keys = Keys::default();
+        let mut keys = MvccStore::default();
         let mut model = Model::default();
         let mut random = Random { seed, revision: 0 };
         for round in 0..30 {
@@ -174,7 +178,7 @@ fn lists_counts_and_watches_agree_with_a_plain_model() {
             if round % 4 == 3 {
                 keys.compact(keys.revision - random.below(100));
             }
-            keys.sweep(random.below(3000) as u64);
+            keys.free_compacted_changes(random.below(3000) as u64);
             keys.check_invariants();
             for length in [0, 5, 4000] {
                 let first = random.below(3000) * i64::from(random.below(3) > 0);
@@ -185,19 +189,19 @@ fn lists_counts_and_watches_agree_with_a_plain_model() {
                 };
                 let key = &key(first);
                 let end = &end;
-                check_list(&keys, &model, &mut random, Interval(key, end));
-                check_watch(&keys, &model, &mut random, Interval(key, end));
+                check_list(&keys, &model, &mut random, KeyRange(key, end));
+                check_watch(&keys, &model, &mut random, KeyRange(key, end));
             }
-            let all = model.at(Interval(&[0], &[0]), view.1);
-            assert!(view.0.live_entries().map(Entry::kv).eq(all));
+            let all = model.at(KeyRange(&[0], &[0]), view.1);
+            assert!(view.0.live_entries().map(Entry::to_key_value).eq(all));
         }
         for number in 0..5000 {
             model.write(&mut keys, key(number), number == 4999);
         }
         keys.compact(keys.revision);
-        keys.sweep(u64::MAX);
+        keys.free_compacted_changes(u64::MAX);
         keys.check_invariants();
-        assert_eq!((keys.live(), keys.scan_steps()), (1, 2));
+        assert_eq!((keys.live_key_count(), keys.full_scan_steps()), (1, 2));
     }
 }
 
@@ -231,30 +235,35 @@ fn a_reply_has_the_same_bytes_in_chunks_of_any_size() {
         }));
         let events = changes.iter().map(|change| Event {
             kind: i32::from(!change.new.is_live()),
-            kv: Some(change.new.kv()),
-            prev_kv: change.old.as_ref().map(Entry::kv),
+            kv: Some(change.new.to_key_value()),
+            prev_kv: change.old.as_ref().map(Entry::to_key_value),
         });
         let whole = WatchResponse {
             events: events.collect(),
             ..WatchResponse::default()
         };
-        for format in [Format::Grpc, Format::Json] {
+        for format in [WireFormat::Grpc, WireFormat::Json] {
             let field = Field::Many(11, "events");
-            let mut reply =
-                Reply::of(format, &Empty {}).with_items(field, changes.clone(), AsEvent);
-            let length = reply.bytes();
+            let mut reply = Reply::from_message(format, &Empty {}).with_list_field(
+                field,
+                changes.clone(),
+                WatchEventEncoder,
+            );
+            let length = reply.remaining_bytes();
             let mut bytes = Vec::new();
             while !reply.is_sent() {
                 let wanted = 1 + random.below(5000) as usize;
-                let due = wanted.min(reply.bytes());
+                let due = wanted.min(reply.remaining_bytes());
                 let chunk = reply.next_chunk(wanted);
                 assert_eq!(chunk.len(), due);
                 bytes.extend(chunk);
             }
             assert_eq!(bytes.len(), length);
             let read = match format {
-                Format::Grpc => WatchResponse::decode(&bytes[..]).unwrap(),
-                Format::Json => Json::read(&serde_json::from_slice(&bytes).unwrap(), &[]).unwrap(),
+                WireFormat::Grpc => WatchResponse::decode(&bytes[..]).unwrap(),
+                WireFormat::Json => {
+                    Json::read(&serde_json::from_slice(&bytes).unwrap(), &[]).unwrap()
+                }
             };
             assert!(read == whole);
         }

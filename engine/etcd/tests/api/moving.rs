@@ -4,7 +4,7 @@ use crate::common::members::Members;
 use crate::common::{assert_has, block_on, pause};
 use quorate_etcd::api::messages::*;
 use quorate_etcd::state::store::{Lease, Store};
-use quorate_etcd::transfer::leases::Leases;
+use quorate_etcd::transfer::leases::LeaseRenewer;
 use quorate_testbed::FailureDetection;
 use rustix::process::Signal;
 use std::io::{Read, Write};
@@ -131,7 +131,7 @@ fn an_export_renews_its_leases_until_it_ends() {
     let target = Members::new(1, "").started();
     let mut session = target.session(0);
     let client = session.client.clone();
-    let leases = Leases::at(&client);
+    let leases = LeaseRenewer::new(&client);
     let slow = async {
         leases
             .grant(&Lease {
@@ -144,9 +144,9 @@ fn an_export_renews_its_leases_until_it_ends() {
         tokio::time::sleep(Duration::from_secs(5)).await;
         Ok(())
     };
-    block_on(leases.kept_alive(slow)).unwrap();
+    block_on(leases.run_with_keep_alive(slow)).unwrap();
     session.run("put {key: a, lease: 7} \n revoke {ID: 7}");
-    let error = block_on(leases.kept_alive(async { Ok(()) })).unwrap_err();
+    let error = block_on(leases.run_with_keep_alive(async { Ok(()) })).unwrap_err();
     assert_has(&error.text, "lease 7");
 }
 

@@ -131,7 +131,11 @@ fn snapshot_with_an_impossible_revision_bump_is_refused() {
         let mut store = Store::default();
         store.cluster.bump = Some(bump);
         let mut bytes = Vec::new();
-        saved::save(&store, 2, &mut bytes).unwrap();
-        assert_eq!(saved::load(&mut &bytes[..]).is_ok(), is_valid, "{bump}");
+        saved::save_store(&store, 2, &mut bytes).unwrap();
+        assert_eq!(
+            saved::load_store(&mut &bytes[..]).is_ok(),
+            is_valid,
+            "{bump}"
+        );
     }
 }

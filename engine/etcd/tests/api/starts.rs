@@ -68,7 +68,7 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
         "etcd_trusted_ca_file",
     ] {
         assert!(
-            Flags::read(
+            Flags::from_args_and_env(
                 &["--cert-file=x".to_owned()],
                 [(name.into(), "x".into())].into_iter()
             )
@@ -243,9 +243,9 @@ fn member_matches_its_initial_cluster_peer_url_in_any_spelling() {
         "--listen-peer-urls=http://127.0.0.1:1,http://[::1]:1",
         "--initial-cluster=default=http://[0:0::01]:1",
     ];
-    let flags = Flags::read(&words.map(String::from), std::iter::empty()).unwrap();
-    let cluster = quorate_etcd::start::cluster::Cluster::of(&flags, None).unwrap();
-    assert_eq!(cluster.listener.address(), "[::1]:1");
+    let flags = Flags::from_args_and_env(&words.map(String::from), std::iter::empty()).unwrap();
+    let cluster = quorate_etcd::start::cluster::ClusterConfig::from_flags(&flags, None).unwrap();
+    assert_eq!(cluster.listen_peer_url.address(), "[::1]:1");
 }
 
 #[test]
@@ -263,7 +263,11 @@ fn the_variables_of_bitnami_start_a_member_and_their_values_stay_out_of_the_log(
     members.wait_for_log(0, "ETCD_CONF_FILE");
     members.stop(0);
     assert!(!members.log(0).contains("hidden"));
-    assert!(Flags::read(&[], variables()).unwrap().has_root_password());
+    assert!(
+        Flags::from_args_and_env(&[], variables())
+            .unwrap()
+            .has_root_password()
+    );
     assert!(!Flags::default().has_root_password());
 }
 

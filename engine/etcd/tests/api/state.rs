@@ -5,19 +5,19 @@ use crate::common::script::message;
 use prost::Message;
 use quorate_engine::{Committed, Save, Snapshot, StateMachine, Status};
 use quorate_etcd::api::error::Error;
-use quorate_etcd::api::interval::Interval;
+use quorate_etcd::api::interval::KeyRange;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::state::auth::{Auth, Role, User};
-use quorate_etcd::state::machine::Machine;
-use quorate_etcd::state::rights::{Access, Caller};
+use quorate_etcd::state::machine::EtcdStateMachine;
+use quorate_etcd::state::rights::{AccessKind, Caller};
 use quorate_etcd::state::roster::{RosterChange, Seat};
 use quorate_etcd::state::store::{Announcement, Command, Store};
-use quorate_etcd::state::watches::{Progress, Watches};
+use quorate_etcd::state::watches::{ProgressNotifyTrigger, Watches};
 use std::io;
 
 /// The etcd state machine, with its invariants checked after every change to the store.
 #[derive(Default)]
-struct CheckedMachine(Machine);
+struct CheckedMachine(EtcdStateMachine);
 
 impl CheckedMachine {
     fn check(&self) {
@@ -26,10 +26,10 @@ impl CheckedMachine {
 }
 
 impl StateMachine for CheckedMachine {
-    const NAME: &'static str = Machine::NAME;
-    const VERSION: u16 = Machine::VERSION;
-    const OLDEST_VERSION: Option<u16> = Machine::OLDEST_VERSION;
-    type Output = <Machine as StateMachine>::Output;
+    const NAME: &'static str = EtcdStateMachine::NAME;
+    const VERSION: u16 = EtcdStateMachine::VERSION;
+    const OLDEST_VERSION: Option<u16> = EtcdStateMachine::OLDEST_VERSION;
+    type Output = <EtcdStateMachine as StateMachine>::Output;
 
     fn apply(&mut self, batch: &Committed<'_>) -> io::Result<Self::Output> {
         self.0.apply(batch).inspect(|_| self.check())
@@ -105,7 +105,7 @@ fn txn_key_scans_are_bounded() {
         ..TxnRequest::default()
     };
     assert_eq!(
-        filled_store(10_000).apply(&Command::with(|command| command.txn = Some(txn.into()))),
+        filled_store(10_000).apply(&Command::build(|command| command.txn = Some(txn.into()))),
         Err(Error::TOO_MANY_OPS)
     );
 }
@@ -114,20 +114,20 @@ fn txn_key_scans_are_bounded() {
 fn r39_lagging_watch_gets_no_progress_notification() {
     let keys = filled_store(3).keys;
     let mut watches = Watches::default();
-    let (stream, _) = watches.open();
+    let (stream, _) = watches.open_stream();
     watches
         .create(stream, message("{key: a, start_revision: 1}"), &keys)
         .unwrap();
     assert!(
         watches
-            .take_due(stream, &keys, Progress::Requested)
-            .progress
+            .take_pending_responses(stream, &keys, ProgressNotifyTrigger::Requested)
+            .progress_notify_ids
             .is_empty()
     );
     assert_eq!(
         watches
-            .take_due(stream, &keys, Progress::Requested)
-            .progress,
+            .take_pending_responses(stream, &keys, ProgressNotifyTrigger::Requested)
+            .progress_notify_ids,
         [-1]
     );
 }
@@ -152,13 +152,22 @@ fn repacking_moves_each_compacted_key_and_changes_nothing_else() {
         let before = store.clone();
         let mut next = Some(Vec::new());
         while let Some(from) = next {
-            next = store.keys.repack(&from, 2000);
+            next = store.keys.defragment_heap(&from, 2000);
         }
         store.check_invariants();
-        assert!(store == before && store.bytes() == before.bytes());
+        assert!(store == before && store.used_quota_bytes() == before.used_quota_bytes());
         for (new, old) in store.keys.live_entries().zip(before.keys.live_entries()) {
-            assert_eq!(new.is(old), old.mod_revision() >= before.keys.history_from);
-            assert!(new.lease() == 0 || store.keys.of_lease(new.lease()).any(|one| one.is(new)));
+            assert_eq!(
+                new.ptr_eq(old),
+                old.mod_revision() >= before.keys.oldest_watchable_revision
+            );
+            assert!(
+                new.lease() == 0
+                    || store
+                        .keys
+                        .lease_entries(new.lease())
+                        .any(|one| one.ptr_eq(new))
+            );
         }
     }
 }
@@ -178,8 +187,8 @@ fn a_stored_permission_with_an_empty_key_allows_nothing() {
         name: "ann".into(),
         ..Caller::default()
     };
-    let auth = Auth::of(true, 1, vec![user], vec![role]);
-    let checked = (auth.rights(&ann)).check_keys(Access::Read, Interval(b"a", b""));
+    let auth = Auth::from_parts(true, 1, vec![user], vec![role]);
+    let checked = (auth.key_permissions(&ann)).check_keys(AccessKind::Read, KeyRange(b"a", b""));
     assert_eq!(checked, Err(Error::DENIED));
 }
 
@@ -202,7 +211,7 @@ fn membership_command(random: &mut Random) -> Command {
         4 => change.set_wish = seat,
         5 => change.set_urls = seat,
         6..8 => change.settle = seat,
-        8 => return Command::with(|command| command.forget_member = id),
+        8 => return Command::build(|command| command.forget_member = id),
         _ => {
             let announcement = Announcement {
                 member: Some(MemberInfo {
@@ -213,10 +222,10 @@ fn membership_command(random: &mut Random) -> Command {
                 cluster_id: 1,
                 follows_update: random.below(2) == 0,
             };
-            return Command::with(|command| command.announce = Some(announcement.into()));
+            return Command::build(|command| command.announce = Some(announcement.into()));
         }
     }
-    Command::with(|command| command.roster = Some(change.into()))
+    Command::build(|command| command.roster = Some(change.into()))
 }
 
 #[test]

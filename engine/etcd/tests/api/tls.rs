@@ -80,7 +80,7 @@ impl Authority {
 }
 
 fn client(files: &Files) -> Arc<ClientConfig> {
-    files.for_client().unwrap().into()
+    files.client_config().unwrap().into()
 }
 
 fn connect(port: u16, client: &Arc<ClientConfig>) -> io::Result<(ClientConnection, TcpStream)> {
@@ -106,9 +106,9 @@ fn takes_suite(members: &Members, port: u16, suite: &str) -> bool {
     let config = ClientConfig::builder_with_provider(provider.into())
         .with_safe_default_protocol_versions()
         .unwrap()
-        .with_root_certificates(members.tls.roots().unwrap())
+        .with_root_certificates(members.tls.load_root_store().unwrap())
         .with_client_cert_resolver(Arc::new(rustls::sign::SingleCertAndKey::from(
-            members.tls.identity().unwrap(),
+            members.tls.load_server_identity().unwrap(),
         )));
     let (mut connection, mut socket) = connect(members.port(port), &config.into()).unwrap();
     connection.complete_io(&mut socket).is_ok()
@@ -308,9 +308,9 @@ fn peers_call_with_their_own_certificate_and_refuse_other_names_and_revoked_ones
         let config = ClientConfig::builder_with_provider(default_provider().into())
             .with_protocol_versions(&[&rustls::version::TLS12])
             .unwrap()
-            .with_root_certificates(files.roots().unwrap())
+            .with_root_certificates(files.load_root_store().unwrap())
             .with_client_cert_resolver(Arc::new(rustls::sign::SingleCertAndKey::from(
-                files.client_identity().unwrap(),
+                files.load_client_identity().unwrap(),
             )));
         let (mut connection, mut socket) = connect(members.port(100), &config.into()).unwrap();
         assert_eq!(connection.complete_io(&mut socket).is_ok(), is_taken);

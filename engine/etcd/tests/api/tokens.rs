@@ -4,7 +4,7 @@ use crate::common::members::Members;
 use crate::common::{assert_has, block_on, output};
 use crate::users::{ann, root, start_with_auth, with_auth};
 use quorate_etcd::state::store::Lease;
-use quorate_etcd::transfer::leases::Leases;
+use quorate_etcd::transfer::leases::LeaseRenewer;
 use quorate_testbed::FailureDetection;
 
 const INVALID: &str = "16 invalid auth token";
@@ -52,8 +52,8 @@ fn unused_simple_token_expires() {
 fn export_renews_its_leases_after_its_token_expires() {
     let members = with_auth(1, "");
     let mut target = members.session(0).client.clone();
-    block_on(target.stay_logged_in("ann:ann-secret")).unwrap();
-    let leases = Leases::at(&target);
+    block_on(target.log_in_with_auto_renewal("ann:ann-secret")).unwrap();
+    let leases = LeaseRenewer::new(&target);
     let lease = Lease {
         id: 2,
         ttl: 600,
@@ -62,7 +62,7 @@ fn export_renews_its_leases_after_its_token_expires() {
     block_on(leases.grant(&lease)).unwrap();
     // Setting a password ends the user's tokens, even if the password stays the same.
     root(&members, 0).run("UserChangePassword {Name: ann, password: ann-secret}");
-    block_on(leases.kept_alive(async { Ok(()) })).unwrap();
+    block_on(leases.run_with_keep_alive(async { Ok(()) })).unwrap();
 }
 
 #[test]

@@ -185,7 +185,7 @@ impl Members {
             let log_dir = log_dirs.iter().find(|dir| fs::exists(dir).unwrap())?;
             has_finished_bootstrap(log_dir.as_ref()).then_some(())
         });
-        self.cluster.barrier(member.into());
+        self.cluster.wait_for_queued_writes(member.into());
     }
 
     /// Returns the port number on which a member listens for peers, behind its relay if it has one.
@@ -273,7 +273,7 @@ impl Members {
 
     /// Starts a process that is not a member. [`Self::tool_log`] returns its output.
     pub fn spawn_tool(&self, name: &str, command: &mut Command) -> Process {
-        or_panic(self.cluster.spawn_tool(name, command))
+        or_panic(self.cluster.spawn_helper_process(name, command))
     }
 
     pub fn tool_log(&self, name: &str) -> String {

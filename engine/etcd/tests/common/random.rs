@@ -162,7 +162,7 @@ impl Random {
     }
 
     pub fn command(&mut self) -> Command {
-        Command::with(|command| match self.below(40) {
+        Command::build(|command| match self.below(40) {
             0 => {
                 command.compact = Some(Revision {
                     revision: self.past(),

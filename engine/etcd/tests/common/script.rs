@@ -17,7 +17,7 @@ use quorate_etcd::api::error::Result;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::api::schema::{Json, Message};
 use quorate_etcd::transfer::client::{Client, Stream};
-use quorate_testbed::{WAIT_LIMIT, poll_until};
+use quorate_testbed::{WAIT_TIMEOUT, poll_until};
 use serde_json::Value;
 use std::time::Duration;
 use yaml_rust2::{Yaml, YamlLoader};
@@ -269,7 +269,7 @@ impl Session {
             let (call, pattern) = line.split_once(" => ").unwrap_or((line, "{}"));
             let (call, limit) = call
                 .strip_prefix("until ")
-                .map_or((call, Duration::ZERO), |call| (call, WAIT_LIMIT));
+                .map_or((call, Duration::ZERO), |call| (call, WAIT_TIMEOUT));
             let mut last = Ok(Value::Null);
             let matched = poll_until(limit, || {
                 last = self

@@ -6,7 +6,7 @@ use crate::common::members::Members;
 use crate::common::random::Random;
 use crate::common::script::{Session, in_json};
 use crate::judges::real_etcd;
-use quorate_etcd::api::checks::check;
+use quorate_etcd::api::checks::validate_op;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::api::schema::Message;
 use serde_json::{Value, json};
@@ -131,7 +131,7 @@ impl Pair {
     fn use_keys(&mut self, caller: usize) {
         let command = self.random.command();
         let range = self.random.range();
-        let is_sound = |op| check(op, 128).is_ok() && !has_empty_interval(op);
+        let is_sound = |op| validate_op(op, 128).is_ok() && !has_empty_interval(op);
         if is_sound(Op::Range(&range)) {
             self.request::<RangeResponse>(caller, "KV/Range", &range);
         }

@@ -9,7 +9,7 @@ use prost::Message as _;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::api::schema::Message;
 use quorate_etcd::transfer::client::Stream;
-use quorate_testbed::{FailureDetection, WAIT_LIMIT};
+use quorate_testbed::{FailureDetection, WAIT_TIMEOUT};
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -227,7 +227,7 @@ fn small_paginated_range_is_not_starved_by_larger_ranges() {
         });
         let start = Instant::now();
         let is_served = std::iter::from_fn(|| frames.next().ok())
-            .take_while(|_| start.elapsed() < WAIT_LIMIT)
+            .take_while(|_| start.elapsed() < WAIT_TIMEOUT)
             .any(|(kind, stream, _)| (kind, stream) == (DATA, 401));
         is_done.store(true, Ordering::Relaxed);
         is_served

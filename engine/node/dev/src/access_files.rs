@@ -4,18 +4,18 @@
 use super::DevError;
 use quorate_config::ServerConfig;
 use quorate_properties::text_of;
-use quorate_security::{NodeSettings, install_file};
+use quorate_security::{NodeSettings, install_security_file};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
 /// The contents of the users file and the ACL file, with `None` for a missing file.
-pub(super) struct AccessFiles([Option<String>; 2]);
+pub(super) struct UserAndAclFiles([Option<String>; 2]);
 
-impl AccessFiles {
+impl UserAndAclFiles {
     /// Reads the users and ACL rules of `voters`. Fails if the voters disagree, or if their
     /// security settings differ from `new`.
-    pub(super) fn shared_by(
+    pub(super) fn read_from_voters(
         voters: &[&ServerConfig],
         new: &NodeSettings,
     ) -> Result<Self, DevError> {
@@ -34,7 +34,7 @@ impl AccessFiles {
                         .to_owned(),
                 ));
             }
-            let [users, rules] = paths(own).map(|path| path.map_or(Ok(None), read));
+            let [users, rules] = user_and_acl_paths(own).map(|path| path.map_or(Ok(None), read));
             let files = Self([users?, rules?]);
             if shared
                 .as_ref()
@@ -52,10 +52,10 @@ impl AccessFiles {
     }
 
     /// Writes the users and ACL rules to the paths named in `settings`.
-    pub(super) fn install(&self, settings: &NodeSettings) -> Result<(), DevError> {
-        for (path, text) in paths(settings).into_iter().zip(&self.0) {
+    pub(super) fn write_to_node(&self, settings: &NodeSettings) -> Result<(), DevError> {
+        for (path, text) in user_and_acl_paths(settings).into_iter().zip(&self.0) {
             if let (Some(path), Some(text)) = (path, text) {
-                install_file(path, text, true)
+                install_security_file(path, text, true)
                     .map_err(|error| DevError::io("write", path)(std::io::Error::other(error)))?;
             }
         }
@@ -79,7 +79,7 @@ fn access_settings(settings: &NodeSettings) -> impl PartialEq {
     (protocols, rules, &settings.values, &settings.super_users)
 }
 
-fn paths(settings: &NodeSettings) -> [Option<&Path>; 2] {
+fn user_and_acl_paths(settings: &NodeSettings) -> [Option<&Path>; 2] {
     [Some(&settings.users_file), settings.rules_file.as_deref()]
 }
 

@@ -21,15 +21,15 @@ use std::time::Duration;
 const CA_FILE: &str = "ca.pem";
 const CA_KEY_FILE: &str = "ca-key.pem";
 const CA_NAME: &str = "Quorate CA";
-const CA_DAYS: u64 = 3650;
-const DAY_S: u64 = 86_400;
+const CA_VALIDITY_DAYS: u64 = 3650;
+const SECONDS_PER_DAY: u64 = 86_400;
 
 /// A certificate authority whose files are stored in one directory.
 pub struct Authority {
     dir: PathBuf,
     pem: String,
     issuer: Issuer<'static, KeyPair>,
-    now_s: u64,
+    now_unix_secs: u64,
 }
 
 fn generation_error(path: &Path) -> impl Fn(rcgen::Error) -> DevError {
@@ -43,7 +43,7 @@ fn refusal_error(path: &Path, why: &str) -> DevError {
 
 /// Returns whether `pem` contains a certificate with Quorate's CA name and the public key of `key`.
 /// A trust store holds two certificates during a CA rotation.
-fn is_authority_of(pem: &str, key: &KeyPair) -> bool {
+fn has_ca_certificate_for_key(pem: &str, key: &KeyPair) -> bool {
     let mut certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).flatten();
     certificates.any(|der| {
         let has = |part: &[u8]| der.windows(part.len()).any(|window| window == part);
@@ -53,13 +53,14 @@ fn is_authority_of(pem: &str, key: &KeyPair) -> bool {
 
 /// Returns the parameters of a certificate that expires in `days` days. It is backdated by one day
 /// to tolerate clock skew.
-fn parameters(name: &str, now_s: u64, days: u64) -> CertificateParams {
+fn certificate_params(name: &str, now_s: u64, days: u64) -> CertificateParams {
     let mut parameters = CertificateParams::default();
     parameters.distinguished_name = DistinguishedName::new();
     parameters.distinguished_name.push(DnType::CommonName, name);
-    let yesterday = date_time_ymd(1970, 1, 1) + Duration::from_secs(now_s.saturating_sub(DAY_S));
+    let yesterday =
+        date_time_ymd(1970, 1, 1) + Duration::from_secs(now_s.saturating_sub(SECONDS_PER_DAY));
     parameters.not_before = yesterday;
-    parameters.not_after = yesterday + Duration::from_secs((days + 1) * DAY_S);
+    parameters.not_after = yesterday + Duration::from_secs((days + 1) * SECONDS_PER_DAY);
     parameters
 }
 
@@ -70,7 +71,7 @@ impl Authority {
     /// Fails if the CA's files cannot be read or written, or if its key is missing or does not
     /// match its certificate.
     pub fn open(dir: &Path, now_s: u64) -> Result<Self, DevError> {
-        let mut authority = parameters(CA_NAME, now_s, CA_DAYS);
+        let mut authority = certificate_params(CA_NAME, now_s, CA_VALIDITY_DAYS);
         authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let path = dir.join(CA_FILE);
@@ -79,7 +80,7 @@ impl Authority {
             let read = |path: &Path| fs::read_to_string(path).map_err(DevError::io("read", path));
             let key = KeyPair::from_pem(&read(&key_path)?).map_err(generation_error(dir))?;
             let pem = read(&path)?;
-            if !is_authority_of(&pem, &key) {
+            if !has_ca_certificate_for_key(&pem, &key) {
                 let why = "ca.pem and ca-key.pem are not the pair that `quorate certs` made. Put \
                            that pair there, or use an empty directory for a new CA";
                 return Err(refusal_error(dir, why));
@@ -96,15 +97,15 @@ impl Authority {
                 .self_signed(&key)
                 .map_err(generation_error(dir))?
                 .pem();
-            write_new(&path, &pem, 0o644)?;
-            write_new(&key_path, &key.serialize_pem(), 0o600)?;
+            write_new_file(&path, &pem, 0o644)?;
+            write_new_file(&key_path, &key.serialize_pem(), 0o600)?;
             (pem, key)
         };
         Ok(Self {
             dir: dir.to_owned(),
             pem,
             issuer: Issuer::new(authority, key),
-            now_s,
+            now_unix_secs: now_s,
         })
     }
 
@@ -131,7 +132,7 @@ impl Authority {
                 format!("{host:?} is not a host name or IP address. Give the host without a port");
             return Err(refusal_error(&self.dir, &why));
         }
-        let mut certificate = parameters(name, self.now_s, days);
+        let mut certificate = certificate_params(name, self.now_unix_secs, days);
         let names = CertificateParams::new(hosts).map_err(generation_error(&path))?;
         certificate.subject_alt_names = names.subject_alt_names;
         certificate.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -150,13 +151,13 @@ impl Authority {
         let text = [&signed.pem(), &self.pem, &key.serialize_pem()]
             .map(String::as_str)
             .concat();
-        write_new(&path, &text, 0o600)?;
+        write_new_file(&path, &text, 0o600)?;
         Ok(path)
     }
 }
 
 /// Creates and fsyncs a file, failing if it already exists.
-fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), DevError> {
+fn write_new_file(path: &Path, text: &str, mode: u32) -> Result<(), DevError> {
     let mut options = File::options();
     let file = options.write(true).create_new(true).mode(mode).open(path);
     let written = file.and_then(|mut file| {

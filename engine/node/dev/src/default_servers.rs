@@ -2,14 +2,14 @@
 //! any.
 
 use crate::layout::BASE_PORT;
-use crate::plan::{ID_MAX, PEER_PORTS};
+use crate::plan::{PEER_PORT_OFFSET, VOTER_ID_MAX};
 use quorate_raft::Endpoint;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// The timeout for probing a local port. A loopback connection takes longer only if the listen
 /// backlog is full.
-const TIMEOUT: Duration = Duration::from_millis(100);
+const PORT_PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Returns the default client address of voter 1 of `quorate dev`, followed by those of its other
 /// running voters.
@@ -21,11 +21,11 @@ const TIMEOUT: Duration = Duration::from_millis(100);
 pub fn default_servers() -> Vec<Endpoint> {
     let is_open = |port: u16| {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        TcpStream::connect_timeout(&address, TIMEOUT).is_ok()
+        TcpStream::connect_timeout(&address, PORT_PROBE_TIMEOUT).is_ok()
     };
     let others = (BASE_PORT + 1..)
-        .take(ID_MAX as usize - 1)
-        .filter(|port| is_open(port + PEER_PORTS) && is_open(*port));
+        .take(VOTER_ID_MAX as usize - 1)
+        .filter(|port| is_open(port + PEER_PORT_OFFSET) && is_open(*port));
     let endpoint = |port| Endpoint {
         host: Ipv4Addr::LOCALHOST.to_string().into(),
         port,

@@ -11,8 +11,8 @@
 //! overwritten. A voter that lost its data is never reformatted, because it would have forgotten
 //! its votes.
 
-use super::access_files::AccessFiles;
-use super::plan::{ID_MAX, Plan, check_ports, voter_dir};
+use super::access_files::UserAndAclFiles;
+use super::plan::{ConfigTemplate, VOTER_ID_MAX, check_ports, voter_dir};
 use super::settings::{self, Setting};
 use super::{DevError, DevOptions, secure, topic};
 use quorate_config::format::{self, FirstVoters, FormatError, FormatRequest};
@@ -24,23 +24,23 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-const VOTERS: u8 = 3;
+const DEFAULT_VOTER_COUNT: u8 = 3;
 pub(super) const BASE_PORT: u16 = 9092;
-const PROPERTIES: &str = "server.properties";
+const CONFIG_FILE_NAME: &str = "server.properties";
 /// The name of the file in the quorum's directory that lists the removed voters' IDs, one per line.
 const REMOVED_VOTERS_FILE: &str = "removed-voters";
 
 /// The ID, directory and configuration of one voter.
 #[derive(Clone, Debug)]
-pub(super) struct VoterPlan {
+pub(super) struct VoterSpec {
     pub id: NodeId,
     pub dir: PathBuf,
     pub config: ServerConfig,
 }
 
-impl VoterPlan {
+impl VoterSpec {
     /// Returns the voter's advertised client address, if it has a client listener.
-    pub(super) fn address(&self) -> Option<&Endpoint> {
+    pub(super) fn client_address(&self) -> Option<&Endpoint> {
         let listener = self.config.client_listeners.first();
         listener.map(|listener| &listener.advertised)
     }
@@ -51,41 +51,41 @@ impl VoterPlan {
     }
 
     /// Returns the URL of the voter's status page, if it has an admin listener.
-    pub(super) fn page_address(&self) -> Option<String> {
+    pub(super) fn status_page_url(&self) -> Option<String> {
         let listener = self.config.admin_listener.as_ref();
         listener.map(|endpoint| format!("http://{endpoint}/"))
     }
 
     /// Returns the path of the file that receives the voter's log messages.
-    pub(super) fn log_path(&self) -> PathBuf {
+    pub(super) fn output_log_path(&self) -> PathBuf {
         self.dir.join("log.txt")
     }
 }
 
 /// A validated quorum directory whose voters are ready to start.
 #[derive(Clone, Debug)]
-pub(super) struct Layout {
+pub(super) struct QuorumLayout {
     pub dir: PathBuf,
     pub cluster_id: String,
     /// The voters, sorted by ID.
-    pub voters: Vec<VoterPlan>,
+    pub voters: Vec<VoterSpec>,
 }
 
-impl Layout {
+impl QuorumLayout {
     /// Loads the stopped quorum in `options.dir` with `settings`, creating it if it does not exist.
-    pub(super) fn prepare(
+    pub(super) fn load_or_create(
         options: &DevOptions,
         is_secure: bool,
         settings: &[Setting],
     ) -> Result<Self, DevError> {
         if !has_voters(&options.dir)? {
-            let count = options.voters.unwrap_or(VOTERS);
+            let count = options.voters.unwrap_or(DEFAULT_VOTER_COUNT);
             let base_port = options.base_port.unwrap_or(BASE_PORT);
             check_ports(base_port, count.into())?;
             fs::create_dir_all(&options.dir)
                 .map_err(DevError::io("create the directory", &options.dir))?;
             check_trial_dir(&options.dir)?;
-            make(
+            create_cluster(
                 &options.dir,
                 base_port,
                 count,
@@ -95,7 +95,7 @@ impl Layout {
             )?;
         }
         let (dir, ids) = find_voters(options)?;
-        reconfigure(&dir, &ids, settings)?;
+        apply_settings(&dir, &ids, settings)?;
         let layout = Self::load(dir, ids)?;
         if is_secure && !layout.is_secure() {
             return Err(DevError::NotSecured { dir: layout.dir });
@@ -111,14 +111,14 @@ impl Layout {
     }
 
     /// Returns the ID of a running voter, if any.
-    pub(super) fn running(&self) -> Option<NodeId> {
+    pub(super) fn find_running_voter(&self) -> Option<NodeId> {
         let in_use = self.voters.iter().find(|voter| is_running(&voter.config));
         in_use.map(|voter| voter.id)
     }
 
     /// Loads the existing quorum in `options.dir`, updating its configuration files if the path or
     /// base port changed.
-    pub(super) fn existing(options: &DevOptions) -> Result<Self, DevError> {
+    pub(super) fn load_existing(options: &DevOptions) -> Result<Self, DevError> {
         let (dir, ids) = find_voters(options)?;
         Self::load(dir, ids)
     }
@@ -127,7 +127,7 @@ impl Layout {
         let mut voters = Vec::new();
         let mut cluster_id = String::new();
         for id in ids {
-            let plan = VoterPlan {
+            let plan = VoterSpec {
                 id,
                 dir: voter_dir(&dir, id),
                 config: read_config(&dir, id)?,
@@ -143,53 +143,56 @@ impl Layout {
     }
 
     /// Returns the ID for a new voter, which is higher than that of any current or removed voter.
-    pub(super) fn next_id(&self) -> Result<NodeId, DevError> {
+    pub(super) fn next_voter_id(&self) -> Result<NodeId, DevError> {
         let known = self.voters.iter().map(|voter| voter.id);
-        let last = known.chain(removed_ids(&self.dir)?).max();
+        let last = known.chain(removed_voter_ids(&self.dir)?).max();
         let next = last.unwrap_or_default() + 1;
-        if next > ID_MAX {
+        if next > VOTER_ID_MAX {
             let dir = self.dir.clone();
-            return Err(DevError::NoIdLeft { dir, last: ID_MAX });
+            return Err(DevError::NoIdLeft {
+                dir,
+                last: VOTER_ID_MAX,
+            });
         }
         Ok(next)
     }
 
     /// Returns the users and ACL rules to copy to `node`, or `None` if the quorum is not secured.
-    pub(super) fn access_files(
+    pub(super) fn user_and_acl_files(
         &self,
         node: &ServerConfig,
-    ) -> Result<Option<AccessFiles>, DevError> {
+    ) -> Result<Option<UserAndAclFiles>, DevError> {
         let voters: Vec<_> = self.voters.iter().map(|voter| &voter.config).collect();
-        let shared = || AccessFiles::shared_by(&voters, &node.security);
+        let shared = || UserAndAclFiles::read_from_voters(&voters, &node.security);
         self.is_secure().then(shared).transpose()
     }
 
     /// Creates and formats the directory of an additional node, which is an observer until the
     /// quorum adds it as a voter.
-    pub(super) fn create_next_node(&self, now_s: u64) -> Result<VoterPlan, DevError> {
-        let id = self.next_id()?;
+    pub(super) fn create_additional_node(&self, now_s: u64) -> Result<VoterSpec, DevError> {
+        let id = self.next_voter_id()?;
         let first = self
             .voters
             .first()
-            .and_then(|voter| Plan::of(&voter.config));
+            .and_then(|voter| ConfigTemplate::from_config(&voter.config));
         let base_port = first.map_or(BASE_PORT, |plan| plan.base_port);
         check_ports(base_port, id)?;
         let known = self.voters.iter().map(|voter| voter.id);
-        let plan = Plan {
+        let plan = ConfigTemplate {
             dir: self.dir.clone(),
             base_port,
-            ids: known.chain([id]).collect(),
-            is_fixed: false,
+            voter_ids: known.chain([id]).collect(),
+            has_static_voters: false,
             is_secure: self.is_secure(),
         };
         let path = properties_path(&self.dir, id);
         let template = read_properties(&self.dir, self.voters[0].id)?;
-        let text = plan.properties(id)? + settings::split(&template).1;
+        let text = plan.render_properties(id)? + settings::split_at_settings_header(&template).1;
         let config = ServerConfig::from_text(&path, &text, "localhost")?;
-        let files = self.access_files(&config)?;
-        make_dir(&self.dir, id)?;
+        let files = self.user_and_acl_files(&config)?;
+        create_voter_dir(&self.dir, id)?;
         if let Some(files) = files {
-            files.install(&config.security)?;
+            files.write_to_node(&config.security)?;
         }
         write_properties(&self.dir, id, &text)?;
         let request = FormatRequest {
@@ -198,7 +201,7 @@ impl Layout {
             now_s,
         };
         format::format_directory(&config, request, &FirstVoters::Configured, None)?;
-        Ok(VoterPlan {
+        Ok(VoterSpec {
             id,
             dir: voter_dir(&self.dir, id),
             config,
@@ -213,7 +216,7 @@ fn find_voters(options: &DevOptions) -> Result<(PathBuf, Vec<NodeId>), DevError>
         let dir = options.dir.clone();
         return Err(DevError::NothingThere { dir });
     }
-    let dir = absolute(&options.dir)?;
+    let dir = absolute_path(&options.dir)?;
     let ids = voter_ids(&dir)?;
     let found = ids.len();
     match options.voters.map(usize::from) {
@@ -234,7 +237,7 @@ fn is_running(config: &ServerConfig) -> bool {
 
 /// Stores `settings` for all voters, and renames their logs if the topic has changed. Fails without
 /// a change if a voter is running or a setting is invalid.
-fn reconfigure(dir: &Path, ids: &[NodeId], settings: &[Setting]) -> Result<(), DevError> {
+fn apply_settings(dir: &Path, ids: &[NodeId], settings: &[Setting]) -> Result<(), DevError> {
     let mut changes = Vec::new();
     for &id in ids {
         if is_running(&read_config(dir, id)?) {
@@ -255,8 +258,8 @@ fn reconfigure(dir: &Path, ids: &[NodeId], settings: &[Setting]) -> Result<(), D
 }
 
 /// Records that voter `id` was removed, without deleting its data.
-pub(super) fn note_removed(dir: &Path, id: NodeId) -> Result<(), DevError> {
-    let mut ids = removed_ids(dir)?;
+pub(super) fn mark_voter_removed(dir: &Path, id: NodeId) -> Result<(), DevError> {
+    let mut ids = removed_voter_ids(dir)?;
     ids.insert(id);
     let text: String = ids.iter().map(|id| format!("{id}\n")).collect();
     meta_properties::write_durably(dir, REMOVED_VOTERS_FILE, text.as_bytes())
@@ -264,7 +267,7 @@ pub(super) fn note_removed(dir: &Path, id: NodeId) -> Result<(), DevError> {
 }
 
 /// Returns the IDs of all removed voters.
-pub(super) fn removed_ids(dir: &Path) -> Result<BTreeSet<NodeId>, DevError> {
+pub(super) fn removed_voter_ids(dir: &Path) -> Result<BTreeSet<NodeId>, DevError> {
     let path = dir.join(REMOVED_VOTERS_FILE);
     match fs::read_to_string(&path) {
         Ok(text) => Ok(text
@@ -278,9 +281,12 @@ pub(super) fn removed_ids(dir: &Path) -> Result<BTreeSet<NodeId>, DevError> {
 
 /// Finds a newly added voter: one that is neither in `known` nor removed, and whose directory is
 /// fully formatted.
-pub(super) fn added_voter(dir: &Path, known: &[NodeId]) -> Result<Option<VoterPlan>, DevError> {
-    let removed = removed_ids(dir)?;
-    for id in found_ids(dir)? {
+pub(super) fn find_added_voter(
+    dir: &Path,
+    known: &[NodeId],
+) -> Result<Option<VoterSpec>, DevError> {
+    let removed = removed_voter_ids(dir)?;
+    for id in scan_voter_dir_ids(dir)? {
         if known.contains(&id) || removed.contains(&id) {
             continue;
         }
@@ -289,7 +295,7 @@ pub(super) fn added_voter(dir: &Path, known: &[NodeId]) -> Result<Option<VoterPl
         };
         if format::check_formatted(&config).is_ok() {
             let dir = voter_dir(dir, id);
-            return Ok(Some(VoterPlan { id, dir, config }));
+            return Ok(Some(VoterSpec { id, dir, config }));
         }
     }
     Ok(None)
@@ -297,7 +303,7 @@ pub(super) fn added_voter(dir: &Path, known: &[NodeId]) -> Result<Option<VoterPl
 
 /// Creates a new cluster with a dynamic voter set, by writing each voter's configuration and
 /// formatting its directory.
-fn make(
+fn create_cluster(
     dir: &Path,
     base_port: u16,
     count: u8,
@@ -307,18 +313,18 @@ fn make(
 ) -> Result<(), DevError> {
     let random = || uuid::random().map_err(DevError::io("generate a random id for", dir));
     let cluster_id = uuid::encode(random()?);
-    let plan = Plan {
-        dir: absolute(dir)?,
+    let plan = ConfigTemplate {
+        dir: absolute_path(dir)?,
         base_port,
-        ids: (1..=NodeId::from(count)).collect(),
-        is_fixed: false,
+        voter_ids: (1..=NodeId::from(count)).collect(),
+        has_static_voters: false,
         is_secure,
     };
     if plan.is_secure {
-        secure::make(&plan.dir, now_s)?;
+        secure::create_security_files(&plan.dir, now_s)?;
     }
     let mut voters = Vec::new();
-    for id in &plan.ids {
+    for id in &plan.voter_ids {
         let directory_id = DirectoryId(random()?);
         voters.push(Voter {
             key: ReplicaKey::new(*id, directory_id),
@@ -326,10 +332,10 @@ fn make(
         });
     }
     let voters = FirstVoters::These(VoterSet::new(voters));
-    for id in &plan.ids {
+    for id in &plan.voter_ids {
         let path = properties_path(&plan.dir, *id);
-        let text = settings::merge(&path, &plan.properties(*id)?, settings)?;
-        make_dir(&plan.dir, *id)?;
+        let text = settings::merge(&path, &plan.render_properties(*id)?, settings)?;
+        create_voter_dir(&plan.dir, *id)?;
         if plan.is_secure {
             secure::install_users(&plan.dir, &voter_dir(&plan.dir, *id))?;
         }
@@ -344,7 +350,7 @@ fn make(
     Ok(())
 }
 
-fn make_dir(dir: &Path, id: NodeId) -> Result<(), DevError> {
+fn create_voter_dir(dir: &Path, id: NodeId) -> Result<(), DevError> {
     let dir = voter_dir(dir, id);
     fs::create_dir_all(&dir).map_err(DevError::io("create the directory", &dir))?;
     // A failure is not fatal, and every start warns if copy-on-write is still enabled.
@@ -360,15 +366,15 @@ fn read_properties(dir: &Path, id: NodeId) -> Result<String, DevError> {
 
 fn write_properties(dir: &Path, id: NodeId, text: &str) -> Result<(), DevError> {
     let dir = voter_dir(dir, id);
-    meta_properties::write_durably(&dir, PROPERTIES, text.as_bytes())
+    meta_properties::write_durably(&dir, CONFIG_FILE_NAME, text.as_bytes())
         .map_err(DevError::io("write server.properties in", &dir))
 }
 
 /// Returns the sorted IDs of the formatted voters and of all voters named in their configurations.
 /// Removed voters are skipped. So are half-created directories, unless no voter is formatted.
 fn voter_ids(dir: &Path) -> Result<Vec<NodeId>, DevError> {
-    let removed = removed_ids(dir)?;
-    let found = found_ids(dir)?;
+    let removed = removed_voter_ids(dir)?;
+    let found = scan_voter_dir_ids(dir)?;
     let mut ids = BTreeSet::new();
     for id in found.difference(&removed) {
         if !properties_path(dir, *id).exists() {
@@ -378,7 +384,7 @@ fn voter_ids(dir: &Path) -> Result<Vec<NodeId>, DevError> {
         let formatted = format::check_formatted(&config);
         if !matches!(formatted, Err(FormatError::NotFormatted { .. })) {
             ids.insert(*id);
-            let named = Plan::of(&config).map(|plan| plan.ids);
+            let named = ConfigTemplate::from_config(&config).map(|plan| plan.voter_ids);
             ids.extend(named.into_iter().flatten());
         }
     }
@@ -393,7 +399,7 @@ fn regenerate_configs(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Res
         return Ok(());
     };
     // The file no longer resembles a generated one, so leave everything unchanged.
-    let Some(old) = Plan::of(&read_config(dir, *first)?) else {
+    let Some(old) = ConfigTemplate::from_config(&read_config(dir, *first)?) else {
         return Ok(());
     };
     let is_moved = old.dir != dir;
@@ -407,8 +413,8 @@ fn regenerate_configs(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Res
         let config = read_config(dir, *id)?;
         let path = properties_path(dir, *id);
         let whole = read_properties(dir, *id)?;
-        let (text, settings) = settings::split(&whole);
-        let made = Plan::of(&config);
+        let (text, settings) = settings::split_at_settings_header(&whole);
+        let made = ConfigTemplate::from_config(&config);
         let made = made.filter(|plan| plan.is_unedited(*id, text).unwrap_or(false));
         let Some(made) = made else {
             if must_change {
@@ -421,12 +427,12 @@ fn regenerate_configs(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Res
             }
             continue;
         };
-        let plan = Plan {
+        let plan = ConfigTemplate {
             dir: dir.to_owned(),
             base_port: port,
             ..made
         };
-        let generated = plan.properties(*id)?;
+        let generated = plan.render_properties(*id)?;
         if generated != text {
             changes.push((*id, generated + settings));
         }
@@ -439,20 +445,20 @@ fn regenerate_configs(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Res
 }
 
 fn properties_path(dir: &Path, id: NodeId) -> PathBuf {
-    voter_dir(dir, id).join(PROPERTIES)
+    voter_dir(dir, id).join(CONFIG_FILE_NAME)
 }
 
-fn absolute(dir: &Path) -> Result<PathBuf, DevError> {
+fn absolute_path(dir: &Path) -> Result<PathBuf, DevError> {
     fs::canonicalize(dir).map_err(DevError::io("find the directory", dir))
 }
 
 /// Returns whether `dir` contains any voter directory.
 fn has_voters(dir: &Path) -> Result<bool, DevError> {
-    found_ids(dir).map(|ids| !ids.is_empty())
+    scan_voter_dir_ids(dir).map(|ids| !ids.is_empty())
 }
 
 /// Returns the IDs of all `voter-<id>` directories in `dir`.
-fn found_ids(dir: &Path) -> Result<BTreeSet<NodeId>, DevError> {
+fn scan_voter_dir_ids(dir: &Path) -> Result<BTreeSet<NodeId>, DevError> {
     let mut ids = BTreeSet::new();
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
@@ -464,7 +470,7 @@ fn found_ids(dir: &Path) -> Result<BTreeSet<NodeId>, DevError> {
         let name = entry.file_name();
         let id = name.to_str().and_then(|name| name.strip_prefix("voter-"));
         if let Some(Ok(id)) = id.map(str::parse::<NodeId>)
-            && (1..=ID_MAX).contains(&id)
+            && (1..=VOTER_ID_MAX).contains(&id)
             && entry.path().is_dir()
         {
             ids.insert(id);
@@ -483,7 +489,7 @@ fn read_config(dir: &Path, id: NodeId) -> Result<ServerConfig, DevError> {
 }
 
 /// Returns a voter's cluster ID, or an error if its data directory is incomplete.
-fn read_cluster_id(dir: &Path, voter: &VoterPlan) -> Result<String, DevError> {
+fn read_cluster_id(dir: &Path, voter: &VoterSpec) -> Result<String, DevError> {
     match format::check_formatted(&voter.config) {
         Ok(meta) => Ok(meta.cluster_id),
         Err(FormatError::NotFormatted { .. }) => Err(DevError::Incomplete {

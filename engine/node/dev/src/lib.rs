@@ -28,7 +28,7 @@ mod topic;
 mod voter;
 
 pub use default_servers::default_servers;
-use layout::{Layout, VoterPlan};
+use layout::{QuorumLayout, VoterSpec};
 use quorate_config::format::FormatError;
 use quorate_config::{ConfigError, ServerConfig};
 use quorate_raft::{Endpoint, NodeId};
@@ -265,7 +265,7 @@ pub fn run_with_settings(
     is_secure: bool,
     settings: &[(String, String)],
 ) -> Result<(), DevError> {
-    let layout = Layout::prepare(options, is_secure, settings)?;
+    let layout = QuorumLayout::load_or_create(options, is_secure, settings)?;
     let (_, only_for_trials) = check_trial_dir(&layout.voters[0].config.log_dir)?;
     Supervisor::start(&layout, options)?.run(only_for_trials)
 }
@@ -273,7 +273,7 @@ pub fn run_with_settings(
 /// A handle for adding voters to and removing voters from a running `quorate dev` quorum.
 #[derive(Clone, Debug)]
 pub struct RunningQuorum {
-    layout: Layout,
+    layout: QuorumLayout,
 }
 
 impl RunningQuorum {
@@ -282,8 +282,8 @@ impl RunningQuorum {
     /// # Errors
     /// Fails if the directory has no quorum, or if none of its voters is running.
     pub fn find(options: &DevOptions) -> Result<Self, DevError> {
-        let layout = Layout::existing(options)?;
-        match layout.running() {
+        let layout = QuorumLayout::load_existing(options)?;
+        match layout.find_running_voter() {
             Some(_) => Ok(Self { layout }),
             None => Err(DevError::NotRunning { dir: layout.dir }),
         }
@@ -293,7 +293,10 @@ impl RunningQuorum {
     #[must_use]
     pub fn addresses(&self) -> Vec<Endpoint> {
         let voters = self.layout.voters.iter();
-        voters.filter_map(VoterPlan::address).cloned().collect()
+        voters
+            .filter_map(VoterSpec::client_address)
+            .cloned()
+            .collect()
     }
 
     /// Returns whether `quorate dev` manages a voter with this ID.
@@ -311,7 +314,7 @@ impl RunningQuorum {
     /// Returns the path of the client settings file, if the quorum is secured.
     #[must_use]
     pub fn client_file(&self) -> Option<PathBuf> {
-        Some(secure::client_file(&self.layout.dir)).filter(|path| path.exists())
+        Some(secure::client_config_path(&self.layout.dir)).filter(|path| path.exists())
     }
 
     /// Returns the ID that [`Self::make_voter`] will assign.
@@ -319,7 +322,7 @@ impl RunningQuorum {
     /// # Errors
     /// Fails if all IDs have been used.
     pub fn next_id(&self) -> Result<NodeId, DevError> {
-        self.layout.next_id()
+        self.layout.next_voter_id()
     }
 
     /// Creates the directory of an additional node and returns its ID. The running supervisor
@@ -328,7 +331,9 @@ impl RunningQuorum {
     /// # Errors
     /// Fails if the node's files cannot be written.
     pub fn make_voter(&self, now_s: u64) -> Result<NodeId, DevError> {
-        self.layout.create_next_node(now_s).map(|voter| voter.id)
+        self.layout
+            .create_additional_node(now_s)
+            .map(|voter| voter.id)
     }
 
     /// Checks that all nodes have the same users and ACL rules.
@@ -336,9 +341,9 @@ impl RunningQuorum {
     /// # Errors
     /// Fails if the files differ or cannot be read.
     #[doc(hidden)]
-    pub fn check_access(&self) -> Result<(), DevError> {
+    pub fn check_users_and_acls_match(&self) -> Result<(), DevError> {
         let first = &self.layout.voters[0].config;
-        self.layout.access_files(first).map(drop)
+        self.layout.user_and_acl_files(first).map(drop)
     }
 
     /// Records that voter `id` was removed, so that the running supervisor stops it. The voter's
@@ -347,7 +352,7 @@ impl RunningQuorum {
     /// # Errors
     /// Fails if the list of removed voters cannot be written.
     pub fn note_removed(&self, id: NodeId) -> Result<(), DevError> {
-        layout::note_removed(&self.layout.dir, id)
+        layout::mark_voter_removed(&self.layout.dir, id)
     }
 }
 
@@ -357,7 +362,7 @@ impl RunningQuorum {
 /// # Errors
 /// Fails if the quorum cannot be loaded or has no such voter.
 pub fn only(options: &DevOptions, id: NodeId) -> Result<ServerConfig, DevError> {
-    let layout = Layout::existing(options)?;
+    let layout = QuorumLayout::load_existing(options)?;
     let voters = layout.voters.len();
     let dir = layout.dir;
     keep_to_one_cpu(None, id);

@@ -9,43 +9,43 @@ use quorate_raft::{Endpoint, NodeId};
 use std::path::{Path, PathBuf};
 
 /// The offset from a voter's client port to its peer port.
-pub(super) const PEER_PORTS: u16 = 100;
+pub(super) const PEER_PORT_OFFSET: u16 = 100;
 /// The offset from a voter's client port to its admin port.
-const ADMIN_PORTS: u16 = 150;
+const ADMIN_PORT_OFFSET: u16 = 150;
 /// The highest voter ID, chosen so that the client, peer and admin port ranges do not overlap.
-pub(super) const ID_MAX: NodeId = 49;
+pub(super) const VOTER_ID_MAX: NodeId = 49;
 
 /// The inputs from which a voter's configuration file is generated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Plan {
+pub(super) struct ConfigTemplate {
     /// The quorum's directory, which contains all voter directories.
     pub(super) dir: PathBuf,
     /// Client port of voter 1.
     pub(super) base_port: u16,
     /// The IDs of the voters listed in the configuration.
-    pub(super) ids: Vec<NodeId>,
+    pub(super) voter_ids: Vec<NodeId>,
     /// Whether the voter set is static (`controller.quorum.voters`).
-    pub(super) is_fixed: bool,
+    pub(super) has_static_voters: bool,
     /// Whether the listeners use TLS.
     pub(super) is_secure: bool,
 }
 
-impl Plan {
+impl ConfigTemplate {
     /// Recovers the inputs from which `config` was generated, or returns `None` if edits made that
     /// impossible.
-    pub(super) fn of(config: &ServerConfig) -> Option<Self> {
+    pub(super) fn from_config(config: &ServerConfig) -> Option<Self> {
         let own_port = config.client_listeners.first()?.bind.port;
         let rank = u16::try_from(config.node_id.checked_sub(1)?).ok()?;
         let base_port = own_port.checked_sub(rank)?;
-        let is_fixed = !config.voters.is_empty();
+        let has_static_voters = !config.voters.is_empty();
         let id_of = |server: &Endpoint| {
             let rank = server
                 .port
                 .checked_sub(base_port)?
-                .checked_sub(PEER_PORTS)?;
+                .checked_sub(PEER_PORT_OFFSET)?;
             Some(NodeId::from(rank) + 1)
         };
-        let ids = if is_fixed {
+        let ids = if has_static_voters {
             let voters = config.voters.voters().iter();
             voters.map(|voter| Some(voter.key.id)).collect()
         } else {
@@ -54,8 +54,8 @@ impl Plan {
         Some(Self {
             dir: config.log_dir.parent()?.to_owned(),
             base_port,
-            ids: Option::<Vec<NodeId>>::unwrap_or_default(ids),
-            is_fixed,
+            voter_ids: Option::<Vec<NodeId>>::unwrap_or_default(ids),
+            has_static_voters,
             is_secure: config.security.is_secured(),
         })
     }
@@ -64,16 +64,16 @@ impl Plan {
     pub(super) fn peer_endpoint(&self, id: NodeId) -> Endpoint {
         Endpoint {
             host: "127.0.0.1".into(),
-            port: self.client_port(id) + PEER_PORTS,
+            port: self.client_port(id) + PEER_PORT_OFFSET,
         }
     }
 
     /// Generates the contents of voter `id`'s `server.properties`.
-    pub(super) fn properties(&self, id: NodeId) -> Result<String, DevError> {
-        let admin_port = self.client_port(id) + ADMIN_PORTS;
-        let rest = self.properties_without_admin(id)?;
+    pub(super) fn render_properties(&self, id: NodeId) -> Result<String, DevError> {
+        let admin_port = self.client_port(id) + ADMIN_PORT_OFFSET;
+        let rest = self.render_without_admin_listener(id)?;
         let secured = if self.is_secure {
-            secure::properties(&self.dir)
+            secure::security_properties(&self.dir)
         } else {
             String::new()
         };
@@ -84,18 +84,21 @@ impl Plan {
 
     /// Generates the base configuration, which was the whole file in releases without admin
     /// listeners.
-    fn properties_without_admin(&self, id: NodeId) -> Result<String, DevError> {
+    fn render_without_admin_listener(&self, id: NodeId) -> Result<String, DevError> {
         let log_dir = voter_dir(&self.dir, id);
         let unusable = |path: &&str| path.contains([',', '\n', '\r']) || path.ends_with(' ');
         let path = log_dir.to_str().filter(|path| !unusable(path));
         let path = path.ok_or_else(|| DevError::UnusablePath {
             dir: self.dir.clone(),
         })?;
-        let peers = self.ids.iter().map(|id| (id, self.peer_endpoint(*id)));
-        let (name, voters) = if self.is_fixed {
+        let peers = self
+            .voter_ids
+            .iter()
+            .map(|id| (id, self.peer_endpoint(*id)));
+        let (name, voters) = if self.has_static_voters {
             let voters: Vec<_> = peers.map(|(id, peer)| format!("{id}@{peer}")).collect();
             let voters = format!("controller.quorum.voters={}", voters.join(","));
-            (format!("{id} of {}", self.ids.len()), voters)
+            (format!("{id} of {}", self.voter_ids.len()), voters)
         } else {
             let servers: Vec<_> = peers.map(|(_, peer)| peer.to_string()).collect();
             let servers = format!("controller.quorum.bootstrap.servers={}", servers.join(","));
@@ -117,7 +120,10 @@ impl Plan {
 
     /// Returns whether `text` is an unedited generated configuration for voter `id`.
     pub(super) fn is_unedited(&self, id: NodeId, text: &str) -> Result<bool, DevError> {
-        Ok(text == self.properties(id)? || text == self.properties_without_admin(id)?)
+        Ok(
+            text == self.render_properties(id)?
+                || text == self.render_without_admin_listener(id)?,
+        )
     }
 
     fn client_port(&self, id: NodeId) -> u16 {
@@ -132,7 +138,7 @@ impl Plan {
 /// Fails if a port would exceed 65535.
 pub(super) fn check_ports(base_port: u16, last: NodeId) -> Result<(), DevError> {
     let rank = u32::try_from(last - 1).unwrap_or_default();
-    let last = u32::from(base_port) + u32::from(ADMIN_PORTS) + rank;
+    let last = u32::from(base_port) + u32::from(ADMIN_PORT_OFFSET) + rank;
     if last > u32::from(u16::MAX) {
         return Err(DevError::PortsTooHigh { base_port, last });
     }

@@ -3,10 +3,10 @@
 use std::io::{self, IsTerminal, Write};
 
 /// The ANSI sequence that erases from the cursor to the end of the screen.
-const ERASE_BELOW: &str = "\x1b[J";
+const ANSI_ERASE_BELOW: &str = "\x1b[J";
 /// The ANSI sequence that disables line wrapping, so that each table row occupies exactly one line.
-const WRAP_OFF: &str = "\x1b[?7l";
-const WRAP_ON: &str = "\x1b[?7h";
+const ANSI_WRAP_OFF: &str = "\x1b[?7l";
+const ANSI_WRAP_ON: &str = "\x1b[?7h";
 
 /// An output stream that keeps a live table below the printed messages.
 pub(super) struct Screen<W: Write> {
@@ -49,7 +49,7 @@ impl<W: Write> Screen<W> {
 
     /// Replaces the displayed table. Does nothing if it is unchanged or the output is not a
     /// terminal.
-    pub(super) fn show(&mut self, table: Vec<String>) -> io::Result<()> {
+    pub(super) fn show_table(&mut self, table: Vec<String>) -> io::Result<()> {
         if !self.is_terminal || (table == self.table && self.drawn_lines > 0) {
             return Ok(());
         }
@@ -59,7 +59,7 @@ impl<W: Write> Screen<W> {
     }
 
     /// Erases the table, so that later messages do not redraw it.
-    pub(super) fn end_table(&mut self) -> io::Result<()> {
+    pub(super) fn remove_table(&mut self) -> io::Result<()> {
         self.erase()?;
         self.table.clear();
         self.out.flush()
@@ -67,7 +67,7 @@ impl<W: Write> Screen<W> {
 
     fn erase(&mut self) -> io::Result<()> {
         if self.drawn_lines > 0 {
-            write!(self.out, "\r\x1b[{}A{ERASE_BELOW}", self.drawn_lines)?;
+            write!(self.out, "\r\x1b[{}A{ANSI_ERASE_BELOW}", self.drawn_lines)?;
             self.drawn_lines = 0;
         }
         Ok(())
@@ -75,11 +75,11 @@ impl<W: Write> Screen<W> {
 
     fn draw(&mut self) -> io::Result<()> {
         if !self.table.is_empty() {
-            write!(self.out, "{WRAP_OFF}")?;
+            write!(self.out, "{ANSI_WRAP_OFF}")?;
             for line in &self.table {
                 writeln!(self.out, "{line}")?;
             }
-            write!(self.out, "{WRAP_ON}")?;
+            write!(self.out, "{ANSI_WRAP_ON}")?;
             self.drawn_lines = self.table.len();
         }
         self.out.flush()
@@ -99,9 +99,9 @@ mod tests {
     #[test]
     fn table_is_redrawn_in_place_below_printed_messages() {
         let text = written(true, |screen| {
-            screen.show(vec!["a".into(), "b".into()]).unwrap();
+            screen.show_table(vec!["a".into(), "b".into()]).unwrap();
             screen.print_line("gone").unwrap();
-            screen.show(vec!["c".into()]).unwrap();
+            screen.show_table(vec!["c".into()]).unwrap();
         });
         let erase = "\r\x1b[2A\x1b[J";
         let table = "\x1b[?7la\nb\n\x1b[?7h";
@@ -112,8 +112,8 @@ mod tests {
     #[test]
     fn an_unchanged_table_is_not_drawn_again() {
         let text = written(true, |screen| {
-            screen.show(vec!["a".into()]).unwrap();
-            screen.show(vec!["a".into()]).unwrap();
+            screen.show_table(vec!["a".into()]).unwrap();
+            screen.show_table(vec!["a".into()]).unwrap();
         });
         assert_eq!(text.matches('a').count(), 1);
     }
@@ -121,8 +121,8 @@ mod tests {
     #[test]
     fn closed_table_is_erased_and_not_redrawn() {
         let text = written(true, |screen| {
-            screen.show(vec!["a".into()]).unwrap();
-            screen.end_table().unwrap();
+            screen.show_table(vec!["a".into()]).unwrap();
+            screen.remove_table().unwrap();
             screen.print_line("stopped").unwrap();
         });
         assert_eq!(text, "\x1b[?7la\n\x1b[?7h\r\x1b[1A\x1b[Jstopped\n");
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn non_terminal_output_has_plain_lines_and_no_table() {
         let text = written(false, |screen| {
-            screen.show(vec!["a".into()]).unwrap();
+            screen.show_table(vec!["a".into()]).unwrap();
             screen.print_line("gone").unwrap();
         });
         assert_eq!(text, "gone\n");

@@ -10,11 +10,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// The name of the generated super user.
-const USER: &str = "dev";
+const SUPER_USER_NAME: &str = "dev";
 /// The common name of the certificate that all voters share.
-const NODE: &str = "node";
+const NODE_CERT_NAME: &str = "node";
 /// The validity period of the voters' certificate, in days.
-const DAYS: u64 = 825;
+const CERT_VALIDITY_DAYS: u64 = 825;
 
 /// Returns the certificate directory of the quorum in `dir`.
 pub(super) fn certs_dir(dir: &Path) -> PathBuf {
@@ -22,13 +22,13 @@ pub(super) fn certs_dir(dir: &Path) -> PathBuf {
 }
 
 /// Returns the path of the quorum's `client.properties`.
-pub(super) fn client_file(dir: &Path) -> PathBuf {
+pub(super) fn client_config_path(dir: &Path) -> PathBuf {
     certs_dir(dir).join("client.properties")
 }
 
 /// Loads the client security settings of the quorum in `dir`, defaulting to plaintext.
-pub(super) fn security(dir: &Path) -> Result<ClientSecurity, DevError> {
-    let path = client_file(dir);
+pub(super) fn load_client_security(dir: &Path) -> Result<ClientSecurity, DevError> {
+    let path = client_config_path(dir);
     if path.exists() {
         ClientSecurity::from_file(&path)
             .map_err(|error| DevError::io("use", path)(std::io::Error::other(error)))
@@ -38,32 +38,32 @@ pub(super) fn security(dir: &Path) -> Result<ClientSecurity, DevError> {
 }
 
 /// Returns the security settings to append to each voter's configuration.
-pub(super) fn properties(dir: &Path) -> String {
+pub(super) fn security_properties(dir: &Path) -> String {
     let certs = certs_dir(dir).display().to_string().replace('\\', "\\\\");
     format!(
         "listener.security.protocol.map=CLIENT:SASL_SSL,CONTROLLER:SSL\n\
          listener.name.controller.ssl.client.auth=required\n\
-         ssl.keystore.location={certs}/{NODE}.pem\n\
+         ssl.keystore.location={certs}/{NODE_CERT_NAME}.pem\n\
          ssl.truststore.location={certs}/ca.pem\n\
          ssl.principal.mapping.rules=RULE:^CN=([^,]*).*$/$1/\n\
          authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
-         super.users=User:{NODE};User:{USER}\n"
+         super.users=User:{NODE_CERT_NAME};User:{SUPER_USER_NAME}\n"
     )
 }
 
 /// Creates the certificates, the user and the client settings of a new quorum.
-pub(super) fn make(dir: &Path, now_s: u64) -> Result<(), DevError> {
+pub(super) fn create_security_files(dir: &Path, now_s: u64) -> Result<(), DevError> {
     let certs = certs_dir(dir);
     let authority = Authority::open(&certs, now_s)?;
     let hosts = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
-    authority.issue(NODE, &hosts, DAYS)?;
+    authority.issue(NODE_CERT_NAME, &hosts, CERT_VALIDITY_DAYS)?;
     let mut password = String::new();
     for byte in random::<16>() {
         write!(password, "{byte:02x}").expect("a String takes everything");
     }
     let hash = Hash::Sha256;
     let credential = Credential::of_password(hash, &password);
-    let user = UserChange::Set(USER.to_owned(), hash, credential);
+    let user = UserChange::Set(SUPER_USER_NAME.to_owned(), hash, credential);
     let users = certs.join("users.txt");
     let failed = |path: &Path| {
         let path = path.to_owned();
@@ -71,14 +71,14 @@ pub(super) fn make(dir: &Path, now_s: u64) -> Result<(), DevError> {
     };
     change_file(&users, &Change::Users(vec![user])).map_err(failed(&users))?;
     let ca = authority.path();
-    let path = client_file(dir);
+    let path = client_config_path(dir);
     let text = format!(
         "security.protocol=SASL_SSL\n\
          ssl.truststore.type=PEM\n\
          ssl.truststore.location={}\n\
          sasl.mechanism=SCRAM-SHA-256\n\
          sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
-         username=\"{USER}\" password=\"{password}\";\n",
+         username=\"{SUPER_USER_NAME}\" password=\"{password}\";\n",
         ca.display().to_string().replace('\\', "\\\\")
     );
     let mut options = fs::File::options();

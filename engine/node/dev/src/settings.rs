@@ -8,17 +8,17 @@ use std::io;
 use std::path::Path;
 
 /// The line above the settings. What follows it does not count as an edit of the generated file.
-const HEADING: &str = "# The settings of --set and --topic.";
+const SETTINGS_HEADER_LINE: &str = "# The settings of --set and --topic.";
 
 /// The beginnings of the keys that `quorate quorum policy` changes.
-const POLICY_KEYS: [&str; 4] = ["cleanup.", "retention.", "delete.", "conditions"];
+const POLICY_KEY_PREFIXES: [&str; 4] = ["cleanup.", "retention.", "delete.", "conditions"];
 
 /// A configuration key with its value.
 pub(super) type Setting = (String, String);
 
 /// Splits a configuration file at the beginning of its settings.
-pub(super) fn split(text: &str) -> (&str, &str) {
-    text.split_at(text.find(HEADING).unwrap_or(text.len()))
+pub(super) fn split_at_settings_header(text: &str) -> (&str, &str) {
+    text.split_at(text.find(SETTINGS_HEADER_LINE).unwrap_or(text.len()))
 }
 
 /// Returns the validated `text` of the file at `path`, with `settings` added or replaced.
@@ -27,11 +27,14 @@ pub(super) fn merge(path: &Path, text: &str, settings: &[Setting]) -> Result<Str
         return Ok(text.to_owned());
     }
     let refuse = |reason: String| DevError::io("add a setting to", path)(io::Error::other(reason));
-    let (base, earlier) = split(text);
+    let (base, earlier) = split_at_settings_header(text);
     let earlier = entries(earlier).flatten();
     let mut merged: BTreeMap<_, _> = earlier.map(|entry| (entry.key, entry.value)).collect();
     for (key, value) in settings {
-        if POLICY_KEYS.iter().any(|start| key.starts_with(start)) {
+        if POLICY_KEY_PREFIXES
+            .iter()
+            .any(|start| key.starts_with(start))
+        {
             return Err(refuse(format!(
                 "{key} is a setting of the log. Start the quorum, and run: quorate quorum policy \
                  --set {key}={value}"
@@ -58,7 +61,10 @@ pub(super) fn merge(path: &Path, text: &str, settings: &[Setting]) -> Result<Str
         .map(|(key, value)| (&**key, &**value))
         .collect();
     let lines = quorate_properties::write(&[], &pairs);
-    let text = format!("{}\n{HEADING}\n{lines}", base.trim_end_matches('\n'));
+    let text = format!(
+        "{}\n{SETTINGS_HEADER_LINE}\n{lines}",
+        base.trim_end_matches('\n')
+    );
     ServerConfig::from_text(path, &text, "localhost")?;
     Ok(text)
 }

@@ -13,15 +13,15 @@ use std::time::Duration;
 use std::{io, thread};
 
 /// The polling interval, short enough for the table to look live.
-const INTERVAL: Duration = Duration::from_millis(400);
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// The polling interval while no leader has committed. It is short because an election takes only
 /// about a second.
-const INTERVAL_WITHOUT_LEADER: Duration = Duration::from_millis(50);
+const LEADERLESS_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time after which a local voter is considered unresponsive.
-const TIMEOUT: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// An input to the supervisor's event loop.
-pub(super) enum Event {
+pub(super) enum SupervisorEvent {
     /// This process received the given signal.
     Signal(i32),
     /// The result of a status poll, or `None` if no voter responded as the leader.
@@ -30,24 +30,25 @@ pub(super) enum Event {
 
 /// Returns whether the leader has committed a record in its epoch, and is therefore ready for
 /// clients.
-pub(super) fn commits(status: &QuorumStatus) -> bool {
+pub(super) fn has_leader_committed(status: &QuorumStatus) -> bool {
     status.high_watermark > Offset(0)
 }
 
 /// The voters' client addresses, shared with the polling thread and updated when the voters change.
-pub(super) type Addresses = Arc<Mutex<Vec<Endpoint>>>;
+pub(super) type SharedVoterAddresses = Arc<Mutex<Vec<Endpoint>>>;
 
 /// Spawns the polling thread, which runs until the sender of `stop` is dropped.
-pub(super) fn start(
-    voters: Addresses,
+pub(super) fn spawn_status_poller(
+    voters: SharedVoterAddresses,
     topic: String,
     security: ClientSecurity,
-    events: Sender<Event>,
+    events: Sender<SupervisorEvent>,
     stop: Receiver<()>,
 ) -> io::Result<()> {
     let run = move || {
         let connect = |Endpoint { host, port }| {
-            BlockingClient::connect(&host, port, "quorate-describe", TIMEOUT, &security).ok()
+            BlockingClient::connect(&host, port, "quorate-describe", RESPONSE_TIMEOUT, &security)
+                .ok()
         };
         let mut leader: Option<BlockingClient> = None;
         loop {
@@ -65,12 +66,12 @@ pub(super) fn start(
                     leader = Some(voter);
                     Some(status)
                 });
-            let interval = if status.as_ref().is_some_and(commits) {
-                INTERVAL
+            let interval = if status.as_ref().is_some_and(has_leader_committed) {
+                POLL_INTERVAL
             } else {
-                INTERVAL_WITHOUT_LEADER
+                LEADERLESS_POLL_INTERVAL
             };
-            if events.send(Event::Status(status)).is_err() {
+            if events.send(SupervisorEvent::Status(status)).is_err() {
                 return;
             }
             if stop.recv_timeout(interval) != Err(RecvTimeoutError::Timeout) {

@@ -6,14 +6,14 @@ use quorate_wire::describe_quorum::DescribedReplica;
 
 /// The time without a Fetch after which a follower is shown as unresponsive. A healthy follower
 /// fetches at least every 500 ms.
-const SILENT_AFTER_MS: i64 = 3000;
+const UNRESPONSIVE_THRESHOLD_MS: i64 = 3000;
 
 /// The grace period after a voter's exit in which the leader may still record its last Fetch. A
 /// later Fetch implies a restart.
-const DEAD_FETCH_MS: i64 = 500;
+const FETCH_AFTER_EXIT_GRACE_MS: i64 = 500;
 
 /// The maximum line width, which fits a standard terminal.
-const COLUMNS: usize = 80;
+const LINE_WIDTH_MAX: usize = 80;
 
 /// The supervisor's local information about one voter.
 #[derive(Clone, Debug)]
@@ -22,7 +22,7 @@ pub(super) struct VoterRow {
     pub address: String,
     pub peer_address: String,
     /// The URL of the voter's status page, or "-" if it has none.
-    pub page: String,
+    pub status_page_url: String,
     /// The exit details, once the voter's process has exited.
     pub exit: Option<ProcessExit>,
 }
@@ -33,11 +33,11 @@ pub(super) struct ProcessExit {
     /// A short description of the exit status.
     pub exit_status: String,
     /// The time of the exit, in milliseconds since the Unix epoch.
-    pub at_ms: i64,
+    pub exited_at_ms: i64,
 }
 
 /// Formats the status table: a heading, one line per voter, the leader, and usage hints.
-pub(super) fn lines(
+pub(super) fn format_table(
     voters: &[VoterRow],
     status: Option<&QuorumStatus>,
     now_ms: i64,
@@ -47,7 +47,11 @@ pub(super) fn lines(
         "voter", "clients", "log end", "lag"
     );
     let mut lines = vec![heading];
-    lines.extend(voters.iter().map(|voter| row(voter, status, now_ms)));
+    lines.extend(
+        voters
+            .iter()
+            .map(|voter| format_voter_row(voter, status, now_ms)),
+    );
     let leader = match status {
         Some(status) => format!(
             "voter {}, epoch {}, high watermark {}",
@@ -58,8 +62,11 @@ pub(super) fn lines(
     lines.extend([String::new(), format!("leader   {leader}")]);
     lines.extend(status.and_then(describe_reassignment));
     lines.extend([
-        format!("clients  {}", addresses(voters, COLUMNS - 9)),
-        format!("page     {}", page(voters, status)),
+        format!(
+            "clients  {}",
+            format_client_addresses(voters, LINE_WIDTH_MAX - 9)
+        ),
+        format!("page     {}", status_page_url(voters, status)),
         "stop     Ctrl-C stops all voters; their data stays".to_owned(),
     ]);
     lines
@@ -85,7 +92,7 @@ fn describe_reassignment(status: &QuorumStatus) -> Option<String> {
 
 /// Joins as many client addresses as fit in `columns`. The list may be partial, because a client
 /// needs only one to bootstrap.
-pub(super) fn addresses(voters: &[VoterRow], columns: usize) -> String {
+pub(super) fn format_client_addresses(voters: &[VoterRow], columns: usize) -> String {
     let mut list = String::new();
     for voter in voters {
         if list.is_empty() {
@@ -99,27 +106,29 @@ pub(super) fn addresses(voters: &[VoterRow], columns: usize) -> String {
 
 /// Returns the status page URL of the leader, which is known to be running, or else that of the
 /// first voter.
-fn page<'a>(voters: &'a [VoterRow], status: Option<&QuorumStatus>) -> &'a str {
+fn status_page_url<'a>(voters: &'a [VoterRow], status: Option<&QuorumStatus>) -> &'a str {
     let leader = voters
         .iter()
         .find(|voter| status.is_some_and(|status| status.leader_id == voter.id));
-    leader.or(voters.first()).map_or("-", |voter| &voter.page)
+    leader
+        .or(voters.first())
+        .map_or("-", |voter| &voter.status_page_url)
 }
 
-fn row(voter: &VoterRow, status: Option<&QuorumStatus>, now_ms: i64) -> String {
-    let (log_end, lag) = offsets(voter.id, status);
+fn format_voter_row(voter: &VoterRow, status: Option<&QuorumStatus>, now_ms: i64) -> String {
+    let (log_end, lag) = format_end_offset_and_lag(voter.id, status);
     format!(
         "{:>5}  {:<21}  {log_end:>12}  {lag:>8}  {}",
         voter.id,
         voter.address,
-        state(voter, status, now_ms)
+        describe_voter_state(voter, status, now_ms)
     )
 }
 
 /// Formats a voter's log end offset and lag as reported by the leader, with "-" for unknown values.
-fn offsets(id: NodeId, status: Option<&QuorumStatus>) -> (String, String) {
+fn format_end_offset_and_lag(id: NodeId, status: Option<&QuorumStatus>) -> (String, String) {
     let end_of = |id: NodeId| {
-        let replica = replica(status?, id)?;
+        let replica = find_replica(status?, id)?;
         (replica.log_end_offset.0 >= 0).then_some(replica.log_end_offset.0)
     };
     let leader = status.and_then(|status| end_of(status.leader_id));
@@ -133,30 +142,36 @@ fn offsets(id: NodeId, status: Option<&QuorumStatus>) -> (String, String) {
     }
 }
 
-fn replica(status: &QuorumStatus, id: NodeId) -> Option<&DescribedReplica> {
+fn find_replica(status: &QuorumStatus, id: NodeId) -> Option<&DescribedReplica> {
     let mut all = status.current_voters.iter().chain(&status.observers);
     all.find(|replica| replica.replica_id == id)
 }
 
 /// Returns a short description of a voter's role or exit status.
-fn state(voter: &VoterRow, status: Option<&QuorumStatus>, now_ms: i64) -> String {
+fn describe_voter_state(voter: &VoterRow, status: Option<&QuorumStatus>, now_ms: i64) -> String {
     let last_fetch =
-        status.and_then(|status| Some(replica(status, voter.id)?.last_fetch_timestamp));
+        status.and_then(|status| Some(find_replica(status, voter.id)?.last_fetch_timestamp));
     let mut voters = status.iter().flat_map(|status| &status.current_voters);
     let is_observer = !voters.any(|one| one.replica_id == voter.id);
     let leads = status.is_some_and(|status| status.leader_id == voter.id);
     let role = match last_fetch {
         _ if leads => "leader",
-        Some(fetched) if is_observer && fetched > now_ms.saturating_sub(SILENT_AFTER_MS) => {
+        Some(fetched)
+            if is_observer && fetched > now_ms.saturating_sub(UNRESPONSIVE_THRESHOLD_MS) =>
+        {
             "observer"
         }
-        Some(fetched) if fetched > now_ms.saturating_sub(SILENT_AFTER_MS) => "follower",
+        Some(fetched) if fetched > now_ms.saturating_sub(UNRESPONSIVE_THRESHOLD_MS) => "follower",
         Some(_) => "unresponsive",
         None => "running",
     };
     match &voter.exit {
         None => role.to_owned(),
-        Some(gone) if leads || last_fetch > Some(gone.at_ms.saturating_add(DEAD_FETCH_MS)) => {
+        Some(gone)
+            if leads
+                || last_fetch
+                    > Some(gone.exited_at_ms.saturating_add(FETCH_AFTER_EXIT_GRACE_MS)) =>
+        {
             format!("{role} (started again)")
         }
         Some(gone) => format!("stopped: {}", gone.exit_status),
@@ -175,15 +190,18 @@ mod tests {
             id,
             address: format!("127.0.0.1:909{id}"),
             peer_address: format!("127.0.0.1:919{id}"),
-            page: format!("http://127.0.0.1:924{id}/"),
+            status_page_url: format!("http://127.0.0.1:924{id}/"),
             exit: None,
         }
     }
 
-    fn gone(id: NodeId, at_ms: i64) -> VoterRow {
+    fn gone(id: NodeId, exited_at_ms: i64) -> VoterRow {
         let exit_status = "killed by SIGKILL".into();
         VoterRow {
-            exit: Some(ProcessExit { exit_status, at_ms }),
+            exit: Some(ProcessExit {
+                exit_status,
+                exited_at_ms,
+            }),
             ..voter(id)
         }
     }
@@ -216,7 +234,7 @@ mod tests {
     #[test]
     fn table_shows_offsets_and_lag_as_the_leader_knows_them() {
         let voters = [voter(1), voter(2), voter(3)];
-        let lines = lines(&voters, Some(&status(NOW)), NOW);
+        let lines = format_table(&voters, Some(&status(NOW)), NOW);
         assert_eq!(words(&lines[1])[2..], ["50", "0", "leader"]);
         assert_eq!(words(&lines[2])[2..], ["40", "10", "follower"]);
         assert_eq!(words(&lines[3])[2..], ["-", "-", "unresponsive"]);
@@ -225,7 +243,7 @@ mod tests {
     #[test]
     fn last_lines_name_the_leader_the_addresses_and_how_to_stop() {
         let voters = [voter(1), voter(2), voter(3)];
-        let lines = lines(&voters, Some(&status(NOW)), NOW);
+        let lines = format_table(&voters, Some(&status(NOW)), NOW);
         let last = [
             "leader   voter 1, epoch 3, high watermark 40",
             "clients  127.0.0.1:9091,127.0.0.1:9092,127.0.0.1:9093",
@@ -243,14 +261,14 @@ mod tests {
         status.targets = vec![Default::default(); 2];
         (status.targets[0].replica_id, status.targets[1].replica_id) = (1, 3);
         status.targets[1].error_code = quorate_raft::ErrorCode::REQUEST_TIMED_OUT;
-        let lines = lines(&[voter(1), voter(2), voter(3)], Some(&status), NOW);
+        let lines = format_table(&[voter(1), voter(2), voter(3)], Some(&status), NOW);
         assert!(lines[3].ends_with("observer"));
         assert_eq!(lines[6], "moving   to voters 1,3, waits for 3");
     }
 
     #[test]
     fn table_shows_only_process_state_without_a_leader() {
-        let lines = lines(&[voter(1), gone(2, NOW)], None, NOW);
+        let lines = format_table(&[voter(1), gone(2, NOW)], None, NOW);
         assert!(lines[1].ends_with("running"));
         assert!(lines[2].ends_with("stopped: killed by SIGKILL"));
         assert!(lines[4].starts_with("leader   none"));
@@ -261,7 +279,7 @@ mod tests {
         let mut voters: Vec<_> = (1..=15).map(|id| gone(id, NOW - 5000)).collect();
         for voter in &mut voters {
             voter.address = format!("127.0.0.1:{}", 65_000 + voter.id);
-            voter.page = format!("http://127.0.0.1:{}/", 65_150 + voter.id);
+            voter.status_page_url = format!("http://127.0.0.1:{}/", 65_150 + voter.id);
         }
         let mut busy = status(NOW);
         busy.leader_epoch = Epoch(i32::MAX);
@@ -270,26 +288,32 @@ mod tests {
             replica.log_end_offset = Offset(999_999_999_999);
         }
         for status in [None, Some(&busy)] {
-            for line in lines(&voters, status, NOW) {
-                assert!(line.len() <= COLUMNS, "{} columns: {line}", line.len());
+            for line in format_table(&voters, status, NOW) {
+                assert!(
+                    line.len() <= LINE_WIDTH_MAX,
+                    "{} columns: {line}",
+                    line.len()
+                );
             }
         }
     }
 
     #[test]
     fn killed_voter_is_shown_as_stopped_despite_a_recent_fetch() {
-        assert!(state(&gone(2, NOW), Some(&status(NOW)), NOW).starts_with("stopped"));
+        assert!(
+            describe_voter_state(&gone(2, NOW), Some(&status(NOW)), NOW).starts_with("stopped")
+        );
         assert_eq!(
-            state(&voter(2), Some(&status(NOW - 4000)), NOW),
+            describe_voter_state(&voter(2), Some(&status(NOW - 4000)), NOW),
             "unresponsive"
         );
     }
 
     #[test]
     fn exited_voter_that_fetches_again_is_shown_as_started_externally() {
-        let again = state(&gone(2, NOW - 5000), Some(&status(NOW)), NOW);
+        let again = describe_voter_state(&gone(2, NOW - 5000), Some(&status(NOW)), NOW);
         assert!(again.starts_with("follower (started again"), "{again}");
-        let leads = state(&gone(1, NOW - 5000), Some(&status(NOW)), NOW);
+        let leads = describe_voter_state(&gone(1, NOW - 5000), Some(&status(NOW)), NOW);
         assert!(leads.starts_with("leader (started again"), "{leads}");
     }
 }

@@ -1,6 +1,6 @@
 //! Starts, signals and reaps the child process of one voter.
 
-use super::layout::VoterPlan;
+use super::layout::VoterSpec;
 use super::{DevError, VoterLogging};
 use quorate_raft::NodeId;
 use rustix::process::{Pid, Signal, kill_process};
@@ -12,13 +12,13 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 /// The number of bytes at the end of `log.txt` that are searched for an error message.
-const LOG_SEARCHED_MAX: u64 = 64 << 10;
+const ERROR_SEARCH_BYTES_MAX: u64 = 64 << 10;
 
 /// The file in a voter's directory that holds the ID of its running child process.
 const PID_FILE: &str = "pid";
 
 /// The minimum number of CPUs at which voters are no longer pinned.
-const UNPINNED_CPUS_MIN: usize = 4;
+const CPU_COUNT_TO_SKIP_PINNING: usize = 4;
 
 /// Pins a voter's process (the caller if `None`) to one CPU, if fewer than four CPUs are available.
 ///
@@ -32,7 +32,7 @@ pub fn keep_to_one_cpu(process: Option<Pid>, id: NodeId) {
         .filter(|cpu| allowed.is_set(*cpu))
         .collect();
     let rank = usize::try_from(id - 1).unwrap_or(0);
-    if (1..UNPINNED_CPUS_MIN).contains(&cpus.len()) {
+    if (1..CPU_COUNT_TO_SKIP_PINNING).contains(&cpus.len()) {
         let mut one = CpuSet::new();
         one.set(cpus[rank % cpus.len()]);
         // Pinning is only an optimization, so errors are ignored.
@@ -42,13 +42,13 @@ pub fn keep_to_one_cpu(process: Option<Pid>, id: NodeId) {
 
 /// A voter's child process, which may have exited.
 pub(super) struct VoterProcess {
-    pub plan: VoterPlan,
+    pub spec: VoterSpec,
     child: Child,
-    ended: Option<ExitStatus>,
+    exit_status: Option<ExitStatus>,
     /// The position in `log.txt` at which this process's output starts.
-    log_start: u64,
-    /// The position in `log.txt` up to which [`Self::new_topic_hints`] has read.
-    hints_end: u64,
+    output_start_position: u64,
+    /// The position in `log.txt` up to which [`Self::read_unknown_topic_hints`] has read.
+    output_read_position: u64,
 }
 
 impl VoterProcess {
@@ -56,13 +56,13 @@ impl VoterProcess {
     /// supervisor.
     pub(super) fn start(
         program: &Path,
-        plan: VoterPlan,
+        spec: VoterSpec,
         logging: VoterLogging,
     ) -> Result<Self, DevError> {
-        let path = plan.log_path();
+        let path = spec.output_log_path();
         let log = OpenOptions::new().create(true).append(true).open(&path);
         let log = log.map_err(DevError::io("open", &path))?;
-        let log_start = log
+        let output_start_position = log
             .metadata()
             .map_err(DevError::io("look at", &path))?
             .len();
@@ -71,7 +71,7 @@ impl VoterProcess {
         command
             .arg("server")
             .arg("--config")
-            .arg(&plan.config.path)
+            .arg(&spec.config.path)
             .arg("--for-trial")
             .arg("--die-with-parent")
             .arg(std::process::id().to_string())
@@ -87,15 +87,15 @@ impl VoterProcess {
         }
         let child = command.spawn().map_err(DevError::io("run", program))?;
         // Pin the child right away, so that the threads it spawns inherit the affinity.
-        keep_to_one_cpu(Some(Pid::from_child(&child)), plan.id);
+        keep_to_one_cpu(Some(Pid::from_child(&child)), spec.id);
         // The file is only a convenience, so a full disk must not prevent the start.
-        let _ = fs::write(plan.dir.join(PID_FILE), format!("{}\n", child.id()));
+        let _ = fs::write(spec.dir.join(PID_FILE), format!("{}\n", child.id()));
         Ok(Self {
-            plan,
+            spec,
             child,
-            ended: None,
-            log_start,
-            hints_end: log_start,
+            exit_status: None,
+            output_start_position,
+            output_read_position: output_start_position,
         })
     }
 
@@ -105,21 +105,21 @@ impl VoterProcess {
 
     /// Returns true until `poll_exit` has observed the process's exit.
     pub(super) fn is_running(&self) -> bool {
-        self.ended.is_none()
+        self.exit_status.is_none()
     }
 
     /// Reaps the process if it has exited, without blocking. Returns the exit status only once.
     pub(super) fn poll_exit(&mut self) -> Option<ExitStatus> {
-        if self.ended.is_some() {
+        if self.exit_status.is_some() {
             return None;
         }
         // This could fail only if something else had reaped the child, which nothing does.
-        self.ended = self.child.try_wait().ok().flatten();
-        if self.ended.is_some() {
+        self.exit_status = self.child.try_wait().ok().flatten();
+        if self.exit_status.is_some() {
             // Another process can get this ID from now on.
-            let _ = fs::remove_file(self.plan.dir.join(PID_FILE));
+            let _ = fs::remove_file(self.spec.dir.join(PID_FILE));
         }
-        self.ended
+        self.exit_status
     }
 
     /// Sends `signal` unless the process has been reaped. Until then, its process ID cannot be
@@ -135,11 +135,12 @@ impl VoterProcess {
 
     /// Returns the new warnings in `log.txt` about clients that want another topic. Such a client
     /// waits silently, so its user looks at the output of `quorate dev`.
-    pub(super) fn new_topic_hints(&mut self) -> io::Result<Vec<String>> {
-        let mut file = File::open(self.plan.log_path())?;
-        file.seek(SeekFrom::Start(self.hints_end))?;
+    pub(super) fn read_unknown_topic_hints(&mut self) -> io::Result<Vec<String>> {
+        let mut file = File::open(self.spec.output_log_path())?;
+        file.seek(SeekFrom::Start(self.output_read_position))?;
         let mut bytes = Vec::new();
-        self.hints_end += file.take(LOG_SEARCHED_MAX).read_to_end(&mut bytes)? as u64;
+        self.output_read_position +=
+            file.take(ERROR_SEARCH_BYTES_MAX).read_to_end(&mut bytes)? as u64;
         let hint = |line: &str| Some(line[line.find("a client asked for the topic")?..].to_owned());
         let text = String::from_utf8_lossy(&bytes);
         Ok(text.lines().filter_map(hint).collect())
@@ -147,12 +148,12 @@ impl VoterProcess {
 
     /// Returns the last fatal error message that this process wrote to `log.txt`, if any.
     pub(super) fn last_error(&self) -> Option<String> {
-        last_error(&self.plan.log_path(), self.log_start).ok()?
+        last_error(&self.spec.output_log_path(), self.output_start_position).ok()?
     }
 }
 
 /// Returns a human-readable description of an exit status.
-pub(super) fn describe_end(status: ExitStatus) -> String {
+pub(super) fn describe_exit_status(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(0), _) => "exit code 0".into(),
         (Some(code), _) => format!("exit code {code}"),
@@ -169,10 +170,10 @@ fn last_error(path: &Path, from: u64) -> io::Result<Option<String>> {
     let mut file = File::open(path)?;
     let length = fs::metadata(path)?.len();
     file.seek(SeekFrom::Start(
-        from.max(length.saturating_sub(LOG_SEARCHED_MAX)),
+        from.max(length.saturating_sub(ERROR_SEARCH_BYTES_MAX)),
     ))?;
     let mut bytes = Vec::new();
-    file.take(LOG_SEARCHED_MAX).read_to_end(&mut bytes)?;
+    file.take(ERROR_SEARCH_BYTES_MAX).read_to_end(&mut bytes)?;
     let text = String::from_utf8_lossy(&bytes);
     let mut lines = text.lines().rev();
     Ok(lines.find_map(|line| line.strip_prefix("quorate: ").map(str::to_owned)))
@@ -203,7 +204,7 @@ mod tests {
             (9, "killed by SIGKILL"),
             (8, "killed by signal 8"),
         ] {
-            assert_eq!(describe_end(ExitStatus::from_raw(raw)), words);
+            assert_eq!(describe_exit_status(ExitStatus::from_raw(raw)), words);
         }
     }
 }

@@ -14,4 +14,4 @@ pub mod systemd;
 pub use process::run_node;
 pub use released::*;
 #[doc(hidden)]
-pub use restart::Restart;
+pub use restart::ProcessRestarter;

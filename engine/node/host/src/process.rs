@@ -18,7 +18,7 @@ use std::sync::Arc;
 #[doc(hidden)]
 pub fn run_node(config: ServerConfig, purpose: Purpose) -> Result<(), ServerError> {
     abort_on_panic();
-    server::run(config, purpose, WholeProcess { signals: None })
+    server::run(config, purpose, StandaloneProcess { signals: None })
 }
 
 /// Installs a panic hook that aborts the process. A node must not keep running with a thread
@@ -30,11 +30,11 @@ fn abort_on_panic() {
     }));
 }
 
-struct WholeProcess {
+struct StandaloneProcess {
     signals: Option<NodeSignals>,
 }
 
-impl Process for WholeProcess {
+impl Process for StandaloneProcess {
     fn attach(&mut self, controls: Controls) -> io::Result<()> {
         self.signals = Some(NodeSignals::handle(controls)?);
         Ok(())

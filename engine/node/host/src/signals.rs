@@ -33,7 +33,8 @@ pub fn survive_file_size_limit() -> io::Result<()> {
 }
 
 /// Whether SIGTERM and SIGINT have not yet been taken over by [`NodeSignals`].
-static IS_UNHANDLED: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.into()));
+static USES_DEFAULT_STOP_HANDLER: LazyLock<Arc<AtomicBool>> =
+    LazyLock::new(|| Arc::new(true.into()));
 
 /// Makes SIGTERM and SIGINT terminate this process even if it is PID 1, until [`NodeSignals`] takes
 /// over.
@@ -43,7 +44,7 @@ static IS_UNHANDLED: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.
 pub fn end_also_as_process_1() -> io::Result<()> {
     if std::process::id() == 1 {
         for signal in [SIGTERM, SIGINT] {
-            let is_unhandled = Arc::clone(&IS_UNHANDLED);
+            let is_unhandled = Arc::clone(&USES_DEFAULT_STOP_HANDLER);
             flag::register_conditional_shutdown(signal, exit_code(signal), is_unhandled)?;
         }
     }
@@ -55,12 +56,12 @@ fn exit_during_startup(signal: i32) -> ! {
     tracing::info!(
         "stopping the node on a signal before its log is open. The next start opens the log again"
     );
-    exit_by(signal)
+    exit_with_signal(signal)
 }
 
 /// Ends this process as if `signal` had no handler.
 #[doc(hidden)]
-pub fn exit_by(signal: i32) -> ! {
+pub fn exit_with_signal(signal: i32) -> ! {
     logging::flush(logging::EXIT_PATIENCE);
     if std::process::id() != 1 {
         // systemd treats death by the signal as a clean stop, but a nonzero exit code as a failure.
@@ -80,7 +81,7 @@ fn escalate_stop(stop: &StopRequest, signal: i32) -> bool {
 
 /// A handle to the signal handling thread of a running node.
 pub struct NodeSignals {
-    is_open: Arc<AtomicBool>,
+    is_log_open: Arc<AtomicBool>,
     pub(crate) stop: StopRequest,
 }
 
@@ -88,10 +89,10 @@ impl NodeSignals {
     /// Spawns the thread that turns signals into stop and reload requests on `controls`.
     pub(crate) fn handle(controls: Controls) -> io::Result<Self> {
         let mut signals = Signals::new([SIGHUP, SIGTERM, SIGINT])?;
-        IS_UNHANDLED.store(false, Ordering::SeqCst);
-        let is_open = Arc::new(AtomicBool::new(false));
-        let has_log = Arc::clone(&is_open);
-        let stop = controls.stop.clone();
+        USES_DEFAULT_STOP_HANDLER.store(false, Ordering::SeqCst);
+        let is_log_open = Arc::new(AtomicBool::new(false));
+        let has_log = Arc::clone(&is_log_open);
+        let stop = controls.stop_request.clone();
         let run = move || {
             for signal in signals.forever() {
                 if signal == SIGHUP
@@ -113,7 +114,7 @@ impl NodeSignals {
                 if !has_log.load(Ordering::Acquire) {
                     exit_during_startup(signal);
                 }
-                if !escalate_stop(&controls.stop, signal) {
+                if !escalate_stop(&controls.stop_request, signal) {
                     tracing::warn!(
                         "received a third signal to stop: exiting immediately. The next start \
                          checks the log from its last recovery point"
@@ -128,13 +129,13 @@ impl NodeSignals {
         };
         let thread = thread::Builder::new().name("signals".into());
         thread.spawn(run)?;
-        Ok(Self { is_open, stop })
+        Ok(Self { is_log_open, stop })
     }
 
     /// Switches SIGTERM and SIGINT from an immediate exit to a graceful shutdown. Called once the
     /// log is open.
     pub(crate) fn stop_gracefully(&self) {
-        self.is_open.store(true, Ordering::Release);
+        self.is_log_open.store(true, Ordering::Release);
     }
 }
 
@@ -145,7 +146,7 @@ impl NodeSignals {
 /// # Errors
 /// Fails if the signal handlers cannot be registered.
 #[doc(hidden)]
-pub fn defer_interruption(
+pub fn defer_stop_signals(
     received: &Arc<AtomicUsize>,
     on_signal: impl FnOnce(i32) + Send + 'static,
 ) -> io::Result<()> {
@@ -158,7 +159,7 @@ pub fn defer_interruption(
     for &signal in &wanted {
         flag::register_usize(signal, Arc::clone(received), signal as usize)?;
     }
-    IS_UNHANDLED.store(false, Ordering::SeqCst);
+    USES_DEFAULT_STOP_HANDLER.store(false, Ordering::SeqCst);
     let run = move || signals.forever().next().map(on_signal);
     thread::Builder::new().name("signals".into()).spawn(run)?;
     Ok(())

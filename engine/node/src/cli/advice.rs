@@ -8,7 +8,7 @@ pub(super) fn join_errors(messages: &[String]) -> String {
     let mut advice = Vec::new();
     let mut parts = Vec::new();
     for message in messages.iter().rev() {
-        let mut kept = sentences(message);
+        let mut kept = split_sentences(message);
         for sentence in kept.split_off(1) {
             if !advice.contains(&sentence) {
                 advice.push(sentence);
@@ -22,7 +22,7 @@ pub(super) fn join_errors(messages: &[String]) -> String {
 }
 
 /// Splits `message` into one or more sentences. A period within a quoted name ends no sentence.
-fn sentences(message: &str) -> Vec<&str> {
+fn split_sentences(message: &str) -> Vec<&str> {
     let mut found = Vec::new();
     let mut start = 0;
     let mut is_quoted = false;

@@ -5,10 +5,10 @@
 //! output each have a thread, so that a slow pipe cannot keep the client from its connection.
 
 use super::CliError;
-use super::args::{Addresses, AppendArgs};
-use super::connect::{connect, options, run as run_on_quorum, unix_ms};
+use super::args::{AppendArgs, BootstrapAddresses};
+use super::connect::{client_options, connect, run_client_command as run_on_quorum, unix_ms};
 use super::error::Failure;
-use super::interruption::Interruption;
+use super::interruption::InterruptHandler;
 use super::output::Output;
 use bytes::Bytes;
 use quorate_client::{AppendError, Appender, Client, Committed, KeyError};
@@ -24,27 +24,27 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 /// The number of lines without an offset at which the command takes no more input.
 const PENDING_LINES_MAX: usize = 8192;
 
-/// The maximum number of lines in a [`Chunk`].
-const CHUNK_LINES_MAX: usize = 1024;
+/// The maximum number of lines in a [`InputLines`].
+const INPUT_BATCH_LINES_MAX: usize = 1024;
 
 /// The capacity of the channels from standard input and to standard output.
 const CHANNEL_CAPACITY: usize = 4;
 
 /// The lines that one read from standard input has completed.
-type Chunk = io::Result<Vec<Vec<u8>>>;
+type InputLines = io::Result<Vec<Vec<u8>>>;
 
 /// The offsets of committed lines, each with the time that its commit took.
-type Commits = Vec<(Offset, Duration)>;
+type CommittedOffsets = Vec<(Offset, Duration)>;
 
 /// Appends until standard input ends.
 pub(super) fn run(args: AppendArgs) -> Result<(), Failure> {
-    let Addresses(bootstrap) = &args.quorum.servers()?;
-    let interruption = Interruption::install()?;
+    let BootstrapAddresses(bootstrap) = &args.quorum.bootstrap_servers()?;
+    let interruption = InterruptHandler::install()?;
     let (lines, input) = channel(CHANNEL_CAPACITY);
     let (output, commits) = channel(CHANNEL_CAPACITY);
     thread::Builder::new()
         .name("append-input".into())
-        .spawn(move || send_lines(io::stdin().lock(), &lines))?;
+        .spawn(move || forward_input_lines(io::stdin().lock(), &lines))?;
     let printer = thread::Builder::new()
         .name("append-output".into())
         .spawn(move || print_offsets(commits))?;
@@ -52,24 +52,24 @@ pub(super) fn run(args: AppendArgs) -> Result<(), Failure> {
         key: args.key.as_deref().map(str::as_bytes),
         input,
         output,
-        pushed_at: VecDeque::new(),
-        interruption: &interruption,
+        line_submit_times: VecDeque::new(),
+        interrupt_handler: &interruption,
         committed_lines: 0,
     };
     let result = run_on_quorum(async |search| {
-        let options = options(&args.quorum.topic);
+        let options = client_options(&args.quorum.topic);
         let client = connect(bootstrap, ListenerKind::Client, options, search).await?;
         if args.atomic {
             Ok(command.append_atomically(&client).await)
         } else {
-            Ok(command.append_each(&mut client.appender()).await)
+            Ok(command.append_each_line(&mut client.appender()).await)
         }
     });
     let committed_lines = command.committed_lines;
     drop(command);
     let unprinted = printer.join().expect("printing does not panic");
     result??;
-    interruption.exit_if_received(committed_lines);
+    interruption.exit_if_interrupted(committed_lines);
     unprinted.map_or(Ok(()), |(last, error)| {
         Err(Failure::Unprinted(last.0, error))
     })
@@ -77,33 +77,33 @@ pub(super) fn run(args: AppendArgs) -> Result<(), Failure> {
 
 struct AppendCommand<'a> {
     key: Option<&'a [u8]>,
-    input: Receiver<Chunk>,
-    output: Sender<Commits>,
+    input: Receiver<InputLines>,
+    output: Sender<CommittedOffsets>,
     /// The time at which each line without an offset was pushed.
-    pushed_at: VecDeque<Instant>,
-    interruption: &'a Interruption,
+    line_submit_times: VecDeque<Instant>,
+    interrupt_handler: &'a InterruptHandler,
     committed_lines: usize,
 }
 
 impl AppendCommand<'_> {
     /// Commits each line as a record of its own.
-    async fn append_each(&mut self, appender: &mut Appender) -> Result<(), Failure> {
-        let read = self.push_input(appender).await;
+    async fn append_each_line(&mut self, appender: &mut Appender) -> Result<(), Failure> {
+        let read = self.submit_input_lines(appender).await;
         while let Some(committed) = appender.committed().await.map_err(appender_failure)? {
-            self.report(&committed).await;
+            self.report_committed(&committed).await;
         }
         Ok(read?)
     }
 
     /// Pushes lines until the input ends or the appender stops, and reports commits meanwhile.
-    async fn push_input(&mut self, appender: &mut Appender) -> io::Result<()> {
+    async fn submit_input_lines(&mut self, appender: &mut Appender) -> io::Result<()> {
         loop {
             let lines = match self.next_event(appender).await {
                 Event::Committed(committed) => {
-                    self.report(&committed).await;
+                    self.report_committed(&committed).await;
                     continue;
                 }
-                Event::Input(lines) if self.interruption.may_send() => lines?,
+                Event::Input(lines) if self.interrupt_handler.may_send_lines() => lines?,
                 Event::Input(_) | Event::End => return Ok(()),
             };
             for line in lines {
@@ -114,7 +114,7 @@ impl AppendCommand<'_> {
                 {
                     return Ok(());
                 }
-                self.pushed_at.push_back(now());
+                self.line_submit_times.push_back(now());
             }
         }
     }
@@ -131,22 +131,25 @@ impl AppendCommand<'_> {
         tokio::select! {
             biased;
             event = commit => event,
-            () = self.interruption.wait() => Event::End,
-            event = input, if self.pushed_at.len() < PENDING_LINES_MAX => event,
+            () = self.interrupt_handler.wait_for_signal() => Event::End,
+            event = input, if self.line_submit_times.len() < PENDING_LINES_MAX => event,
         }
     }
 
-    async fn report(&mut self, committed: &Committed) {
+    async fn report_committed(&mut self, committed: &Committed) {
         let now = now();
         let commits = committed.iter().map(|(_, offset)| {
-            let pushed_at = self.pushed_at.pop_front().expect("the line was pushed");
+            let pushed_at = self
+                .line_submit_times
+                .pop_front()
+                .expect("the line was pushed");
             (offset, now - pushed_at)
         });
         let commits = commits.collect();
-        self.print(commits).await;
+        self.queue_offsets_for_printing(commits).await;
     }
 
-    async fn print(&mut self, commits: Commits) {
+    async fn queue_offsets_for_printing(&mut self, commits: CommittedOffsets) {
         self.committed_lines += commits.len();
         // The append continues if the reader of standard output has gone.
         let _ = self.output.send(commits).await;
@@ -165,25 +168,25 @@ impl AppendCommand<'_> {
                 all.push(line);
             }
         }
-        if all.is_empty() || !self.interruption.may_send() {
+        if all.is_empty() || !self.interrupt_handler.may_send_lines() {
             return Ok(());
         }
-        let batch = batch(self.key, &all, unix_ms())?;
+        let batch = build_batch(self.key, &all, unix_ms())?;
         let sent = now();
         let base = client.append(batch).await.map_err(|error| {
             let is_unknown = matches!(error, KeyError::Unknown(_));
-            failure(&error, 1, is_unknown.then_some(all.len() as u64))
+            describe_line_failure(&error, 1, is_unknown.then_some(all.len() as u64))
         })?;
         let elapsed = sent.elapsed();
         let commits = (0..all.len() as i64).map(|index| (base + index, elapsed));
-        self.print(commits.collect()).await;
+        self.queue_offsets_for_printing(commits.collect()).await;
         Ok(())
     }
 }
 
 /// The next thing that the command has to handle.
 enum Event {
-    Input(Chunk),
+    Input(InputLines),
     Committed(Committed),
     /// The input has ended, the appender has stopped, or a signal has arrived.
     End,
@@ -195,7 +198,7 @@ fn appender_failure(error: AppendError) -> Failure {
         let number = number as usize;
         return CliError::LineTooLong { number }.into();
     }
-    failure(
+    describe_line_failure(
         &error.cause,
         number,
         error.unknown.last().map(|last| last + 1),
@@ -204,7 +207,7 @@ fn appender_failure(error: AppendError) -> Failure {
 
 /// Explains why the command stops at line `number`. The lines from there up to `last_unknown` may
 /// be committed.
-fn failure(error: &KeyError, number: u64, last_unknown: Option<u64>) -> Failure {
+fn describe_line_failure(error: &KeyError, number: u64, last_unknown: Option<u64>) -> Failure {
     let cause = match error {
         KeyError::Unknown(cause) => cause.to_string(),
         other => other.to_string(),
@@ -220,7 +223,7 @@ fn failure(error: &KeyError, number: u64, last_unknown: Option<u64>) -> Failure 
 }
 
 /// Builds a batch with one record per line.
-fn batch(key: Option<&[u8]>, lines: &[Vec<u8>], now_ms: i64) -> Result<Bytes, CliError> {
+fn build_batch(key: Option<&[u8]>, lines: &[Vec<u8>], now_ms: i64) -> Result<Bytes, CliError> {
     let mut builder = BatchBuilder::produced();
     for line in lines {
         builder.push(NewRecord {
@@ -239,12 +242,12 @@ fn batch(key: Option<&[u8]>, lines: &[Vec<u8>], now_ms: i64) -> Result<Bytes, Cl
 
 /// Prints committed offsets until the channel is closed. If standard output fails, returns its
 /// error with the last offset.
-fn print_offsets(mut channel: Receiver<Commits>) -> Option<(Offset, io::Error)> {
+fn print_offsets(mut channel: Receiver<CommittedOffsets>) -> Option<(Offset, io::Error)> {
     let mut out = Output::new();
     while let Some(commits) = channel.blocking_recv() {
         let printed = commits.iter().try_for_each(|(offset, elapsed)| {
             let ms = elapsed.as_secs_f64() * 1000.0;
-            out.line(format_args!("offset {offset} committed in {ms:.3} ms"))
+            out.write_line(format_args!("offset {offset} committed in {ms:.3} ms"))
         });
         if let Err(error) = printed.and_then(|()| out.flush()) {
             if error.kind() == io::ErrorKind::BrokenPipe {
@@ -259,7 +262,7 @@ fn print_offsets(mut channel: Receiver<Commits>) -> Option<(Offset, io::Error)> 
     None
 }
 
-fn send_lines(input: impl Read, chunks: &Sender<Chunk>) {
+fn forward_input_lines(input: impl Read, chunks: &Sender<InputLines>) {
     let mut input = BufReader::with_capacity(64 << 10, input);
     let mut chunk = Vec::new();
     let mut has_warned = false;
@@ -278,7 +281,7 @@ fn send_lines(input: impl Read, chunks: &Sender<Chunk>) {
         }
         chunk.push(line);
         let may_block = !input.buffer().contains(&b'\n');
-        let is_complete = may_block || chunk.len() == CHUNK_LINES_MAX;
+        let is_complete = may_block || chunk.len() == INPUT_BATCH_LINES_MAX;
         if is_complete
             && chunks
                 .blocking_send(Ok(std::mem::take(&mut chunk)))
@@ -339,7 +342,7 @@ mod tests {
     #[test]
     fn a_batch_has_a_record_per_line_with_the_key() {
         let lines = [b"one".to_vec(), b"".to_vec()];
-        let batch = batch(Some(b"k"), &lines, 1234).unwrap();
+        let batch = build_batch(Some(b"k"), &lines, 1234).unwrap();
         assert_eq!(check_produced(&batch).unwrap().count, 2);
         let read: Vec<_> = records(&batch).unwrap().map(Result::unwrap).collect();
         assert_eq!(read[0].value, Some(&b"one"[..]));
@@ -354,13 +357,13 @@ mod tests {
     fn input_too_large_for_a_batch_is_refused_with_its_line_number() {
         let long = vec![b'x'; BATCH_BYTES_MAX + 1];
         assert_eq!(lines_of(&long), [&long[..]], "cut above the limit only");
-        let fault = batch(None, std::slice::from_ref(&long), 0).unwrap_err();
+        let fault = build_batch(None, std::slice::from_ref(&long), 0).unwrap_err();
         assert!(fault.to_string().starts_with("line 1 "), "{fault}");
         let halves = [
             vec![b'x'; BATCH_BYTES_MAX / 2],
             vec![b'x'; BATCH_BYTES_MAX / 2],
         ];
-        let fault = batch(None, &halves, 0).unwrap_err();
+        let fault = build_batch(None, &halves, 0).unwrap_err();
         assert!(matches!(fault, CliError::BatchTooLarge));
     }
 
@@ -368,11 +371,11 @@ mod tests {
     fn complete_lines_are_passed_on_before_a_read_that_may_block() {
         let (sender, mut chunks) = channel(100);
         let mut next = || chunks.try_recv().ok().map(Result::unwrap);
-        send_lines(&b"1\n2\n3"[..], &sender);
+        forward_input_lines(&b"1\n2\n3"[..], &sender);
         assert_eq!(next().unwrap(), [b"1", b"2"]);
         assert_eq!(next().unwrap(), [b"3"]);
-        send_lines(&[b'\n'; CHUNK_LINES_MAX + 1][..], &sender);
-        assert_eq!(next().unwrap().len(), CHUNK_LINES_MAX);
+        forward_input_lines(&[b'\n'; INPUT_BATCH_LINES_MAX + 1][..], &sender);
+        assert_eq!(next().unwrap().len(), INPUT_BATCH_LINES_MAX);
         assert_eq!(next().unwrap().len(), 1);
         assert_eq!(next(), None);
     }

@@ -7,10 +7,10 @@ mod recover;
 mod security;
 mod start;
 
-pub(super) use group::{GroupCommand, Target};
+pub(super) use group::{GroupCommand, OffsetResetTarget};
 pub(super) use keys::KeyCommand;
-use quorum_address::addresses;
-pub(super) use quorum_address::{Access, Addresses, Bootstrap, Quorum};
+use quorum_address::parse_addresses;
+pub(super) use quorum_address::{Access, Bootstrap, BootstrapAddresses, Quorum};
 pub(super) use recover::{Gap, RecoverArgs};
 pub(super) use security::{
     AclCommand, CertsArgs, CopyArgs, RuleArgs, SecurityCommand, UserArgs, UserCommand,
@@ -53,11 +53,11 @@ pub(super) struct Cli {
     pub log_level: Option<LogLevel>,
     /// Format of log lines
     #[arg(long, global = true, value_name = "FORMAT", default_value = "text")]
-    #[arg(value_parser = log_format())]
+    #[arg(value_parser = log_format_parser())]
     pub log_format: Format,
 }
 
-fn log_format() -> impl TypedValueParser<Value = Format> {
+fn log_format_parser() -> impl TypedValueParser<Value = Format> {
     PossibleValuesParser::new([Format::Text.name(), Format::Json.name()]).map(|name| {
         if name == Format::Json.name() {
             Format::Json
@@ -162,7 +162,7 @@ Examples:
 
 impl Command {
     /// Returns the client security options of this command, if it connects to a quorum.
-    pub(super) fn access(&self) -> Option<&Access> {
+    pub(super) fn security_args(&self) -> Option<&Access> {
         match self {
             Self::Quorum(command) => Some(match command {
                 QuorumCommand::Describe(args) => &args.bootstrap.quorum.access,
@@ -174,16 +174,16 @@ impl Command {
                 QuorumCommand::Upgrade(bootstrap) => &bootstrap.quorum.access,
                 QuorumCommand::Policy(args) => &args.bootstrap.quorum.access,
             }),
-            Self::Key(command) => Some(&command.shared().quorum.access),
+            Self::Key(command) => Some(&command.common_args().quorum.access),
             Self::Append(args) => Some(&args.quorum.access),
             Self::Tail(args) => Some(&args.quorum.access),
             Self::Checkpoint(args) => Some(&args.quorum.access),
             Self::Snapshot(SnapshotCommand::Save(args)) => Some(&args.bootstrap.quorum.access),
-            Self::Group(command) => Some(&command.quorum().access),
-            Self::User(command) => Some(&command.place().bootstrap.quorum.access),
+            Self::Group(command) => Some(&command.quorum_args().access),
+            Self::User(command) => Some(&command.quorum_or_file().bootstrap.quorum.access),
             Self::Security(SecurityCommand::Copy(args)) => Some(&args.access),
             Self::Security(SecurityCommand::Switch(args)) => Some(&args.quorum.access),
-            Self::Acl(command) => Some(&command.place().bootstrap.quorum.access),
+            Self::Acl(command) => Some(&command.quorum_or_file().bootstrap.quorum.access),
             _ => None,
         }
     }
@@ -280,7 +280,7 @@ pub(super) struct DevArgs {
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub topic: Option<String>,
     /// Set a configuration key on all voters, also for later runs. May be given several times
-    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
     #[arg(conflicts_with_all = ["only", "add_voter", "remove_voter"])]
     pub set: Vec<(String, String)>,
     /// Print one JSON line with the leader and all addresses instead of a table
@@ -322,7 +322,7 @@ pub(super) struct FormatArgs {
     /// With from-quorum, the node takes the id from its quorum, and a new quorum agrees on a random
     /// one.
     #[arg(long, short = 't', value_name = "ID")]
-    #[arg(allow_hyphen_values = true, value_parser = cluster_id)]
+    #[arg(allow_hyphen_values = true, value_parser = parse_cluster_id)]
     pub cluster_id: Option<String>,
     /// Bootstrap a quorum with this node as its only voter. More voters can be added later
     #[arg(long, short = 's', conflicts_with = "initial_controllers")]
@@ -375,7 +375,7 @@ pub(super) struct ServerArgs {
 
 /// Parses `--cluster-id`. An ID may start with a dash, but known options are rejected, so that an
 /// empty shell variable does not turn the next option into the ID.
-fn cluster_id(text: &str) -> Result<String, &'static str> {
+fn parse_cluster_id(text: &str) -> Result<String, &'static str> {
     let name = text.split('=').next().unwrap_or_default();
     let is_named = |option: &clap::Arg| {
         let long = option.get_long().map(|long| format!("--{long}"));
@@ -423,7 +423,7 @@ pub(super) struct TransferArgs {
     #[command(flatten)]
     pub bootstrap: Bootstrap,
     /// Id of the new leader
-    #[arg(long, value_name = "ID", value_parser = node_id)]
+    #[arg(long, value_name = "ID", value_parser = parse_node_id)]
     pub to: NodeId,
 }
 
@@ -445,7 +445,7 @@ pub(super) struct ReassignArgs {
     pub bootstrap: Bootstrap,
     /// Ids of all voters in the target voter set
     #[arg(long, value_name = "ID,..", value_delimiter = ',',
-        value_parser = node_id)]
+        value_parser = parse_node_id)]
     pub voters: Option<Vec<NodeId>>,
     /// Cancel the reassignment, and return to the previous voter set
     #[arg(long)]
@@ -469,12 +469,12 @@ pub(super) struct VoterArgs {
     #[command(flatten)]
     pub bootstrap: Bootstrap,
     /// Id of the node
-    #[arg(long, value_name = "ID", value_parser = node_id)]
+    #[arg(long, value_name = "ID", value_parser = parse_node_id)]
     pub id: NodeId,
 }
 
 /// Parses a `NAME=VALUE` argument.
-fn setting(text: &str) -> Result<(String, String), &'static str> {
+fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("write it as NAME=VALUE")?;
     Ok((name.trim().to_owned(), value.trim().to_owned()))
 }
@@ -498,7 +498,7 @@ pub(super) struct PolicyArgs {
     #[command(flatten)]
     pub bootstrap: Bootstrap,
     /// Change a setting. May be given several times
-    #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub set: Vec<(String, String)>,
 }
 
@@ -545,7 +545,7 @@ pub(super) struct TailArgs {
     pub from: Option<i64>,
     /// Begin with the last N records
     #[arg(long, short = 'n', value_name = "N", conflicts_with = "from")]
-    #[arg(value_parser = record_count)]
+    #[arg(value_parser = parse_record_count)]
     pub lines: Option<usize>,
     /// Wait for new records at the end of the log
     #[arg(long, short)]
@@ -654,7 +654,7 @@ pub(super) struct VerifyArgs {
 }
 
 /// Parses a node id. `quorate-etcd` pads ids of ten digits with a prefix, which is dropped here.
-fn node_id(text: &str) -> Result<NodeId, String> {
+fn parse_node_id(text: &str) -> Result<NodeId, String> {
     let unpadded = text.strip_prefix("100000").filter(|rest| rest.len() == 10);
     match unpadded.unwrap_or(text).parse() {
         Ok(id @ 0..) => Ok(id),
@@ -663,7 +663,7 @@ fn node_id(text: &str) -> Result<NodeId, String> {
 }
 
 /// Parses the argument of `tail -n`. With a plus sign, Unix's `tail` would count from the start.
-fn record_count(text: &str) -> Result<usize, &'static str> {
+fn parse_record_count(text: &str) -> Result<usize, &'static str> {
     let count = text.parse().ok().filter(|_| !text.starts_with('+'));
     count.ok_or("give a number without a sign, or an offset with --from")
 }

@@ -16,21 +16,23 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The time after which a command stops retrying. It covers an election or a node restart, yet
 /// suits interactive use.
-const DEADLINE: Duration = Duration::from_secs(15);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The time without a leader after which the command prints a waiting message.
-const NOTICE_DELAY: Duration = Duration::from_secs(1);
+const WAITING_NOTICE_DELAY: Duration = Duration::from_secs(1);
 
 /// The interval between checks of whether to print the waiting message.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs the async body of a client command. Prints a message if finding the leader takes over a
 /// second, and includes each server's last response in a timeout error.
-pub(super) fn run<T>(work: impl AsyncFnOnce(Search) -> Result<T, CliError>) -> Result<T, CliError> {
+pub(super) fn run_client_command<T>(
+    work: impl AsyncFnOnce(Search) -> Result<T, CliError>,
+) -> Result<T, CliError> {
     let search = Search::default();
     let watched = search.clone();
     let watch = thread::Builder::new().name("search-watch".into());
-    watch.spawn(move || report_slow_searches(&watched))?;
+    watch.spawn(move || report_slow_leader_discovery(&watched))?;
     let done = client::run(work(search.clone()))?;
     done.map_err(|error| match error {
         CliError::Client(ClientError::GaveUp { after, last }) => {
@@ -49,18 +51,22 @@ pub(super) fn run<T>(work: impl AsyncFnOnce(Search) -> Result<T, CliError>) -> R
 
 /// Prints one waiting message for each slow leader search. Runs until the process exits.
 #[allow(clippy::disallowed_methods)] // a dedicated thread may sleep
-fn report_slow_searches(search: &Search) {
+fn report_slow_leader_discovery(search: &Search) {
     let mut is_reported = false;
     loop {
         thread::sleep(POLL_INTERVAL);
-        let is_long = search.lasts().is_some_and(|lasts| lasts >= NOTICE_DELAY);
+        let is_long = search
+            .lasts()
+            .is_some_and(|lasts| lasts >= WAITING_NOTICE_DELAY);
         if is_long && !is_reported {
             let responses = search.answers();
-            let lost = responses.iter().find_map(|one| LostMajority::find_in(one));
+            let lost = responses
+                .iter()
+                .find_map(|one| LostMajority::find_in_message(one));
             let names_leader = responses.iter().any(|one| one.ends_with(" as the leader"));
             let so_far = if let Some((summary, _)) = lost.and_then(|text| text.split_once(". ")) {
                 summary.to_owned()
-            } else if names_leader && search.lasts() < Some(2 * NOTICE_DELAY) {
+            } else if names_leader && search.lasts() < Some(2 * WAITING_NOTICE_DELAY) {
                 // The client is about to ask that node why its leader does not respond.
                 continue;
             } else if responses.is_empty() {
@@ -75,28 +81,28 @@ fn report_slow_searches(search: &Search) {
 }
 
 /// The client security settings. They are global because a command connects to only one quorum.
-static SECURITY: OnceLock<ClientSecurity> = OnceLock::new();
+static CLIENT_SECURITY: OnceLock<ClientSecurity> = OnceLock::new();
 
 /// Loads `--command-config`, if given, as the security settings for all connections of this
 /// process.
-pub(super) fn use_access(access: &Access) -> Result<(), CliError> {
+pub(super) fn load_client_security(access: &Access) -> Result<(), CliError> {
     if let Some(path) = &access.command_config {
-        let _ = SECURITY.set(ClientSecurity::from_file(path)?);
+        let _ = CLIENT_SECURITY.set(ClientSecurity::from_file(path)?);
     }
     Ok(())
 }
 
-/// Returns the security settings loaded by [`use_access`], defaulting to plaintext.
-pub(super) fn security() -> ClientSecurity {
-    SECURITY.get().cloned().unwrap_or_default()
+/// Returns the security settings loaded by [`load_client_security`], defaulting to plaintext.
+pub(super) fn client_security() -> ClientSecurity {
+    CLIENT_SECURITY.get().cloned().unwrap_or_default()
 }
 
 /// Returns the client options that commands use for `topic`.
-pub(super) fn options(topic: &str) -> ClientOptions {
+pub(super) fn client_options(topic: &str) -> ClientOptions {
     ClientOptions {
         client_id: "quorate".to_owned(),
         topic: topic.to_owned(),
-        deadline: DEADLINE,
+        deadline: RETRY_TIMEOUT,
         ..ClientOptions::default()
     }
 }
@@ -115,7 +121,7 @@ pub(super) async fn connect(
     Client::builder(&addresses, kind)
         .options(options)
         .search(search)
-        .security(security())
+        .security(client_security())
         .connect()
         .await
 }

@@ -8,9 +8,9 @@ use quorate_storage::OFFSET_GAP;
 use quorate_terminal::progress::Meter;
 
 /// The maximum wait of a Fetch. The leader waits only if it has no committed records to return.
-const WAIT_MS: i32 = 500;
+const FETCH_WAIT_MS: i32 = 500;
 /// The maximum number of record bytes per Fetch response.
-const BYTES_MAX: i32 = 4 << 20;
+const FETCH_BYTES_MAX: i32 = 4 << 20;
 /// The number of consecutive responses without new records after which the copy fails.
 const EMPTY_RESPONSES_MAX: u32 = 30;
 
@@ -27,7 +27,7 @@ pub(super) async fn copy_log(
     meter: &mut Meter,
     mut add: impl FnMut(&BatchHeader, &[u8]) -> Result<(), CliError>,
 ) -> Result<(Offset, Option<CleanupPolicy>), CliError> {
-    let begun_at = local_start(client).await?;
+    let begun_at = fetch_local_log_start(client).await?;
     let mut next = start;
     let mut bytes = 0;
     let mut offsets = 0;
@@ -37,7 +37,10 @@ pub(super) async fn copy_log(
         let leader = client.leader_address().cloned();
         let end = client.list_offsets(OffsetSpec::Latest).await?;
         while next < end {
-            let fetched = client.fetch(next, WAIT_MS, BYTES_MAX).await?.records;
+            let fetched = client
+                .fetch(next, FETCH_WAIT_MS, FETCH_BYTES_MAX)
+                .await?
+                .records;
             empty += 1;
             // Keep batches beyond `end` too, because compaction may have removed all earlier ones.
             for batch in batches(&fetched) {
@@ -45,26 +48,26 @@ pub(super) async fn copy_log(
                 let (header, range) = batch.map_err(|source| CliError::Batch { offset, source })?;
                 if header.end_offset() > next {
                     bytes += range.len() as u64;
-                    offsets += without_gap(header.end_offset().0 - next.0);
+                    offsets += estimate_used_offsets(header.end_offset().0 - next.0);
                     add(&header, &fetched[range])?;
                     (next, empty) = (header.end_offset(), 0);
                 }
             }
             if empty == EMPTY_RESPONSES_MAX {
                 return Err(CliError::NoAnswer {
-                    seconds: f64::from(EMPTY_RESPONSES_MAX) * f64::from(WAIT_MS) / 1000.0,
+                    seconds: f64::from(EMPTY_RESPONSES_MAX) * f64::from(FETCH_WAIT_MS) / 1000.0,
                     answers: format!("the leader returns no records from offset {next} to {end}"),
                 });
             }
-            let left = without_gap((end.0 - next.0).max(0));
-            meter.tell(bytes, estimate(bytes, offsets, offsets + left));
+            let left = estimate_used_offsets((end.0 - next.0).max(0));
+            meter.tell(bytes, estimate_total_bytes(bytes, offsets, offsets + left));
         }
-        let own = local_start(client).await?;
+        let own = fetch_local_log_start(client).await?;
         if own.min(end) <= from && leader.as_ref() == client.leader_address() {
             break own;
         }
     };
-    let last_policy = self::policy(client).await?;
+    let last_policy = fetch_cleanup_policy(client).await?;
     // Compaction drops tombstones after `delete.retention.ms`, so a slower copy may miss deletions.
     let policies = policy.into_iter().chain(last_policy);
     let compacted = policies.filter(|policy| policy.cleanup == Cleanup::Compact);
@@ -102,7 +105,7 @@ pub(super) async fn lowest_fetchable_offset(
 
 /// Estimates how many of `offsets` consecutive offsets hold records, excluding the gaps left by
 /// restores. A clock-based gap ends at a multiple of one million.
-fn without_gap(offsets: i64) -> i64 {
+fn estimate_used_offsets(offsets: i64) -> i64 {
     match offsets % OFFSET_GAP {
         used @ ..1_000_000_000 => used,
         with_gap => with_gap % 1_000_000,
@@ -110,7 +113,7 @@ fn without_gap(offsets: i64) -> i64 {
 }
 
 /// Extrapolates the size of `all` offsets, given that `seen` offsets took `bytes`.
-fn estimate(bytes: u64, seen: i64, all: i64) -> u64 {
+fn estimate_total_bytes(bytes: u64, seen: i64, all: i64) -> u64 {
     let seen = seen.max(1).unsigned_abs();
     let all = all.unsigned_abs();
     let total = u128::from(bytes) * u128::from(all) / u128::from(seen);
@@ -119,7 +122,7 @@ fn estimate(bytes: u64, seen: i64, all: i64) -> u64 {
 
 /// Returns the start offset of the leader's first segment. Returns 0 for older releases, which lack
 /// this query and keep all records.
-pub(super) async fn local_start(client: &mut Client) -> Result<Offset, CliError> {
+pub(super) async fn fetch_local_log_start(client: &mut Client) -> Result<Offset, CliError> {
     match client.list_offsets(OffsetSpec::FirstSegment).await {
         Err(error) if error.error_code() == Some(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT) => {
             Ok(Offset(0))
@@ -129,18 +132,22 @@ pub(super) async fn local_start(client: &mut Client) -> Result<Offset, CliError>
 }
 
 /// Returns the quorum's cleanup policy, or `None` if its release cannot report it.
-pub(super) async fn policy(client: &mut Client) -> Result<Option<CleanupPolicy>, CliError> {
-    settings(client, CleanupPolicy::set).await
+pub(super) async fn fetch_cleanup_policy(
+    client: &mut Client,
+) -> Result<Option<CleanupPolicy>, CliError> {
+    fetch_settings(client, CleanupPolicy::set).await
 }
 
 /// Returns the quorum's settings for conditional writes, or `None` if they are the defaults or
 /// unsupported.
-pub(super) async fn conditions(client: &mut Client) -> Result<Option<ConditionSettings>, CliError> {
-    let found = settings(client, ConditionSettings::set).await?;
+pub(super) async fn fetch_condition_settings(
+    client: &mut Client,
+) -> Result<Option<ConditionSettings>, CliError> {
+    let found = fetch_settings(client, ConditionSettings::set).await?;
     Ok(found.filter(|found| *found != ConditionSettings::default()))
 }
 
-async fn settings<T: Default, E>(
+async fn fetch_settings<T: Default, E>(
     client: &mut Client,
     set: fn(&mut T, &str, Option<&str>) -> Result<(), E>,
 ) -> Result<Option<T>, CliError> {

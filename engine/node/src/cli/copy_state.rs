@@ -4,7 +4,9 @@
 use super::connect::unix_ms;
 use super::error::CliError;
 use quorate_client::{Client, ClientError};
-use quorate_format::{BatchError, BatchHeader, LoggedVoters, STATE_NAME, SavedState};
+use quorate_format::{
+    BatchError, BatchHeader, LoggedVoters, STATE_MACHINE_NAME_SETTING, StateImageMetadata,
+};
 use quorate_raft::Offset;
 use quorate_storage::{AccessTables, Backup, DerivedState, FileDisk};
 use quorate_terminal::progress::Meter;
@@ -14,15 +16,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// Returns whether the log belongs to an embedded state machine.
-pub(super) async fn has_machine(client: &mut Client) -> Result<bool, CliError> {
+pub(super) async fn has_state_machine(client: &mut Client) -> Result<bool, CliError> {
     match client.log_settings().await {
         Err(ClientError::Unsupported { .. }) => Ok(false),
-        settings => Ok(settings?.iter().any(|(name, _)| name == STATE_NAME)),
+        settings => Ok(settings?
+            .iter()
+            .any(|(name, _)| name == STATE_MACHINE_NAME_SETTING)),
     }
 }
 
 /// Writes a backup of the state machine to `file`, discarding the partial backup if the copy fails.
-pub(super) async fn save_state(
+pub(super) async fn save_state_machine_backup(
     client: &mut Client,
     file: &Path,
     cluster_id: &str,
@@ -30,19 +34,24 @@ pub(super) async fn save_state(
     protection: u8,
     meter: Meter,
 ) -> Result<(), CliError> {
-    let plan = client.fetch_state(FetchStateRequest::default()).await?;
+    let plan = client
+        .fetch_state_backup(FetchStateRequest::default())
+        .await?;
     let mut derived = plan
         .bytes
         .as_deref()
-        .and_then(DerivedState::of_backup)
-        .ok_or_else(incomplete)?;
-    derived.access = access;
-    let saved = SavedState {
-        end: plan.state_end,
+        .and_then(DerivedState::decode_from_backup)
+        .ok_or_else(incomplete_backup_error)?;
+    derived.access_tables = access;
+    let saved = StateImageMetadata {
+        applied_end_offset: plan.state_end,
         version: plan.state_version,
     };
-    let states = (derived, (saved.end >= Offset(0)).then_some(saved));
-    let mut backup = Backup::begin_with(
+    let states = (
+        derived,
+        (saved.applied_end_offset >= Offset(0)).then_some(saved),
+    );
+    let mut backup = Backup::begin_with_state(
         &FileDisk,
         file,
         plan.readable_from,
@@ -52,8 +61,8 @@ pub(super) async fn save_state(
         protection,
         unix_ms(),
     )?;
-    backup.know_epoch(plan.epoch);
-    match copy(client, &plan, &mut backup, meter).await {
+    backup.set_quorum_epoch(plan.epoch);
+    match copy_snapshot_and_log(client, &plan, &mut backup, meter).await {
         Ok(end) => Ok(backup.finish(end).map(drop)?),
         Err(error) => {
             backup.give_up();
@@ -62,12 +71,12 @@ pub(super) async fn save_state(
     }
 }
 
-fn incomplete() -> io::Error {
+fn incomplete_backup_error() -> io::Error {
     io::Error::other("the leader has sent an incomplete backup. Run the command again")
 }
 
 /// Copies the snapshot and then the committed log into `backup`, and returns the end offset.
-async fn copy(
+async fn copy_snapshot_and_log(
     client: &mut Client,
     plan: &FetchStateResponse,
     backup: &mut Backup<'_>,
@@ -83,7 +92,7 @@ async fn copy(
             -1
         };
         let response = client
-            .fetch_state(FetchStateRequest {
+            .fetch_state_backup(FetchStateRequest {
                 offset,
                 position,
                 epoch: plan.epoch,
@@ -92,7 +101,7 @@ async fn copy(
         let bytes = response
             .bytes
             .filter(|bytes| !bytes.is_empty())
-            .ok_or_else(incomplete)?;
+            .ok_or_else(incomplete_backup_error)?;
         copied += bytes.len() as i64;
         meter.tell(
             copied.unsigned_abs(),

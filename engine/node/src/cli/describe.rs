@@ -1,12 +1,12 @@
 //! `quorate quorum describe`, which prints the leader's view of the quorum.
 
 use super::CliError;
-use super::args::{Addresses, DescribeArgs};
-use super::connect::{connect, options, run as run_on_quorum, unix_ms};
+use super::args::{BootstrapAddresses, DescribeArgs};
+use super::connect::{client_options, connect, run_client_command as run_on_quorum, unix_ms};
 use super::output::Output;
-use super::voters::{format_target, wait_reason};
+use super::voters::{format_target_voters, promotion_wait_reason};
 use quorate_client::{Search, TargetInfo, TargetWait};
-use quorate_observe::admin::ShownProblem;
+use quorate_observe::admin::ProblemJson;
 use quorate_observe::latency::LatencyReport;
 use quorate_problems as problems;
 use quorate_problems::majority::LostMajority;
@@ -22,34 +22,34 @@ use tokio::time::timeout;
 
 /// The time without a Fetch after which a voter is shown as down. A healthy voter fetches at least
 /// twice a second.
-const DOWN_AFTER_MS: i64 = 3_000;
+const VOTER_DOWN_THRESHOLD_MS: i64 = 3_000;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The number of consecutive polls in which a node must report a lost majority before the command
 /// gives up. That leaves time to find a leader from which only this node is cut off.
-const LOST_POLLS: u32 = 20;
+const LOST_MAJORITY_POLLS_MAX: u32 = 20;
 
 /// The output of `quorate quorum describe`. End offsets are exclusive, and -1 means unknown.
 #[derive(Debug, Serialize)]
-struct Quorum {
+struct QuorumReport {
     leader_id: NodeId,
     leader_epoch: i32,
     high_watermark: i64,
     voters: Vec<Replica>,
     observers: Vec<Replica>,
     /// The target voter set of the ongoing reassignment, or empty if there is none.
-    target_voters: Vec<Target>,
+    target_voters: Vec<TargetVoter>,
     #[serde(skip)]
     targets: Vec<TargetInfo>,
     /// Problems that the leader has noticed.
-    problems: Vec<ShownProblem>,
+    problems: Vec<ProblemJson>,
     #[serde(flatten)]
     latency: LatencyReport,
 }
 
 #[derive(Debug, Serialize)]
-struct Target {
+struct TargetVoter {
     id: NodeId,
     directory_id: Option<String>,
     log_end_offset: i64,
@@ -76,8 +76,8 @@ struct Replica {
 
 /// Sends DescribeQuorum to the leader and prints the response as a table or JSON.
 pub(super) fn run(args: &DescribeArgs) -> Result<(), CliError> {
-    let (Addresses(ref addresses), kind) = args.bootstrap.addresses()?;
-    let options = options(&args.bootstrap.quorum.topic);
+    let (BootstrapAddresses(ref addresses), kind) = args.bootstrap.addresses()?;
+    let options = client_options(&args.bootstrap.quorum.topic);
     let response = run_on_quorum(async |search| {
         let describe = async {
             let mut client = connect(addresses, kind, options, search.clone()).await?;
@@ -87,26 +87,26 @@ pub(super) fn run(args: &DescribeArgs) -> Result<(), CliError> {
             // Scripts rely on the full deadline while they wait for a quorum to start.
             describe.await
         } else {
-            unless_majority_is_lost(&search, describe).await
+            run_unless_majority_lost(&search, describe).await
         }
     })?;
-    let quorum = Quorum::of(&response).ok_or(CliError::NoQuorum)?;
+    let quorum = QuorumReport::from_response(&response).ok_or(CliError::NoQuorum)?;
     if let Some(lost) = quorum.lost_majority() {
         logging::say(&format!("{lost}\n"));
     }
     let mut out = Output::new();
     if args.json {
-        out.json(&quorum)?;
+        out.write_json(&quorum)?;
     } else {
-        for line in quorum.table(unix_ms()) {
-            out.line(line)?;
+        for line in quorum.format_table(unix_ms()) {
+            out.write_line(line)?;
         }
     }
     Ok(out.flush()?)
 }
 
 /// Waits for `work`, but fails early if a node keeps reporting that it has lost the majority.
-async fn unless_majority_is_lost<T>(
+async fn run_unless_majority_lost<T>(
     search: &Search,
     work: impl Future<Output = Result<T, CliError>>,
 ) -> Result<T, CliError> {
@@ -117,12 +117,15 @@ async fn unless_majority_is_lost<T>(
             return outcome;
         }
         let answers = search.answers();
-        let Some(lost) = answers.iter().find_map(|one| LostMajority::find_in(one)) else {
+        let Some(lost) = answers
+            .iter()
+            .find_map(|one| LostMajority::find_in_message(one))
+        else {
             polls = 0;
             continue;
         };
         polls += 1;
-        if polls == LOST_POLLS {
+        if polls == LOST_MAJORITY_POLLS_MAX {
             return Err(CliError::NoAnswer {
                 seconds: search.lasts().unwrap_or_default().as_secs_f64().round(),
                 answers: lost.to_owned(),
@@ -131,11 +134,13 @@ async fn unless_majority_is_lost<T>(
     }
 }
 
-impl Quorum {
+impl QuorumReport {
     /// Returns the voters that are down, if the leader has no majority left but has not resigned.
     fn lost_majority(&self) -> Option<LostMajority> {
         let leader = self.voters.iter().find(|one| one.id == self.leader_id)?;
-        let silent_since_ms = leader.last_fetch_timestamp.saturating_sub(DOWN_AFTER_MS);
+        let silent_since_ms = leader
+            .last_fetch_timestamp
+            .saturating_sub(VOTER_DOWN_THRESHOLD_MS);
         let is_down = |voter: &&Replica| {
             if voter.last_fetch_timestamp >= 0 {
                 return voter.last_fetch_timestamp < silent_since_ms;
@@ -150,25 +155,26 @@ impl Quorum {
         LostMajority::new(self.leader_id, self.voters.len(), down.collect())
     }
 
-    fn of(response: &DescribeQuorumResponse) -> Option<Self> {
+    fn from_response(response: &DescribeQuorumResponse) -> Option<Self> {
         let partition = response.topics.first()?.partitions.first()?;
-        let leader_end = leader_end(partition);
-        let replica = |replica: &DescribedReplica| Replica::of(replica, leader_end);
-        let targets = TargetInfo::all_of(partition);
+        let leader_end = leader_log_end_offset(partition);
+        let replica =
+            |replica: &DescribedReplica| Replica::from_described_replica(replica, leader_end);
+        let targets = TargetInfo::all_from_response(partition);
         Some(Self {
             leader_id: partition.leader_id,
             leader_epoch: partition.leader_epoch.0,
             high_watermark: partition.high_watermark.0,
             voters: partition.current_voters.iter().map(replica).collect(),
             observers: partition.observers.iter().map(replica).collect(),
-            target_voters: targets.iter().map(Target::of).collect(),
+            target_voters: targets.iter().map(TargetVoter::from_target_info).collect(),
             targets,
-            latency: LatencyReport::of(partition),
+            latency: LatencyReport::from_response(partition),
             problems: partition.problems.iter().cloned().map(Into::into).collect(),
         })
     }
 
-    fn table(&self, now_ms: i64) -> Vec<String> {
+    fn format_table(&self, now_ms: i64) -> Vec<String> {
         let mut lines = vec![
             format!(
                 "leader {}   epoch {}   high watermark {}",
@@ -183,29 +189,29 @@ impl Quorum {
         // Fetch times come from the leader's clock, so compare them with the time in its own row.
         let leader = self.voters.iter().find(|voter| leads(voter));
         let leader_ms = leader.map_or(now_ms, |leader| leader.last_fetch_timestamp);
-        let silent_since_ms = leader_ms.saturating_sub(DOWN_AFTER_MS).max(0);
+        let silent_since_ms = leader_ms.saturating_sub(VOTER_DOWN_THRESHOLD_MS).max(0);
         for voter in &self.voters {
             let role = if leads(voter) { "leader" } else { "voter" };
             let is_down = !leads(voter) && voter.last_fetch_timestamp < silent_since_ms;
-            lines.push(voter.row(role, now_ms) + if is_down { "  down" } else { "" });
+            lines.push(voter.format_row(role, now_ms) + if is_down { "  down" } else { "" });
         }
         for observer in &self.observers {
-            lines.push(observer.row("observer", now_ms));
+            lines.push(observer.format_row("observer", now_ms));
         }
         if !self.targets.is_empty() {
-            lines.push(format_target(&self.targets));
-            lines.extend(self.targets.iter().filter_map(wait_reason));
+            lines.push(format_target_voters(&self.targets));
+            lines.extend(self.targets.iter().filter_map(promotion_wait_reason));
         }
         let line =
-            |one: &ShownProblem| problems::describe(&one.kind, one.id, &one.address, &one.text);
+            |one: &ProblemJson| problems::describe(&one.kind, one.id, &one.address, &one.text);
         lines.extend(self.problems.iter().map(line));
-        lines.extend(self.latency.lines(self.leader_id));
+        lines.extend(self.latency.format_lines(self.leader_id));
         lines
     }
 }
 
-impl Target {
-    fn of(target: &TargetInfo) -> Self {
+impl TargetVoter {
+    fn from_target_info(target: &TargetInfo) -> Self {
         let waits_for = target.waits_for.map(|wait| match wait {
             TargetWait::Lagging(_) => "lagging",
             TargetWait::Unsupported => "unsupported",
@@ -222,7 +228,7 @@ impl Target {
 }
 
 impl Replica {
-    fn of(replica: &DescribedReplica, leader_end: Option<i64>) -> Self {
+    fn from_described_replica(replica: &DescribedReplica, leader_end: Option<i64>) -> Self {
         let end = replica.log_end_offset.0;
         let lag = leader_end.filter(|_| end >= 0);
         Self {
@@ -235,7 +241,7 @@ impl Replica {
         }
     }
 
-    fn row(&self, role: &str, now_ms: i64) -> String {
+    fn format_row(&self, role: &str, now_ms: i64) -> String {
         let known = |number: i64| match number {
             0.. => number.to_string(),
             _ => "-".to_owned(),
@@ -260,7 +266,7 @@ fn format_directory_id(id: DirectoryId) -> Option<String> {
 }
 
 /// Returns the leader's log end offset from its entry in the voter list, if known.
-fn leader_end(partition: &DescribeQuorumPartitionResponse) -> Option<i64> {
+fn leader_log_end_offset(partition: &DescribeQuorumPartitionResponse) -> Option<i64> {
     let mut voters = partition.current_voters.iter();
     let leader = voters.find(|voter| voter.replica_id == partition.leader_id)?;
     (leader.log_end_offset.0 >= 0).then_some(leader.log_end_offset.0)
@@ -327,7 +333,7 @@ mod tests {
 
     #[test]
     fn json_output_has_the_documented_keys() {
-        let quorum = Quorum::of(&response()).unwrap();
+        let quorum = QuorumReport::from_response(&response()).unwrap();
         let json: serde_json::Value = serde_json::to_value(&quorum).unwrap();
         let expected = serde_json::json!({
             "leader_id": 2,
@@ -362,7 +368,9 @@ mod tests {
 
     #[test]
     fn the_table_has_a_row_per_replica_and_problem() {
-        let lines = Quorum::of(&response()).unwrap().table(1000);
+        let lines = QuorumReport::from_response(&response())
+            .unwrap()
+            .format_table(1000);
         assert_eq!(lines[0], "leader 2   epoch 7   high watermark 90");
         let words: Vec<_> = lines[2].split_whitespace().collect();
         assert_eq!(words[..4], ["1", "voter", "90", "10"]);
@@ -386,7 +394,9 @@ mod tests {
         ];
         response.topics[0].partitions[0].current_voters = voters.into();
         for now_ms in [0, 10_000, 999_000] {
-            let lines = Quorum::of(&response).unwrap().table(now_ms);
+            let lines = QuorumReport::from_response(&response)
+                .unwrap()
+                .format_table(now_ms);
             let down = lines[2..6].iter().map(|line| line.ends_with("  down"));
             assert_eq!(down.collect::<Vec<_>>(), [false, false, true, true]);
         }
@@ -401,13 +411,15 @@ mod tests {
                 replica(2, 100, 10_000),
                 replica(3, -1, -1),
             ];
-            let lost = Quorum::of(&response).unwrap().lost_majority();
+            let lost = QuorumReport::from_response(&response)
+                .unwrap()
+                .lost_majority();
             assert_eq!(lost.is_some(), is_lost, "{fetched_ms}");
         }
     }
 
     #[test]
     fn response_without_the_partition_yields_no_description() {
-        assert!(Quorum::of(&DescribeQuorumResponse::default()).is_none());
+        assert!(QuorumReport::from_response(&DescribeQuorumResponse::default()).is_none());
     }
 }

@@ -320,7 +320,7 @@ impl From<StorageError> for CliError {
 
 impl CliError {
     /// Appends `advice` to a timeout error, where the request may or may not have taken effect.
-    pub(super) fn if_unknown(mut self, advice: &str) -> Self {
+    pub(super) fn with_timeout_advice(mut self, advice: &str) -> Self {
         if let Self::NoAnswer { answers, .. } = &mut self {
             *answers = format!("{}. {advice}", answers.trim_end_matches('.'));
         }

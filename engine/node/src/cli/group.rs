@@ -2,8 +2,8 @@
 
 use super::CliError;
 use super::advice::join_errors;
-use super::args::{GroupCommand, Target};
-use super::connect::{connect, options, run as run_on_quorum};
+use super::args::{GroupCommand, OffsetResetTarget};
+use super::connect::{client_options, connect, run_client_command as run_on_quorum};
 use super::error::Failure;
 use super::output::Output;
 use quorate_client::{Client, ClientError, OffsetSpec};
@@ -37,15 +37,15 @@ struct Member {
 }
 
 pub(super) fn run(command: &GroupCommand) -> Result<(), Failure> {
-    let quorum = command.quorum();
+    let quorum = command.quorum_args();
     run_on_quorum(async |search| {
-        let addresses = &quorum.servers()?.0;
-        let options = options(&quorum.topic);
+        let addresses = &quorum.bootstrap_servers()?.0;
+        let options = client_options(&quorum.topic);
         let client = &mut connect(addresses, ListenerKind::Client, options, search).await?;
         let done = match command {
             GroupCommand::List { json, .. } => list(client, *json).await,
             GroupCommand::Describe { group, json, .. } => describe(client, group, *json).await,
-            GroupCommand::Reset { group, to, .. } => reset(client, group, *to).await,
+            GroupCommand::Reset { group, to, .. } => reset_offset(client, group, *to).await,
             GroupCommand::Delete { groups, .. } => delete(client, groups).await,
         };
         match done {
@@ -63,14 +63,14 @@ pub(super) fn run(command: &GroupCommand) -> Result<(), Failure> {
 }
 
 /// Returns the earliest and latest offsets of the log.
-async fn range(client: &mut Client) -> Result<(Offset, Offset), ClientError> {
+async fn fetch_log_offset_range(client: &mut Client) -> Result<(Offset, Offset), ClientError> {
     let earliest = client.list_offsets(OffsetSpec::Earliest).await?;
     Ok((earliest, client.list_offsets(OffsetSpec::Latest).await?))
 }
 
 /// Returns whether a consumer protocol assignment contains a partition. The encoding starts with a
 /// version, the topic count, and the first topic's name and partition count.
-fn has_partition(assignment: &[u8]) -> bool {
+fn assignment_has_partition(assignment: &[u8]) -> bool {
     let [_, _, 0, 0, 0, 1..=255, high, low, rest @ ..] = assignment else {
         return false;
     };
@@ -78,19 +78,19 @@ fn has_partition(assignment: &[u8]) -> bool {
     matches!(rest.get(name_bytes..), Some([0, 0, 0, 1..=255, ..]))
 }
 
-async fn read(client: &mut Client, only: Option<&str>) -> Result<Vec<Group>, CliError> {
+async fn fetch_groups(client: &mut Client, only: Option<&str>) -> Result<Vec<Group>, CliError> {
     let described = client.describe_groups(only).await?;
     let committed = client.committed_offsets().await?.into_iter();
     let committed = committed.map(|(group, partition)| (group, partition.committed_offset));
     let committed: BTreeMap<String, Offset> = committed.collect();
-    let (earliest, latest) = range(client).await?;
+    let (earliest, latest) = fetch_log_offset_range(client).await?;
     let group = |described: DescribedGroup| {
         let offset = committed.get(&described.group_id).copied();
         let members = described.members.into_iter().map(|member| Member {
             reads: member
                 .member_assignment
                 .as_deref()
-                .is_some_and(has_partition),
+                .is_some_and(assignment_has_partition),
             id: member.member_id,
             instance_id: member.group_instance_id,
             client_id: member.client_id,
@@ -124,13 +124,13 @@ fn print_table<const N: usize>(out: &mut Output, rows: &[[String; N]]) -> std::i
             .iter()
             .zip(&widths)
             .map(|(cell, width)| format!("{cell:width$}"));
-        out.line(cells.collect::<Vec<_>>().join("  ").trim_end())
+        out.write_line(cells.collect::<Vec<_>>().join("  ").trim_end())
     })
 }
 
 fn print_groups(out: &mut Output, groups: &[Group], as_json: bool) -> std::io::Result<()> {
     if as_json {
-        return groups.iter().try_for_each(|group| out.json(group));
+        return groups.iter().try_for_each(|group| out.write_json(group));
     }
     let number = |number: Option<i64>| number.map_or("-".to_owned(), |one| one.to_string());
     let mut rows = vec![["GROUP", "STATE", "MEMBERS", "OFFSET", "LAG"].map(String::from)];
@@ -149,27 +149,27 @@ fn print_groups(out: &mut Output, groups: &[Group], as_json: bool) -> std::io::R
 }
 
 async fn list(client: &mut Client, as_json: bool) -> Result<(), Failure> {
-    let groups = read(client, None).await?;
+    let groups = fetch_groups(client, None).await?;
     let mut out = Output::new();
     print_groups(&mut out, &groups, as_json)?;
     Ok(out.flush()?)
 }
 
-fn unknown(group: &str) -> String {
+fn unknown_group_message(group: &str) -> String {
     format!("there is no group {group:?}. `quorate group list` shows all groups")
 }
 
-fn in_use(group: &str) -> String {
+fn group_in_use_message(group: &str) -> String {
     format!(
         "the group {group:?} has members. Stop its consumers, and wait until their sessions end"
     )
 }
 
 async fn describe(client: &mut Client, name: &str, as_json: bool) -> Result<(), Failure> {
-    let groups = read(client, Some(name)).await?;
+    let groups = fetch_groups(client, Some(name)).await?;
     let group = groups
         .first()
-        .ok_or_else(|| Failure::Refused(unknown(name)))?;
+        .ok_or_else(|| Failure::Refused(unknown_group_message(name)))?;
     let mut out = Output::new();
     print_groups(&mut out, &groups, as_json)?;
     if !as_json && !group.members.is_empty() {
@@ -179,19 +179,23 @@ async fn describe(client: &mut Client, name: &str, as_json: bool) -> Result<(), 
             let reads = if one.reads { "yes" } else { "no" };
             [&*one.id, instance, &one.host, reads].map(String::from)
         }));
-        out.line("")?;
+        out.write_line("")?;
         print_table(&mut out, &rows)?;
     }
     Ok(out.flush()?)
 }
 
-async fn reset(client: &mut Client, group: &str, to: Target) -> Result<(), Failure> {
-    let (earliest, latest) = range(client).await?;
+async fn reset_offset(
+    client: &mut Client,
+    group: &str,
+    to: OffsetResetTarget,
+) -> Result<(), Failure> {
+    let (earliest, latest) = fetch_log_offset_range(client).await?;
     let offset = match to {
-        Target::Earliest => earliest,
-        Target::Latest => latest,
-        Target::At(offset) if (earliest..=latest).contains(&offset) => offset,
-        Target::At(offset) => {
+        OffsetResetTarget::Earliest => earliest,
+        OffsetResetTarget::Latest => latest,
+        OffsetResetTarget::At(offset) if (earliest..=latest).contains(&offset) => offset,
+        OffsetResetTarget::At(offset) => {
             return Err(Failure::Refused(format!(
                 "offset {offset} is not in the log. Choose one from {earliest} to {latest}"
             )));
@@ -199,7 +203,7 @@ async fn reset(client: &mut Client, group: &str, to: Target) -> Result<(), Failu
     };
     if let Err(error) = client.commit_offset(group, offset).await {
         return Err(match error.error_code() {
-            Some(ErrorCode::UNKNOWN_MEMBER_ID) => Failure::Refused(in_use(group)),
+            Some(ErrorCode::UNKNOWN_MEMBER_ID) => Failure::Refused(group_in_use_message(group)),
             Some(ErrorCode::INVALID_COMMIT_OFFSET_SIZE) => Failure::Refused(
                 "the storage for group offsets is full. Delete unused groups with `quorate group \
                  delete`"
@@ -217,7 +221,7 @@ async fn reset(client: &mut Client, group: &str, to: Target) -> Result<(), Failu
         });
     }
     let mut out = Output::new();
-    out.line(format_args!(
+    out.write_line(format_args!(
         "the group {group:?} continues at offset {offset}"
     ))?;
     Ok(out.flush()?)
@@ -228,13 +232,13 @@ async fn delete(client: &mut Client, groups: &[String]) -> Result<(), Failure> {
     for group in groups {
         let Err(error) = client.delete_group(group).await else {
             let mut out = Output::new();
-            out.line(format_args!("deleted the group {group:?}"))?;
+            out.write_line(format_args!("deleted the group {group:?}"))?;
             out.flush()?;
             continue;
         };
         refusals.push(match error.error_code() {
-            Some(ErrorCode::NON_EMPTY_GROUP) => in_use(group),
-            Some(ErrorCode::GROUP_ID_NOT_FOUND) => unknown(group),
+            Some(ErrorCode::NON_EMPTY_GROUP) => group_in_use_message(group),
+            Some(ErrorCode::GROUP_ID_NOT_FOUND) => unknown_group_message(group),
             _ => return Err(error.into()),
         });
     }

@@ -1,9 +1,9 @@
 //! `quorate put`, `get`, `delete`, `list` and `watch`.
 
-use super::args::{Addresses, KeyCommand};
-use super::connect::{connect, options, run as run_on_quorum};
+use super::args::{BootstrapAddresses, KeyCommand};
+use super::connect::{client_options, connect, run_client_command as run_on_quorum};
 use super::error::Failure;
-use super::output::{Output, exit_when_reader_leaves, printable, serialize_bytes};
+use super::output::{Output, escape_control_chars, exit_when_stdout_closes, serialize_bytes};
 use quorate_client::{Client, ClientError, Condition, Entry, KeyError, Watch, Write};
 use quorate_format::BATCH_BYTES_MAX;
 use quorate_raft::Offset;
@@ -18,22 +18,22 @@ use std::os::unix::ffi::OsStrExt;
 
 pub(super) fn run(command: &KeyCommand) -> Result<(), Failure> {
     let input = match command {
-        KeyCommand::Put { value: None, .. } => read_value()?,
+        KeyCommand::Put { value: None, .. } => read_value_from_stdin()?,
         _ => Vec::new(),
     };
-    let quorum = &command.shared().quorum;
-    let Addresses(bootstrap) = &quorum.servers()?;
+    let quorum = &command.common_args().quorum;
+    let BootstrapAddresses(bootstrap) = &quorum.bootstrap_servers()?;
     run_on_quorum(async |search| {
         let client = connect(
             bootstrap,
             ListenerKind::Client,
-            options(&quorum.topic),
+            client_options(&quorum.topic),
             search,
         )
         .await?;
         let mut printer = Printer {
             out: Output::new(),
-            json: command.shared().json,
+            is_json_output: command.common_args().json,
         };
         let done = execute(&client, command, &input, &mut printer).await;
         let flushed = printer.out.flush();
@@ -43,7 +43,7 @@ pub(super) fn run(command: &KeyCommand) -> Result<(), Failure> {
 
 /// Reads a value from standard input. Stops one byte past the batch limit, which is enough to
 /// reject an oversized value.
-fn read_value() -> io::Result<Vec<u8>> {
+fn read_value_from_stdin() -> io::Result<Vec<u8>> {
     if io::stdin().is_terminal() {
         logging::say("type the value, and end it with Ctrl-D\n");
     }
@@ -54,7 +54,7 @@ fn read_value() -> io::Result<Vec<u8>> {
     Ok(value)
 }
 
-fn bytes_or<'a>(argument: &'a Option<OsString>, default: &'a [u8]) -> &'a [u8] {
+fn arg_bytes_or_default<'a>(argument: &'a Option<OsString>, default: &'a [u8]) -> &'a [u8] {
     argument.as_ref().map_or(default, |text| text.as_bytes())
 }
 
@@ -73,66 +73,72 @@ async fn execute(
             ..
         } => {
             let all = conditions
-                .all()
+                .to_conditions()
                 .chain(if_absent.then_some(Condition::Absent));
             let write = all.fold(
-                Write::put(key.as_bytes(), bytes_or(value, input)),
+                Write::put(key.as_bytes(), arg_bytes_or_default(value, input)),
                 Write::only_if,
             );
-            printer.written(client.write(&[write]).await)
+            printer.print_write_result(client.write(&[write]).await)
         }
         KeyCommand::Delete {
             key, conditions, ..
         } => {
             let write = conditions
-                .all()
+                .to_conditions()
                 .fold(Write::delete(key.as_bytes()), Write::only_if);
-            printer.written(client.write(&[write]).await)
+            printer.print_write_result(client.write(&[write]).await)
         }
         KeyCommand::Get { key, .. } => {
             let (key, found) = (key.as_bytes(), client.get(key.as_bytes()).await?);
             let shown = found.entry.as_ref().map_or(
-                Shown {
+                EntryOutput {
                     key,
                     value: None,
                     offset: None,
-                    end: None,
+                    log_end_offset: None,
                 },
-                Shown::of,
+                EntryOutput::from_entry,
             );
             match shown.value {
-                _ if printer.json => printer.out.json(&Shown {
-                    end: Some(found.end),
+                _ if printer.is_json_output => printer.out.write_json(&EntryOutput {
+                    log_end_offset: Some(found.end),
                     ..shown
                 })?,
-                Some(value) => printer.out.value(value)?,
+                Some(value) => printer.out.write_value(value)?,
                 None => {}
             }
             found
                 .entry
                 .map(drop)
-                .ok_or_else(|| Failure::Absent(printable(key)))
+                .ok_or_else(|| Failure::Absent(escape_control_chars(key)))
         }
         KeyCommand::List { prefix, .. } => {
-            let listing = client.list(bytes_or(prefix, &[])).await?;
-            let mut entries = listing.entries.iter().map(Shown::of);
-            Ok(match printer.json {
-                true => printer.out.json(&ShownListing {
+            let listing = client.list(arg_bytes_or_default(prefix, &[])).await?;
+            let mut entries = listing.entries.iter().map(EntryOutput::from_entry);
+            Ok(match printer.is_json_output {
+                true => printer.out.write_json(&ListOutput {
                     entries: entries.collect(),
                     end: listing.end.0,
                 }),
-                false => entries.try_for_each(|entry| printer.record(&entry)),
+                false => entries.try_for_each(|entry| printer.print_record(&entry)),
             }?)
         }
         KeyCommand::Watch { prefix, from, .. } => {
-            exit_when_reader_leaves()?;
-            follow(client.watch(bytes_or(prefix, &[]), *from).await?, printer).await
+            exit_when_stdout_closes()?;
+            print_watch_events(
+                client
+                    .watch(arg_bytes_or_default(prefix, &[]), *from)
+                    .await?,
+                printer,
+            )
+            .await
         }
     }
 }
 
 /// Prints changes from `watch` as they arrive, retrying indefinitely while there is no leader.
-async fn follow(mut watch: Watch, printer: &mut Printer) -> Result<(), Failure> {
+async fn print_watch_events(mut watch: Watch, printer: &mut Printer) -> Result<(), Failure> {
     loop {
         let changes = match watch.next().await {
             Err(KeyError::Failed(error)) if matches!(*error, ClientError::GaveUp { .. }) => {
@@ -142,11 +148,11 @@ async fn follow(mut watch: Watch, printer: &mut Printer) -> Result<(), Failure> 
             changes => changes?,
         };
         for change in &changes {
-            printer.record(&Shown {
+            printer.print_record(&EntryOutput {
                 key: &change.key,
                 value: change.value.as_deref(),
                 offset: Some(change.offset),
-                end: None,
+                log_end_offset: None,
             })?;
         }
         printer.out.flush()?;
@@ -155,26 +161,26 @@ async fn follow(mut watch: Watch, printer: &mut Printer) -> Result<(), Failure> 
 
 struct Printer {
     out: Output,
-    json: bool,
+    is_json_output: bool,
 }
 
 impl Printer {
-    fn written(&mut self, result: Result<Offset, KeyError>) -> Result<(), Failure> {
+    fn print_write_result(&mut self, result: Result<Offset, KeyError>) -> Result<(), Failure> {
         if let Err(KeyError::ConditionFailed(failed)) = &result
-            && self.json
+            && self.is_json_output
         {
             let actual = failed.actual.map(|offset| offset.0);
             // Ignore output errors, because the exit code and error message also report the
             // failure.
             let _ = self
                 .out
-                .json(&json!({ "failed": failed.name, "actual_offset": actual }));
+                .write_json(&json!({ "failed": failed.name, "actual_offset": actual }));
         }
         let offset = result?;
-        let printed = if self.json {
-            self.out.json(&json!({ "offset": offset.0 }))
+        let printed = if self.is_json_output {
+            self.out.write_json(&json!({ "offset": offset.0 }))
         } else {
-            self.out.line(offset)
+            self.out.write_line(offset)
         };
         match printed.and_then(|()| self.out.flush()) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
@@ -185,9 +191,9 @@ impl Printer {
     }
 
     /// Prints a record as `offset: key = value`, as `offset: key deleted`, or as JSON.
-    fn record(&mut self, shown: &Shown<'_>) -> io::Result<()> {
-        if self.json {
-            return self.out.json(shown);
+    fn print_record(&mut self, shown: &EntryOutput<'_>) -> io::Result<()> {
+        if self.is_json_output {
+            return self.out.write_json(shown);
         }
         let offset = format!("{}: ", shown.offset.unwrap_or_default());
         let verb = if shown.value.is_some() {
@@ -195,7 +201,7 @@ impl Printer {
         } else {
             " deleted"
         };
-        self.out.bytes_line(&[
+        self.out.write_bytes_line(&[
             offset.as_bytes(),
             shown.key,
             verb.as_bytes(),
@@ -205,31 +211,31 @@ impl Printer {
 }
 
 #[derive(Clone, Copy)]
-struct Shown<'a> {
+struct EntryOutput<'a> {
     key: &'a [u8],
     value: Option<&'a [u8]>,
     offset: Option<Offset>,
-    end: Option<Offset>,
+    log_end_offset: Option<Offset>,
 }
 
-impl<'a> Shown<'a> {
-    fn of(entry: &'a Entry) -> Self {
+impl<'a> EntryOutput<'a> {
+    fn from_entry(entry: &'a Entry) -> Self {
         Self {
             key: &entry.key,
             value: Some(&entry.value),
             offset: Some(entry.offset),
-            end: None,
+            log_end_offset: None,
         }
     }
 }
 
-impl Serialize for Shown<'_> {
+impl Serialize for EntryOutput<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
         serialize_bytes(&mut map, "key", Some(self.key))?;
         serialize_bytes(&mut map, "value", self.value)?;
         map.serialize_entry("offset", &self.offset.map(|offset| offset.0))?;
-        if let Some(end) = self.end {
+        if let Some(end) = self.log_end_offset {
             map.serialize_entry("end", &end.0)?;
         }
         map.end()
@@ -237,7 +243,7 @@ impl Serialize for Shown<'_> {
 }
 
 #[derive(Serialize)]
-struct ShownListing<'a> {
-    entries: Vec<Shown<'a>>,
+struct ListOutput<'a> {
+    entries: Vec<EntryOutput<'a>>,
     end: i64,
 }

@@ -7,7 +7,7 @@ use super::output::Output;
 use quorate_config::meta_properties::Meta;
 use quorate_storage::{
     BatchDump, FileDisk, Listed, RecordDump, VerifyFault, VerifyReport, dump as dump_log,
-    refuse_stray_snapshots, verify_dir,
+    reject_foreign_snapshots, verify_dir,
 };
 use quorate_terminal::progress::Meter;
 use serde::Serialize;
@@ -17,7 +17,7 @@ use std::{fs, io};
 /// Prints the batches in a file or log directory, stopping at the first error.
 pub(super) fn dump(args: &DumpArgs) -> Result<(), CliError> {
     if args.path.is_dir() {
-        must_hold_a_log(&args.path)?;
+        ensure_dir_has_segments(&args.path)?;
     }
     let mut out = Output::new();
     let listed = match (args.cluster_metadata, args.records) {
@@ -27,10 +27,10 @@ pub(super) fn dump(args: &DumpArgs) -> Result<(), CliError> {
     };
     for batch in dump_log(&args.path, listed)? {
         match batch {
-            Ok(batch) if args.json => out.json(&batch)?,
+            Ok(batch) if args.json => out.write_json(&batch)?,
             Ok(batch) => {
-                for line in lines(&batch) {
-                    out.line(line)?;
+                for line in format_batch(&batch) {
+                    out.write_line(line)?;
                 }
             }
             // Show the batches that were read before the error.
@@ -45,8 +45,8 @@ pub(super) fn dump(args: &DumpArgs) -> Result<(), CliError> {
 
 /// Verifies a log directory and prints a summary.
 pub(super) fn verify(args: &VerifyArgs) -> Result<(), CliError> {
-    must_hold_a_log(&args.dir)?;
-    let bytes_total = bytes_in(&args.dir);
+    ensure_dir_has_segments(&args.dir)?;
+    let bytes_total = total_segment_bytes(&args.dir);
     let mut meter = Meter::new("checked", args.progress);
     let mut progress = |_: &Path, bytes: u64| meter.tell(bytes, bytes_total);
     let result =
@@ -62,7 +62,7 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), CliError> {
 fn reject_stray_snapshots(dir: &Path) -> Result<(), VerifyFault> {
     let meta = Meta::read(&dir.join("..")).ok().flatten();
     let cluster_id = meta.as_ref().and_then(Meta::known_cluster_id);
-    refuse_stray_snapshots(&FileDisk, dir, cluster_id).map_err(|error| VerifyFault {
+    reject_foreign_snapshots(&FileDisk, dir, cluster_id).map_err(|error| VerifyFault {
         segment: error.path.clone(),
         position: 0,
         fault: error.into(),
@@ -72,16 +72,20 @@ fn reject_stray_snapshots(dir: &Path) -> Result<(), VerifyFault> {
 fn print_result(args: &VerifyArgs, result: &Result<VerifyReport, VerifyFault>) -> io::Result<()> {
     let mut out = Output::new();
     match result {
-        Ok(report) if args.json => out.json(&VerifyJson::from_valid_log(report))?,
-        Ok(report) => out.line(format_args!("{}: {}", args.dir.display(), summary(report)))?,
-        Err(fault) if args.json => out.json(&VerifyJson::at_fault(fault))?,
+        Ok(report) if args.json => out.write_json(&VerifyJson::from_valid_log(report))?,
+        Ok(report) => out.write_line(format_args!(
+            "{}: {}",
+            args.dir.display(),
+            format_verify_summary(report)
+        ))?,
+        Err(fault) if args.json => out.write_json(&VerifyJson::from_verify_error(fault))?,
         Err(_) => {}
     }
     out.flush()
 }
 
 /// Returns the total size of the segment files in `dir`.
-fn bytes_in(dir: &Path) -> u64 {
+fn total_segment_bytes(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let logs = entries.filter(|entry| entry.path().extension().is_some_and(|kind| kind == "log"));
     logs.filter_map(|log| Some(log.metadata().ok()?.len()))
@@ -95,7 +99,7 @@ struct VerifyJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     log: Option<LogJson>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    fault: Option<FaultJson<'a>>,
+    fault: Option<VerifyErrorJson<'a>>,
 }
 
 #[derive(Serialize)]
@@ -111,7 +115,7 @@ struct LogJson {
 }
 
 #[derive(Serialize)]
-struct FaultJson<'a> {
+struct VerifyErrorJson<'a> {
     file: &'a Path,
     position: u64,
     message: String,
@@ -136,11 +140,11 @@ impl<'a> VerifyJson<'a> {
         }
     }
 
-    fn at_fault(fault: &'a VerifyFault) -> Self {
+    fn from_verify_error(fault: &'a VerifyFault) -> Self {
         Self {
             sound: false,
             log: None,
-            fault: Some(FaultJson {
+            fault: Some(VerifyErrorJson {
                 file: &fault.segment,
                 position: fault.position,
                 message: fault.fault.to_string(),
@@ -151,7 +155,7 @@ impl<'a> VerifyJson<'a> {
 
 /// Rejects a directory without segments, which would otherwise pass as an undamaged log. Read
 /// errors are left for the next step to report.
-fn must_hold_a_log(dir: &Path) -> Result<(), CliError> {
+fn ensure_dir_has_segments(dir: &Path) -> Result<(), CliError> {
     let Ok(entries) = fs::read_dir(dir) else {
         return Ok(());
     };
@@ -165,7 +169,7 @@ fn must_hold_a_log(dir: &Path) -> Result<(), CliError> {
 }
 
 /// Formats a batch as one line, followed by one line per record if records were requested.
-fn lines(batch: &BatchDump) -> Vec<String> {
+fn format_batch(batch: &BatchDump) -> Vec<String> {
     let mut line = format!(
         "{} {}: offsets {} to {}, epoch {}, {} records, {} bytes, crc {:08x}",
         batch.segment,
@@ -187,11 +191,11 @@ fn lines(batch: &BatchDump) -> Vec<String> {
     if let Some(fault) = &batch.unreadable {
         line += &format!(", unreadable records: {fault}");
     }
-    let records = batch.records.iter().flatten().map(record_line);
+    let records = batch.records.iter().flatten().map(format_record);
     std::iter::once(line).chain(records).collect()
 }
 
-fn record_line(record: &RecordDump) -> String {
+fn format_record(record: &RecordDump) -> String {
     let metadata = record.metadata.as_ref().map(ToString::to_string);
     let value = metadata.as_ref().or(record.value.as_ref());
     let value = value.map_or("(no value)", String::as_str);
@@ -201,7 +205,7 @@ fn record_line(record: &RecordDump) -> String {
     }
 }
 
-fn summary(report: &VerifyReport) -> String {
+fn format_verify_summary(report: &VerifyReport) -> String {
     let stopped = if report.is_clean {
         "closed cleanly"
     } else {
@@ -230,7 +234,8 @@ mod tests {
         let path = dir.path().join("00000000000000000040.log");
         fs::write(&path, batches.concat()).unwrap();
         let dump = dump_log(&path, listed).unwrap();
-        dump.flat_map(|batch| lines(&batch.unwrap())).collect()
+        dump.flat_map(|batch| format_batch(&batch.unwrap()))
+            .collect()
     }
 
     #[test]
@@ -254,8 +259,8 @@ mod tests {
         let log = dir.path().join("__cluster_metadata-0");
         fs::create_dir(&log).unwrap();
         fs::write(log.join("00000000000000000000.log"), "").unwrap();
-        must_hold_a_log(&log).unwrap();
-        let fault = must_hold_a_log(dir.path()).unwrap_err();
+        ensure_dir_has_segments(&log).unwrap();
+        let fault = ensure_dir_has_segments(dir.path()).unwrap_err();
         assert!(matches!(fault, CliError::NoLog { .. }), "{fault}");
     }
 

@@ -7,17 +7,17 @@ use clap::CommandFactory;
 use std::io::{self, Write as _};
 use std::path::Path;
 
-const NAME: &str = "quorate";
+const BINARY_NAME: &str = "quorate";
 
 /// Prints the completion script for `shell`.
-pub(super) fn completions(shell: clap_complete::Shell) -> Result<(), CliError> {
+pub(super) fn print_completions(shell: clap_complete::Shell) -> Result<(), CliError> {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), NAME, &mut script);
+    clap_complete::generate(shell, &mut Cli::command(), BINARY_NAME, &mut script);
     print(&script)
 }
 
 /// Prints the main manual page, or writes all pages to `dir` if it is given.
-pub(super) fn man(dir: Option<&Path>) -> Result<(), CliError> {
+pub(super) fn generate_man_pages(dir: Option<&Path>) -> Result<(), CliError> {
     match dir {
         Some(dir) => {
             std::fs::create_dir_all(dir)?;
@@ -46,7 +46,7 @@ mod tests {
     fn every_command_has_a_man_page_with_its_examples() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("man1");
-        man(Some(&path)).unwrap();
+        generate_man_pages(Some(&path)).unwrap();
         fn check(command: &clap::Command, name: &str, dir: &Path) {
             let page = fs::read_to_string(dir.join(format!("{name}.1"))).expect(name);
             if let Some(help) = command.get_after_help() {
@@ -59,7 +59,7 @@ mod tests {
                 check(sub, &format!("{name}-{}", sub.get_name()), dir);
             }
         }
-        check(&Cli::command(), NAME, &path);
+        check(&Cli::command(), BINARY_NAME, &path);
     }
 
     #[test]
@@ -67,7 +67,7 @@ mod tests {
         use clap::ValueEnum;
         for shell in clap_complete::Shell::value_variants() {
             let mut script = Vec::new();
-            clap_complete::generate(*shell, &mut Cli::command(), NAME, &mut script);
+            clap_complete::generate(*shell, &mut Cli::command(), BINARY_NAME, &mut script);
             let script = String::from_utf8(script).unwrap();
             assert!(script.contains("bootstrap-controller"), "{shell}");
         }

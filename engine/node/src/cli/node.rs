@@ -1,10 +1,10 @@
 //! The commands that create and run nodes: `format`, `random-uuid`, `server` and `dev`.
 
 use super::CliError;
-use super::args::{Access, Addresses, Bootstrap, DevArgs, FormatArgs, Quorum, ServerArgs};
-use super::connect::use_access;
+use super::args::{Access, Bootstrap, BootstrapAddresses, DevArgs, FormatArgs, Quorum, ServerArgs};
+use super::connect::load_client_security;
 use super::output::Output;
-use super::voters::{POLL_INTERVAL, change, pause, print_voters};
+use super::voters::{POLL_INTERVAL, print_voters, run_voter_change, sleep_poll_interval};
 use quorate_client::ClientError;
 use quorate_config::format::{
     self, BackupSource, FirstVoters, FormatError, FormatRequest, Formatted, Meta,
@@ -18,7 +18,7 @@ use quorate_engine::start::flush_probe::Choice;
 use quorate_engine::start::server::Purpose;
 use quorate_host::run_node;
 use quorate_raft::{ErrorCode, NodeId};
-use quorate_security::{SavedAccess, demand_rules, prepare_restore};
+use quorate_security::{BackupAccessSummary, prepare_restore, require_acl_file};
 use quorate_storage::{FileDisk, GapRule, open_snapshot};
 use quorate_terminal::progress::Meter;
 use rustix::event::{PollFd, PollFlags, poll};
@@ -29,7 +29,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, thread};
 
 /// The maximum time to wait for a running `quorate dev` to start a new voter.
-const START_WAIT: Duration = Duration::from_secs(10);
+const VOTER_START_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn read_config(path: &Path) -> Result<ServerConfig, CliError> {
     let (config, warnings) = ServerConfig::with_warnings(path)?;
@@ -40,12 +40,12 @@ fn read_config(path: &Path) -> Result<ServerConfig, CliError> {
 }
 
 /// Formats the configured data directory, optionally from a backup, and prints its identity.
-pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
+pub(super) fn format_data_dir(args: &FormatArgs) -> Result<(), CliError> {
     let config = read_config(&args.config)?;
     let request = FormatRequest {
         cluster_id: args.cluster_id.as_deref(),
         ignore_formatted: args.ignore_formatted,
-        now_s: unix_s(),
+        now_s: unix_time_secs(),
     };
     check_file_system(&config)?;
     mount::warn_of_barriers(&[&config.log_dir, &config.topic_dir()]);
@@ -67,16 +67,19 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
         progress: &mut progress,
     });
     // Formatting reports a backup that cannot be read, and a directory that is in use.
-    if let Some(Ok(saved)) = args.from.as_deref().map(SavedAccess::in_file)
+    if let Some(Ok(saved)) = args
+        .from
+        .as_deref()
+        .map(BackupAccessSummary::from_backup_file)
         && matches!(Meta::read(&config.log_dir), Ok(None))
     {
         prepare_restore(&config.security, &config.log_dir, &saved)?;
     }
-    let formatted = format::format_with_gap(
+    let formatted = format::format_with_offset_gap(
         &config,
         request,
         &first,
-        from.zip(Some(GapRule::or_clock(args.gap.offset_gap))),
+        from.zip(Some(GapRule::fixed_or_clock_based(args.gap.offset_gap))),
     )?;
     let (verb, meta) = match &formatted {
         Formatted::New(meta) => ("formatted", meta),
@@ -88,25 +91,25 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
         directory_id,
     } = meta;
     let mut out = Output::new();
-    out.line(format_args!(
+    out.write_line(format_args!(
         "{} {verb} for node {node_id} of cluster {cluster_id}, directory id {}",
         config.log_dir.join(meta_properties::FILE_NAME).display(),
         uuid::encode(*directory_id)
     ))?;
     if let (Formatted::New(_), Some(backup)) = (&formatted, &args.from) {
-        let saved = SavedAccess::in_file(backup)?;
-        let rules = demand_rules(&config.security, &config.log_dir)?;
-        out.line(restore_summary(backup, args.gap.offset_gap)?)?;
-        if saved.is_in_log {
-            out.line(saved.restored())?;
+        let saved = BackupAccessSummary::from_backup_file(backup)?;
+        let rules = require_acl_file(&config.security, &config.log_dir)?;
+        out.write_line(restore_summary(backup, args.gap.offset_gap)?)?;
+        if saved.is_stored_in_log {
+            out.write_line(saved.restore_message())?;
         } else if let Some(rules) = rules.filter(|file| !file.exists()) {
-            out.line(format_args!(
+            out.write_line(format_args!(
                 "this backup has no access rules. The node serves no client until {} is there. An \
                  empty file gives each user all rights",
                 rules.display()
             ))?;
         } else if config.security.has_login() || config.security.rules_file.is_some() {
-            out.line(
+            out.write_line(
                 "this backup has no users and no rules, so those of users.txt and acls.txt count. \
                  Check that the files have none that were removed",
             )?;
@@ -161,7 +164,7 @@ fn choose_flush_method(
             let engine = match io_engine::choose(config.io_engine) {
                 Ok(engine) => engine,
                 Err(error) => {
-                    out.line(format_args!("flush methods were not measured: {error}"))?;
+                    out.write_line(format_args!("flush methods were not measured: {error}"))?;
                     return Ok(());
                 }
             };
@@ -169,7 +172,7 @@ fn choose_flush_method(
                 // Not fatal: the directory is already formatted, and the default method works
                 // everywhere.
                 Err(error) if error.lacks_ring() => {
-                    out.line(format_args!("flush methods were not measured: {error}"))?;
+                    out.write_line(format_args!("flush methods were not measured: {error}"))?;
                     return Ok(());
                 }
                 probed => probed?,
@@ -177,7 +180,7 @@ fn choose_flush_method(
         }
     };
     flush_probe::write(dir, &choice)?;
-    Ok(out.line(choice)?)
+    Ok(out.write_line(choice)?)
 }
 
 /// Checks that the file system is suitable before a new data directory is formatted. An already
@@ -190,7 +193,8 @@ fn check_file_system(config: &ServerConfig) -> Result<(), CliError> {
             path: dir.clone(),
             source,
         })?;
-        FileSystem::check(config, config.takes_any_file_system())?.warn();
+        FileSystem::check_data_dirs(config, config.allows_any_file_system())?
+            .warn_of_durability_risk();
     }
     Ok(())
 }
@@ -198,12 +202,12 @@ fn check_file_system(config: &ServerConfig) -> Result<(), CliError> {
 /// Prints a random id.
 pub(super) fn random_uuid() -> Result<(), CliError> {
     let mut out = Output::new();
-    out.line(uuid::encode(uuid::random()?))?;
+    out.write_line(uuid::encode(uuid::random()?))?;
     Ok(out.flush()?)
 }
 
 /// Runs a node from a configuration file until it receives a stop signal.
-pub(super) fn server(args: &ServerArgs) -> Result<(), CliError> {
+pub(super) fn run_server(args: &ServerArgs) -> Result<(), CliError> {
     if let Some(parent) = args.die_with_parent {
         exit_with_parent(parent)?;
     }
@@ -218,14 +222,14 @@ pub(super) fn server(args: &ServerArgs) -> Result<(), CliError> {
 }
 
 /// Runs voters on this machine, or one of them in the foreground.
-pub(super) fn dev(args: DevArgs, logging: VoterLogging) -> Result<(), CliError> {
+pub(super) fn run_dev_quorum(args: DevArgs, logging: VoterLogging) -> Result<(), CliError> {
     let options = DevOptions {
         voters: args.voters,
         dir: args.dir,
         base_port: args.base_port,
         json: args.json,
         logging,
-        now_s: unix_s(),
+        now_s: unix_time_secs(),
     };
     if args.add_voter {
         return add_dev_voter(&options);
@@ -245,9 +249,9 @@ pub(super) fn dev(args: DevArgs, logging: VoterLogging) -> Result<(), CliError> 
 /// Creates a node, waits for the running `quorate dev` to start it, and adds it as a voter.
 fn add_dev_voter(options: &DevOptions) -> Result<(), CliError> {
     let quorum = RunningQuorum::find(options)?;
-    let bootstrap = Bootstrap::of(&quorum);
-    use_access(&bootstrap.quorum.access)?;
-    change(&bootstrap, async |client| {
+    let bootstrap = Bootstrap::from_dev_quorum(&quorum);
+    load_client_security(&bootstrap.quorum.access)?;
+    run_voter_change(&bootstrap, async |client| {
         // Try first, so that no directory is created if the quorum cannot add voters.
         let next = client.add_voter(quorum.next_id()?).await;
         let is_missing = |done: &Result<(), ClientError>| {
@@ -258,21 +262,21 @@ fn add_dev_voter(options: &DevOptions) -> Result<(), CliError> {
             next?;
         }
         let id = quorum.make_voter(options.now_s)?;
-        let mut tries = START_WAIT.as_millis() / POLL_INTERVAL.as_millis();
+        let mut tries = VOTER_START_TIMEOUT.as_millis() / POLL_INTERVAL.as_millis();
         loop {
             let added = client.add_voter(id).await;
             if !is_missing(&added) {
                 added?;
                 print_voters(client).await?;
                 // A change of users or rules may have missed the node during its start.
-                return Ok(RunningQuorum::find(options)?.check_access()?);
+                return Ok(RunningQuorum::find(options)?.check_users_and_acls_match()?);
             }
             if tries == 0 {
                 let dir = options.dir.clone();
                 return Err(CliError::DevNodeMissing { id, dir });
             }
             tries -= 1;
-            pause();
+            sleep_poll_interval();
         }
     })
 }
@@ -280,9 +284,9 @@ fn add_dev_voter(options: &DevOptions) -> Result<(), CliError> {
 /// Removes a voter from the quorum, and marks it so that the running `quorate dev` stops it.
 fn remove_dev_voter(options: &DevOptions, id: NodeId) -> Result<(), CliError> {
     let quorum = RunningQuorum::find(options)?;
-    let bootstrap = Bootstrap::of(&quorum);
-    use_access(&bootstrap.quorum.access)?;
-    change(&bootstrap, async |client| {
+    let bootstrap = Bootstrap::from_dev_quorum(&quorum);
+    load_client_security(&bootstrap.quorum.access)?;
+    run_voter_change(&bootstrap, async |client| {
         let removed = client.remove_voter(id).await;
         // The voter may already have been removed with another command.
         let error = removed.as_ref().err().and_then(ClientError::error_code);
@@ -295,9 +299,9 @@ fn remove_dev_voter(options: &DevOptions, id: NodeId) -> Result<(), CliError> {
 }
 
 impl Bootstrap {
-    fn of(quorum: &RunningQuorum) -> Self {
+    fn from_dev_quorum(quorum: &RunningQuorum) -> Self {
         let quorum = Quorum {
-            bootstrap_server: Some(Addresses(quorum.addresses())),
+            bootstrap_server: Some(BootstrapAddresses(quorum.addresses())),
             topic: quorum.topic().to_owned(),
             access: Access {
                 command_config: quorum.client_file(),
@@ -339,7 +343,7 @@ fn exit_with_parent(parent: i32) -> Result<(), CliError> {
 }
 
 #[allow(clippy::disallowed_methods)] // commands may read the real clock
-pub(super) fn unix_s() -> u64 {
+pub(super) fn unix_time_secs() -> u64 {
     let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
     elapsed.map_or(0, |elapsed| elapsed.as_secs())
 }

@@ -20,12 +20,12 @@ impl Output {
     }
 
     /// Writes `line` followed by a newline.
-    pub(super) fn line(&mut self, line: impl std::fmt::Display) -> io::Result<()> {
+    pub(super) fn write_line(&mut self, line: impl std::fmt::Display) -> io::Result<()> {
         writeln!(self.out, "{line}")
     }
 
     /// Writes user-supplied bytes as one line, escaping them if the output is a terminal.
-    pub(super) fn bytes_line(&mut self, parts: &[&[u8]]) -> io::Result<()> {
+    pub(super) fn write_bytes_line(&mut self, parts: &[&[u8]]) -> io::Result<()> {
         if !self.is_terminal {
             parts.iter().try_for_each(|part| self.out.write_all(part))?;
             return writeln!(self.out);
@@ -34,7 +34,7 @@ impl Output {
             write!(
                 self.out,
                 "{}{}",
-                printable(chunk.valid().as_bytes()),
+                escape_control_chars(chunk.valid().as_bytes()),
                 chunk.invalid().escape_ascii()
             )?;
         }
@@ -42,18 +42,18 @@ impl Output {
     }
 
     /// Writes `value` verbatim, or as escaped lines if the output is a terminal.
-    pub(super) fn value(&mut self, value: &[u8]) -> io::Result<()> {
+    pub(super) fn write_value(&mut self, value: &[u8]) -> io::Result<()> {
         if !self.is_terminal {
             return self.out.write_all(value);
         }
         let lines = value.strip_suffix(b"\n").unwrap_or(value);
         lines
             .split(|byte| *byte == b'\n')
-            .try_for_each(|line| self.bytes_line(&[line]))
+            .try_for_each(|line| self.write_bytes_line(&[line]))
     }
 
     /// Writes `value` as one line of JSON.
-    pub(super) fn json(&mut self, value: &impl serde::Serialize) -> io::Result<()> {
+    pub(super) fn write_json(&mut self, value: &impl serde::Serialize) -> io::Result<()> {
         serde_json::to_writer(&mut self.out, value).map_err(io::Error::from)?;
         writeln!(self.out)
     }
@@ -65,7 +65,7 @@ impl Output {
 }
 
 /// Converts bytes to text that is safe to print, escaping all control characters except tabs.
-pub(super) fn printable(bytes: &[u8]) -> String {
+pub(super) fn escape_control_chars(bytes: &[u8]) -> String {
     let mut text = String::new();
     for c in String::from_utf8_lossy(bytes).chars() {
         if c.is_control() && c != '\t' {
@@ -100,13 +100,13 @@ pub(super) fn serialize_bytes<M: SerializeMap>(
 /// Prints `lines` to standard output and flushes it.
 pub(super) fn print_lines(lines: &[String]) -> Result<(), CliError> {
     let mut out = Output::new();
-    lines.iter().try_for_each(|line| out.line(line))?;
+    lines.iter().try_for_each(|line| out.write_line(line))?;
     Ok(out.flush()?)
 }
 
 /// Ends the process when the reader of standard output has gone. A command that waits for records
 /// would otherwise notice that only at its next write.
-pub(super) fn exit_when_reader_leaves() -> io::Result<()> {
+pub(super) fn exit_when_stdout_closes() -> io::Result<()> {
     let watch = || {
         let stdout = io::stdout();
         let mut watched = [PollFd::new(&stdout, PollFlags::empty())];

@@ -3,7 +3,7 @@
 use super::CliError;
 use super::args::PolicyArgs;
 use super::output::Output;
-use super::voters::change;
+use super::voters::run_voter_change;
 
 pub(super) fn run(args: &PolicyArgs) -> Result<(), CliError> {
     let settings: Vec<(String, Option<String>)> = args
@@ -11,13 +11,13 @@ pub(super) fn run(args: &PolicyArgs) -> Result<(), CliError> {
         .iter()
         .map(|(name, value)| (name.clone(), Some(value.clone())))
         .collect();
-    change(&args.bootstrap, async |client| {
+    run_voter_change(&args.bootstrap, async |client| {
         if !settings.is_empty() {
             client.change_log_settings(&settings).await?;
         }
         let mut out = Output::new();
         for (name, value) in client.log_settings().await? {
-            out.line(format!("{name}={value}"))?;
+            out.write_line(format!("{name}={value}"))?;
         }
         Ok(out.flush()?)
     })

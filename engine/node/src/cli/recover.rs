@@ -18,15 +18,17 @@ use super::args::RecoverArgs;
 use super::error::{CliError, Failure, RecoverError};
 use super::output::Output;
 use quorate_config::format::FormatError;
-use quorate_config::meta_properties::{DIFFERS_FILE, FROM_QUORUM, Meta, MetaError};
+use quorate_config::meta_properties::{DIVERGENCE_MARKER_FILE, FROM_QUORUM, Meta, MetaError};
 use quorate_config::{ServerConfig, uuid};
 use quorate_engine::accepts_connections;
 use quorate_format::{LoggedVoter, VoterListener};
 use quorate_observe::clock::Clock;
-use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey, start_of_epoch};
+use quorate_raft::{
+    DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey, restore_position_from_epoch,
+};
 use quorate_storage::{
-    DirLock, GapRule, RecoveryError, Remains, Successor, finish_swap, is_swap_interrupted,
-    lock_dir, lock_log_dir,
+    DirLock, GapRule, RecoveryError, ReplacementLog, SurvivingLog, finish_swap,
+    is_swap_interrupted, lock_dir, lock_log_dir,
 };
 use quorate_terminal::progress::Meter;
 use quorate_wire::KRAFT_VERSIONS;
@@ -38,22 +40,22 @@ use std::path::{Path, PathBuf};
 /// The default of `quorum.topic.id`.
 const METADATA_TOPIC_ID: [u8; 16] = 1_u128.to_be_bytes();
 
-const PROVEN: &str = "no committed record is missing: these directories are a majority of the \
-                      voters. This holds only if none of them is an older copy";
+const NO_DATA_LOSS_TEXT: &str = "no committed record is missing: these directories are a majority \
+                      of the voters. This holds only if none of them is an older copy";
 
-const AFTER_DAMAGE: &str = "Start the surviving voters together, so that they repair each other. \
-                            Or restore the damaged file from a copy. Otherwise give only the other \
-                            directories, or restore a backup: both may lose records";
+const DAMAGED_LOG_ADVICE: &str = "Start the surviving voters together, so that they repair each \
+                            other. Or restore the damaged file from a copy. Otherwise give only \
+                            the other directories, or restore a backup: both may lose records";
 
 /// A surviving data directory passed with `--dir`, locked and read.
 struct SurvivingDir {
     dir: PathBuf,
     log_dir: PathBuf,
-    meta: Meta,
+    meta_properties: Meta,
     /// Whether a new identity was generated because `meta.properties` is damaged or missing.
     has_new_identity: bool,
-    remains: Remains,
-    _locks: [DirLock; 2],
+    surviving_log: SurvivingLog,
+    _dir_locks: [DirLock; 2],
 }
 
 /// Compares the directories, reports possible data loss, and makes the most up-to-date node the
@@ -65,7 +67,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     if let Some(file) = args
         .dirs
         .iter()
-        .map(|dir| dir.join(DIFFERS_FILE))
+        .map(|dir| dir.join(DIVERGENCE_MARKER_FILE))
         .find(|file| file.symlink_metadata().is_ok())
     {
         return Err(Failure::Refused(format!(
@@ -83,46 +85,53 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let given = args
         .dirs
         .iter()
-        .map(|dir| read(dir, topic, args, config.as_ref()));
+        .map(|dir| read_surviving_dir(dir, topic, args, config.as_ref()));
     let given: Vec<SurvivingDir> = given.collect::<Result<_, _>>()?;
     refuse_unrelated_logs(&given)?;
-    given.iter().try_for_each(|one| print_line(summary(one)))?;
-    let best = most_up_to_date(&given, config.as_ref())?;
-    let loss_warning = proof::loss_warning(&given, best);
-    print_line(loss_warning.as_deref().unwrap_or(PROVEN))?;
-    let gap = GapRule::or_clock(args.gap.offset_gap);
-    let successor = Successor {
+    given
+        .iter()
+        .try_for_each(|one| print_line(describe_surviving_dir(one)))?;
+    let best = most_up_to_date_dir(&given, config.as_ref())?;
+    let loss_warning = proof::data_loss_warning(&given, best);
+    print_line(loss_warning.as_deref().unwrap_or(NO_DATA_LOSS_TEXT))?;
+    let gap = GapRule::fixed_or_clock_based(args.gap.offset_gap);
+    let successor = ReplacementLog {
         dir: &best.log_dir,
-        remains: &best.remains,
-        start: new_start(&given, best, gap)?,
-        voter: own_voter(best, config.as_ref()),
-        cluster_id: Some(&*best.meta.cluster_id).filter(|id| *id != FROM_QUORUM),
+        surviving_log: &best.surviving_log,
+        log_start: first_new_offset_and_epoch(&given, best, gap)?,
+        voter: recovered_voter_entry(best, config.as_ref()),
+        cluster_id: Some(&*best.meta_properties.cluster_id).filter(|id| *id != FROM_QUORUM),
         topic_id: (config.as_ref()).map_or(METADATA_TOPIC_ID, |config| config.topic_id),
     };
-    let (id, OffsetAndEpoch { offset, epoch }) = (best.meta.node_id, successor.start);
+    let (id, OffsetAndEpoch { offset, epoch }) =
+        (best.meta_properties.node_id, successor.log_start);
     print_line(format_args!(
         "plan: node {id} becomes the only voter. Its records keep their offsets, and new records \
          begin at offset {offset}. Its old log stays in {}. The new log needs {} MiB",
-        successor.kept().display(),
-        best.remains.bytes().div_ceil(1 << 20)
+        successor.old_log_archive_dir().display(),
+        best.surviving_log.estimated_copy_bytes().div_ceil(1 << 20)
     ))?;
     if let Some(option) = args.dry_run_flag() {
         return print_line(format_args!("nothing was changed ({option})"));
     }
     let others = other_voters(best, config.as_ref())?;
     if !args.assume_stopped {
-        refuse_running(&others)?;
-        config.iter().try_for_each(refuse_running_bootstrap)?;
+        ensure_voters_stopped(&others)?;
+        config
+            .iter()
+            .try_for_each(ensure_bootstrap_servers_stopped)?;
     }
     if loss_warning.is_some() && !args.yes && io::stdin().is_terminal() {
-        confirm()?;
+        prompt_for_confirmation()?;
     }
-    if best.remains.recovered != Some(successor.start) || best.has_new_identity {
-        write(&successor)?;
-        gap.wait_until_after(successor.start);
+    if best.surviving_log.previous_recovery_log_start != Some(successor.log_start)
+        || best.has_new_identity
+    {
+        write_recovered_log(&successor)?;
+        gap.wait_for_clock_to_pass_start(successor.log_start);
     }
     if best.has_new_identity {
-        best.meta
+        best.meta_properties
             .write(&best.dir, Clock::new().read().wall_ms.unsigned_abs() / 1000)?;
     }
     let mut lines = vec![format!(
@@ -135,7 +144,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         best.dir.display()
     )];
     let others = given.iter().filter(|one| one.dir != best.dir);
-    let replaced = others.filter(|one| one.remains.recovered.is_some());
+    let replaced = others.filter(|one| one.surviving_log.previous_recovery_log_start.is_some());
     lines.extend(replaced.map(|one| {
         let dir = one.dir.display();
         format!("never start {dir}: an earlier run made it an only voter, so it would lead too")
@@ -149,11 +158,11 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
 /// happened yet.
 fn print_line(line: impl Display) -> Result<(), Failure> {
     let mut out = Output::new();
-    let printed = out.line(line).and_then(|()| out.flush());
+    let printed = out.write_line(line).and_then(|()| out.flush());
     printed.map_err(|error| Failure::Refused(format!("cannot print the plan: {error}")))
 }
 
-fn confirm() -> Result<(), Failure> {
+fn prompt_for_confirmation() -> Result<(), Failure> {
     let question = "Committed records may be lost. Continue? [y/N] ";
     io::stderr().write_all(question.as_bytes())?;
     let mut line = String::new();
@@ -166,10 +175,10 @@ fn confirm() -> Result<(), Failure> {
     }
 }
 
-fn write(successor: &Successor<'_>) -> Result<(), Failure> {
+fn write_recovered_log(successor: &ReplacementLog<'_>) -> Result<(), Failure> {
     let mut meter = Meter::new("copied", false);
     let mut bytes = 0;
-    let total = successor.remains.bytes();
+    let total = successor.surviving_log.estimated_copy_bytes();
     let written = successor.write(&mut |more| {
         bytes += more;
         meter.tell(bytes, total);
@@ -203,7 +212,7 @@ fn reject_duplicate_dirs(dirs: &[PathBuf]) -> Result<(), Failure> {
 ///
 /// If `meta.properties` is damaged or missing, the node ID comes from `config` and the directory ID
 /// is new. The node later takes the cluster ID from the log, or generates one.
-fn identity(
+fn load_or_regenerate_identity(
     dir: &Path,
     log_dir: &Path,
     config: Option<&ServerConfig>,
@@ -245,14 +254,14 @@ fn identity(
     Ok((meta, true))
 }
 
-fn read(
+fn read_surviving_dir(
     dir: &Path,
     topic: &str,
     args: &RecoverArgs,
     config: Option<&ServerConfig>,
 ) -> Result<SurvivingDir, Failure> {
     let log_dir = dir.join(format!("{topic}-0"));
-    let (meta, has_new_identity) = identity(dir, &log_dir, config)?;
+    let (meta_properties, has_new_identity) = load_or_regenerate_identity(dir, &log_dir, config)?;
     let locks = [lock_dir(dir)?, lock_log_dir(&log_dir)?];
     if is_swap_interrupted(&log_dir) {
         let dir = dir.display();
@@ -265,24 +274,26 @@ fn read(
         finish_swap(&log_dir)?;
         print_line(format_args!("completed an interrupted run in {dir}"))?;
     }
-    let remains = Remains::read_any_copy(&log_dir, DirectoryId(meta.directory_id));
+    let remains =
+        SurvivingLog::read_allowing_live_copy(&log_dir, DirectoryId(meta_properties.directory_id));
     if let Err(RecoveryError::Corrupt { .. }) = remains {
         print_line(format_args!(
-            "{} is damaged. Do not format it while the quorum has no majority. {AFTER_DAMAGE}",
+            "{} is damaged. Do not format it while the quorum has no majority. \
+             {DAMAGED_LOG_ADVICE}",
             dir.display()
         ))?;
     }
-    let remains = remains?;
-    if remains.is_live_copy {
+    let surviving_log = remains?;
+    if surviving_log.is_copy_of_running_node {
         print_line(format_args!(
             "{} looks like a copy of a running node. Its records before offset {} are kept, which \
              include all from before the copy began. If it is no copy, its disk has lost the later \
              records, and another voter may still have them",
             dir.display(),
-            remains.survivor.log_end
+            surviving_log.summary.log_end
         ))?;
     }
-    for file in &remains.damaged {
+    for file in &surviving_log.damaged_state_files {
         print_line(format_args!(
             "{} is damaged. It has no records, so it is left out",
             file.display()
@@ -290,11 +301,11 @@ fn read(
     }
     Ok(SurvivingDir {
         dir: dir.to_owned(),
-        remains,
+        surviving_log,
         log_dir,
-        meta,
+        meta_properties,
         has_new_identity,
-        _locks: locks,
+        _dir_locks: locks,
     })
 }
 
@@ -303,36 +314,39 @@ fn refuse_unrelated_logs(given: &[SurvivingDir]) -> Result<(), Failure> {
     // A node that never reached its quorum has no cluster id.
     let mut members = given
         .iter()
-        .filter(|one| one.meta.cluster_id != FROM_QUORUM);
+        .filter(|one| one.meta_properties.cluster_id != FROM_QUORUM);
     if let Some(first) = members.next()
-        && let Some(other) = members.find(|one| one.meta.cluster_id != first.meta.cluster_id)
+        && let Some(other) =
+            members.find(|one| one.meta_properties.cluster_id != first.meta_properties.cluster_id)
     {
         return Err(RecoverError::OtherCluster {
             dir: other.dir.clone(),
-            found: other.meta.cluster_id.clone(),
+            found: other.meta_properties.cluster_id.clone(),
             first: first.dir.clone(),
-            first_id: first.meta.cluster_id.clone(),
+            first_id: first.meta_properties.cluster_id.clone(),
         }
         .into());
     }
     for (place, one) in given.iter().enumerate() {
         let mut earlier = given[..place].iter();
-        if let Some(other) = earlier.find(|other| !other.remains.is_comparable(&one.remains)) {
+        if let Some(other) =
+            earlier.find(|other| !other.surviving_log.may_share_history(&one.surviving_log))
+        {
             return Err(Failure::Refused(format!(
                 "the logs have different histories, and each may have committed records that the \
                  other lacks ({}; {}). Give only the directories of the history that you want",
-                summary(other),
-                summary(one)
+                describe_surviving_dir(other),
+                describe_surviving_dir(one)
             )));
         }
     }
     Ok(())
 }
 
-fn summary(one: &SurvivingDir) -> String {
-    let id = one.meta.node_id;
-    let log = &one.remains.survivor;
-    let dir = match one.remains.recovered {
+fn describe_surviving_dir(one: &SurvivingDir) -> String {
+    let id = one.meta_properties.node_id;
+    let log = &one.surviving_log.summary;
+    let dir = match one.surviving_log.previous_recovery_log_start {
         Some(_) => &log.dir,
         None => &one.dir,
     };
@@ -344,29 +358,33 @@ fn summary(one: &SurvivingDir) -> String {
 
 /// Selects an undamaged directory among those with the most up-to-date log. Ties prefer the node
 /// that `config` describes, then one that was already recovered.
-fn most_up_to_date<'a>(
+fn most_up_to_date_dir<'a>(
     given: &'a [SurvivingDir],
     config: Option<&ServerConfig>,
 ) -> Result<&'a SurvivingDir, Failure> {
     let end = |one: &SurvivingDir| {
         (
-            one.remains.survivor.last_epoch,
-            one.remains.survivor.log_end,
+            one.surviving_log.summary.last_epoch,
+            one.surviving_log.summary.log_end,
         )
     };
     let last = given.iter().map(end).max();
     let mut equal: Vec<&SurvivingDir> = given.iter().filter(|one| Some(end(one)) == last).collect();
     equal.sort_by_key(|one| {
-        let is_configured = config.is_some_and(|config| config.node_id == one.meta.node_id);
-        (is_configured, one.remains.recovered.is_some())
+        let is_configured =
+            config.is_some_and(|config| config.node_id == one.meta_properties.node_id);
+        (
+            is_configured,
+            one.surviving_log.previous_recovery_log_start.is_some(),
+        )
     });
     let mut damage = Vec::new();
     for one in equal.into_iter().rev() {
-        if !one.remains.is_log() {
+        if !one.surviving_log.is_initialized() {
             let dir = one.log_dir.clone();
             return Err(CliError::NoLog { dir }.into());
         }
-        match one.remains.check_records() {
+        match one.surviving_log.check_records() {
             Ok(()) => return Ok(one),
             Err(error) => {
                 print_line(format_args!("{} is damaged: {error}", one.dir.display()))?;
@@ -375,36 +393,39 @@ fn most_up_to_date<'a>(
         }
     }
     Err(Failure::Refused(format!(
-        "the longest log is damaged, in {}. Nothing was changed. {AFTER_DAMAGE}",
+        "the longest log is damaged, in {}. Nothing was changed. {DAMAGED_LOG_ADVICE}",
         damage.join(" and ")
     )))
 }
 
 /// Returns the offset and epoch at which new records start, leaving a gap after all given logs.
-fn new_start(
+fn first_new_offset_and_epoch(
     given: &[SurvivingDir],
     best: &SurvivingDir,
     gap: GapRule,
 ) -> Result<OffsetAndEpoch, Failure> {
     let mut end = OffsetAndEpoch::default();
-    for log in given.iter().map(|one| &one.remains.survivor) {
+    for log in given.iter().map(|one| &one.surviving_log.summary) {
         end.offset = end.offset.max(log.log_end);
         end.epoch = end.epoch.max(log.quorum_epoch).max(log.last_epoch);
     }
     // An earlier run may have recovered another node, whose offsets and epochs clients have seen.
     let others = given.iter().filter(|one| one.dir != best.dir);
-    for start in others.filter_map(|one| one.remains.recovered) {
+    for start in others.filter_map(|one| one.surviving_log.previous_recovery_log_start) {
         end.epoch = end.epoch.max(start.epoch);
         end.offset = end.offset.max(start.offset);
     }
     // Reuse an earlier run's clock-based start, so that repeating the command changes nothing.
     let is_enough = |start: &OffsetAndEpoch| {
-        let is_by_clock = start_of_epoch(start.epoch) == Some(*start);
+        let is_by_clock = restore_position_from_epoch(start.epoch) == Some(*start);
         let is_after = start.offset > end.offset && start.epoch > end.epoch;
         matches!(gap, GapRule::Clock { .. }) && is_by_clock && is_after
     };
-    let earlier = best.remains.recovered.filter(is_enough);
-    earlier.or_else(|| gap.start_after(end)).ok_or_else(|| {
+    let earlier = best
+        .surviving_log
+        .previous_recovery_log_start
+        .filter(is_enough);
+    earlier.or_else(|| gap.new_log_start(end)).ok_or_else(|| {
         Failure::Refused(format!(
             "too few offsets or epochs are left after offset {} and epoch {}. Give a small \
              --offset-gap, or leave out a directory with a damaged quorum-state",
@@ -418,7 +439,7 @@ fn other_voters(
     best: &SurvivingDir,
     config: Option<&ServerConfig>,
 ) -> Result<Vec<(NodeId, Endpoint)>, RecoverError> {
-    let own = best.meta.node_id;
+    let own = best.meta_properties.node_id;
     if let Some(config) = config
         && config.node_id != own
     {
@@ -429,7 +450,7 @@ fn other_voters(
             id: own,
         });
     }
-    let mut voters: Vec<(NodeId, Endpoint)> = match (&best.remains.survivor.voters, config) {
+    let mut voters: Vec<(NodeId, Endpoint)> = match (&best.surviving_log.summary.voters, config) {
         (Some(set), _) => {
             let voters = set.voters.voters.iter();
             let addresses = voters.flat_map(|voter| {
@@ -461,7 +482,7 @@ fn other_voters(
 ///
 /// # Errors
 /// Fails if any of their addresses accepts connections.
-fn refuse_running(voters: &[(NodeId, Endpoint)]) -> Result<(), RecoverError> {
+fn ensure_voters_stopped(voters: &[(NodeId, Endpoint)]) -> Result<(), RecoverError> {
     for (id, endpoint) in voters {
         if accepts_connections(endpoint) {
             let id = *id;
@@ -474,7 +495,7 @@ fn refuse_running(voters: &[(NodeId, Endpoint)]) -> Result<(), RecoverError> {
 
 /// Fails if a bootstrap server accepts connections. This catches voters that moved or joined after
 /// the survivor stopped.
-fn refuse_running_bootstrap(config: &ServerConfig) -> Result<(), Failure> {
+fn ensure_bootstrap_servers_stopped(config: &ServerConfig) -> Result<(), Failure> {
     let mut servers = config.bootstrap_servers.iter();
     match servers.find(|endpoint| accepts_connections(endpoint)) {
         None => Ok(()),
@@ -488,13 +509,16 @@ fn refuse_running_bootstrap(config: &ServerConfig) -> Result<(), Failure> {
 
 /// Builds the voter set entry of the recovered node, with its address from `config` or else the
 /// log. The node corrects a stale address once it is the leader.
-fn own_voter(best: &SurvivingDir, config: Option<&ServerConfig>) -> LoggedVoter {
-    let key = ReplicaKey::new(best.meta.node_id, DirectoryId(best.meta.directory_id));
+fn recovered_voter_entry(best: &SurvivingDir, config: Option<&ServerConfig>) -> LoggedVoter {
+    let key = ReplicaKey::new(
+        best.meta_properties.node_id,
+        DirectoryId(best.meta_properties.directory_id),
+    );
     let listener = |name: &str, endpoint: Endpoint| VoterListener {
         name: name.to_owned(),
         endpoint,
     };
-    let set = best.remains.survivor.voters.iter();
+    let set = best.surviving_log.summary.voters.iter();
     let mut known = set.flat_map(|set| &set.voters.voters);
     let listeners = match (config, known.find(|voter| voter.key.id == key.id)) {
         (Some(config), _) => {

@@ -11,15 +11,15 @@ mod nodes;
 
 use super::CliError;
 use super::args::{AclCommand, CertsArgs, RuleArgs, UserArgs, UserCommand};
-use super::node::unix_s;
+use super::node::unix_time_secs;
 use super::output::print_lines;
-pub(super) use copy::copy;
-pub(super) use log::switch;
-use nodes::ask_any;
+pub(super) use copy::copy_user_and_acl_files;
+pub(super) use log::migrate_files_to_log;
+use nodes::list_from_any_node;
 use quorate_client::Client;
 use quorate_client::access::{exactly, list_rules, list_users, listed_user};
 use quorate_dev::certs::Authority;
-use quorate_security::change::user_changes;
+use quorate_security::change::user_changes_from_request;
 use quorate_security::{
     Change, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, Users, change_file,
     parse_rules, random,
@@ -39,7 +39,7 @@ use std::path::Path;
 const RULES_PER_REQUEST: usize = 1_000;
 
 /// Runs `quorate user`, which adds, removes or lists SCRAM users.
-pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
+pub(super) fn run_user_command(command: &UserCommand) -> Result<(), CliError> {
     let mut request = AlterUserScramCredentialsRequest::default();
     match command {
         UserCommand::Add(args) => {
@@ -74,17 +74,17 @@ pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
                 };
                 users.iter().map(line).collect()
             }
-            None => ask_any(&place.bootstrap, &list_users())?.lines,
+            None => list_from_any_node(&place.bootstrap, &list_users())?.lines,
         }),
     }
 }
 
-fn change_one_file(path: &Path, change: &Change) -> Result<(), CliError> {
+fn apply_change_to_file(path: &Path, change: &Change) -> Result<(), CliError> {
     change_file(path, change)?;
     print_lines(&[format!("changed {}", path.display())])
 }
 
-fn not_in_log(entry: &str) -> CliError {
+fn entry_not_found_error(entry: &str) -> CliError {
     SecurityError::new(format!("check the spelling: the log has no {entry}")).into()
 }
 
@@ -92,46 +92,46 @@ fn change_user(
     args: &UserArgs,
     mut request: AlterUserScramCredentialsRequest,
 ) -> Result<(), CliError> {
-    let change = Change::Users(user_changes(&request)?);
+    let change = Change::Users(user_changes_from_request(&request)?);
     let bootstrap = &args.place.bootstrap;
     if let Some(path) = &args.place.file {
-        return change_one_file(path, &change);
+        return apply_change_to_file(path, &change);
     }
     let for_files = ApiRequest::from(AlterUserScramCredentialsRequest {
         for_this_node: true,
         ..request.clone()
     });
-    if !log::status(bootstrap)?.is_in_log {
-        return files::change_all(bootstrap, &change, &for_files);
+    if !log::fetch_access_status(bootstrap)?.is_in_log {
+        return files::apply_change_to_all_nodes(bootstrap, &change, &for_files);
     }
     request.from_command = true;
     let commit = async |client: &mut Client| {
         if client.alter_user(request).await? {
             Ok(())
         } else {
-            Err(not_in_log(&format!("user {:?}", args.name)))
+            Err(entry_not_found_error(&format!("user {:?}", args.name)))
         }
     };
-    log::change(bootstrap, commit)
+    log::commit_change(bootstrap, commit)
 }
 
 /// Runs `quorate acl`, which adds, removes or lists ACL rules.
-pub(super) fn acl(command: &AclCommand) -> Result<(), CliError> {
+pub(super) fn run_acl_command(command: &AclCommand) -> Result<(), CliError> {
     match command {
-        AclCommand::Add(args) => change_rules(args, true),
-        AclCommand::Remove(args) => change_rules(args, false),
+        AclCommand::Add(args) => change_acl_rules(args, true),
+        AclCommand::Remove(args) => change_acl_rules(args, false),
         AclCommand::List(place) => print_lines(&match &place.file {
             Some(path) => {
                 let rules = parse_rules(&Files::default().text(path)?);
                 let rules = rules.map_err(|error| error.at(path.display()))?;
                 rules.iter().map(ToString::to_string).collect()
             }
-            None => ask_any(&place.bootstrap, &list_rules())?.lines,
+            None => list_from_any_node(&place.bootstrap, &list_rules())?.lines,
         }),
     }
 }
 
-fn additions(rules: &[Rule], is_for_files: bool) -> CreateAclsRequest {
+fn create_acls_request(rules: &[Rule], is_for_files: bool) -> CreateAclsRequest {
     CreateAclsRequest {
         creations: rules.iter().map(Rule::to_wire).collect(),
         for_this_node: is_for_files,
@@ -140,7 +140,7 @@ fn additions(rules: &[Rule], is_for_files: bool) -> CreateAclsRequest {
     }
 }
 
-fn removals(rules: &[Rule], is_for_files: bool) -> DeleteAclsRequest {
+fn delete_acls_request(rules: &[Rule], is_for_files: bool) -> DeleteAclsRequest {
     DeleteAclsRequest {
         filters: rules.iter().map(|rule| exactly(&rule.to_wire())).collect(),
         for_this_node: is_for_files,
@@ -149,13 +149,13 @@ fn removals(rules: &[Rule], is_for_files: bool) -> DeleteAclsRequest {
     }
 }
 
-fn warn_of_part(count: usize) {
+fn warn_of_partially_added_acls(count: usize) {
     if count > 1 {
         tracing::warn!("some of the ACLs may have been added. `quorate acl list` shows them");
     }
 }
 
-fn change_rules(args: &RuleArgs, adds: bool) -> Result<(), CliError> {
+fn change_acl_rules(args: &RuleArgs, adds: bool) -> Result<(), CliError> {
     let rules: Vec<Rule> = args.rules.iter().flat_map(|text| text.0.clone()).collect();
     let bootstrap = &args.place.bootstrap;
     let change = if adds {
@@ -164,16 +164,16 @@ fn change_rules(args: &RuleArgs, adds: bool) -> Result<(), CliError> {
         Change::Rules(Vec::new(), rules.clone())
     };
     if let Some(path) = &args.place.file {
-        return change_one_file(path, &change);
+        return apply_change_to_file(path, &change);
     }
     let for_files = if adds {
-        ApiRequest::from(additions(&rules, true))
+        ApiRequest::from(create_acls_request(&rules, true))
     } else {
-        removals(&rules, true).into()
+        delete_acls_request(&rules, true).into()
     };
-    let status = log::status(bootstrap)?;
+    let status = log::fetch_access_status(bootstrap)?;
     if !status.is_in_log {
-        return files::change_all(bootstrap, &change, &for_files);
+        return files::apply_change_to_all_nodes(bootstrap, &change, &for_files);
     }
     if !status.has_authorizer {
         tracing::warn!("ACLs take effect only if authorizer.class.name is set on the nodes");
@@ -186,22 +186,22 @@ fn change_rules(args: &RuleArgs, adds: bool) -> Result<(), CliError> {
         let mut unknown = None;
         for part in rules.chunks(RULES_PER_REQUEST) {
             if adds {
-                let added = client.add_rules(additions(part, false)).await;
-                added.inspect_err(|_| warn_of_part(rules.len()))?;
-            } else if let Some(at) = client.remove_rules(removals(part, false)).await? {
+                let added = client.create_acls(create_acls_request(part, false)).await;
+                added.inspect_err(|_| warn_of_partially_added_acls(rules.len()))?;
+            } else if let Some(at) = client.delete_acls(delete_acls_request(part, false)).await? {
                 unknown = unknown.or(part.get(at));
             }
         }
         unknown.map_or(Ok(()), |rule| {
-            Err(not_in_log(&format!("rule `{rule}`{others}")))
+            Err(entry_not_found_error(&format!("rule `{rule}`{others}")))
         })
     };
-    log::change(bootstrap, commit)
+    log::commit_change(bootstrap, commit)
 }
 
 /// Runs `quorate certs`, which issues node and client certificates and creates a CA if necessary.
-pub(super) fn certs(args: &CertsArgs) -> Result<(), CliError> {
-    let authority = Authority::open(&args.dir, unix_s())?;
+pub(super) fn run_certs_command(args: &CertsArgs) -> Result<(), CliError> {
+    let authority = Authority::open(&args.dir, unix_time_secs())?;
     let mut lines = vec![format!(
         "{} is what nodes and clients trust",
         authority.path().display()

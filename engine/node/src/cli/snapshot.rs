@@ -5,22 +5,28 @@
 //! finished file is read back and verified.
 
 use super::CliError;
-use super::args::{Addresses, InspectArgs, SaveArgs};
-use super::connect::{connect, options, run as run_on_quorum, security, unix_ms};
-use super::copy::{conditions, copy_log, lowest_fetchable_offset, policy};
-use super::copy_state::{has_machine, save_state};
+use super::args::{BootstrapAddresses, InspectArgs, SaveArgs};
+use super::connect::{
+    client_options, client_security, connect, run_client_command as run_on_quorum, unix_ms,
+};
+use super::copy::{
+    copy_log, fetch_cleanup_policy, fetch_condition_settings, lowest_fetchable_offset,
+};
+use super::copy_state::{has_state_machine, save_state_machine_backup};
 use super::error::Failure;
 use super::output::Output;
-use quorate_client::{Client, ClientError, OffsetSpec, Search, status_request};
+use quorate_client::{Client, ClientError, OffsetSpec, Search, access_storage_request};
 use quorate_config::meta_properties::java_date;
 use quorate_format::{
     BatchHeader, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, VoterListener,
 };
 use quorate_raft::{Endpoint, ErrorCode, Offset, ReplicaKey};
-use quorate_security::{SavedAccess, protection_for_backup, tables_for_backup};
+use quorate_security::{
+    BackupAccessSummary, access_tables_for_backup, backup_access_control_flags,
+};
 use quorate_storage::{
     Backup, DerivedState, FileDisk, GroupOffsets, ProducerLimits, SnapshotContents,
-    inspect_snapshot, state_in_snapshot,
+    derived_state_in_snapshot, inspect_snapshot,
 };
 use quorate_terminal::progress::Meter;
 use quorate_wire::describe_cluster::ENDPOINT_TYPE_BROKER;
@@ -34,7 +40,7 @@ use std::sync::Arc;
 
 /// The maximum number of backup attempts. A backup restarts if retention removes unread records or
 /// the cleanup policy changes.
-const ATTEMPTS: u32 = 3;
+const BACKUP_ATTEMPTS_MAX: u32 = 3;
 
 /// Writes a backup, verifies it by reading it back, and prints a summary.
 pub(super) fn save(args: &SaveArgs) -> Result<(), Failure> {
@@ -50,7 +56,8 @@ pub(super) fn save(args: &SaveArgs) -> Result<(), Failure> {
             file.display()
         )));
     }
-    let written = run_on_quorum(async |search| write(args, &file, search).await);
+    let written =
+        run_on_quorum(async |search| write_backup_with_retries(args, &file, search).await);
     let _ = fs::remove_file(lock_path);
     if !written? {
         return Err(Failure::Refused(
@@ -67,23 +74,27 @@ pub(super) fn inspect(args: &InspectArgs) -> Result<(), CliError> {
     print_summary(&args.file, args.json, args.progress)
 }
 
-/// Writes the backup in up to [`ATTEMPTS`] attempts. Returns false if the cleanup policy changed
-/// during the last one.
-async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, CliError> {
-    let (Addresses(bootstrap), kind) = &args.bootstrap.addresses()?;
-    let options = options(&args.bootstrap.quorum.topic);
+/// Writes the backup in up to [`BACKUP_ATTEMPTS_MAX`] attempts. Returns false if the cleanup policy
+/// changed during the last one.
+async fn write_backup_with_retries(
+    args: &SaveArgs,
+    file: &Path,
+    search: Search,
+) -> Result<bool, CliError> {
+    let (BootstrapAddresses(bootstrap), kind) = &args.bootstrap.addresses()?;
+    let options = client_options(&args.bootstrap.quorum.topic);
     let mut client = connect(bootstrap, *kind, options, search).await?;
     let mut attempt = 1;
     loop {
-        match write_once(args, file, &mut client).await {
+        match try_write_backup(args, file, &mut client).await {
             Err(CliError::Client(error))
                 if error.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE)
-                    && attempt < ATTEMPTS =>
+                    && attempt < BACKUP_ATTEMPTS_MAX =>
             {
                 tracing::warn!("the leader has removed data that was not saved: starting again");
                 attempt += 1;
             }
-            Ok(false) if attempt < ATTEMPTS => {
+            Ok(false) if attempt < BACKUP_ATTEMPTS_MAX => {
                 tracing::warn!("the policy has changed during the copy: starting again");
                 attempt += 1;
             }
@@ -94,19 +105,23 @@ async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, Cli
 
 /// Makes one backup attempt. Returns false, without a backup, if the cleanup policy changed during
 /// the copy.
-async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result<bool, CliError> {
+async fn try_write_backup(
+    args: &SaveArgs,
+    file: &Path,
+    client: &mut Client,
+) -> Result<bool, CliError> {
     let cluster = client.describe_cluster().await?;
-    let policy = policy(client).await?;
-    let status = access_status(client).await?;
-    let access = tables_for_backup(&status)?.map(Arc::new);
+    let policy = fetch_cleanup_policy(client).await?;
+    let status = fetch_users_and_acls(client).await?;
+    let access = access_tables_for_backup(&status)?.map(Arc::new);
     let has_logged_in =
-        cluster.endpoint_type == ENDPOINT_TYPE_BROKER && security().user().is_some();
-    let protection = protection_for_backup(cluster.security_files, &status, has_logged_in);
+        cluster.endpoint_type == ENDPOINT_TYPE_BROKER && client_security().user().is_some();
+    let protection = backup_access_control_flags(cluster.security_files, &status, has_logged_in);
     let cluster_id = cluster.cluster_id;
-    if has_machine(client).await? {
-        let voters = voters(&client.describe_quorum().await?, policy);
+    if has_state_machine(client).await? {
+        let voters = backup_voter_set(&client.describe_quorum().await?, policy);
         let meter = Meter::new("saved", args.progress);
-        return save_state(
+        return save_state_machine_backup(
             client,
             file,
             &cluster_id,
@@ -120,18 +135,18 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
     // The leader knows its high watermark once it has responded to this.
     client.list_offsets(OffsetSpec::Latest).await?;
     let quorum = client.describe_quorum().await?;
-    let voters = voters(&quorum, policy);
+    let voters = backup_voter_set(&quorum, policy);
     // Read the group offsets first, so that none points past the end of the copied records.
-    let groups = groups(client).await?;
+    let groups = fetch_group_offsets(client).await?;
     let mut meter = Meter::new("saved", args.progress);
     let start = client.list_offsets(OffsetSpec::Earliest).await?;
     let served = lowest_fetchable_offset(client, start).await?;
     let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
-    (state.group_offsets, state.access) = (groups, access);
-    state.conditions = conditions(client).await?;
+    (state.group_offsets, state.access_tables) = (groups, access);
+    state.condition_settings = fetch_condition_settings(client).await?;
     let state = (state, None);
     let now_ms = unix_ms();
-    let mut backup = Backup::begin_with(
+    let mut backup = Backup::begin_with_state(
         &FileDisk,
         file,
         served,
@@ -145,7 +160,7 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
     // reused.
     let mut used = start;
     for partition in quorum.topics.iter().flat_map(|topic| &topic.partitions) {
-        backup.know_epoch(partition.leader_epoch);
+        backup.set_quorum_epoch(partition.leader_epoch);
         used = used.max(partition.high_watermark);
     }
     let add = |_: &BatchHeader, batch: &[u8]| Ok(backup.add(batch)?);
@@ -163,13 +178,13 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
 
 /// Fetches the users and ACL rules stored in the log. Without permission to read them, returns
 /// a status that lacks them.
-async fn access_status(client: &mut Client) -> Result<AccessStatus, CliError> {
-    let mut request = status_request();
-    let mut status = client.access_status(request.clone()).await?;
+async fn fetch_users_and_acls(client: &mut Client) -> Result<AccessStatus, CliError> {
+    let mut request = access_storage_request();
+    let mut status = client.access_storage_status(request.clone()).await?;
     if status.is_in_log {
         client.confirm_leader().await?;
         request.wants_tables = true;
-        match client.access_status(request).await {
+        match client.access_storage_status(request).await {
             Err(error) if error.error_code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
                 tracing::warn!(
                     "the backup will lack the users and ACLs. To include them, log in as a user \
@@ -184,7 +199,7 @@ async fn access_status(client: &mut Client) -> Result<AccessStatus, CliError> {
 
 /// Fetches the committed offsets of all consumer groups. The result is empty for releases without
 /// groups.
-async fn groups(client: &mut Client) -> Result<GroupOffsets, CliError> {
+async fn fetch_group_offsets(client: &mut Client) -> Result<GroupOffsets, CliError> {
     let mut groups = GroupOffsets::default();
     let committed = match client.committed_offsets().await {
         Err(ClientError::Unsupported { .. }) => Vec::new(),
@@ -203,7 +218,10 @@ async fn groups(client: &mut Client) -> Result<GroupOffsets, CliError> {
 }
 
 /// Converts a DescribeQuorum response into the voter set stored in a backup.
-fn voters(quorum: &DescribeQuorumResponse, policy: Option<CleanupPolicy>) -> LoggedVoters {
+fn backup_voter_set(
+    quorum: &DescribeQuorumResponse,
+    policy: Option<CleanupPolicy>,
+) -> LoggedVoters {
     let partitions = quorum.topics.iter().flat_map(|topic| &topic.partitions);
     let listeners = |node: &DescribeQuorumNode| {
         let listeners = node.listeners.iter().map(|listener| VoterListener {
@@ -237,31 +255,38 @@ fn print_summary(path: &Path, as_json: bool, always: bool) -> Result<(), CliErro
         bytes += more;
         meter.tell(bytes, bytes_total);
     })?;
-    let mut shown = Shown::of(&contents);
-    let state = state_in_snapshot(path, contents.info.id.offset)?;
-    let access = SavedAccess::of(state.as_ref().and_then(|state| state.access.as_deref()));
-    shown.lacks_users = !access.is_in_log || access.is_withheld;
-    (shown.users, shown.rules) = (access.users, access.rules);
-    if let Some(machine) = state.as_ref().and_then(|state| state.machine.as_ref()) {
-        shown.settings.extend(machine.settings());
+    let mut shown = SnapshotSummary::from_contents(&contents);
+    let state = derived_state_in_snapshot(path, contents.info.id.offset)?;
+    let access = BackupAccessSummary::from_tables(
+        state
+            .as_ref()
+            .and_then(|state| state.access_tables.as_deref()),
+    );
+    shown.lacks_users = !access.is_stored_in_log || access.is_omitted_from_backup;
+    (shown.users, shown.rules) = (access.user_names, access.rule_count);
+    if let Some(machine) = state
+        .as_ref()
+        .and_then(|state| state.state_machine.as_ref())
+    {
+        shown.settings.extend(machine.to_name_value_pairs());
     }
     if let Some(saved) = contents.info.state {
         shown
             .settings
-            .insert("state.saved.offset", saved.end.to_string());
+            .insert("state.saved.offset", saved.applied_end_offset.to_string());
         shown
             .settings
             .insert("state.saved.version", saved.version.to_string());
     }
-    if let Some(conditions) = state.and_then(|state| state.conditions) {
-        shown.settings.extend(conditions.settings());
+    if let Some(conditions) = state.and_then(|state| state.condition_settings) {
+        shown.settings.extend(conditions.to_name_value_pairs());
     }
     let mut out = Output::new();
     if as_json {
-        out.json(&shown)?;
+        out.write_json(&shown)?;
     } else {
-        for line in shown.lines(path) {
-            out.line(line)?;
+        for line in shown.format_lines(path) {
+            out.write_line(line)?;
         }
     }
     Ok(out.flush()?)
@@ -269,7 +294,7 @@ fn print_summary(path: &Path, as_json: bool, always: bool) -> Result<(), CliErro
 
 /// The summary of a snapshot file, printed as text or JSON.
 #[derive(Serialize)]
-struct Shown<'a> {
+struct SnapshotSummary<'a> {
     cluster_id: Option<&'a str>,
     /// The exclusive end offset of the snapshot.
     end_offset: i64,
@@ -280,7 +305,7 @@ struct Shown<'a> {
     records: u64,
     batches: u64,
     bytes: u64,
-    voters: Vec<ShownVoter>,
+    voters: Vec<VoterSummary>,
     settings: BTreeMap<&'static str, String>,
     /// Whether users and ACL rules are missing, because the quorum kept them in files or the backup
     /// lacked permission to read them.
@@ -290,17 +315,17 @@ struct Shown<'a> {
 }
 
 #[derive(Serialize)]
-struct ShownVoter {
+struct VoterSummary {
     id: i32,
     endpoint: Option<String>,
 }
 
-impl<'a> Shown<'a> {
-    fn of(contents: &'a SnapshotContents) -> Self {
+impl<'a> SnapshotSummary<'a> {
+    fn from_contents(contents: &'a SnapshotContents) -> Self {
         let info = &contents.info;
         let voters = info.voters.as_ref().map(|set| &set.voters);
         let shown = voters.iter().flat_map(|set| &set.voters);
-        let shown = shown.map(|voter| ShownVoter {
+        let shown = shown.map(|voter| VoterSummary {
             id: voter.key.id,
             endpoint: voter.listeners.first().map(|one| one.endpoint.to_string()),
         });
@@ -322,7 +347,7 @@ impl<'a> Shown<'a> {
         }
     }
 
-    fn lines(&self, path: &Path) -> Vec<String> {
+    fn format_lines(&self, path: &Path) -> Vec<String> {
         let mut lines = vec![format!(
             "{}: sound, {} records in {} batches, {} bytes",
             path.display(),

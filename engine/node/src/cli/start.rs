@@ -15,19 +15,19 @@ use quorate_config::{ServerConfig, parse_remotes, parse_voters};
 use quorate_engine::loops::raft_loop::LoopError;
 use quorate_engine::start::restore;
 use quorate_engine::start::server::{Purpose, ServerError};
-use quorate_host::{Restart, run_node};
+use quorate_host::{ProcessRestarter, run_node};
 use quorate_raft::{Endpoint, NodeId};
 use std::path::{Path, absolute};
 
 /// The name by which error messages refer to the command line as a configuration source.
-const COMMAND: &str = "the command";
+const COMMAND_LINE_SOURCE_NAME: &str = "the command";
 
 const CLIENT_PORT: u16 = 9092;
 const PEER_PORT: u16 = 9093;
 
 pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
     let args = &command.node;
-    let config = configuration(args).map_err(Failure::Refused)?;
+    let config = build_config(args).map_err(Failure::Refused)?;
     let has_own_listeners = args.listen.is_some() || args.config.is_none();
     let dir = config.log_dir.clone();
     let backup = command.from.as_deref().map(quorate_properties::with_home);
@@ -36,14 +36,14 @@ pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
             "only the nodes in --voters restore a backup. Remove --from on this node".into(),
         ));
     }
-    let restart = Restart::prepare();
-    let result = restore::prepare(&config, backup.as_deref())
+    let restart = ProcessRestarter::capture_process_state();
+    let result = restore::restore_if_needed(&config, backup.as_deref())
         .and_then(|()| run_node(config, Purpose::Start));
     result.map_err(|error| match error {
         ServerError::Loop(LoopError::WrongCluster { cluster_id, .. })
-            if cluster_id == FROM_QUORUM && restore::is_tentative(&dir) =>
+            if cluster_id == FROM_QUORUM && restore::has_unconfirmed_restore(&dir) =>
         {
-            rejoin(&dir, restart)
+            abandon_restore_and_restart(&dir, restart)
         }
         ServerError::Format(FormatError::OtherNode {
             path,
@@ -90,37 +90,39 @@ pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
 }
 
 /// Abandons a tentative restore, and starts the node again. Returns only if that fails.
-fn rejoin(dir: &Path, restart: Restart) -> Failure {
+fn abandon_restore_and_restart(dir: &Path, restart: ProcessRestarter) -> Failure {
     tracing::warn!(
         "another voter still has a log, so this node discards the restored backup and joins as an \
          observer. That log may be newer than the backup, so keep it. See docs/backup.md"
     );
-    let error = restore::abandon(dir).err().unwrap_or_else(|| restart.run());
+    let error = restore::mark_restore_abandoned(dir)
+        .err()
+        .unwrap_or_else(|| restart.exec());
     Failure::Refused(format!(
         "cannot restart the node in {}: {error}. Start it again",
         dir.display()
     ))
 }
 
-pub(super) fn configuration(args: &StartArgs) -> Result<ServerConfig, String> {
-    let mut sources = Sources::new(COMMAND, args.config.clone());
-    let ignored = sources.set_variables(std::env::vars_os(), StartArgs::VARIABLES)?;
+pub(super) fn build_config(args: &StartArgs) -> Result<ServerConfig, String> {
+    let mut sources = Sources::new(COMMAND_LINE_SOURCE_NAME, args.config.clone());
+    let ignored = sources.apply_env_variables(std::env::vars_os(), StartArgs::FLAG_ENV_VARS)?;
     for (at, (key, value)) in args.set.iter().enumerate() {
         if (args.set[..at].iter()).any(|earlier| earlier.0 == *key && earlier.1 != *value) {
             return Err(format!("--set gives {key} two values. Remove one of them"));
         }
         sources.set("--set", key, value);
     }
-    let mut keys = Keys(sources);
-    let id = keys.set_id(args.id)?;
+    let mut keys = ConfigBuilder(sources);
+    let id = keys.set_node_id(args.id)?;
     keys.set_dir(args.dir.as_deref())?;
     if let Some(topic) = &args.topic {
-        keys.set_flag("--topic", &keys::TOPIC_NAME, topic)?;
+        keys.set_from_flag("--topic", &keys::TOPIC_NAME, topic)?;
     }
-    let own = keys.set_quorum(args, id)?;
+    let own = keys.set_voters_or_join(args, id)?;
     keys.set_listeners(args, own)?;
     keys.set_default(&keys::PROCESS_ROLES, "controller")?;
-    keys.set_flag("quorate start", &keys::FOUNDING, "all")?;
+    keys.set_from_flag("quorate start", &keys::FOUNDING, "all")?;
     let (config, warnings) = keys.0.read()?;
     for warning in ignored.into_iter().chain(warnings) {
         tracing::warn!("{warning}");
@@ -129,21 +131,21 @@ pub(super) fn configuration(args: &StartArgs) -> Result<ServerConfig, String> {
 }
 
 /// The configuration being assembled, with the source of each key.
-struct Keys(Sources);
+struct ConfigBuilder(Sources);
 
-impl Keys {
+impl ConfigBuilder {
     fn get(&self, key: &Key) -> Result<Option<String>, String> {
         Ok(self.0.get(key)?.map(|(value, _)| value))
     }
 
     fn set_default(&mut self, key: &Key, value: &str) -> Result<(), String> {
         if self.get(key)?.is_none() {
-            self.0.set(COMMAND, key.name, value);
+            self.0.set(COMMAND_LINE_SOURCE_NAME, key.name, value);
         }
         Ok(())
     }
 
-    fn set_flag(&mut self, flag: &str, key: &Key, value: &str) -> Result<(), String> {
+    fn set_from_flag(&mut self, flag: &str, key: &Key, value: &str) -> Result<(), String> {
         if let Some((other, source)) = self.0.get(key)?.filter(|(other, _)| other != value) {
             return Err(format!(
                 "{flag} means {}={value}, but {source} sets the key to {other}. Remove one of them",
@@ -156,9 +158,9 @@ impl Keys {
 
     /// Applies `--id` and returns the node ID. Returns `None` for a malformed ID, which later
     /// validation reports.
-    fn set_id(&mut self, flag: Option<NodeId>) -> Result<Option<NodeId>, String> {
+    fn set_node_id(&mut self, flag: Option<NodeId>) -> Result<Option<NodeId>, String> {
         if let Some(id) = flag {
-            self.set_flag("--id", &keys::NODE_ID, &id.to_string())?;
+            self.set_from_flag("--id", &keys::NODE_ID, &id.to_string())?;
         }
         let id = self.get(&keys::NODE_ID)?;
         let id = id.ok_or("--id is missing. Give each node a number of its own")?;
@@ -182,11 +184,11 @@ impl Keys {
             .ok_or_else(|| {
                 format!("--dir {dir:?} is not UTF-8, or ends with a space. Choose another name")
             })?;
-        self.set_flag("--dir", key, text)
+        self.set_from_flag("--dir", key, text)
     }
 
     /// Applies `--voters` or `--join`, and returns this node's address in the voter list, if any.
-    fn set_quorum(
+    fn set_voters_or_join(
         &mut self,
         args: &StartArgs,
         id: Option<NodeId>,
@@ -196,7 +198,7 @@ impl Keys {
             let addresses = others.split(',').filter_map(|one| one.rsplit('@').next());
             let addresses = Vec::from_iter(addresses).join(",");
             parse_remotes(&addresses).map_err(|fault| format!("--join is wrong: {fault}"))?;
-            self.set_flag("--join", &keys::BOOTSTRAP_SERVERS, &addresses)?;
+            self.set_from_flag("--join", &keys::BOOTSTRAP_SERVERS, &addresses)?;
             return match self.0.get(&keys::VOTERS)? {
                 Some((_, source)) => Err(format!(
                     "--join is for a later node, but {source} lists the first voters. Remove one \
@@ -206,7 +208,7 @@ impl Keys {
             };
         }
         if let Some(voters) = &args.voters {
-            self.set_flag("--voters", &keys::VOTERS, voters.trim())?;
+            self.set_from_flag("--voters", &keys::VOTERS, voters.trim())?;
         }
         let Some((voters, source)) = self.0.get(&keys::VOTERS)? else {
             return match self.get(&keys::BOOTSTRAP_SERVERS)? {
@@ -247,7 +249,7 @@ impl Keys {
             ));
         }
         let listeners = format!("CLIENT://{clients},CONTROLLER://{peers}");
-        self.set_flag("--listen", &keys::LISTENERS, &listeners)?;
+        self.set_from_flag("--listen", &keys::LISTENERS, &listeners)?;
         // Advertise the name from the voter list, regardless of the interfaces that the node binds.
         let named = own
             .clone()
@@ -257,11 +259,14 @@ impl Keys {
             for_clients.map(|named| format!("CLIENT://{}", beside(&named, clients.port))),
             own.map(|own| format!("CONTROLLER://{own}")),
         ];
-        self.add_advertised(advertised.into_iter().flatten())
+        self.add_advertised_listeners(advertised.into_iter().flatten())
     }
 
     /// Appends `entries` to `advertised.listeners`, skipping listeners that it already names.
-    fn add_advertised(&mut self, entries: impl Iterator<Item = String>) -> Result<(), String> {
+    fn add_advertised_listeners(
+        &mut self,
+        entries: impl Iterator<Item = String>,
+    ) -> Result<(), String> {
         let (given, source) = self.0.get(&keys::ADVERTISED_LISTENERS)?.unzip();
         let name = |entry: &str| {
             entry

@@ -71,13 +71,17 @@ const ETCDCTL_FLAGS: &[(&str, &str)] = &[
 struct Candidate {
     word: String,
     /// The full command without `quorate`, such as `quorum describe`.
-    path: String,
+    command_path: String,
     is_synonym: bool,
 }
 
 /// Returns an error message with a suggestion, if `error` reports an unknown command that resembles
 /// a command of `root`, or a flag of etcdctl. `arguments` excludes the name of the binary.
-pub(super) fn message(root: &Command, error: &clap::Error, arguments: &[String]) -> Option<String> {
+pub(super) fn suggestion_message(
+    root: &Command,
+    error: &clap::Error,
+    arguments: &[String],
+) -> Option<String> {
     if error.kind() == ErrorKind::UnknownArgument {
         let typed = error.get(ContextKind::InvalidArg)?.to_string();
         let (flag, advice) = ETCDCTL_FLAGS.iter().find(|(flag, _)| *flag == typed)?;
@@ -117,11 +121,11 @@ pub(super) fn message(root: &Command, error: &clap::Error, arguments: &[String])
 /// follows the valid commands in `prefix` and precedes `next`.
 fn best_matches(root: &Command, prefix: &str, typed: &str, next: &str) -> Vec<String> {
     let mut candidates = Vec::new();
-    add_commands(root, "", &mut candidates);
+    collect_command_candidates(root, "", &mut candidates);
     for &(path, words) in SYNONYMS {
         candidates.extend(words.iter().map(|&word| Candidate {
             word: word.to_owned(),
-            path: path.to_owned(),
+            command_path: path.to_owned(),
             is_synonym: true,
         }));
     }
@@ -133,7 +137,7 @@ fn best_matches(root: &Command, prefix: &str, typed: &str, next: &str) -> Vec<St
     };
     // The lowest rank wins. Among equally close matches, the least nested command is preferred.
     let rank = |candidate: &Candidate| {
-        let is_below_prefix = candidate.path.starts_with(prefix);
+        let is_below_prefix = candidate.command_path.starts_with(prefix);
         let distance: u8 = match (candidate.word == typed, is_below_prefix) {
             _ if candidate.word == phrase => 0,
             (true, true) => 1,
@@ -141,27 +145,31 @@ fn best_matches(root: &Command, prefix: &str, typed: &str, next: &str) -> Vec<St
             (true, false) => 3,
             _ => return None,
         };
-        let depth = candidate.path.matches(' ').count();
+        let depth = candidate.command_path.matches(' ').count();
         Some((distance, depth, candidate.is_synonym))
     };
     let Some(best) = candidates.iter().filter_map(rank).min() else {
         return Vec::new();
     };
     candidates.retain(|candidate| rank(candidate) == Some(best));
-    let mut paths = Vec::from_iter(candidates.into_iter().map(|candidate| candidate.path));
+    let mut paths = Vec::from_iter(
+        candidates
+            .into_iter()
+            .map(|candidate| candidate.command_path),
+    );
     paths.dedup();
     paths
 }
 
 /// Adds the commands at all levels below `parent` to `candidates`.
-fn add_commands(parent: &Command, prefix: &str, candidates: &mut Vec<Candidate>) {
+fn collect_command_candidates(parent: &Command, prefix: &str, candidates: &mut Vec<Candidate>) {
     for command in parent.get_subcommands() {
         let word = command.get_name().to_owned();
-        let path = format!("{prefix}{word}");
-        add_commands(command, &format!("{path} "), candidates);
+        let command_path = format!("{prefix}{word}");
+        collect_command_candidates(command, &format!("{command_path} "), candidates);
         candidates.push(Candidate {
             word,
-            path,
+            command_path,
             is_synonym: false,
         });
     }

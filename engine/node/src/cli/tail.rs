@@ -1,10 +1,10 @@
 //! `quorate tail`, which prints the committed records and optionally follows new ones.
 
 use super::CliError;
-use super::args::{Addresses, TailArgs};
-use super::connect::{connect, options, run as run_on_quorum};
-use super::copy::local_start;
-use super::output::{Output, exit_when_reader_leaves, printable, serialize_bytes};
+use super::args::{BootstrapAddresses, TailArgs};
+use super::connect::{client_options, connect, run_client_command as run_on_quorum};
+use super::copy::fetch_local_log_start;
+use super::output::{Output, escape_control_chars, exit_when_stdout_closes, serialize_bytes};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, FetchResult, OffsetSpec, Search};
 use quorate_format::{Decompressor, MetadataRecord, Record, batches, decode_metadata_record};
@@ -17,22 +17,22 @@ use std::io;
 use std::ops::Range;
 
 /// The maximum wait of a Fetch. A hung leader cannot be detected sooner than this.
-const WAIT_MS: i32 = 500;
+const FETCH_WAIT_MS: i32 = 500;
 /// The maximum number of record bytes per Fetch response.
-const BYTES_MAX: i32 = 1 << 20;
+const FETCH_BYTES_MAX: i32 = 1 << 20;
 
 /// Prints committed records, starting at `--from`, at the last `--lines` or at the beginning of the
 /// log.
 pub(super) fn run(args: TailArgs) -> Result<(), CliError> {
     if args.follow {
-        exit_when_reader_leaves()?;
+        exit_when_stdout_closes()?;
     }
     run_on_quorum(async |search| tail(&args, search).await)
 }
 
 async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
-    let Addresses(bootstrap) = &args.quorum.servers()?;
-    let options = options(&args.quorum.topic);
+    let BootstrapAddresses(bootstrap) = &args.quorum.bootstrap_servers()?;
+    let options = client_options(&args.quorum.topic);
     let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
     let mut next = match args.from {
         Some(from) => Offset(from),
@@ -43,12 +43,12 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
         return Err(CliError::BeyondEnd { from: next, end });
     }
     if let Some(count) = args.lines {
-        next = start_of_last(&mut client, next..end, count).await?;
+        next = find_tail_start_offset(&mut client, next..end, count).await?;
     }
     let mut printer = Printer {
         out: Output::new(),
-        json: args.json,
-        cluster_metadata: args.cluster_metadata,
+        is_json_output: args.json,
+        should_decode_metadata: args.cluster_metadata,
     };
     let mut decompressor = Decompressor::new();
     let mut from = next;
@@ -63,7 +63,7 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
         }
         // A snapshot omits superseded records, including tombstones, and their replacements may lie
         // beyond `end`. So keep reading unless this pass was served entirely from segments.
-        let start = local_start(&mut client).await?;
+        let start = fetch_local_log_start(&mut client).await?;
         if start <= from && leader.as_ref() == client.leader_address() {
             return Ok(());
         }
@@ -78,7 +78,7 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
 async fn fetch(client: &mut Client, from: Offset, follow: bool) -> Result<FetchResult, CliError> {
     let restored_at = client.restored_at();
     loop {
-        match client.fetch(from, WAIT_MS, BYTES_MAX).await {
+        match client.fetch(from, FETCH_WAIT_MS, FETCH_BYTES_MAX).await {
             Err(error @ ClientError::GaveUp { .. }) if follow => {
                 tracing::warn!(%error, "no leader responded: trying again");
             }
@@ -97,7 +97,7 @@ async fn fetch(client: &mut Client, from: Offset, follow: bool) -> Result<FetchR
 
 /// Returns the offset of the first of the last `count` records in `range`. Offsets have gaps, so
 /// the search goes backward in windows of doubling size.
-async fn start_of_last(
+async fn find_tail_start_offset(
     client: &mut Client,
     mut range: Range<Offset>,
     mut count: usize,
@@ -156,28 +156,32 @@ fn visit_records(
 
 struct Printer {
     out: Output,
-    json: bool,
-    cluster_metadata: bool,
+    is_json_output: bool,
+    should_decode_metadata: bool,
 }
 
 impl Printer {
     fn print(&mut self, record: &Record<'_>) -> io::Result<()> {
-        let value = record.value.filter(|_| self.cluster_metadata);
+        let value = record.value.filter(|_| self.should_decode_metadata);
         let metadata = value.and_then(decode_metadata_record);
-        match (metadata, self.json) {
-            (metadata, true) => self.out.json(&JsonRecord { record, metadata }),
-            (Some(metadata), false) => self.out.line(format!("{}: {metadata}", record.offset)),
-            (None, false) => self.out.line(text(record)),
+        match (metadata, self.is_json_output) {
+            (metadata, true) => self.out.write_json(&JsonRecord { record, metadata }),
+            (Some(metadata), false) => self
+                .out
+                .write_line(format!("{}: {metadata}", record.offset)),
+            (None, false) => self.out.write_line(format_record(record)),
         }
     }
 }
 
 /// Formats a record as `offset: value` or `offset: key = value`. Control characters are escaped, so
 /// that a producer cannot inject terminal sequences.
-fn text(record: &Record<'_>) -> String {
-    let value = record.value.map_or("(no value)".into(), printable);
+fn format_record(record: &Record<'_>) -> String {
+    let value = record
+        .value
+        .map_or("(no value)".into(), escape_control_chars);
     match record.key {
-        Some(key) => format!("{}: {} = {value}", record.offset, printable(key)),
+        Some(key) => format!("{}: {} = {value}", record.offset, escape_control_chars(key)),
         None => format!("{}: {value}", record.offset),
     }
 }
@@ -238,14 +242,17 @@ mod tests {
 
     #[test]
     fn text_output_prints_one_line_per_record() {
-        assert_eq!(text(&record(None, Some(b"hello"))), "5: hello");
-        assert_eq!(text(&record(Some(b"k"), Some(b"v"))), "5: k = v");
-        assert_eq!(text(&record(Some(b"k"), None)), "5: k = (no value)");
+        assert_eq!(format_record(&record(None, Some(b"hello"))), "5: hello");
+        assert_eq!(format_record(&record(Some(b"k"), Some(b"v"))), "5: k = v");
+        assert_eq!(
+            format_record(&record(Some(b"k"), None)),
+            "5: k = (no value)"
+        );
     }
 
     #[test]
     fn terminal_control_characters_in_records_are_escaped() {
-        let line = text(&record(None, Some(b"a\x1b[2J\nb\tc\xff")));
+        let line = format_record(&record(None, Some(b"a\x1b[2J\nb\tc\xff")));
         assert_eq!(line, "5: a\\u{1b}[2J\\nb\tc\u{fffd}");
     }
 

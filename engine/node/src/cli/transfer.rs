@@ -1,20 +1,20 @@
 //! `quorate quorum transfer`, which transfers leadership to another voter.
 
 use super::CliError;
-use super::args::{Addresses, TransferArgs};
-use super::connect::{connect, options, run as run_on_quorum};
+use super::args::{BootstrapAddresses, TransferArgs};
+use super::connect::{client_options, connect, run_client_command as run_on_quorum};
 use super::output::Output;
 use quorate_client::{Client, ClientError};
 use quorate_raft::{ErrorCode, NodeId};
 
 /// Requests the leadership transfer and prints the new leader.
 pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
-    let (Addresses(ref addresses), kind) = args.bootstrap.addresses()?;
+    let (BootstrapAddresses(ref addresses), kind) = args.bootstrap.addresses()?;
     let (leader, epoch) = run_on_quorum(async |search| {
         let mut client = connect(
             addresses,
             kind,
-            options(&args.bootstrap.quorum.topic),
+            client_options(&args.bootstrap.quorum.topic),
             search,
         )
         .await?;
@@ -23,20 +23,20 @@ pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
         // A deposed leader can neither transfer leadership nor report the outcome.
         client.confirm_leader().await?;
         let ordered = client.end_epoch(args.to).await;
-        ordered.map_err(|error| refusal(error, args.to))?;
+        ordered.map_err(|error| transfer_rejection_error(error, args.to))?;
         client.confirm_leader().await?;
-        leader_of(&mut client).await
+        fetch_leader_and_epoch(&mut client).await
     })?;
     if leader != args.to {
         let wanted = args.to;
         return Err(CliError::OtherLeader { wanted, leader });
     }
     let mut out = Output::new();
-    out.line(format!("leader {leader}   epoch {epoch}"))?;
+    out.write_line(format!("leader {leader}   epoch {epoch}"))?;
     Ok(out.flush()?)
 }
 
-async fn leader_of(client: &mut Client) -> Result<(NodeId, i32), CliError> {
+async fn fetch_leader_and_epoch(client: &mut Client) -> Result<(NodeId, i32), CliError> {
     let response = client.describe_quorum().await?;
     let topic = response.topics.first();
     let partition = topic.and_then(|topic| topic.partitions.first());
@@ -45,7 +45,7 @@ async fn leader_of(client: &mut Client) -> Result<(NodeId, i32), CliError> {
 }
 
 /// Translates the error code of a rejected leadership transfer into a descriptive error.
-fn refusal(error: ClientError, to: NodeId) -> CliError {
+fn transfer_rejection_error(error: ClientError, to: NodeId) -> CliError {
     match error.error_code() {
         Some(ErrorCode::INVALID_VOTER_KEY) => CliError::NotAVoter { id: to },
         Some(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE) => CliError::NotCaughtUp { id: to },

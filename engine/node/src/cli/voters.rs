@@ -2,10 +2,12 @@
 //! `upgrade`.
 
 use super::CliError;
-use super::args::{Addresses, Bootstrap, ReassignArgs, VoterArgs};
-use super::connect::{connect, options, run as run_on_quorum, unix_ms};
+use super::args::{Bootstrap, BootstrapAddresses, ReassignArgs, VoterArgs};
+use super::connect::{client_options, connect, run_client_command as run_on_quorum, unix_ms};
 use super::output::Output;
-use quorate_client::{Client, QuorumInfo, ReassignmentWatch, TargetInfo, TargetWait, listed};
+use quorate_client::{
+    Client, QuorumInfo, ReassignmentTracker, TargetInfo, TargetWait, format_node_ids,
+};
 use quorate_problems::{ProblemKind, describe};
 use std::time::Duration;
 
@@ -14,20 +16,28 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs `work` with a client connected to the leader. If `work` times out, the error warns that the
 /// change may still have been applied.
-pub(super) fn change(
+pub(super) fn run_voter_change(
     bootstrap: &Bootstrap,
     work: impl AsyncFnOnce(&mut Client) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
-    let (Addresses(ref addresses), kind) = bootstrap.addresses()?;
+    let (BootstrapAddresses(ref addresses), kind) = bootstrap.addresses()?;
     let mut has_reached_leader = false;
     let done = run_on_quorum(async |search| {
-        let mut client = connect(addresses, kind, options(&bootstrap.quorum.topic), search).await?;
+        let mut client = connect(
+            addresses,
+            kind,
+            client_options(&bootstrap.quorum.topic),
+            search,
+        )
+        .await?;
         has_reached_leader = true;
         work(&mut client).await
     });
     done.map_err(|error| {
         if has_reached_leader {
-            error.if_unknown("The change may still have been committed, so check the result")
+            error.with_timeout_advice(
+                "The change may still have been committed, so check the result",
+            )
         } else {
             error
         }
@@ -35,34 +45,34 @@ pub(super) fn change(
 }
 
 pub(super) fn add(args: &VoterArgs) -> Result<(), CliError> {
-    change(&args.bootstrap, async |client| {
+    run_voter_change(&args.bootstrap, async |client| {
         client.add_voter(args.id).await?;
         print_voters(client).await
     })
 }
 
 pub(super) fn remove(args: &VoterArgs) -> Result<(), CliError> {
-    change(&args.bootstrap, async |client| {
+    run_voter_change(&args.bootstrap, async |client| {
         client.remove_voter(args.id).await?;
         print_voters(client).await
     })
 }
 
-pub(super) fn upgrade(bootstrap: &Bootstrap) -> Result<(), CliError> {
-    change(bootstrap, async |client| {
+pub(super) fn upgrade_to_dynamic_voters(bootstrap: &Bootstrap) -> Result<(), CliError> {
+    run_voter_change(bootstrap, async |client| {
         client.upgrade_voters().await?;
         print_voters(client).await
     })
 }
 
 pub(super) fn reassign(args: &ReassignArgs) -> Result<(), CliError> {
-    change(&args.bootstrap, async |client| {
+    run_voter_change(&args.bootstrap, async |client| {
         match &args.voters {
             Some(voters) => client.reassign_voters(Some(voters)).await?,
             None if args.cancel => client.reassign_voters(None).await?,
             None => {}
         }
-        let mut watch = ReassignmentWatch::new(args.voters.as_deref());
+        let mut watch = ReassignmentTracker::new(args.voters.as_deref());
         let began_ms = unix_ms();
         let mut before = Vec::new();
         loop {
@@ -76,38 +86,38 @@ pub(super) fn reassign(args: &ReassignArgs) -> Result<(), CliError> {
                 seconds: ((unix_ms() - began_ms).max(0) / 1000) as f64,
                 answers,
             };
-            if !args.wait || watch.is_reached(&info).map_err(gave_up)? {
+            if !args.wait || watch.is_target_committed(&info).map_err(gave_up)? {
                 return Ok(());
             }
             before = lines;
-            pause();
+            sleep_poll_interval();
         }
     })
 }
 
 /// Sleeps for one polling interval. Blocking is safe, because nothing else runs on this thread.
 #[allow(clippy::disallowed_methods)]
-pub(super) fn pause() {
+pub(super) fn sleep_poll_interval() {
     std::thread::sleep(POLL_INTERVAL);
 }
 
 pub(super) async fn print_voters(client: &mut Client) -> Result<(), CliError> {
     let info = client.quorum_info().await?;
-    print(&[voters(&info)])
+    print(&[format_voters(&info)])
 }
 
 fn print(lines: &[String]) -> Result<(), CliError> {
     let mut out = Output::new();
     for line in lines {
-        out.line(line)?;
+        out.write_line(line)?;
     }
     Ok(out.flush()?)
 }
 
-fn voters(info: &QuorumInfo) -> String {
+fn format_voters(info: &QuorumInfo) -> String {
     format!(
         "voters {}",
-        listed(info.voters.iter().map(|voter| voter.id))
+        format_node_ids(info.voters.iter().map(|voter| voter.id))
     )
 }
 
@@ -115,10 +125,14 @@ fn voters(info: &QuorumInfo) -> String {
 fn format_progress(info: &QuorumInfo) -> Vec<String> {
     let targets = &info.target_voters;
     if targets.is_empty() {
-        return vec![format!("{}   no reassignment", voters(info))];
+        return vec![format!("{}   no reassignment", format_voters(info))];
     }
-    let mut lines = vec![format!("{}   {}", voters(info), format_target(targets))];
-    lines.extend(targets.iter().filter_map(wait_reason));
+    let mut lines = vec![format!(
+        "{}   {}",
+        format_voters(info),
+        format_target_voters(targets)
+    )];
+    lines.extend(targets.iter().filter_map(promotion_wait_reason));
     lines
 }
 
@@ -132,7 +146,7 @@ async fn promotion_obstacles(
     }
     let response = client.describe_quorum().await?;
     let problems = response
-        .leaders_view()
+        .partition_with_leader()
         .into_iter()
         .flat_map(|view| &view.problems);
     Ok(problems
@@ -154,15 +168,15 @@ async fn promotion_obstacles(
 }
 
 /// Formats the target voter set of a reassignment.
-pub(super) fn format_target(targets: &[TargetInfo]) -> String {
+pub(super) fn format_target_voters(targets: &[TargetInfo]) -> String {
     format!(
         "moving to {}",
-        listed(targets.iter().map(|target| target.id))
+        format_node_ids(targets.iter().map(|target| target.id))
     )
 }
 
 /// Describes why `target` cannot become a voter yet, or returns `None` if nothing blocks it.
-pub(super) fn wait_reason(target: &TargetInfo) -> Option<String> {
+pub(super) fn promotion_wait_reason(target: &TargetInfo) -> Option<String> {
     let id = target.id;
     Some(match target.waits_for? {
         TargetWait::Lagging(records) => format!("node {id} lacks {records} records"),

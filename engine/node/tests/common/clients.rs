@@ -1,6 +1,6 @@
 //! Helpers that configure librdkafka like an ordinary client and read the log with it.
 
-use super::{Deadline, TOPIC, WAIT_LIMIT, s, wait_for};
+use super::{Deadline, TOPIC, WAIT_TIMEOUT, s, wait_for};
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::KafkaError;
@@ -87,7 +87,7 @@ pub fn read_all(bootstrap: &str) -> Vec<Record> {
 /// Reads all committed records like [`read_all`], from a log with a custom topic name.
 pub fn read_topic(bootstrap: &str, topic: &str) -> Vec<Record> {
     let consumer = consumer_of(topic, bootstrap, 0);
-    let deadline = Deadline::after(WAIT_LIMIT);
+    let deadline = Deadline::after(WAIT_TIMEOUT);
     let end = wait_for("the log tells its end", || {
         let watermarks = consumer.fetch_watermarks(topic, 0, Duration::from_secs(1));
         watermarks.ok().map(|(_, high)| high)

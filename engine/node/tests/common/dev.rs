@@ -1,7 +1,7 @@
 //! Runs `quorate dev` in a [`Cluster`], and parses the addresses that it prints.
 
 use super::{QUORATE, Running, TestResult, cluster, wait_for};
-use quorate_testbed::{Cluster, flush_log};
+use quorate_testbed::{Cluster, wait_for_queued_log_lines};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::io::{BufRead, BufReader};
@@ -66,7 +66,7 @@ impl Dev {
         assert_eq!(found.len(), usize::from(voters), "{line}");
         let voters = Vec::from_iter(found.iter().map(of));
         for voter in &voters {
-            flush_log(voter.process.pid() as u32);
+            wait_for_queued_log_lines(voter.process.pid() as u32);
         }
         Ok(Self {
             cluster,
@@ -79,7 +79,7 @@ impl Dev {
 impl Drop for Dev {
     fn drop(&mut self) {
         // The voters must be gone before the cluster releases their ports.
-        self.cluster.discard(SUPERVISOR);
+        self.cluster.kill_if_running(SUPERVISOR);
         for voter in &self.voters {
             voter.process.signal(Signal::KILL);
             wait_for("the end of a voter", || {

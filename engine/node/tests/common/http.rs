@@ -1,6 +1,6 @@
 //! A minimal HTTP client, and a strict parser for the Prometheus text format.
 
-use super::WAIT_LIMIT;
+use super::WAIT_TIMEOUT;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -18,8 +18,8 @@ pub struct HttpResponse {
 /// disconnects.
 pub fn exchange(address: &str, bytes: &[u8]) -> io::Result<HttpResponse> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(WAIT_LIMIT))?;
-    stream.set_write_timeout(Some(WAIT_LIMIT))?;
+    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
+    stream.set_write_timeout(Some(WAIT_TIMEOUT))?;
     stream.write_all(bytes)?;
     let text = read_answer(&mut stream)?;
     let text = String::from_utf8_lossy(&text);

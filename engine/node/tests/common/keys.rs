@@ -1,6 +1,6 @@
 //! Helpers for tests of conditional writes and reads by key, which use `quorate_client`.
 
-use super::{CommandResult, TestResult, WAIT_LIMIT, format, run, sign};
+use super::{CommandResult, TestResult, WAIT_TIMEOUT, format, run, sign};
 use quorate_client::{
     Bytes, Client, ClientOptions, KeyError, ListenerKind, LogRecord, Offset, Start,
 };
@@ -12,7 +12,7 @@ use std::path::Path;
 pub fn set_policy(voters: &Voters, settings: &[&str]) -> CommandResult {
     let mut command = voters.client(&["quorum", "policy"]);
     command.args(settings.iter().flat_map(|setting| ["--set", setting]));
-    run(command, "", WAIT_LIMIT)
+    run(command, "", WAIT_TIMEOUT)
 }
 
 /// Enables conditional writes. A quorum of `quorate start` already has them enabled.

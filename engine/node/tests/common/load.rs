@@ -3,7 +3,7 @@
 //! Each value encodes its producer and a sequence number. After a fault, a test can therefore check
 //! that every acknowledged record is in the log at the acknowledged offset.
 
-use super::{Background, Record, TOPIC, WAIT_LIMIT, client_config, pause, wait_for};
+use super::{Background, Record, TOPIC, WAIT_TIMEOUT, client_config, pause, wait_for};
 use rdkafka::ClientContext;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::{DeliveryResult, Message};
@@ -263,7 +263,7 @@ fn produce(producer: &BaseProducer<Reports>, topic: &str, number: u32, stop: &At
         }
         producer.poll(STEP);
     }
-    producer.flush(WAIT_LIMIT).expect("all delivery reports");
+    producer.flush(WAIT_TIMEOUT).expect("all delivery reports");
     sent
 }
 

@@ -49,7 +49,7 @@ pub use log_files::{assert_same_logs, committed_bytes, copy_files, is_sealed};
 pub use loop_disk::{Kind, LoopDisk, succeeds};
 pub use mounted::Mounted;
 pub use probe::Probe;
-pub use quorate_testbed::{FailureDetection, WAIT_LIMIT, poll_until, wait_for};
+pub use quorate_testbed::{FailureDetection, WAIT_TIMEOUT, poll_until, wait_for};
 pub use raw::{EpochEnd, PROBE_VALUE, ProducerId, RawClient, batch, numbered_batch, sign};
 pub use seccomp::{Filter, IO_URING, limit_file_size, limit_locked_memory};
 pub use secured::{AuthMethod, PASSWORD, Secured, USER};

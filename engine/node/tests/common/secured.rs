@@ -3,7 +3,7 @@
 //! They are always fixed voters that run `quorate format` and `quorate server`, because their users
 //! and ACL rules start out in files.
 
-use super::{Door, FailureDetection, QUORATE, TestResult, WAIT_LIMIT, run, scratch_dir, voters};
+use super::{Door, FailureDetection, QUORATE, TestResult, WAIT_TIMEOUT, run, scratch_dir, voters};
 use quorate_security::ClientSecurity;
 use quorate_testbed::{Voters, VotersBuilder};
 use std::fs;
@@ -59,7 +59,7 @@ impl Secured {
 
     /// Starts `count` secured voters that keep their users and ACL rules in the log.
     pub fn with_access_in_log(count: u16) -> TestResult<Self> {
-        let secured = Self::of(voters(count).detection(FailureDetection::Fixed))?;
+        let secured = Self::of(voters(count).failure_detection(FailureDetection::Fixed))?;
         secured.switch();
         Ok(secured)
     }
@@ -85,18 +85,18 @@ impl Secured {
             "--dir",
         ]);
         certs.arg(dir.path());
-        run(certs, "", WAIT_LIMIT).expect_success();
+        run(certs, "", WAIT_TIMEOUT).expect_success();
         let mut add = Command::new(QUORATE);
         add.args(["user", "add", USER, "--file"])
             .arg(file("users.txt"));
-        run(add, &format!("{PASSWORD}\n"), WAIT_LIMIT).expect_success();
+        run(add, &format!("{PASSWORD}\n"), WAIT_TIMEOUT).expect_success();
         let stores = format!(
             "ssl.keystore.location={}\nssl.truststore.location={}",
             file("localhost.pem").display(),
             file("ca.pem").display()
         );
         let mut voters = voters
-            .formatted()
+            .preformatted_static_voters()
             .setting(SETTINGS)
             .setting(stores)
             .format()?;
@@ -129,7 +129,7 @@ impl Secured {
             "--bootstrap-server",
             &self.voters.bootstrap(),
         ]);
-        run(switch, "", WAIT_LIMIT).expect_success();
+        run(switch, "", WAIT_TIMEOUT).expect_success();
     }
 
     /// Returns the path of a file in the directory that holds the certificates.

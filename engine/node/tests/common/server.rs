@@ -1,6 +1,6 @@
 //! Helpers that run `quorate format`, and that check nodes which must refuse to start.
 
-use super::{CommandResult, QUORATE, WAIT_LIMIT, run};
+use super::{CommandResult, QUORATE, WAIT_TIMEOUT, run};
 use quorate_testbed::Voters;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 /// The time limit for a command that must refuse to run.
-pub const REFUSAL_LIMIT: Duration = WAIT_LIMIT;
+pub const REFUSAL_LIMIT: Duration = WAIT_TIMEOUT;
 
 /// Asserts that a command exited with code 1 and a single error line that contains all of `words`.
 pub fn assert_refused(finished: &CommandResult, words: &[&str]) {
@@ -35,7 +35,7 @@ pub fn format(config: &Path, more: &[&str]) -> CommandResult {
     let mut command = Command::new(QUORATE);
     command.args(["format", "--flush-method", "parallel", "--config"]);
     command.arg(config).args(more);
-    run(command, "", WAIT_LIMIT)
+    run(command, "", WAIT_TIMEOUT)
 }
 
 /// Builds the `quorate server` command for a configuration file.
@@ -47,12 +47,12 @@ pub fn server_command(config: &Path) -> Command {
 
 /// Runs `quorate server`, which must exit by itself.
 pub fn server(config: &Path) -> CommandResult {
-    run(server_command(config), "", WAIT_LIMIT)
+    run(server_command(config), "", WAIT_TIMEOUT)
 }
 
 /// Runs the usual command of a node, which must exit by itself.
 pub fn run_to_exit(voters: &Voters, id: i32) -> CommandResult {
-    run(voters.node_command(id), "", WAIT_LIMIT)
+    run(voters.node_command(id), "", WAIT_TIMEOUT)
 }
 
 /// Returns the paths and contents of all files below `dir`. The node must not be running.

@@ -1,9 +1,9 @@
 //! Nodes that run `quorate start` with command-line flags, for tests of those flags and of
 //! bootstrap. Node ids start at 1, and all timeouts have their defaults.
 
-use super::{CommandResult, QUORATE, Running, TOPIC, TestResult, WAIT_LIMIT, cluster, run};
+use super::{CommandResult, QUORATE, Running, TOPIC, TestResult, WAIT_TIMEOUT, cluster, run};
 use quorate_testbed::{
-    Cluster, SKIP_BOOTSTRAP_WAIT, has_finished_bootstrap, needs_any_file_system,
+    Cluster, SKIP_BOOTSTRAP_WAIT, has_finished_bootstrap, needs_file_system_override,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -30,7 +30,7 @@ impl Started {
         let cluster = cluster()?;
         let mut nodes = Self {
             voters: String::new(),
-            takes_any_file_system: needs_any_file_system(cluster.directory()),
+            takes_any_file_system: needs_file_system_override(cluster.directory()),
             cluster,
             data_root: None,
         };
@@ -41,7 +41,7 @@ impl Started {
     /// Prepares a quorum like [`Self::new`], with the data directories below `root`.
     pub fn in_dir(voters: u16, root: TempDir) -> TestResult<Self> {
         let mut nodes = Self::new(voters)?;
-        nodes.takes_any_file_system = needs_any_file_system(root.path());
+        nodes.takes_any_file_system = needs_file_system_override(root.path());
         nodes.data_root = Some(root);
         Ok(nodes)
     }
@@ -65,7 +65,7 @@ impl Started {
 
     /// Returns the data directory of a node, after the node has written its queued state files.
     pub fn dir(&self, id: u16) -> PathBuf {
-        self.cluster.barrier(id.into());
+        self.cluster.wait_for_queued_writes(id.into());
         let root = self.data_root.as_ref();
         let root = root.map_or(self.cluster.directory(), TempDir::path);
         root.join(format!("data-{id}"))
@@ -102,7 +102,7 @@ impl Started {
 
     /// Runs a node that must refuse to start, and returns its output.
     pub fn expect_refused_start(&self, id: u16, more: &[&str]) -> CommandResult {
-        run(self.command(id, more), "", WAIT_LIMIT)
+        run(self.command(id, more), "", WAIT_TIMEOUT)
     }
 
     pub fn start(&mut self, id: u16) {
@@ -125,7 +125,7 @@ impl Started {
         self.wait_for(&format!("node {id} finishes bootstrap"), || {
             has_finished_bootstrap(&log_dir).then_some(())
         });
-        self.cluster.barrier(id.into());
+        self.cluster.wait_for_queued_writes(id.into());
     }
 
     /// Runs `command` as node `id`, after killing any earlier process of that node.
@@ -136,7 +136,7 @@ impl Started {
 
     /// Kills a node if it is running.
     pub fn kill(&mut self, id: u16) {
-        self.cluster.discard(id.into());
+        self.cluster.kill_if_running(id.into());
     }
 
     /// Stops a node gracefully, so that its log is complete.
@@ -192,7 +192,7 @@ impl Started {
         let servers = Vec::from_iter(running.map(|id| self.client(id as u16))).join(",");
         let mut command = Command::new(QUORATE);
         command.args(words).env("QUORATE_BOOTSTRAP_SERVER", servers);
-        run(command, "", WAIT_LIMIT)
+        run(command, "", WAIT_TIMEOUT)
     }
 
     /// Repeats a command until it succeeds. Returns its output.

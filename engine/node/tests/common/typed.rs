@@ -1,6 +1,6 @@
 //! Single typed requests in their newest version, without retries.
 
-use super::{TOPIC, WAIT_LIMIT, wait_for};
+use super::{TOPIC, WAIT_TIMEOUT, wait_for};
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_testbed::Voters;
@@ -12,9 +12,14 @@ use quorate_wire::{ApiRequest, ApiResponse};
 
 /// Sends one request to the client listener at `port` and returns the response.
 pub fn call<R: TryFrom<ApiResponse>>(port: u16, request: impl Into<ApiRequest>) -> R {
-    let mut client =
-        BlockingClient::connect("127.0.0.1", port, "typed", WAIT_LIMIT, &Default::default())
-            .expect("a node");
+    let mut client = BlockingClient::connect(
+        "127.0.0.1",
+        port,
+        "typed",
+        WAIT_TIMEOUT,
+        &Default::default(),
+    )
+    .expect("a node");
     let response = client.ask(&request.into()).expect("a response");
     response
         .try_into()

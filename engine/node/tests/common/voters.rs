@@ -43,7 +43,7 @@ pub fn voter() -> VotersBuilder {
 
 /// Describes voters for a fault test. They run `quorate start` with the default timeouts.
 pub fn fault_voters(count: u16) -> VotersBuilder {
-    voters(count).detection(FailureDetection::Default)
+    voters(count).failure_detection(FailureDetection::Default)
 }
 
 /// Describes fixed voters that run `quorate format` and `quorate server`.
@@ -51,7 +51,7 @@ pub fn fault_voters(count: u16) -> VotersBuilder {
 /// Only tests of that setup use this: formatting, fixed voter lists, users in files, the switches
 /// to newer log formats, and quorums that include Kafka's nodes.
 pub fn fixed_voters(count: u16) -> VotersBuilder {
-    voters(count).formatted()
+    voters(count).preformatted_static_voters()
 }
 
 /// Describes a single voter like [`fixed_voters`].

@@ -3,7 +3,8 @@
 
 use super::clients::assert_passing;
 use super::{
-    Background, Deadline, RawClient, Record, TOPIC, WAIT_LIMIT, client_config, consumer_from, pause,
+    Background, Deadline, RawClient, Record, TOPIC, WAIT_TIMEOUT, client_config, consumer_from,
+    pause,
 };
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::KafkaError;
@@ -52,7 +53,7 @@ fn follow(consumer: &BaseConsumer, until: &AtomicI64, stop: &AtomicBool) -> Vec<
             return records;
         }
         if last < i64::MAX {
-            let deadline = *deadline.get_or_insert_with(|| Deadline::after(WAIT_LIMIT));
+            let deadline = *deadline.get_or_insert_with(|| Deadline::after(WAIT_TIMEOUT));
             deadline.check("the live consumer comes to the end of the log");
         }
         match consumer.poll(Duration::from_millis(50)) {
@@ -85,7 +86,7 @@ impl Watermarks {
     /// Waits until `total` responses have been checked since the start.
     pub fn wait_for_answers(&self, total: u64) {
         let has_enough = || (self.answers.load(Ordering::Relaxed) >= total).then_some(());
-        quorate_testbed::poll_until(WAIT_LIMIT, has_enough)
+        quorate_testbed::poll_until(WAIT_TIMEOUT, has_enough)
             .expect("the leader reports its high watermark");
     }
 

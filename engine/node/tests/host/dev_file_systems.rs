@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Dev, Kind, LoopDisk, Mounted, TestResult, WAIT_LIMIT, quorate, scratch_dir, skip,
+    Dev, Kind, LoopDisk, Mounted, TestResult, WAIT_TIMEOUT, quorate, scratch_dir, skip,
 };
 use std::fs;
 use std::path::Path;
@@ -15,7 +15,7 @@ fn use_quorum_on(dir: &Path) -> TestResult<Vec<String>> {
     let dir = tempfile::tempdir_in(dir)?;
     let dev = Dev::start(dir.path(), 1, |_| ())?;
     let append = ["append", "--bootstrap-server", &dev.voters[0].address];
-    quorate(&append, "still here\n", WAIT_LIMIT).expect_success();
+    quorate(&append, "still here\n", WAIT_TIMEOUT).expect_success();
     drop(dev);
     let dev = Dev::start(dir.path(), 1, |_| ())?;
     let tail = [
@@ -25,7 +25,7 @@ fn use_quorum_on(dir: &Path) -> TestResult<Vec<String>> {
         "--bootstrap-server",
         &dev.voters[0].address,
     ];
-    let read = quorate(&tail, "", WAIT_LIMIT);
+    let read = quorate(&tail, "", WAIT_TIMEOUT);
     assert!(read.stdout.contains("still here"), "{read:?}");
     let said = fs::read_to_string(dir.path().join("stderr"))?;
     let warnings = said.lines().filter(|line| line.starts_with("warning: "));

@@ -3,7 +3,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Background, FailureDetection, Kind, LoopDisk, RawClient, TestResult, WAIT_LIMIT, batch, get,
+    Background, FailureDetection, Kind, LoopDisk, RawClient, TestResult, WAIT_TIMEOUT, batch, get,
     pause, quorate, read_all, run, scrape, scratch_dir, skip, voters, wait_for,
 };
 use quorate_testbed::Voters;
@@ -38,7 +38,7 @@ impl OnDisks {
         let segment = format!("internal.metadata.log.segment.bytes={SEGMENT}");
         // Disk faults are detected after a fetch timeout, and the tests script which node leads.
         let mut voters = voters(count)
-            .detection(FailureDetection::Fixed)
+            .failure_detection(FailureDetection::Fixed)
             .setting(segment);
         for (id, disk) in (1..).zip(&disks) {
             voters = voters.data_dir(id, &disk.data_dir());
@@ -60,7 +60,7 @@ impl OnDisks {
 
 fn client(voters: &Voters) -> TestResult<RawClient> {
     let client = RawClient::connect(&voters.address(1))?;
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     Ok(client)
 }
 
@@ -143,7 +143,7 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     let save = ["snapshot", "save"];
     let mut save = voter.client(&save);
     save.arg(elsewhere.path().join("backup"));
-    run(save, "", WAIT_LIMIT).expect_success();
+    run(save, "", WAIT_TIMEOUT).expect_success();
     wait_for("a full disk", || {
         (scrape(&admin)["quorate_disk_full"] == 1.0).then_some(())
     });
@@ -228,7 +228,7 @@ pub fn a_file_system_that_becomes_read_only_stops_the_node() -> TestResult {
     node.disks[0].become_read_only();
     let log = node.voters.log_dir(1);
     let verify = ["log".as_ref(), "verify".as_ref(), log.as_os_str()];
-    quorate(&verify, "", WAIT_LIMIT).expect_success();
+    quorate(&verify, "", WAIT_TIMEOUT).expect_success();
     Ok(())
 }
 

@@ -3,8 +3,8 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Kind, LoopDisk, RawClient, TestResult, WAIT_LIMIT, get, run, scrape, scratch_dir, skip, voter,
-    wait_for,
+    Kind, LoopDisk, RawClient, TestResult, WAIT_TIMEOUT, get, run, scrape, scratch_dir, skip,
+    voter, wait_for,
 };
 use quorate_format::{BatchBuilder, NewRecord};
 use std::fs;
@@ -35,10 +35,10 @@ pub fn compacted_log_reserves_snapshot_space_and_survives_a_full_disk() -> TestR
         .data_dir(1, &disk.data_dir())
         .start()?;
     let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
-    run(node.client(&policy), "", WAIT_LIMIT).expect_success();
+    run(node.client(&policy), "", WAIT_TIMEOUT).expect_success();
     let mut client = RawClient::connect(&node.address(1))?;
     let admin = node.admin_address(1);
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     (0..3 * KEYS).for_each(|number| assert!(update(&mut client, number)));
     wait_for("room for the live records", || {
         let room = fs::metadata(node.log_dir(1).join("snapshot.reserve.tmp")).ok()?;

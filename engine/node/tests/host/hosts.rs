@@ -117,7 +117,7 @@ pub fn without_io_uring_each_commit_is_flushed() -> TestResult {
         .args(["-f", "-e", "trace=pwrite64,fdatasync", "-o"])
         .arg(&trace_path)
         .args(["-p", &pid]);
-    let mut strace = voter.spawn_tool("strace", &mut strace)?;
+    let mut strace = voter.spawn_helper_process("strace", &mut strace)?;
     // strace has attached once its output shows a flush, which the appends cause.
     let trace = || fs::read_to_string(&trace_path).unwrap_or_default();
     let follows = wait_for("strace follows, or cannot", || {

@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Filter, QUORATE, TestResult, WAIT_LIMIT, fault_voters, fixed_voter, get, run, scratch_dir,
+    Filter, QUORATE, TestResult, WAIT_TIMEOUT, fault_voters, fixed_voter, get, run, scratch_dir,
     skip, voter_list,
 };
 use serde_json::Value;
@@ -250,7 +250,7 @@ pub fn nodes_run_under_the_seccomp_profile_on_either_io_engine() -> TestResult {
     let filter = filter();
     // This covers `format` and `server`. The Kubernetes test runs `start` under the profile.
     let mut voters = fault_voters(3)
-        .formatted()
+        .preformatted_static_voters()
         .setting("internal.metadata.log.segment.bytes=262144")
         .setting_of(
             1,
@@ -300,7 +300,7 @@ pub fn users_file_can_be_replaced_under_the_seccomp_profile() -> TestResult {
         add.args(["user", "add", name, "--file"])
             .arg(voter.data_dir(1).join("users.txt"));
         filter().apply_to(&mut add);
-        run(add, "a password\n", WAIT_LIMIT).expect_success();
+        run(add, "a password\n", WAIT_TIMEOUT).expect_success();
     }
     let users = fs::read_to_string(voter.data_dir(1).join("users.txt"))?;
     assert!(users.contains("first") && users.contains("second"));
@@ -335,7 +335,7 @@ pub fn systemd_understands_the_unit() -> TestResult {
         }
         let mut verify = Command::new("systemd-analyze");
         verify.args(["verify", "--man=no"]).arg(&path);
-        let verified = run(verify, "", WAIT_LIMIT);
+        let verified = run(verify, "", WAIT_TIMEOUT);
         assert!(verified.status.success(), "{verified:?}");
         let complaints = verified.stderr.lines().filter(|line| line.contains(&file));
         assert_eq!(complaints.collect::<Vec<_>>(), [""; 0]);

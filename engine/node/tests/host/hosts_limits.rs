@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Filter, Kind, LoopDisk, QUORATE, REFUSAL_LIMIT, RawClient, TestResult, WAIT_LIMIT,
+    Filter, Kind, LoopDisk, QUORATE, REFUSAL_LIMIT, RawClient, TestResult, WAIT_TIMEOUT,
     assert_refused, batch, fault_voters, fixed_voter, limit_file_size, limit_locked_memory,
     read_all, run, scratch_dir, server_command, skip, succeeds, voter,
 };
@@ -145,7 +145,7 @@ pub fn a_file_size_limit_below_a_segment_is_named_and_no_record_is_lost() -> Tes
 
     voter.start_all()?;
     let mut client = RawClient::connect(&voter.address(1))?;
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     let mut append = || client.produce(&batch(b"a value"));
     assert_eq!(append()?.error, 0);
     let pid = Pid::from_raw(voter.process(1).expect("it runs") as i32);

@@ -6,9 +6,9 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    FailureDetection, QUORATE, RawClient, TestResult, WAIT_LIMIT, batch, fault_voters, fixed_voter,
-    fixed_voters, get, quorate, run, s, scratch_dir, skip, voter, voter_list, wait_for,
-    write_program,
+    FailureDetection, QUORATE, RawClient, TestResult, WAIT_TIMEOUT, batch, fault_voters,
+    fixed_voter, fixed_voters, get, quorate, run, s, scratch_dir, skip, voter, voter_list,
+    wait_for, write_program,
 };
 use quorate_testbed::Voters;
 use std::fs;
@@ -56,7 +56,7 @@ pub fn a_server_on_all_interfaces_is_reached_by_ipv4_and_ipv6() -> TestResult {
     if TcpListener::bind("[::1]:0").is_ok() {
         let address = format!("[::1]:{client}");
         let describe = ["quorum", "describe", "--bootstrap-server", &address];
-        quorate(&describe, "", WAIT_LIMIT).expect_success();
+        quorate(&describe, "", WAIT_TIMEOUT).expect_success();
     }
     Ok(())
 }
@@ -150,7 +150,7 @@ fn voters_by_name(names: &Names) -> TestResult<Voters> {
     };
     // Unlike `quorate start`, fixed voters elect their first leader while one of them is missing.
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .program(names.program())
         .prepare(debug)
         .format()?;
@@ -281,7 +281,7 @@ pub fn localhost_listens_on_all_its_addresses_and_the_log_names_them() -> TestRe
     let mut add = Command::new(QUORATE);
     add.args(["user", "add", "one", "--file"])
         .arg(voter.data_dir(1).join("users.txt"));
-    run(add, "a password\n", WAIT_LIMIT).expect_success();
+    run(add, "a password\n", WAIT_TIMEOUT).expect_success();
     voter.start_all()?;
     for host in ["127.0.0.1", "[::1]"] {
         let append = |port| {
@@ -292,7 +292,7 @@ pub fn localhost_listens_on_all_its_addresses_and_the_log_names_them() -> TestRe
         assert_eq!(append(client)?.error, 0);
         assert!(append(login).is_err(), "an append without a login");
         let controller = format!("--bootstrap-controller={host}:{peer}");
-        quorate(&["quorum", "describe", &controller], "", WAIT_LIMIT).expect_success();
+        quorate(&["quorum", "describe", &controller], "", WAIT_TIMEOUT).expect_success();
         for (name, port) in [
             ("CLIENT", client),
             ("CONTROLLER", peer),

@@ -6,7 +6,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    FailureDetection, Kind, Load, LoopDisk, TestResult, WAIT_LIMIT, read_all, run, scratch_dir,
+    FailureDetection, Kind, Load, LoopDisk, TestResult, WAIT_TIMEOUT, read_all, run, scratch_dir,
     skip, voters,
 };
 use serde_json::Value;
@@ -51,7 +51,7 @@ pub fn a_leader_whose_disk_falls_behind_transfers_leadership() -> TestResult {
         Err(error) => return skip(&format!("no loop devices ({error})")),
     };
     let mut voters = voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         // The empty value restores the default threshold for a slow disk.
         .setting("quorum.leader.slow.disk.ms=")
         .setting("internal.metadata.log.segment.bytes=4194304\nquorum.leader.term.min.ms=1000");
@@ -73,7 +73,7 @@ pub fn a_leader_whose_disk_falls_behind_transfers_leadership() -> TestResult {
         let described = run(
             voters.client(&["quorum", "describe", "--json"]),
             "",
-            WAIT_LIMIT,
+            WAIT_TIMEOUT,
         );
         let described: Value = serde_json::from_str(&described.stdout).ok()?;
         let latency = &described["commit_latency"];

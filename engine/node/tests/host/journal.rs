@@ -1,7 +1,8 @@
 //! Checks that the raft loop never blocks on the ext4 journal. The test needs root.
 
 use crate::common::{
-    FailureDetection, Kind, LoopDisk, TestResult, WAIT_LIMIT, pause, run, scratch_dir, skip, voters,
+    FailureDetection, Kind, LoopDisk, TestResult, WAIT_TIMEOUT, pause, run, scratch_dir, skip,
+    voters,
 };
 
 pub fn followers_commit_while_the_leaders_file_system_journal_stalls() -> TestResult {
@@ -14,12 +15,12 @@ pub fn followers_commit_while_the_leaders_file_system_journal_stalls() -> TestRe
     let settings = "internal.metadata.log.segment.bytes=4194304\nquorate.cores=fused\n\
                     log.flush.method=parallel";
     let voters = voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .setting(settings);
     let voters = voters.data_dir(1, &disk.data_dir()).start()?;
     if voters.leader()?.leader_id != 1 {
         voters.wait_until_caught_up(1)?;
-        run(voters.transfer(1), "", WAIT_LIMIT).expect_success();
+        run(voters.transfer(1), "", WAIT_TIMEOUT).expect_success();
     }
     let epoch = voters.leader()?.leader_epoch;
     voters.append("first\n")?;

@@ -8,7 +8,7 @@
 use crate::common::{QUORATE, TestResult, run, s, scratch_dir, skip, succeeds};
 use crate::host::compose::{entries, get, text};
 use crate::host::hosts_deploy::deploy;
-use quorate_testbed::{MachineLock, needs_any_file_system};
+use quorate_testbed::{MachineLock, needs_file_system_override};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -39,7 +39,7 @@ fn run_example(platform: &str, containers: &[String]) -> TestResult {
     let mut command = namespaced_command();
     command.arg("bash").arg(script).args([QUORATE, platform]);
     command.args(containers).current_dir(&dir);
-    if needs_any_file_system(dir.path()) {
+    if needs_file_system_override(dir.path()) {
         command.env("QUORATE_LOG_DIRS_ANY_FILE_SYSTEM", "true");
     }
     let printed = run(command, "", s(180)).expect_success();

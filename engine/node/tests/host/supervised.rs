@@ -1,7 +1,7 @@
 //! Tests of how a node appears to systemd, to a container runtime and to `top`.
 
 use crate::common::{
-    QUORATE, Running, TestResult, WAIT_LIMIT, fault_voters, fixed_voter, s, scratch_dir, skip,
+    QUORATE, Running, TestResult, WAIT_TIMEOUT, fault_voters, fixed_voter, s, scratch_dir, skip,
     succeeds, voter, wait_for, write_program,
 };
 use rustix::process::Signal;
@@ -48,9 +48,9 @@ pub fn watchdog_is_notified_only_while_the_raft_loop_makes_progress() -> TestRes
         .configure()?;
     // A lone voter of three has no leader, but must still report that it has started.
     voters.start(1)?;
-    assert_eq!(next(WAIT_LIMIT).as_deref(), Some("READY=1\n"));
+    assert_eq!(next(WAIT_TIMEOUT).as_deref(), Some("READY=1\n"));
     TcpStream::connect(voters.address(1))?;
-    assert_eq!(next(WAIT_LIMIT).as_deref(), Some("WATCHDOG=1\n"));
+    assert_eq!(next(WAIT_TIMEOUT).as_deref(), Some("WATCHDOG=1\n"));
 
     let pid = voters.process(1).expect("it runs");
     let count = || iter::from_fn(|| next(s(2))).take(100).count();
@@ -60,7 +60,7 @@ pub fn watchdog_is_notified_only_while_the_raft_loop_makes_progress() -> TestRes
         return skip("the right to trace a child");
     };
     assert!(fed < 100, "the messages continue while the loop hangs");
-    assert_eq!(next(WAIT_LIMIT).as_deref(), Some("WATCHDOG=1\n"));
+    assert_eq!(next(WAIT_TIMEOUT).as_deref(), Some("WATCHDOG=1\n"));
     Ok(())
 }
 

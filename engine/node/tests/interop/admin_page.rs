@@ -28,7 +28,9 @@ fn column(browser: &Browser, number: usize) -> Vec<String> {
 
 #[test]
 fn status_page_shows_the_live_quorum_and_its_problems() -> TestResult {
-    let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let leader = voters.leader()?.leader_id;
     let follower = leader % 3 + 1;
     let browser = Browser::start();

@@ -2,7 +2,7 @@
 //! They must report those records as failed, and store the others exactly once.
 
 use crate::common::keys::set_policy;
-use crate::common::{TOPIC, TestResult, WAIT_LIMIT, fixed_voter, read_all, run, voter};
+use crate::common::{TOPIC, TestResult, WAIT_TIMEOUT, fixed_voter, read_all, run, voter};
 use crate::interop::program::Program;
 use crate::interop::{AIOKAFKA, CONFLUENT, Client, FRANZ_GO, JAVA, KAFKA_PYTHON, KAFKAJS};
 use quorate_testbed::Voters;
@@ -17,7 +17,7 @@ fn continue_after_refusals(client: &Client, fails_buffered: bool) -> TestResult 
     // A formatted log starts without conditions, so its leader keeps refusals only in memory.
     println!("conditions are off");
     let formatted = fixed_voter().start()?;
-    run(formatted.client(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
+    run(formatted.client(&["quorum", "upgrade"]), "", WAIT_TIMEOUT).expect_success();
     follow_steps(client, fails_buffered, formatted)?;
     // With conditions, the leader records refusals in the log.
     println!("conditions are on");

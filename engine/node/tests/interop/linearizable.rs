@@ -3,7 +3,7 @@
 
 use crate::common::keys::{client_with, with_conditions};
 use crate::common::{
-    QUORATE, TestResult, WAIT_LIMIT, fault_voters, kill_while_alone, run, s, voter, wait_for,
+    QUORATE, TestResult, WAIT_TIMEOUT, fault_voters, kill_while_alone, run, s, voter, wait_for,
 };
 use crate::interop::toolchain::Toolchain;
 use crate::quorum::lock_program::{self, TTL as LOCK_TTL};
@@ -251,7 +251,7 @@ fn id_of(entry: &Option<Entry>) -> u64 {
 
 fn run_client(voters: &Voters, arguments: &[&str]) {
     wait_for(&format!("{arguments:?}"), || {
-        run(voters.client(arguments), "", WAIT_LIMIT)
+        run(voters.client(arguments), "", WAIT_TIMEOUT)
             .status
             .success()
             .then_some(())

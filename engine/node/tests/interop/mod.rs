@@ -22,7 +22,7 @@ mod recipes;
 mod toolchain;
 
 use crate::common::{
-    AuthMethod, Secured, TOPIC, TestResult, WAIT_LIMIT, fault_voters, kill_while_alone, read_all,
+    AuthMethod, Secured, TOPIC, TestResult, WAIT_TIMEOUT, fault_voters, kill_while_alone, read_all,
     run,
 };
 use check::{Report, assert_log_clean, assert_read, assert_read_at_least_once};
@@ -407,7 +407,7 @@ fn librdkafkas_admin_client_changes_users_and_rules() -> TestResult {
     let secured = Secured::with_access_in_log(3)?;
     let mut command = python.command("admin_confluent.py");
     command.arg(secured.voters.bootstrap());
-    let said = run(command, "", WAIT_LIMIT).expect_success();
+    let said = run(command, "", WAIT_TIMEOUT).expect_success();
     assert_eq!(said, "['alice', 'bob'] True\nTrue\n['alice'] False\n");
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Tests the alerting rules with promtool, and both the rules and the dashboard against a real
 //! Prometheus that scrapes a real quorum.
 
-use crate::common::{TestResult, WAIT_LIMIT, commit_offset, fault_voters, get, run, wait_for};
+use crate::common::{TestResult, WAIT_TIMEOUT, commit_offset, fault_voters, get, run, wait_for};
 use quorate_testbed::{Process, Voters};
 use serde_json::{Value, json};
 use std::fs;
@@ -45,7 +45,7 @@ impl Prometheus {
             .current_dir(voters.directory())
             .args(["--config.file=prometheus.yml", "--storage.tsdb.path=tsdb"])
             .args(["--web.listen-address", &address]);
-        let process = voters.spawn_tool("prometheus", &mut command)?;
+        let process = voters.spawn_helper_process("prometheus", &mut command)?;
         wait_for("Prometheus is ready", || {
             get(&address, "/-/ready")
                 .ok()
@@ -65,7 +65,7 @@ impl Prometheus {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--noproxy", "*", "--data-urlencode", "query@-"])
             .arg(format!("http://{}/api/v1/query", self.address));
-        let body = run(curl, &query, WAIT_LIMIT).expect_success();
+        let body = run(curl, &query, WAIT_TIMEOUT).expect_success();
         let response: Value = serde_json::from_str(&body).expect("JSON");
         assert_eq!(response["status"], "success", "{query}: {body}");
         items(&response["data"]["result"]).cloned().collect()

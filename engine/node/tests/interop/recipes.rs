@@ -13,7 +13,7 @@ mod election;
 
 use crate::common::keys::{client_of, set_policy, with_conditions};
 use crate::common::{
-    Deadline, TestResult, WAIT_LIMIT, fixed_voter, read_all, run, voter, voters, wait_for,
+    Deadline, TestResult, WAIT_TIMEOUT, fixed_voter, read_all, run, voter, voters, wait_for,
 };
 use crate::interop::program::Program;
 use crate::interop::toolchain::{Toolchain, with};
@@ -96,7 +96,7 @@ async fn check_counter(command: Command, key: &str) -> TestResult {
     let (voter, client) = quorum().await?;
     let mut program = start(command, &voter);
     let mut counts = Vec::new();
-    let deadline = Deadline::after(WAIT_LIMIT);
+    let deadline = Deadline::after(WAIT_TIMEOUT);
     let mut last_own = None;
     while program.is_running() {
         deadline.check("the program ends, or is refused");
@@ -151,7 +151,7 @@ async fn check_controller(program: impl Fn() -> Command) -> TestResult {
     let lock = client.get("controller/lock").await?.entry.expect("a lock");
     assert_eq!(lock.offset.to_string(), new);
     let mut heartbeats = client.watch("controller/heartbeat", None).await?;
-    tokio::time::timeout(WAIT_LIMIT, heartbeats.next()).await??;
+    tokio::time::timeout(WAIT_TIMEOUT, heartbeats.next()).await??;
     for record in read_all(&voter.bootstrap()) {
         // The heartbeats and the queue of the Rust client's lock do not hold the owner's name.
         let begins = |bytes: &Option<Vec<u8>>, start: &[u8]| {
@@ -196,9 +196,9 @@ async fn check_cache(following: Command, lagging: Command, relisted: &str) -> Te
     client.put("config/c", "3").await?;
     set_policy(&voter, &["cleanup.policy=compact", "delete.retention.ms=0"]).expect_success();
     let next = async || client.watch("", Some(tombstone)).await?.next().await;
-    let deadline = Deadline::after(WAIT_LIMIT);
+    let deadline = Deadline::after(WAIT_TIMEOUT);
     while !matches!(
-        tokio::time::timeout(WAIT_LIMIT, next()).await?,
+        tokio::time::timeout(WAIT_TIMEOUT, next()).await?,
         Err(KeyError::ListAgain(_))
     ) {
         deadline.check("the tombstone expires");
@@ -329,7 +329,7 @@ fn three_controllers_regain_one_leader_after_a_kill_a_pause_ctrl_c_and_an_outage
     run(
         voters.client(&["put", "config/color", "blue"]),
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     for mut copy in copies.into_iter().chain([leader]) {
@@ -343,7 +343,7 @@ fn three_controllers_regain_one_leader_after_a_kill_a_pause_ctrl_c_and_an_outage
 async fn python_reader_survives_a_compaction_and_a_restore() -> TestResult {
     let mut voter = with_conditions(fixed_voter().start()?);
     let client = client_of(&voter).await?;
-    run(voter.client(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
+    run(voter.client(&["quorum", "upgrade"]), "", WAIT_TIMEOUT).expect_success();
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
     client.put(b"config/\xff", b"\xfe").await?;
     let replaced = client.put("config/color", "blue").await?;
@@ -357,7 +357,7 @@ async fn python_reader_survives_a_compaction_and_a_restore() -> TestResult {
     reader.wait_for_line("knows the latest offset");
     client.put("other", "1").await?;
     client.put("config/color", "green").await?;
-    let deadline = Deadline::after(WAIT_LIMIT);
+    let deadline = Deadline::after(WAIT_TIMEOUT);
     while (read_all(&voter.bootstrap()).iter()).any(|record| record.offset == replaced.0) {
         deadline.check("compaction hides the replaced record");
         client.put("other", vec![0; 1 << 20]).await?;
@@ -366,7 +366,7 @@ async fn python_reader_survives_a_compaction_and_a_restore() -> TestResult {
     assert_eq!(reader.wait_for_line("after the compaction: "), "green");
 
     let path = backup.to_str().expect("a path");
-    run(voter.client(&["snapshot", "save", path]), "", WAIT_LIMIT).expect_success();
+    run(voter.client(&["snapshot", "save", path]), "", WAIT_TIMEOUT).expect_success();
     client.put("config/color", "lost").await?;
     reader.wait_for_line("has the lost value");
     crate::common::keys::restore(&mut voter, &backup)?;

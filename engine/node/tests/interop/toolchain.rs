@@ -3,7 +3,7 @@
 //! The clients go to `$QUORATE_INTEROP_CACHE`, or by default to `~/.cache/quorate-interop`, and are
 //! only reinstalled when their pins change. If a required tool is missing, the failure names it.
 
-use crate::common::{CommandResult, WAIT_LIMIT, run, s};
+use crate::common::{CommandResult, WAIT_TIMEOUT, run, s};
 use std::env;
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -326,7 +326,7 @@ pub fn with<A: AsRef<OsStr>>(mut command: Command, arguments: &[A]) -> Command {
 
 fn try_run(tool: &str, arguments: &[&str]) -> Option<CommandResult> {
     Command::new(tool).args(arguments).output().ok()?; // no such program
-    Some(run(with(Command::new(tool), arguments), "", WAIT_LIMIT))
+    Some(run(with(Command::new(tool), arguments), "", WAIT_TIMEOUT))
 }
 
 fn require(tool: &str, arguments: &[&str], name: &str) {

@@ -21,7 +21,7 @@ const TMPFS: HostRequirement = || find_tmpfs().map(drop);
 
 /// Requires a writable tmpfs, and a build directory that a node accepts without [`KEY`].
 const DISK_AND_TMPFS: HostRequirement = || {
-    if quorate_testbed::needs_any_file_system(scratch_dir().path()) {
+    if quorate_testbed::needs_file_system_override(scratch_dir().path()) {
         Err("needs a build directory on a disk".to_owned())
     } else {
         TMPFS()
@@ -50,7 +50,7 @@ fn find_tmpfs() -> Result<TempDir, String> {
     let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
     let mounts = mounts.lines().filter_map(|line| line.split(' ').nth(1));
     let mut in_memory = mounts
-        .filter(|at| FsKind::of_dir(at.as_ref()).is_ok_and(|kind| kind == FsKind::Tmpfs))
+        .filter(|at| FsKind::detect_for_dir(at.as_ref()).is_ok_and(|kind| kind == FsKind::Tmpfs))
         .filter(|at| !at.starts_with("/sys") && *at != "/dev");
     let dir = in_memory.find_map(|at| tempfile::tempdir_in(at).ok());
     dir.ok_or_else(|| "needs a writable tmpfs, such as /dev/shm".to_owned())

@@ -4,7 +4,7 @@
 
 use crate::common::stranger::resident_bytes;
 use crate::common::{
-    HttpResponse, RawClient, Samples, TestResult, WAIT_LIMIT, assert_refused, batch,
+    HttpResponse, RawClient, Samples, TestResult, WAIT_TIMEOUT, assert_refused, batch,
     committed_bytes, exchange, fault_voters, fixed_voter, get, s, scrape, server, voter, voters,
     wait_for,
 };
@@ -29,7 +29,7 @@ fn wait_until_ready_says(address: &str, status: u16, words: &str) -> HttpRespons
 #[test]
 fn version_and_metric_name_the_release_and_its_commit() -> TestResult {
     let voters = voter().start()?;
-    let version = crate::common::quorate(&["--version"], "", WAIT_LIMIT).expect_success();
+    let version = crate::common::quorate(&["--version"], "", WAIT_TIMEOUT).expect_success();
     let commit = quorate_observe::version::COMMIT;
     let has_repository = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.git")).exists();
     assert!(commit.len() == 7 || !has_repository, "{commit:?}");

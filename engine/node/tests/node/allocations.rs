@@ -20,7 +20,8 @@ use quorate_replica::member::Member;
 use quorate_replica::replica::Replica;
 use quorate_replica::replica::{ReplicaOptions, StoredLog};
 use quorate_security::{
-    ConnectionSecurity, Guard, ListenerSettings, LoggedAccess, NodeSettings, Protocol, Verdict,
+    ConnectionSecurity, Guard, ListenerSettings, NodeSettings, Protocol, ReplicatedAccessState,
+    Verdict,
 };
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
@@ -279,18 +280,18 @@ fn permission_check_does_not_allocate() {
         takes_plain_peers: false,
     };
     let guard = Guard::load(settings, Default::default(), None).unwrap();
-    let mut import = guard.begin_import(None).unwrap();
+    let mut import = guard.begin_file_import(None).unwrap();
     let mut tables = AccessTables::default();
-    while !Guard::is_imported(&tables) {
+    while !Guard::are_files_imported(&tables) {
         let edits = import.next_record(&guard, Some(&tables)).unwrap();
-        tables.apply_all(&edits).unwrap();
+        tables.apply_encoded_edits(&edits).unwrap();
     }
     let tables = Some(Arc::new(tables));
-    let logged = LoggedAccess {
-        newest: tables.clone(),
-        committed: tables,
-        is_unsure: false,
-        has_heard_of_switch: true,
+    let logged = ReplicatedAccessState {
+        latest_tables: tables.clone(),
+        committed_tables: tables,
+        may_be_stale: false,
+        has_seen_migration: true,
     };
     let gate = &guard.gates(ListenerKind::Client)[0];
     let (mut connection, _) = ConnectionSecurity::enter(gate, [127, 0, 0, 1].into()).unwrap();
@@ -301,7 +302,7 @@ fn permission_check_does_not_allocate() {
     };
     check();
     for _ in 0..2 {
-        guard.follow_log(&logged);
+        guard.apply_logged_access(&logged);
         assert_eq!(measure(|| (0..2).for_each(|_| check())).count_total, 0);
     }
 }

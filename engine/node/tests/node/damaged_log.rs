@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    FIRST_OFFSET, RawClient, TestResult, WAIT_LIMIT, batch, quorate, scrape, voter, wait_for,
+    FIRST_OFFSET, RawClient, TestResult, WAIT_TIMEOUT, batch, quorate, scrape, voter, wait_for,
 };
 use serde_json::Value;
 use std::fs;
@@ -84,7 +84,7 @@ fn corrupt_batch_is_refused_to_consumers_and_other_batches_are_served() -> TestR
         "--progress",
         &log_dir.to_string_lossy(),
     ];
-    let verified = quorate(&arguments, "", WAIT_LIMIT);
+    let verified = quorate(&arguments, "", WAIT_TIMEOUT);
     assert_eq!(verified.status.code(), Some(1));
     let json: Value = serde_json::from_str(&verified.stdout).expect("an object");
     assert_eq!(json["sound"], false);
@@ -93,7 +93,7 @@ fn corrupt_batch_is_refused_to_consumers_and_other_batches_are_served() -> TestR
     assert!(json["fault"]["position"].as_u64() > Some(400_000), "{json}");
 
     fs::write(&segment, sound).expect("a sound segment");
-    let verified = quorate(&arguments, "", WAIT_LIMIT);
+    let verified = quorate(&arguments, "", WAIT_TIMEOUT);
     assert_eq!(verified.status.code(), Some(0), "{}", verified.stderr);
     let json: Value = serde_json::from_str(&verified.stdout).expect("an object");
     assert_eq!(json["sound"], true);

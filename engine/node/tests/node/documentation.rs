@@ -6,7 +6,7 @@
 use super::pages::{Page, code_spans, pages, root};
 use crate::common;
 
-use common::{TestResult, WAIT_LIMIT, get, quorate, run, voter};
+use common::{TestResult, WAIT_TIMEOUT, get, quorate, run, voter};
 use quorate_config::keys;
 use quorate_config::keys::{Absent, Key};
 use quorate_format::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES};
@@ -213,7 +213,7 @@ fn every_documented_command_and_flag_exists() {
             let arguments = [&names[..], &["--help"]].concat();
             let help = help_of
                 .entry(names.join(" "))
-                .or_insert_with(|| quorate(&arguments, "", WAIT_LIMIT));
+                .or_insert_with(|| quorate(&arguments, "", WAIT_TIMEOUT));
             let place = format!("{} shows {line}", page.name);
             assert!(help.status.success(), "{place}: {help:?}");
             for flag in parts.iter().filter(|part| part.starts_with("--")) {
@@ -237,7 +237,7 @@ fn every_package_and_test_in_a_documented_cargo_command_exists() {
         "1",
     ]);
     cargo.current_dir(root());
-    let metadata = run(cargo, "", WAIT_LIMIT).expect_success();
+    let metadata = run(cargo, "", WAIT_TIMEOUT).expect_success();
     let metadata: Value = serde_json::from_str(&metadata).expect("JSON");
     let packages = metadata["packages"].as_array().expect("packages");
     let is_package = |name: &str| packages.iter().any(|package| package["name"] == name);

@@ -1,6 +1,6 @@
 //! Tests that other users of the machine cannot read records, regardless of the directory's mode.
 
-use crate::common::{TestResult, WAIT_LIMIT, run, voter};
+use crate::common::{TestResult, WAIT_TIMEOUT, run, voter};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ fn new_files_are_not_world_accessible_and_startup_warns_of_old_ones_that_are() -
         (["checkpoint", "--to"], &export),
     ] {
         let command = voter.client(&[first, second, &path.to_string_lossy()]);
-        run(command, "", WAIT_LIMIT).expect_success();
+        run(command, "", WAIT_TIMEOUT).expect_success();
     }
     voter.stop(1)?;
     let entries = [&dir, &log, &export].map(|folder| folder.read_dir().expect("a folder"));

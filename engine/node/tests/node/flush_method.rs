@@ -4,7 +4,7 @@
 
 use crate::common::keys::client_of;
 use crate::common::{
-    CommandResult, QUORATE, TestResult, WAIT_LIMIT, fixed_voter, run, scrape, voter,
+    CommandResult, QUORATE, TestResult, WAIT_TIMEOUT, fixed_voter, run, scrape, voter,
 };
 use quorate_storage::disk_io::FlushMethod;
 use quorate_testbed::Voters;
@@ -16,7 +16,7 @@ use std::process::Command;
 fn format(config: &Path, more: &[&str]) -> CommandResult {
     let mut command = Command::new(QUORATE);
     command.args(["format", "--config"]).arg(config).args(more);
-    run(command, "", WAIT_LIMIT)
+    run(command, "", WAIT_TIMEOUT)
 }
 
 #[test]

@@ -44,12 +44,12 @@ fn start_returns_only_after_every_node_has_stored_its_history() -> TestResult {
         let mut voters = builder.start()?;
         // A kill passes no barrier, so the files show what was stored when `start` returned.
         voters.kill_all(&voters.running())?;
-        let history_id = read_history(&FileDisk, &voters.log_dir(1))?.history.id;
+        let history_id = read_history(&FileDisk, &voters.log_dir(1))?.history_id.id;
         assert_ne!(history_id, 0);
         let cluster_id = format!("cluster.id={}", voters.cluster_id());
         for id in voters.ids() {
             let stored = read_history(&FileDisk, &voters.log_dir(id))?;
-            assert_eq!(stored.history.id, history_id, "node {id}");
+            assert_eq!(stored.history_id.id, history_id, "node {id}");
             let meta = fs::read_to_string(voters.data_dir(id).join("meta.properties"))?;
             assert!(meta.contains(&cluster_id), "node {id}: {meta}");
         }

@@ -1,6 +1,6 @@
 //! Tests that the command line suggests the intended command, and prints advice only once.
 
-use crate::common::{Started, TestResult, WAIT_LIMIT, assert_refused, quorate};
+use crate::common::{Started, TestResult, WAIT_TIMEOUT, assert_refused, quorate};
 
 #[test]
 fn an_unknown_command_fails_and_suggests_the_intended_one() {
@@ -31,7 +31,7 @@ fn an_unknown_command_fails_and_suggests_the_intended_one() {
         ("version", "--version"),
     ] {
         let arguments = Vec::from_iter(typed.split(' '));
-        let finished = quorate(&arguments, "", WAIT_LIMIT);
+        let finished = quorate(&arguments, "", WAIT_TIMEOUT);
         let suggestion = format!("Did you mean `quorate {intended}`?");
         assert_refused(&finished, &[suggestion.as_str()]);
         assert_eq!(finished.stdout, "");
@@ -40,14 +40,14 @@ fn an_unknown_command_fails_and_suggests_the_intended_one() {
 
 #[test]
 fn etcdctl_flag_gets_a_hint_with_its_replacement() {
-    let finished = quorate(&["get", "color", "--endpoints=a:1"], "", WAIT_LIMIT);
+    let finished = quorate(&["get", "color", "--endpoints=a:1"], "", WAIT_TIMEOUT);
     assert_refused(&finished, &["--bootstrap-server"]);
 }
 
 #[test]
 fn a_word_that_resembles_no_command_gets_no_suggestion() {
     for typed in ["xyzzy", "日本語"] {
-        let finished = quorate(&[typed], "", WAIT_LIMIT);
+        let finished = quorate(&[typed], "", WAIT_TIMEOUT);
         assert_refused(&finished, &["unrecognized subcommand"]);
         assert!(!finished.stderr.contains("Did you mean"), "{finished:?}");
     }
@@ -64,7 +64,7 @@ fn an_error_about_several_leaderless_nodes_gives_its_advice_once() -> TestResult
     let second = nodes.client(2);
     let servers = format!("{first},{second}");
     let arguments = ["get", "color", "--bootstrap-server", servers.as_str()];
-    let finished = quorate(&arguments, "", WAIT_LIMIT);
+    let finished = quorate(&arguments, "", WAIT_TIMEOUT);
     let advice = "Check that a majority";
     assert_refused(&finished, &[first.as_str(), second.as_str(), advice]);
     for line in finished.stderr.lines() {

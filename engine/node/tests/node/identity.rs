@@ -300,7 +300,9 @@ fn node_starts_whatever_its_lock_file_contains() -> TestResult {
 #[test]
 fn reformatted_voter_catches_up_from_an_intact_majority() -> TestResult {
     // The leader accepts the new directory once the old one has been silent for a fetch timeout.
-    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     voters.append("kept\n")?;
     let lost = 1 + voters.leader()?.leader_id % 3;
     voters.kill(lost)?;

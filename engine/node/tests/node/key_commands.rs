@@ -1,6 +1,6 @@
 //! Tests the commands `put`, `get`, `delete`, `list` and `watch` against a new `quorate dev`.
 
-use crate::common::{Dev, QUORATE, TestResult, WAIT_LIMIT, run, scratch_dir};
+use crate::common::{Dev, QUORATE, TestResult, WAIT_TIMEOUT, run, scratch_dir};
 use std::process::Command;
 
 const SCRIPT: &str = r#"
@@ -71,7 +71,7 @@ fn key_commands_preserve_raw_bytes_and_use_distinct_exit_codes() -> TestResult {
     script
         .args(["-c", SCRIPT, QUORATE])
         .env("QUORATE_BOOTSTRAP_SERVER", &dev.voters[0].address);
-    let finished = run(script, "", WAIT_LIMIT);
+    let finished = run(script, "", WAIT_TIMEOUT);
     assert_eq!(
         finished.stdout,
         EXPECTED_OUTPUT.replace("\\\n", ""),

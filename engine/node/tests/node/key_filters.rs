@@ -1,7 +1,7 @@
 //! Tests of server-side filtering for lists and watches: the results, and the bytes transferred.
 
 use crate::common::keys::{client_of, client_with, gzipped, set_policy};
-use crate::common::{Deadline, TestResult, WAIT_LIMIT, voter};
+use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, voter};
 use quorate_client::{BatchBuilder, Bytes, Client, ClientOptions, NewRecord, Offset, Write};
 use quorate_raft::NodeId;
 use quorate_testbed::{Network, Voters, Witness};
@@ -136,7 +136,7 @@ async fn list_and_watch_receive_only_their_prefix_from_segments_and_snapshots() 
 
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
     let first = voter.log_dir(1).join(format!("{:020}.log", 0));
-    let deadline = Deadline::after(WAIT_LIMIT);
+    let deadline = Deadline::after(WAIT_TIMEOUT);
     while first.exists() {
         deadline.check("a snapshot replaces the first segment");
         client.put("filler", [0; 100_000]).await?;
@@ -202,7 +202,7 @@ async fn quiet_watch_advances_even_if_each_call_is_cancelled() -> TestResult {
     let client = client_of(&voter).await?;
     let mut watch = client.watch("quiet/", None).await?;
     let last = client.put("other", "").await?;
-    let deadline = Deadline::after(WAIT_LIMIT);
+    let deadline = Deadline::after(WAIT_TIMEOUT);
     while watch.position() <= last {
         deadline.check("the position advances");
         let next = tokio::time::timeout(Duration::from_millis(200), watch.next());

@@ -4,8 +4,8 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    FIRST_OFFSET, TestResult, WAIT_LIMIT, assert_refused, contents, quorate, read_all, run_to_exit,
-    voter, wait_for,
+    FIRST_OFFSET, TestResult, WAIT_TIMEOUT, assert_refused, contents, quorate, read_all,
+    run_to_exit, voter, wait_for,
 };
 use quorate_format::batches;
 use quorate_testbed::Voters;
@@ -69,7 +69,7 @@ impl KilledVoter {
         let verified = quorate(
             &["log", "verify", &self.log.to_string_lossy()],
             "",
-            WAIT_LIMIT,
+            WAIT_TIMEOUT,
         );
         assert_eq!(verified.status.code(), Some(1), "{what}: {verified:?}");
         assert!(verified.stderr.contains(&*file), "{what}: {verified:?}");

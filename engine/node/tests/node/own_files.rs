@@ -2,7 +2,7 @@
 //! message with the line and the cause.
 
 use crate::common::{
-    QUORATE, TestResult, WAIT_LIMIT, assert_refused, fixed_voter, format, read_all, run,
+    QUORATE, TestResult, WAIT_TIMEOUT, assert_refused, fixed_voter, format, read_all, run,
     scratch_dir, voter,
 };
 use std::fs;
@@ -80,7 +80,7 @@ fn a_tilde_is_the_home_directory_and_a_relative_path_gets_a_warning() -> TestRes
         command
             .current_dir(&dir)
             .env("HOME", dir.path().join("home"));
-        let said = run(command, "", WAIT_LIMIT).stderr;
+        let said = run(command, "", WAIT_TIMEOUT).stderr;
         assert!(
             dir.path().join(place).join("meta.properties").exists(),
             "{value}: {said}"
@@ -114,7 +114,7 @@ fn append_preserves_bom_and_crlf_and_reports_the_first_such_line() -> TestResult
         ("a\nb\r\nc\r\n", "line 2 of the input has a carriage return"),
         ("\u{feff}d\n", "line 1 of the input has a byte-order mark"),
     ] {
-        let said = run(voter.client(&["append"]), input, WAIT_LIMIT).stderr;
+        let said = run(voter.client(&["append"]), input, WAIT_TIMEOUT).stderr;
         assert!(
             said.contains(warning) && said.matches("of the input").count() == 1,
             "{said}"

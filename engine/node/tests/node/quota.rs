@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    RawClient, TestResult, WAIT_LIMIT, batch, get, read_all, run, scrape, voter, voters, wait_for,
+    RawClient, TestResult, WAIT_TIMEOUT, batch, get, read_all, run, scrape, voter, voters, wait_for,
 };
 
 /// Kafka's error code for a request that exceeds an operator's limit.
@@ -32,7 +32,7 @@ fn log_at_its_size_limit_rejects_appends_until_the_limit_is_raised() -> TestResu
     let address = node.address(1);
     let admin = node.admin_address(1);
     let mut client = RawClient::connect(&address)?;
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     let mut produce = || client.produce(&batch(&[b'x'; 900])).expect("an answer");
 
     expect_ready(&admin, "[+]log-size: ");
@@ -53,7 +53,7 @@ fn log_at_its_size_limit_rejects_appends_until_the_limit_is_raised() -> TestResu
     assert_eq!(samples["quorate_log_read_only"], 1.0);
     assert!(samples["quorate_log_quota_percent"] >= 100.0);
     assert_eq!(read_all(&address).len(), taken);
-    let appended = run(node.client(&["append"]), "one more\n", WAIT_LIMIT);
+    let appended = run(node.client(&["append"]), "one more\n", WAIT_TIMEOUT);
     assert_eq!(appended.status.code(), Some(1), "{appended:?}");
     assert!(appended.stderr.contains("POLICY_VIOLATION"), "{appended:?}");
 
@@ -61,7 +61,7 @@ fn log_at_its_size_limit_rejects_appends_until_the_limit_is_raised() -> TestResu
     node.stop(1)?;
     node.start_all()?;
     let mut client = RawClient::connect(&address)?;
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     let refused = client.produce(&batch(b"x"))?;
     assert_eq!(refused.error, POLICY_VIOLATION);
     assert_eq!(read_all(&address).len(), taken);
@@ -82,12 +82,12 @@ fn follower_replicates_beyond_its_own_size_limit() -> TestResult {
         .start()?;
     let transfer_to = |id| {
         voters.wait_for(&format!("node {id} leads"), || {
-            run(voters.transfer(id), "", WAIT_LIMIT);
+            run(voters.transfer(id), "", WAIT_TIMEOUT);
             voters.try_leader().filter(|leader| leader.leader_id == id)
         })
     };
     transfer_to(2)?;
-    let refused = run(voters.client(&["append"]), "refused\n", WAIT_LIMIT);
+    let refused = run(voters.client(&["append"]), "refused\n", WAIT_TIMEOUT);
     assert!(refused.stderr.contains("POLICY_VIOLATION"), "{refused:?}");
     transfer_to(1)?;
     voters.append(&format!("{}\n", "x".repeat(10_000)))?;

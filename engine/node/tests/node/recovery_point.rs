@@ -1,6 +1,6 @@
 //! Tests that recovery after a crash scans the log only from its recovery point onwards.
 
-use crate::common::{RawClient, TestResult, WAIT_LIMIT, batch, numbered_batch, voter, wait_for};
+use crate::common::{RawClient, TestResult, WAIT_TIMEOUT, batch, numbered_batch, voter, wait_for};
 use std::fs;
 
 const PRODUCERS: i64 = 5_000;
@@ -13,7 +13,7 @@ fn start_from_a_recovery_point_restores_many_producers() -> TestResult {
         .setting("log.tail.bytes=1048576")
         .start()?;
     let mut client = RawClient::connect(&node.address(1))?;
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     let first_batch = |id| numbered_batch(b"first", id, 0, 0);
     let mut offsets = Vec::new();
     for ids in Vec::from_iter(0..PRODUCERS).chunks(100) {

@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Dev, QUORATE, TestResult, WAIT_LIMIT, assert_refused, cluster, contents, fixed_voter,
+    Dev, QUORATE, TestResult, WAIT_TIMEOUT, assert_refused, cluster, contents, fixed_voter,
     fixed_voters, format, quorate, run, scratch_dir, server,
 };
 use std::fs;
@@ -61,7 +61,7 @@ fn dev_reports_a_busy_port() -> TestResult {
     command.arg("--dir").arg(cluster.directory());
     let address = format!("127.0.0.1:{port}");
     let words = ["voter 3", &address, "in use", "--base-port"];
-    assert_refused(&run(command, "", WAIT_LIMIT), &words);
+    assert_refused(&run(command, "", WAIT_TIMEOUT), &words);
     Ok(())
 }
 
@@ -72,7 +72,7 @@ fn second_dev_on_a_directory_is_refused_and_the_first_continues() -> TestResult 
     let data = dir.path().join("data");
     let mut command = Command::new(QUORATE);
     command.args(["dev", "--json", "--dir"]).arg(&data);
-    let refused = run(command, "", WAIT_LIMIT);
+    let refused = run(command, "", WAIT_TIMEOUT);
     assert_refused(&refused, &[&data.to_string_lossy(), "in use", "voter 1"]);
     let describe = [
         "quorum",
@@ -80,7 +80,7 @@ fn second_dev_on_a_directory_is_refused_and_the_first_continues() -> TestResult 
         "--bootstrap-server",
         &first.voters[0].address,
     ];
-    quorate(&describe, "", WAIT_LIMIT).expect_success();
+    quorate(&describe, "", WAIT_TIMEOUT).expect_success();
     Ok(())
 }
 

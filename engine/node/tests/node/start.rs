@@ -3,7 +3,7 @@
 #![allow(clippy::disallowed_methods)] // two waits let timers of the nodes expire
 
 use crate::common::{
-    FIRST_OFFSET, FailureDetection, Started, TestResult, WAIT_LIMIT, assert_refused, contents,
+    FIRST_OFFSET, FailureDetection, Started, TestResult, WAIT_TIMEOUT, assert_refused, contents,
     fixed_voters, run, s,
 };
 use std::fs;
@@ -319,7 +319,9 @@ fn set_flag_overrides_environment_which_overrides_the_file() -> TestResult {
 /// Switches a quorum from `quorate format` and `quorate server` to `quorate start`.
 #[test]
 fn static_voters_stay_static_and_a_wiped_majority_waits() -> TestResult {
-    let mut old = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut old = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     old.append("hello\n")?;
     (1..=3).try_for_each(|id| old.wait_until_caught_up(id))?;
     old.stop_all()?;
@@ -364,7 +366,7 @@ fn directory_copied_before_bootstrap_does_not_vote() -> TestResult {
     let image = nodes.dir(2).with_extension("image");
     let mut copy = Command::new("cp");
     copy.arg("-a").args([&nodes.dir(2), &image]);
-    run(copy, "", WAIT_LIMIT).expect_success();
+    run(copy, "", WAIT_TIMEOUT).expect_success();
     (1..=3).for_each(|id| nodes.start(id));
     nodes.put("color", "blue");
     nodes.wait_for_voters();

@@ -1,7 +1,7 @@
 //! Tests the way from a client's own topic name to a quorum that serves it.
 
 use crate::common::{
-    Dev, Started, TOPIC, TestResult, WAIT_LIMIT, quorate, run, scratch_dir, voter, wait_for,
+    Dev, Started, TOPIC, TestResult, WAIT_TIMEOUT, quorate, run, scratch_dir, voter, wait_for,
 };
 use std::fs;
 
@@ -10,7 +10,7 @@ fn dev_names_the_remedy_for_an_unknown_topic_and_keeps_its_data_under_the_new_na
     let dir = scratch_dir();
     let ask = |dev: &Dev, words: &[&str]| {
         let server = ["--bootstrap-server", &dev.voters[0].address];
-        quorate(&[words, &server].concat(), "", WAIT_LIMIT)
+        quorate(&[words, &server].concat(), "", WAIT_TIMEOUT)
     };
     let first = Dev::start(dir.path(), 1, |_| {})?;
     ask(&first, &["put", "color", "blue"]).expect_success();
@@ -36,7 +36,7 @@ fn dev_names_the_remedy_for_an_unknown_topic_and_keeps_its_data_under_the_new_na
 fn unknown_topics_are_logged_once_escaped_and_at_a_limited_rate() -> TestResult {
     let mut voter = voter().start()?;
     for topic in ["a\n\x1b[2J", "b", "b", "c", "d", "e", "f"] {
-        run(voter.client(&["tail", "--topic", topic]), "", WAIT_LIMIT);
+        run(voter.client(&["tail", "--topic", topic]), "", WAIT_TIMEOUT);
     }
     voter.stop(1)?;
     let log = voter.log(1);

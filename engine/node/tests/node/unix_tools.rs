@@ -1,6 +1,6 @@
 //! Tests that the commands handle signals, pipes and `tail`'s flags as Unix tools do.
 
-use crate::common::{TestResult, WAIT_LIMIT, run, voter, wait_for};
+use crate::common::{TestResult, WAIT_TIMEOUT, run, voter, wait_for};
 use quorate_testbed::Process;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
@@ -29,7 +29,7 @@ fn interrupted_append_prints_an_offset_for_every_stored_line() -> TestResult {
         "{message}"
     );
     assert_eq!(append.wait()?.signal(), Some(Signal::TERM.as_raw()));
-    let stored = run(voter.client(&["tail"]), "", WAIT_LIMIT).expect_success();
+    let stored = run(voter.client(&["tail"]), "", WAIT_TIMEOUT).expect_success();
     assert_eq!(stored.lines().count(), printed);
     Ok(())
 }
@@ -50,7 +50,7 @@ fn append_that_cannot_print_its_offsets_exits_with_6() -> TestResult {
 #[test]
 fn watch_and_tail_end_when_their_reader_has_gone() -> TestResult {
     let voter = voter().start()?;
-    run(voter.client(&["put", "ready", "yes"]), "", WAIT_LIMIT).expect_success();
+    run(voter.client(&["put", "ready", "yes"]), "", WAIT_TIMEOUT).expect_success();
     for arguments in [["watch", "--from=0"], ["tail", "-fn1"]] {
         let mut process = Process::spawn(voter.client(&arguments).stdout(Stdio::piped()))?;
         let first = BufReader::new(process.stdout.take().expect("piped"))
@@ -70,11 +70,11 @@ fn tail_counts_records_and_not_offsets() -> TestResult {
         run(
             voter.client(&["put", key, "", "--if-absent"]),
             "",
-            WAIT_LIMIT,
+            WAIT_TIMEOUT,
         );
     }
     for (count, expected) in [("0", ""), ("1", "d"), ("3", "bcd"), ("99", "abcd")] {
-        let mut keys = run(voter.client(&["tail", "-n", count]), "", WAIT_LIMIT).expect_success();
+        let mut keys = run(voter.client(&["tail", "-n", count]), "", WAIT_TIMEOUT).expect_success();
         keys.retain(char::is_alphabetic);
         assert_eq!(keys, expected);
     }

@@ -11,9 +11,9 @@ mod security;
 
 use super::pages::{Block, Page, pages};
 use crate::common::{
-    QUORATE, Running, TOPIC, TestResult, WAIT_LIMIT, cluster, get, read_all, run, wait_for,
+    QUORATE, Running, TOPIC, TestResult, WAIT_TIMEOUT, cluster, get, read_all, run, wait_for,
 };
-use quorate_testbed::{Cluster, Process, needs_any_file_system};
+use quorate_testbed::{Cluster, Process, needs_file_system_override};
 use rustix::process::{Signal, getgid, getuid};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -292,12 +292,12 @@ impl Machine {
             while let Some(line) = lines.next_if(|line| !starts_server(line)) {
                 script.push(line);
             }
-            let finished = run(self.shell(&script.join("\n")), "", WAIT_LIMIT);
+            let finished = run(self.shell(&script.join("\n")), "", WAIT_TIMEOUT);
             assert!(finished.status.success(), "{script:#?}: {finished:?}");
             printed += &finished.stdout;
             if let Some(line) = lines.next() {
                 let mut command = self.shell(&format!("exec {line}"));
-                let server = self.cluster.spawn_tool(&self.name, &mut command);
+                let server = self.cluster.spawn_helper_process(&self.name, &mut command);
                 self.servers.push(server.expect("a server"));
             }
         }
@@ -313,7 +313,7 @@ impl Machine {
                 !self.servers.iter().any(Process::has_exited),
                 "a server has exited"
             );
-            let finished = run(self.shell(&code), "", WAIT_LIMIT);
+            let finished = run(self.shell(&code), "", WAIT_TIMEOUT);
             eprint!("{}", finished.stderr);
             finished.status.success().then_some(finished.stdout)
         })
@@ -469,7 +469,7 @@ fn machines(cluster: &Arc<Cluster>, count: usize) -> Vec<Machine> {
             (":9094", format!(":{}", base + 120)),
         ];
         let mut machine = Machine::new(cluster, &name, &here);
-        let is_any = needs_any_file_system(&dir).to_string();
+        let is_any = needs_file_system_override(&dir).to_string();
         machine.variables = vec![
             ("QUORATE_LOG_DIRS_ANY_FILE_SYSTEM", is_any),
             ("QUORATE_ADMIN_LISTENER", machine.localize("127.0.0.1:9644")),

@@ -1,7 +1,7 @@
 //! Checks that each commit waits for a flush that reaches the disk, and that concurrent commits
 //! share flushes.
 
-use crate::common::{PROBE_VALUE, RawClient, TestResult, WAIT_LIMIT, batch, read_all};
+use crate::common::{PROBE_VALUE, RawClient, TestResult, WAIT_TIMEOUT, batch, read_all};
 use crate::harness::Trial;
 use crate::power::setup::Setup;
 use quorate_testbed::{FileSystem, Voters};
@@ -79,19 +79,19 @@ fn each_commit_is_flushed_and_many_share_a_flush(setup: Setup) -> TestResult {
     let mut quorum = setup.start(1, "internal.metadata.log.segment.bytes=2097152")?;
     assert_writes_directly(&quorum.voters, 1, setup.engine)?;
     let mut client = RawClient::connect(&quorum.voters.address(1))?;
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     let record = batch(PROBE_VALUE);
     let disk = quorum.disk(1);
     for commit in 0..LONE_COMMITS {
-        let before = disk.counts().flushes;
+        let before = disk.io_counts().flushes;
         assert_eq!(client.produce(&record)?.error, 0);
         assert!(
-            disk.counts().flushes > before,
+            disk.io_counts().flushes > before,
             "commit {commit} had no flush"
         );
     }
 
-    let before = disk.counts().flushes;
+    let before = disk.io_counts().flushes;
     for step in 0..SHARED_COMMITS + IN_FLIGHT {
         if step >= IN_FLIGHT {
             assert_eq!(client.receive_produce()?.error, 0);
@@ -100,7 +100,7 @@ fn each_commit_is_flushed_and_many_share_a_flush(setup: Setup) -> TestResult {
             client.send_produce(&record)?;
         }
     }
-    let flushes = disk.counts().flushes - before;
+    let flushes = disk.io_counts().flushes - before;
     let expected = SHARED_COMMITS / IN_FLIGHT..=SHARED_COMMITS / COMMITS_PER_FLUSH;
     assert!(expected.contains(&flushes), "{flushes} flushes");
     let stored = read_all(&quorum.voters.bootstrap()).len() as u64;

@@ -1,7 +1,7 @@
 //! The operations during which the power is cut. A segment roll, a snapshot and an election are
 //! each detected by a new file name in the voter's log directory.
 
-use crate::common::{Deadline, TestResult, WAIT_LIMIT, pause};
+use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, pause};
 use quorate_testbed::{Process, Voters};
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 use rustix::io::Errno;
@@ -34,7 +34,7 @@ impl Moment {
         let mut buffer = [MaybeUninit::uninit(); 4096];
         let mut events = inotify::Reader::new(&watch, &mut buffer);
         let mut transfer: Option<Process> = None;
-        let deadline = Deadline::after(WAIT_LIMIT);
+        let deadline = Deadline::after(WAIT_TIMEOUT);
         // `wait_for` polls too rarely here, because the operation lasts only a few milliseconds.
         loop {
             deadline.check(&format!("{self:?} on voter {id}"));
@@ -52,7 +52,7 @@ impl Moment {
             if self == Self::Election && transfer.as_ref().is_none_or(Process::has_exited) {
                 let successor = voters.others(voters.leader()?.leader_id)[0];
                 let mut command = voters.transfer(successor);
-                transfer = Some(voters.spawn_tool("transfer", &mut command)?);
+                transfer = Some(voters.spawn_helper_process("transfer", &mut command)?);
             }
         }
     }

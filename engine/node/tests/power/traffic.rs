@@ -2,7 +2,7 @@
 //! and commits of clients.
 
 use crate::common::keys::set_policy;
-use crate::common::{RawClient, TestResult, WAIT_LIMIT, batch, voter, wait_for, watermarks};
+use crate::common::{RawClient, TestResult, WAIT_TIMEOUT, batch, voter, wait_for, watermarks};
 use crate::harness::{Trial, trial};
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk, Voters};
@@ -65,7 +65,7 @@ impl Node {
         });
         let large = builder.build();
         let mut client = RawClient::connect(&self.voters.address(1))?;
-        client.wait_for_responses(WAIT_LIMIT)?;
+        client.wait_for_responses(WAIT_TIMEOUT)?;
         for number in 0..count + IN_FLIGHT {
             if number >= IN_FLIGHT {
                 assert_eq!(client.receive_produce()?.error, 0);
@@ -82,16 +82,16 @@ impl Node {
     /// because a commit otherwise also writes to the file system's journal.
     fn wait_for_two_requests_a_commit(&self) -> TestResult {
         let mut client = RawClient::connect(&self.voters.address(1))?;
-        client.wait_for_responses(WAIT_LIMIT)?;
+        client.wait_for_responses(WAIT_TIMEOUT)?;
         // These rounds append much less than a segment holds.
         let mut rounds = 0..200;
         wait_for("commits with two requests", || {
             assert!(rounds.next().is_some(), "the segment has no zeros");
-            let before = self.disk.counts().writes;
+            let before = self.disk.io_counts().writes;
             for _ in 0..20 {
                 assert_eq!(client.produce(&batch(b"lone")).unwrap().error, 0);
             }
-            (self.disk.counts().writes - before == 40).then_some(())
+            (self.disk.io_counts().writes - before == 40).then_some(())
         });
         Ok(())
     }
@@ -111,7 +111,7 @@ fn each_byte_crosses_once(file_system: FileSystem) -> TestResult {
     let mut counts = Vec::new();
     node.load(WARM_UP + COUNTED + 1, |number| {
         if [WARM_UP, WARM_UP + COUNTED].contains(&number) {
-            counts.push(node.disk.counts());
+            counts.push(node.disk.io_counts());
         }
     })?;
     let percent = |bytes: u64| 100 * bytes / (COUNTED * VALUE_BYTES);
@@ -125,7 +125,7 @@ fn each_byte_crosses_once(file_system: FileSystem) -> TestResult {
         let (start, end) = watermarks(&node.voters);
         (end - start < 40).then_some(())
     });
-    let read = percent(node.disk.counts().read_bytes - counts[0].read_bytes);
+    let read = percent(node.disk.io_counts().read_bytes - counts[0].read_bytes);
     assert!(read <= 10, "retention has read {read} %");
     node.wait_for_two_requests_a_commit()?;
 
@@ -139,7 +139,7 @@ fn compaction_reads_once() -> TestResult {
     const COUNT: u64 = 160;
     let policy = ["cleanup.policy=compact", "delete.retention.ms=0"];
     let node = Node::start(FileSystem::Ext4, &policy)?;
-    let before = node.disk.counts().read_bytes;
+    let before = node.disk.io_counts().read_bytes;
     node.load(COUNT, drop)?;
     let name = format!("{:020}-", node.voters.leader()?.high_watermark.0);
     wait_for("a snapshot of all records", || {
@@ -147,7 +147,7 @@ fn compaction_reads_once() -> TestResult {
         let mut names = files.filter_map(|file| file.file_name().into_string().ok());
         names.find(|found| found.ends_with(".checkpoint") && *found > name)
     });
-    let percent = 100 * (node.disk.counts().read_bytes - before) / (COUNT * VALUE_BYTES);
+    let percent = 100 * (node.disk.io_counts().read_bytes - before) / (COUNT * VALUE_BYTES);
     assert!(percent <= 125, "compaction has read {percent} %");
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use super::{make_leader, run_until_success};
 use crate::common::{
-    FailureDetection, TestError, TestResult, WAIT_LIMIT, call, fixed_voter, fixed_voters, get,
+    FailureDetection, TestError, TestResult, WAIT_TIMEOUT, call, fixed_voter, fixed_voters, get,
     quorate, run, s, voter, voters, wait_for, wait_within,
 };
 use quorate_raft::Epoch;
@@ -27,7 +27,7 @@ fn configure(voters: &mut Voters, listed: &str, servers: &[i32]) -> TestResult {
 fn logged_voters(observers: u16, detection: FailureDetection) -> TestResult<Voters> {
     let mut voters = voters(3)
         .observers(observers)
-        .detection(detection)
+        .failure_detection(detection)
         .start()?;
     voters.append("a line\n")?;
     for id in voters.ids() {
@@ -136,7 +136,7 @@ fn node_with_a_wrong_advertised_address_becomes_a_voter_only_after_its_correctio
     let mut voters = logged_voters(1, FailureDetection::Fixed)?;
     let wrong = advertise_wrongly(&mut voters, 4)?;
     let reassign = ["quorum", "reassign", "--voters", "1,2,3,4"];
-    run(voters.client(&reassign), "", WAIT_LIMIT).expect_success();
+    run(voters.client(&reassign), "", WAIT_TIMEOUT).expect_success();
     let leader = voters.leader()?.leader_id;
     wait_for_problem(&voters, leader, &format!("node 4 at {wrong}"));
     assert_eq!(voters.leader()?.current_voters.len(), 3);
@@ -166,7 +166,7 @@ fn observer_whose_leader_and_only_bootstrap_server_hangs_finds_the_next_leader()
 fn voters_configured_with_ids_and_one_bootstrap_address_survive_losing_that_address() -> TestResult
 {
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .format()?;
     configure(&mut voters, "1,2,3", &[1])?;
     voters.start_all()?;
@@ -194,7 +194,7 @@ fn voter_ids_without_addresses_require_bootstrap_servers() -> TestResult {
     let mut voters = fixed_voter().configure()?;
     voters.set(1, "controller.quorum.voters=\nquorum.voters=1,2,3")?;
     let config = voters.config(1).to_string_lossy();
-    let refused = quorate(&["format", "--config", &config], "", WAIT_LIMIT);
+    let refused = quorate(&["format", "--config", &config], "", WAIT_TIMEOUT);
     let words = "controller.quorum.bootstrap.servers is missing";
     assert!(refused.stderr.contains(words), "{refused:?}");
     Ok(())

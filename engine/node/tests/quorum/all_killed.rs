@@ -5,7 +5,7 @@
 //! unflushed sectors.
 
 use crate::common::{
-    Background, Load, Record, TestResult, WAIT_LIMIT, fault_voters, pause, quorate, read_all,
+    Background, Load, Record, TestResult, WAIT_TIMEOUT, fault_voters, pause, quorate, read_all,
     stop_and_compare, wait_for,
 };
 use std::collections::BTreeMap;
@@ -96,7 +96,7 @@ impl AtomicAppends {
 /// Appends one atomic batch, and returns whether the command reported it as committed.
 fn append_atomically(bootstrap: &str, batch: u64) -> bool {
     let arguments = ["append", "--atomic", "--bootstrap-server", bootstrap];
-    let finished = quorate(&arguments, &lines_of(batch), WAIT_LIMIT);
+    let finished = quorate(&arguments, &lines_of(batch), WAIT_TIMEOUT);
     let committed = finished.status.success();
     let printed = finished.stdout.lines().count();
     assert!(!committed || printed == LINES, "{finished:?}");

@@ -2,7 +2,7 @@
 
 use super::client_pipeline::headers_from;
 use crate::common::keys::{client_of, lose_responses, records_until, relayed, set_policy};
-use crate::common::{TestResult, WAIT_LIMIT, read_all, s, voter, wait_for};
+use crate::common::{TestResult, WAIT_TIMEOUT, read_all, s, voter, wait_for};
 use futures_util::FutureExt;
 use quorate_client::protocol::Codec;
 use quorate_client::{
@@ -73,7 +73,7 @@ async fn record_is_sent_without_a_flush_and_after_the_client_is_dropped() -> Tes
     let voter = voter().start()?;
     let mut log = client_of(&voter).await?.records(Start::Earliest).await?;
     let mut next_value = async || -> TestResult<_> {
-        Ok(timeout(WAIT_LIMIT, log.next())
+        Ok(timeout(WAIT_TIMEOUT, log.next())
             .await?
             .expect("a record")?
             .value)

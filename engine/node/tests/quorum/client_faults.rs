@@ -12,7 +12,7 @@ use super::restoring::{SMALL, log_start};
 use crate::common::keys::{
     client_with, gzipped, lose_responses, records_until, relayed, set_policy,
 };
-use crate::common::{TestResult, WAIT_LIMIT, fault_voters, kill_while_alone, pause, s, wait_for};
+use crate::common::{TestResult, WAIT_TIMEOUT, fault_voters, kill_while_alone, pause, s, wait_for};
 use appender::{Stream, check_streams, push_streams};
 use fastrand::Rng;
 use futures_util::StreamExt;
@@ -103,7 +103,7 @@ async fn call(client: &Client, progress: &Arc<Progress>, number: u64, mut rng: R
     };
     // Few calls are patient, because those would soon be the only ones during an outage.
     let limit = match rng.u8(..20) {
-        0 => WAIT_LIMIT,
+        0 => WAIT_TIMEOUT,
         _ => Duration::from_millis(rng.u64(..60)),
     };
     let write = async {
@@ -319,7 +319,7 @@ async fn run(setting: &str) -> TestResult<usize> {
     scenario.progress.is_over.store(true, SeqCst);
     let reports = writer.await?;
     let (mut log, failures) = scenario.finish().await?;
-    let followed = timeout(WAIT_LIMIT, reader).await??;
+    let followed = timeout(WAIT_TIMEOUT, reader).await??;
     assert!(log.iter().map(|record| record.offset).eq(followed));
     log.retain(|record| appender::identify(record).is_none());
     Ok(check(&log, reports) + failures)

@@ -2,7 +2,7 @@
 
 use crate::common::keys::{client_of, client_with, restore, set_policy, with_conditions};
 use crate::common::{
-    Deadline, TestResult, WAIT_LIMIT, fault_voters, fixed_voter, run, s, scratch_dir, voters,
+    Deadline, TestResult, WAIT_TIMEOUT, fault_voters, fixed_voter, run, s, scratch_dir, voters,
     wait_for,
 };
 use fastrand::Rng;
@@ -65,7 +65,7 @@ async fn truncate_leader(voters: &Voters, model: &Map) -> TestResult {
 
 fn make_leader(voters: &Voters, id: i32) {
     wait_for("the transfer", || {
-        run(voters.transfer(id), "", WAIT_LIMIT)
+        run(voters.transfer(id), "", WAIT_TIMEOUT)
             .status
             .success()
             .then_some(())
@@ -110,7 +110,7 @@ async fn lists_match_a_reference_map_through_compaction_truncation_and_restarts(
             assert!(listed == expected, "{prefix} differs in round {round}");
         }
         while map_of(followed.entries()) != model {
-            timeout(WAIT_LIMIT, followed.next()).await??;
+            timeout(WAIT_TIMEOUT, followed.next()).await??;
         }
     }
     Ok(())
@@ -133,7 +133,7 @@ async fn followed_prefix_outlasts_an_outage_and_reports_what_a_restore_changed()
     let dir = scratch_dir();
     let backup = dir.path().join("backup");
     let save = voter.client(&["snapshot", "save", &backup.to_string_lossy()]);
-    run(save, "", WAIT_LIMIT).expect_success();
+    run(save, "", WAIT_TIMEOUT).expect_success();
     writer
         .write(&["config/lost", "config/back"].map(|key| Write::put(key, "new")))
         .await?;
@@ -143,7 +143,7 @@ async fn followed_prefix_outlasts_an_outage_and_reports_what_a_restore_changed()
     assert!(timeout(s(5), config.next()).await.is_err());
     voter.resume(1)?;
     restore(&mut voter, &backup)?;
-    let deadline = Deadline::after(WAIT_LIMIT);
+    let deadline = Deadline::after(WAIT_TIMEOUT);
     let changes = loop {
         deadline.check("the differences arrive");
         if let Ok(changes) = timeout(Duration::ZERO, config.next()).await {
@@ -189,7 +189,7 @@ async fn busy_clients_store_nothing_in_a_new_quorum_at_the_same_addresses() -> T
     }
     voters.start_all()?;
     for writer in writers {
-        let error = timeout(WAIT_LIMIT, writer).await??.to_string();
+        let error = timeout(WAIT_TIMEOUT, writer).await??.to_string();
         assert!(error.contains("it belongs to cluster"), "{error}");
     }
     assert_eq!(client_of(&voters).await?.get("old").await?.entry, None);

@@ -2,7 +2,7 @@
 
 use super::client_locks::wait_for_waiters;
 use crate::common::keys::{client_of, restore, set_policy, with_conditions};
-use crate::common::{TestResult, WAIT_LIMIT, fixed_voter, run, s, scratch_dir, voter};
+use crate::common::{TestResult, WAIT_TIMEOUT, fixed_voter, run, s, scratch_dir, voter};
 use quorate_client::{KeyError, Lock, Write};
 use quorate_testbed::Voters;
 use std::time::Duration;
@@ -29,16 +29,16 @@ impl OwnerAndWaiter {
 
     /// Waits until the last heartbeat is older than the TTL.
     async fn outlast_ttl(&self) -> TestResult {
-        timeout(WAIT_LIMIT, self.lock.lost()).await?;
+        timeout(WAIT_TIMEOUT, self.lock.lost()).await?;
         sleep(TTL / 5).await;
         Ok(())
     }
 
     async fn assert_owner_continues(self) -> TestResult {
-        assert!(timeout(WAIT_LIMIT, self.lock.regained()).await?);
+        assert!(timeout(WAIT_TIMEOUT, self.lock.regained()).await?);
         assert!(!self.waiter.is_finished());
         self.lock.release().await?;
-        assert!(timeout(WAIT_LIMIT, self.waiter).await???.is_held());
+        assert!(timeout(WAIT_TIMEOUT, self.waiter).await???.is_held());
         Ok(())
     }
 }
@@ -57,7 +57,7 @@ async fn lock_owner_and_waiter_continue_after_conditions_were_disabled_for_a_ttl
     assert!(!refused.expect_err("no conditions").is_retriable());
     set_policy(&voter, &["conditions=on"]).expect_success();
     client.put("config/color", "").await?;
-    assert_eq!(timeout(WAIT_LIMIT, follower).await???.len(), 1);
+    assert_eq!(timeout(WAIT_TIMEOUT, follower).await???.len(), 1);
     users.assert_owner_continues().await
 }
 
@@ -86,7 +86,7 @@ async fn deleting_the_heartbeat_of_a_long_held_lock_admits_no_waiter() -> TestRe
     sleep(TTL).await;
     let deleted = client.delete("job/heartbeat").await?;
     let mut heartbeats = client.watch("job/heartbeat", Some(deleted + 1)).await?;
-    timeout(WAIT_LIMIT, heartbeats.next()).await??;
+    timeout(WAIT_TIMEOUT, heartbeats.next()).await??;
     assert_eq!(
         client.lock_owner("job").await?.expect("an owner").name,
         "owner"
@@ -105,13 +105,13 @@ async fn waiter_waits_out_the_ttl_of_an_owner_whose_claim_a_restore_lost() -> Te
     let dir = scratch_dir();
     let backup = dir.path().join("backup");
     let save = voter.client(&["snapshot", "save", &backup.to_string_lossy()]);
-    run(save, "", WAIT_LIMIT).expect_success();
+    run(save, "", WAIT_TIMEOUT).expect_success();
     let users = OwnerAndWaiter::start(&voter).await?;
     let began = tokio::time::Instant::now();
     restore(&mut voter, &backup)?;
-    let next = timeout(WAIT_LIMIT, users.waiter).await???;
+    let next = timeout(WAIT_TIMEOUT, users.waiter).await???;
     assert!(began.elapsed() >= TTL && next.token() > users.lock.token());
-    assert!(!timeout(WAIT_LIMIT, users.lock.regained()).await?);
+    assert!(!timeout(WAIT_TIMEOUT, users.lock.regained()).await?);
     Ok(())
 }
 
@@ -124,7 +124,7 @@ async fn waiters_that_outnumber_the_nodes_connections_all_get_the_lock() -> Test
         let client = client.clone();
         waiters.spawn(async move { client.lock("job", "", s(600)).await?.release().await });
     }
-    for released in timeout(WAIT_LIMIT, waiters.join_all()).await? {
+    for released in timeout(WAIT_TIMEOUT, waiters.join_all()).await? {
         released?;
     }
     Ok(())

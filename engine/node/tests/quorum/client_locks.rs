@@ -1,7 +1,7 @@
 //! Tests the lock of the Rust client. `interop/linearizable.rs` checks it under faults.
 
 use crate::common::keys::{client_of, failure_of, offset_of, with_conditions};
-use crate::common::{Deadline, TestResult, WAIT_LIMIT, s, voter};
+use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, s, voter};
 use crate::quorum::older_releases::{FIFTH, release, voters_running};
 use quorate_client::{Client, Write};
 use std::time::Duration;
@@ -28,7 +28,7 @@ async fn contender_waits_for_the_owners_ttl_unless_the_lock_is_released_or_dropp
         (0, None)
     );
     for owner in ["second", "third"] {
-        let next = timeout(WAIT_LIMIT, client.lock("job", owner, s(600))).await??;
+        let next = timeout(WAIT_TIMEOUT, client.lock("job", owner, s(600))).await??;
         assert!(next.is_held() && next.token() > token);
         assert_eq!(
             client.get("job/lock").await?.entry.expect("an owner").value,
@@ -78,7 +78,7 @@ async fn live_owner_keeps_its_lock_when_the_quorum_hangs_for_longer_than_the_ttl
     // The contender reads the lock several times, and must keep waiting.
     assert!(timeout(s(1), &mut contender).await.is_err());
     voter.pause(1)?;
-    timeout(WAIT_LIMIT, lock.lost()).await?;
+    timeout(WAIT_TIMEOUT, lock.lost()).await?;
     sleep(s(4)).await;
     voter.resume(1)?;
     assert!(lock.regained().await && !contender.is_finished());
@@ -90,7 +90,7 @@ pub async fn wait_for_waiters(client: &Client, count: usize) -> TestResult {
     let mut waiters = client.follow("job/.waiters/");
     waiters.next().await?;
     while waiters.entries().len() != count {
-        timeout(WAIT_LIMIT, waiters.next()).await??;
+        timeout(WAIT_TIMEOUT, waiters.next()).await??;
     }
     Ok(())
 }
@@ -128,7 +128,7 @@ async fn waiters_get_the_lock_in_order_and_leave_no_key() -> TestResult {
     first.release().await?;
     assert!(client.try_lock("job", "", s(600)).await?.is_none());
     for waiter in waiters {
-        timeout(WAIT_LIMIT, waiter).await???.release().await?;
+        timeout(WAIT_TIMEOUT, waiter).await???.release().await?;
     }
     assert_eq!(client.list("job/").await?.entries, []);
     Ok(())
@@ -141,7 +141,7 @@ async fn new_client_takes_an_expired_lock_at_once_and_removes_dead_waiters() -> 
     let began = tokio::time::Instant::now();
     leave_dead_owner_and_waiters(&client).await?;
     let mut owners = client.follow_lock_owner("job");
-    while timeout(WAIT_LIMIT, owners.next()).await??.is_some() {}
+    while timeout(WAIT_TIMEOUT, owners.next()).await??.is_some() {}
     assert!(began.elapsed() >= Duration::from_millis(990));
 
     let newcomer = client_of(&voter).await?;
@@ -150,13 +150,13 @@ async fn new_client_takes_an_expired_lock_at_once_and_removes_dead_waiters() -> 
         .await?
         .expect("a free lock");
     assert_eq!(client.list("job/").await?.entries.len(), 2);
-    let owner = timeout(WAIT_LIMIT, owners.next())
+    let owner = timeout(WAIT_TIMEOUT, owners.next())
         .await??
         .expect("an owner");
     assert_eq!((&owner.name[..], owner.token), (&b"new"[..], lock.token()));
     assert_eq!(client.lock_owner("job").await?, Some(owner));
     lock.release().await?;
-    assert_eq!(timeout(WAIT_LIMIT, owners.next()).await??, None);
+    assert_eq!(timeout(WAIT_TIMEOUT, owners.next()).await??, None);
     Ok(())
 }
 
@@ -167,7 +167,7 @@ async fn lock_call_cancelled_every_millisecond_still_acquires_the_lock_also_on_0
         let voters = with_conditions(builder.start()?);
         let client = client_of(&voters).await?;
         leave_dead_owner_and_waiters(&client).await?;
-        let deadline = Deadline::after(WAIT_LIMIT);
+        let deadline = Deadline::after(WAIT_TIMEOUT);
         let lock = loop {
             deadline.check("the lock is acquired");
             let call = client.lock("job", "restless", s(600));
@@ -204,7 +204,7 @@ fn waiters_that_exit_do_not_block_each_other_from_a_free_lock() -> TestResult {
         let result = timeout(Duration::from_millis(400), client.lock("job", "", s(2))).await;
         Ok(result.ok().transpose()?.is_some())
     };
-    let deadline = Deadline::after(WAIT_LIMIT);
+    let deadline = Deadline::after(WAIT_TIMEOUT);
     // The end of its runtime stops a job as abruptly as an exit.
     while !runtime()?.block_on(impatient_job())? {
         deadline.check("a job gets the lock");

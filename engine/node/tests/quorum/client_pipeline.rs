@@ -5,7 +5,7 @@ use crate::common::keys::{
     with_conditions,
 };
 use crate::common::{
-    RawClient, TestResult, WAIT_LIMIT, fault_voters, read_all, run, s, voter, voters, wait_for,
+    RawClient, TestResult, WAIT_TIMEOUT, fault_voters, read_all, run, s, voter, voters, wait_for,
 };
 use crate::quorum::older_releases::{FOURTH, release, voters_running};
 use futures_util::future::{join_all, try_join_all};
@@ -281,7 +281,7 @@ async fn client_leaves_a_hung_leader_even_if_every_call_is_cancelled() -> TestRe
                 }
             }
         };
-        Ok(timeout(WAIT_LIMIT, attempts).await?)
+        Ok(timeout(WAIT_TIMEOUT, attempts).await?)
     }
     let change = impatiently(async || StreamExt::next(&mut changes).await).await?;
     assert_eq!(change.expect("a change")?.offset, offset);
@@ -390,7 +390,7 @@ async fn client_above_the_connection_limit_is_told_why_and_commands_get_in() -> 
     // More commands run than there are places above the limit.
     for _ in 0..20 {
         for command in [&["put", "key", "value"][..], &["quorum", "describe"]] {
-            run(voter.client(command), "", WAIT_LIMIT).expect_success();
+            run(voter.client(command), "", WAIT_TIMEOUT).expect_success();
         }
     }
     Ok(())
@@ -465,13 +465,13 @@ fn cli_of_0_4_0_writes_and_reads_merged_batches() -> TestResult {
         command
             .args(arguments)
             .args(["--bootstrap-server", &voters.bootstrap()]);
-        run(command, input, WAIT_LIMIT).expect_success()
+        run(command, input, WAIT_TIMEOUT).expect_success()
     };
     let lines: String = (0..500).map(|number| format!("{number}\n")).collect();
     run(
         voters.client(&["append", "--key", "last"]),
         &lines,
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     assert_eq!(old(&["get", "last"], "").trim(), "499");
@@ -498,7 +498,7 @@ fn append_command_keeps_the_order_of_its_lines_across_a_failover() -> TestResult
             ..Way::default()
         },
     );
-    let append = std::thread::spawn(move || run(command, &input, WAIT_LIMIT).expect_success());
+    let append = std::thread::spawn(move || run(command, &input, WAIT_TIMEOUT).expect_success());
     wait_for("the first lines", || {
         (voters.try_leader()?.high_watermark.0 > 200).then_some(())
     });

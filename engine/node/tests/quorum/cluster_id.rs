@@ -2,7 +2,7 @@
 
 use super::run_until_success;
 use crate::common::{
-    FailureDetection, TestResult, WAIT_LIMIT, fixed_voters, get, quorate, wait_for,
+    FailureDetection, TestResult, WAIT_TIMEOUT, fixed_voters, get, quorate, wait_for,
 };
 use quorate_testbed::{CLUSTER_ID, Voters};
 use serde_json::Value;
@@ -25,14 +25,14 @@ fn format_again(voters: &Voters, id: i32) -> TestResult {
     let config = voters.config(id).to_string_lossy();
     let format = ["format", "--config", &config, "--flush-method", "parallel"];
     let arguments = [&format[..], &["--cluster-id", "from-quorum"]].concat();
-    quorate(&arguments, "", WAIT_LIMIT).expect_success();
+    quorate(&arguments, "", WAIT_TIMEOUT).expect_success();
     Ok(())
 }
 
 #[test]
 fn first_leader_makes_the_cluster_id_and_later_leaders_keep_it() -> TestResult {
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .observers(1)
         .cluster_id("from-quorum")
         .format()?;
@@ -55,7 +55,7 @@ fn first_leader_makes_the_cluster_id_and_later_leaders_keep_it() -> TestResult {
 #[test]
 fn voter_and_observer_without_a_cluster_id_take_that_of_the_others() -> TestResult {
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .observers(1)
         .format()?;
     format_again(&voters, 3)?;

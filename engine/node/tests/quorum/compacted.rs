@@ -4,7 +4,7 @@
 use super::{change_voter, make_leader, produce_at_leader, run_until_success};
 use crate::common::keys::set_policy;
 use crate::common::{
-    RawClient, TestResult, WAIT_LIMIT, assert_refused, commit_offset, committed_offset,
+    RawClient, TestResult, WAIT_TIMEOUT, assert_refused, commit_offset, committed_offset,
     fault_voters, fixed_voter, fixed_voters, get, quorate, read_all, run, voters, wait_for,
 };
 use quorate_format::{BatchBuilder, NewRecord};
@@ -105,7 +105,7 @@ fn static_voters_refuse_compaction_until_they_are_upgraded() -> TestResult {
     let voters = fixed_voters(3).start()?;
     let compact = || set_policy(&voters, &["cleanup.policy=compact"]);
     assert_refused(&compact(), &["quorate quorum upgrade"]);
-    run(voters.client(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
+    run(voters.client(&["quorum", "upgrade"]), "", WAIT_TIMEOUT).expect_success();
     assert!(
         compact()
             .expect_success()
@@ -179,7 +179,7 @@ fn back_up_and_restore(voters: &Voters, state: &State) -> TestResult {
     let before = voters.leader()?.high_watermark.0;
     let saved = run_until_success(voters, &["snapshot", "save", &*file]);
     assert!(saved.contains("cleanup.policy=compact"), "{saved}");
-    let inspected = quorate(&["snapshot", "inspect", "--json", &*file], "", WAIT_LIMIT);
+    let inspected = quorate(&["snapshot", "inspect", "--json", &*file], "", WAIT_TIMEOUT);
     let inspected: Value = serde_json::from_str(&inspected.expect_success())?;
     // These two offsets differ only if an election has appended a control record.
     let after = voters.leader()?.high_watermark.0;
@@ -210,17 +210,17 @@ fn back_up_and_restore(voters: &Voters, state: &State) -> TestResult {
     damaged[sound.len() / 2] ^= 1;
     fs::write(&*file, damaged)?;
     assert_refused(
-        &quorate(&arguments, "", WAIT_LIMIT),
+        &quorate(&arguments, "", WAIT_TIMEOUT),
         &[&*file, "Use another backup"],
     );
     fs::write(&*file, &sound[..sound.len() / 2])?;
     assert_refused(
-        &quorate(&arguments, "", WAIT_LIMIT),
+        &quorate(&arguments, "", WAIT_TIMEOUT),
         &[&*file, "Use another backup"],
     );
     fs::write(&*file, sound)?;
 
-    quorate(&arguments, "", WAIT_LIMIT).expect_success();
+    quorate(&arguments, "", WAIT_TIMEOUT).expect_success();
     new.start_all()?;
     assert_eq!(state_read(&new.bootstrap()).0, *state);
     let mut state = state.clone();
@@ -255,7 +255,7 @@ fn size_based_retention_removes_old_records() -> TestResult {
     let leader = voters.leader()?.leader_id;
     let mut client = RawClient::connect(&voters.address(leader))?;
     assert_eq!(client.fetch(0, 0)?.error, 1, "OFFSET_OUT_OF_RANGE");
-    let first = run(voters.client(&["tail"]), "", WAIT_LIMIT).expect_success();
+    let first = run(voters.client(&["tail"]), "", WAIT_TIMEOUT).expect_success();
     let first = first
         .split(':')
         .next()

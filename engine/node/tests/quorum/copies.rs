@@ -3,7 +3,7 @@
 //! The harness numbers places, each with its own directory and addresses. Voter `id` begins at
 //! place `id`, and its copies are at place `id + ELSEWHERE`.
 
-use crate::common::{Started, TestResult, WAIT_LIMIT, get, quorate, run};
+use crate::common::{Started, TestResult, WAIT_TIMEOUT, get, quorate, run};
 use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
@@ -67,7 +67,7 @@ fn clone_without_a_recorded_address_is_refused_until_it_is_recovered_alone() -> 
         &config,
         "--assume-stopped",
     ];
-    quorate(&recover, "", WAIT_LIMIT).expect_success();
+    quorate(&recover, "", WAIT_TIMEOUT).expect_success();
     assert_serves_separately(&mut nodes, 2);
     Ok(())
 }
@@ -223,7 +223,7 @@ fn move_away(nodes: &mut Started, ids: &[u16]) {
     nodes.put("key", "new");
     ids.iter().for_each(|id| nodes.kill(*id));
     for &id in ids {
-        run(copy_command(nodes, id), "", WAIT_LIMIT).expect_success();
+        run(copy_command(nodes, id), "", WAIT_TIMEOUT).expect_success();
         nodes.spawn(id + ELSEWHERE, command_elsewhere(nodes, id, ids));
     }
 }
@@ -236,7 +236,7 @@ fn restore_live_copy(nodes: &mut Started, ids: &[u16]) {
 fn roll_back(nodes: &mut Started, ids: &[u16]) {
     for &id in ids {
         nodes.stop(id);
-        run(copy_command(nodes, id), "", WAIT_LIMIT).expect_success();
+        run(copy_command(nodes, id), "", WAIT_TIMEOUT).expect_success();
         nodes.start(id);
     }
     put_back(nodes, ids);
@@ -291,7 +291,7 @@ fn copy_command(nodes: &Started, id: u16) -> Command {
 fn copy_live(nodes: &Started, id: u16) {
     let copy = copy_command(nodes, id);
     nodes.pause(id);
-    run(copy, "", WAIT_LIMIT).expect_success();
+    run(copy, "", WAIT_TIMEOUT).expect_success();
     nodes.signal(id, Signal::CONT);
 }
 
@@ -309,7 +309,7 @@ fn command_elsewhere(nodes: &Started, id: u16, moved: &[u16]) -> Command {
 
 #[track_caller]
 fn assert_refused(command: Command, evidence: &str) {
-    let finished = run(command, "", WAIT_LIMIT);
+    let finished = run(command, "", WAIT_TIMEOUT);
     assert_eq!(finished.status.code(), Some(1), "{finished:?}");
     let is_refusal = |line: &str| line.contains("as a clone") && line.contains(evidence);
     assert!(finished.stderr.lines().any(is_refusal), "{finished:?}");

@@ -52,7 +52,7 @@ pub fn flip(path: &PathBuf, position: u64) {
 /// snapshots.
 pub fn compacted_quorum() -> TestResult<Voters> {
     let voters = voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .setting("internal.metadata.log.segment.bytes=131072")
         .setting("metadata.log.max.record.bytes.between.snapshots=65536")
         .start()?;

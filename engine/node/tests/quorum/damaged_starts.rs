@@ -1,7 +1,7 @@
 //! A node repairs corruption that it finds at startup from the other voters, if that is safe.
 
 use crate::common::{
-    TestResult, WAIT_LIMIT, assert_refused, fault_voters, quorate, run, scratch_dir,
+    TestResult, WAIT_TIMEOUT, assert_refused, fault_voters, quorate, run, scratch_dir,
     stop_and_compare, voters, wait_for,
 };
 use crate::quorum::damaged_snapshots::{compacted_quorum, expect_all_keys_at, files, flip, put};
@@ -87,7 +87,7 @@ fn log_without_a_history_id_is_not_repaired_from_a_voter_that_has_one() -> TestR
     let mut voters = compacted_quorum()?;
     // Without compaction, the last records exist only in the last segment.
     let keep = ["quorum", "policy", "--set", "cleanup.policy=keep"];
-    run(voters.client(&keep), "", WAIT_LIMIT).expect_success();
+    run(voters.client(&keep), "", WAIT_TIMEOUT).expect_success();
     put(&voters, 0..3);
     voters.wait_until_caught_up(3)?;
     for (id, extension) in [(2, "checkpoint"), (3, "log")] {
@@ -101,7 +101,7 @@ fn log_without_a_history_id_is_not_repaired_from_a_voter_that_has_one() -> TestR
         }
         voters.start(id)?;
         voters.wait_for_log(id, &["the log has no history id"]);
-        voters.barrier(id);
+        voters.wait_for_queued_writes(id);
         voters.kill(id)?;
         // A segment with few records may need no copy.
         assert!(!voters.log(id).contains("repaired the log with the copy"));
@@ -117,7 +117,7 @@ fn export_or_foreign_snapshot_in_the_log_directory_prevents_startup() -> TestRes
     let export = |voters: &Voters, to: &Path| {
         let mut command = voters.client(&["checkpoint"]);
         command.arg("--to").arg(to);
-        run(command, "", WAIT_LIMIT)
+        run(command, "", WAIT_TIMEOUT)
     };
     assert_refused(&export(&own, &own.log_dir(1)), &["keeps its log there"]);
     let exported = PathBuf::from(export(&own, other.path()).expect_success().trim());
@@ -126,7 +126,7 @@ fn export_or_foreign_snapshot_in_the_log_directory_prevents_startup() -> TestRes
     let restored = other.path().join("restored");
     let mut save = own.client(&["snapshot", "save"]);
     save.arg(&backup);
-    run(save, "", WAIT_LIMIT).expect_success();
+    run(save, "", WAIT_TIMEOUT).expect_success();
     fs::create_dir(&restored)?;
     let first = NewVoters::Configured(&[1]);
     let foreign = restore_backup(&backup, &restored, Some("other"), first, &mut |_| ())?;
@@ -142,11 +142,14 @@ fn export_or_foreign_snapshot_in_the_log_directory_prevents_startup() -> TestRes
     ] {
         fs::copy(file, own.log_dir(1).join(name))?;
         assert_refused(
-            &run(own.node_command(1), "", WAIT_LIMIT),
+            &run(own.node_command(1), "", WAIT_TIMEOUT),
             &[words, "Move the file"],
         );
         let verify = [Path::new("log"), Path::new("verify"), &own.log_dir(1)];
-        assert_refused(&quorate(&verify, "", WAIT_LIMIT), &[words, "Move the file"]);
+        assert_refused(
+            &quorate(&verify, "", WAIT_TIMEOUT),
+            &[words, "Move the file"],
+        );
         fs::remove_file(own.log_dir(1).join(name))?;
     }
     own.start(1)?;

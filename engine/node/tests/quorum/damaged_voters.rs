@@ -2,7 +2,7 @@
 
 use super::{make_leader, produce_at_leader, run_until_success};
 use crate::common::{
-    RawClient, TestResult, WAIT_LIMIT, batch, fault_voters, get, numbered_batch, run,
+    RawClient, TestResult, WAIT_TIMEOUT, batch, fault_voters, get, numbered_batch, run,
     stop_and_compare, voters, wait_for,
 };
 use crate::quorum::damaged_snapshots::{expect_all_keys_at, files, put};
@@ -96,7 +96,7 @@ fn segment_removed_or_emptied_under_a_running_leader_is_repaired() -> TestResult
     fs::remove_file(&segments[1])?;
     fs::write(&segments[2], "")?;
     wait_for("both repairs", || {
-        run(voters.transfer(id), "", WAIT_LIMIT);
+        run(voters.transfer(id), "", WAIT_TIMEOUT);
         let mut client = RawClient::connect(&voters.address(id)).ok()?;
         for segment in &segments[1..3] {
             client

@@ -1,7 +1,7 @@
 //! Tests that a node with retention gives back the disk space and the memory of deleted segments.
 
 use crate::common::stranger::resident_bytes;
-use crate::common::{RawClient, TestResult, WAIT_LIMIT, batch, run, voters, wait_for};
+use crate::common::{RawClient, TestResult, WAIT_TIMEOUT, batch, run, voters, wait_for};
 use quorate_testbed::Voters;
 use rustix::fs::{Mode, OFlags};
 use std::fs::{self, File};
@@ -25,7 +25,7 @@ fn switch_retention_on(voters: &Voters) {
         "--set=cleanup.policy=delete",
         "--set=retention.bytes=4194304",
     ];
-    run(voters.client(&policy), "", WAIT_LIMIT).expect_success();
+    run(voters.client(&policy), "", WAIT_TIMEOUT).expect_success();
 }
 
 /// Appends about `bytes` of log, in batches of one small record.

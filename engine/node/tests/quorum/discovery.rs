@@ -128,7 +128,7 @@ fn observer_finds_the_leader_through_an_address_of_any_node() -> TestResult {
 #[test]
 fn quorum_survives_changing_every_address_one_by_one() -> TestResult {
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .format()?;
     for id in 1..=3 {
         move_to(&mut voters, id, &format!("127.0.0.{id}"))?;

@@ -1,7 +1,7 @@
 //! A change of the ACL files fails while two nodes share an id, because it could miss one of them.
 
 use crate::common::{
-    FailureDetection, Secured, TestResult, WAIT_LIMIT, fixed_voters, run, voters, wait_for,
+    FailureDetection, Secured, TestResult, WAIT_TIMEOUT, fixed_voters, run, voters, wait_for,
 };
 use std::fs;
 
@@ -25,7 +25,7 @@ fn acl_change_fails_while_a_node_has_the_id_of_the_leader() -> TestResult {
 fn acl_change_fails_while_a_static_leader_refuses_a_node_with_its_id() -> TestResult {
     let mut secured = Secured::of(
         fixed_voters(2)
-            .detection(FailureDetection::Fixed)
+            .failure_detection(FailureDetection::Fixed)
             .observers(1),
     )?;
     let voters = &mut secured.voters;
@@ -49,7 +49,7 @@ fn acl_change_fails_while_a_static_leader_refuses_a_node_with_its_id() -> TestRe
     let added = run(
         voters.client(&["acl", "add", "allow READ topic * bob"]),
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     );
     assert_eq!(added.status.code(), Some(1));
     assert!(added.stderr.contains("the leader refuses it"), "{added:?}");
@@ -60,7 +60,7 @@ fn change_rules_beside_a_second(id: i32, is_copy: bool) -> TestResult {
     let setting = format!("node.id={id}");
     let mut secured = Secured::of(voters(1).observers(2))?;
     let voters = &mut secured.voters;
-    run(voters.client(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
+    run(voters.client(&["quorum", "upgrade"]), "", WAIT_TIMEOUT).expect_success();
     wait_for("both observers have started", || {
         (voters.describe(1)?.observers.len() == 2).then_some(())
     });
@@ -85,7 +85,7 @@ fn change_rules_beside_a_second(id: i32, is_copy: bool) -> TestResult {
             .map(drop)
     });
     let add = voters.client(&["acl", "add", "allow READ topic * bob"]);
-    let added = run(add, "", WAIT_LIMIT);
+    let added = run(add, "", WAIT_TIMEOUT);
     assert_eq!(added.status.code(), Some(1));
     assert!(
         added

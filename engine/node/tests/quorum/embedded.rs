@@ -5,7 +5,7 @@
 #[path = "../../../embed/tests/embedded/quorum.rs"]
 mod quorum;
 
-use crate::common::{CommandResult, WAIT_LIMIT, get, quorate, read_all, s, scrape, wait_for};
+use crate::common::{CommandResult, WAIT_TIMEOUT, get, quorate, read_all, s, scrape, wait_for};
 use quorate_client::blocking_client::BlockingClient;
 use quorate_engine::{Config, Node};
 use quorate_security::ClientSecurity;
@@ -14,7 +14,7 @@ use quorum::{Quorum, add, commit, count, counter, fill, read};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 fn run(line: &str, input: &str) -> CommandResult {
-    quorate(&line.split('|').collect::<Vec<_>>(), input, WAIT_LIMIT)
+    quorate(&line.split('|').collect::<Vec<_>>(), input, WAIT_TIMEOUT)
 }
 
 fn recover(quorum: &Quorum) {

@@ -33,7 +33,9 @@ fn append(client: &mut RawClient) -> i64 {
 
 #[test]
 fn new_leader_reports_the_end_offset_of_the_previous_epoch() -> TestResult {
-    let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let old = voters.leader()?;
     let last_of_old = append(&mut RawClient::connect(&voters.address(old.leader_id))?);
     voters.kill(old.leader_id)?;

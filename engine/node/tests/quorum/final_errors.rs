@@ -2,8 +2,8 @@
 //! exactly once and later appends succeed.
 
 use crate::common::{
-    RawClient, TOPIC, TestResult, WAIT_LIMIT, client_config, numbered_batch, read_all, run, voter,
-    voters, wait_for,
+    RawClient, TOPIC, TestResult, WAIT_TIMEOUT, client_config, numbered_batch, read_all, run,
+    voter, voters, wait_for,
 };
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
@@ -45,7 +45,7 @@ impl ProducerContext for Reports {
 fn librdkafka_does_not_duplicate_a_timed_out_record_that_precedes_a_refused_one() -> TestResult {
     let voters = voters(3).start()?;
     let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
-    run(voters.client(&policy), "", WAIT_LIMIT).expect_success();
+    run(voters.client(&policy), "", WAIT_TIMEOUT).expect_success();
     let producer: BaseProducer<Reports> = client_config(&voters.bootstrap())
         .set("enable.idempotence", "true")
         .set("linger.ms", "0")
@@ -61,7 +61,7 @@ fn librdkafka_does_not_duplicate_a_timed_out_record_that_precedes_a_refused_one(
     };
     let reports = producer.context();
     send(Some("a"), "first");
-    producer.flush(WAIT_LIMIT)?;
+    producer.flush(WAIT_TIMEOUT)?;
 
     let followers = voters.others(voters.leader()?.leader_id);
     followers.iter().try_for_each(|id| voters.pause(*id))?;
@@ -75,9 +75,9 @@ fn librdkafka_does_not_duplicate_a_timed_out_record_that_precedes_a_refused_one(
         has_failed.then_some(())
     });
     followers.iter().try_for_each(|id| voters.resume(*id))?;
-    producer.flush(WAIT_LIMIT)?;
+    producer.flush(WAIT_TIMEOUT)?;
     send(Some("d"), "later");
-    producer.flush(WAIT_LIMIT)?;
+    producer.flush(WAIT_TIMEOUT)?;
 
     let log = read_all(&voters.bootstrap());
     let values = log.into_iter().filter_map(|record| record.value);

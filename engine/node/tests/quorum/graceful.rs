@@ -9,7 +9,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Background, FailureDetection, Load, PROBE_VALUE, RawClient, TestResult, WAIT_LIMIT, batch,
+    Background, FailureDetection, Load, PROBE_VALUE, RawClient, TestResult, WAIT_TIMEOUT, batch,
     pause, read_all, stop_and_compare, voters,
 };
 use quorate_testbed::Voters;
@@ -38,7 +38,7 @@ fn five_voters_commit_without_an_error_after_the_leader_is_asked_to_stop() -> Te
 
 fn hand_over_again_and_again(count: u16) -> TestResult {
     let mut voters = voters(count)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .alone()
         .start()?;
     let bootstrap = voters.bootstrap();
@@ -66,7 +66,7 @@ fn hand_over(voters: &mut Voters, load: &Load) -> TestResult<Duration> {
     let old = voters.leader()?;
     let probes = Probes::start(voters, old.leader_id)?;
     // `stop` would include its barrier in the measured time.
-    voters.barrier(old.leader_id);
+    voters.wait_for_queued_writes(old.leader_id);
     let start = Instant::now();
     voters.signal(old.leader_id, Signal::TERM)?;
     assert!(voters.wait_for_end(old.leader_id)?.success());
@@ -104,7 +104,7 @@ impl Probes {
 
     /// Returns the time at which the first probe received an acknowledgement.
     fn first_commit(self) -> Instant {
-        let first = self.commits.recv_timeout(WAIT_LIMIT);
+        let first = self.commits.recv_timeout(WAIT_TIMEOUT);
         first.expect("a commit by another voter")
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::common::stranger::{Stranger, decode_answer, frame};
 use crate::common::{
-    FailureDetection, TOPIC, TestResult, WAIT_LIMIT, call, commit_offset, fault_voters, get,
+    FailureDetection, TOPIC, TestResult, WAIT_TIMEOUT, call, commit_offset, fault_voters, get,
     read_all, run, scrape, voters, wait_for, watermarks,
 };
 use bytes::Bytes;
@@ -162,7 +162,7 @@ fn group(voters: &Voters, arguments: &[&str]) -> Result<String, String> {
     let ended = run(
         voters.client(&[&["group"], arguments].concat()),
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     );
     if ended.status.success() {
         Ok(ended.stdout)
@@ -195,7 +195,9 @@ fn member_keeps_its_generation_and_assignment_until_it_leaves() -> TestResult {
 
 #[test]
 fn member_that_joins_during_a_leadership_transfer_is_stored() -> TestResult {
-    let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let lagging = voters.leader()?.leader_id % 3 + 1;
     voters.wait_until_caught_up(lagging)?;
     voters.pause(lagging)?;

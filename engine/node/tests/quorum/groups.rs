@@ -4,7 +4,7 @@
 
 use super::make_leader;
 use crate::common::{
-    FailureDetection, TOPIC, TestResult, WAIT_LIMIT, client_config, commit_offset,
+    FailureDetection, TOPIC, TestResult, WAIT_TIMEOUT, client_config, commit_offset,
     committed_offset, fault_voters, fixed_voter, s, voters, wait_for, watermarks,
 };
 use quorate_raft::ErrorCode;
@@ -52,7 +52,7 @@ fn consumer_with_a_group_id_reads_its_assigned_partition_and_closes_soon() -> Te
         let message = message.expect("no error");
         assert_eq!(message.payload(), Some(expected));
     }
-    let committed = consumer.committed(WAIT_LIMIT).expect("an answer");
+    let committed = consumer.committed(WAIT_TIMEOUT).expect("an answer");
     let offset = committed.elements()[0].offset();
     assert_eq!(offset, rdkafka::Offset::Invalid, "no offset is committed");
     // Closing a consumer blocks while any of its partition lists still exists.
@@ -158,7 +158,9 @@ fn committed_offset_survives_the_loss_of_each_node_and_a_stop_of_all() -> TestRe
 
 #[test]
 fn offset_commit_without_a_majority_is_unacknowledged_and_undone_by_truncation() -> TestResult {
-    let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let old = voters.leader()?;
     let port = voters.port(old.leader_id);
     let others = voters.others(old.leader_id);
@@ -183,7 +185,9 @@ fn offset_commit_without_a_majority_is_unacknowledged_and_undone_by_truncation()
 fn client_that_lists_all_topics_is_answered() -> TestResult {
     let voters = voters(1).start()?;
     let consumer: BaseConsumer = client_config(&voters.bootstrap()).create().unwrap();
-    let metadata = consumer.fetch_metadata(None, WAIT_LIMIT).expect("metadata");
+    let metadata = consumer
+        .fetch_metadata(None, WAIT_TIMEOUT)
+        .expect("metadata");
     let topics: Vec<&str> = metadata.topics().iter().map(|topic| topic.name()).collect();
     assert_eq!(topics, [TOPIC]);
     Ok(())

@@ -3,11 +3,11 @@
 #![allow(clippy::disallowed_methods)] // times of the harness
 
 use crate::common::{
-    AuthMethod, FailureDetection, PASSWORD, QUORATE, Secured, TestResult, WAIT_LIMIT,
+    AuthMethod, FailureDetection, PASSWORD, QUORATE, Secured, TestResult, WAIT_TIMEOUT,
     assert_refused, call, fixed_voter, fixed_voters, get, quorate, run, s, scrape, scratch_dir,
     voters, wait_for,
 };
-use quorate_client::access::check_node;
+use quorate_client::access::check_node_identity;
 use quorate_client::blocking_client::BlockingClient;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_raft::{DirectoryId, ErrorCode};
@@ -75,7 +75,7 @@ fn lost_acl_file_grants_no_access_and_a_lost_users_file_is_not_recreated() -> Te
     local.args(["user", "add", "bob", "--file"]).arg(&users);
     let remote = secured.voters.client(&["user", "add", "bob"]);
     for add in [remote, local] {
-        assert!(!run(add, "secret\n", WAIT_LIMIT).status.success());
+        assert!(!run(add, "secret\n", WAIT_TIMEOUT).status.success());
     }
     assert!(!users.exists());
     wait_until_ready(&secured, 1, 503);
@@ -87,7 +87,7 @@ fn lost_acl_file_grants_no_access_and_a_lost_users_file_is_not_recreated() -> Te
 
 #[test]
 fn voter_with_a_new_disk_leads_only_after_its_security_files_are_copied() -> TestResult {
-    let mut secured = Secured::of(fixed_voters(3).detection(FailureDetection::Fixed))?;
+    let mut secured = Secured::of(fixed_voters(3).failure_detection(FailureDetection::Fixed))?;
     secured.voters.stop(3)?;
     let dir = secured.voters.data_dir(3);
     for name in ["users.txt", "acls.txt", "quorate-security"] {
@@ -105,7 +105,7 @@ fn voter_with_a_new_disk_leads_only_after_its_security_files_are_copied() -> Tes
     let mut add = Command::new(QUORATE);
     add.args(["user", "add", "bob", "--file"])
         .arg(dir.join("users.txt"));
-    assert!(!run(add, "secret\n", WAIT_LIMIT).status.success());
+    assert!(!run(add, "secret\n", WAIT_TIMEOUT).status.success());
     secured.voters.append("one\n")?;
     secured.voters.wait_until_caught_up(3)?;
     let transfer = |secured: &Secured| {
@@ -132,7 +132,7 @@ fn voter_with_a_new_disk_leads_only_after_its_security_files_are_copied() -> Tes
             &controllers,
         ]);
         command.arg("--command-config").arg(settings);
-        run(command, "", WAIT_LIMIT)
+        run(command, "", WAIT_TIMEOUT)
     };
     let epoch = secured.voters.leader()?.leader_epoch;
     assert_refused(&transfer(&secured), &["is locked"]);
@@ -141,7 +141,7 @@ fn voter_with_a_new_disk_leads_only_after_its_security_files_are_copied() -> Tes
         let said = run(
             secured.voters.client(&["quorum", "describe"]),
             "",
-            WAIT_LIMIT,
+            WAIT_TIMEOUT,
         );
         said.stdout.contains("the node is locked").then_some(())
     });
@@ -151,7 +151,7 @@ fn voter_with_a_new_disk_leads_only_after_its_security_files_are_copied() -> Tes
         let mut copy = Command::new(QUORATE);
         copy.args(["security", "copy", "--from", from, "--config"]);
         copy.arg(secured.voters.config(3));
-        run(copy, "", WAIT_LIMIT)
+        run(copy, "", WAIT_TIMEOUT)
     };
     assert!(
         !copy(&secured.voters.address(1)).status.success(),
@@ -179,7 +179,7 @@ fn voter_with_a_new_disk_leads_only_after_its_security_files_are_copied() -> Tes
     wait_for("the transfer", || {
         transfer(&secured).status.success().then_some(())
     });
-    run(secured.client(PLAIN, &["append"])?, "two\n", WAIT_LIMIT).expect_success();
+    run(secured.client(PLAIN, &["append"])?, "two\n", WAIT_TIMEOUT).expect_success();
     Ok(())
 }
 
@@ -187,13 +187,13 @@ fn voter_with_a_new_disk_leads_only_after_its_security_files_are_copied() -> Tes
 fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter() -> TestResult {
     let mut secured = Secured::of(
         fixed_voters(2)
-            .detection(FailureDetection::Fixed)
+            .failure_detection(FailureDetection::Fixed)
             .observers(1),
     )?;
     run(
         secured.voters.client(&["quorum", "upgrade"]),
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     secured.voters.stop(3)?;
@@ -213,7 +213,7 @@ fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter()
     secured.voters.wait_until_caught_up(3)?;
     let grow = |secured: &Secured| {
         let words = ["quorum", "reassign", "--voters", "1,2,3", "--wait"];
-        run(secured.voters.client(&words), "", WAIT_LIMIT)
+        run(secured.voters.client(&words), "", WAIT_TIMEOUT)
     };
     assert_refused(&grow(&secured), &["are locked", ": 3."]);
     fs::write(&config, whole)?;
@@ -226,7 +226,7 @@ fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter()
 
 #[test]
 fn voter_that_drops_its_authorizer_alone_changes_no_user_and_does_not_lead() -> TestResult {
-    let mut secured = Secured::of(fixed_voters(3).detection(FailureDetection::Fixed))?;
+    let mut secured = Secured::of(fixed_voters(3).failure_detection(FailureDetection::Fixed))?;
     secured.voters.stop(3)?;
     secured.voters.append("without it\n")?;
     let config = secured.voters.config(3);
@@ -244,7 +244,7 @@ fn voter_that_drops_its_authorizer_alone_changes_no_user_and_does_not_lead() -> 
     wait_until_ready(&secured, 3, 200);
     let users = fs::read(secured.voters.data_dir(3).join("users.txt"))?;
     let add = secured.client(PLAIN, &["user", "add", "admin"])?;
-    assert!(!run(add, "guess\n", WAIT_LIMIT).status.success());
+    assert!(!run(add, "guess\n", WAIT_TIMEOUT).status.success());
     assert_eq!(
         fs::read(secured.voters.data_dir(3).join("users.txt"))?,
         users
@@ -310,7 +310,7 @@ fn unprivileged_user_sees_the_cluster_and_a_wrong_password_is_delayed() -> TestR
 fn access_change_applies_when_its_command_returns_and_removing_nothing_fails() -> TestResult {
     let secured = Secured::start(1)?;
     let client =
-        |arguments: &[&str], input| run(secured.voters.client(arguments), input, WAIT_LIMIT);
+        |arguments: &[&str], input| run(secured.voters.client(arguments), input, WAIT_TIMEOUT);
     let users = secured.voters.data_dir(1).join("users.txt");
     thread::scope(|scope| {
         for name in ["a", "b", "c", "d"] {
@@ -355,7 +355,7 @@ fn commands_that_change_one_file_at_once_lose_no_rule() -> TestResult {
     let file = &dir.path().join("acls.txt").display().to_string();
     let acl = |verb, user: u32| {
         let rule = format!("deny ALL topic * User:u{user} # left");
-        quorate(&["acl", verb, &rule, "--file", file], "", WAIT_LIMIT)
+        quorate(&["acl", verb, &rule, "--file", file], "", WAIT_TIMEOUT)
     };
     thread::scope(|scope| {
         for user in 0..16 {
@@ -388,7 +388,7 @@ fn user_changes_its_own_password() -> TestResult {
     add.arg("--command-config")
         .arg(secured.settings_file(PLAIN)?);
     assert_eq!(
-        run(add, "another\n", WAIT_LIMIT).expect_success(),
+        run(add, "another\n", WAIT_TIMEOUT).expect_success(),
         "changed node 1\n"
     );
     let changed = secured.file("changed.properties");
@@ -423,7 +423,7 @@ fn quiet_node_serves_no_request_after_the_login_has_expired() -> TestResult {
 
 #[test]
 fn acl_list_shows_the_rules_of_the_leader() -> TestResult {
-    let mut secured = Secured::of(fixed_voters(3).detection(FailureDetection::Fixed))?;
+    let mut secured = Secured::of(fixed_voters(3).failure_detection(FailureDetection::Fixed))?;
     if secured.voters.leader()?.leader_id == 1 {
         secured.voters.stop(1)?;
         secured.voters.leader()?;
@@ -439,7 +439,7 @@ fn acl_list_shows_the_rules_of_the_leader() -> TestResult {
         leader,
         &format!("{}\n{rule}\n", fs::read_to_string(file)?.trim()),
     )?;
-    let listed = run(secured.voters.client(&["acl", "list"]), "", WAIT_LIMIT).expect_success();
+    let listed = run(secured.voters.client(&["acl", "list"]), "", WAIT_TIMEOUT).expect_success();
     assert!(listed.contains(rule), "{listed}");
     Ok(())
 }
@@ -457,17 +457,17 @@ fn acl_change_that_may_have_missed_a_node_fails() -> TestResult {
         add.arg("--command-config").arg(&settings);
         add
     };
-    let failed = run(add("other"), "", WAIT_LIMIT);
+    let failed = run(add("other"), "", WAIT_TIMEOUT);
     assert_eq!(failed.status.code(), Some(1));
     assert_eq!(failed.stdout, "changed node 1\n", "{}", failed.stderr);
     assert!(failed.stderr.contains("--topic"), "{}", failed.stderr);
-    run(add("__cluster_metadata"), "", WAIT_LIMIT).expect_success();
+    run(add("__cluster_metadata"), "", WAIT_TIMEOUT).expect_success();
     Ok(())
 }
 
 #[test]
 fn request_forwarded_to_a_hung_leader_ends_at_the_next_election() -> TestResult {
-    let secured = Secured::of(fixed_voters(3).detection(FailureDetection::Fixed))?;
+    let secured = Secured::of(fixed_voters(3).failure_detection(FailureDetection::Fixed))?;
     let leader = secured.voters.leader()?.leader_id;
     let follower = secured.voters.others(leader)[0];
     secured.voters.wait_until_caught_up(follower)?;
@@ -499,7 +499,7 @@ fn commands_notice_another_node_at_the_address_of_a_voter() -> TestResult {
             history_id,
             ..Default::default()
         };
-        check_node(&address, &cluster, id, &ClientSecurity::default())
+        check_node_identity(&address, &cluster, id, &ClientSecurity::default())
     };
     check(ours, history, 1)?;
     for (cluster, history, id, found) in [
@@ -529,7 +529,7 @@ fn acl_change_just_after_an_election_reaches_an_observer_that_comes_late() -> Te
     let mut add = secured
         .voters
         .client(&["acl", "add", "allow READ topic * bob"]);
-    let mut add = secured.voters.spawn_tool("acl", &mut add)?;
+    let mut add = secured.voters.spawn_helper_process("acl", &mut add)?;
     let output = || fs::read_to_string(secured.voters.directory().join("acl.log"));
     wait_for("the command waits for observers", || {
         let is_waiting = output().ok()?.contains("waiting until the new leader");
@@ -556,13 +556,17 @@ fn node_without_sasl_does_not_report_a_user_in_its_file_as_absent() -> TestResul
     quorate(
         &["user", "add", "bob", "--file", &users],
         "secret\n",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     fs::write(voter.data_dir(1).join("acls.txt"), "")?;
     voter.start_all()?;
     for verb in ["remove", "add"] {
-        let changed = run(voter.client(&["user", verb, "bob"]), "secret\n", WAIT_LIMIT);
+        let changed = run(
+            voter.client(&["user", verb, "bob"]),
+            "secret\n",
+            WAIT_TIMEOUT,
+        );
         assert_refused(&changed, &["node 1", "no listener with a login"]);
     }
     Ok(())
@@ -600,7 +604,7 @@ fn waiting_consumer_that_lost_permission_gets_no_records_shared_with_others() ->
             .then_some(())
     });
     let deny = voters.client(&["acl", "add", "deny READ topic * alice"]);
-    run(deny, "", WAIT_LIMIT).expect_success();
+    run(deny, "", WAIT_TIMEOUT).expect_success();
     voters.append("secret\n")?;
 
     let result = |response: &FetchResponse| {

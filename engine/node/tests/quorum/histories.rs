@@ -4,7 +4,7 @@
 use super::run_until_success;
 use crate::common::keys::set_policy;
 use crate::common::{
-    FailureDetection, TestResult, WAIT_LIMIT, assert_refused, fault_voters, fixed_voter,
+    FailureDetection, TestResult, WAIT_TIMEOUT, assert_refused, fault_voters, fixed_voter,
     fixed_voters, format, get, read_all, run, server, wait_for,
 };
 use quorate_storage::{FileDisk, read_history};
@@ -15,7 +15,7 @@ use std::fs;
 /// Configures three unformatted nodes that find each other through bootstrap servers.
 pub fn unformatted() -> Result<Voters, Box<dyn Error>> {
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .configure()?;
     let servers: Vec<_> = voters.ids().map(|id| voters.peer_address(id)).collect();
     let servers = format!("controller.quorum.bootstrap.servers={}", servers.join(","));
@@ -39,7 +39,7 @@ fn lines(count: usize) -> String {
 pub fn stored_history(voters: &Voters, id: i32) -> u64 {
     wait_for(&format!("node {id} stores a history"), || {
         let stored = read_history(&FileDisk, &voters.log_dir(id)).ok()?;
-        Some(stored.history.id).filter(|id| *id != 0)
+        Some(stored.history_id.id).filter(|id| *id != 0)
     })
 }
 
@@ -53,7 +53,7 @@ fn reformatted_initial_voter_is_not_followed() -> TestResult {
     voters.wait_until_caught_up(2)?;
     voters.wait_until_caught_up(3)?;
     let grow = voters.client(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
-    run(grow, "", WAIT_LIMIT).expect_success();
+    run(grow, "", WAIT_TIMEOUT).expect_success();
     voters.append(&lines(60))?;
     let old = stored_history(&voters, 1);
     assert_eq!([2, 3].map(|id| stored_history(&voters, id)), [old; 2]);
@@ -89,7 +89,9 @@ fn reformatted_initial_voter_is_not_followed() -> TestResult {
 
 #[test]
 fn initial_voter_with_a_new_cluster_id_yields_and_both_sides_log_why() -> TestResult {
-    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     voters.append(&lines(10))?;
     voters.kill(1)?;
     let servers = format!(
@@ -154,7 +156,7 @@ fn damaged_history_file_stops_the_start_and_can_be_removed() -> TestResult {
     let file = voters.log_dir(2).join("quorate-history");
     fs::write(&file, "1 damaged\n")?;
     assert_refused(
-        &run(voters.node_command(2), "", WAIT_LIMIT),
+        &run(voters.node_command(2), "", WAIT_TIMEOUT),
         &["quorate-history", "Remove"],
     );
     fs::remove_file(file)?;
@@ -170,7 +172,7 @@ fn foreign_snapshot_prevents_startup_and_an_own_snapshot_supplies_the_history_id
         run_until_success(one, &["quorum", "upgrade"]);
         set_policy(one, &["cleanup.policy=compact", "delete.retention.ms=0"]).expect_success();
         wait_for("a snapshot", || {
-            run(one.client(&["append", "--key", "k"]), "v\n", WAIT_LIMIT).expect_success();
+            run(one.client(&["append", "--key", "k"]), "v\n", WAIT_TIMEOUT).expect_success();
             let names = one.log_dir(1).read_dir().ok()?.flatten();
             names
                 .map(|entry| entry.path())

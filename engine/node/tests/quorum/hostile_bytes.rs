@@ -33,7 +33,9 @@ struct TestedQuorum {
 impl TestedQuorum {
     fn start(count: u16) -> TestResult<Self> {
         // A request that stalls the leader must show up as an election.
-        let voters = voters(count).detection(FailureDetection::Fixed).start()?;
+        let voters = voters(count)
+            .failure_detection(FailureDetection::Fixed)
+            .start()?;
         let leader = voters.leader()?;
         let mut quorum = Self {
             voters,

@@ -17,8 +17,8 @@ use crate::common::stranger::{
     Stranger, at_pace, descriptors, frame, processor_time, resident_bytes,
 };
 use crate::common::{
-    Background, Door, PROBE_VALUE, Probe, RawClient, Secured, TOPIC, TestResult, WAIT_LIMIT, batch,
-    checks_latency, pause, s, scrape, voters, wait_for, wait_within,
+    Background, Door, PROBE_VALUE, Probe, RawClient, Secured, TOPIC, TestResult, WAIT_TIMEOUT,
+    batch, checks_latency, pause, s, scrape, voters, wait_for, wait_within,
 };
 use quorate_testbed::{Voters, VotersBuilder};
 use rustix::process::{Resource, Rlimit, setrlimit};
@@ -525,7 +525,7 @@ fn send_halves(host: &Host, door: &Door) -> TestResult {
     let voter = host.voter();
     let (strangers, _) = half_requests(host, door);
     let mut client = RawClient::connect(&voter.address(1)).expect("a connection");
-    client.wait_for_responses(WAIT_LIMIT).expect("a socket");
+    client.wait_for_responses(WAIT_TIMEOUT).expect("a socket");
     let produced = client.produce(&batch(&[b'x'; 100_000]));
     assert_eq!(produced.expect("an answer").error, 0);
     assert!(connections(voter, "shed_total") > 0.0);

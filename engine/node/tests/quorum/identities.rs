@@ -2,7 +2,7 @@
 //! is lost, and the log names both processes.
 
 use crate::common::{
-    FailureDetection, TestResult, WAIT_LIMIT, fixed_voters, format, run, s, voter_list, wait_for,
+    FailureDetection, TestResult, WAIT_TIMEOUT, fixed_voters, format, run, s, voter_list, wait_for,
     wait_within,
 };
 use quorate_testbed::{CLUSTER_ID, Voters};
@@ -29,7 +29,7 @@ fn directory_id(data_dir: &Path) -> String {
 #[test]
 fn process_with_a_copied_configuration_acknowledges_nothing() -> TestResult {
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .observers(1)
         .format()?;
     for id in 1..=3 {
@@ -57,7 +57,7 @@ fn process_with_a_copied_configuration_acknowledges_nothing() -> TestResult {
     let appended = run(
         voters.client(&["append"]),
         "never acknowledged\n",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     );
     assert!(!appended.status.success(), "{appended:?}");
     let words = [
@@ -73,7 +73,7 @@ fn process_with_a_copied_configuration_acknowledges_nothing() -> TestResult {
         voters.resume(*id)?;
     }
     let read = wait_for("the other two go on", || {
-        let read = run(voters.client(&["tail", "--from", "0"]), "", WAIT_LIMIT);
+        let read = run(voters.client(&["tail", "--from", "0"]), "", WAIT_TIMEOUT);
         read.status.success().then_some(read.stdout)
     });
     assert!(read.contains("first"), "{read}");
@@ -83,7 +83,7 @@ fn process_with_a_copied_configuration_acknowledges_nothing() -> TestResult {
 #[test]
 fn process_with_a_copied_data_directory_is_refused_while_the_voter_lives() -> TestResult {
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .observers(1)
         .format()?;
     for id in 1..=3 {
@@ -127,7 +127,7 @@ fn process_with_a_copied_data_directory_is_refused_while_the_voter_lives() -> Te
 #[test]
 fn fresh_nodes_with_different_voter_lists_refuse_each_other() -> TestResult {
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .format()?;
     let alone = voter_list(&voters, &[1]);
     voters.set(1, &format!("controller.quorum.voters={alone}"))?;
@@ -146,7 +146,7 @@ fn fresh_nodes_with_different_voter_lists_refuse_each_other() -> TestResult {
 #[test]
 fn node_with_another_topic_id_is_reported() -> TestResult {
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .format()?;
     voters.set(3, "quorum.topic.id=AAAAAAAAAAAAAAAAAAAAAw")?;
     replace_disk(&voters, 3)?;
@@ -162,7 +162,9 @@ fn node_with_another_topic_id_is_reported() -> TestResult {
 
 #[test]
 fn new_disk_takes_the_place_of_a_lost_one() -> TestResult {
-    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let leader = voters.leader()?.leader_id;
     let voter = leader % 3 + 1;
     voters.wait_until_caught_up(voter)?;
@@ -174,7 +176,7 @@ fn new_disk_takes_the_place_of_a_lost_one() -> TestResult {
     voters.restart(voter)?;
     // After 30 s, the refusal would expire anyway.
     wait_within("nobody is refused any more", s(20), || {
-        let described = run(voters.client(&["quorum", "describe"]), "", WAIT_LIMIT);
+        let described = run(voters.client(&["quorum", "describe"]), "", WAIT_TIMEOUT);
         let is_over = described.status.success() && !described.stdout.contains("refused");
         is_over.then_some(())
     });

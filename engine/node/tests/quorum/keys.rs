@@ -5,7 +5,7 @@ use crate::common::keys::{
     with_conditions,
 };
 use crate::common::{
-    AuthMethod as Login, FailureDetection, Secured, TestResult, WAIT_LIMIT, assert_refused,
+    AuthMethod as Login, FailureDetection, Secured, TestResult, WAIT_TIMEOUT, assert_refused,
     fixed_voter, fixed_voters, quorate, read_all, run, s, scratch_dir, voter, voters, wait_for,
 };
 use crate::quorum::restoring::{SMALL, compact_past, log_start, restore, save, set_compact};
@@ -119,7 +119,9 @@ async fn one_of_100_writers_wins_and_appends_are_stored_once_across_a_failover()
 
 #[tokio::test]
 async fn write_without_a_majority_has_an_unknown_outcome_and_an_unsent_write_fails() -> TestResult {
-    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let options = ClientOptions {
         deadline: s(3),
         ..ClientOptions::default()
@@ -170,7 +172,7 @@ async fn keys_outlive_compaction_and_a_restore_and_a_late_watch_must_list_again(
     let inspected = quorate(
         &["snapshot", "inspect", &backup.to_string_lossy()],
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     );
     assert!(inspected.expect_success().contains("conditions=on"));
     for is_restored in [false, true] {
@@ -209,7 +211,7 @@ async fn key_reads_work_with_a_login_and_need_read_permission() -> TestResult {
     let secured = Secured::start(1)?;
     let way = Login::Login("SCRAM-SHA-256");
     let command =
-        |arguments: &[&str]| TestResult::Ok(run(secured.client(way, arguments)?, "", WAIT_LIMIT));
+        |arguments: &[&str]| TestResult::Ok(run(secured.client(way, arguments)?, "", WAIT_TIMEOUT));
     command(&["quorum", "policy", "--set", "conditions=on"])?.expect_success();
     let bootstrap = [("127.0.0.1".to_owned(), secured.voters.free_port(1))];
     let client = Client::builder(&bootstrap, ListenerKind::Client)
@@ -262,7 +264,7 @@ async fn client_does_not_move_to_another_log_at_its_bootstrap_address() -> TestR
             "--flush-method",
             "dsync",
         ];
-        quorate(&format, "", WAIT_LIMIT).expect_success();
+        quorate(&format, "", WAIT_TIMEOUT).expect_success();
         voter.start(1)?;
         client_of(&voter).await?.put("foreign", "").await?;
         let (put, next) = tokio::join!(client.put("own", ""), watch.next());

@@ -2,7 +2,7 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{RawClient, TestResult, WAIT_LIMIT, batch, read_all, voters, wait_for};
+use crate::common::{RawClient, TestResult, WAIT_TIMEOUT, batch, read_all, voters, wait_for};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ fn a_node_that_is_killed_while_it_recovers_loses_nothing() -> TestResult {
     let small = "internal.metadata.log.segment.bytes=4194304";
     let mut voter = voters(1).setting(small).start()?;
     let mut client = RawClient::connect(&voter.address(1))?;
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     for _ in 0..RECORDS {
         assert_eq!(client.produce(&batch(&VALUE))?.error, 0);
     }

@@ -2,7 +2,7 @@
 //! `append`, `tail` and `describe` see the same log.
 
 use crate::common::{
-    Record, TOPIC, TestResult, WAIT_LIMIT, client_config, consumer_from, fault_voters, quorate,
+    Record, TOPIC, TestResult, WAIT_TIMEOUT, client_config, consumer_from, fault_voters, quorate,
     read_all, s, stop_and_compare, voters, wait_for,
 };
 use rdkafka::ClientContext;
@@ -87,7 +87,7 @@ fn produce(bootstrap: &str, compression: &str, records: &[Record]) -> Vec<i64> {
         message.payload = record.value.as_ref();
         producer.send(message).map_err(|(error, _)| error).unwrap();
     }
-    producer.flush(WAIT_LIMIT).unwrap();
+    producer.flush(WAIT_TIMEOUT).unwrap();
     let offsets = producer.context().0.lock().unwrap();
     offsets
         .iter()
@@ -134,7 +134,7 @@ fn ten_thousand_records_are_committed_and_read_back_exactly_and_in_order() -> Te
         let verified = quorate(
             &["log".as_ref(), "verify".as_ref(), dir.as_os_str()],
             "",
-            WAIT_LIMIT,
+            WAIT_TIMEOUT,
         );
         verified.expect_success();
     }
@@ -153,7 +153,7 @@ fn compressed_batches_are_stored_as_sent_and_out_of_range_offsets_get_an_error()
 
     let bootstrap = voters.bootstrap();
     let tail = ["tail", "--json", "--bootstrap-server", &bootstrap];
-    let told = quorate(&tail, "", WAIT_LIMIT).expect_success();
+    let told = quorate(&tail, "", WAIT_TIMEOUT).expect_success();
     assert_eq!(told.lines().count(), records.len());
 
     let from = offsets[250];
@@ -177,7 +177,8 @@ fn compressed_batches_are_stored_as_sent_and_out_of_range_offsets_get_an_error()
     }
     let dir = voters.log_dir(leader);
     let dump = ["log".as_ref(), "dump".as_ref(), "--records".as_ref()];
-    let dump = quorate(&[&dump[..], &[dir.as_os_str()]].concat(), "", WAIT_LIMIT).expect_success();
+    let dump =
+        quorate(&[&dump[..], &[dir.as_os_str()]].concat(), "", WAIT_TIMEOUT).expect_success();
     assert!(dump.contains(", snappy"), "nothing was compressed");
     let is_record = |line: &&str| line.starts_with("  ");
     // Every offset before the first produced record holds a control record.
@@ -201,7 +202,7 @@ fn lz4_batches_are_kept_as_sent_and_read_back() -> TestResult {
     );
     let dir = voters.log_dir(1);
     let dump = ["log".as_ref(), "dump".as_ref(), dir.as_os_str()];
-    let dump = quorate(&dump, "", WAIT_LIMIT).expect_success();
+    let dump = quorate(&dump, "", WAIT_TIMEOUT).expect_success();
     assert!(dump.contains(", lz4"), "nothing was compressed");
     Ok(())
 }
@@ -223,7 +224,7 @@ fn append_tail_and_describe_see_one_log() -> TestResult {
     let at = ["--bootstrap-server", bootstrap.as_str()];
 
     let append = |more: &[&str], lines: &str| {
-        let finished = quorate(&[&["append"], &at[..], more].concat(), lines, WAIT_LIMIT);
+        let finished = quorate(&[&["append"], &at[..], more].concat(), lines, WAIT_TIMEOUT);
         offsets_of(&finished.expect_success())
     };
     let plain = append(&[], "one\ntwo\nthree\n");
@@ -239,7 +240,8 @@ fn append_tail_and_describe_see_one_log() -> TestResult {
         .zip(["one", "two", "three", "four", "five", "six", "seven"])
         .map(|(offset, value)| (*offset, value, (value == "four").then_some("k")))
         .collect();
-    let tailed = quorate(&[&["tail", "--json"], &at[..]].concat(), "", WAIT_LIMIT).expect_success();
+    let tailed =
+        quorate(&[&["tail", "--json"], &at[..]].concat(), "", WAIT_TIMEOUT).expect_success();
     let tailed: Vec<Value> = tailed
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
@@ -258,7 +260,7 @@ fn append_tail_and_describe_see_one_log() -> TestResult {
     let text = quorate(
         &[&["tail", "--from", &from], &at[..]].concat(),
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     let lines: Vec<&str> = text.lines().collect();

@@ -3,7 +3,7 @@
 
 use crate::common::stranger::{Stranger, frame};
 use crate::common::{
-    Dev, FailureDetection, PROBE_VALUE, RawClient, TOPIC, TestResult, WAIT_LIMIT, batch, call,
+    Dev, FailureDetection, PROBE_VALUE, RawClient, TOPIC, TestResult, WAIT_TIMEOUT, batch, call,
     fault_voters, fixed_voters, pause, quorate, scratch_dir, voters, wait_for,
 };
 use quorate_client::access::ask;
@@ -111,7 +111,7 @@ fn a_fetch_in_a_voters_name_on_a_client_listener_moves_no_high_watermark() -> Te
             );
         }
     }
-    producer.wait_for_responses(WAIT_LIMIT)?;
+    producer.wait_for_responses(WAIT_TIMEOUT)?;
     let answer = producer.receive_produce();
     assert!(
         answer.as_ref().is_ok_and(|produced| produced.error != 0),
@@ -226,7 +226,9 @@ fn metadata_finds_the_topic_by_id_when_the_name_is_empty() -> TestResult {
 /// Otherwise producers would append to the other cluster, which would acknowledge their records.
 #[test]
 fn clients_are_not_sent_to_another_cluster_at_the_address_of_a_voter() -> TestResult {
-    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     voters.stop_all()?;
     fs::remove_dir_all(voters.data_dir(1))?;
     let alone = format!(
@@ -244,7 +246,7 @@ fn clients_are_not_sent_to_another_cluster_at_the_address_of_a_voter() -> TestRe
         "--flush-method",
         "dsync",
     ];
-    quorate(&format, "", WAIT_LIMIT).expect_success();
+    quorate(&format, "", WAIT_TIMEOUT).expect_success();
     (1..=3).try_for_each(|id| voters.start(id))?;
     wait_for("a voter meets the other cluster", || {
         let logs = voters.log(2) + &voters.log(3);
@@ -275,7 +277,7 @@ fn clients_are_not_sent_to_another_cluster_at_the_address_of_a_voter() -> TestRe
                 to,
             ],
             "",
-            WAIT_LIMIT,
+            WAIT_TIMEOUT,
         )
     };
     assert!(!transfer("6").status.success());
@@ -384,7 +386,7 @@ fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
             &controller,
         ];
         wait_for("node 3 leads", || {
-            quorate(&transfer, "", WAIT_LIMIT)
+            quorate(&transfer, "", WAIT_TIMEOUT)
                 .status
                 .success()
                 .then_some(())

@@ -4,8 +4,8 @@
 
 use crate::common::{
     AuthMethod, CommandResult, FailureDetection, PASSWORD, QUORATE, Secured, Started, TOPIC,
-    TestResult, USER, WAIT_LIMIT, assert_refused, call, fault_voters, get, quorate, read_all, run,
-    s, scratch_dir, voters, wait_for,
+    TestResult, USER, WAIT_TIMEOUT, assert_refused, call, fault_voters, get, quorate, read_all,
+    run, s, scratch_dir, voters, wait_for,
 };
 use crate::quorum::histories::format_anew;
 use crate::quorum::older_releases::{THIRD, release, switch, voters_running};
@@ -45,7 +45,7 @@ fn connect_to(address: &str, security: &ClientSecurity) -> io::Result<BlockingCl
         host,
         port.parse().expect("a port"),
         "test",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
         security,
     )
 }
@@ -66,7 +66,7 @@ fn is_login_refused(secured: &Secured, id: i32) -> bool {
 }
 
 fn command(secured: &Secured, words: &[&str], input: &str) -> CommandResult {
-    run(secured.voters.client(words), input, WAIT_LIMIT)
+    run(secured.voters.client(words), input, WAIT_TIMEOUT)
 }
 
 pub fn create(secured: &Secured, creations: Vec<AclCreation>) -> TestResult<Vec<ErrorCode>> {
@@ -155,7 +155,7 @@ fn removing_the_last_acl_does_not_grant_everyone_access() -> TestResult {
         let servers = secured.bootstrap(SCRAM);
         let words = ["append", "--bootstrap-server", &servers];
         let words = [&words[..], &["--command-config", &settings]].concat();
-        quorate(&words, "line\n", WAIT_LIMIT)
+        quorate(&words, "line\n", WAIT_TIMEOUT)
     };
     assert_refused(&append(&secured), &["AUTHORIZATION_FAILED"]);
     secured.voters.stop(1)?;
@@ -266,7 +266,7 @@ fn topic_reader_sees_no_credentials_and_its_backup_grants_no_access() -> TestRes
     let partial = secured.file("partial");
     save(&secured.voters, &whole);
     let by_reader = secured.client(SCRAM, &["snapshot", "save", &partial.to_string_lossy()])?;
-    let said = run(by_reader, "", WAIT_LIMIT).expect_success();
+    let said = run(by_reader, "", WAIT_TIMEOUT).expect_success();
     assert!(said.contains("users and rules: not in this file"), "{said}");
     assert!(has_secret(&fs::read(&whole)?) && !has_secret(&fs::read(&partial)?));
 
@@ -275,18 +275,18 @@ fn topic_reader_sees_no_credentials_and_its_backup_grants_no_access() -> TestRes
         said.contains("3 rules and 1 users") && said.contains(USER),
         "{said}"
     );
-    run(secured.client(SCRAM, &["append"])?, "more\n", WAIT_LIMIT).expect_success();
+    run(secured.client(SCRAM, &["append"])?, "more\n", WAIT_TIMEOUT).expect_success();
     (secured.voters).set(1, "allow.everyone.if.no.acl.found=true")?;
     let said = restore(&mut secured.voters, &partial)?;
     assert!(said.contains("without its users and rules"), "{said}");
     let tail = secured.client(AuthMethod::Certificate, &["tail"])?;
-    assert_refused(&run(tail, "", WAIT_LIMIT), &["AUTHORIZATION_FAILED"]);
+    assert_refused(&run(tail, "", WAIT_TIMEOUT), &["AUTHORIZATION_FAILED"]);
     Ok(())
 }
 
 #[test]
 fn acl_import_refuses_differing_files_or_locking_out_a_node() -> TestResult {
-    let mut secured = Secured::format(voters(2).detection(FailureDetection::Fixed))?;
+    let mut secured = Secured::format(voters(2).failure_detection(FailureDetection::Fixed))?;
     let write = |secured: &Secured, id: i32, rules: &str| -> TestResult {
         Ok(fs::write(
             secured.voters.data_dir(id).join("acls.txt"),
@@ -354,7 +354,7 @@ fn acl_import_refuses_differing_files_or_locking_out_a_node() -> TestResult {
         marker.filter(|marker| marker.len() > 0)
     });
     let file = dir.join("users.txt").display().to_string();
-    let by_file = quorate(&["user", "remove", USER, "--file", &file], "", WAIT_LIMIT);
+    let by_file = quorate(&["user", "remove", USER, "--file", &file], "", WAIT_TIMEOUT);
     assert_refused(&by_file, &["keeps users and ACLs in its log"]);
     set_rules("", "differ in ACL `allow READ topic * User:eve`")?;
     secured.voters.append("it replicates\n")?;
@@ -434,7 +434,11 @@ fn ticks_of_lists(process: impl Display) -> u64 {
 
 #[test]
 fn full_access_tables_refuse_entries_and_replicate_to_a_new_disk_by_snapshot() -> TestResult {
-    let mut secured = Secured::format(voters(3).detection(FailureDetection::Fixed).setting(SMALL))?;
+    let mut secured = Secured::format(
+        voters(3)
+            .failure_detection(FailureDetection::Fixed)
+            .setting(SMALL),
+    )?;
     let credential = Credential::of_password(Hash::Sha256, "secret");
     let read = |name: &str| fs::read_to_string(secured.voters.data_dir(1).join(name));
     let mut users = read("users.txt")?;
@@ -516,7 +520,7 @@ fn secured_quorum_of_the_third_release_upgrades_and_imports_acls_under_load() ->
             "{words} --bootstrap-server {servers} --command-config {}",
             settings.display()
         );
-        quorate(&Vec::from_iter(words.split(' ')), "line\n", WAIT_LIMIT)
+        quorate(&Vec::from_iter(words.split(' ')), "line\n", WAIT_TIMEOUT)
     };
     let backup = secured.file("backup").display().to_string();
     let save = ["snapshot", "save", &backup];
@@ -550,7 +554,7 @@ fn secured_quorum_of_the_third_release_upgrades_and_imports_acls_under_load() ->
                 "--bootstrap-server",
                 &secured.voters.bootstrap(),
             ];
-            let early = quorate(&early, "", WAIT_LIMIT);
+            let early = quorate(&early, "", WAIT_TIMEOUT);
             assert_refused(&early, &["before 0.4.0"]);
             switch(&mut secured.voters, id, Path::new(QUORATE))?;
         }
@@ -571,10 +575,10 @@ fn secured_quorum_of_the_third_release_upgrades_and_imports_acls_under_load() ->
         .wait_for_log(leader, &["a backup is refused"]);
     command(&secured, &["group", "list"], "").expect_success();
     let servers = ["--bootstrap-server", &secured.voters.bootstrap()];
-    quorate(&[&save[..], &servers].concat(), "", WAIT_LIMIT).expect_success();
+    quorate(&[&save[..], &servers].concat(), "", WAIT_TIMEOUT).expect_success();
 
     secured.voters.stop(1)?;
-    secured.voters.set_program(1, &release(THIRD));
+    secured.voters.set_node_binary(1, &release(THIRD));
     secured.voters.start(1)?;
     assert!(!secured.voters.wait_for_end(1)?.success());
     Ok(())
@@ -600,7 +604,7 @@ fn new_quorum_imports_its_security_files_and_a_new_disk_needs_none() -> TestResu
         quorate(
             &["user", "add", user, "--file", &path("users.txt")],
             "first",
-            WAIT_LIMIT,
+            WAIT_TIMEOUT,
         )
         .expect_success();
     }
@@ -620,7 +624,7 @@ fn new_quorum_imports_its_security_files_and_a_new_disk_needs_none() -> TestResu
             "{words} --bootstrap-server {server} --command-config {}",
             path("admin")
         );
-        quorate(&Vec::from_iter(words.split(' ')), input, WAIT_LIMIT).expect_success()
+        quorate(&Vec::from_iter(words.split(' ')), input, WAIT_TIMEOUT).expect_success()
     };
     client("admin", "first")?;
     assert!(as_admin("security switch", "").contains("already"));
@@ -654,7 +658,7 @@ fn new_quorum_imports_its_security_files_and_a_new_disk_needs_none() -> TestResu
             "--command-config",
             &path(user),
         ];
-        quorate(&[words, &place].concat(), "", WAIT_LIMIT)
+        quorate(&[words, &place].concat(), "", WAIT_TIMEOUT)
     };
     as_user("admin", &["acl", "add", "allow ALL cluster * app"]).expect_success();
     assert_refused(
@@ -669,7 +673,7 @@ fn new_quorum_imports_its_security_files_and_a_new_disk_needs_none() -> TestResu
     quorate(
         &["user", "add", "admin", "--file", &file],
         "third",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     nodes.wait_for_log(2, "differ in user \"admin\"");

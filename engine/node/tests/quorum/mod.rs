@@ -71,14 +71,14 @@ mod thin_links;
 mod transfer;
 mod voter_requests;
 
-use crate::common::{RawClient, WAIT_LIMIT, run, wait_for};
+use crate::common::{RawClient, WAIT_TIMEOUT, run, wait_for};
 use quorate_raft::Epoch;
 use quorate_testbed::Voters;
 
 /// Transfers leadership to voter `id`, and returns an epoch in which that voter has led.
 fn make_leader(voters: &Voters, id: i32) -> Epoch {
     wait_for(&format!("voter {id} leads"), || {
-        run(voters.transfer(id), "", WAIT_LIMIT);
+        run(voters.transfer(id), "", WAIT_TIMEOUT);
         let leader = voters.try_leader()?;
         (leader.leader_id == id).then_some(leader.leader_epoch)
     })
@@ -99,7 +99,7 @@ fn produce_at_leader(voters: &Voters, batch: &[u8]) -> (i16, i64) {
 /// Repeats an idempotent client command that an election may interrupt, and returns its output.
 fn run_until_success(voters: &Voters, arguments: &[&str]) -> String {
     wait_for(&format!("{arguments:?} succeeds"), || {
-        let finished = run(voters.client(arguments), "", WAIT_LIMIT);
+        let finished = run(voters.client(arguments), "", WAIT_TIMEOUT);
         eprint!("{}", finished.stderr);
         finished.status.success().then_some(finished.stdout)
     })
@@ -112,7 +112,7 @@ fn change_voter(voters: &Voters, verb: &str, id: i32, count: usize) {
     wait_for(verb, || {
         let epoch = voters.try_leader()?.leader_epoch;
         let command = voters.client(&["quorum", verb, "--id", &id.to_string()]);
-        let finished = run(command, "", WAIT_LIMIT);
+        let finished = run(command, "", WAIT_TIMEOUT);
         eprint!("{}", finished.stderr);
         let leader = if finished.status.success() {
             voters.leader()

@@ -3,7 +3,7 @@
 #![allow(clippy::disallowed_methods)] // These tests use real time.
 
 use crate::common::{
-    Background, Load, TestResult, WAIT_LIMIT, checks_latency, fault_voters, pause, read_all, run,
+    Background, Load, TestResult, WAIT_TIMEOUT, checks_latency, fault_voters, pause, read_all, run,
     wait_for,
 };
 use quorate_testbed::Voters;
@@ -65,7 +65,7 @@ fn are_voters(voters: &Voters, wanted: [i32; 3]) -> bool {
 
 fn run_client(voters: &Voters, arguments: &[&str]) -> TestResult {
     wait_for(&format!("{arguments:?}"), || {
-        let asked = run(voters.client(arguments), "", WAIT_LIMIT);
+        let asked = run(voters.client(arguments), "", WAIT_TIMEOUT);
         // The command can fail during a leader change.
         asked.status.success().then_some(())
     });
@@ -85,7 +85,7 @@ fn voters_move_and_return_while_nodes_are_killed_and_no_record_is_lost() -> Test
     let mut kills = 0;
     let mut round = 0;
     let mut target = [1, 2, 3];
-    let mut deadline = Instant::now() + WAIT_LIMIT;
+    let mut deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         chance = chance.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
         let killed = 1 + i32::try_from(chance >> 16).expect("small") % 6;
@@ -101,7 +101,7 @@ fn voters_move_and_return_while_nodes_are_killed_and_no_record_is_lost() -> Test
             let ids = target.map(|id| id.to_string()).join(",");
             // A new leader refuses a target that is down if it has never seen a Fetch from it.
             let arguments = ["quorum", "reassign", "--voters", &*ids];
-            if !run(voters.client(&arguments), "", WAIT_LIMIT)
+            if !run(voters.client(&arguments), "", WAIT_TIMEOUT)
                 .status
                 .success()
             {
@@ -109,7 +109,7 @@ fn voters_move_and_return_while_nodes_are_killed_and_no_record_is_lost() -> Test
                 run_client(&voters, &arguments)?;
                 voters.kill(killed)?;
             }
-            deadline = Instant::now() + WAIT_LIMIT;
+            deadline = Instant::now() + WAIT_TIMEOUT;
         }
         // The node stays down for a random time.
         pause(Duration::from_millis(u64::from((chance >> 8) % 50)));

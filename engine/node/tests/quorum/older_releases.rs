@@ -3,7 +3,7 @@
 
 use crate::common::keys::{set_policy, with_conditions};
 use crate::common::{
-    AuthMethod, Background, FailureDetection, Load, QUORATE, Secured, TestResult, WAIT_LIMIT,
+    AuthMethod, Background, FailureDetection, Load, QUORATE, Secured, TestResult, WAIT_TIMEOUT,
     assert_refused, cluster, fixed_voters, quorate, read_all, run, s, scratch_dir, wait_for,
 };
 use crate::quorum::embedded_counter::count;
@@ -42,7 +42,7 @@ pub fn release(commit: &str) -> PathBuf {
 /// Restarts node `id` with another binary, and waits until it has caught up.
 pub fn switch(voters: &mut Voters, id: i32, program: &Path) -> TestResult {
     voters.stop(id)?;
-    voters.set_program(id, program);
+    voters.set_node_binary(id, program);
     Ok(voters.restart(id)?)
 }
 
@@ -51,7 +51,7 @@ pub fn voters_running(program: impl Into<PathBuf>) -> VotersBuilder {
     Voters::of(3)
         .program(program)
         .among_few()
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
 }
 
 fn rolling_upgrade_under_load(commit: &str) -> TestResult {
@@ -61,7 +61,11 @@ fn rolling_upgrade_under_load(commit: &str) -> TestResult {
     voters.append("first\n")?;
     let mut tail = Command::new(new);
     tail.args(["tail", "--bootstrap-server", &voters.bootstrap()]);
-    assert!(run(tail, "", WAIT_LIMIT).expect_success().contains("first"));
+    assert!(
+        run(tail, "", WAIT_TIMEOUT)
+            .expect_success()
+            .contains("first")
+    );
     let load = Load::start_idempotent(&voters.bootstrap(), 2);
     for id in 1..=3 {
         load.wait_for_acks(50);
@@ -118,9 +122,9 @@ pub fn secured_upgrade_and_downgrade(commit: &str) -> TestResult {
             switch(&mut secured.voters, id, program)?;
         }
         let as_user = |words| secured.client(AuthMethod::Login("SCRAM-SHA-256"), words);
-        run(as_user(&["quorum", "describe"])?, "", WAIT_LIMIT).expect_success();
+        run(as_user(&["quorum", "describe"])?, "", WAIT_TIMEOUT).expect_success();
         assert_refused(
-            &run(as_user(&["quorum", "upgrade"])?, "", WAIT_LIMIT),
+            &run(as_user(&["quorum", "upgrade"])?, "", WAIT_TIMEOUT),
             &["AUTHORIZATION_FAILED"],
         );
     }
@@ -143,7 +147,7 @@ pub fn embedded_upgrade_and_downgrade(commit: &str) -> TestResult {
     quorate(
         &["certs", "--node", "localhost,127.0.0.1", "--dir", &dir],
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     let voters = [1, 2, 3]
@@ -198,7 +202,7 @@ fn list_has_the_same_result_if_the_client_or_the_node_is_of_the_third_release() 
     let list = |voter: &Voters, program: &Path| {
         let mut command = Command::new(program);
         command.args(["list", "app/", "--bootstrap-server", &voter.bootstrap()]);
-        run(command, "", WAIT_LIMIT).expect_success()
+        run(command, "", WAIT_TIMEOUT).expect_success()
     };
     let new = Path::new(QUORATE);
     let old = release(THIRD);
@@ -216,7 +220,7 @@ fn voter_set_moves_into_the_log_only_when_no_voter_can_downgrade() -> TestResult
     let second = release(SECOND);
     let new = Path::new(QUORATE);
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .observers(2)
         .start()?;
     ensure_leader(&voters, 1);
@@ -225,14 +229,14 @@ fn voter_set_moves_into_the_log_only_when_no_voter_can_downgrade() -> TestResult
         voters.wait_until_caught_up(id)?;
         switch(&mut voters, id, old)?;
     }
-    let refused = run(voters.client(&["quorum", "upgrade"]), "", WAIT_LIMIT);
+    let refused = run(voters.client(&["quorum", "upgrade"]), "", WAIT_TIMEOUT);
     assert_refused(&refused, &["kraft.version 1: 2, 3.", "0.3.0"]);
     // A downgrade is still possible after the refused command.
     switch(&mut voters, 1, &first)?;
     for id in 1..=3 {
         switch(&mut voters, id, new)?;
     }
-    run(voters.client(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
+    run(voters.client(&["quorum", "upgrade"]), "", WAIT_TIMEOUT).expect_success();
     voters.append("after the switch\n")?;
 
     let leader = voters.leader()?.leader_id;
@@ -241,24 +245,26 @@ fn voter_set_moves_into_the_log_only_when_no_voter_can_downgrade() -> TestResult
         run(
             voters.client(&["quorum", "reassign", "--voters", ids, "--wait"]),
             "",
-            WAIT_LIMIT,
+            WAIT_TIMEOUT,
         )
     };
     assert!(!add("1,2,3,4").status.success());
     add("1,2,3,5").expect_success();
 
     voters.stop(2)?;
-    voters.set_program(2, &first);
+    voters.set_node_binary(2, &first);
     voters.start(2)?;
     assert_eq!(voters.wait_for_end(2)?.code(), Some(1));
     voters.wait_for_log(2, &["version 1"]);
-    voters.set_program(2, &second);
+    voters.set_node_binary(2, &second);
     Ok(voters.restart(2)?)
 }
 
 #[test]
 fn older_releases_replicate_group_members_and_drop_them_when_leading() -> TestResult {
-    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     switch(&mut voters, 2, &release(FIRST))?;
     switch(&mut voters, 3, &release(SECOND))?;
     for older in [2, 3] {
@@ -290,14 +296,14 @@ fn older_quorum() -> TestResult<Voters> {
     let mut voters = unformatted()?;
     for id in 1..=3 {
         format_anew(&voters, id, &["--standalone"][..usize::from(id == 1)]);
-        voters.set_program(id, &release(SECOND));
+        voters.set_node_binary(id, &release(SECOND));
         voters.set(id, SMALL)?;
     }
     voters.start_all()?;
     voters.wait_until_caught_up(2)?;
     voters.wait_until_caught_up(3)?;
     let grow = voters.client(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
-    run(grow, "", WAIT_LIMIT).expect_success();
+    run(grow, "", WAIT_TIMEOUT).expect_success();
     Ok(voters)
 }
 
@@ -320,7 +326,7 @@ fn upgraded_voters_without_a_history_id_do_not_follow_a_first_voter_that_is_form
 /// starts it.
 fn reformat_first_voter(voters: &mut Voters, more: &[&str]) -> TestResult {
     voters.kill_all(&[1, 2, 3])?;
-    (1..=3).for_each(|id| voters.set_program(id, Path::new(QUORATE)));
+    (1..=3).for_each(|id| voters.set_node_binary(id, Path::new(QUORATE)));
     format_anew(voters, 1, &[&["--standalone"], more].concat());
     Ok(voters.start(1)?)
 }
@@ -367,7 +373,10 @@ fn new_initial_voter_does_not_merge_with_a_compacted_log_without_a_history_id() 
     voters.stop(1)?;
     let dirs = [1, 2].map(|id| voters.data_dir(id).display().to_string());
     let recover = ["recover", "--plan", "--dir", &dirs[0], "--dir", &dirs[1]];
-    assert_refused(&quorate(&recover, "", WAIT_LIMIT), &["different histories"]);
+    assert_refused(
+        &quorate(&recover, "", WAIT_TIMEOUT),
+        &["different histories"],
+    );
     voters.start(1)?;
     assert_kept(&mut voters, 1)
 }
@@ -400,9 +409,9 @@ fn emptied_voter_elects_nobody(before: &Path, after: &Path) -> TestResult {
     voters.stop(lagging)?;
     voters.append(&"kept\n".repeat(50))?;
     voters.kill_all(&[leader, emptied])?;
-    (1..=3).for_each(|id| voters.set_program(id, Path::new(QUORATE)));
+    (1..=3).for_each(|id| voters.set_node_binary(id, Path::new(QUORATE)));
     format_anew(&voters, emptied, &[]);
-    voters.set_program(emptied, after);
+    voters.set_node_binary(emptied, after);
     voters.start(emptied)?;
     voters.start(lagging)?;
     wait_for("two failed elections", || {
@@ -421,7 +430,7 @@ fn last_intact_voter_of_an_older_release_keeps_its_log_despite_two_wiped_voters(
     voters.append(&"kept\n".repeat(60))?;
     voters.wait_until_caught_up(3)?;
     voters.kill_all(&[1, 2, 3])?;
-    (1..=3).for_each(|id| voters.set_program(id, Path::new(QUORATE)));
+    (1..=3).for_each(|id| voters.set_node_binary(id, Path::new(QUORATE)));
     for id in [1, 2] {
         format_anew(&voters, id, &[]);
         // The new log begins in a later epoch, as after a split vote.
@@ -438,7 +447,10 @@ fn last_intact_voter_of_an_older_release_keeps_its_log_despite_two_wiped_voters(
     voters.stop(2)?;
     let dirs = [1, 3].map(|id| voters.data_dir(id).display().to_string());
     let recover = ["recover", "--plan", "--dir", &dirs[0], "--dir", &dirs[1]];
-    assert_refused(&quorate(&recover, "", WAIT_LIMIT), &["different histories"]);
+    assert_refused(
+        &quorate(&recover, "", WAIT_TIMEOUT),
+        &["different histories"],
+    );
     (1..=3).try_for_each(|id| voters.start(id))?;
     voters.wait_for_log(3, &["another history"]);
     voters.stop(3)?;
@@ -455,7 +467,7 @@ fn readers_reach_the_end_of_a_backup_of_the_second_release() -> TestResult {
     let mut save = Command::new(release(SECOND));
     save.args(["snapshot", "save", &backup, "--bootstrap-server"]);
     save.arg(voters.bootstrap());
-    run(save, "", WAIT_LIMIT).expect_success();
+    run(save, "", WAIT_TIMEOUT).expect_success();
     reformat_first_voter(&mut voters, &["--from", &backup])?;
     assert!(run_client(&voters, &["tail"]).contains("kept"));
     Ok(())
@@ -465,7 +477,9 @@ fn readers_reach_the_end_of_a_backup_of_the_second_release() -> TestResult {
 fn conditional_writes_are_enabled_only_when_every_voter_supports_them() -> TestResult {
     let old = release(SECOND);
     let new = Path::new(QUORATE);
-    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     switch(&mut voters, 2, &old)?;
     ensure_leader(&voters, 2);
     run_client(&voters, &["put", "key", "old"]);
@@ -473,7 +487,7 @@ fn conditional_writes_are_enabled_only_when_every_voter_supports_them() -> TestR
         run(
             voters.client(&["put", "key", "new", "--if-absent"]),
             "",
-            WAIT_LIMIT,
+            WAIT_TIMEOUT,
         )
     };
     assert_refused(&put(&voters), &["no conditions", "0.3.0"]);
@@ -495,10 +509,10 @@ fn conditional_writes_are_enabled_only_when_every_voter_supports_them() -> TestR
     crate::quorum::restoring::save(&voters, &backup);
     let mut inspect = Command::new(&old);
     inspect.args(["snapshot", "inspect"]).arg(&backup);
-    assert_eq!(run(inspect, "", WAIT_LIMIT).status.code(), Some(1));
+    assert_eq!(run(inspect, "", WAIT_TIMEOUT).status.code(), Some(1));
 
     voters.stop(2)?;
-    voters.set_program(2, &old);
+    voters.set_node_binary(2, &old);
     voters.start(2)?;
     assert_eq!(voters.wait_for_end(2)?.code(), Some(1));
     voters.wait_for_log(2, &["version 2"]);

@@ -7,7 +7,9 @@
 #![allow(clippy::disallowed_methods)] // These tests use real time.
 
 use crate::common::stranger::resident_bytes;
-use crate::common::{FailureDetection, RawClient, TestResult, WAIT_LIMIT, batch, pause, s, voters};
+use crate::common::{
+    FailureDetection, RawClient, TestResult, WAIT_TIMEOUT, batch, pause, s, voters,
+};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -50,7 +52,7 @@ fn drive(address: &str, tally: &Tally, stop: &AtomicBool) -> io::Result<()> {
         .map(connect)
         .collect::<io::Result<Vec<_>>>()?;
     for client in &mut clients {
-        client.wait_for_responses(WAIT_LIMIT)?;
+        client.wait_for_responses(WAIT_TIMEOUT)?;
         for _ in 0..REQUESTS_IN_FLIGHT {
             client.send_produce(&batch)?;
         }
@@ -82,7 +84,9 @@ fn receive(client: &mut RawClient, tally: &Tally) -> io::Result<()> {
 
 #[test]
 fn a_thousand_producers_at_full_speed_are_slowed_down_and_none_is_dropped() -> TestResult {
-    let voters = voters(3).detection(FailureDetection::Fixed).start()?;
+    let voters = voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let before = voters.leader()?;
     let address = voters.address(before.leader_id);
     let tally = Arc::new(Tally::default());

@@ -2,7 +2,7 @@
 //! that they affect neither the other batches of the request nor the quorum.
 
 use crate::common::{
-    FailureDetection, RawClient, TestResult, WAIT_LIMIT, batch, numbered_batch, read_all, scrape,
+    FailureDetection, RawClient, TestResult, WAIT_TIMEOUT, batch, numbered_batch, read_all, scrape,
     sign, voters, wait_for,
 };
 use flate2::Compression;
@@ -224,7 +224,9 @@ fn large_batches_keep_their_order_among_small_ones() -> TestResult {
 #[test]
 fn compression_bombs_delay_no_commit_and_cause_no_election() -> TestResult {
     const BOMBERS: usize = 4;
-    let voters = voters(3).detection(FailureDetection::Fixed).start()?;
+    let voters = voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let before = voters.leader()?;
     let address = voters.address(before.leader_id);
     let admin = voters.admin_address(before.leader_id);
@@ -246,7 +248,7 @@ fn compression_bombs_delay_no_commit_and_cause_no_election() -> TestResult {
     assert_eq!(answer.error, 0);
     assert!(checks() > 0.0, "the commit waited for the bombs");
     for bomber in &mut bombers {
-        bomber.wait_for_responses(WAIT_LIMIT)?;
+        bomber.wait_for_responses(WAIT_TIMEOUT)?;
         let refused = MESSAGE_TOO_LARGE;
         for error in [0, refused, refused, 0, refused] {
             assert_eq!(bomber.receive_produce().expect("an answer").error, error);

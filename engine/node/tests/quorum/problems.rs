@@ -1,7 +1,7 @@
 //! Tests that commands, logs, metrics and health checks report a quorum's problems consistently.
 
 use crate::common::{
-    FailureDetection, TestResult, WAIT_LIMIT, fault_voters, fixed_voters, get, quorate, run,
+    FailureDetection, TestResult, WAIT_TIMEOUT, fault_voters, fixed_voters, get, quorate, run,
     scrape, voter_list, voters, wait_for,
 };
 use quorate_testbed::Voters;
@@ -12,7 +12,7 @@ fn described_problem(voters: &Voters, id: i64) -> Option<Value> {
     let described = run(
         voters.client(&["quorum", "describe", "--json"]),
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     );
     let described: Value = serde_json::from_str(&described.stdout).ok()?;
     let problems = described["problems"].as_array()?;
@@ -24,7 +24,7 @@ fn described_problem(voters: &Voters, id: i64) -> Option<Value> {
 #[test]
 fn unreachable_or_unresolvable_voter_is_reported_until_it_is_reachable() -> TestResult {
     let mut voters = fixed_voters(4)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .format()?;
     let listed = voter_list(&voters, &[1, 2, 3, 4]) + ",5@voter-5..invalid:9093";
     for id in 1..=4 {
@@ -145,7 +145,7 @@ fn commands_without_a_leader_say_what_they_wait_for_and_what_each_address_answer
     std::thread::scope(|scope| {
         for (command, addresses) in commands.into_iter().zip(asked) {
             scope.spawn(move || {
-                let finished = run(command, "another line\n", WAIT_LIMIT);
+                let finished = run(command, "another line\n", WAIT_TIMEOUT);
                 assert_eq!(finished.status.code(), Some(1), "{finished:?}");
                 let told: Vec<_> = finished.stderr.lines().collect();
                 let [waits, gave_up] = told[..] else {
@@ -208,7 +208,7 @@ fn lost_majority_is_reported_first_but_one_lost_voter_is_not() -> TestResult {
         format!("--bootstrap-controller={}", voters.peer_address(survivor)),
     ] {
         wait_for("describe leads with the lost majority", || {
-            let finished = quorate(&["quorum", "describe", &address], "", WAIT_LIMIT);
+            let finished = quorate(&["quorum", "describe", &address], "", WAIT_TIMEOUT);
             assert_eq!(finished.status.code(), Some(1), "{finished:?}");
             finished.stderr.find(&format!(" s: {summary}"))
         });

@@ -2,7 +2,7 @@
 //! control never costs a majority its election.
 
 use crate::common::{
-    CommandResult, Started, TestResult, WAIT_LIMIT, assert_refused, get, quorate, s, scratch_dir,
+    CommandResult, Started, TestResult, WAIT_TIMEOUT, assert_refused, get, quorate, s, scratch_dir,
 };
 use quorate_client::ClientBuilder;
 use std::fs;
@@ -30,7 +30,12 @@ impl AuthorizedNodes {
         let super_users: Vec<_> = (1..=voters).map(|id| format!("User:CN=n{id}")).collect();
         for id in 1..=voters + 1 {
             let names = format!("n{id},127.0.0.1");
-            quorate(&["certs", "--dir", &dir, "--node", &names], "", WAIT_LIMIT).expect_success();
+            quorate(
+                &["certs", "--dir", &dir, "--node", &names],
+                "",
+                WAIT_TIMEOUT,
+            )
+            .expect_success();
             let settings = format!(
                 "{AUTHORIZER}super.users=User:ANONYMOUS;{}
                  listener.security.protocol.map=CLIENT:PLAINTEXT,CONTROLLER:SSL
@@ -200,7 +205,7 @@ fn a_node_without_logins_neither_joins_nor_reopens_a_log_with_users() -> TestRes
     quorate(
         &["user", "add", "alice", "--file", &users],
         "secret",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     let logins = "listener.security.protocol.map=CLIENT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT";
@@ -250,11 +255,11 @@ fn restored_node_enforces_access_control_before_its_records_arrive() -> TestResu
 
     // This folder makes the last step of formatting fail, which leaves what a kill would leave.
     fs::create_dir_all(dir.join("meta.properties.tmp"))?;
-    assert!(!quorate(&format, "", WAIT_LIMIT).status.success());
+    assert!(!quorate(&format, "", WAIT_TIMEOUT).status.success());
     assert!(dir.join("quorate-restored").exists());
     fs::remove_dir_all(&dir)?;
 
-    quorate(&format, "", WAIT_LIMIT).expect_success();
+    quorate(&format, "", WAIT_TIMEOUT).expect_success();
     assert_refused(
         &quorum.nodes.expect_refused_start(1, &[]),
         &["the restored backup had ACLs"],
@@ -294,7 +299,7 @@ fn with_certificates() -> TestResult<(Started, TempDir, String)> {
     quorate(
         &["certs", "--dir", &dir, "--node", "n1,127.0.0.1"],
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     let config = format!("{dir}/node.properties");
@@ -377,7 +382,7 @@ fn a_backup_remembers_that_its_quorum_required_certificates() -> TestResult {
         "--flush-method",
         "dsync",
     ];
-    quorate(&format, "", WAIT_LIMIT).expect_success();
+    quorate(&format, "", WAIT_TIMEOUT).expect_success();
     assert_refused(
         &nodes.expect_refused_start(1, &[]),
         &["the restored backup had client certificates"],

@@ -1,7 +1,7 @@
 //! Tests voter changes that directly follow a failure, and the exit codes that scripts rely on.
 
 use crate::common::{
-    CommandResult, FailureDetection, TestResult, WAIT_LIMIT, fixed_voters, run, scrape, voters,
+    CommandResult, FailureDetection, TestResult, WAIT_TIMEOUT, fixed_voters, run, scrape, voters,
     wait_for,
 };
 use quorate_client as client;
@@ -22,7 +22,7 @@ fn caught_up(voters: VotersBuilder) -> TestResult<Voters> {
 
 fn quorum(voters: &Voters, arguments: &str) -> CommandResult {
     let arguments: Vec<&str> = ["quorum"].into_iter().chain(arguments.split(' ')).collect();
-    run(voters.client(&arguments), "", WAIT_LIMIT)
+    run(voters.client(&arguments), "", WAIT_TIMEOUT)
 }
 
 fn voter_ids(voters: &Voters) -> TestResult<Vec<NodeId>> {
@@ -32,7 +32,7 @@ fn voter_ids(voters: &Voters) -> TestResult<Vec<NodeId>> {
 
 #[test]
 fn reassignment_just_after_a_voter_hangs_leaves_a_working_quorum() -> TestResult {
-    let voters = caught_up(voters(3).detection(FailureDetection::Fixed))?;
+    let voters = caught_up(voters(3).failure_detection(FailureDetection::Fixed))?;
     let leader = voters.leader()?.leader_id;
     let [live, hung] = voters.others(leader)[..] else {
         panic!("three voters")
@@ -43,7 +43,7 @@ fn reassignment_just_after_a_voter_hangs_leaves_a_working_quorum() -> TestResult
             "quorum {arguments} --bootstrap-server {}",
             voters.address(leader)
         );
-        crate::common::quorate(&arguments.split(' ').collect::<Vec<_>>(), "", WAIT_LIMIT)
+        crate::common::quorate(&arguments.split(' ').collect::<Vec<_>>(), "", WAIT_TIMEOUT)
     };
     voters.pause(hung)?;
     thread::scope(|scope| {
@@ -117,7 +117,9 @@ fn wait_fails_if_another_request_cancels_the_reassignment() -> TestResult {
 
 #[test]
 fn lost_disk_is_reported_as_replaced_only_when_the_new_directory_votes() -> TestResult {
-    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     quorum(&voters, "upgrade").expect_success();
     for id in voters.ids() {
         voters.wait_until_caught_up(id)?;
@@ -148,7 +150,7 @@ fn lost_disk_is_reported_as_replaced_only_when_the_new_directory_votes() -> Test
         "--flush-method",
         "parallel",
     ];
-    crate::common::quorate(&format, "", WAIT_LIMIT).expect_success();
+    crate::common::quorate(&format, "", WAIT_TIMEOUT).expect_success();
 
     let early = quorum(&voters, "reassign --voters 1,2,3 --wait");
     assert!(!early.status.success(), "{early:?}");

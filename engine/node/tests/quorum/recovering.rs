@@ -2,7 +2,7 @@
 //! log only if those directories prove it.
 
 use crate::common::{
-    CommandResult, FailureDetection, QUORATE, TestResult, WAIT_LIMIT, assert_refused,
+    CommandResult, FailureDetection, QUORATE, TestResult, WAIT_TIMEOUT, assert_refused,
     commit_offset, committed_offset, contents, fixed_voter, fixed_voters, format, numbered_batch,
     quorate, read_all, run, server, voter, voters, wait_for,
 };
@@ -35,7 +35,7 @@ fn arguments(voters: &Voters, ids: &[i32], more: &[&str]) -> Vec<String> {
 }
 
 fn recover(voters: &Voters, ids: &[i32], more: &[&str]) -> CommandResult {
-    quorate(&arguments(voters, ids, more), "", WAIT_LIMIT)
+    quorate(&arguments(voters, ids, more), "", WAIT_TIMEOUT)
 }
 
 fn assert_plan(voters: &Voters, ids: &[i32], words: &[&str]) {
@@ -49,7 +49,7 @@ fn recover_at_terminal(voters: &Voters, ids: &[i32], typed: &str) -> CommandResu
     let line = format!("{QUORATE} {}", arguments(voters, ids, &[]).join(" "));
     let mut command = Command::new("script");
     command.args(["-qec", &line, "/dev/null"]);
-    run(command, typed, WAIT_LIMIT)
+    run(command, typed, WAIT_TIMEOUT)
 }
 
 /// Appends 10 records to all voters and 50 more without voter 2, and leaves all nodes down. Returns
@@ -183,7 +183,9 @@ fn reformatted_directory_does_not_prove_a_recovery_lossless() -> TestResult {
 
 #[test]
 fn longer_log_that_lacks_committed_records_does_not_prove_a_recovery_lossless() -> TestResult {
-    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     upgrade(&voters);
     voters.append(&lines("early", 10))?;
     for id in 1..=3 {
@@ -204,7 +206,9 @@ fn longer_log_that_lacks_committed_records_does_not_prove_a_recovery_lossless() 
     voters.append(&lines("late", 10))?;
     voters.wait_until_caught_up(1)?;
     wait_for("node 1 notes the commit", || {
-        let noted = read_history(&FileDisk, &voters.log_dir(1)).ok()?.committed;
+        let noted = read_history(&FileDisk, &voters.log_dir(1))
+            .ok()?
+            .committed_offset;
         (noted >= voters.try_leader()?.high_watermark).then_some(())
     });
     voters.kill_all(&[1, 3])?;
@@ -261,7 +265,7 @@ fn consumer_that_was_ahead_of_the_survivor_gets_every_new_record() -> TestResult
     let said = recover(&voters, &[2], &["--config", &config]).expect_success();
     assert!(said.contains("completed an interrupted run"), "{said}");
     assert!(!log.join("before-recover-2").exists());
-    quorate(&["log", "verify", &log.to_string_lossy()], "", WAIT_LIMIT).expect_success();
+    quorate(&["log", "verify", &log.to_string_lossy()], "", WAIT_TIMEOUT).expect_success();
 
     voters.start(2)?;
     assert!(voters.leader()?.high_watermark.0 > GAP);
@@ -350,7 +354,7 @@ fn running_bootstrap_server_stops_a_recovery() -> TestResult {
 #[test]
 fn voter_that_lost_its_voter_identity_table_is_not_elected_by_a_wiped_voter() -> TestResult {
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .cluster_id("ours")
         .start()?;
     voters.append("first\n")?;

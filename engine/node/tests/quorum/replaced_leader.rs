@@ -2,7 +2,7 @@
 //! a leader which a majority confirms responds normally.
 
 use crate::common::{
-    Deadline, FailureDetection, RawClient, Secured, TOPIC, TestResult, WAIT_LIMIT, batch, call,
+    Deadline, FailureDetection, RawClient, Secured, TOPIC, TestResult, WAIT_TIMEOUT, batch, call,
     commit_offset, committed_offset, run, s, voters, wait_for, wait_within,
 };
 use quorate_raft::{ErrorCode, NodeId};
@@ -213,7 +213,7 @@ fn idle_leader_reports_the_latest_offset_while_one_follower_hangs() -> TestResul
 fn acl_change_does_not_trust_the_node_list_of_an_unconfirmed_leader() -> TestResult {
     let mut secured = Secured::of(
         voters(2)
-            .detection(FailureDetection::Fixed)
+            .failure_detection(FailureDetection::Fixed)
             .setting("controller.quorum.progress.timeout.ms=600000"),
     )?;
     let voters = &mut secured.voters;
@@ -222,7 +222,7 @@ fn acl_change_does_not_trust_the_node_list_of_an_unconfirmed_leader() -> TestRes
     let added = run(
         voters.client(&["acl", "add", "allow READ topic * bob"]),
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     );
     assert_eq!(added.status.code(), Some(1));
     assert!(

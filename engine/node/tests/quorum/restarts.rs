@@ -1,6 +1,6 @@
 //! Tests that a running node can restart with unchanged settings, or says beforehand why not.
 
-use crate::common::{Started, TOPIC, TestResult, WAIT_LIMIT, assert_refused, get, quorate};
+use crate::common::{Started, TOPIC, TestResult, WAIT_TIMEOUT, assert_refused, get, quorate};
 use std::fs;
 
 const LOGINS: &str =
@@ -31,7 +31,7 @@ fn a_node_with_logins_restarts_unchanged_while_acls_are_turned_on_and_off() -> T
     quorate(
         &["user", "add", "admin", "--file", &users],
         "secret",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     for id in [1, 2] {

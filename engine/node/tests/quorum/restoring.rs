@@ -2,7 +2,7 @@
 //! never reuses an offset.
 
 use crate::common::{
-    FailureDetection, RawClient, TestResult, WAIT_LIMIT, assert_passing, assert_refused,
+    FailureDetection, RawClient, TestResult, WAIT_TIMEOUT, assert_passing, assert_refused,
     commit_offset, committed_offset, consumer_from, fixed_voter, fixed_voters, format, get,
     numbered_batch, quorate, read_all, run, scratch_dir, server, voter, voters, wait_for,
 };
@@ -26,7 +26,7 @@ pub const SMALL: &str = "internal.metadata.log.segment.bytes=65536
 metadata.log.max.record.bytes.between.snapshots=65536";
 
 pub fn run_client(voters: &Voters, arguments: &[&str]) -> String {
-    run(voters.client(arguments), "", WAIT_LIMIT).expect_success()
+    run(voters.client(arguments), "", WAIT_TIMEOUT).expect_success()
 }
 
 pub fn lines(word: &str, count: usize) -> String {
@@ -36,7 +36,7 @@ pub fn lines(word: &str, count: usize) -> String {
 pub fn leader_client(voters: &Voters) -> TestResult<RawClient> {
     let leader = voters.leader()?.leader_id;
     let client = RawClient::connect(&voters.address(leader))?;
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     Ok(client)
 }
 
@@ -72,7 +72,7 @@ pub fn compact_past(voters: &Voters, offset: i64) {
 
 pub fn upgrade(voters: &Voters) {
     wait_for("the upgrade", || {
-        let upgraded = run(voters.client(&["quorum", "upgrade"]), "", WAIT_LIMIT);
+        let upgraded = run(voters.client(&["quorum", "upgrade"]), "", WAIT_TIMEOUT);
         upgraded.status.success().then_some(())
     });
 }
@@ -220,7 +220,7 @@ fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
 #[test]
 fn static_voters_keep_the_policy_of_their_backup() -> TestResult {
     let mut voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .setting(SMALL)
         .start()?;
     let dir = scratch_dir();
@@ -233,7 +233,9 @@ fn static_voters_keep_the_policy_of_their_backup() -> TestResult {
     save(&voters, &backup);
     let said = restore(&mut voters, &backup)?;
     assert!(said.contains("cleanup.policy=compact"), "{said}");
-    let origin = |id| read_history(&FileDisk, &voters.log_dir(id)).map(|one| one.history.origin);
+    let origin = |id| {
+        read_history(&FileDisk, &voters.log_dir(id)).map(|one| one.history_id.restore_origin_id)
+    };
     assert_ne!(origin(1)?, 0);
     assert_eq!([origin(2)?, origin(3)?], [origin(1)?; 2]);
 
@@ -323,7 +325,7 @@ fn concurrent_policy_changes_all_take_effect() -> TestResult {
         thread::scope(|scope| {
             for setting in &settings {
                 let command = voters.client(&["quorum", "policy", "--set", setting]);
-                scope.spawn(|| run(command, "", WAIT_LIMIT).expect_success());
+                scope.spawn(|| run(command, "", WAIT_TIMEOUT).expect_success());
             }
         });
         let policy = run_client(&voters, &["quorum", "policy"]);
@@ -407,7 +409,7 @@ fn backup_and_checkpoint_complete_although_their_last_records_are_compacted() ->
             "snapshot" => &backup,
             _ => printed.trim(),
         };
-        quorate(&["snapshot", "inspect", path], "", WAIT_LIMIT).expect_success();
+        quorate(&["snapshot", "inspect", path], "", WAIT_TIMEOUT).expect_success();
         let content = fs::read(path)?;
         assert!(
             content.windows(9).any(|bytes| bytes == b"meanwhile"),
@@ -426,7 +428,7 @@ fn backup_fails_if_tombstone_retention_is_shortened_while_it_runs() -> TestResul
     hold.is_on.store(true, SeqCst);
     let command = voters.client(&["snapshot", "save", &backup.to_string_lossy()]);
     let saved = thread::scope(|scope| {
-        let command = scope.spawn(|| run(command, "", WAIT_LIMIT));
+        let command = scope.spawn(|| run(command, "", WAIT_TIMEOUT));
         wait_for("a Fetch", || (hold.held.load(SeqCst) > 0).then_some(()));
         run_client(
             &voters,
@@ -469,7 +471,7 @@ fn snapshot_save_follows_symlinks_and_avoids_a_file_that_another_save_writes() -
     let refused = run(
         voters.client(&["snapshot", "save", &link.to_string_lossy()]),
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     );
     assert!(
         refused.stderr.contains("another save writes"),

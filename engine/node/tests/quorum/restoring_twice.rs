@@ -27,7 +27,7 @@ fn snapshots(voters: &Voters, id: i32) -> TestResult<usize> {
 fn later_restore_reuses_no_offset_or_epoch_of_an_earlier_one() -> TestResult {
     for count in [1, 3] {
         let mut voters = fixed_voters(count)
-            .detection(FailureDetection::Fixed)
+            .failure_detection(FailureDetection::Fixed)
             .start()?;
         let dir = scratch_dir();
         let backup = dir.path().join("backup");
@@ -45,7 +45,7 @@ fn later_restore_reuses_no_offset_or_epoch_of_an_earlier_one() -> TestResult {
             used = voters.leader()?.high_watermark.0;
             let history = wait_for("the id of the history", || {
                 let stored = read_history(&FileDisk, &voters.log_dir(1)).ok()?;
-                Some(stored.history.id).filter(|id| *id != 0)
+                Some(stored.history_id.id).filter(|id| *id != 0)
             });
             assert!(!histories.contains(&history));
             histories.push(history);
@@ -56,7 +56,9 @@ fn later_restore_reuses_no_offset_or_epoch_of_an_earlier_one() -> TestResult {
 
 #[test]
 fn late_voter_adopts_the_offset_gap_of_its_quorum() -> TestResult {
-    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let dir = scratch_dir();
     let backup = dir.path().join("backup");
     voters.append(&lines("saved", 10))?;

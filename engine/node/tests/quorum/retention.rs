@@ -1,7 +1,7 @@
 //! Tests retention and compaction in a running quorum, and their effect on readers.
 
 use crate::common::{
-    RawClient, TestResult, WAIT_LIMIT, call, fault_voters, read_all, run, voters, wait_for,
+    RawClient, TestResult, WAIT_TIMEOUT, call, fault_voters, read_all, run, voters, wait_for,
 };
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_testbed::{Process, TOPIC, Voters, VotersBuilder};
@@ -20,9 +20,9 @@ fn quorum_with(voters: VotersBuilder, policy: [&str; 2]) -> TestResult<Voters> {
         .start()?;
     // `quorate start` enables conditions on keys, which exclude retention.
     let unconditional = ["quorum", "policy", "--set", "conditions=off"];
-    run(voters.client(&unconditional), "", WAIT_LIMIT).expect_success();
+    run(voters.client(&unconditional), "", WAIT_TIMEOUT).expect_success();
     let set = ["quorum", "policy", "--set", policy[0], "--set", policy[1]];
-    run(voters.client(&set), "", WAIT_LIMIT).expect_success();
+    run(voters.client(&set), "", WAIT_TIMEOUT).expect_success();
     Ok(voters)
 }
 
@@ -88,16 +88,16 @@ fn retention_empties_a_quiet_log_whatever_its_timestamps_are() -> TestResult {
         (are_empty && list_offset(&voters, EARLIEST_TIMESTAMP)? == end).then_some(())
     });
     assert_eq!(
-        run(voters.client(&["tail"]), "", WAIT_LIMIT).expect_success(),
+        run(voters.client(&["tail"]), "", WAIT_TIMEOUT).expect_success(),
         ""
     );
     let keep = ["quorum", "policy", "--set", "cleanup.policy=keep"];
-    run(voters.client(&keep), "", WAIT_LIMIT).expect_success();
+    run(voters.client(&keep), "", WAIT_TIMEOUT).expect_success();
     voters.stop(1)?;
     voters.kill_all(&[2, 3])?;
     voters.start_all()?;
     put(&voters, 1, "new", 1);
-    let printed = run(voters.client(&["tail"]), "", WAIT_LIMIT).expect_success();
+    let printed = run(voters.client(&["tail"]), "", WAIT_TIMEOUT).expect_success();
     assert!(printed.ends_with(": new = x\n"), "{printed}");
     Ok(())
 }
@@ -112,7 +112,7 @@ fn quiet_log_compacts_and_keeps_only_its_last_tombstone() -> TestResult {
         put(&voters, 1, key, bytes);
     }
     wait_for("the state and the last record", || {
-        let printed = run(voters.client(&["tail"]), "", WAIT_LIMIT).expect_success();
+        let printed = run(voters.client(&["tail"]), "", WAIT_TIMEOUT).expect_success();
         let records = printed.lines().filter_map(|line| line.split_once(": "));
         let records: Vec<&str> = records.map(|(_, record)| record).collect();
         (records == ["b = xx", "c = (no value)"]).then_some(())
@@ -165,9 +165,9 @@ fn uncommitted_policy_is_neither_confirmed_nor_shown() -> TestResult {
     let leader = voters.leader()?.leader_id;
     voters.kill_all(&voters.others(leader))?;
     let set = ["quorum", "policy", "--set", "cleanup.policy=keep"];
-    let finished = run(voters.client(&set), "", WAIT_LIMIT);
+    let finished = run(voters.client(&set), "", WAIT_TIMEOUT);
     assert!(!finished.status.success(), "{finished:?}");
-    let shown = run(voters.client(&["quorum", "policy"]), "", WAIT_LIMIT);
+    let shown = run(voters.client(&["quorum", "policy"]), "", WAIT_TIMEOUT);
     assert!(!shown.stdout.contains("cleanup.policy=keep"), "{shown:?}");
     Ok(())
 }
@@ -180,7 +180,7 @@ fn retention_is_raised_although_the_last_leader_is_dead() -> TestResult {
     )?;
     voters.kill(voters.leader()?.leader_id)?;
     let raise = ["quorum", "policy", "--set", "retention.ms=700000"];
-    let printed = run(voters.client(&raise), "", WAIT_LIMIT).expect_success();
+    let printed = run(voters.client(&raise), "", WAIT_TIMEOUT).expect_success();
     assert!(printed.contains("retention.ms=700000"), "{printed}");
     Ok(())
 }
@@ -201,7 +201,7 @@ fn removed_dead_voter_does_not_delay_a_policy_change() -> TestResult {
     let remove = ["quorum", "reassign", "--voters", &others, "--wait"];
     let delete = ["quorum", "policy", "--set", "cleanup.policy=delete"];
     for arguments in [&remove[..], &delete] {
-        run(voters.client(arguments), "", WAIT_LIMIT).expect_success();
+        run(voters.client(arguments), "", WAIT_TIMEOUT).expect_success();
     }
     Ok(())
 }
@@ -211,6 +211,6 @@ fn misspelt_setting_error_lists_the_valid_settings() -> TestResult {
     let voters = voters(1).start()?;
     let set = voters.client(&["quorum", "policy", "--set", "retention.m=5"]);
     let words = ["retention.m cannot be set", "retention.ms"];
-    crate::common::assert_refused(&run(set, "", WAIT_LIMIT), &words);
+    crate::common::assert_refused(&run(set, "", WAIT_TIMEOUT), &words);
     Ok(())
 }

@@ -3,7 +3,7 @@
 #![allow(clippy::disallowed_methods)] // These tests use real time.
 
 use crate::common::{
-    AuthMethod, Dev, FailureDetection, Load, QUORATE, Secured, TestResult, WAIT_LIMIT, call,
+    AuthMethod, Dev, FailureDetection, Load, QUORATE, Secured, TestResult, WAIT_TIMEOUT, call,
     fault_voters, quorate, read_all, run, s, scrape, scratch_dir, voters, wait_for,
 };
 use quorate_client as client;
@@ -120,7 +120,7 @@ fn linger(address: &str, bytes: &[u8]) -> Duration {
 
 #[test]
 fn refused_client_gets_the_reason_and_other_clients_are_unaffected() -> TestResult {
-    let mut secured = Secured::of(voters(3).detection(FailureDetection::Fixed))?;
+    let mut secured = Secured::of(voters(3).failure_detection(FailureDetection::Fixed))?;
     let load = Load::start(&secured.voters.bootstrap(), 1);
     let first = |way| secured.voters.listener(1, way);
     let slow = thread::scope(|scope| -> TestResult<_> {
@@ -137,7 +137,7 @@ fn refused_client_gets_the_reason_and_other_clients_are_unaffected() -> TestResu
             let mut tail = Command::new(QUORATE);
             tail.args(["tail", "--bootstrap-server", address, "--command-config"])
                 .arg(path);
-            let finished = run(tail, "", WAIT_LIMIT);
+            let finished = run(tail, "", WAIT_TIMEOUT);
             assert!(!finished.status.success(), "{name}");
             assert!(
                 !finished.stderr.contains("secret"),
@@ -206,13 +206,13 @@ fn make_certificate(secured: &Secured, days: &str) -> TestResult<Vec<u8>> {
         "--dir",
     ]);
     certs.arg(dir.path());
-    run(certs, "", WAIT_LIMIT).expect_success();
+    run(certs, "", WAIT_TIMEOUT).expect_success();
     Ok(fs::read(dir.path().join("localhost.pem"))?)
 }
 
 #[test]
 fn certificates_and_users_change_without_a_restart() -> TestResult {
-    let secured = Secured::of(voters(3).detection(FailureDetection::Fixed))?;
+    let secured = Secured::of(voters(3).failure_detection(FailureDetection::Fixed))?;
     assert_eq!(certificate_days(&secured), 824);
     let path = secured.file("localhost.pem");
     let loaded = |days| {
@@ -225,7 +225,7 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
     fs::write(&path, "no certificate")?;
     secured.voters.wait_for_log(1, &["The previous ones stay"]);
     assert_eq!(certificate_days(&secured), 99);
-    run(secured.client(SCRAM, &["tail"])?, "", WAIT_LIMIT).expect_success();
+    run(secured.client(SCRAM, &["tail"])?, "", WAIT_TIMEOUT).expect_success();
     fs::write(&path, make_certificate(&secured, "10")?)?;
     for id in secured.voters.ids() {
         secured.voters.signal(id, rustix::process::Signal::HUP)?;
@@ -237,13 +237,13 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
 
     let servers = secured.voters.bootstrap();
     let add = ["user", "add", "bob", "--bootstrap-server", &servers];
-    let changed = quorate(&add, "bob's secret\n", WAIT_LIMIT).expect_success();
+    let changed = quorate(&add, "bob's secret\n", WAIT_TIMEOUT).expect_success();
     assert_eq!(changed, "changed node 1\nchanged node 2\nchanged node 3\n");
     let rule = "allow READ topic * User:bob";
     quorate(
         &["acl", "add", rule, "--bootstrap-server", &servers],
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     let settings = secured.settings(SCRAM);
@@ -257,7 +257,7 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
             .args(arguments)
             .args(["--bootstrap-server", &secured.bootstrap(SCRAM)]);
         command.arg("--command-config").arg(secured.file("bob"));
-        run(command, input, WAIT_LIMIT)
+        run(command, input, WAIT_TIMEOUT)
     };
     as_bob(&["tail"], "").expect_success();
     let refused = as_bob(&["append"], "x\n").stderr;
@@ -270,7 +270,7 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
     // A user who may alter the cluster can find the leader without a permission on the topic.
     for (what, rule) in [("remove", rule), ("add", "allow ALTER cluster * User:bob")] {
         let command = ["acl", what, rule, "--bootstrap-server", &servers];
-        quorate(&command, "", WAIT_LIMIT).expect_success();
+        quorate(&command, "", WAIT_TIMEOUT).expect_success();
     }
     as_bob(&["quorum", "describe"], "").expect_success();
     let users = as_bob(&["user", "list"], "").expect_success();
@@ -281,7 +281,7 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
     quorate(
         &["user", "remove", "bob", "--bootstrap-server", &servers],
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     let refused = as_bob(&["tail"], "").stderr;
@@ -292,7 +292,7 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
 #[test]
 fn client_without_permissions_gets_addresses_but_no_topic_and_no_records() -> TestResult {
     // A new leader waits for a fetch timeout before it changes the rules in the files.
-    let mut secured = Secured::format(voters(3).detection(FailureDetection::Fixed))?;
+    let mut secured = Secured::format(voters(3).failure_detection(FailureDetection::Fixed))?;
     for id in 1..=3 {
         secured.voters.set(id, "super.users=User:localhost")?;
         let rules = "allow ALL topic * User:*\nallow ALL cluster * User:*\n";
@@ -307,7 +307,7 @@ fn client_without_permissions_gets_addresses_but_no_topic_and_no_records() -> Te
         quorate(
             &["acl", "add", &rule, "--bootstrap-server", &servers],
             "",
-            WAIT_LIMIT,
+            WAIT_TIMEOUT,
         )
         .expect_success();
     };
@@ -352,7 +352,7 @@ fn client_without_permissions_gets_addresses_but_no_topic_and_no_records() -> Te
     run(
         secured.client(SCRAM, &["append"])?,
         &"x".repeat(10_000),
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     )
     .expect_success();
     let fetched = fetching.join().expect("a response");
@@ -376,11 +376,11 @@ fn client_without_permissions_gets_addresses_but_no_topic_and_no_records() -> Te
 #[test]
 fn acls_that_would_lock_out_a_voter_are_refused() -> TestResult {
     const RULE: &str = "allow CLUSTER_ACTION cluster * User:two\n";
-    let mut secured = Secured::of(voters(3).detection(FailureDetection::Fixed))?;
+    let mut secured = Secured::of(voters(3).failure_detection(FailureDetection::Fixed))?;
     let mut certs = Command::new(QUORATE);
     certs.args(["certs", "--node", "two,localhost,127.0.0.1", "--dir"]);
     certs.arg(secured.file(""));
-    run(certs, "", WAIT_LIMIT).expect_success();
+    run(certs, "", WAIT_TIMEOUT).expect_success();
     let rules = |secured: &Secured, id| secured.voters.data_dir(id).join("acls.txt");
     let others = fs::read_to_string(rules(&secured, 1))?;
     for id in secured.voters.ids() {
@@ -429,7 +429,7 @@ fn a_secured_quorum_of_one_machine_can_grow() -> TestResult {
         client.args(command.split(' '));
         client.args(["--bootstrap-server", &dev.voters[0].address]);
         client.arg("--command-config").arg(&settings);
-        run(client, input, WAIT_LIMIT).expect_success()
+        run(client, input, WAIT_TIMEOUT).expect_success()
     };
     client("append", "secured\n");
     client("user add bob", "secret\n");
@@ -438,7 +438,7 @@ fn a_secured_quorum_of_one_machine_can_grow() -> TestResult {
         let mut add = Command::new(QUORATE);
         add.args(["dev", "--add-voter", "--dir"])
             .arg(dir.path().join("data"));
-        run(add, "", WAIT_LIMIT)
+        run(add, "", WAIT_TIMEOUT)
     };
     for id in 1..=3 {
         fs::write(file(id, "acls.txt"), "allow READ topic * User:bob\n")?;
@@ -468,7 +468,7 @@ fn a_secured_quorum_of_one_machine_can_grow() -> TestResult {
     assert!(quorum.contains("\n    4  "), "{quorum}");
     assert!(client("tail", "").contains("secured"));
     let append = ["append", "--bootstrap-server", &dev.voters[0].address];
-    assert!(!quorate(&append, "plain\n", WAIT_LIMIT).status.success());
+    assert!(!quorate(&append, "plain\n", WAIT_TIMEOUT).status.success());
     Ok(())
 }
 
@@ -480,7 +480,7 @@ fn controller_listeners_become_encrypted_node_by_node() -> TestResult {
     certs
         .args(["certs", "--node", "node,127.0.0.1", "--dir"])
         .arg(dir.path());
-    run(certs, "", WAIT_LIMIT).expect_success();
+    run(certs, "", WAIT_TIMEOUT).expect_success();
     let mut voters = fault_voters(3).start()?;
     let load = Load::start_idempotent(&voters.bootstrap(), 2);
     let dir = dir.path().display();
@@ -504,7 +504,7 @@ fn controller_listeners_become_encrypted_node_by_node() -> TestResult {
     let plain = quorate(
         &["quorum", "describe", "--bootstrap-controller", &peer],
         "",
-        WAIT_LIMIT,
+        WAIT_TIMEOUT,
     );
     assert!(
         plain.stderr.contains("the bytes belong to TLS"),
@@ -528,7 +528,7 @@ fn command_survives_a_failed_handshake_with_one_bootstrap_server() -> TestResult
     let mut tail = Command::new(QUORATE);
     tail.args(["tail", "--bootstrap-server", &servers, "--command-config"]);
     tail.arg(secured.file("alice"));
-    run(tail, "", WAIT_LIMIT).expect_success();
+    run(tail, "", WAIT_TIMEOUT).expect_success();
     let _ = server.join().expect("it was asked");
     Ok(())
 }
@@ -550,7 +550,7 @@ fn command_survives_a_follower_that_lacks_an_acl_or_a_user() -> TestResult {
         append
             .arg("--command-config")
             .arg(secured.settings_file(SCRAM)?);
-        run(append, "line\n", WAIT_LIMIT).expect_success();
+        run(append, "line\n", WAIT_TIMEOUT).expect_success();
     }
     Ok(())
 }
@@ -613,7 +613,7 @@ fn command_gets_the_topic_from_the_leader_if_the_first_node_hides_it() -> TestRe
                 "--command-config",
             ])
             .arg(&settings);
-        run(append, "line\n", WAIT_LIMIT)
+        run(append, "line\n", WAIT_TIMEOUT)
             .status
             .success()
             .then_some(())

@@ -1,6 +1,6 @@
 //! Tests which signals stop a node, and in which state they leave its directory.
 
-use crate::common::{TestResult, WAIT_LIMIT, quorate, voters};
+use crate::common::{TestResult, WAIT_TIMEOUT, quorate, voters};
 use rustix::process::Signal;
 
 #[test]
@@ -40,7 +40,7 @@ fn second_signal_skips_the_transfer_and_closes_the_log_cleanly() -> TestResult {
     let dir = voters.log_dir(leader);
     assert!(dir.join(".quorate_cleanshutdown").exists(), "{log}");
     let verify = ["log".as_ref(), "verify".as_ref(), dir.as_os_str()];
-    let verified = quorate(&verify, "", WAIT_LIMIT).expect_success();
+    let verified = quorate(&verify, "", WAIT_TIMEOUT).expect_success();
     assert!(verified.contains(" closed cleanly"), "{verified}");
     Ok(())
 }

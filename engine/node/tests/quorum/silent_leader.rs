@@ -3,7 +3,7 @@
 
 use crate::common::keys::client_with;
 use crate::common::{
-    TOPIC, TestResult, WAIT_LIMIT, client_config, fault_voters, pause, quorate, read_all, s,
+    TOPIC, TestResult, WAIT_TIMEOUT, client_config, fault_voters, pause, quorate, read_all, s,
     wait_for,
 };
 use quorate_client::{ClientOptions, batch};
@@ -101,7 +101,7 @@ fn librdkafka_and_the_cli_abandon_a_leader_isolated_from_its_peers() -> TestResu
     let commit = || {
         let sent = producer.send(BaseRecord::<(), _>::to(TOPIC).payload("value"));
         sent.map_err(|(error, _)| error)?;
-        producer.flush(WAIT_LIMIT)
+        producer.flush(WAIT_TIMEOUT)
     };
     commit()?;
     voters.network().cut_off(leader, voters.others(leader));
@@ -109,6 +109,6 @@ fn librdkafka_and_the_cli_abandon_a_leader_isolated_from_its_peers() -> TestResu
     let other = voters.address(voters.others(leader)[0]);
     assert!(read_all(&other).len() >= 2);
     let append = ["append", "--bootstrap-server", &voters.address(leader)];
-    quorate(&append, "later\n", WAIT_LIMIT).expect_success();
+    quorate(&append, "later\n", WAIT_TIMEOUT).expect_success();
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Tests how snapshots interact with the log's size limit, and how failed snapshots are handled.
 
-use crate::common::{RawClient, TestResult, WAIT_LIMIT, get, run, scrape, voter, wait_for};
+use crate::common::{RawClient, TestResult, WAIT_TIMEOUT, get, run, scrape, voter, wait_for};
 use crate::quorum::damaged_snapshots::{compacted_quorum, files, flip, put};
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_testbed::Voters;
@@ -12,7 +12,7 @@ static VALUE: [u8; 50_000] = [b'x'; 50_000];
 fn compacted_node(settings: &str) -> TestResult<Voters> {
     let node = voter().setting(settings).start()?;
     let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
-    run(node.client(&policy), "", WAIT_LIMIT).expect_success();
+    run(node.client(&policy), "", WAIT_TIMEOUT).expect_success();
     Ok(node)
 }
 

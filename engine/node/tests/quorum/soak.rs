@@ -5,8 +5,8 @@
 #![allow(clippy::disallowed_methods)] // These tests use real time.
 
 use crate::common::{
-    Background, TestResult, WAIT_LIMIT, assert_passing, client_config, consumer_from, fault_voters,
-    run, wait_for,
+    Background, TestResult, WAIT_TIMEOUT, assert_passing, client_config, consumer_from,
+    fault_voters, run, wait_for,
 };
 use crate::quorum::transfer::ensure_leader;
 use quorate_client as client;
@@ -130,7 +130,7 @@ fn log_disk_bytes(dir: &PathBuf) -> u64 {
 }
 
 fn run_client(voters: &Voters, arguments: &[&str]) {
-    run(voters.client(arguments), "", WAIT_LIMIT).expect_success();
+    run(voters.client(arguments), "", WAIT_TIMEOUT).expect_success();
 }
 
 /// Removes a follower from the voter set, wipes its directory, and adds it again.
@@ -144,7 +144,7 @@ fn replace(voters: &mut Voters) -> TestResult {
     let epoch = voters.leader()?.leader_epoch;
     wait_for("the new disk to belong to a voter", || {
         let arguments = ["quorum", "add-voter", "--id", &id.to_string()];
-        let added = run(voters.client(&arguments), "", WAIT_LIMIT);
+        let added = run(voters.client(&arguments), "", WAIT_TIMEOUT);
         let leader = voters.leader().ok()?;
         // An election can fail the command although the change is committed.
         let is_done = added.status.success() || leader.leader_epoch > epoch;
@@ -223,7 +223,7 @@ fn disk_usage_stays_near_the_state_size_and_all_readers_converge() -> TestResult
         }
     }
     send(END, Some(b"."));
-    producer.flush(WAIT_LIMIT)?;
+    producer.flush(WAIT_TIMEOUT)?;
 
     let largest = {
         largest.stop();

@@ -1,7 +1,9 @@
 //! Tests that readers see only committed records, and that a leader which is unaware of its
 //! replacement returns no stale high watermark.
 
-use crate::common::{FailureDetection, RawClient, TestResult, WAIT_LIMIT, batch, voters, wait_for};
+use crate::common::{
+    FailureDetection, RawClient, TestResult, WAIT_TIMEOUT, batch, voters, wait_for,
+};
 use quorate_testbed::Voters;
 use std::thread;
 use std::time::Duration;
@@ -31,7 +33,9 @@ fn append(voters: &Voters, ids: &[i32]) -> i64 {
 #[test]
 fn paused_leader_returns_no_stale_high_watermark_after_it_resumes() -> TestResult {
     // Only the lease protects a Fetch, and the default failure detector does not wait for it.
-    let voters = voters(3).detection(FailureDetection::Fixed).start()?;
+    let voters = voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     for _ in 0..ROUNDS {
         // An election may replace the leader at any moment before it is paused.
         let (leader, mut reader, end) = wait_for("a leader that serves a read", || {
@@ -49,7 +53,7 @@ fn paused_leader_returns_no_stale_high_watermark_after_it_resumes() -> TestResul
                 offset + 1,
             ))
         });
-        reader.wait_for_responses(WAIT_LIMIT)?;
+        reader.wait_for_responses(WAIT_TIMEOUT)?;
         voters.pause(leader)?;
         let question = thread::spawn(move || reader.fetch(end, 0));
         let news = append(&voters, &voters.others(leader));
@@ -67,7 +71,9 @@ fn paused_leader_returns_no_stale_high_watermark_after_it_resumes() -> TestResul
 /// A producer that requests fewer acknowledgements must not advance the high watermark.
 #[test]
 fn uncommitted_records_stay_invisible_for_every_acks_value() -> TestResult {
-    let voters = voters(3).detection(FailureDetection::Fixed).start()?;
+    let voters = voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let leader = voters.leader()?.leader_id;
     let end = append(&voters, &[leader]) + 1;
     let resignations = || voters.log(leader).matches("Resigned").count();

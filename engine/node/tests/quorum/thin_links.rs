@@ -1,7 +1,9 @@
 //! Tests links with little bandwidth. A batch must arrive even if its transfer outlasts the
 //! timeouts, but a link below the minimum rate counts as broken.
 
-use crate::common::{FailureDetection, RawClient, TestResult, WAIT_LIMIT, batch, voters, wait_for};
+use crate::common::{
+    FailureDetection, RawClient, TestResult, WAIT_TIMEOUT, batch, voters, wait_for,
+};
 use quorate_raft::RESPONSE_RATE_MIN;
 use quorate_testbed::{Network, Voters, Way};
 
@@ -24,14 +26,14 @@ fn limit_bandwidth(voters: &Voters, from: i32, bytes_per_s: u32) {
 
 fn client(voters: &Voters, id: i32) -> TestResult<RawClient> {
     let client = RawClient::connect(&voters.address(id))?;
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     Ok(client)
 }
 
 #[test]
 fn large_batch_commits_over_low_bandwidth_links_without_an_election() -> TestResult {
     let voters = voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .network(Network::default())
         .start()?;
     let before = voters.leader()?;
@@ -53,7 +55,7 @@ fn large_batch_commits_over_low_bandwidth_links_without_an_election() -> TestRes
 #[test]
 fn leader_on_a_link_below_the_minimum_bandwidth_is_replaced() -> TestResult {
     let voters = voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .network(Network::default())
         .start()?;
     let before = voters.leader()?;

@@ -2,7 +2,7 @@
 //! errors for producers, and a refused transfer must not disturb clients.
 
 use crate::common::{
-    Background, CommandResult, FailureDetection, Load, RawClient, Record, TestResult, WAIT_LIMIT,
+    Background, CommandResult, FailureDetection, Load, RawClient, Record, TestResult, WAIT_TIMEOUT,
     batch, read_all, run, stop_and_compare, voters, wait_for,
 };
 use quorate_client::blocking_client::BlockingClient;
@@ -19,7 +19,7 @@ use std::time::Duration;
 const TRANSFERS: usize = 9;
 
 fn transfer(voters: &Voters, to: i32) -> CommandResult {
-    run(voters.transfer(to), "", WAIT_LIMIT)
+    run(voters.transfer(to), "", WAIT_TIMEOUT)
 }
 
 /// Transfers the leadership, and returns the command's output. It repeats the command if the
@@ -93,7 +93,7 @@ fn send_until_stopped(
     stop: &AtomicBool,
 ) -> io::Result<ErrorCodes> {
     let mut client = RawClient::connect(address)?;
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     let mut sent = Vec::new();
     let mut told = ErrorCodes::new();
     while !stop.load(Ordering::Acquire) {
@@ -106,7 +106,7 @@ fn send_until_stopped(
             told.insert(sent[told.len()].clone(), error);
         }
     }
-    client.wait_for_responses(WAIT_LIMIT)?;
+    client.wait_for_responses(WAIT_TIMEOUT)?;
     while told.len() < sent.len() {
         told.insert(sent[told.len()].clone(), client.receive_produce()?.error);
     }
@@ -192,7 +192,7 @@ fn producer_with_acks_0_loses_its_connection_when_the_node_no_longer_leads() -> 
     );
     transfer_when_caught_up(&voters, leader % 3 + 1);
     client.send_produce_with(0, &batch(b"lost")).expect("sent");
-    let is_silent = client.is_silent_for(WAIT_LIMIT).unwrap_or(false);
+    let is_silent = client.is_silent_for(WAIT_TIMEOUT).unwrap_or(false);
     assert!(!is_silent, "the connection stays open");
     let values = read_all(&voters.bootstrap()).into_iter();
     let values: Vec<_> = values.filter_map(|record| record.value).collect();
@@ -202,13 +202,15 @@ fn producer_with_acks_0_loses_its_connection_when_the_node_no_longer_leads() -> 
 
 #[test]
 fn metadata_lists_a_new_leader_that_was_absent_a_moment_ago() -> TestResult {
-    let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let [away, third] = voters.others(voters.leader()?.leader_id)[..] else {
         unreachable!("three voters")
     };
     let security = ClientSecurity::default();
     let port = voters.port(third);
-    let mut client = BlockingClient::connect("127.0.0.1", port, "test", WAIT_LIMIT, &security)?;
+    let mut client = BlockingClient::connect("127.0.0.1", port, "test", WAIT_TIMEOUT, &security)?;
     let mut leader_and_nodes = || match client.ask(&MetadataRequest::default().into()) {
         Ok(ApiResponse::Metadata(said)) => {
             let nodes: Vec<i32> = said.brokers.iter().map(|one| one.node_id).collect();
@@ -225,7 +227,7 @@ fn metadata_lists_a_new_leader_that_was_absent_a_moment_ago() -> TestResult {
     });
     voters.start(away)?;
     wait_for("the new leader", || {
-        run(voters.transfer(away), "", WAIT_LIMIT);
+        run(voters.transfer(away), "", WAIT_TIMEOUT);
         let (leader, nodes) = leader_and_nodes();
         assert!(leader < 0 || nodes.contains(&leader), "{leader} {nodes:?}");
         (leader == away).then_some(())

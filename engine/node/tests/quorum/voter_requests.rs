@@ -2,7 +2,7 @@
 //! the right error and leave the log unchanged.
 
 use crate::common::{
-    FailureDetection, TestResult, WAIT_LIMIT, fixed_voters, run, voters, wait_for,
+    FailureDetection, TestResult, WAIT_TIMEOUT, fixed_voters, run, voters, wait_for,
 };
 use crate::quorum::transfer::ensure_leader;
 use quorate_client::blocking_client::BlockingClient;
@@ -19,7 +19,7 @@ fn ask(voters: &Voters, id: NodeId, request: impl Into<ApiRequest>) -> ErrorCode
     let address = voters.peer_address(id);
     let (host, port) = address.split_once(':').expect("HOST:PORT");
     let port = port.parse().expect("a port");
-    let client = BlockingClient::connect(host, port, "test", WAIT_LIMIT, &Default::default());
+    let client = BlockingClient::connect(host, port, "test", WAIT_TIMEOUT, &Default::default());
     let answer = client.expect("a node").ask(&request.into());
     match answer.expect("an answer") {
         ApiResponse::AddRaftVoter(answer) => answer.error_code,
@@ -218,7 +218,7 @@ fn each_wrong_request_gets_its_error_and_changes_nothing() -> TestResult {
 #[test]
 fn change_that_no_majority_confirms_times_out() -> TestResult {
     let voters = voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .observers(1)
         .start()?;
     voters.wait_until_caught_up(4)?;
@@ -244,16 +244,18 @@ fn change_that_no_majority_confirms_times_out() -> TestResult {
 /// Each refusal must name a remedy and leave the log unchanged.
 #[test]
 fn invalid_reassignment_targets_are_refused_with_advice() -> TestResult {
-    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let mut voters = fixed_voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .start()?;
     let refused = |voters: &Voters, arguments: &[&str]| {
-        let finished = run(voters.client(arguments), "", WAIT_LIMIT);
+        let finished = run(voters.client(arguments), "", WAIT_TIMEOUT);
         assert!(!finished.status.success(), "{finished:?}");
         finished.stderr
     };
     let reassign = |target: &'static str| ["quorum", "reassign", "--voters", target];
     let said = refused(&voters, &reassign("1,2"));
     assert!(said.contains("Run quorate quorum upgrade first"), "{said}");
-    run(voters.client(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
+    run(voters.client(&["quorum", "upgrade"]), "", WAIT_TIMEOUT).expect_success();
 
     let end = end_of_log(&voters);
     for (target, says) in [

@@ -31,10 +31,10 @@ const LOG_INTERVAL_MS: u64 = 60_000;
 
 /// The maximum number of stored problems per kind. Untrusted peers can trigger some kinds without
 /// limit.
-const OF_A_KIND_MAX: usize = 32;
+const PROBLEMS_PER_KIND_MAX: usize = 32;
 
 /// The maximum number of log lines for all problems together per [`LOG_INTERVAL_MS`].
-const LINES_MAX: u32 = 64;
+const LOG_LINES_PER_INTERVAL_MAX: u32 = 64;
 
 /// The category of a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -127,33 +127,33 @@ pub fn describe(kind: &str, id: NodeId, address: &str, text: &str) -> String {
     format!("{kind}: {who} at {address}: {text}")
 }
 
-struct Entry {
+struct TrackedProblem {
     problem: Problem,
     reported_at: Instant,
-    is_over: bool,
-    lines: Throttle,
+    is_resolved: bool,
+    log_throttle: Throttle,
 }
 
-impl Entry {
-    fn lasts(&self, now: Instant) -> bool {
-        !self.is_over && now.ms_since(self.reported_at) < EXPIRE_AFTER_MS
+impl TrackedProblem {
+    fn is_active(&self, now: Instant) -> bool {
+        !self.is_resolved && now.ms_since(self.reported_at) < EXPIRE_AFTER_MS
     }
 }
 
-struct List {
-    entries: Vec<Entry>,
-    lines: Throttle,
+struct ProblemList {
+    entries: Vec<TrackedProblem>,
+    log_throttle: Throttle,
 }
 
 /// A shared handle to a node's list of problems. Clones refer to the same list.
 #[derive(Clone)]
-pub struct Problems(Arc<Mutex<List>>);
+pub struct Problems(Arc<Mutex<ProblemList>>);
 
 impl Default for Problems {
     fn default() -> Self {
-        Self(Arc::new(Mutex::new(List {
+        Self(Arc::new(Mutex::new(ProblemList {
             entries: Vec::new(),
-            lines: Throttle::new(LINES_MAX, LOG_INTERVAL_MS),
+            log_throttle: Throttle::new(LOG_LINES_PER_INTERVAL_MAX, LOG_INTERVAL_MS),
         })))
     }
 }
@@ -163,25 +163,25 @@ impl Problems {
     pub fn report(&self, now: Instant, problem: Problem) {
         let mut list = self.lock();
         let list = &mut *list;
-        let known = |entry: &Entry| entry.problem == problem;
+        let known = |entry: &TrackedProblem| entry.problem == problem;
         let index = list.entries.iter().position(known).unwrap_or_else(|| {
             list.evict_if_full(problem.kind);
-            list.entries.push(Entry {
+            list.entries.push(TrackedProblem {
                 problem,
                 reported_at: now,
-                is_over: false,
-                lines: Throttle::new(1, LOG_INTERVAL_MS),
+                is_resolved: false,
+                log_throttle: Throttle::new(1, LOG_INTERVAL_MS),
             });
             list.entries.len() - 1
         });
-        let node = list.node_at_bootstrap_address(&list.entries[index].problem);
-        let is_duplicate = node.is_some_and(|node| node.lasts(now));
+        let node = list.find_entry_for_bootstrap_server(&list.entries[index].problem);
+        let is_duplicate = node.is_some_and(|node| node.is_active(now));
         let entry = &mut list.entries[index];
         entry.reported_at = now;
-        entry.is_over = false;
+        entry.is_resolved = false;
         if !is_duplicate
-            && entry.lines.admit(now).is_some()
-            && let Some(suppressed) = list.lines.admit(now)
+            && entry.log_throttle.admit(now).is_some()
+            && let Some(suppressed) = list.log_throttle.admit(now)
         {
             tracing::warn!(suppressed, "{}", entry.problem);
         }
@@ -193,10 +193,12 @@ impl Problems {
         for index in 0..list.entries.len() {
             let problem = &list.entries[index].problem;
             let node = list
-                .node_at_bootstrap_address(problem)
+                .find_entry_for_bootstrap_server(problem)
                 .map(|node| node.problem.id);
             let is_it = problem.kind == kind && (problem.id == id || node == Some(id));
-            if is_it && !std::mem::replace(&mut list.entries[index].is_over, true) && node.is_none()
+            if is_it
+                && !std::mem::replace(&mut list.entries[index].is_resolved, true)
+                && node.is_none()
             {
                 tracing::info!("problem {} of node {id} is solved", kind.name());
             }
@@ -210,10 +212,10 @@ impl Problems {
         let mut list = self.lock();
         list.entries.sort_by_key(|entry| entry.reported_at);
         let mut current: Vec<Problem> = Vec::new();
-        for entry in list.entries.iter().filter(|entry| entry.lasts(now)) {
+        for entry in list.entries.iter().filter(|entry| entry.is_active(now)) {
             let mut problem = entry.problem.clone();
-            if let Some(node) = list.node_at_bootstrap_address(&problem) {
-                if node.lasts(now) {
+            if let Some(node) = list.find_entry_for_bootstrap_server(&problem) {
+                if node.is_active(now) {
                     continue;
                 }
                 problem.id = node.problem.id;
@@ -226,15 +228,15 @@ impl Problems {
         current
     }
 
-    fn lock(&self) -> MutexGuard<'_, List> {
+    fn lock(&self) -> MutexGuard<'_, ProblemList> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl List {
+impl ProblemList {
     /// Returns the latest report of an unreachable node that has the address of the bootstrap
     /// server in `problem`. A node without a leader dials most voters under both names.
-    fn node_at_bootstrap_address(&self, problem: &Problem) -> Option<&Entry> {
+    fn find_entry_for_bootstrap_server(&self, problem: &Problem) -> Option<&TrackedProblem> {
         if problem.id >= 0 || problem.kind != ProblemKind::Unreachable {
             return None;
         }
@@ -253,7 +255,7 @@ impl List {
                 .zip(&self.entries)
                 .filter(|(_, entry)| entry.problem.kind == kind)
         };
-        if of_kind().count() >= OF_A_KIND_MAX
+        if of_kind().count() >= PROBLEMS_PER_KIND_MAX
             && let Some((oldest, _)) = of_kind().min_by_key(|(_, entry)| entry.reported_at)
         {
             self.entries.remove(oldest);
@@ -317,6 +319,6 @@ mod tests {
         for id in 0..1000 {
             problems.report(s(1), problem(id, "refused"));
         }
-        assert_eq!(problems.current(s(1)).len(), OF_A_KIND_MAX);
+        assert_eq!(problems.current(s(1)).len(), PROBLEMS_PER_KIND_MAX);
     }
 }

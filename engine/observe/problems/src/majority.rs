@@ -8,28 +8,32 @@ use quorate_raft::{Instant, NodeId, Raft};
 use std::fmt;
 
 /// The words by which a command recognizes a [`LostMajority`] in a node's error message.
-const MARKER: &str = " reaches only ";
+const LOST_MAJORITY_PHRASE: &str = " reaches only ";
 
 /// The voters that a node cannot reach, if the remaining ones are no majority.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LostMajority {
     /// The node that has made this observation.
-    pub node: NodeId,
+    pub reporting_node: NodeId,
     /// The number of voters in the quorum.
-    pub voters: usize,
+    pub voter_count: usize,
     /// The ids of the voters that the node cannot reach.
-    pub unreachable: Vec<NodeId>,
+    pub unreachable_voters: Vec<NodeId>,
 }
 
 impl LostMajority {
-    /// Returns `None` if a majority remains without the `unreachable` voters.
+    /// Returns `None` if a majority remains without the `unreachable_voters` voters.
     #[must_use]
-    pub fn new(node: NodeId, voters: usize, unreachable: Vec<NodeId>) -> Option<Self> {
-        (voters > 0 && 2 * unreachable.len() >= voters).then_some(Self {
-            node,
-            voters,
-            unreachable,
+    pub fn new(
+        reporting_node: NodeId,
+        voter_count: usize,
+        unreachable_voters: Vec<NodeId>,
+    ) -> Option<Self> {
+        (voter_count > 0 && 2 * unreachable_voters.len() >= voter_count).then_some(Self {
+            reporting_node,
+            voter_count,
+            unreachable_voters,
         })
     }
 
@@ -44,13 +48,13 @@ impl LostMajority {
         }
         let problems = problems.current(now);
         let is_unreachable = |id: &NodeId| {
-            let address = raft.address_of(*id).map(ToString::to_string);
+            let address = raft.voter_address(*id).map(ToString::to_string);
             let concerns_voter = |problem: &Problem| {
                 problem.kind == ProblemKind::Unreachable
                     && Some(&problem.address) == address.as_ref()
             };
             // A node that has returned with an empty disk is not the voter.
-            let is_gone = problems.iter().any(concerns_voter) || raft.is_other_directory_at(*id);
+            let is_gone = problems.iter().any(concerns_voter) || raft.has_wrong_directory_id(*id);
             *id != raft.node_id() && is_gone
         };
         let voters = raft.voters().voters();
@@ -64,19 +68,23 @@ impl LostMajority {
 
     /// Returns the rest of `message` from where it describes a lost majority, if it does.
     #[must_use]
-    pub fn find_in(message: &str) -> Option<&str> {
-        let (before, _) = message.split_once(MARKER)?;
+    pub fn find_in_message(message: &str) -> Option<&str> {
+        let (before, _) = message.split_once(LOST_MAJORITY_PHRASE)?;
         Some(&message[before.rfind("node ")?..])
     }
 
     /// Returns one sentence that names the state.
     #[must_use]
     pub fn summary(&self) -> String {
-        let Self { node, voters, .. } = self;
-        let reached = voters.saturating_sub(self.unreachable.len());
+        let Self {
+            reporting_node: node,
+            voter_count: voters,
+            ..
+        } = self;
+        let reached = voters.saturating_sub(self.unreachable_voters.len());
         format!(
-            "node {node}{MARKER}{reached} of {voters} voters, so it has no majority and cannot \
-             commit"
+            "node {node}{LOST_MAJORITY_PHRASE}{reached} of {voters} voters, so it has no majority \
+             and cannot commit"
         )
     }
 
@@ -84,7 +92,7 @@ impl LostMajority {
     #[must_use]
     pub fn advice(&self) -> String {
         let nodes: Vec<_> = self
-            .unreachable
+            .unreachable_voters
             .iter()
             .map(|id| format!("node {id}"))
             .collect();

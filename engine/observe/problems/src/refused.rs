@@ -4,7 +4,7 @@ use crate::{Problem, ProblemKind};
 use quorate_raft::{DirectoryId, Endpoint, NodeId, RefusalReason, RefusedPeer, VoterSet};
 use quorate_wire::Uuid;
 
-fn directory(id: DirectoryId) -> String {
+fn format_directory_id(id: DirectoryId) -> String {
     if id.is_defined() {
         Uuid(id.0).to_string()
     } else {
@@ -12,11 +12,11 @@ fn directory(id: DirectoryId) -> String {
     }
 }
 
-pub(super) fn address(endpoint: Option<&Endpoint>) -> String {
+pub(super) fn format_address(endpoint: Option<&Endpoint>) -> String {
     endpoint.map_or_else(|| "an unknown address".to_owned(), Endpoint::to_string)
 }
 
-fn ids(voters: &VoterSet) -> Vec<NodeId> {
+fn voter_ids(voters: &VoterSet) -> Vec<NodeId> {
     voters.voters().iter().map(|voter| voter.key.id).collect()
 }
 
@@ -26,18 +26,18 @@ pub fn problem(refused: &RefusedPeer, voters: &VoterSet) -> Problem {
     Problem::new(
         ProblemKind::Refused,
         refused.replica.id,
-        address(refused.endpoint.as_ref()),
-        describe(refused, voters),
+        format_address(refused.endpoint.as_ref()),
+        describe_refusal(refused, voters),
     )
 }
 
 /// Explains why a peer is refused, which processes are involved, and what the operator should do.
-fn describe(refused: &RefusedPeer, voters: &VoterSet) -> String {
+fn describe_refusal(refused: &RefusedPeer, voters: &VoterSet) -> String {
     let id = refused.replica.id;
-    let its_directory = directory(refused.replica.directory_id);
-    let its_address = address(refused.endpoint.as_ref());
-    let holder = directory(refused.holder);
-    let holder_address = address(refused.holder_endpoint.as_ref());
+    let its_directory = format_directory_id(refused.replica.directory_id);
+    let its_address = format_address(refused.endpoint.as_ref());
+    let holder = format_directory_id(refused.holder);
+    let holder_address = format_address(refused.holder_endpoint.as_ref());
     match refused.reason {
         RefusalReason::OtherDirectory if !refused.holder.is_defined() => format!(
             "data directory {its_directory} will replace the lost data directory of voter {id}. \
@@ -70,7 +70,7 @@ fn describe(refused: &RefusedPeer, voters: &VoterSet) -> String {
              the ids {:?}, but this node's lists {:?}. Correct the wrong list and restart that \
              node",
             refused.voters,
-            ids(voters)
+            voter_ids(voters)
         ),
     }
 }
@@ -105,14 +105,14 @@ mod tests {
             endpoint: endpoint("any"),
         };
         let voters = VoterSet::new(vec![voter(1), voter(2)]);
-        let text = describe(&refused, &voters);
+        let text = describe_refusal(&refused, &voters);
         let stray = Uuid([1; 16]).to_string();
         let two = Uuid([2; 16]).to_string();
         for word in ["node.id 2", "stray:9093", "two:9093", &stray, &two] {
             assert!(text.contains(word), "{word} in {text}");
         }
         refused.reason = RefusalReason::OtherVoters;
-        let text = describe(&refused, &voters);
+        let text = describe_refusal(&refused, &voters);
         assert!(text.contains("[2]") && text.contains("[1, 2]"), "{text}");
     }
 }

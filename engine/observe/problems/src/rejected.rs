@@ -1,19 +1,22 @@
 //! Operator-facing descriptions of peers with a different log history, a different quorum name or
 //! an outdated release.
 
-use crate::refused::address;
+use crate::refused::format_address;
 use crate::{Problem, ProblemKind};
-use quorate_raft::{HistoryId, Mismatch, Rejected};
+use quorate_raft::{HistoryId, PeerRejectionReason, RejectedPeer};
 
-const ADVICE: &str = "Neither log is changed. Find out which log has your records. Stop the nodes \
-                      of the other log, and format them as new nodes (see \"Two histories\" in \
-                      docs/repair.md)";
+const HISTORY_MISMATCH_ADVICE: &str = "Neither log is changed. Find out which log has your \
+                      records. Stop the nodes of the other log, and format them as new nodes (see \
+                      \"Two histories\" in docs/repair.md)";
 
 /// Formats a log history id for messages to the operator.
 #[must_use]
-pub fn history_name(history: HistoryId) -> String {
+pub fn format_history_id(history: HistoryId) -> String {
     match history {
-        HistoryId { origin: 0, id: 0 } => "a history without an id".to_owned(),
+        HistoryId {
+            restore_origin_id: 0,
+            id: 0,
+        } => "a history without an id".to_owned(),
         HistoryId { id: 0, .. } => "a history that began with a restore or a recovery".to_owned(),
         HistoryId { id, .. } => format!("history {id:016x}"),
     }
@@ -21,11 +24,11 @@ pub fn history_name(history: HistoryId) -> String {
 
 /// Converts a peer that was rejected for its log history, quorum name or release into a problem.
 #[must_use]
-pub fn problem(rejected: &Rejected) -> Problem {
+pub fn rejected_peer_problem(rejected: &RejectedPeer) -> Problem {
     let text = match rejected.mismatch {
-        Mismatch::History { own, other }
-            if own.origin != other.origin
-                && own.origin.min(other.origin) > 0
+        PeerRejectionReason::History { own, other }
+            if own.restore_origin_id != other.restore_origin_id
+                && own.restore_origin_id.min(other.restore_origin_id) > 0
                 && (own.id, other.id) == (0, 0) =>
         {
             "its log has another history: it and this node come from different backups or \
@@ -33,28 +36,32 @@ pub fn problem(rejected: &Rejected) -> Problem {
              format them again with the same backup and the same --offset-gap"
                 .to_owned()
         }
-        Mismatch::History { own, other }
-            if own.origin != other.origin && own.origin.min(other.origin) > 0 =>
+        PeerRejectionReason::History { own, other }
+            if own.restore_origin_id != other.restore_origin_id
+                && own.restore_origin_id.min(other.restore_origin_id) > 0 =>
         {
             format!(
                 "its log has another history: it and this node come from different backups or \
-             recoveries. All voters need the same backup and the same --offset-gap. {ADVICE}"
+             recoveries. All voters need the same backup and the same --offset-gap. \
+             {HISTORY_MISMATCH_ADVICE}"
             )
         }
-        Mismatch::History { own, other } => format!(
+        PeerRejectionReason::History { own, other } => format!(
             "its log has another history: it has {}, and this node has {}. A first voter was \
-             formatted again, or one side was restored or recovered. {ADVICE}",
-            history_name(other),
-            history_name(own)
+             formatted again, or one side was restored or recovered. {HISTORY_MISMATCH_ADVICE}",
+            format_history_id(other),
+            format_history_id(own)
         ),
-        Mismatch::LacksCommitted { committed } => format!(
+        PeerRejectionReason::LacksCommitted { committed } => format!(
             "it is a leader, but lacks records before offset {committed} that this node knows to \
-             be committed. So its log has another history. {ADVICE}"
+             be committed. So its log has another history. {HISTORY_MISMATCH_ADVICE}"
         ),
-        Mismatch::Name => "its quorum has another name. Correct the address, or give the new node \
+        PeerRejectionReason::Name => {
+            "its quorum has another name. Correct the address, or give the new node \
                            the quorum.name or --initial-cluster-token of its quorum"
-            .to_owned(),
-        Mismatch::Release { needed } => format!(
+                .to_owned()
+        }
+        PeerRejectionReason::Release { needed } => format!(
             "its release cannot read log version {needed}, which this quorum uses, so it gets no \
              records. Upgrade that node"
         ),
@@ -62,7 +69,7 @@ pub fn problem(rejected: &Rejected) -> Problem {
     Problem::new(
         ProblemKind::Refused,
         rejected.id,
-        address(rejected.endpoint.as_ref()),
+        format_address(rejected.endpoint.as_ref()),
         text,
     )
 }

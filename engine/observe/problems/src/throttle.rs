@@ -6,19 +6,19 @@ use quorate_raft::Instant;
 #[derive(Clone, Copy, Debug)]
 pub struct Throttle {
     interval_ms: u64,
-    lines_max: u32,
+    lines_per_window_max: u32,
     window_start: Option<Instant>,
     admitted_lines: u32,
     suppressed_lines: u64,
 }
 
 impl Throttle {
-    /// Creates a limiter that allows `lines_max` lines per `interval_ms`.
+    /// Creates a limiter that allows `lines_per_window_max` lines per `interval_ms`.
     #[must_use]
-    pub const fn new(lines_max: u32, interval_ms: u64) -> Self {
+    pub const fn new(lines_per_window_max: u32, interval_ms: u64) -> Self {
         Self {
             interval_ms,
-            lines_max,
+            lines_per_window_max,
             window_start: None,
             admitted_lines: 0,
             suppressed_lines: 0,
@@ -35,7 +35,7 @@ impl Throttle {
             self.window_start = Some(now);
             self.admitted_lines = 0;
         }
-        if self.admitted_lines < self.lines_max {
+        if self.admitted_lines < self.lines_per_window_max {
             self.admitted_lines += 1;
             return Some(std::mem::take(&mut self.suppressed_lines));
         }

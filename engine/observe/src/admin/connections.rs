@@ -5,7 +5,7 @@
 //! connection without a complete request is evicted, so that idle clients cannot lock out a health
 //! probe.
 
-use super::http::{self, HEAD_BYTES_MAX, Parsed, Request, Response};
+use super::http::{self, ParseOutcome, REQUEST_HEAD_BYTES_MAX, Request, Response};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Resource, getrlimit};
 use std::io::{self, Read, Write};
@@ -25,7 +25,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// the client lose the response.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of extra bytes to discard after a request before closing the connection.
-const DISCARDED_MAX: usize = 1024 * 1024;
+const DISCARDED_BYTES_MAX: usize = 1024 * 1024;
 /// The backoff after a failed accept, for example when the process is out of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
@@ -33,17 +33,17 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 pub(super) struct Connections {
     listeners: Vec<TcpListener>,
     /// The open connections, oldest first.
-    open: Vec<Connection>,
-    accept_after: Option<Instant>,
+    open_connections: Vec<Connection>,
+    accept_paused_until: Option<Instant>,
 }
 
 struct Connection {
     stream: TcpStream,
-    state: State,
+    state: ConnectionState,
     deadline: Instant,
 }
 
-enum State {
+enum ConnectionState {
     Reading(Vec<u8>),
     Writing {
         bytes: Vec<u8>,
@@ -67,14 +67,14 @@ impl Connections {
         }
         Ok(Self {
             listeners,
-            open: Vec::new(),
-            accept_after: None,
+            open_connections: Vec::new(),
+            accept_paused_until: None,
         })
     }
 
     #[cfg(test)]
     fn len(&self) -> usize {
-        self.open.len()
+        self.open_connections.len()
     }
 
     /// Runs one iteration: waits for socket events until `until` at the latest, serves the ready
@@ -90,14 +90,14 @@ impl Connections {
     ) -> io::Result<()> {
         let wait = self.next_deadline(until).saturating_duration_since(now());
         let (may_accept, ready) = self.poll(wait, now())?;
-        for (connection, ready) in self.open.iter_mut().zip(ready) {
+        for (connection, ready) in self.open_connections.iter_mut().zip(ready) {
             if ready {
-                connection.advance(now(), &mut answer);
+                connection.drive_io(now(), &mut answer);
             }
         }
         let moment = now();
-        self.open.retain(|connection| {
-            !matches!(connection.state, State::Done) && connection.deadline > moment
+        self.open_connections.retain(|connection| {
+            !matches!(connection.state, ConnectionState::Done) && connection.deadline > moment
         });
         if may_accept {
             for index in 0..self.listeners.len() {
@@ -108,26 +108,29 @@ impl Connections {
     }
 
     fn next_deadline(&self, until: Instant) -> Instant {
-        let deadlines = self.open.iter().map(|connection| connection.deadline);
-        let all = deadlines.chain(self.accept_after).chain([until]);
+        let deadlines = self
+            .open_connections
+            .iter()
+            .map(|connection| connection.deadline);
+        let all = deadlines.chain(self.accept_paused_until).chain([until]);
         all.min().unwrap_or(until)
     }
 
     /// Waits for socket events. Returns whether any listener is ready, and the readiness of each
     /// connection.
     fn poll(&mut self, wait: Duration, now: Instant) -> io::Result<(bool, Vec<bool>)> {
-        if self.accept_after.is_some_and(|at| at <= now) {
-            self.accept_after = None;
+        if self.accept_paused_until.is_some_and(|at| at <= now) {
+            self.accept_paused_until = None;
         }
-        let accepts = match self.accept_after {
+        let accepts = match self.accept_paused_until {
             None => PollFlags::IN,
             Some(_) => PollFlags::empty(),
         };
-        let mut fds = Vec::with_capacity(self.open.len() + self.listeners.len());
+        let mut fds = Vec::with_capacity(self.open_connections.len() + self.listeners.len());
         fds.extend(self.listeners.iter().map(|one| PollFd::new(one, accepts)));
-        for connection in &self.open {
+        for connection in &self.open_connections {
             let wanted = match connection.state {
-                State::Writing { .. } => PollFlags::OUT,
+                ConnectionState::Writing { .. } => PollFlags::OUT,
                 _ => PollFlags::IN,
             };
             fds.push(PollFd::new(&connection.stream, wanted));
@@ -158,51 +161,52 @@ impl Connections {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
                 Err(_) => {
-                    self.accept_after = Some(now() + ACCEPT_BACKOFF);
+                    self.accept_paused_until = Some(now() + ACCEPT_BACKOFF);
                     return;
                 }
             };
             if stream.set_nonblocking(true).is_err() {
                 continue;
             }
-            if self.open.len() >= connections_max() {
-                self.open.remove(self.eviction_candidate());
+            if self.open_connections.len() >= connections_max() {
+                self.open_connections.remove(self.eviction_candidate());
             }
             let mut connection = Connection {
                 stream,
-                state: State::Reading(Vec::new()),
+                state: ConnectionState::Reading(Vec::new()),
                 deadline: now() + REQUEST_TIMEOUT,
             };
             // The request is often there already.
-            connection.advance(now(), answer);
-            self.open.push(connection);
+            connection.drive_io(now(), answer);
+            self.open_connections.push(connection);
         }
     }
 
     /// Returns the index of the connection to evict: the oldest one without a complete request, or
     /// else the oldest overall.
     fn eviction_candidate(&self) -> usize {
-        let mut all = self.open.iter();
-        let reads = |connection: &Connection| matches!(connection.state, State::Reading(_));
+        let mut all = self.open_connections.iter();
+        let reads =
+            |connection: &Connection| matches!(connection.state, ConnectionState::Reading(_));
         all.position(reads).unwrap_or(0)
     }
 }
 
 impl Connection {
     /// Reads and writes until the socket would block or the connection is finished.
-    fn advance(&mut self, now: Instant, answer: &mut impl FnMut(&Request) -> Response) {
+    fn drive_io(&mut self, now: Instant, answer: &mut impl FnMut(&Request) -> Response) {
         loop {
             let step = match &mut self.state {
-                State::Reading(_) => self.read(now, answer),
-                State::Writing { .. } => self.write(now),
-                State::Closing { .. } => self.discard(),
-                State::Done => return,
+                ConnectionState::Reading(_) => self.read(now, answer),
+                ConnectionState::Writing { .. } => self.write(now),
+                ConnectionState::Closing { .. } => self.discard_input(),
+                ConnectionState::Done => return,
             };
             match step {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(_) => self.state = State::Done,
+                Err(_) => self.state = ConnectionState::Done,
             }
         }
     }
@@ -212,23 +216,23 @@ impl Connection {
         now: Instant,
         answer: &mut impl FnMut(&Request) -> Response,
     ) -> io::Result<()> {
-        let State::Reading(input) = &mut self.state else {
+        let ConnectionState::Reading(input) = &mut self.state else {
             return Ok(());
         };
         let mut bytes = [0; 1024];
-        let room = bytes.len().min(HEAD_BYTES_MAX - input.len());
+        let room = bytes.len().min(REQUEST_HEAD_BYTES_MAX - input.len());
         let count = self.stream.read(&mut bytes[..room])?;
         if count == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         input.extend_from_slice(&bytes[..count]);
         let (response, is_head) = match http::parse(input) {
-            Parsed::Partial => return Ok(()),
-            Parsed::Refused(response) => (response, false),
-            Parsed::Get(request) => (answer(&request), request.is_head),
+            ParseOutcome::Partial => return Ok(()),
+            ParseOutcome::Refused(response) => (response, false),
+            ParseOutcome::Get(request) => (answer(&request), request.is_head),
         };
         self.deadline = now + RESPONSE_TIMEOUT;
-        self.state = State::Writing {
+        self.state = ConnectionState::Writing {
             bytes: response.into_bytes(is_head),
             written: 0,
         };
@@ -236,26 +240,26 @@ impl Connection {
     }
 
     fn write(&mut self, now: Instant) -> io::Result<()> {
-        let State::Writing { bytes, written } = &mut self.state else {
+        let ConnectionState::Writing { bytes, written } = &mut self.state else {
             return Ok(());
         };
         *written += self.stream.write(&bytes[*written..])?;
         if *written == bytes.len() {
             self.stream.shutdown(Shutdown::Write)?;
             self.deadline = now + CLOSE_TIMEOUT;
-            self.state = State::Closing { discarded: 0 };
+            self.state = ConnectionState::Closing { discarded: 0 };
         }
         Ok(())
     }
 
-    fn discard(&mut self) -> io::Result<()> {
-        let State::Closing { discarded } = &mut self.state else {
+    fn discard_input(&mut self) -> io::Result<()> {
+        let ConnectionState::Closing { discarded } = &mut self.state else {
             return Ok(());
         };
         let count = self.stream.read(&mut [0; 4096])?;
         *discarded += count;
-        if count == 0 || *discarded > DISCARDED_MAX {
-            self.state = State::Done;
+        if count == 0 || *discarded > DISCARDED_BYTES_MAX {
+            self.state = ConnectionState::Done;
         }
         Ok(())
     }

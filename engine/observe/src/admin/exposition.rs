@@ -12,7 +12,7 @@ pub struct Exposition {
 
 /// The type of a metric family.
 #[derive(Clone, Copy, Debug)]
-pub enum Kind {
+pub enum MetricType {
     Counter,
     Gauge,
     Histogram,
@@ -23,25 +23,25 @@ pub type Labels<'a> = &'a [(&'a str, &'a str)];
 
 impl Exposition {
     /// Writes the `HELP` and `TYPE` lines that start a metric family. An empty `help` is omitted.
-    pub fn family(&mut self, name: &str, kind: Kind, help: &str) {
+    pub fn begin_family(&mut self, name: &str, kind: MetricType, help: &str) {
         let kind = match kind {
-            Kind::Counter => "counter",
-            Kind::Gauge => "gauge",
-            Kind::Histogram => "histogram",
+            MetricType::Counter => "counter",
+            MetricType::Gauge => "gauge",
+            MetricType::Histogram => "histogram",
         };
         if !help.is_empty() {
-            self.line(format_args!("# HELP {name} {help}"));
+            self.write_raw_line(format_args!("# HELP {name} {help}"));
         }
-        self.line(format_args!("# TYPE {name} {kind}"));
+        self.write_raw_line(format_args!("# TYPE {name} {kind}"));
     }
 
     /// Writes a line that is already in the exposition format.
-    pub fn line(&mut self, line: impl Display) {
+    pub fn write_raw_line(&mut self, line: impl Display) {
         writeln!(self.text, "{line}").expect("it is a String");
     }
 
     /// Writes one sample of the current family.
-    pub fn sample(&mut self, name: &str, labels: Labels<'_>, value: impl Display) {
+    pub fn write_sample(&mut self, name: &str, labels: Labels<'_>, value: impl Display) {
         self.text.push_str(name);
         for (index, (label, value)) in labels.iter().enumerate() {
             self.text.push(if index == 0 { '{' } else { ',' });
@@ -56,14 +56,20 @@ impl Exposition {
     }
 
     /// Writes a family with a single unlabelled sample.
-    pub fn one(&mut self, name: &str, kind: Kind, help: &str, value: impl Display) {
-        self.family(name, kind, help);
-        self.sample(name, &[], value);
+    pub fn write_single_metric(
+        &mut self,
+        name: &str,
+        kind: MetricType,
+        help: &str,
+        value: impl Display,
+    ) {
+        self.begin_family(name, kind, help);
+        self.write_sample(name, &[], value);
     }
 
     /// Writes one sample per counter, with the counter's name as the value of the extra label
     /// `label`.
-    pub(super) fn named_counters(
+    pub(super) fn write_named_counters(
         &mut self,
         name: &str,
         labels: Labels<'_>,
@@ -72,16 +78,16 @@ impl Exposition {
     ) {
         for (value, count) in counters.read() {
             let labels: Vec<_> = labels.iter().copied().chain([(label, value)]).collect();
-            self.sample(name, &labels, count);
+            self.write_sample(name, &labels, count);
         }
     }
 
     /// Writes the buckets, sum and count of a histogram in the current family.
-    pub(super) fn histogram(
+    pub(super) fn write_histogram(
         &mut self,
         name: &str,
         labels: Labels<'_>,
-        scale: &Scale,
+        scale: &BucketScale,
         histogram: &Histogram,
     ) {
         let counts: Counts = histogram.read();
@@ -89,12 +95,12 @@ impl Exposition {
             .bounds()
             .map(|bound| (scale.format_value(bound), counts.at_most(bound)));
         let sum = scale.format_value(counts.sum());
-        self.buckets(name, labels, buckets, sum, counts.count());
+        self.write_buckets(name, labels, buckets, sum, counts.count());
     }
 
     /// Writes a histogram in the current family from its finite upper bounds, each with its
     /// cumulative count.
-    pub fn buckets(
+    pub fn write_buckets(
         &mut self,
         name: &str,
         labels: Labels<'_>,
@@ -105,10 +111,10 @@ impl Exposition {
         let bucket = format!("{name}_bucket");
         for (bound, within) in buckets.chain([("+Inf".to_owned(), count)]) {
             let labels: Vec<_> = labels.iter().copied().chain([("le", &*bound)]).collect();
-            self.sample(&bucket, &labels, within);
+            self.write_sample(&bucket, &labels, within);
         }
-        self.sample(&format!("{name}_sum"), labels, sum);
-        self.sample(&format!("{name}_count"), labels, count);
+        self.write_sample(&format!("{name}_sum"), labels, sum);
+        self.write_sample(&format!("{name}_count"), labels, count);
     }
 
     pub fn into_text(self) -> String {
@@ -121,53 +127,54 @@ impl Exposition {
 /// The bounds are powers of two and optionally their midpoints, because the counts for those are
 /// exact (see [`Counts::at_most`]). As in Prometheus, a bucket includes its upper bound.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Scale {
+pub(super) struct BucketScale {
     /// The base-2 logarithm of the lowest bucket bound.
-    pub first_bit: u32,
+    pub lowest_bound_log2: u32,
     /// The base-2 logarithm of the highest bucket bound.
-    pub last_bit: u32,
+    pub highest_bound_log2: u32,
     /// The divisor that converts recorded values to the exposed unit.
-    pub divisor: u32,
+    pub unit_divisor: u32,
     /// Whether the midpoints between powers of two are also bucket bounds.
-    pub halves: bool,
+    pub has_midpoint_bounds: bool,
 }
 
 /// Buckets for durations from 16 µs to 17 s, recorded in ns and exposed in seconds.
-pub(super) const SECONDS: Scale = Scale {
-    first_bit: 14,
-    last_bit: 34,
-    divisor: 1_000_000_000,
-    halves: true,
+pub(super) const DURATION_BUCKETS: BucketScale = BucketScale {
+    lowest_bound_log2: 14,
+    highest_bound_log2: 34,
+    unit_divisor: 1_000_000_000,
+    has_midpoint_bounds: true,
 };
 
 /// Buckets for sizes from 64 bytes to 16 MiB.
-pub(super) const BYTES: Scale = Scale {
-    first_bit: 6,
-    last_bit: 24,
-    divisor: 1,
-    halves: false,
+pub(super) const SIZE_BUCKETS: BucketScale = BucketScale {
+    lowest_bound_log2: 6,
+    highest_bound_log2: 24,
+    unit_divisor: 1,
+    has_midpoint_bounds: false,
 };
 
 /// Buckets for counts from 1 to 16,384.
-pub(super) const COUNTS: Scale = Scale {
-    first_bit: 0,
-    last_bit: 14,
-    divisor: 1,
-    halves: false,
+pub(super) const COUNT_BUCKETS: BucketScale = BucketScale {
+    lowest_bound_log2: 0,
+    highest_bound_log2: 14,
+    unit_divisor: 1,
+    has_midpoint_bounds: false,
 };
 
-impl Scale {
+impl BucketScale {
     fn bounds(self) -> impl Iterator<Item = u64> {
-        (self.first_bit..=self.last_bit).flat_map(move |bit| {
+        (self.lowest_bound_log2..=self.highest_bound_log2).flat_map(move |bit| {
             let whole = 1u64 << bit;
-            let middle = (self.halves && bit < self.last_bit).then_some(whole + whole / 2);
+            let middle = (self.has_midpoint_bounds && bit < self.highest_bound_log2)
+                .then_some(whole + whole / 2);
             [Some(whole), middle].into_iter().flatten()
         })
     }
 
     #[allow(clippy::cast_precision_loss)] // only used for display
     fn format_value(self, value: u64) -> String {
-        match self.divisor {
+        match self.unit_divisor {
             1 => value.to_string(),
             divisor => (value as f64 / f64::from(divisor)).to_string(),
         }
@@ -192,8 +199,8 @@ mod tests {
     #[test]
     fn label_values_are_escaped() {
         let mut page = Exposition::default();
-        page.family("a", Kind::Gauge, "Help.");
-        page.sample("a", &[("x", "q\"\\\n"), ("y", "")], -1);
+        page.begin_family("a", MetricType::Gauge, "Help.");
+        page.write_sample("a", &[("x", "q\"\\\n"), ("y", "")], -1);
         assert_eq!(
             page.into_text(),
             "# HELP a Help.\n# TYPE a gauge\na{x=\"q\\\"\\\\\\n\",y=\"\"} -1\n"
@@ -207,12 +214,12 @@ mod tests {
             histogram.record(value);
         }
         let mut page = Exposition::default();
-        let scale = Scale {
-            first_bit: 1,
-            last_bit: 3,
-            ..COUNTS
+        let scale = BucketScale {
+            lowest_bound_log2: 1,
+            highest_bound_log2: 3,
+            ..COUNT_BUCKETS
         };
-        page.histogram("h", &[("s", "t")], &scale, &histogram);
+        page.write_histogram("h", &[("s", "t")], &scale, &histogram);
         assert_eq!(
             page.into_text(),
             "h_bucket{s=\"t\",le=\"2\"} 3\nh_bucket{s=\"t\",le=\"4\"} 4\n\
@@ -223,8 +230,8 @@ mod tests {
 
     #[test]
     fn times_are_shown_in_seconds() {
-        assert_eq!(SECONDS.format_value(1 << 30), "1.073741824");
-        assert_eq!(SECONDS.bounds().count(), 41);
-        assert_eq!(SECONDS.bounds().next(), Some(16_384));
+        assert_eq!(DURATION_BUCKETS.format_value(1 << 30), "1.073741824");
+        assert_eq!(DURATION_BUCKETS.bounds().count(), 41);
+        assert_eq!(DURATION_BUCKETS.bounds().next(), Some(16_384));
     }
 }

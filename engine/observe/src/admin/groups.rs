@@ -1,7 +1,7 @@
 //! Reports the lag and the storage use of consumer groups in the metrics and on the status page.
 
-use super::exposition::{Exposition, Kind};
-use quorate_replica::replica::GroupReport;
+use super::exposition::{Exposition, MetricType};
+use quorate_replica::replica::ConsumerGroupReport;
 use quorate_storage::{GroupMembers, GroupOffsets};
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -10,10 +10,10 @@ use std::cmp::Reverse;
 const REPORTED_GROUPS_MAX: usize = 1000;
 
 /// The percentage of a storage limit at which the status page shows a warning.
-const WARNING_PERCENT: u64 = 90;
+const QUOTA_WARNING_PERCENT: u64 = 90;
 
 #[derive(Debug, Serialize)]
-pub(super) struct Group<'a> {
+pub(super) struct ConsumerGroupStatus<'a> {
     name: &'a str,
     offset: i64,
     lag: i64,
@@ -22,31 +22,31 @@ pub(super) struct Group<'a> {
 
 /// The consumer group section of `/api/status`.
 #[derive(Debug, Serialize)]
-pub(super) struct Groups<'a> {
+pub(super) struct ConsumerGroupsSection<'a> {
     /// The number of groups with a committed offset.
     count: usize,
     /// The offsets and lag of the most recently active groups. Empty unless this node leads.
-    shown: Vec<Group<'a>>,
+    shown: Vec<ConsumerGroupStatus<'a>>,
     warnings: Vec<String>,
 }
 
 /// A storage quota for consumer groups: its label, the bytes used, the limit, and the consequence
 /// of reaching the limit.
-type Space = (&'static str, u64, Option<u64>, &'static str);
+type QuotaUsage = (&'static str, u64, Option<u64>, &'static str);
 
-fn spaces(report: &GroupReport) -> [Space; 3] {
+fn quota_usages(report: &ConsumerGroupReport) -> [QuotaUsage; 3] {
     let bytes = |count: usize| count as u64;
     [
         (
             "offsets",
-            bytes(report.offsets.bytes()),
+            bytes(report.offsets.encoded_bytes()),
             Some(bytes(GroupOffsets::BYTES_MAX)),
             "new groups cannot commit offsets. Delete unused groups with `quorate group delete`",
         ),
         (
             "members",
-            bytes(report.members_bytes),
-            Some(bytes(GroupMembers::BYTES_MAX)),
+            bytes(report.membership_bytes),
+            Some(bytes(GroupMembers::ENCODED_BYTES_MAX)),
             "additional groups rebalance after each leader change",
         ),
         (
@@ -58,27 +58,30 @@ fn spaces(report: &GroupReport) -> [Space; 3] {
     ]
 }
 
-fn reported_groups(report: &GroupReport) -> Vec<Group<'_>> {
-    let Some((earliest, latest)) = report.range else {
+fn most_recently_active_groups(report: &ConsumerGroupReport) -> Vec<ConsumerGroupStatus<'_>> {
+    let Some((earliest, latest)) = report.log_offset_range else {
         return Vec::new();
     };
-    let groups = report.offsets.iter().map(|(name, committed)| Group {
-        name,
-        offset: committed.offset.0,
-        lag: (latest.0 - committed.offset.max(earliest).0).max(0),
-        committed_ms: committed.time_ms,
-    });
-    let mut groups: Vec<Group<'_>> = groups.collect();
+    let groups = report
+        .offsets
+        .iter()
+        .map(|(name, committed)| ConsumerGroupStatus {
+            name,
+            offset: committed.offset.0,
+            lag: (latest.0 - committed.offset.max(earliest).0).max(0),
+            committed_ms: committed.time_ms,
+        });
+    let mut groups: Vec<ConsumerGroupStatus<'_>> = groups.collect();
     groups.sort_by_key(|group| Reverse(group.committed_ms));
     groups.truncate(REPORTED_GROUPS_MAX);
     groups.sort_by_key(|group| group.name);
     groups
 }
 
-impl<'a> Groups<'a> {
-    pub(super) fn of(report: &'a GroupReport) -> Self {
-        let warning = |(space, bytes, max, then): Space| {
-            let max = max.filter(|max| bytes >= max / 100 * WARNING_PERCENT)?;
+impl<'a> ConsumerGroupsSection<'a> {
+    pub(super) fn from_report(report: &'a ConsumerGroupReport) -> Self {
+        let warning = |(space, bytes, max, then): QuotaUsage| {
+            let max = max.filter(|max| bytes >= max / 100 * QUOTA_WARNING_PERCENT)?;
             Some(format!(
                 "Consumer groups use {bytes} of {max} bytes of their space \"{space}\". At the \
                  limit, {then}."
@@ -86,45 +89,48 @@ impl<'a> Groups<'a> {
         };
         Self {
             count: report.offsets.iter().count(),
-            shown: reported_groups(report),
-            warnings: spaces(report).into_iter().filter_map(warning).collect(),
+            shown: most_recently_active_groups(report),
+            warnings: quota_usages(report)
+                .into_iter()
+                .filter_map(warning)
+                .collect(),
         }
     }
 }
 
-pub(super) fn write_groups(page: &mut Exposition, report: &GroupReport) {
+pub(super) fn write_group_metrics(page: &mut Exposition, report: &ConsumerGroupReport) {
     let help = "Consumer groups with a committed offset.";
-    page.one(
+    page.write_single_metric(
         "quorate_groups",
-        Kind::Gauge,
+        MetricType::Gauge,
         help,
         report.offsets.iter().count(),
     );
     let name = "quorate_group_lag";
     let help =
         "Consumer group lag on the leader: the latest offset minus the group's committed offset.";
-    page.family(name, Kind::Gauge, help);
-    for group in reported_groups(report) {
-        page.sample(name, &[("group", group.name)], group.lag);
+    page.begin_family(name, MetricType::Gauge, help);
+    for group in most_recently_active_groups(report) {
+        page.write_sample(name, &[("group", group.name)], group.lag);
     }
     let name = "quorate_group_bytes";
-    page.family(
+    page.begin_family(
         name,
-        Kind::Gauge,
+        MetricType::Gauge,
         "Bytes used by consumer groups, by storage space.",
     );
-    for (space, bytes, ..) in spaces(report) {
-        page.sample(name, &[("space", space)], bytes);
+    for (space, bytes, ..) in quota_usages(report) {
+        page.write_sample(name, &[("space", space)], bytes);
     }
     let name = "quorate_group_bytes_max";
-    page.family(
+    page.begin_family(
         name,
-        Kind::Gauge,
+        MetricType::Gauge,
         "Size limit in bytes of each storage space for consumer groups that has a limit.",
     );
-    for (space, _, max, _) in spaces(report) {
+    for (space, _, max, _) in quota_usages(report) {
         if let Some(max) = max {
-            page.sample(name, &[("space", space)], max);
+            page.write_sample(name, &[("space", space)], max);
         }
     }
 }

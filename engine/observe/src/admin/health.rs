@@ -4,17 +4,19 @@
 //! working quorum. A node that is waiting for its peers is live but not ready, because restarting
 //! it would not help.
 //!
-//! The replica's list of faults (`Signs`) decides which checks fail. This module names and explains
-//! them.
+//! The replica's list of faults (`HealthIndicators`) decides which checks fail. This module names
+//! and explains them.
 
-use super::inquiry::{Details, NodeStatus, Silence};
+use super::inquiry::{NodeStatus, Silence, StatusDetails};
 use quorate_raft::{Instant, Role};
-use quorate_replica::replica::{Fault, LogSize, QuotaLevel, RepairState, Signs, SnapshotFailures};
+use quorate_replica::replica::{
+    Fault, HealthIndicators, LogSize, QuotaLevel, RepairState, SnapshotFailures,
+};
 use quorate_security::Guard;
 use serde::Serialize;
 
 /// The time without a response after which the raft loop is considered stuck.
-const STUCK_AFTER_MS: u64 = 5_000;
+const STUCK_LOOP_THRESHOLD_MS: u64 = 5_000;
 
 /// The result of one health check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -32,7 +34,7 @@ impl Check {
     }
 
     /// Formats the check as a line of `?verbose` output, in the style of Kubernetes.
-    pub(super) fn line(&self) -> String {
+    pub(super) fn format_line(&self) -> String {
         let sign = if self.ok { '+' } else { '-' };
         format!("[{sign}]{}: {}\n", self.name, self.says)
     }
@@ -48,7 +50,7 @@ pub(super) fn liveness(now: Instant, silence: Option<Silence>) -> Check {
         Some(Silence::Since(since)) => {
             let ms = now.ms_since(since);
             let says = format!("no progress for {ms} ms");
-            Check::new("raft-loop", ms < STUCK_AFTER_MS, says)
+            Check::new("raft-loop", ms < STUCK_LOOP_THRESHOLD_MS, says)
         }
     }
 }
@@ -57,7 +59,7 @@ pub(super) fn liveness(now: Instant, silence: Option<Silence>) -> Check {
 pub(super) fn readiness(
     now: Instant,
     status: Result<&NodeStatus, Silence>,
-    details: &Details,
+    details: &StatusDetails,
 ) -> Vec<Check> {
     let status = match status {
         Ok(status) => status,
@@ -76,88 +78,96 @@ pub(super) fn readiness(
     } else {
         Check::new("running", true, "not shutting down")
     };
-    let signs = &Signs {
-        leads: status.role == Role::Leader,
-        hears_leader: status.hears_leader,
+    let signs = &HealthIndicators {
+        is_leader: status.role == Role::Leader,
+        has_leader_contact: status.hears_leader,
         has_majority: status.has_majority,
-        behind_ms: status.caught_up_at.map(|at| status.at.ms_since(at)),
-        stalled_ms: status.disk_stalled_since.map(|at| status.at.ms_since(at)),
+        replication_lag_ms: status.caught_up_at.map(|at| status.at.ms_since(at)),
+        disk_stalled_ms: status.disk_stalled_since.map(|at| status.at.ms_since(at)),
         is_disk_full: status.is_disk_full,
-        is_majority_full: details.is_majority_full,
-        repair: status.keeping.repair,
-        snapshots_fail: details.failures.reason.is_some(),
+        is_majority_disk_full: details.is_majority_disk_full,
+        repair_state: status.keeping.repair,
+        are_snapshots_failing: details.snapshot_failures.reason.is_some(),
     };
-    let mut leader = leader_known(status);
-    if let Some(cause) = &details.election_wait {
+    let mut leader = check_leader_known(status);
+    if let Some(cause) = &details.election_wait_reason {
         leader.says = format!("{}; {cause}", leader.says);
     }
     let mut checks = vec![liveness(now, None), running, leader];
     match status.role {
-        Role::Leader => checks.extend([epoch_begun(status), majority(signs)]),
-        Role::Follower => checks.extend([leader_contact(signs), caught_up(status, signs)]),
+        Role::Leader => {
+            checks.extend([check_epoch_committed(status), check_majority_contact(signs)])
+        }
+        Role::Follower => {
+            checks.extend([check_leader_contact(signs), check_caught_up(status, signs)])
+        }
         _ => {}
     }
     if let Some(lost) = &details.lost_majority {
         checks.retain(|check| check.name != "majority");
         checks.insert(0, Check::new("majority", false, lost.to_string()));
     }
-    checks.extend(log_size(status.log_size));
-    checks.extend(damage(signs));
-    checks.extend(disk(signs));
+    checks.extend(check_log_size(status.log_size));
+    checks.extend(check_log_damage(signs));
+    checks.extend(check_disk(signs));
     checks
 }
 
 /// Returns a check for log corruption, or `None` if the log is intact. The check passes while a
 /// repair is in progress.
-fn damage(signs: &Signs) -> Option<Check> {
-    let says = match signs.repair {
+fn check_log_damage(signs: &HealthIndicators) -> Option<Check> {
+    let says = match signs.repair_state {
         RepairState::Sound => return None,
         RepairState::Repairing => "damaged records are being repaired from another voter's copy",
         RepairState::Lacking => "DAMAGED: no reachable voter has a copy of the damaged records",
     };
-    Some(Check::new("log", !signs.has(Fault::Damaged), says))
+    Some(Check::new("log", !signs.has_fault(Fault::Damaged), says))
 }
 
 /// Returns a failing check if the last snapshot attempt failed, because the log then keeps growing.
-pub(super) fn snapshots(failures: &SnapshotFailures) -> Option<Check> {
+pub(super) fn check_snapshot_failures(failures: &SnapshotFailures) -> Option<Check> {
     let reason = failures.reason.as_ref()?;
     let says = format!("FAILING: the node cannot make a snapshot, so its log only grows: {reason}");
     Some(Check::new("snapshots", false, says))
 }
 
 /// Returns the failed check of a node that has joined a quorum, but has not stored that fact yet.
-pub(super) fn unstored_history_id() -> Check {
+pub(super) fn unstored_history_id_failure() -> Check {
     let says = "the node is still storing which quorum it belongs to";
     Check::new("bootstrap", false, says)
 }
 
 /// Returns a check if security is impaired, for example by a missing or invalid file or an expired
 /// certificate. The check passes if the node can keep using a previously loaded file.
-pub(super) fn security(guard: Option<&Guard>) -> Option<Check> {
+pub(super) fn check_security(guard: Option<&Guard>) -> Option<Check> {
     let guard = guard?;
-    let closed = || guard.closed_reason().map(str::to_owned);
-    match (guard.lock_reason().or_else(|| guard.expiry_fault())).or_else(closed) {
+    let closed = || guard.restricted_access_reason().map(str::to_owned);
+    match (guard
+        .lockout_reason()
+        .or_else(|| guard.expired_certificate_error()))
+    .or_else(closed)
+    {
         Some(says) => Some(Check::new("security", false, says)),
-        None => Some(Check::new("security", true, guard.load_fault()?)),
+        None => Some(Check::new("security", true, guard.security_file_error()?)),
     }
 }
 
 /// Returns a failing check if the disk is full or stalled.
-fn disk(signs: &Signs) -> Option<Check> {
-    if signs.has(Fault::DiskFull) {
+fn check_disk(signs: &HealthIndicators) -> Option<Check> {
+    if signs.has_fault(Fault::DiskFull) {
         let says = "FULL: client appends are rejected until disk space is free";
         return Some(Check::new("disk", false, says));
     }
-    let stalled_ms = signs.stalled_ms?;
+    let stalled_ms = signs.disk_stalled_ms?;
     let says = || format!("STALLED: no write of the log has completed for {stalled_ms} ms");
     signs
-        .has(Fault::DiskStalled)
+        .has_fault(Fault::DiskStalled)
         .then(|| Check::new("disk", false, says()))
 }
 
 /// Reports the usage of `log.max.bytes`, if it is set. The check always passes, because a full log
 /// can still be read and replicated.
-fn log_size(size: LogSize) -> Option<Check> {
+fn check_log_size(size: LogSize) -> Option<Check> {
     let max = size.max?;
     let bytes = size.bytes;
     let percent = size.percent();
@@ -170,7 +180,7 @@ fn log_size(size: LogSize) -> Option<Check> {
     Some(Check::new("log-size", true, says))
 }
 
-fn leader_known(status: &NodeStatus) -> Check {
+fn check_leader_known(status: &NodeStatus) -> Check {
     let epoch = status.epoch;
     match (status.role, status.leader.leader_id) {
         // A resigned leader still names itself until it learns of a successor.
@@ -200,7 +210,7 @@ fn leader_known(status: &NodeStatus) -> Check {
     }
 }
 
-fn epoch_begun(status: &NodeStatus) -> Check {
+fn check_epoch_committed(status: &NodeStatus) -> Check {
     match status.high_watermark {
         Some(offset) => Check::new("high-watermark", true, format!("{offset}")),
         None => {
@@ -211,9 +221,9 @@ fn epoch_begun(status: &NodeStatus) -> Check {
     }
 }
 
-fn majority(signs: &Signs) -> Check {
-    let has_majority = !signs.has(Fault::NoMajority);
-    if has_majority && signs.has(Fault::MajorityFull) {
+fn check_majority_contact(signs: &HealthIndicators) -> Check {
+    let has_majority = !signs.has_fault(Fault::NoMajority);
+    if has_majority && signs.has_fault(Fault::MajorityFull) {
         return Check::new("majority", false, Fault::MajorityFull.to_string());
     }
     let says = if has_majority {
@@ -224,8 +234,8 @@ fn majority(signs: &Signs) -> Check {
     Check::new("majority", has_majority, says)
 }
 
-fn leader_contact(signs: &Signs) -> Check {
-    if !signs.has(Fault::NoLeader) {
+fn check_leader_contact(signs: &HealthIndicators) -> Check {
+    if !signs.has_fault(Fault::NoLeader) {
         return Check::new("fetching", true, "the leader responds");
     }
     Check::new(
@@ -235,10 +245,10 @@ fn leader_contact(signs: &Signs) -> Check {
     )
 }
 
-fn caught_up(status: &NodeStatus, signs: &Signs) -> Check {
+fn check_caught_up(status: &NodeStatus, signs: &HealthIndicators) -> Check {
     let leader = status.leader_high_watermark;
     let behind = leader.map(|leader| leader.0.saturating_sub(status.log_end.0).max(0));
-    let says = match (behind, signs.behind_ms) {
+    let says = match (behind, signs.replication_lag_ms) {
         (None, _) => "the leader has not reported its high watermark yet".to_owned(),
         (Some(0), _) => "this node has all committed records".to_owned(),
         (Some(behind), None) => {
@@ -248,7 +258,7 @@ fn caught_up(status: &NodeStatus, signs: &Signs) -> Check {
             format!("{behind} committed records behind; last caught up {ms} ms ago")
         }
     };
-    Check::new("caught-up", !signs.has(Fault::Behind), says)
+    Check::new("caught-up", !signs.has_fault(Fault::Behind), says)
 }
 
 #[cfg(test)]
@@ -314,18 +324,18 @@ pub(super) mod tests {
     }
 
     fn readiness(now: Instant, status: Result<&NodeStatus, Silence>) -> Vec<Check> {
-        super::readiness(now, status, &Details::default())
+        super::readiness(now, status, &StatusDetails::default())
     }
 
     #[test]
     fn a_leader_whose_followers_have_full_disks_is_not_ready() {
         let leader = status(Role::Leader, Some(1));
-        let details = Details {
-            is_majority_full: true,
-            ..Details::default()
+        let details = StatusDetails {
+            is_majority_disk_full: true,
+            ..StatusDetails::default()
         };
         let checks = super::readiness(leader.at, Ok(&leader), &details);
-        let line = checks.last().unwrap().line();
+        let line = checks.last().unwrap().format_line();
         assert!(line.starts_with("[-]majority: the disks of"), "{line}");
     }
 
@@ -367,7 +377,7 @@ pub(super) mod tests {
         assert!(failed_checks(&follower).is_empty());
         follower.caught_up_at = Some(ms(89_999));
         let checks = readiness(follower.at, Ok(&follower));
-        let line = checks.last().unwrap().line();
+        let line = checks.last().unwrap().format_line();
         assert_eq!(
             line,
             "[-]caught-up: 40 committed records behind; last caught up 10001 ms ago\n"
@@ -437,7 +447,7 @@ pub(super) mod tests {
         follower.disk_stalled_since = Some(ms(97_000));
         assert_eq!(failed_checks(&follower), ["disk"]);
         let checks = readiness(follower.at, Ok(&follower));
-        let line = checks.last().unwrap().line();
+        let line = checks.last().unwrap().format_line();
         assert!(
             line.contains("STALLED") && line.contains("3000 ms"),
             "{line}"

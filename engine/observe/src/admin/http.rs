@@ -4,14 +4,14 @@
 use std::fmt::Write as _;
 
 /// The maximum combined size of the request line and the headers.
-pub(super) const HEAD_BYTES_MAX: usize = 8 * 1024;
+pub(super) const REQUEST_HEAD_BYTES_MAX: usize = 8 * 1024;
 
 /// The maximum number of headers in a request.
 const HEADERS_MAX: usize = 64;
 
 /// The result of parsing the bytes received so far.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Parsed {
+pub(super) enum ParseOutcome {
     /// The request is incomplete.
     Partial,
     /// A complete and valid GET or HEAD request.
@@ -32,12 +32,12 @@ pub(super) struct Request {
 
 impl Request {
     /// Returns whether the query string has a parameter called `name`.
-    pub(super) fn has(&self, name: &str) -> bool {
-        self.value(name).is_some()
+    pub(super) fn has_query_param(&self, name: &str) -> bool {
+        self.query_param(name).is_some()
     }
 
     /// Returns the value of the query parameter `name`.
-    pub(super) fn value(&self, name: &str) -> Option<&str> {
+    pub(super) fn query_param(&self, name: &str) -> Option<&str> {
         self.query.split('&').find_map(|item| {
             let (key, value) = item.split_once('=').unwrap_or((item, ""));
             (key == name).then_some(value)
@@ -52,16 +52,16 @@ pub(super) struct Response {
     pub body: String,
 }
 
-pub(super) const TEXT: &str = "text/plain; charset=utf-8";
-pub(super) const HTML: &str = "text/html; charset=utf-8";
-pub(super) const JSON: &str = "application/json";
+pub(super) const CONTENT_TYPE_TEXT: &str = "text/plain; charset=utf-8";
+pub(super) const CONTENT_TYPE_HTML: &str = "text/html; charset=utf-8";
+pub(super) const CONTENT_TYPE_JSON: &str = "application/json";
 /// The content type of the Prometheus text format.
-pub(super) const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub(super) const CONTENT_TYPE_METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 impl Response {
     /// Creates a plain-text response.
     pub(super) fn text(status: u16, body: impl Into<String>) -> Self {
-        Self::new(status, TEXT, body)
+        Self::new(status, CONTENT_TYPE_TEXT, body)
     }
 
     pub(super) fn new(status: u16, content_type: &'static str, body: impl Into<String>) -> Self {
@@ -90,7 +90,7 @@ impl Response {
              script-src 'unsafe-inline'; img-src data:; connect-src 'self'; \
              frame-ancestors 'none'\r\n\r\n",
             self.status,
-            reason(self.status),
+            reason_phrase(self.status),
             self.content_type,
             self.body.len()
         )
@@ -102,7 +102,7 @@ impl Response {
     }
 }
 
-fn reason(status: u16) -> &'static str {
+fn reason_phrase(status: u16) -> &'static str {
     match status {
         200 => "OK",
         400 => "Bad Request",
@@ -115,21 +115,21 @@ fn reason(status: u16) -> &'static str {
 }
 
 /// Parses the bytes that a connection has received so far.
-pub(super) fn parse(bytes: &[u8]) -> Parsed {
+pub(super) fn parse(bytes: &[u8]) -> ParseOutcome {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
-    let refused = |status, words: &str| Parsed::Refused(Response::text(status, words));
+    let refused = |status, words: &str| ParseOutcome::Refused(Response::text(status, words));
     match request.parse(bytes) {
-        Ok(httparse::Status::Partial) if bytes.len() >= HEAD_BYTES_MAX => {
+        Ok(httparse::Status::Partial) if bytes.len() >= REQUEST_HEAD_BYTES_MAX => {
             refused(431, "the request's headers are too long\n")
         }
-        Ok(httparse::Status::Partial) => Parsed::Partial,
+        Ok(httparse::Status::Partial) => ParseOutcome::Partial,
         Err(httparse::Error::TooManyHeaders) => refused(431, "the request has too many headers\n"),
         Err(_) => refused(400, "this is not an HTTP request\n"),
         Ok(httparse::Status::Complete(_)) => match (request.method, request.path) {
             (Some(method @ ("GET" | "HEAD")), Some(target)) if target.starts_with('/') => {
                 let (path, query) = target.split_once('?').unwrap_or((target, ""));
-                Parsed::Get(Request {
+                ParseOutcome::Get(Request {
                     path: path.to_owned(),
                     query: query.to_owned(),
                     is_head: method == "HEAD",
@@ -147,9 +147,9 @@ mod tests {
 
     fn status_of(bytes: &[u8]) -> u16 {
         match parse(bytes) {
-            Parsed::Refused(response) => response.status,
-            Parsed::Partial => 0,
-            Parsed::Get(_) => 200,
+            ParseOutcome::Refused(response) => response.status,
+            ParseOutcome::Partial => 0,
+            ParseOutcome::Get(_) => 200,
         }
     }
 
@@ -157,21 +157,24 @@ mod tests {
     fn get_request_is_parsed_only_when_complete() {
         let whole = b"GET /readyz?verbose&after=17 HTTP/1.1\r\nHost: h\r\n\r\n";
         for end in 0..whole.len() {
-            assert_eq!(parse(&whole[..end]), Parsed::Partial, "{end}");
+            assert_eq!(parse(&whole[..end]), ParseOutcome::Partial, "{end}");
         }
-        let Parsed::Get(request) = parse(whole) else {
+        let ParseOutcome::Get(request) = parse(whole) else {
             panic!("not a request")
         };
         assert_eq!(request.path, "/readyz");
-        assert!(request.has("verbose") && !request.has("verb"));
-        assert_eq!(request.value("after"), Some("17"));
-        assert_eq!(request.value("none"), None);
+        assert!(request.has_query_param("verbose") && !request.has_query_param("verb"));
+        assert_eq!(request.query_param("after"), Some("17"));
+        assert_eq!(request.query_param("none"), None);
     }
 
     #[test]
     fn unsupported_requests_are_refused_with_a_reason() {
         let many = format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(65));
-        let long = format!("GET / HTTP/1.1\r\na: {}", "b".repeat(HEAD_BYTES_MAX));
+        let long = format!(
+            "GET / HTTP/1.1\r\na: {}",
+            "b".repeat(REQUEST_HEAD_BYTES_MAX)
+        );
         for (bytes, status) in [
             (&b"POST / HTTP/1.1\r\n\r\n"[..], 405),
             (b"HEAD / HTTP/1.1\r\n\r\n", 200),
@@ -210,8 +213,8 @@ mod tests {
             }
             bytes.truncate(1 + next() as usize % bytes.len());
             let _ = parse(&bytes);
-            bytes.resize(HEAD_BYTES_MAX, next() as u8);
-            assert_ne!(parse(&bytes), Parsed::Partial);
+            bytes.resize(REQUEST_HEAD_BYTES_MAX, next() as u8);
+            assert_ne!(parse(&bytes), ParseOutcome::Partial);
         }
     }
 

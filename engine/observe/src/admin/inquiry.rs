@@ -10,8 +10,10 @@ use quorate_problems::majority::LostMajority;
 use quorate_raft::{
     Epoch, Instant, Lag, LeaderInfo, NodeId, Offset, QuorumDescription, Role, VoterSet,
 };
-use quorate_replica::replica::MachineReport;
-use quorate_replica::replica::{GroupReport, KeyReport, LogKeeping, LogSize, SnapshotFailures};
+use quorate_replica::replica::StateMachineReport;
+use quorate_replica::replica::{
+    ConsumerGroupReport, KeyIndexStats, LogKeeping, LogSize, SnapshotFailures,
+};
 use quorate_ring::Waker;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -88,35 +90,35 @@ pub struct Change {
 }
 
 /// A response from the raft loop, tagged with the number of the request.
-type Answer = (u64, NodeStatus, Details);
+type StatusResponse = (u64, NodeStatus, StatusDetails);
 
 /// Crate-private data that the raft loop sends along with a [`NodeStatus`].
 #[derive(Default)]
-pub(crate) struct Details {
-    pub(crate) failures: SnapshotFailures,
-    pub(crate) groups: GroupReport,
-    pub(crate) keys: Option<KeyReport>,
-    pub(crate) machine: Option<MachineReport>,
-    pub(crate) uncounted_voters: usize,
+pub(crate) struct StatusDetails {
+    pub(crate) snapshot_failures: SnapshotFailures,
+    pub(crate) consumer_groups: ConsumerGroupReport,
+    pub(crate) key_index: Option<KeyIndexStats>,
+    pub(crate) state_machine: Option<StateMachineReport>,
+    pub(crate) voters_with_wrong_directory: usize,
     pub(crate) is_storing_history_id: bool,
-    pub(crate) is_majority_full: bool,
+    pub(crate) is_majority_disk_full: bool,
     /// What keeps this node from taking part in an election, if anything.
-    pub(crate) election_wait: Option<String>,
+    pub(crate) election_wait_reason: Option<String>,
     pub(crate) lost_majority: Option<LostMajority>,
     pub(crate) unflushed_bytes_max: usize,
-    pub(crate) leader_view: Option<LeaderView>,
+    pub(crate) leader_quorum_view: Option<LeaderQuorumView>,
     pub(crate) latency: Option<crate::latency::LatencyReport>,
 }
 
 /// The leader's DescribeQuorum response and the time at which it arrived.
-pub(crate) type LeaderView = (Instant, Arc<DescribeQuorumPartitionResponse>);
+pub(crate) type LeaderQuorumView = (Instant, Arc<DescribeQuorumPartitionResponse>);
 
 /// The raft loop's end of the status channel.
 pub struct Respondent {
-    asked: Arc<AtomicU64>,
-    seen: u64,
-    wants_leader_view: Arc<AtomicBool>,
-    answers: SyncSender<Answer>,
+    latest_request_number: Arc<AtomicU64>,
+    answered_request_number: u64,
+    is_leader_view_requested: Arc<AtomicBool>,
+    response_sender: SyncSender<StatusResponse>,
     cluster_id: Arc<OnceLock<String>>,
 }
 
@@ -124,7 +126,7 @@ impl Respondent {
     /// Returns whether a status request is pending. Costs one relaxed atomic load.
     #[must_use]
     pub fn is_asked(&self) -> bool {
-        self.asked.load(Ordering::Relaxed) != self.seen
+        self.latest_request_number.load(Ordering::Relaxed) != self.answered_request_number
     }
 
     /// Publishes the cluster id that the node has adopted from its quorum.
@@ -134,18 +136,21 @@ impl Respondent {
 
     /// Returns whether the status page has requested the leader's view of the quorum since the last
     /// call.
-    pub(crate) fn wants_leader_view(&self) -> bool {
-        self.wants_leader_view.swap(false, Ordering::Relaxed)
+    pub(crate) fn take_leader_view_request(&self) -> bool {
+        self.is_leader_view_requested.swap(false, Ordering::Relaxed)
     }
 
     /// Sends a status to the admin listener without blocking.
     pub fn answer(&mut self, status: NodeStatus) {
-        self.respond_with(status, Details::default());
+        self.send_status_with_details(status, StatusDetails::default());
     }
 
-    pub(crate) fn respond_with(&mut self, status: NodeStatus, details: Details) {
-        self.seen = self.asked.load(Ordering::Acquire);
-        match self.answers.try_send((self.seen, status, details)) {
+    pub(crate) fn send_status_with_details(&mut self, status: NodeStatus, details: StatusDetails) {
+        self.answered_request_number = self.latest_request_number.load(Ordering::Acquire);
+        match self
+            .response_sender
+            .try_send((self.answered_request_number, status, details))
+        {
             // Drop the response if the previous one is uncollected or the listener is gone.
             Ok(()) | Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {}
         }
@@ -154,42 +159,42 @@ impl Respondent {
 
 /// The admin listener's end of the status channel.
 pub struct Inquirer {
-    asked: Arc<AtomicU64>,
-    number: u64,
-    wants_leader_view: Arc<AtomicBool>,
+    shared_request_number: Arc<AtomicU64>,
+    last_request_number: u64,
+    is_leader_view_requested: Arc<AtomicBool>,
     /// The cluster id that the node adopted from its quorum after startup.
     pub(super) cluster_id: Arc<OnceLock<String>>,
     waker: Arc<OnceLock<Waker>>,
-    answers: Receiver<Answer>,
+    response_receiver: Receiver<StatusResponse>,
     /// The time at which the unanswered status request was made, if there is one.
-    waiting_since: Option<Instant>,
-    last: Option<NodeStatus>,
-    details: Details,
+    request_pending_since: Option<Instant>,
+    last_status: Option<NodeStatus>,
+    status_details: StatusDetails,
 }
 
 /// Creates both ends of the status channel. `waker` must be set once the raft loop has started.
 #[must_use]
 pub fn inquiry(waker: Arc<OnceLock<Waker>>) -> (Inquirer, Respondent) {
-    let asked = Arc::new(AtomicU64::new(0));
-    let (sender, answers) = sync_channel(1);
+    let latest_request_number = Arc::new(AtomicU64::new(0));
+    let (sender, response_receiver) = sync_channel(1);
     let cluster_id = Arc::default();
     let inquirer = Inquirer {
         cluster_id: Arc::clone(&cluster_id),
-        asked: Arc::clone(&asked),
-        number: 0,
-        wants_leader_view: Arc::default(),
+        shared_request_number: Arc::clone(&latest_request_number),
+        last_request_number: 0,
+        is_leader_view_requested: Arc::default(),
         waker,
-        answers,
-        waiting_since: None,
-        last: None,
-        details: Details::default(),
+        response_receiver,
+        request_pending_since: None,
+        last_status: None,
+        status_details: StatusDetails::default(),
     };
     let respondent = Respondent {
-        asked,
-        seen: 0,
-        wants_leader_view: Arc::clone(&inquirer.wants_leader_view),
+        latest_request_number,
+        answered_request_number: 0,
+        is_leader_view_requested: Arc::clone(&inquirer.is_leader_view_requested),
         cluster_id,
-        answers: sender,
+        response_sender: sender,
     };
     (inquirer, respondent)
 }
@@ -206,12 +211,13 @@ impl Inquirer {
         let Some(waker) = self.waker.get().cloned() else {
             return Err(Silence::NotStarted);
         };
-        self.take_responses();
-        let was_waiting = self.waiting_since.is_some();
+        self.drain_responses();
+        let was_waiting = self.request_pending_since.is_some();
         if !was_waiting {
-            self.number += 1;
-            self.asked.store(self.number, Ordering::Release);
-            self.waiting_since = Some(now);
+            self.last_request_number += 1;
+            self.shared_request_number
+                .store(self.last_request_number, Ordering::Release);
+            self.request_pending_since = Some(now);
         }
         waker.wake();
         let patience = if was_waiting {
@@ -219,10 +225,10 @@ impl Inquirer {
         } else {
             patience
         };
-        if let Ok(response) = self.answers.recv_timeout(patience) {
-            self.take(response);
+        if let Ok(response) = self.response_receiver.recv_timeout(patience) {
+            self.store_response(response);
         }
-        match (self.waiting_since, &self.last) {
+        match (self.request_pending_since, &self.last_status) {
             (None, Some(status)) => Ok(status),
             (since, _) => Err(Silence::Since(since.unwrap_or(now))),
         }
@@ -231,54 +237,54 @@ impl Inquirer {
     /// Returns the most recently received status, regardless of its age.
     #[must_use]
     pub fn last(&self) -> Option<&NodeStatus> {
-        self.last.as_ref()
+        self.last_status.as_ref()
     }
 
-    pub(super) fn details(&self) -> &Details {
-        &self.details
+    pub(super) fn status_details(&self) -> &StatusDetails {
+        &self.status_details
     }
 
     /// Returns the snapshot failures from the most recent response.
     pub(super) fn snapshot_failures(&self) -> &SnapshotFailures {
-        &self.details.failures
+        &self.status_details.snapshot_failures
     }
 
     /// Asks the raft loop to fetch the leader's view of the quorum at the next status request.
-    pub(super) fn want_leader_view(&self) {
-        self.wants_leader_view.store(true, Ordering::Relaxed);
+    pub(super) fn request_leader_quorum_view(&self) {
+        self.is_leader_view_requested.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn leader_view(&self) -> Option<&LeaderView> {
-        self.details.leader_view.as_ref()
+    pub(super) fn leader_quorum_view(&self) -> Option<&LeaderQuorumView> {
+        self.status_details.leader_quorum_view.as_ref()
     }
 
-    pub(super) fn groups(&self) -> &GroupReport {
-        &self.details.groups
+    pub(super) fn consumer_group_report(&self) -> &ConsumerGroupReport {
+        &self.status_details.consumer_groups
     }
 
-    pub(super) fn keys(&self) -> Option<KeyReport> {
-        self.details.keys
+    pub(super) fn key_index_report(&self) -> Option<KeyIndexStats> {
+        self.status_details.key_index
     }
 
-    pub(super) fn machine(&self) -> Option<MachineReport> {
-        self.details.machine
+    pub(super) fn state_machine_report(&self) -> Option<StateMachineReport> {
+        self.status_details.state_machine
     }
 
     pub(super) fn is_storing_history_id(&self) -> bool {
-        self.details.is_storing_history_id
+        self.status_details.is_storing_history_id
     }
 
-    fn take_responses(&mut self) {
-        while let Ok(response) = self.answers.try_recv() {
-            self.take(response);
+    fn drain_responses(&mut self) {
+        while let Ok(response) = self.response_receiver.try_recv() {
+            self.store_response(response);
         }
     }
 
-    fn take(&mut self, (number, status, details): Answer) {
-        self.details = details;
-        self.last = Some(status);
-        if number >= self.number {
-            self.waiting_since = None;
+    fn store_response(&mut self, (number, status, details): StatusResponse) {
+        self.status_details = details;
+        self.last_status = Some(status);
+        if number >= self.last_request_number {
+            self.request_pending_since = None;
         }
     }
 }

@@ -3,8 +3,8 @@
 //! Only the leader knows the progress of all replicas, so the raft loop queries it while the status
 //! page is open. The page uses the latest response and never waits for a new one.
 
-use super::inquiry::{LeaderView, NodeStatus};
-use super::status::{Replica, endpoint_of};
+use super::inquiry::{LeaderQuorumView, NodeStatus};
+use super::status::{Replica, voter_endpoint};
 use quorate_raft::Offset;
 use quorate_wire::describe_quorum::{
     DescribeQuorumPartitionResponse, DescribedProblem, DescribedReplica,
@@ -15,19 +15,19 @@ const STALE_AFTER_MS: u64 = 5_000;
 
 /// Returns the replicas and problems that the leader reported, provided that the report is recent
 /// and from the current leader.
-pub(super) fn view(
+pub(super) fn fresh_replicas_and_problems(
     status: &NodeStatus,
-    (at, said): &LeaderView,
+    (at, said): &LeaderQuorumView,
 ) -> Option<(Vec<Replica>, Vec<DescribedProblem>)> {
     let is_current =
         status.leader.leader_id == Some(said.leader_id) && said.leader_epoch == status.epoch;
     (status.hears_leader && is_current && status.at.ms_since(*at) < STALE_AFTER_MS)
-        .then(|| (replicas_of(status, said), said.problems.clone()))
+        .then(|| (replica_rows(status, said), said.problems.clone()))
 }
 
 /// Converts the leader's response into rows for the status page. The clocks may differ, so ages are
 /// relative to the leader's own last fetch timestamp, which is the time of its response.
-fn replicas_of(status: &NodeStatus, partition: &DescribeQuorumPartitionResponse) -> Vec<Replica> {
+fn replica_rows(status: &NodeStatus, partition: &DescribeQuorumPartitionResponse) -> Vec<Replica> {
     let voters = partition.current_voters.iter();
     let leader = voters
         .clone()
@@ -46,7 +46,7 @@ fn replicas_of(status: &NodeStatus, partition: &DescribeQuorumPartitionResponse)
             id: replica.replica_id,
             is_voter,
             is_leader: replica.replica_id == partition.leader_id,
-            endpoint: endpoint_of(status, replica.replica_id),
+            endpoint: voter_endpoint(status, replica.replica_id),
             log_end_offset: end,
             lag: lag.map(|(leader, end)| leader.saturating_sub(end).max(0)),
             last_fetch_ms_ago: ago(replica.last_fetch_timestamp),
@@ -82,7 +82,7 @@ mod tests {
             observers: vec![replica(9, -1, -1)],
             ..DescribeQuorumPartitionResponse::default()
         };
-        let replicas = replicas_of(&status(Role::Follower, Some(2)), &partition);
+        let replicas = replica_rows(&status(Role::Follower, Some(2)), &partition);
         let lags: Vec<_> = replicas.iter().map(|one| one.lag).collect();
         assert_eq!(lags, [Some(10), Some(0), None]);
         let fetched: Vec<_> = replicas.iter().map(|one| one.last_fetch_ms_ago).collect();

@@ -8,13 +8,13 @@ use std::time::Duration;
 use std::{fs, io, thread};
 
 /// How long a scrape waits for a fresh count of the log's files.
-const COUNT_TIMEOUT: Duration = Duration::from_millis(100);
+const SEGMENT_COUNT_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The resource usage of this process, read from `/proc`.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Process {
+pub(super) struct ProcessUsage {
     /// Processor time used, in seconds.
-    pub cpu_s: f64,
+    pub cpu_seconds: f64,
     /// Memory in use (resident set), in bytes.
     pub resident_bytes: u64,
     /// The number of open file descriptors.
@@ -23,39 +23,39 @@ pub(super) struct Process {
 
 /// The number and total size of the log's segment files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct LogFiles {
+pub(super) struct SegmentFileStats {
     /// The number of segments, including the active one.
     pub segments: u64,
     /// The total size of the segment files, including the preallocated part of the active segment.
     pub bytes: u64,
 }
 
-impl Process {
+impl ProcessUsage {
     pub(super) fn read() -> Option<Self> {
         let stat = fs::read_to_string("/proc/self/stat").ok()?;
         let open_fds = fs::read_dir("/proc/self/fd").ok()?.count();
         let ticks = rustix::param::clock_ticks_per_second();
         let page_bytes = rustix::param::page_size();
-        Self::of(&stat, ticks, page_bytes as u64, open_fds as u64)
+        Self::from_proc_stat(&stat, ticks, page_bytes as u64, open_fds as u64)
     }
 
     /// Parses the contents of `/proc/self/stat` (proc_pid_stat(5)). Fields 14 and 15 are the user
     /// and system time in ticks, and field 24 is the resident set in pages. Field 2 is arbitrary
     /// text in parentheses.
     #[allow(clippy::cast_precision_loss)] // only used for display
-    fn of(stat: &str, ticks: u64, page_bytes: u64, open_fds: u64) -> Option<Self> {
+    fn from_proc_stat(stat: &str, ticks: u64, page_bytes: u64, open_fds: u64) -> Option<Self> {
         let (_, rest) = stat.rsplit_once(") ")?;
         let fields: Vec<&str> = rest.split_whitespace().collect();
         let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
         Some(Self {
-            cpu_s: (field(14)? + field(15)?) as f64 / ticks as f64,
+            cpu_seconds: (field(14)? + field(15)?) as f64 / ticks as f64,
             resident_bytes: field(24)?.saturating_mul(page_bytes),
             open_fds,
         })
     }
 }
 
-impl LogFiles {
+impl SegmentFileStats {
     /// Counts the segments in `dir`.
     fn read(dir: &Path) -> Option<Self> {
         let mut files = Self::default();
@@ -77,10 +77,10 @@ impl LogFiles {
 
 /// Counts the log's files on a separate thread, so that a stalled disk cannot block the health
 /// checks.
-pub(super) struct FileCounter {
-    ask: SyncSender<()>,
-    counts: Receiver<Option<LogFiles>>,
-    last: Option<LogFiles>,
+pub(super) struct SegmentCounter {
+    request_sender: SyncSender<()>,
+    stats_receiver: Receiver<Option<SegmentFileStats>>,
+    last_stats: Option<SegmentFileStats>,
     /// The counting thread, joined on drop. Declared after the channels, because dropping them
     /// stops it.
     _thread: JoinOnDrop,
@@ -94,35 +94,38 @@ impl Drop for JoinOnDrop {
     }
 }
 
-impl FileCounter {
+impl SegmentCounter {
     /// Starts the counting thread, which exits when the returned value is dropped.
     ///
     /// # Errors
     /// Fails if the thread cannot be spawned.
     pub(super) fn start(dir: PathBuf) -> io::Result<Self> {
-        let (ask, asked) = sync_channel(1);
-        let (counted, counts) = sync_channel(1);
+        let (request_sender, asked) = sync_channel(1);
+        let (counted, stats_receiver) = sync_channel(1);
         let run = move || {
-            while asked.recv().is_ok() && counted.send(LogFiles::read(&dir)).is_ok() {}
+            while asked.recv().is_ok() && counted.send(SegmentFileStats::read(&dir)).is_ok() {}
         };
         let thread = thread::Builder::new().name("admin-files".into());
 
         Ok(Self {
-            ask,
-            counts,
-            last: None,
+            request_sender,
+            stats_receiver,
+            last_stats: None,
             _thread: JoinOnDrop(Some(thread.spawn(run)?)),
         })
     }
 
     /// Requests a fresh count and waits briefly for it. Returns the previous count on timeout.
-    pub(super) fn count(&mut self) -> Option<LogFiles> {
+    pub(super) fn count(&mut self) -> Option<SegmentFileStats> {
         // Collect a result that arrived after the previous call timed out.
-        self.last = self.counts.try_recv().unwrap_or(self.last);
-        if self.ask.try_send(()).is_ok() {
-            self.last = self.counts.recv_timeout(COUNT_TIMEOUT).unwrap_or(self.last);
+        self.last_stats = self.stats_receiver.try_recv().unwrap_or(self.last_stats);
+        if self.request_sender.try_send(()).is_ok() {
+            self.last_stats = self
+                .stats_receiver
+                .recv_timeout(SEGMENT_COUNT_TIMEOUT)
+                .unwrap_or(self.last_stats);
         }
-        self.last
+        self.last_stats
     }
 }
 
@@ -135,15 +138,18 @@ mod tests {
         let mut fields = vec!["0"; 50];
         (fields[11], fields[12], fields[21]) = ("150", "50", "10");
         let stat = format!("77 (a) b) c) {}", fields.join(" "));
-        let read = Process::of(&stat, 100, 4096, 9);
-        let expected = Process {
-            cpu_s: 2.0,
+        let read = ProcessUsage::from_proc_stat(&stat, 100, 4096, 9);
+        let expected = ProcessUsage {
+            cpu_seconds: 2.0,
             resident_bytes: 40_960,
             open_fds: 9,
         };
         assert_eq!(read, Some(expected));
-        assert_eq!(Process::of("77 (x) S 1 2", 100, 4096, 9), None);
-        assert!(Process::read().unwrap().resident_bytes > 0);
+        assert_eq!(
+            ProcessUsage::from_proc_stat("77 (x) S 1 2", 100, 4096, 9),
+            None
+        );
+        assert!(ProcessUsage::read().unwrap().resident_bytes > 0);
     }
 
     #[test]
@@ -152,12 +158,12 @@ mod tests {
         fs::write(dir.path().join("00000000000000000000.log"), [0; 10]).unwrap();
         fs::write(dir.path().join("00000000000000000005.log"), [0; 20]).unwrap();
         fs::write(dir.path().join("00000000000000000000.index"), [0; 40]).unwrap();
-        let files = LogFiles::read(dir.path());
-        let expected = LogFiles {
+        let files = SegmentFileStats::read(dir.path());
+        let expected = SegmentFileStats {
             segments: 2,
             bytes: 30,
         };
         assert_eq!(files, Some(expected));
-        assert_eq!(LogFiles::read(&dir.path().join("none")), None);
+        assert_eq!(SegmentFileStats::read(&dir.path().join("none")), None);
     }
 }

@@ -4,49 +4,50 @@
 //! use the names from the usual configuration of the Prometheus JMX exporter, so that Kafka
 //! dashboards work. Quorate's own metrics start with `quorate_` and use Prometheus base units.
 
-use super::exposition::{Exposition, Kind, SECONDS};
-use super::groups::write_groups;
-use super::inquiry::{Details, NodeStatus, Silence};
+use super::exposition::{DURATION_BUCKETS, Exposition, MetricType};
+use super::groups::write_group_metrics;
+use super::inquiry::{NodeStatus, Silence, StatusDetails};
 use super::log_metrics::{
-    write_file_system, write_keys, write_log, write_log_files, write_log_size, write_snapshot,
-    write_snapshot_failures,
+    write_file_system_metrics, write_key_index_metrics, write_log_size, write_log_writer_metrics,
+    write_segment_file_metrics, write_snapshot_failures, write_snapshot_metrics,
 };
-use super::process::{LogFiles, Process};
-use super::traffic_metrics::write_channel;
-use super::{Facts, FileSystemFacts, Shared, health};
+use super::process::{ProcessUsage, SegmentFileStats};
+use super::raft_loop_metrics::write_raft_loop_metrics;
+use super::traffic_metrics::write_raft_channel_metrics;
+use super::{Facts, FileSystemInfo, Shared, health};
 use crate::metrics::{
-    CommitStages, Histogram, LogQueue, Metrics, ROLES, RaftMetrics, ReplicationStages, SetMetrics,
+    CommitStages, Histogram, LogQueue, Metrics, ROLES, ReplicationStages, SetMetrics,
 };
 use quorate_net::peers::Traffic;
 use quorate_raft::{Instant, ReplicaDescription, Role};
-use quorate_replica::replica::{GroupReport, KeyReport, SnapshotFailures};
+use quorate_replica::replica::{ConsumerGroupReport, KeyIndexStats, SnapshotFailures};
 use std::sync::atomic::Ordering;
 
 /// The inputs for rendering one `/metrics` response.
-pub(super) struct Scrape<'a> {
+pub(super) struct ScrapeInputs<'a> {
     pub now: Instant,
     pub wall_ms: i64,
-    pub facts: &'a Facts,
-    pub file_system: &'a FileSystemFacts,
+    pub node_info: &'a Facts,
+    pub file_system: &'a FileSystemInfo,
     pub metrics: &'a Metrics,
-    pub shared: &'a Shared,
-    pub traffic: &'a Traffic,
-    pub syncs: &'a Histogram,
-    pub loops: &'a crate::metrics::loops::Loops,
-    pub log_queue: LogQueue,
+    pub admin_state: &'a Shared,
+    pub peer_traffic: &'a Traffic,
+    pub sync_latency: &'a Histogram,
+    pub loop_registry: &'a crate::metrics::loops::LoopRegistry,
+    pub logging_queue_stats: LogQueue,
     /// The node's current status, or the reason why the raft loop did not provide it.
     pub status: Result<&'a NodeStatus, Silence>,
     /// The most recently received status, which may be stale.
-    pub last: Option<&'a NodeStatus>,
+    pub last_status: Option<&'a NodeStatus>,
     /// The checks that `/readyz` reports at this moment.
-    pub readiness: Vec<health::Check>,
-    pub groups: &'a GroupReport,
-    pub keys: Option<KeyReport>,
-    pub machine: Option<quorate_replica::replica::MachineReport>,
-    pub details: &'a Details,
+    pub readiness_checks: Vec<health::Check>,
+    pub consumer_groups: &'a ConsumerGroupReport,
+    pub key_index: Option<KeyIndexStats>,
+    pub state_machine: Option<quorate_replica::replica::StateMachineReport>,
+    pub status_details: &'a StatusDetails,
     pub snapshot_failures: &'a SnapshotFailures,
     /// The log's disk usage, if known.
-    pub files: Option<LogFiles>,
+    pub segment_files: Option<SegmentFileStats>,
 }
 
 /// Expands to the exported name of a metric in Kafka's `raft-metrics` group.
@@ -56,47 +57,50 @@ macro_rules! kafka {
     };
 }
 
-impl Scrape<'_> {
+impl ScrapeInputs<'_> {
     /// Renders all metrics in the Prometheus text format.
-    pub(super) fn text(&self) -> String {
+    pub(super) fn render(&self) -> String {
         let mut page = Exposition::default();
-        self.write_process(&mut page);
-        self.write_health(&mut page);
-        self.write_problems(&mut page);
-        self.write_security(&mut page);
-        if let Some(status) = self.last {
-            write_state(&mut page, status);
+        self.write_process_metrics(&mut page);
+        self.write_health_metrics(&mut page);
+        self.write_problem_metrics(&mut page);
+        self.write_security_metrics(&mut page);
+        if let Some(status) = self.last_status {
+            write_raft_state_metrics(&mut page, status);
             write_snapshot_failures(&mut page, self.snapshot_failures);
-            write_replicas(&mut page, status);
-            super::quorum_metrics::write(&mut page, status, self.details);
-            write_groups(&mut page, self.groups);
-            write_keys(&mut page, self.keys.unwrap_or_default());
-            super::machine::write(&mut page, self.machine.unwrap_or_default());
+            write_replica_metrics(&mut page, status);
+            super::quorum_metrics::write_quorum_metrics(&mut page, status, self.status_details);
+            write_group_metrics(&mut page, self.consumer_groups);
+            write_key_index_metrics(&mut page, self.key_index.unwrap_or_default());
+            super::machine::write_state_machine_metrics(
+                &mut page,
+                self.state_machine.unwrap_or_default(),
+            );
         }
         write_kafka_sensors(&mut page, self.now, self.metrics);
-        write_channel(&mut page, self.traffic);
-        write_commits(&mut page, &self.metrics.commits);
-        write_replication(&mut page, &self.metrics.replication);
-        write_raft(&mut page, &self.metrics.raft);
-        write_log(&mut page, &self.metrics.log, self.syncs);
-        write_file_system(&mut page, self.file_system);
-        if let Some(files) = self.files {
-            write_log_files(&mut page, files);
+        write_raft_channel_metrics(&mut page, self.peer_traffic);
+        write_commit_latency_metrics(&mut page, &self.metrics.commits);
+        write_replication_metrics(&mut page, &self.metrics.replication);
+        write_raft_loop_metrics(&mut page, &self.metrics.raft);
+        write_log_writer_metrics(&mut page, &self.metrics.log, self.sync_latency);
+        write_file_system_metrics(&mut page, self.file_system);
+        if let Some(files) = self.segment_files {
+            write_segment_file_metrics(&mut page, files);
         }
-        super::loop_metrics::write(&mut page, &self.loops.statuses(self.now));
-        self.write_queues(&mut page);
-        self.write_connections(&mut page);
+        super::loop_metrics::write_loop_metrics(&mut page, &self.loop_registry.statuses(self.now));
+        self.write_queue_metrics(&mut page);
+        self.write_connection_metrics(&mut page);
         page.into_text()
     }
 
-    fn write_process(&self, page: &mut Exposition) {
-        let facts = self.facts;
-        page.family(
+    fn write_process_metrics(&self, page: &mut Exposition) {
+        let facts = self.node_info;
+        page.begin_family(
             "quorate_build_info",
-            Kind::Gauge,
+            MetricType::Gauge,
             "Always 1. The labels are the version of this build, and its commit if that is known.",
         );
-        page.sample(
+        page.write_sample(
             "quorate_build_info",
             &[
                 ("version", env!("CARGO_PKG_VERSION")),
@@ -104,9 +108,9 @@ impl Scrape<'_> {
             ],
             1,
         );
-        page.family(
+        page.begin_family(
             "quorate_node_info",
-            Kind::Gauge,
+            MetricType::Gauge,
             "Always 1. The labels identify this node.",
         );
         let labels = [
@@ -114,56 +118,61 @@ impl Scrape<'_> {
             ("cluster_id", &*facts.cluster_id),
             ("directory_id", &*facts.directory_id),
         ];
-        page.sample("quorate_node_info", &labels, 1);
+        page.write_sample("quorate_node_info", &labels, 1);
         let help = "Start time of the process, in seconds since 1970.";
         let started = facts.started_ms as f64 / 1000.0;
-        page.one("process_start_time_seconds", Kind::Gauge, help, started);
-        if let Some(process) = Process::read() {
+        page.write_single_metric(
+            "process_start_time_seconds",
+            MetricType::Gauge,
+            help,
+            started,
+        );
+        if let Some(process) = ProcessUsage::read() {
             let help = "CPU time used, in seconds.";
-            page.one(
+            page.write_single_metric(
                 "process_cpu_seconds_total",
-                Kind::Counter,
+                MetricType::Counter,
                 help,
-                process.cpu_s,
+                process.cpu_seconds,
             );
             let help = "Memory in use (resident set).";
-            page.one(
+            page.write_single_metric(
                 "process_resident_memory_bytes",
-                Kind::Gauge,
+                MetricType::Gauge,
                 help,
                 process.resident_bytes,
             );
-            page.one(
+            page.write_single_metric(
                 "process_open_fds",
-                Kind::Gauge,
+                MetricType::Gauge,
                 "Open file descriptors.",
                 process.open_fds,
             );
         }
         let help = "Log lines dropped because standard error was too slow.";
-        let dropped = self.log_queue.dropped;
-        page.one(
+        let dropped = self.logging_queue_stats.dropped;
+        page.write_single_metric(
             "quorate_logging_dropped_lines_total",
-            Kind::Counter,
+            MetricType::Counter,
             help,
             dropped,
         );
     }
 
-    fn write_health(&self, page: &mut Exposition) {
+    fn write_health_metrics(&self, page: &mut Exposition) {
         let live = health::liveness(self.now, self.status.err());
         let help = "1 if /livez answers 200.";
-        page.one("quorate_live", Kind::Gauge, help, u8::from(live.ok));
+        page.write_single_metric("quorate_live", MetricType::Gauge, help, u8::from(live.ok));
         let help = "1 if /readyz answers 200.";
-        let ready = self.readiness.iter().all(|check| check.ok);
-        page.one("quorate_ready", Kind::Gauge, help, u8::from(ready));
-        page.family(
+        let ready = self.readiness_checks.iter().all(|check| check.ok);
+        page.write_single_metric("quorate_ready", MetricType::Gauge, help, u8::from(ready));
+        page.begin_family(
             "quorate_ready_check",
-            Kind::Gauge,
+            MetricType::Gauge,
             "1 for each check of /readyz that passes.",
         );
-        for check in &self.readiness {
-            page.sample(
+        for check in &self.readiness_checks {
+            page.write_sample(
                 "quorate_ready_check",
                 &[("check", check.name)],
                 u8::from(check.ok),
@@ -171,54 +180,62 @@ impl Scrape<'_> {
         }
     }
 
-    fn write_problems(&self, page: &mut Exposition) {
+    fn write_problem_metrics(&self, page: &mut Exposition) {
         let name = "quorate_problem";
         let help = "1 for each problem of the quorum that this node notices. The labels name its \
                     kind and the affected node.";
-        page.family(name, Kind::Gauge, help);
-        if let Some(problem) = super::loop_metrics::problems(self.loops, self.facts.node_id).pop() {
+        page.begin_family(name, MetricType::Gauge, help);
+        if let Some(problem) =
+            super::loop_metrics::cpu_pinning_problems(self.loop_registry, self.node_info.node_id)
+                .pop()
+        {
             let id = problem.node_id.to_string();
-            page.sample(name, &[("kind", &problem.kind), ("node", &id)], 1);
+            page.write_sample(name, &[("kind", &problem.kind), ("node", &id)], 1);
         }
         let mut told = Vec::new();
-        for problem in self.shared.problems.current(self.now) {
+        for problem in self.admin_state.problems.current(self.now) {
             let labels = (problem.kind, problem.id);
             // A node can be listed at several addresses, but label sets must be unique.
             if !told.contains(&labels) {
                 let id = problem.id.to_string();
-                page.sample(name, &[("kind", problem.kind.name()), ("node", &*id)], 1);
+                page.write_sample(name, &[("kind", problem.kind.name()), ("node", &*id)], 1);
                 told.push(labels);
             }
         }
     }
 
-    fn write_security(&self, page: &mut Exposition) {
+    fn write_security_metrics(&self, page: &mut Exposition) {
         let name = "quorate_certificate_days";
         let help = "Days until the certificate of a listener, or a CA that it relies on, expires.";
-        page.family(name, Kind::Gauge, help);
-        let guard = self.shared.guard.as_ref();
+        page.begin_family(name, MetricType::Gauge, help);
+        let guard = self.admin_state.guard.as_ref();
         for (listener, days) in guard.iter().flat_map(|guard| guard.days_left(self.wall_ms)) {
-            page.sample(name, &[("listener", &*listener)], days);
+            page.write_sample(name, &[("listener", &*listener)], days);
         }
-        let (requests, logins) = guard.map_or((0, 0), |guard| guard.denials());
+        let (requests, logins) = guard.map_or((0, 0), |guard| guard.denial_counts());
         let help = "Requests that were refused because their user lacks a permission.";
-        page.one(
+        page.write_single_metric(
             "quorate_requests_denied_total",
-            Kind::Counter,
+            MetricType::Counter,
             help,
             requests,
         );
         let help = "Connections that were closed because their login failed or was missing.";
-        page.one("quorate_logins_failed_total", Kind::Counter, help, logins);
+        page.write_single_metric(
+            "quorate_logins_failed_total",
+            MetricType::Counter,
+            help,
+            logins,
+        );
     }
 
-    fn write_queues(&self, page: &mut Exposition) {
+    fn write_queue_metrics(&self, page: &mut Exposition) {
         let raft = &self.metrics.raft;
-        let background = &self.shared.background;
+        let background = &self.admin_state.background;
         let pending = |counter: &std::sync::atomic::AtomicI64| counter.load(Ordering::Relaxed);
-        page.family(
+        page.begin_family(
             "quorate_queue_depth",
-            Kind::Gauge,
+            MetricType::Gauge,
             "Waiting items, by queue.",
         );
         for (queue, depth) in [
@@ -231,77 +248,77 @@ impl Scrape<'_> {
             ("background_snapshots", pending(&background.snapshots)),
             ("background_checks", pending(&background.checks)),
             ("background_names", pending(&background.names)),
-            ("log_lines", self.log_queue.waiting),
+            ("log_lines", self.logging_queue_stats.waiting),
         ] {
-            page.sample("quorate_queue_depth", &[("queue", queue)], depth);
+            page.write_sample("quorate_queue_depth", &[("queue", queue)], depth);
         }
         if let Some(free) = background.free_bytes() {
             let help = "Free bytes on the disk of the log.";
-            page.one("quorate_disk_free_bytes", Kind::Gauge, help, free);
+            page.write_single_metric("quorate_disk_free_bytes", MetricType::Gauge, help, free);
         }
         let help = "Bytes appended, but not flushed yet.";
-        page.one(
+        page.write_single_metric(
             "quorate_unflushed_bytes",
-            Kind::Gauge,
+            MetricType::Gauge,
             help,
             raft.unflushed_bytes.get(),
         );
     }
 
-    fn write_connections(&self, page: &mut Exposition) {
+    fn write_connection_metrics(&self, page: &mut Exposition) {
         type Value = fn(&SetMetrics) -> i64;
-        let families: [(&str, Kind, &str, Value); 8] = [
-            ("open", Kind::Gauge, "Open connections.", |set| {
+        let families: [(&str, MetricType, &str, Value); 8] = [
+            ("open", MetricType::Gauge, "Open connections.", |set| {
                 set.open.get()
             }),
             (
                 "in_flight_bytes",
-                Kind::Gauge,
+                MetricType::Gauge,
                 "Bytes of requests that have no response yet.",
                 |set| set.in_flight_bytes.get(),
             ),
             (
                 "accepted_total",
-                Kind::Counter,
+                MetricType::Counter,
                 "Connections accepted.",
-                |set| count_of(set.accepted.get()),
+                |set| saturating_i64(set.accepted.get()),
             ),
             (
                 "refused_total",
-                Kind::Counter,
+                MetricType::Counter,
                 "Connections refused because too many were open.",
-                |set| count_of(set.refused.get()),
+                |set| saturating_i64(set.refused.get()),
             ),
             (
                 "broken_total",
-                Kind::Counter,
+                MetricType::Counter,
                 "Connections closed because they sent an invalid request.",
-                |set| count_of(set.broken.get()),
+                |set| saturating_i64(set.broken.get()),
             ),
             (
                 "idle_closed_total",
-                Kind::Counter,
+                MetricType::Counter,
                 "Connections closed because they were idle.",
-                |set| count_of(set.idle_closed.get()),
+                |set| saturating_i64(set.idle_closed.get()),
             ),
             (
                 "late_closed_total",
-                Kind::Counter,
+                MetricType::Counter,
                 "Connections closed because a request took too long to arrive.",
-                |set| count_of(set.late_closed.get()),
+                |set| saturating_i64(set.late_closed.get()),
             ),
             (
                 "shed_total",
-                Kind::Counter,
+                MetricType::Counter,
                 "Connections closed because memory was short and they did not read or finish a \
                  request.",
-                |set| count_of(set.shed.get()),
+                |set| saturating_i64(set.shed.get()),
             ),
         ];
         let name = "quorate_connections_answer_bytes";
-        page.family(
+        page.begin_family(
             name,
-            Kind::Gauge,
+            MetricType::Gauge,
             "Bytes of responses that clients have not read yet.",
         );
         let clients = &self.metrics.clients[0];
@@ -309,34 +326,34 @@ impl Scrape<'_> {
             ("controller", &self.metrics.controllers),
             ("client", clients),
         ] {
-            page.sample(name, &[("listener", listener)], set.answer_bytes.get());
+            page.write_sample(name, &[("listener", listener)], set.answer_bytes.get());
         }
         for (name, kind, help, value) in families {
             let name = format!("quorate_connections_{name}");
-            page.family(&name, kind, help);
+            page.begin_family(&name, kind, help);
             let labels = [("listener", "controller"), ("loop", "raft")];
-            page.sample(&name, &labels, value(&self.metrics.controllers));
+            page.write_sample(&name, &labels, value(&self.metrics.controllers));
             for (index, set) in self.metrics.clients.iter().enumerate() {
-                let own_loop = self.facts.client_loops > 0;
+                let own_loop = self.node_info.client_loops > 0;
                 let served_by = if own_loop {
                     format!("client-{index}")
                 } else {
                     "raft".to_owned()
                 };
                 let labels = [("listener", "client"), ("loop", &*served_by)];
-                page.sample(&name, &labels, value(set));
+                page.write_sample(&name, &labels, value(set));
             }
         }
     }
 }
 
-fn count_of(total: u64) -> i64 {
+fn saturating_i64(total: u64) -> i64 {
     i64::try_from(total).unwrap_or(i64::MAX)
 }
 
 /// Returns Kafka's name for the node's state. A non-voting follower is an observer. There is no
 /// separate state for having voted, because `current-vote` reports that.
-fn state_name(status: &NodeStatus) -> &'static str {
+fn kafka_state_name(status: &NodeStatus) -> &'static str {
     match status.role {
         Role::Follower if !status.is_voter => "observer",
         Role::Unattached => ROLES[0],
@@ -348,10 +365,14 @@ fn state_name(status: &NodeStatus) -> &'static str {
     }
 }
 
-fn write_state(page: &mut Exposition, status: &NodeStatus) {
+fn write_raft_state_metrics(page: &mut Exposition, status: &NodeStatus) {
     let name = kafka!("current_state");
-    page.family(name, Kind::Gauge, "The state of this node, as a label.");
-    page.sample(name, &[("current_state", state_name(status))], 1);
+    page.begin_family(
+        name,
+        MetricType::Gauge,
+        "The state of this node, as a label.",
+    );
+    page.write_sample(name, &[("current_state", kafka_state_name(status))], 1);
     let leader = status.leader.leader_id.unwrap_or(-1);
     let high_watermark = status.high_watermark.map_or(-1, |offset| offset.0);
     for (name, help, value) in [
@@ -363,7 +384,7 @@ fn write_state(page: &mut Exposition, status: &NodeStatus) {
         (
             kafka!("current_vote"),
             "Id of the candidate that this node voted for in its epoch; -1 if none.",
-            i64::from(vote_of(status)),
+            i64::from(voted_candidate_id(status)),
         ),
         (
             kafka!("current_epoch"),
@@ -401,36 +422,51 @@ fn write_state(page: &mut Exposition, status: &NodeStatus) {
             status.flushed.0,
         ),
     ] {
-        page.one(name, Kind::Gauge, help, value);
+        page.write_single_metric(name, MetricType::Gauge, help, value);
     }
     write_log_size(page, status);
-    write_snapshot(page, status);
+    write_snapshot_metrics(page, status);
     let help = "1 if the disk has no space for the next segment, snapshot or small file.";
     let is_full = u8::from(status.is_disk_full);
-    page.one("quorate_disk_full", Kind::Gauge, help, is_full);
+    page.write_single_metric("quorate_disk_full", MetricType::Gauge, help, is_full);
     if let Some(offset) = status.leader_high_watermark {
         let help = "High watermark of the leader, as in its last response to this follower.";
-        page.one("quorate_leader_high_watermark", Kind::Gauge, help, offset);
+        page.write_single_metric(
+            "quorate_leader_high_watermark",
+            MetricType::Gauge,
+            help,
+            offset,
+        );
     }
     let help = "1 if this follower pipelines its Fetches (fetch.pipeline.depth).";
     let is_pipelining = u8::from(status.is_pipelining);
-    page.one("quorate_fetch_pipelined", Kind::Gauge, help, is_pipelining);
+    page.write_single_metric(
+        "quorate_fetch_pipelined",
+        MetricType::Gauge,
+        help,
+        is_pipelining,
+    );
     if let Some((told_at, lag)) = status.lag {
         let help = "Log end of the leader, committed or not, as in its last response to this \
                     observer.";
         let end = lag.leader_end;
-        page.one("quorate_leader_log_end_offset", Kind::Gauge, help, end);
+        page.write_single_metric(
+            "quorate_leader_log_end_offset",
+            MetricType::Gauge,
+            help,
+            end,
+        );
         if let Some(ms_ago) = lag.caught_up_ms_ago {
             let help = "Time since this observer last had all records of its leader.";
             let seconds = (ms_ago + status.at.ms_since(told_at)) as f64 / 1000.0;
             let name = "quorate_observer_caught_up_seconds";
-            page.one(name, Kind::Gauge, help, seconds);
+            page.write_single_metric(name, MetricType::Gauge, help, seconds);
         }
     }
 }
 
 /// Returns the id of the candidate that the node voted for, or -1. A leader has voted for itself.
-fn vote_of(status: &NodeStatus) -> i32 {
+fn voted_candidate_id(status: &NodeStatus) -> i32 {
     let own = status
         .leader
         .leader_id
@@ -438,7 +474,7 @@ fn vote_of(status: &NodeStatus) -> i32 {
     own.or(status.voted).unwrap_or(-1)
 }
 
-fn write_replicas(page: &mut Exposition, status: &NodeStatus) {
+fn write_replica_metrics(page: &mut Exposition, status: &NodeStatus) {
     let Some(quorum) = &status.quorum else {
         return;
     };
@@ -481,11 +517,11 @@ fn write_replicas(page: &mut Exposition, status: &NodeStatus) {
         ),
     ];
     for (name, help, value) in families {
-        page.family(name, Kind::Gauge, help);
+        page.begin_family(name, MetricType::Gauge, help);
         for (replica, kind) in &all {
             let id = replica.replica.id.to_string();
             if let Some(value) = value(replica) {
-                page.sample(name, &[("replica", &*id), ("kind", kind)], value);
+                page.write_sample(name, &[("replica", &*id), ("kind", kind)], value);
             }
         }
     }
@@ -535,15 +571,15 @@ fn write_kafka_sensors(page: &mut Exposition, now: Instant, metrics: &Metrics) {
             raft.idle_ratio(now),
         ),
     ] {
-        page.one(name, Kind::Gauge, help, value);
+        page.write_single_metric(name, MetricType::Gauge, help, value);
     }
 }
 
-fn write_commits(page: &mut Exposition, commits: &CommitStages) {
+fn write_commit_latency_metrics(page: &mut Exposition, commits: &CommitStages) {
     let name = "quorate_commit_seconds";
     let help = "Time from the append of a batch to its commit, at the leader.";
-    page.family(name, Kind::Histogram, help);
-    page.histogram(name, &[], &SECONDS, &commits.commit);
+    page.begin_family(name, MetricType::Histogram, help);
+    page.write_histogram(name, &[], &DURATION_BUCKETS, &commits.commit);
     let name = "quorate_commit_stage_seconds";
     let help = "Stages of a commit at the leader: queue (received to appended), group (to the log \
                 writer's start), write, flush (this node's disk), acknowledge (from its flush to \
@@ -558,24 +594,29 @@ fn write_commits(page: &mut Exposition, commits: &CommitStages) {
         ("answer", &commits.answer),
         ("total", &commits.total),
     ];
-    write_stages(page, name, help, &stages);
+    write_stage_histograms(page, name, help, &stages);
     let help = "Commits that took longer than commit.slow.ms.";
-    page.one(
+    page.write_single_metric(
         "quorate_slow_commits_total",
-        Kind::Counter,
+        MetricType::Counter,
         help,
         commits.slow.get(),
     );
 }
 
-fn write_stages(page: &mut Exposition, name: &str, help: &str, stages: &[(&str, &Histogram)]) {
-    page.family(name, Kind::Histogram, help);
+fn write_stage_histograms(
+    page: &mut Exposition,
+    name: &str,
+    help: &str,
+    stages: &[(&str, &Histogram)],
+) {
+    page.begin_family(name, MetricType::Histogram, help);
     for (stage, histogram) in stages {
-        page.histogram(name, &[("stage", stage)], &SECONDS, histogram);
+        page.write_histogram(name, &[("stage", stage)], &DURATION_BUCKETS, histogram);
     }
 }
 
-fn write_replication(page: &mut Exposition, replication: &ReplicationStages) {
+fn write_replication_metrics(page: &mut Exposition, replication: &ReplicationStages) {
     let name = "quorate_replicate_stage_seconds";
     let help = "Stages of replication. At the leader: wire (to a follower and back). At a \
                 follower: group (appended to the log writer's start), write, flush (this node's \
@@ -588,95 +629,5 @@ fn write_replication(page: &mut Exposition, replication: &ReplicationStages) {
         ("flush", &replication.flush),
         ("total", &replication.total),
     ];
-    write_stages(page, name, help, &stages);
-}
-
-fn write_raft(page: &mut Exposition, raft: &RaftMetrics) {
-    let name = "quorate_state_changes_total";
-    let help = "Changes of state, by new state and reason. Elections are the changes to \
-                prospective.";
-    page.family(name, Kind::Counter, help);
-    for (state, counters) in ROLES.iter().zip(&raft.transitions) {
-        page.named_counters(name, &[("state", state)], "reason", counters);
-    }
-    let name = "quorate_refused_requests_total";
-    page.family(
-        name,
-        Kind::Counter,
-        "Requests that got an error response, by error.",
-    );
-    for (error, count) in raft.refusals.read() {
-        let code = error.0.to_string();
-        page.sample(name, &[("error", error.name()), ("code", &code)], count);
-    }
-    for (name, help, counter) in [
-        (
-            "quorate_appended_batches_total",
-            "Batches appended as leader.",
-            &raft.append_batches,
-        ),
-        (
-            "quorate_appended_records_total",
-            "Records appended as leader.",
-            &raft.append_records,
-        ),
-        (
-            "quorate_appended_bytes_total",
-            "Bytes of batches appended as leader.",
-            &raft.append_bytes,
-        ),
-        (
-            "quorate_fetched_records_total",
-            "Records fetched from a leader.",
-            &raft.fetch_records,
-        ),
-        (
-            "quorate_conflicts_total",
-            "Messages that conflict with the state of this node. Any value above 0 needs \
-             attention: see docs/monitoring.md.",
-            &raft.conflicts,
-        ),
-        (
-            "quorate_log_read_faults_total",
-            "Reads of the log that found damage on this node's disk.",
-            &raft.read_faults,
-        ),
-        (
-            "quorate_log_truncations_total",
-            "Truncations of the log because it diverged from the leader's log.",
-            &raft.truncations,
-        ),
-        (
-            "quorate_loop_turns_total",
-            "Iterations of the raft loop.",
-            &raft.turns,
-        ),
-        (
-            "quorate_ring_enters_total",
-            "System calls made by the raft loop's I/O engine.",
-            &raft.ring.enters,
-        ),
-        (
-            "quorate_ring_submissions_total",
-            "Operations that the raft loop submitted to the kernel.",
-            &raft.ring.submissions,
-        ),
-        (
-            "quorate_ring_completions_total",
-            "Operations of the raft loop that completed.",
-            &raft.ring.completions,
-        ),
-        (
-            "quorate_ring_wakes_total",
-            "Waits of the raft loop that another thread interrupted.",
-            &raft.ring.wakes,
-        ),
-        (
-            "quorate_ring_overflows_total",
-            "Iterations in which the raft loop's completion queue was too small.",
-            &raft.ring.overflows,
-        ),
-    ] {
-        page.one(name, Kind::Counter, help, counter.get());
-    }
+    write_stage_histograms(page, name, help, &stages);
 }

@@ -1,9 +1,13 @@
 //! The gauges that show whether the quorum can make progress, for the alerting rules.
 
-use super::exposition::{Exposition, Kind};
-use super::inquiry::{Details, NodeStatus};
+use super::exposition::{Exposition, MetricType};
+use super::inquiry::{NodeStatus, StatusDetails};
 
-pub(super) fn write(page: &mut Exposition, status: &NodeStatus, details: &Details) {
+pub(super) fn write_quorum_metrics(
+    page: &mut Exposition,
+    status: &NodeStatus,
+    details: &StatusDetails,
+) {
     for (name, help, value) in [
         (
             "quorate_voters",
@@ -13,7 +17,7 @@ pub(super) fn write(page: &mut Exposition, status: &NodeStatus, details: &Detail
         (
             "quorate_uncounted_voters",
             "Voters that run with a new data directory, so that their votes do not count.",
-            details.uncounted_voters,
+            details.voters_with_wrong_directory,
         ),
         (
             "quorate_majority_lost",
@@ -31,6 +35,6 @@ pub(super) fn write(page: &mut Exposition, status: &NodeStatus, details: &Detail
             details.unflushed_bytes_max,
         ),
     ] {
-        page.one(name, Kind::Gauge, help, value as u64);
+        page.write_single_metric(name, MetricType::Gauge, help, value as u64);
     }
 }

@@ -20,12 +20,12 @@ pub(super) struct Status<'a> {
     pub live: bool,
     pub ready: bool,
     pub checks: Vec<Check>,
-    pub lost_majority: Option<ShownLostMajority<'a>>,
+    pub lost_majority: Option<LostMajorityJson<'a>>,
     /// Problems of the quorum that this node or its leader has noticed.
-    pub problems: Vec<ShownProblem>,
+    pub problems: Vec<ProblemJson>,
     /// The state of the quorum, or `None` until the raft loop has responded for the first time.
     pub quorum: Option<Quorum>,
-    pub groups: super::groups::Groups<'a>,
+    pub groups: super::groups::ConsumerGroupsSection<'a>,
     pub loops: Vec<crate::metrics::loops::LoopStatus>,
     #[serde(flatten)]
     pub latency: crate::latency::LatencyReport,
@@ -42,16 +42,16 @@ pub(super) struct Node<'a> {
 
 /// The reason why a node that reaches no majority of the voters cannot commit.
 #[derive(Debug, Serialize)]
-pub(super) struct ShownLostMajority<'a> {
+pub(super) struct LostMajorityJson<'a> {
     unreachable_voters: &'a [NodeId],
     summary: String,
     advice: String,
 }
 
-impl<'a> From<&'a LostMajority> for ShownLostMajority<'a> {
+impl<'a> From<&'a LostMajority> for LostMajorityJson<'a> {
     fn from(lost: &'a LostMajority) -> Self {
         Self {
-            unreachable_voters: &lost.unreachable,
+            unreachable_voters: &lost.unreachable_voters,
             summary: lost.summary(),
             advice: lost.advice(),
         }
@@ -61,14 +61,14 @@ impl<'a> From<&'a LostMajority> for ShownLostMajority<'a> {
 /// A problem as the status page and `quorum describe` show it.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct ShownProblem {
+pub struct ProblemJson {
     pub kind: String,
     pub id: NodeId,
     pub address: String,
     pub text: String,
 }
 
-impl From<DescribedProblem> for ShownProblem {
+impl From<DescribedProblem> for ProblemJson {
     fn from(problem: DescribedProblem) -> Self {
         Self {
             kind: problem.kind,
@@ -80,12 +80,12 @@ impl From<DescribedProblem> for ShownProblem {
 }
 
 /// Merges the local problems with the leader's, sorted and deduplicated.
-pub(super) fn problems(
+pub(super) fn merge_problems(
     own: &[problems::Problem],
     of_leader: Vec<DescribedProblem>,
-) -> Vec<ShownProblem> {
+) -> Vec<ProblemJson> {
     let own = own.iter().map(DescribedProblem::from);
-    let mut all: Vec<_> = own.chain(of_leader).map(ShownProblem::from).collect();
+    let mut all: Vec<_> = own.chain(of_leader).map(ProblemJson::from).collect();
     all.sort();
     all.dedup();
     all
@@ -135,7 +135,7 @@ pub(super) struct Log {
 }
 
 impl Log {
-    fn of(status: &NodeStatus) -> Self {
+    fn from_status(status: &NodeStatus) -> Self {
         let keeping = &status.keeping;
         Self {
             cleanup_policy: keeping.policy.cleanup.to_string(),
@@ -178,7 +178,11 @@ pub(super) fn role_name(role: Role) -> &'static str {
 impl Quorum {
     /// Builds the quorum status from the local status and, on a follower, the replicas that the
     /// leader reported.
-    pub(super) fn of(facts: &Facts, status: &NodeStatus, of_leader: Option<Vec<Replica>>) -> Self {
+    pub(super) fn from_status(
+        facts: &Facts,
+        status: &NodeStatus,
+        of_leader: Option<Vec<Replica>>,
+    ) -> Self {
         let led = status.leader.leader_id;
         let is_leaders_view = status.quorum.is_some() || of_leader.is_some();
         let replicas = match (&status.quorum, of_leader) {
@@ -190,7 +194,7 @@ impl Quorum {
                     .collect()
             }
             (None, Some(replicas)) => replicas,
-            (None, None) => configured(facts, status),
+            (None, None) => locally_known_replicas(facts, status),
         };
         Self {
             role: role_name(status.role),
@@ -201,7 +205,7 @@ impl Quorum {
             log_start_offset: status.log_start.0,
             log_end_offset: status.log_end.0,
             flushed_offset: status.flushed.0,
-            log: Log::of(status),
+            log: Log::from_status(status),
             changed_ms: status.changed.wall_ms,
             changed_reason: status.changed.reason,
             is_leaders_view,
@@ -212,7 +216,7 @@ impl Quorum {
 }
 
 /// Returns the controller endpoint of a voter, or an empty string if it is unknown.
-pub(super) fn endpoint_of(status: &NodeStatus, id: NodeId) -> String {
+pub(super) fn voter_endpoint(status: &NodeStatus, id: NodeId) -> String {
     let voter = status.voters.get(id).filter(|it| it.endpoint.is_known());
     voter.map_or_else(String::new, |voter| voter.endpoint.to_string())
 }
@@ -225,7 +229,7 @@ fn replica_row(status: &NodeStatus, replica: &ReplicaDescription, is_voter: bool
         id,
         is_voter,
         is_leader: status.leader.leader_id == Some(id),
-        endpoint: endpoint_of(status, id),
+        endpoint: voter_endpoint(status, id),
         log_end_offset: end,
         lag: end.map(|end| status.log_end.0.saturating_sub(end).max(0)),
         last_fetch_ms_ago: ago(replica.last_fetch),
@@ -235,7 +239,7 @@ fn replica_row(status: &NodeStatus, replica: &ReplicaDescription, is_voter: bool
 
 /// Lists the replicas when the leader's view is unavailable: the voters and this node, with
 /// progress only for this node.
-fn configured(facts: &Facts, status: &NodeStatus) -> Vec<Replica> {
+fn locally_known_replicas(facts: &Facts, status: &NodeStatus) -> Vec<Replica> {
     let replica = |id: NodeId, is_voter: bool| {
         let is_own = id == facts.node_id;
         let behind = status
@@ -245,7 +249,7 @@ fn configured(facts: &Facts, status: &NodeStatus) -> Vec<Replica> {
             id,
             is_voter,
             is_leader: status.role == Role::Follower && status.leader.leader_id == Some(id),
-            endpoint: endpoint_of(status, id),
+            endpoint: voter_endpoint(status, id),
             log_end_offset: is_own.then_some(status.log_end.0),
             lag: behind.filter(|_| is_own),
             last_fetch_ms_ago: None,
@@ -317,7 +321,7 @@ mod tests {
             observers: vec![replica(9, None, None)],
             targets: Vec::new(),
         });
-        let quorum = Quorum::of(&facts(), &leader, None);
+        let quorum = Quorum::from_status(&facts(), &leader, None);
         assert!(quorum.is_leaders_view);
         let lags: Vec<_> = quorum.replicas.iter().map(|one| one.lag).collect();
         assert_eq!(lags, [Some(0), Some(5), None]);
@@ -331,14 +335,14 @@ mod tests {
         let mut follower = status(Role::Follower, Some(2));
         follower.voters = voters();
         follower.leader_high_watermark = Some(Offset(60));
-        let quorum = Quorum::of(&facts(), &follower, None);
+        let quorum = Quorum::from_status(&facts(), &follower, None);
         assert!(!quorum.is_leaders_view);
         assert_eq!((quorum.leader_id, quorum.high_watermark), (2, -1));
         let lags: Vec<_> = quorum.replicas.iter().map(|one| one.lag).collect();
         assert_eq!(lags, [Some(10), None]);
         follower.is_voter = false;
         follower.voters = VoterSet::default();
-        let quorum = Quorum::of(&facts(), &follower, None);
+        let quorum = Quorum::from_status(&facts(), &follower, None);
         assert_eq!(quorum.replicas.len(), 1);
         assert!(!quorum.replicas[0].is_voter);
     }

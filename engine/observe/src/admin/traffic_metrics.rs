@@ -1,10 +1,10 @@
 //! The Prometheus metrics for traffic between nodes.
 
-use super::exposition::{Exposition, Kind};
+use super::exposition::{Exposition, MetricType};
 use quorate_net::peers::Traffic;
 
 /// Writes Kafka's `raft-channel-metrics` group and the total bytes exchanged with peers.
-pub(super) fn write_channel(page: &mut Exposition, traffic: &Traffic) {
+pub(super) fn write_raft_channel_metrics(page: &mut Exposition, traffic: &Traffic) {
     for (name, what, total) in [
         ("incoming_byte", "Bytes received", &traffic.received_bytes),
         ("outgoing_byte", "Bytes sent", &traffic.sent_bytes),
@@ -13,19 +13,24 @@ pub(super) fn write_channel(page: &mut Exposition, traffic: &Traffic) {
     ] {
         let name = format!("kafka_server_raftchannelmetrics_{name}_total");
         let help = format!("{what} on the connections that this node opens to other nodes.");
-        page.one(&name, Kind::Counter, &help, total.get());
+        page.write_single_metric(&name, MetricType::Counter, &help, total.get());
     }
     for (verb, opened, accepted) in [
         (
             "received",
             &traffic.received_bytes,
-            &traffic.accepted_received_bytes,
+            &traffic.listener_received_bytes,
         ),
-        ("sent", &traffic.sent_bytes, &traffic.accepted_sent_bytes),
+        ("sent", &traffic.sent_bytes, &traffic.listener_sent_bytes),
     ] {
         let name = format!("quorate_peer_{verb}_bytes_total");
         let help =
             format!("Bytes {verb} on outgoing peer connections and on the controller listeners.");
-        page.one(&name, Kind::Counter, &help, opened.get() + accepted.get());
+        page.write_single_metric(
+            &name,
+            MetricType::Counter,
+            &help,
+            opened.get() + accepted.get(),
+        );
     }
 }

@@ -2,41 +2,41 @@
 
 use quorate_raft::Instant;
 
-const PERIOD_MS: u64 = 3_000;
+const AVERAGING_PERIOD_MS: u64 = 3_000;
 
 /// How long the last measurements stay valid on an idle quorum.
-const VALID_MS: u64 = 300_000;
+const MEASUREMENT_TTL_MS: u64 = 300_000;
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Period {
+struct PeriodTotals {
     sum: u64,
     count: u64,
 }
 
 /// The values of the last two consecutive periods in which anything was measured.
 #[derive(Debug, Default)]
-pub(super) struct Recent {
+pub(super) struct RecentMean {
     /// The start of the current period.
-    since: Instant,
-    current: Period,
-    previous: Period,
+    period_started_at: Instant,
+    current_period: PeriodTotals,
+    previous_period: PeriodTotals,
 }
 
-impl Recent {
+impl RecentMean {
     pub(super) fn record(&mut self, now: Instant, value: u64) {
-        let periods = now.ms_since(self.since) / PERIOD_MS;
+        let periods = now.ms_since(self.period_started_at) / AVERAGING_PERIOD_MS;
         for _ in 0..periods.min(2) {
-            self.previous = std::mem::take(&mut self.current);
-            self.since = now;
+            self.previous_period = std::mem::take(&mut self.current_period);
+            self.period_started_at = now;
         }
-        self.current.sum += value;
-        self.current.count += 1;
+        self.current_period.sum += value;
+        self.current_period.count += 1;
     }
 
     pub(super) fn mean(&self, now: Instant) -> Option<u64> {
-        (self.current.sum + self.previous.sum)
-            .checked_div(self.current.count + self.previous.count)
-            .filter(|_| now.ms_since(self.since) < VALID_MS)
+        (self.current_period.sum + self.previous_period.sum)
+            .checked_div(self.current_period.count + self.previous_period.count)
+            .filter(|_| now.ms_since(self.period_started_at) < MEASUREMENT_TTL_MS)
     }
 }
 
@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn new_values_replace_old_ones_and_expire() {
-        let mut recent = Recent::default();
+        let mut recent = RecentMean::default();
         let at = |s: u64| Instant(0).plus_ms(s * 1000);
         for (second, value, mean) in [(0, 10, 10), (4, 30, 20), (8, 50, 40), (60, 7, 7)] {
             recent.record(at(second), value);

@@ -81,13 +81,13 @@ impl StatusPage {
 impl LatencyReport {
     /// Extracts the report from the leader's response.
     #[must_use]
-    pub fn of(response: &DescribeQuorumPartitionResponse) -> Self {
+    pub fn from_response(response: &DescribeQuorumPartitionResponse) -> Self {
         let text = response.error_message.as_deref().unwrap_or_default();
         serde_json::from_str(text).unwrap_or_default()
     }
 
     /// Attaches the report to a response, unless that reports an error.
-    pub fn add_to(&self, response: &mut DescribeQuorumPartitionResponse) {
+    pub fn attach_to_response(&self, response: &mut DescribeQuorumPartitionResponse) {
         if response.error_code.is_none() {
             response.error_message = serde_json::to_string(self).ok();
         }
@@ -95,15 +95,15 @@ impl LatencyReport {
 
     /// Formats the report. The lines name no role, because scripts search the table for those.
     #[must_use]
-    pub fn lines(&self, leader: NodeId) -> Vec<String> {
+    pub fn format_lines(&self, leader: NodeId) -> Vec<String> {
         let mut lines = Vec::new();
         if let Some(latency) = &self.commit_latency {
             lines.push(format!(
                 "commit latency {}   slowest stage: {} of node {} ({})",
-                millis(latency.mean_us),
+                format_millis(latency.mean_us),
                 latency.slowest_stage,
                 latency.voter_id,
-                millis(latency.stage_us)
+                format_millis(latency.stage_us)
             ));
             lines.extend(
                 latency
@@ -137,7 +137,7 @@ impl VoterLatency {
 
 impl fmt::Display for VoterLatency {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let total = millis(self.total_us);
+        let total = format_millis(self.total_us);
         match self.network_us {
             _ if self.is_stalled => {
                 write!(f, "no acknowledgement for {} s", self.total_us / 1_000_000)
@@ -145,8 +145,8 @@ impl fmt::Display for VoterLatency {
             None => write!(f, "disk and network {total}"),
             Some(0) => write!(f, "disk {total}"),
             Some(network_us) => {
-                let disk = millis(self.total_us.saturating_sub(network_us));
-                write!(f, "disk {disk}, network {}", millis(network_us))
+                let disk = format_millis(self.total_us.saturating_sub(network_us));
+                write!(f, "disk {disk}, network {}", format_millis(network_us))
             }
         }
     }
@@ -163,6 +163,6 @@ impl fmt::Display for Stage {
     }
 }
 
-fn millis(us: u64) -> String {
+fn format_millis(us: u64) -> String {
     format!("{}.{:02} ms", us / 1000, us % 1000 / 10)
 }

@@ -4,27 +4,28 @@
 //! rest of the time since it was sent is the network. A pipelining follower also reports how many
 //! responses it has received, which identifies the one that it means.
 
-use super::recent::Recent;
+use super::recent::RecentMean;
 use quorate_raft::{FETCH_PIPELINE_DEPTH_MAX, FetchSession, Instant};
 
-const SLOTS: u64 = FETCH_PIPELINE_DEPTH_MAX as u64;
+const TRACKED_RESPONSES_MAX: u64 = FETCH_PIPELINE_DEPTH_MAX as u64;
 
 /// The round trip measurements of one connection.
 #[derive(Debug, Default)]
-pub struct RoundTrip {
-    times: Recent,
+pub struct RoundTripEstimator {
+    recent_round_trips: RecentMean,
     /// The number of Fetch responses since the last Fetch that continued no session.
-    responses: u64,
+    response_count: u64,
     /// When the latest responses with records were sent, indexed by their numbers.
-    sent_at: [Option<Instant>; FETCH_PIPELINE_DEPTH_MAX],
+    response_send_times: [Option<Instant>; FETCH_PIPELINE_DEPTH_MAX],
 }
 
-impl RoundTrip {
+impl RoundTripEstimator {
     /// Records that a Fetch response is sent.
     #[inline]
     pub fn on_response(&mut self, now: Instant, has_records: bool) {
-        self.responses += 1;
-        self.sent_at[(self.responses % SLOTS) as usize] = has_records.then_some(now);
+        self.response_count += 1;
+        self.response_send_times[(self.response_count % TRACKED_RESPONSES_MAX) as usize] =
+            has_records.then_some(now);
     }
 
     /// Handles a Fetch, and returns the round trip in nanoseconds if the Fetch completes one.
@@ -37,18 +38,18 @@ impl RoundTrip {
     ) -> Option<u64> {
         let number = match session {
             Some(session) if !session.is_first() => session.answers,
-            _ => std::mem::take(&mut self.responses),
+            _ => std::mem::take(&mut self.response_count),
         };
-        let sent_at = self.sent_at[(number % SLOTS) as usize].take()?;
+        let sent_at = self.response_send_times[(number % TRACKED_RESPONSES_MAX) as usize].take()?;
         let nanos = now.0.saturating_sub(sent_at.0 + worked_us? * 1000);
-        self.times.record(now, nanos / 1000);
+        self.recent_round_trips.record(now, nanos / 1000);
         Some(nanos)
     }
 
     /// Returns the recent round trip in microseconds, if it is known.
     #[must_use]
-    pub fn micros(&self, now: Instant) -> Option<u64> {
-        self.times.mean(now)
+    pub fn mean_us(&self, now: Instant) -> Option<u64> {
+        self.recent_round_trips.mean(now)
     }
 }
 
@@ -58,7 +59,7 @@ mod tests {
 
     #[test]
     fn neither_a_slow_flush_nor_an_idle_fetch_changes_a_pipelined_round_trip() {
-        let mut link = RoundTrip::default();
+        let mut link = RoundTripEstimator::default();
         let at = |ms| Instant(0).plus_ms(ms);
         let session = |answers| Some(FetchSession { id: 1, answers });
         link.on_response(at(0), true);
@@ -66,6 +67,6 @@ mod tests {
         link.on_fetch(at(92), session(1), Some(90_000));
         link.on_response(at(500), false);
         link.on_fetch(at(600), session(3), None);
-        assert_eq!(link.micros(at(600)), Some(2000));
+        assert_eq!(link.mean_us(at(600)), Some(2000));
     }
 }

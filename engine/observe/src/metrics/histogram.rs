@@ -7,18 +7,19 @@
 use super::cell::Counter;
 
 /// The base-2 logarithm of the number of buckets per power of two.
-const STEP_BITS: u32 = 3;
-const STEPS: u64 = 1 << STEP_BITS;
+const SUB_BUCKET_BITS: u32 = 3;
+const SUB_BUCKET_COUNT: u64 = 1 << SUB_BUCKET_BITS;
 /// The number of powers of two covered. Values of 2^40 (18 minutes in ns, or 1 TiB) and above share
 /// the last bucket.
-const OCTAVES: u32 = 40;
-const BUCKETS: usize = ((OCTAVES - STEP_BITS + 1) * STEPS as u32) as usize;
+const VALUE_BITS_MAX: u32 = 40;
+const BUCKET_COUNT: usize =
+    ((VALUE_BITS_MAX - SUB_BUCKET_BITS + 1) * SUB_BUCKET_COUNT as u32) as usize;
 
 /// A single-writer histogram with log-linear buckets.
 #[derive(Debug)]
 pub struct Histogram {
-    /// Two counters per bucket, indexed by [`bucket_index`].
-    buckets: [Counter; 2 * BUCKETS],
+    /// Two counters per bucket, indexed by [`counter_index`].
+    buckets: [Counter; 2 * BUCKET_COUNT],
     sum: Counter,
 }
 
@@ -32,37 +33,40 @@ impl Default for Histogram {
 }
 
 /// Returns the index of the bucket that contains `value`.
-fn bucket_of(value: u64) -> usize {
+fn bucket_for_value(value: u64) -> usize {
     let bits = u64::BITS - value.leading_zeros();
-    let bucket = match bits.checked_sub(STEP_BITS + 1) {
+    let bucket = match bits.checked_sub(SUB_BUCKET_BITS + 1) {
         None => value,
-        Some(shift) => u64::from(shift + 1) * STEPS + (value >> shift) % STEPS,
+        Some(shift) => {
+            u64::from(shift + 1) * SUB_BUCKET_COUNT + (value >> shift) % SUB_BUCKET_COUNT
+        }
     };
-    usize::try_from(bucket).map_or(BUCKETS - 1, |bucket| bucket.min(BUCKETS - 1))
+    usize::try_from(bucket).map_or(BUCKET_COUNT - 1, |bucket| bucket.min(BUCKET_COUNT - 1))
 }
 
 /// Returns the index of the counter for `value`.
 ///
 /// Each bucket has one counter for its lowest value and one for the rest. Counts and sizes often
 /// equal a bucket bound, and this keeps both "below" and "at most" exact for them.
-fn bucket_index(value: u64) -> usize {
-    let is_least = value.leading_zeros() + value.trailing_zeros() + STEP_BITS + 1 >= u64::BITS;
-    2 * bucket_of(value) + usize::from(!is_least || value >> OCTAVES > 0)
+fn counter_index(value: u64) -> usize {
+    let is_least =
+        value.leading_zeros() + value.trailing_zeros() + SUB_BUCKET_BITS + 1 >= u64::BITS;
+    2 * bucket_for_value(value) + usize::from(!is_least || value >> VALUE_BITS_MAX > 0)
 }
 
 /// Returns an upper bound for the values in the counter at index `place`.
-fn limit_of(place: usize) -> u64 {
+fn counter_upper_bound(place: usize) -> u64 {
     place
         .checked_sub(1)
-        .map_or(0, |before| bound_of(before / 2))
+        .map_or(0, |before| bucket_upper_bound(before / 2))
 }
 
 /// Returns the exclusive upper bound of `bucket`.
-fn bound_of(bucket: usize) -> u64 {
+fn bucket_upper_bound(bucket: usize) -> u64 {
     let bucket = bucket as u64 + 1;
-    match (bucket / STEPS).checked_sub(1) {
+    match (bucket / SUB_BUCKET_COUNT).checked_sub(1) {
         None => bucket,
-        Some(shift) => (STEPS + bucket % STEPS) << shift,
+        Some(shift) => (SUB_BUCKET_COUNT + bucket % SUB_BUCKET_COUNT) << shift,
     }
 }
 
@@ -74,7 +78,7 @@ impl Histogram {
 
     /// Records `count` occurrences of `value`.
     pub fn record_many(&self, value: u64, count: u64) {
-        self.buckets[bucket_index(value)].add(count);
+        self.buckets[counter_index(value)].add(count);
         self.sum.add(value.saturating_mul(count));
     }
 
@@ -123,14 +127,17 @@ impl Counts {
     /// times one.
     #[must_use]
     pub fn below(&self, bound: u64) -> u64 {
-        self.buckets.iter().take(2 * bucket_of(bound)).sum()
+        self.buckets.iter().take(2 * bucket_for_value(bound)).sum()
     }
 
     /// Returns the number of values less than or equal to `bound`. Exact for the same bounds as
     /// [`Self::below`].
     #[must_use]
     pub fn at_most(&self, bound: u64) -> u64 {
-        self.buckets.iter().take(2 * bucket_of(bound) + 1).sum()
+        self.buckets
+            .iter()
+            .take(2 * bucket_for_value(bound) + 1)
+            .sum()
     }
 
     /// Returns the `per_mille / 1000` quantile, overestimated by at most 12.5 %, or `None` if there
@@ -144,7 +151,7 @@ impl Counts {
             seen += values;
             seen >= wanted
         });
-        found.filter(|_| count > 0).map(limit_of)
+        found.filter(|_| count > 0).map(counter_upper_bound)
     }
 }
 
@@ -154,16 +161,22 @@ mod tests {
 
     #[test]
     fn bucket_bound_exceeds_a_value_by_at_most_an_eighth() {
-        let octaves = (0..OCTAVES).flat_map(|octave| [1u64 << octave, (1 << octave) + 1]);
+        let octaves = (0..VALUE_BITS_MAX).flat_map(|octave| [1u64 << octave, (1 << octave) + 1]);
         for value in (0..5000).chain(octaves) {
-            let bucket = bucket_of(value);
-            let bound = bound_of(bucket);
+            let bucket = bucket_for_value(value);
+            let bound = bucket_upper_bound(bucket);
             assert!(value < bound, "{value}");
             assert!(bound - value <= 1 + value / 8, "{value} {bound}");
-            assert!(bucket == 0 || bound_of(bucket - 1) <= value, "{value}");
+            assert!(
+                bucket == 0 || bucket_upper_bound(bucket - 1) <= value,
+                "{value}"
+            );
         }
-        assert_eq!(bucket_of(u64::MAX), BUCKETS - 1);
-        assert_eq!(bucket_of((1 << OCTAVES) - 1), BUCKETS - 1);
+        assert_eq!(bucket_for_value(u64::MAX), BUCKET_COUNT - 1);
+        assert_eq!(
+            bucket_for_value((1 << VALUE_BITS_MAX) - 1),
+            BUCKET_COUNT - 1
+        );
     }
 
     #[test]

@@ -13,27 +13,28 @@ const NAMES_MAX: usize = 32;
 /// A bounded table of counters, keyed by name.
 #[derive(Debug, Default)]
 pub struct NamedCounters {
-    slots: [(OnceLock<&'static str>, Counter); NAMES_MAX],
-    other: Counter,
+    counters_by_name: [(OnceLock<&'static str>, Counter); NAMES_MAX],
+    overflow_counter: Counter,
 }
 
 impl NamedCounters {
     /// Increments the counter for `name`.
     pub fn count(&self, name: &'static str) {
-        let slot = self.slots.iter().find(|(taken, _)| {
+        let slot = self.counters_by_name.iter().find(|(taken, _)| {
             // Claim the slot if it is free.
             *taken.get_or_init(|| name) == name
         });
-        slot.map_or(&self.other, |(_, counter)| counter).add(1);
+        slot.map_or(&self.overflow_counter, |(_, counter)| counter)
+            .add(1);
     }
 
     /// Returns the names and their counts, in order of first use.
     pub fn read(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        let named = self.slots.iter().map_while(|(name, counter)| {
+        let named = self.counters_by_name.iter().map_while(|(name, counter)| {
             let name = *name.get()?;
             Some((name, counter.get()))
         });
-        let other = self.other.get();
+        let other = self.overflow_counter.get();
         named.chain((other > 0).then_some(("other", other)))
     }
 }

@@ -20,7 +20,7 @@ const TICKS_PER_SECOND: u64 = 100;
 
 /// The threads of a node's event loops.
 #[derive(Debug, Default)]
-pub struct Loops(Mutex<Vec<LoopThread>>);
+pub struct LoopRegistry(Mutex<Vec<LoopThread>>);
 
 /// The thread of one event loop.
 #[derive(Clone, Debug)]
@@ -28,23 +28,23 @@ pub struct LoopThread {
     /// `raft`, `log` or `client-N`.
     pub name: String,
     /// The kernel's id of the thread.
-    pub id: Pid,
+    pub thread_id: Pid,
     /// The CPU that `quorate.pin.cpus` assigns to the loop.
     pub pinned_cpu: Option<usize>,
     /// The thread's directory in `/proc`, whose ids can be those of another PID namespace.
-    dir: PathBuf,
+    proc_dir: PathBuf,
     /// The last two samples, the older one first.
-    samples: [(Instant, Usage); 2],
+    usage_samples: [(Instant, ThreadCpuUsage); 2],
 }
 
 /// The scheduler's statistics of a thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Usage {
+pub(crate) struct ThreadCpuUsage {
     /// The CPU on which the thread last ran.
-    cpu: u64,
-    pub running: Duration,
+    last_cpu: u64,
+    pub run_time: Duration,
     /// The time in which the thread was runnable but had no CPU.
-    pub waiting: Duration,
+    pub run_queue_time: Duration,
 }
 
 /// The state of one loop, as `/api/status` shows it.
@@ -62,21 +62,22 @@ pub(crate) struct LoopStatus {
     #[serde(skip)]
     pub allowed_count: usize,
     #[serde(skip)]
-    pub usage: Usage,
+    pub usage: ThreadCpuUsage,
 }
 
-impl Loops {
+impl LoopRegistry {
     /// Adds the calling thread as the loop `name`.
     pub fn register(&self, name: String, pinned_cpu: Option<usize>, now: Instant) {
-        let dir = Path::new("/proc").join(fs::read_link("/proc/thread-self").unwrap_or_default());
-        let samples = [(now, Usage::read(&dir).unwrap_or_default()); 2];
+        let proc_dir =
+            Path::new("/proc").join(fs::read_link("/proc/thread-self").unwrap_or_default());
+        let usage_samples = [(now, ThreadCpuUsage::read(&proc_dir).unwrap_or_default()); 2];
         let mut threads = self.lock();
         threads.push(LoopThread {
             name,
-            id: gettid(),
+            thread_id: gettid(),
             pinned_cpu,
-            dir,
-            samples,
+            proc_dir,
+            usage_samples,
         });
         threads.sort_by_key(|one| (one.name != "raft", one.name.len(), one.name.clone()));
     }
@@ -88,12 +89,12 @@ impl Loops {
     }
 
     /// Takes a new sample of each loop if one is due.
-    pub(crate) fn sample(&self, now: Instant) {
+    pub(crate) fn sample_cpu_usage(&self, now: Instant) {
         for thread in &mut *self.lock() {
-            if now.ms_since(thread.samples[1].0) >= SAMPLE_INTERVAL_MS
-                && let Some(usage) = Usage::read(&thread.dir)
+            if now.ms_since(thread.usage_samples[1].0) >= SAMPLE_INTERVAL_MS
+                && let Some(usage) = ThreadCpuUsage::read(&thread.proc_dir)
             {
-                thread.samples = [thread.samples[1], (now, usage)];
+                thread.usage_samples = [thread.usage_samples[1], (now, usage)];
             }
         }
     }
@@ -115,7 +116,7 @@ impl LoopThread {
     /// Returns the CPUs on which the loop may run, or `None` if its thread has ended.
     #[must_use]
     pub fn allowed_cpus(&self) -> Option<Vec<usize>> {
-        let set = sched_getaffinity(Some(self.id)).ok()?;
+        let set = sched_getaffinity(Some(self.thread_id)).ok()?;
         Some(
             (0..CpuSet::MAX_CPU)
                 .filter(|cpu| set.is_set(*cpu))
@@ -125,7 +126,7 @@ impl LoopThread {
 
     /// Describes the problem if the loop has an assigned CPU but is not confined to it.
     #[must_use]
-    pub fn misplacement(&self) -> Option<String> {
+    pub fn describe_pinning_problem(&self) -> Option<String> {
         let cpu = self.pinned_cpu?;
         let allowed = self.allowed_cpus().filter(|allowed| *allowed != [cpu])?;
         Some(format!(
@@ -133,32 +134,32 @@ impl LoopThread {
              this CPU is online and in the node's cpuset, and run `taskset -pc {cpu} {}`. Or \
              correct the setting and restart the node",
             self.name,
-            cpu_list(&allowed),
-            self.id.as_raw_nonzero()
+            format_cpu_list(&allowed),
+            self.thread_id.as_raw_nonzero()
         ))
     }
 
     fn status(&self, now: Instant) -> Option<LoopStatus> {
-        let usage = Usage::read(&self.dir)?;
+        let usage = ThreadCpuUsage::read(&self.proc_dir)?;
         let allowed = self.allowed_cpus()?;
-        let (since, before) = self.samples[0];
+        let (since, before) = self.usage_samples[0];
         let elapsed = now.since(since).max(Duration::from_millis(1));
         let share = |time: Duration| time.div_duration_f64(elapsed).min(1.0);
         Some(LoopStatus {
             name: self.name.clone(),
-            cpu: usage.cpu,
+            cpu: usage.last_cpu,
             pinned_cpu: self.pinned_cpu,
-            allowed_cpus: cpu_list(&allowed),
+            allowed_cpus: format_cpu_list(&allowed),
             is_misplaced: self.pinned_cpu.is_some_and(|cpu| allowed != [cpu]),
-            busy: share(usage.running.saturating_sub(before.running)),
-            waiting: share(usage.waiting.saturating_sub(before.waiting)),
+            busy: share(usage.run_time.saturating_sub(before.run_time)),
+            waiting: share(usage.run_queue_time.saturating_sub(before.run_queue_time)),
             allowed_count: allowed.len(),
             usage,
         })
     }
 }
 
-impl Usage {
+impl ThreadCpuUsage {
     fn read(dir: &Path) -> Option<Self> {
         let stat = fs::read_to_string(dir.join("stat")).ok()?;
         let schedstat = fs::read_to_string(dir.join("schedstat")).unwrap_or_default();
@@ -173,16 +174,16 @@ impl Usage {
         let running_ms = ((field(14)? + field(15)?) * 1000).checked_div(ticks_per_s)?;
         let waiting_ns = schedstat.split(' ').nth(1).and_then(|ns| ns.parse().ok());
         Some(Self {
-            cpu: field(39)?,
-            running: Duration::from_millis(running_ms),
-            waiting: Duration::from_nanos(waiting_ns.unwrap_or(0)),
+            last_cpu: field(39)?,
+            run_time: Duration::from_millis(running_ms),
+            run_queue_time: Duration::from_nanos(waiting_ns.unwrap_or(0)),
         })
     }
 }
 
 /// Formats CPU numbers as the kernel does, such as `0-3,8`.
 #[must_use]
-pub fn cpu_list(cpus: &[usize]) -> String {
+pub fn format_cpu_list(cpus: &[usize]) -> String {
     let ranges = cpus.chunk_by(|cpu, next| cpu.checked_add(1) == Some(*next));
     let ranges = ranges.map(|range| match range {
         [first, .., last] => format!("{first}-{last}"),
@@ -198,10 +199,10 @@ mod tests {
     #[test]
     fn time_fractions_cover_only_the_last_two_samples() {
         let dir = tempfile::tempdir().unwrap();
-        let loops = Loops::default();
+        let loops = LoopRegistry::default();
         loops.register("raft".into(), None, Instant(0));
         assert_eq!(loops.statuses(Instant(0)).len(), 1);
-        loops.lock()[0].dir = dir.path().into();
+        loops.lock()[0].proc_dir = dir.path().into();
         for (seconds, running_s, waiting_s) in [(90, 80, 7), (95, 81, 7), (98, 82, 8)] {
             let mut fields = vec!["0".to_owned(); 50];
             fields[12] = (running_s * rustix::param::clock_ticks_per_second()).to_string();
@@ -216,7 +217,7 @@ mod tests {
                 format!("1 {waiting_s}000000000 3\n"),
             )
             .unwrap();
-            loops.sample(Instant(0).plus_ms(seconds * 1000));
+            loops.sample_cpu_usage(Instant(0).plus_ms(seconds * 1000));
         }
         let status = &loops.statuses(Instant(0).plus_ms(98_000))[0];
         assert_eq!((status.cpu, status.busy, status.waiting), (6, 0.25, 0.125));
@@ -225,6 +226,6 @@ mod tests {
 
     #[test]
     fn consecutive_cpus_are_shown_as_a_range() {
-        assert_eq!(cpu_list(&[0, 1, 2, 5, 7, 8]), "0-2,5,7-8");
+        assert_eq!(format_cpu_list(&[0, 1, 2, 5, 7, 8]), "0-2,5,7-8");
     }
 }

@@ -9,13 +9,13 @@ use quorate_wire::ApiResponse;
 
 /// The number of counters. Kafka's error codes end at about 133, and out-of-range codes share the
 /// last counter.
-const CODES: usize = 160;
+const ERROR_CODE_SLOTS: usize = 160;
 
 /// The number of error responses for each Kafka error code.
 #[derive(Debug)]
 pub struct Refusals {
     /// The counters, indexed by error code plus one, because the codes start at -1.
-    by_code: [Counter; CODES],
+    by_code: [Counter; ERROR_CODE_SLOTS],
 }
 
 impl Default for Refusals {
@@ -30,8 +30,8 @@ impl Refusals {
     /// Counts a response with the given error code, unless it is `NONE`.
     pub fn count(&self, error: ErrorCode) {
         if !error.is_none() {
-            let place = usize::try_from(i32::from(error.0) + 1).unwrap_or(CODES);
-            self.by_code[place.min(CODES - 1)].add(1);
+            let place = usize::try_from(i32::from(error.0) + 1).unwrap_or(ERROR_CODE_SLOTS);
+            self.by_code[place.min(ERROR_CODE_SLOTS - 1)].add(1);
         }
     }
 

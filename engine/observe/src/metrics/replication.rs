@@ -5,7 +5,7 @@
 //! and the Fetch that acknowledges it, minus the processing time that the follower reports.
 
 use super::histogram::Histogram;
-use super::stages::ns;
+use super::stages::nanos_between;
 use quorate_raft::{Instant, Offset};
 use quorate_storage::GroupTimes;
 use std::collections::VecDeque;
@@ -33,17 +33,17 @@ pub struct ReplicationStages {
 /// Tracks a follower's appends until they are flushed, and records their stage latencies.
 #[derive(Debug)]
 pub struct ReplicationTrace {
-    stages: Arc<ReplicationStages>,
+    stage_histograms: Arc<ReplicationStages>,
     /// The end offset and append time of each unflushed Fetch response.
     unflushed_responses: VecDeque<(Offset, Instant)>,
 }
 
 impl ReplicationTrace {
-    /// Creates an empty trace that records into `stages`.
+    /// Creates an empty trace that records into `stage_histograms`.
     #[must_use]
-    pub fn new(stages: Arc<ReplicationStages>) -> Self {
+    pub fn new(stage_histograms: Arc<ReplicationStages>) -> Self {
         Self {
-            stages,
+            stage_histograms,
             unflushed_responses: VecDeque::new(),
         }
     }
@@ -61,11 +61,15 @@ impl ReplicationTrace {
             .unflushed_responses
             .pop_front_if(|(mark, _)| *mark <= end)
         {
-            let stages = &self.stages;
-            stages.group.record(ns(appended, times.started));
-            stages.write.record(ns(times.started, times.written));
-            stages.flush.record(ns(times.written, times.flushed));
-            stages.total.record(ns(appended, times.flushed));
+            let stages = &self.stage_histograms;
+            stages.group.record(nanos_between(appended, times.started));
+            stages
+                .write
+                .record(nanos_between(times.started, times.written));
+            stages
+                .flush
+                .record(nanos_between(times.written, times.flushed));
+            stages.total.record(nanos_between(appended, times.flushed));
         }
     }
 
@@ -91,7 +95,7 @@ mod tests {
             flushed: us(90),
         };
         trace.on_flushed(Offset(6), times);
-        let stages = Arc::clone(&trace.stages);
+        let stages = Arc::clone(&trace.stage_histograms);
         let sums = [&stages.group, &stages.write, &stages.flush, &stages.total];
         assert_eq!(sums.map(|stage| stage.read().sum() / 1000), [2, 28, 50, 80]);
         trace.on_flushed(Offset(7), times);

@@ -25,7 +25,7 @@ use std::time::Duration;
 const TRACKED_APPENDS_MAX: usize = 4096;
 
 /// The minimum interval between log lines about slow commits.
-const SLOW_LOG_INTERVAL_MS: u64 = 1_000;
+const SLOW_COMMIT_LOG_INTERVAL_MS: u64 = 1_000;
 
 /// Latency histograms of the commit stages in ns, for batches that this node appended as leader.
 #[derive(Debug, Default)]
@@ -58,29 +58,29 @@ pub struct CommitStages {
 #[derive(Clone, Copy, Debug)]
 struct AppendTimestamps {
     /// The end offset of the batches (exclusive).
-    end: Offset,
-    batches: u64,
+    end_offset: Offset,
+    batch_count: u64,
     /// The arrival time of the oldest request among the batches.
-    received: Instant,
-    appended: Instant,
-    times: Option<GroupTimes>,
-    committed: Option<Instant>,
+    received_at: Instant,
+    appended_at: Instant,
+    write_group_times: Option<GroupTimes>,
+    committed_at: Option<Instant>,
 }
 
 /// Tracks a leader's appends through flush, commit and response, and records their stage latencies.
 #[derive(Debug)]
 pub struct CommitTrace {
-    stages: Arc<CommitStages>,
-    /// The tracked appends in offset order. `flushed` and `committed` count how many leading
-    /// entries have reached those stages.
+    stage_histograms: Arc<CommitStages>,
+    /// The tracked appends in offset order. `flushed_count` and `committed_count` count how many
+    /// leading entries have reached those stages.
     tracked_appends: VecDeque<AppendTimestamps>,
-    flushed: usize,
-    committed: usize,
+    flushed_count: usize,
+    committed_count: usize,
     /// The appends committed in this iteration whose responses have not been sent yet.
-    responding: Vec<AppendTimestamps>,
-    slow_ns: Option<u64>,
-    slow_logged_at: Option<Instant>,
-    slow_suppressed: u64,
+    appends_awaiting_response: Vec<AppendTimestamps>,
+    slow_commit_threshold_ns: Option<u64>,
+    slow_commit_logged_at: Option<Instant>,
+    suppressed_slow_commits: u64,
 }
 
 /// A commit that was slow enough to be logged.
@@ -99,19 +99,20 @@ pub struct SlowCommit {
 }
 
 impl CommitTrace {
-    /// Creates an empty trace that records into `stages`, and reports commits that take longer than
-    /// `slow`.
+    /// Creates an empty trace that records into `stage_histograms`, and reports commits that take
+    /// longer than `slow`.
     #[must_use]
-    pub fn new(stages: Arc<CommitStages>, slow: Option<Duration>) -> Self {
+    pub fn new(stage_histograms: Arc<CommitStages>, slow: Option<Duration>) -> Self {
         Self {
-            stages,
+            stage_histograms,
             tracked_appends: VecDeque::new(),
-            flushed: 0,
-            committed: 0,
-            responding: Vec::new(),
-            slow_ns: slow.map(|slow| u64::try_from(slow.as_nanos()).unwrap_or(u64::MAX)),
-            slow_logged_at: None,
-            slow_suppressed: 0,
+            flushed_count: 0,
+            committed_count: 0,
+            appends_awaiting_response: Vec::new(),
+            slow_commit_threshold_ns: slow
+                .map(|slow| u64::try_from(slow.as_nanos()).unwrap_or(u64::MAX)),
+            slow_commit_logged_at: None,
+            suppressed_slow_commits: 0,
         }
     }
 
@@ -119,72 +120,78 @@ impl CommitTrace {
     /// arrival time of the oldest one.
     pub fn on_appended(&mut self, now: Instant, end: Offset, batches: u64, received: Instant) {
         if self.tracked_appends.len() >= TRACKED_APPENDS_MAX
-            && self.committed < self.tracked_appends.len()
-            && self.flushed < self.tracked_appends.len()
+            && self.committed_count < self.tracked_appends.len()
+            && self.flushed_count < self.tracked_appends.len()
             && let Some(last) = self.tracked_appends.back_mut()
         {
-            last.end = end;
-            last.batches += batches;
+            last.end_offset = end;
+            last.batch_count += batches;
             return;
         }
         self.tracked_appends.push_back(AppendTimestamps {
-            end,
-            batches,
-            received,
-            appended: now,
-            times: None,
-            committed: None,
+            end_offset: end,
+            batch_count: batches,
+            received_at: received,
+            appended_at: now,
+            write_group_times: None,
+            committed_at: None,
         });
     }
 
     /// Records that a write group with the given timestamps has flushed the log up to `end`.
     pub fn on_flushed(&mut self, end: Offset, times: GroupTimes) {
-        while let Some(mark) = self.tracked_appends.get_mut(self.flushed)
-            && mark.end <= end
+        while let Some(mark) = self.tracked_appends.get_mut(self.flushed_count)
+            && mark.end_offset <= end
         {
-            self.flushed += 1;
-            mark.times = Some(times);
-            let stages = &self.stages;
-            let count = mark.batches;
-            let group = ns(mark.appended, times.started);
+            self.flushed_count += 1;
+            mark.write_group_times = Some(times);
+            let stages = &self.stage_histograms;
+            let count = mark.batch_count;
+            let group = nanos_between(mark.appended_at, times.started);
             stages.group.record_many(group, count);
             stages
                 .write
-                .record_many(ns(times.started, times.written), count);
+                .record_many(nanos_between(times.started, times.written), count);
             stages
                 .flush
-                .record_many(ns(times.written, times.flushed), count);
+                .record_many(nanos_between(times.written, times.flushed), count);
         }
-        self.drop_finished();
+        self.drop_finished_appends();
     }
 
     /// Records the commit of all tracked appends below `high_watermark`.
     pub fn on_committed(&mut self, now: Instant, high_watermark: Offset) {
-        while let Some(mark) = self.tracked_appends.get_mut(self.committed)
-            && mark.end <= high_watermark
+        while let Some(mark) = self.tracked_appends.get_mut(self.committed_count)
+            && mark.end_offset <= high_watermark
         {
-            self.committed += 1;
-            mark.committed = Some(now);
-            let latency = ns(mark.appended, now);
-            self.stages.commit.record_many(latency, mark.batches);
-            self.stages.commit_window.record(now, latency, mark.batches);
-            self.responding.push(*mark);
+            self.committed_count += 1;
+            mark.committed_at = Some(now);
+            let latency = nanos_between(mark.appended_at, now);
+            self.stage_histograms
+                .commit
+                .record_many(latency, mark.batch_count);
+            self.stage_histograms
+                .commit_window
+                .record(now, latency, mark.batch_count);
+            self.appends_awaiting_response.push(*mark);
         }
-        self.drop_finished();
+        self.drop_finished_appends();
     }
 
     /// Records the acknowledgement latency of entries that are both flushed and committed, and
     /// removes them.
-    fn drop_finished(&mut self) {
-        while self.flushed > 0 && self.committed > 0 {
+    fn drop_finished_appends(&mut self) {
+        while self.flushed_count > 0 && self.committed_count > 0 {
             let Some(mark) = self.tracked_appends.pop_front() else {
                 return;
             };
-            self.flushed -= 1;
-            self.committed -= 1;
-            if let (Some(times), Some(committed)) = (mark.times, mark.committed) {
-                let waited = ns(times.flushed, committed);
-                self.stages.acknowledge.record_many(waited, mark.batches);
+            self.flushed_count -= 1;
+            self.committed_count -= 1;
+            if let (Some(times), Some(committed)) = (mark.write_group_times, mark.committed_at) {
+                let waited = nanos_between(times.flushed, committed);
+                self.stage_histograms
+                    .acknowledge
+                    .record_many(waited, mark.batch_count);
             }
         }
     }
@@ -193,64 +200,69 @@ impl CommitTrace {
     /// commit to log, at most once per second.
     pub fn on_answered(&mut self, now: Instant) -> Option<SlowCommit> {
         let mut slowest: Option<AppendTimestamps> = None;
-        for mark in &self.responding {
-            let committed = mark.committed.unwrap_or(now);
-            let total = ns(mark.received, now);
-            let stages = &self.stages;
-            stages.answer.record_many(ns(committed, now), mark.batches);
-            stages.total.record_many(total, mark.batches);
-            if self.slow_ns.is_some_and(|slow| total > slow) {
-                stages.slow.add(mark.batches);
-                self.slow_suppressed += mark.batches;
+        for mark in &self.appends_awaiting_response {
+            let committed = mark.committed_at.unwrap_or(now);
+            let total = nanos_between(mark.received_at, now);
+            let stages = &self.stage_histograms;
+            stages
+                .answer
+                .record_many(nanos_between(committed, now), mark.batch_count);
+            stages.total.record_many(total, mark.batch_count);
+            if self
+                .slow_commit_threshold_ns
+                .is_some_and(|slow| total > slow)
+            {
+                stages.slow.add(mark.batch_count);
+                self.suppressed_slow_commits += mark.batch_count;
                 slowest = slowest.or(Some(*mark));
             }
         }
-        self.responding.clear();
-        self.report_slow(now, slowest?)
+        self.appends_awaiting_response.clear();
+        self.report_slow_commit(now, slowest?)
     }
 
-    fn report_slow(&mut self, now: Instant, mark: AppendTimestamps) -> Option<SlowCommit> {
-        let logged_at = self.slow_logged_at;
-        if logged_at.is_some_and(|at| now.ms_since(at) < SLOW_LOG_INTERVAL_MS) {
+    fn report_slow_commit(&mut self, now: Instant, mark: AppendTimestamps) -> Option<SlowCommit> {
+        let logged_at = self.slow_commit_logged_at;
+        if logged_at.is_some_and(|at| now.ms_since(at) < SLOW_COMMIT_LOG_INTERVAL_MS) {
             return None;
         }
-        self.slow_logged_at = Some(now);
-        let untold = std::mem::take(&mut self.slow_suppressed) - 1;
-        Some(mark.describe(now, untold))
+        self.slow_commit_logged_at = Some(now);
+        let untold = std::mem::take(&mut self.suppressed_slow_commits) - 1;
+        Some(mark.to_slow_commit(now, untold))
     }
 
     /// Discards the appends that await flush or commit. Called when leadership ends or the log is
     /// truncated.
     pub fn clear(&mut self) {
         self.tracked_appends.clear();
-        self.flushed = 0;
-        self.committed = 0;
+        self.flushed_count = 0;
+        self.committed_count = 0;
     }
 }
 
 impl AppendTimestamps {
     /// Builds the report for a slow commit whose response is sent at `now`.
-    fn describe(&self, now: Instant, untold: u64) -> SlowCommit {
-        let committed = self.committed.unwrap_or(now);
+    fn to_slow_commit(&self, now: Instant, untold: u64) -> SlowCommit {
+        let committed = self.committed_at.unwrap_or(now);
         // The times are missing if the followers were faster than the local disk.
-        let times = self.times.unwrap_or(GroupTimes {
-            started: self.appended,
-            written: self.appended,
-            flushed: self.appended,
+        let times = self.write_group_times.unwrap_or(GroupTimes {
+            started: self.appended_at,
+            written: self.appended_at,
+            flushed: self.appended_at,
         });
         let stages = [
-            ("queue", ns(self.received, self.appended)),
-            ("group", ns(self.appended, times.started)),
-            ("write", ns(times.started, times.written)),
-            ("flush", ns(times.written, times.flushed)),
-            ("acknowledge", ns(times.flushed, committed)),
-            ("answer", ns(committed, now)),
+            ("queue", nanos_between(self.received_at, self.appended_at)),
+            ("group", nanos_between(self.appended_at, times.started)),
+            ("write", nanos_between(times.started, times.written)),
+            ("flush", nanos_between(times.written, times.flushed)),
+            ("acknowledge", nanos_between(times.flushed, committed)),
+            ("answer", nanos_between(committed, now)),
         ];
         let longest = stages.into_iter().max_by_key(|(_, ns)| *ns);
         let (stage, stage_ns) = longest.unwrap_or(("total", 0));
         SlowCommit {
-            end: self.end,
-            total_ms: ns(self.received, now) / 1_000_000,
+            end: self.end_offset,
+            total_ms: nanos_between(self.received_at, now) / 1_000_000,
             stage,
             stage_ms: stage_ns / 1_000_000,
             untold,
@@ -259,7 +271,7 @@ impl AppendTimestamps {
 }
 
 /// Returns the nanoseconds from `from` to `to`, or 0 if `to` is earlier.
-pub(super) fn ns(from: Instant, to: Instant) -> u64 {
+pub(super) fn nanos_between(from: Instant, to: Instant) -> u64 {
     to.0.saturating_sub(from.0)
 }
 
@@ -285,7 +297,7 @@ mod tests {
     }
 
     fn sums(trace: &CommitTrace) -> [u64; 8] {
-        let s = &trace.stages;
+        let s = &trace.stage_histograms;
         let all = [
             &s.queue,
             &s.group,
@@ -318,7 +330,7 @@ mod tests {
         trace.on_answered(us(50));
         trace.on_flushed(Offset(1), times(0, 100, 400));
         assert_eq!(sums(&trace), [0, 0, 200, 600, 0, 0, 100, 100]);
-        assert_eq!(trace.stages.acknowledge.read().count(), 2);
+        assert_eq!(trace.stage_histograms.acknowledge.read().count(), 2);
     }
 
     #[test]
@@ -330,8 +342,8 @@ mod tests {
         trace.on_committed(us(900), Offset(1));
         trace.on_appended(us(1000), Offset(2), 1, us(1000));
         trace.on_committed(us(1010), Offset(2));
-        assert_eq!(trace.stages.commit.read().sum(), 10_000);
-        assert_eq!(trace.stages.commit.read().count(), 1);
+        assert_eq!(trace.stage_histograms.commit.read().sum(), 10_000);
+        assert_eq!(trace.stage_histograms.commit.read().count(), 1);
     }
 
     #[test]
@@ -342,7 +354,7 @@ mod tests {
         }
         assert_eq!(trace.tracked_appends.len(), TRACKED_APPENDS_MAX);
         trace.on_committed(us(2), Offset(5000));
-        assert_eq!(trace.stages.commit.read().count(), 5000);
+        assert_eq!(trace.stage_histograms.commit.read().count(), 5000);
     }
 
     #[test]
@@ -364,6 +376,6 @@ mod tests {
         trace.on_committed(ms(2030), Offset(3));
         let slow = trace.on_answered(ms(2030)).expect("a second later");
         assert_eq!((slow.stage, slow.untold), ("acknowledge", 3));
-        assert_eq!(trace.stages.slow.get(), 5);
+        assert_eq!(trace.stage_histograms.slow.get(), 5);
     }
 }

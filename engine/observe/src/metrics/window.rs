@@ -8,20 +8,20 @@ use super::cell::Counter;
 use quorate_raft::Instant;
 
 /// Length of a sample, in ns.
-const SAMPLE_NS: u64 = 30_000_000_000;
+const SAMPLE_DURATION_NS: u64 = 30_000_000_000;
 
 /// A sliding window that aggregates the values of the last 30 to 60 s.
 #[derive(Debug, Default)]
 pub struct Window {
     samples: [Sample; 2],
     /// The index of the sample that is being filled.
-    current: Counter,
+    current_sample_index: Counter,
 }
 
 #[derive(Debug, Default)]
 struct Sample {
     /// The sample's start time in ns on the node's clock, plus 1 so that 0 can mean unused.
-    start: Counter,
+    started_at_ns: Counter,
     sum: Counter,
     count: Counter,
     max: Counter,
@@ -43,25 +43,26 @@ pub struct WindowRead {
 impl Window {
     /// Records `count` occurrences of `value`.
     pub fn record(&self, now: Instant, value: u64, count: u64) {
-        let mut sample = &self.samples[self.index()];
-        let start = sample.start.get();
-        if start == 0 || now.0 >= start - 1 + SAMPLE_NS {
+        let mut sample = &self.samples[self.current_index()];
+        let start = sample.started_at_ns.get();
+        if start == 0 || now.0 >= start - 1 + SAMPLE_DURATION_NS {
             if start != 0 {
-                self.current.set(1 - self.current.get());
+                self.current_sample_index
+                    .set(1 - self.current_sample_index.get());
             }
-            sample = &self.samples[self.index()];
+            sample = &self.samples[self.current_index()];
             sample.sum.set(0);
             sample.count.set(0);
             sample.max.set(0);
-            sample.start.set(now.0 + 1);
+            sample.started_at_ns.set(now.0 + 1);
         }
         sample.sum.add(value.saturating_mul(count));
         sample.count.add(count);
         sample.max.raise(value);
     }
 
-    fn index(&self) -> usize {
-        usize::from(self.current.get() == 1)
+    fn current_index(&self) -> usize {
+        usize::from(self.current_sample_index.get() == 1)
     }
 
     /// Returns the window's aggregates at `now`. May miss a few values if a new sample starts
@@ -69,15 +70,15 @@ impl Window {
     #[must_use]
     pub fn read(&self, now: Instant) -> WindowRead {
         let mut read = WindowRead {
-            span_ns: SAMPLE_NS,
+            span_ns: SAMPLE_DURATION_NS,
             ..WindowRead::default()
         };
         for sample in &self.samples {
-            let Some(start) = sample.start.get().checked_sub(1) else {
+            let Some(start) = sample.started_at_ns.get().checked_sub(1) else {
                 continue;
             };
             let age = now.0.saturating_sub(start);
-            if age < 2 * SAMPLE_NS {
+            if age < 2 * SAMPLE_DURATION_NS {
                 read.sum += sample.sum.get();
                 read.count += sample.count.get();
                 read.max = read.max.max(sample.max.get());

@@ -5,16 +5,16 @@ use quorate_raft::{Instant, NodeId, OffsetRange, Raft};
 use quorate_replica::replica::{RepairState, Replica};
 
 /// The interval at which ongoing problems are reported again, so that they do not expire.
-const REPORT_EVERY_MS: u64 = 10_000;
+const REPORT_INTERVAL_MS: u64 = 10_000;
 
 #[derive(Default)]
-pub(super) struct DiskProblems {
+pub(super) struct DiskProblemReporter {
     problems: Problems,
-    local_damage: Option<OffsetRange>,
-    next_report: Instant,
+    local_damaged_range: Option<OffsetRange>,
+    next_report_at: Instant,
 }
 
-impl DiskProblems {
+impl DiskProblemReporter {
     pub(super) fn new(problems: Problems) -> Self {
         Self {
             problems,
@@ -24,16 +24,25 @@ impl DiskProblems {
 
     /// Reports disk problems periodically and whenever the local damage changes. Called in every
     /// full iteration, and costs two comparisons if nothing is due.
-    pub(super) fn watch(&mut self, now: Instant, replica: &Replica, free_bytes: Option<u64>) {
+    pub(super) fn report_if_due(
+        &mut self,
+        now: Instant,
+        replica: &Replica,
+        free_bytes: Option<u64>,
+    ) {
         let raft = replica.raft();
         let own = raft.damaged_records();
-        if own == self.local_damage && now < self.next_report {
+        if own == self.local_damaged_range && now < self.next_report_at {
             return;
         }
-        self.local_damage = own;
-        self.next_report = now.plus_ms(REPORT_EVERY_MS);
-        let needed = free_space_needed(replica.batch_bytes(), replica.log_keeping().snapshot_bytes);
-        let is_filling = free_bytes.is_some_and(|free| free + replica.snapshot_room() < needed);
+        self.local_damaged_range = own;
+        self.next_report_at = now.plus_ms(REPORT_INTERVAL_MS);
+        let needed = free_space_needed(
+            replica.batch_bytes_on_disk(),
+            replica.log_keeping().snapshot_bytes,
+        );
+        let is_filling =
+            free_bytes.is_some_and(|free| free + replica.reserved_snapshot_bytes() < needed);
         if is_filling || replica.is_disk_full() {
             let cause = if replica.is_disk_full() {
                 "its disk is full, so it cannot help to commit records"
@@ -45,7 +54,7 @@ impl DiskProblems {
                  docs/retention.md)"
             );
             let id = raft.node_id();
-            let problem = Problem::new(ProblemKind::FillingDisk, id, address_of(raft, id), text);
+            let problem = Problem::new(ProblemKind::FillingDisk, id, node_address(raft, id), text);
             self.problems.report(now, problem);
         }
         let lacks = replica.log_keeping().repair == RepairState::Lacking;
@@ -53,16 +62,16 @@ impl DiskProblems {
             for voter in &quorum.voters {
                 let id = voter.replica.id;
                 let lacks = lacks && id == raft.node_id();
-                self.report(now, raft, id, voter.trouble.damaged, lacks);
+                self.report_damaged_range(now, raft, id, voter.trouble.damaged, lacks);
             }
         } else {
-            self.report(now, raft, raft.node_id(), own, lacks);
+            self.report_damaged_range(now, raft, raft.node_id(), own, lacks);
         }
     }
 
     /// Reports the damaged range of node `id`, if any. `lacks` means that no reachable voter has
     /// those records.
-    fn report(
+    fn report_damaged_range(
         &self,
         now: Instant,
         raft: &Raft,
@@ -84,7 +93,7 @@ impl DiskProblems {
         let problem = Problem::new(
             ProblemKind::DamagedLog,
             id,
-            address_of(raft, id),
+            node_address(raft, id),
             format!(
                 "cannot read offsets {first} to {last} from its disk. {follows} \"Damage\" in \
                  docs/repair.md"
@@ -94,8 +103,8 @@ impl DiskProblems {
     }
 }
 
-fn address_of(raft: &Raft, id: NodeId) -> String {
-    let voters = raft.located_voters();
+fn node_address(raft: &Raft, id: NodeId) -> String {
+    let voters = raft.voters_with_current_addresses();
     let voter = voters.get(id).filter(|voter| voter.endpoint.is_known());
     let address = voter.map(|voter| voter.endpoint.to_string());
     address.unwrap_or_default()

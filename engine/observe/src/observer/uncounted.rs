@@ -7,13 +7,13 @@ use quorate_raft::{Instant, NodeId, Raft};
 const CHECK_INTERVAL_MS: u64 = 500;
 
 #[derive(Default)]
-pub(super) struct UncountedVoters {
+pub(super) struct WipedVoterReporter {
     problems: Problems,
-    reported: Vec<NodeId>,
-    next_check: Instant,
+    reported_voters: Vec<NodeId>,
+    next_check_at: Instant,
 }
 
-impl UncountedVoters {
+impl WipedVoterReporter {
     pub(super) fn new(problems: Problems) -> Self {
         Self {
             problems,
@@ -21,16 +21,22 @@ impl UncountedVoters {
         }
     }
 
-    pub(super) fn watch(&mut self, now: Instant, raft: &Raft) {
-        if now < self.next_check {
+    pub(super) fn report_if_due(&mut self, now: Instant, raft: &Raft) {
+        if now < self.next_check_at {
             return;
         }
-        self.next_check = now.plus_ms(CHECK_INTERVAL_MS);
-        let before = std::mem::replace(&mut self.reported, raft.uncounted_voters(now).collect());
-        for id in before.into_iter().filter(|id| !self.reported.contains(id)) {
+        self.next_check_at = now.plus_ms(CHECK_INTERVAL_MS);
+        let before = std::mem::replace(
+            &mut self.reported_voters,
+            raft.voters_with_wrong_directory(now).collect(),
+        );
+        for id in before
+            .into_iter()
+            .filter(|id| !self.reported_voters.contains(id))
+        {
             self.problems.resolve(ProblemKind::Refused, id);
         }
-        for &id in &self.reported {
+        for &id in &self.reported_voters {
             let voters = raft.voters().voters().iter();
             let ids = Vec::from_iter(voters.map(|voter| voter.key.id.to_string())).join(",");
             let text = format!(
@@ -38,7 +44,7 @@ impl UncountedVoters {
                  failure less. If its old directory is lost, run: quorate quorum reassign --voters \
                  {ids}"
             );
-            let address = raft.address_of(id).map(ToString::to_string);
+            let address = raft.voter_address(id).map(ToString::to_string);
             let problem = Problem::new(ProblemKind::Refused, id, address.unwrap_or_default(), text);
             self.problems.report(now, problem);
         }

@@ -20,9 +20,9 @@ use tracing_subscriber::fmt::format::Writer as FormatWriter;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
 /// The capacity of the logging queue, in lines.
-const LINES_MAX: usize = 4096;
-/// The length at which a queued line is truncated. With [`LINES_MAX`], this bounds the queue's
-/// memory to 16 MiB.
+const QUEUED_LINES_MAX: usize = 4096;
+/// The length at which a queued line is truncated. With [`QUEUED_LINES_MAX`], this bounds the
+/// queue's memory to 16 MiB.
 const LINE_BYTES_MAX: usize = 4096;
 
 /// How long an exiting process waits for its queued log lines to be written.
@@ -56,87 +56,92 @@ static QUEUE: OnceLock<Queue> = OnceLock::new();
 
 /// A queued log line and the number of lines dropped immediately before it.
 struct Line {
-    dropped: u64,
+    preceding_dropped_lines: u64,
     bytes: Vec<u8>,
 }
 
 struct Queue {
     lines: ArrayQueue<Line>,
     /// The number of dropped lines that have not been reported yet.
-    dropped: AtomicU64,
+    unreported_dropped_lines: AtomicU64,
     dropped_total: AtomicU64,
-    queued: AtomicU64,
-    written: AtomicU64,
-    writer: OnceLock<Thread>,
+    queued_total: AtomicU64,
+    written_total: AtomicU64,
+    writer_thread: OnceLock<Thread>,
 }
 
 impl Queue {
     fn new() -> Self {
         Self {
-            lines: ArrayQueue::new(LINES_MAX),
-            dropped: AtomicU64::new(0),
+            lines: ArrayQueue::new(QUEUED_LINES_MAX),
+            unreported_dropped_lines: AtomicU64::new(0),
             dropped_total: AtomicU64::new(0),
-            queued: AtomicU64::new(0),
-            written: AtomicU64::new(0),
-            writer: OnceLock::new(),
+            queued_total: AtomicU64::new(0),
+            written_total: AtomicU64::new(0),
+            writer_thread: OnceLock::new(),
         }
     }
 
     /// Enqueues a line, or drops it if the queue is full. Never blocks.
     fn push(&self, bytes: &[u8]) {
-        let dropped = self.dropped.swap(0, Ordering::AcqRel);
+        let preceding_dropped_lines = self.unreported_dropped_lines.swap(0, Ordering::AcqRel);
         let line = Line {
-            dropped,
+            preceding_dropped_lines,
             bytes: truncate_line(bytes),
         };
         match self.lines.push(line) {
             Ok(()) => {
-                self.queued.fetch_add(1, Ordering::AcqRel);
+                self.queued_total.fetch_add(1, Ordering::AcqRel);
             }
             Err(_) => {
-                self.dropped.fetch_add(dropped + 1, Ordering::AcqRel);
+                self.unreported_dropped_lines
+                    .fetch_add(preceding_dropped_lines + 1, Ordering::AcqRel);
                 self.dropped_total.fetch_add(1, Ordering::Relaxed);
             }
         }
-        if let Some(writer) = self.writer.get() {
+        if let Some(writer) = self.writer_thread.get() {
             writer.unpark();
         }
     }
 
     /// Writes all queued lines to `out`, with notices for any dropped lines.
-    fn write_out(&self, out: &mut impl Write, format: Format) {
+    fn write_queued_lines(&self, out: &mut impl Write, format: Format) {
         while let Some(line) = self.lines.pop() {
-            if line.dropped > 0 {
-                self.write_notice(out, line.dropped, format);
+            if line.preceding_dropped_lines > 0 {
+                self.write_dropped_lines_notice(out, line.preceding_dropped_lines, format);
             }
             if out.write_all(&line.bytes).is_err() {
                 // The disk may be full, for example. Report the loss once writes succeed again.
-                self.dropped.fetch_add(1, Ordering::AcqRel);
+                self.unreported_dropped_lines.fetch_add(1, Ordering::AcqRel);
                 self.dropped_total.fetch_add(1, Ordering::Relaxed);
             }
-            self.written.fetch_add(1, Ordering::AcqRel);
+            self.written_total.fetch_add(1, Ordering::AcqRel);
         }
-        let dropped = self.dropped.swap(0, Ordering::AcqRel);
+        let dropped = self.unreported_dropped_lines.swap(0, Ordering::AcqRel);
         if dropped > 0 {
-            self.write_notice(out, dropped, format);
+            self.write_dropped_lines_notice(out, dropped, format);
         }
         let _ = out.flush();
     }
 
     /// Writes a notice about dropped lines. If that fails, the count carries over to the next
     /// notice.
-    fn write_notice(&self, out: &mut impl Write, dropped: u64, format: Format) {
-        if out.write_all(notice(dropped, format).as_bytes()).is_err() {
-            self.dropped.fetch_add(dropped, Ordering::AcqRel);
+    fn write_dropped_lines_notice(&self, out: &mut impl Write, dropped: u64, format: Format) {
+        if out
+            .write_all(dropped_lines_notice(dropped, format).as_bytes())
+            .is_err()
+        {
+            self.unreported_dropped_lines
+                .fetch_add(dropped, Ordering::AcqRel);
         }
     }
 
     /// Runs the writer thread for the lifetime of the process.
     fn run(&self, format: Format) {
-        let _ = self.writer.set(thread::current());
+        let _ = self.writer_thread.set(thread::current());
         let mut out = io::stderr();
         loop {
-            self.write_out(&mut out, format);
+            self.write_queued_lines(&mut out, format);
             if self.lines.is_empty() {
                 thread::park();
             }
@@ -146,10 +151,10 @@ impl Queue {
     fn flush(&self, patience: Duration) {
         const STEP: Duration = Duration::from_millis(2);
         let mut waited = Duration::ZERO;
-        while self.written.load(Ordering::Acquire) < self.queued.load(Ordering::Acquire)
+        while self.written_total.load(Ordering::Acquire) < self.queued_total.load(Ordering::Acquire)
             && waited < patience
         {
-            if let Some(writer) = self.writer.get() {
+            if let Some(writer) = self.writer_thread.get() {
                 writer.unpark();
             }
             thread::park_timeout(STEP);
@@ -177,7 +182,7 @@ fn escape_line_breaks(event: &[u8]) -> String {
 }
 
 /// Formats the notice that replaces dropped lines.
-fn notice(dropped: u64, format: Format) -> String {
+fn dropped_lines_notice(dropped: u64, format: Format) -> String {
     let mut at = String::new();
     // Omit the timestamp if the clock cannot be read.
     let _ = SystemTime.format_time(&mut FormatWriter::new(&mut at));
@@ -287,7 +292,7 @@ mod tests {
 
     fn written(queue: &Queue) -> String {
         let mut out = Vec::new();
-        queue.write_out(&mut out, Format::Text);
+        queue.write_queued_lines(&mut out, Format::Text);
         String::from_utf8(out).unwrap()
     }
 
@@ -311,7 +316,7 @@ mod tests {
     #[test]
     fn dropped_lines_are_reported_at_the_position_of_the_gap() {
         let queue = Queue::new();
-        for number in 0..LINES_MAX + 7 {
+        for number in 0..QUEUED_LINES_MAX + 7 {
             queue.push(format!("{number}\n").as_bytes());
         }
         // Free one slot in the queue.
@@ -321,7 +326,7 @@ mod tests {
         let text = written(&queue);
         let lines: Vec<_> = text.lines().collect();
         let end = lines.len();
-        assert_eq!(lines[end - 4], (LINES_MAX - 1).to_string());
+        assert_eq!(lines[end - 4], (QUEUED_LINES_MAX - 1).to_string());
         assert!(lines[end - 3].contains("WARN quorate::logging: 7 log lines are missing here"));
         assert_eq!(lines[end - 2], "later");
         assert!(lines[end - 1].contains("1 log lines are missing here"));
@@ -330,7 +335,8 @@ mod tests {
 
     #[test]
     fn dropped_lines_notice_is_valid_json_in_json_mode() {
-        let value: serde_json::Value = serde_json::from_str(&notice(3, Format::Json)).unwrap();
+        let value: serde_json::Value =
+            serde_json::from_str(&dropped_lines_notice(3, Format::Json)).unwrap();
         assert_eq!(value["fields"]["dropped"], 3);
         assert_eq!(value["level"], "WARN");
     }

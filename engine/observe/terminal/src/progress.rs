@@ -6,10 +6,10 @@ use std::time::Instant;
 /// A progress reporter that prints at most one line per second, plus one on completion.
 pub struct Meter {
     /// The verb that starts each line, such as "checked".
-    verb: &'static str,
-    is_shown: bool,
-    started: Instant,
-    printed_at: Instant,
+    action_label: &'static str,
+    is_enabled: bool,
+    started_at: Instant,
+    last_printed_at: Instant,
 }
 
 #[allow(clippy::disallowed_methods)] // reports real time, outside the event loops
@@ -17,31 +17,31 @@ impl Meter {
     /// Creates a reporter whose lines start with `done`. It prints only if standard error is a
     /// terminal or `always` is set.
     pub fn new(done: &'static str, always: bool) -> Self {
-        let started = Instant::now();
+        let started_at = Instant::now();
         Self {
-            verb: done,
-            is_shown: always || io::stderr().is_terminal(),
-            started,
-            printed_at: started,
+            action_label: done,
+            is_enabled: always || io::stderr().is_terminal(),
+            started_at,
+            last_printed_at: started_at,
         }
     }
 
     /// Prints the progress if the work is complete or a second has passed since the last line.
     pub fn tell(&mut self, bytes: u64, bytes_total: u64) {
         let now = Instant::now();
-        let is_due = (now - self.printed_at).as_secs() >= 1 || bytes >= bytes_total;
-        if !self.is_shown || !is_due {
+        let is_due = (now - self.last_printed_at).as_secs() >= 1 || bytes >= bytes_total;
+        if !self.is_enabled || !is_due {
             return;
         }
-        self.printed_at = now;
-        let line = progress_line(self.verb, bytes, bytes_total, self.elapsed_ms());
+        self.last_printed_at = now;
+        let line = progress_line(self.action_label, bytes, bytes_total, self.elapsed_ms());
         // Standard error may be closed.
         let _ = writeln!(io::stderr(), "{line}");
     }
 
     /// Returns the time since the reporter was created.
     pub fn elapsed_ms(&self) -> u64 {
-        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Handles BeginQuorumEpoch and EndQuorumEpoch, with which a leader announces itself or resigns.
 
 use crate::error_code::ErrorCode;
-use crate::identity::stamp::Stamp;
+use crate::identity::stamp::SenderMetadata;
 use crate::message::{BeginQuorumEpochRequest, EndQuorumEpochRequest, EpochResponse, Response};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken, Role};
@@ -10,25 +10,27 @@ use crate::types::{Endpoint, Epoch, Instant, NodeId};
 
 impl Raft {
     /// Handles a BeginQuorumEpoch request (Kafka `KafkaRaftClient.handleBeginQuorumEpochRequest`).
-    pub(crate) fn on_begin(
+    pub(crate) fn on_begin_quorum_epoch(
         &mut self,
         now: Instant,
         token: RequestToken,
         request: &BeginQuorumEpochRequest,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
-        let error = self.take_begin(now, request, stamp, out).err();
-        let response = Response::BeginQuorumEpoch(self.epoch_response(error));
+        let error = self
+            .apply_begin_quorum_epoch(now, request, stamp, out)
+            .err();
+        let response = Response::BeginQuorumEpoch(self.quorum_epoch_response(error));
         let output = Output::Respond { token, response };
         self.election.respond_when_durable(token, output, out);
     }
 
-    fn take_begin(
+    fn apply_begin_quorum_epoch(
         &mut self,
         now: Instant,
         request: &BeginQuorumEpochRequest,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) -> Result<(), ErrorCode> {
         let endpoint = request.endpoint.clone();
@@ -37,7 +39,7 @@ impl Raft {
             && !state.leader_resigned
         {
             // The leader is alive after all.
-            self.leave_prospective(now, "the leader made itself known again", out);
+            self.abandon_pre_vote(now, "the leader made itself known again", out);
         }
         // The request shows that the leader is alive, but not that it serves Fetches. So after a
         // failed Fetch, it does not restart the timer.
@@ -61,7 +63,7 @@ impl Raft {
     }
 
     /// Handles an EndQuorumEpoch request (Kafka `KafkaRaftClient.handleEndQuorumEpochRequest`).
-    pub(crate) fn on_end(
+    pub(crate) fn on_end_quorum_epoch(
         &mut self,
         now: Instant,
         token: RequestToken,
@@ -77,12 +79,12 @@ impl Raft {
             self.on_candidate_withdrew(now);
             Ok(())
         } else {
-            self.take_end(now, request, out)
+            self.apply_end_quorum_epoch(now, request, out)
         };
-        self.respond_to_end(token, accepted.err(), out);
+        self.respond_to_end_quorum_epoch(token, accepted.err(), out);
     }
 
-    fn take_end(
+    fn apply_end_quorum_epoch(
         &mut self,
         now: Instant,
         request: &EndQuorumEpochRequest,
@@ -92,12 +94,12 @@ impl Raft {
         self.accept_leader(now, request.epoch, request.leader_id, endpoint, out)?;
         self.on_leader_resigned(now, &request.preferred_candidates);
         if request.has_slow_disk {
-            self.demote(now, request.leader_id);
+            self.lower_leader_priority(now, request.leader_id);
         }
         Ok(())
     }
 
-    pub(crate) fn epoch_response(&self, error: Option<ErrorCode>) -> EpochResponse {
+    pub(crate) fn quorum_epoch_response(&self, error: Option<ErrorCode>) -> EpochResponse {
         EpochResponse {
             error: error.unwrap_or(ErrorCode::NONE),
             leader: self.leader_info(),
@@ -126,16 +128,16 @@ impl Raft {
         let known = (epoch == self.epoch())
             .then_some(self.leader_id())
             .flatten();
-        if let Some(what) = self.why_not_leader(leader_id, known) {
-            self.conflict(what, Some(leader_id), out);
+        if let Some(what) = self.leader_rejection_reason(leader_id, known) {
+            self.report_conflict(what, Some(leader_id), out);
             return Err(ErrorCode::INVALID_REQUEST);
         }
         if leader_id == self.local_id() {
             return Ok(());
         }
         let is_followed = known.is_some() && !matches!(self.state, State::Unattached(_));
-        match self.address_of_leader(leader_id, endpoint) {
-            Some(endpoint) if is_followed => self.on_leader_endpoint(endpoint),
+        match self.leader_address(leader_id, endpoint) {
+            Some(endpoint) if is_followed => self.update_leader_endpoint(endpoint),
             Some(endpoint) => {
                 let reason = "the leader made itself known";
                 self.become_follower(now, epoch, leader_id, endpoint, reason, out);
@@ -148,7 +150,7 @@ impl Raft {
 
     /// Updates the leader's address. If it changed, the non-pipelined Fetches in flight are
     /// discarded.
-    pub(crate) fn on_leader_endpoint(&mut self, endpoint: Endpoint) {
+    pub(crate) fn update_leader_endpoint(&mut self, endpoint: Endpoint) {
         let endpoint = Some(endpoint);
         if self.leader_endpoint != endpoint {
             self.leader_endpoint = endpoint;
@@ -161,7 +163,11 @@ impl Raft {
 
     /// Returns the reason why `leader_id` cannot be the leader, if any. `known` is the leader
     /// already known for the epoch.
-    fn why_not_leader(&self, leader_id: NodeId, known: Option<NodeId>) -> Option<&'static str> {
+    fn leader_rejection_reason(
+        &self,
+        leader_id: NodeId,
+        known: Option<NodeId>,
+    ) -> Option<&'static str> {
         match known {
             Some(known) if known == leader_id => None,
             Some(_) => Some("a second leader in one epoch"),

@@ -9,7 +9,7 @@
 //! in contact with the leader refuse. In that case the replica resumes following with the remainder
 //! of its fetch timer. No early election starts if a voter is known to lack support for pre-votes.
 
-use crate::election::failure_detector::SilenceTimer;
+use crate::election::failure_detector::LeaderSilenceTimer;
 use crate::raft::{Raft, State};
 use crate::requests::backoff_ms;
 use crate::types::{Instant, NodeId};
@@ -20,14 +20,14 @@ const NANOS_PER_MS: u64 = 1_000_000;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct EarlyPreVote {
     /// Whether the leader went silent or refused a connection, and has made no contact since.
-    pub(crate) is_leader_gone: bool,
+    pub(crate) is_leader_presumed_dead: bool,
     /// The time at which to start a pre-vote, ahead of the fetch timeout.
     pub(crate) deadline: Option<Instant>,
     /// The number of failed early pre-votes since the last contact with the leader.
     ///
     /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
     /// appears dead.
-    attempts: u32,
+    failed_attempts: u32,
 }
 
 /// The follower state that is restored if an early pre-vote fails.
@@ -35,16 +35,16 @@ pub(crate) struct EarlyPreVote {
 /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
 /// appears dead.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SavedFollower {
+pub(crate) struct SavedFollowerState {
     /// The time at which the follower's fetch timeout would have expired. A pre-vote that started
     /// before this time is treated as an ordinary pre-vote from then on.
     fetch_deadline: Instant,
-    attempts: u32,
-    watch: SilenceTimer,
+    failed_pre_votes: u32,
+    silence_timer: LeaderSilenceTimer,
 }
 
-impl SavedFollower {
-    pub(crate) fn is_open(&self, now: Instant) -> bool {
+impl SavedFollowerState {
+    pub(crate) fn is_before_fetch_deadline(&self, now: Instant) -> bool {
         self.fetch_deadline > now
     }
 }
@@ -56,7 +56,7 @@ impl Raft {
     ///
     /// Does nothing if the leader was never reached, or if it resigned and so has already ranked
     /// its successors.
-    pub(crate) fn on_leader_gone(&mut self, now: Instant) {
+    pub(crate) fn on_leader_presumed_dead(&mut self, now: Instant) {
         let may_ask = self.may_campaign() && self.voter_without_pre_vote.is_none();
         let State::Follower(follower) = &mut self.state else {
             return;
@@ -64,11 +64,11 @@ impl Raft {
         if !follower.has_fetched || follower.leader_resigned {
             return;
         }
-        let early = &mut follower.early;
-        early.is_leader_gone = true;
+        let early = &mut follower.early_pre_vote;
+        early.is_leader_presumed_dead = true;
         if may_ask && early.deadline.is_none() {
             // A replica with a full disk lets the others go first.
-            let pauses = early.attempts + u32::from(self.is_disk_full());
+            let pauses = early.failed_attempts + u32::from(self.is_disk_full());
             self.schedule_early_pre_vote(now, pauses);
         }
     }
@@ -82,9 +82,9 @@ impl Raft {
             _ => backoff_ms(base_ms, max_ms, failures, &mut self.rng),
         };
         let jitter = self.config.election_early_jitter_ms * NANOS_PER_MS;
-        let due = Instant(now.plus_ms(pause_ms).0 + self.rng.below(jitter + 1));
+        let due = Instant(now.plus_ms(pause_ms).0 + self.rng.next_below(jitter + 1));
         if let State::Follower(follower) = &mut self.state {
-            follower.early.deadline = Some(due);
+            follower.early_pre_vote.deadline = Some(due);
         }
     }
 
@@ -94,7 +94,9 @@ impl Raft {
     /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
     /// appears dead.
     pub(crate) fn postpone_early_pre_vote(&mut self, now: Instant) {
-        if matches!(&self.state, State::Follower(follower) if follower.early.deadline.is_some()) {
+        if matches!(&self.state, State::Follower(follower)
+            if follower.early_pre_vote.deadline.is_some())
+        {
             self.schedule_early_pre_vote(now, 1);
         }
     }
@@ -104,15 +106,15 @@ impl Raft {
     ///
     /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
     /// appears dead.
-    pub(crate) fn saved_follower(&self, now: Instant) -> Option<SavedFollower> {
+    pub(crate) fn follower_state_to_restore(&self, now: Instant) -> Option<SavedFollowerState> {
         let State::Follower(follower) = &self.state else {
             return None;
         };
         let is_early = follower.fetch_deadline > now && !follower.leader_resigned;
-        is_early.then_some(SavedFollower {
+        is_early.then_some(SavedFollowerState {
             fetch_deadline: follower.fetch_deadline,
-            attempts: follower.early.attempts,
-            watch: follower.watch,
+            failed_pre_votes: follower.early_pre_vote.failed_attempts,
+            silence_timer: follower.silence_timer,
         })
     }
 
@@ -127,11 +129,13 @@ impl Raft {
         let State::Prospective(state) = &self.state else {
             return false;
         };
-        let refuses = |id: NodeId| state.tally.vote_of(id) == Some(false);
-        let is_early = state.saved_follower.is_some_and(|back| back.is_open(now));
+        let refuses = |id: NodeId| state.tally.recorded_vote(id) == Some(false);
+        let is_early = state
+            .saved_follower_state
+            .is_some_and(|back| back.is_before_fetch_deadline(now));
         let has_response = !state.leader_resigned && self.leader_id().is_some_and(refuses);
         (has_response && (is_early || !self.has_abandoned_pre_vote))
-            || (is_early && state.tally.is_lost_without(&self.unreachable_voters))
+            || (is_early && state.tally.is_lost_without_voters(&self.unreachable_voters))
     }
 
     /// Restores the fetch timer after a failed early pre-vote, and increases the backoff for the
@@ -139,19 +143,23 @@ impl Raft {
     ///
     /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
     /// appears dead.
-    pub(crate) fn resume_following(&mut self, now: Instant, saved_follower: Option<SavedFollower>) {
-        let Some(back) = saved_follower.filter(|back| back.is_open(now)) else {
+    pub(crate) fn resume_following(
+        &mut self,
+        now: Instant,
+        saved_follower: Option<SavedFollowerState>,
+    ) {
+        let Some(back) = saved_follower.filter(|back| back.is_before_fetch_deadline(now)) else {
             return;
         };
         if let State::Follower(follower) = &mut self.state {
             follower.fetch_deadline = back.fetch_deadline;
             follower.has_fetched = true;
-            follower.watch = back.watch;
-            follower.watch.deadline = None;
-            follower.early = EarlyPreVote {
-                is_leader_gone: true,
+            follower.silence_timer = back.silence_timer;
+            follower.silence_timer.deadline = None;
+            follower.early_pre_vote = EarlyPreVote {
+                is_leader_presumed_dead: true,
                 deadline: None,
-                attempts: back.attempts.saturating_add(1),
+                failed_attempts: back.failed_pre_votes.saturating_add(1),
             };
         }
     }

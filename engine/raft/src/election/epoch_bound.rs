@@ -4,9 +4,9 @@
 //! could therefore use up all epochs, and no election would be possible after it. So a message may
 //! raise the epoch by at most 16,777,216.
 
-use crate::identity::gap::Gap;
-use crate::identity::gap_clock::start_of_epoch;
-use crate::identity::stamp::Stamp;
+use crate::identity::gap::RestoreGapState;
+use crate::identity::gap_clock::restore_position_from_epoch;
+use crate::identity::stamp::SenderMetadata;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{EPOCH_LIMIT, Raft, State};
@@ -19,18 +19,19 @@ use crate::types::{Epoch, Instant, NodeId, Offset};
 /// for five years adds up to 15.8 million, which is below this limit.
 pub const EPOCH_LEAP_MAX: i32 = 1 << 24;
 
-const EPOCH_TOO_FAR_AHEAD: &str = "an epoch that no quorum reaches by elections: more than \
+const EPOCH_TOO_FAR_AHEAD_MESSAGE: &str = "an epoch that no quorum reaches by elections: more than \
     16,777,216 above this node's. The message or its sender's quorum-state file is damaged";
-const PEER_TOO_FAR_BEHIND: &str = "a peer is more than 16,777,216 epochs behind: this node's \
-    quorum-state file is damaged, or it took a wrong epoch while its log was empty. Format this \
-    node again";
+const PEER_TOO_FAR_BEHIND_MESSAGE: &str = "a peer is more than 16,777,216 epochs behind: this \
+    node's quorum-state file is damaged, or it took a wrong epoch while its log was empty. Format \
+    this node again";
 
 impl Raft {
     /// Returns whether a peer may raise this replica's epoch to `epoch`.
     pub(crate) fn is_plausible_epoch(&self, epoch: Epoch) -> bool {
         let leap = i64::from(epoch.0) - i64::from(self.epoch().0);
         let is_log_empty = self.log.end() == Offset(0) || self.is_mutant(Mutant::EpochLeapTaken);
-        let is_of_clock = self.gap() == Gap::Open && start_of_epoch(epoch).is_some();
+        let is_of_clock = self.restore_gap() == RestoreGapState::Open
+            && restore_position_from_epoch(epoch).is_some();
         epoch < EPOCH_LIMIT && (is_log_empty || is_of_clock || leap <= i64::from(EPOCH_LEAP_MAX))
     }
 
@@ -40,7 +41,12 @@ impl Raft {
     /// follow a leader of an older epoch, so after two fetch timeouts the leader starts an election
     /// in a newer one. Does nothing unless the log defines the voters and the leader holds its
     /// lease.
-    pub(crate) fn on_newer_epoch_outside(&mut self, now: Instant, epoch: Epoch, out: &mut Outputs) {
+    pub(crate) fn on_non_voter_with_newer_epoch(
+        &mut self,
+        now: Instant,
+        epoch: Epoch,
+        out: &mut Outputs,
+    ) {
         let grace_ms = 2 * self.config.fetch_timeout_ms;
         if epoch <= self.epoch()
             || !self.has_voters_in_log()
@@ -53,10 +59,10 @@ impl Raft {
             return;
         };
         let lately = leader
-            .newer_epoch_seen
+            .newer_epoch_seen_period
             .filter(|(_, last)| now.ms_since(*last) < grace_ms);
         let since = lately.map_or(now, |(since, _)| since);
-        leader.newer_epoch_seen = Some((since, now));
+        leader.newer_epoch_seen_period = Some((since, now));
         if leader.has_appended_leader_change && now.ms_since(since) >= grace_ms {
             let reason = "a replica that is no voter is in a newer epoch";
             self.become_unattached(now, epoch, None, reason, out);
@@ -71,7 +77,7 @@ impl Raft {
 
     /// Reports a conflict for a peer's epoch that is implausibly far ahead. No state changes.
     pub(crate) fn report_implausible_epoch(&self, from: NodeId, out: &mut Outputs) {
-        self.conflict(EPOCH_TOO_FAR_AHEAD, Some(from), out);
+        self.report_conflict(EPOCH_TOO_FAR_AHEAD_MESSAGE, Some(from), out);
     }
 
     /// Reports a conflict if a peer is so many epochs behind that it will reject this replica's
@@ -80,13 +86,15 @@ impl Raft {
         &self,
         from: NodeId,
         epoch: Epoch,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
         let lead = i64::from(self.epoch().0) - i64::from(epoch.0);
-        let may_leap = stamp.is_some_and(|stamp| stamp.is_empty() || stamp.gap == Gap::Open);
+        let may_leap = stamp.is_some_and(|stamp| {
+            stamp.has_empty_log() || stamp.restore_gap == RestoreGapState::Open
+        });
         if epoch >= Epoch(0) && !may_leap && lead > i64::from(EPOCH_LEAP_MAX) {
-            self.conflict(PEER_TOO_FAR_BEHIND, Some(from), out);
+            self.report_conflict(PEER_TOO_FAR_BEHIND_MESSAGE, Some(from), out);
         }
     }
 }

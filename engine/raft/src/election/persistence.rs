@@ -10,10 +10,10 @@ use alloc::collections::VecDeque;
 
 /// The current election state, its pending writes, and the responses that wait for them.
 #[derive(Debug)]
-pub(crate) struct Election {
-    current: ElectionState,
+pub(crate) struct ElectionStateWriter {
+    current_state: ElectionState,
     /// The sequence number of the latest write, including one that is about to be requested.
-    requested: ElectionSeq,
+    requested_seq: ElectionSeq,
     /// Whether the state changed since the last write was requested. Several changes caused by one
     /// input, such as a new epoch and a vote, share one write.
     is_dirty: bool,
@@ -24,24 +24,24 @@ pub(crate) struct Election {
     held_responses: VecDeque<(ElectionSeq, RequestToken, Output)>,
 }
 
-impl Election {
-    pub(crate) fn new(current: ElectionState) -> Self {
+impl ElectionStateWriter {
+    pub(crate) fn new(current_state: ElectionState) -> Self {
         Self {
-            current,
-            requested: ElectionSeq(0),
+            current_state,
+            requested_seq: ElectionSeq(0),
             is_dirty: false,
             durable_seq: ElectionSeq(0),
             held_responses: VecDeque::new(),
         }
     }
 
-    pub(crate) fn current(&self) -> &ElectionState {
-        &self.current
+    pub(crate) fn current_state(&self) -> &ElectionState {
+        &self.current_state
     }
 
     /// Returns whether the current election state is on disk.
     pub(crate) fn is_durable(&self) -> bool {
-        self.durable_seq == self.requested
+        self.durable_seq == self.requested_seq
     }
 
     /// Sets the election state, and schedules a write if it changed.
@@ -49,7 +49,7 @@ impl Election {
     /// # Panics
     /// Panics if the epoch decreases, or if the vote changes to another replica within an epoch.
     pub(crate) fn set(&mut self, next: ElectionState) {
-        let current = &self.current;
+        let current = &self.current_state;
         assert!(next.epoch >= current.epoch, "{current:?} to {next:?}");
         if next.epoch == current.epoch
             && let (Some(before), Some(after)) = (current.voted, next.voted)
@@ -57,7 +57,7 @@ impl Election {
             assert!(before.matches(after), "{current:?} to {next:?}");
         }
         if next != *current {
-            self.current = next;
+            self.current_state = next;
             self.mark_dirty();
         }
     }
@@ -66,15 +66,15 @@ impl Election {
     pub(crate) fn mark_dirty(&mut self) {
         if !self.is_dirty {
             self.is_dirty = true;
-            self.requested.0 += 1;
+            self.requested_seq.0 += 1;
         }
     }
 
     /// Requests the scheduled write, if any, and returns its sequence number. Called once per
     /// input.
-    pub(crate) fn write(&mut self, out: &mut Outputs) -> Option<ElectionSeq> {
-        let seq = core::mem::take(&mut self.is_dirty).then_some(self.requested)?;
-        let election = self.current;
+    pub(crate) fn request_write(&mut self, out: &mut Outputs) -> Option<ElectionSeq> {
+        let seq = core::mem::take(&mut self.is_dirty).then_some(self.requested_seq)?;
+        let election = self.current_state;
         out.push(Output::PersistElection { seq, election });
         Some(seq)
     }
@@ -85,9 +85,9 @@ impl Election {
     /// Panics if the write was never requested.
     pub(crate) fn on_persisted(&mut self, seq: ElectionSeq) {
         assert!(
-            seq <= self.requested,
+            seq <= self.requested_seq,
             "{seq:?} reported, {:?} asked for",
-            self.requested
+            self.requested_seq
         );
         self.durable_seq = self.durable_seq.max(seq);
     }
@@ -108,12 +108,12 @@ impl Election {
             out.push(output);
         } else {
             self.held_responses
-                .push_back((self.requested, token, output));
+                .push_back((self.requested_seq, token, output));
         }
     }
 
     /// Emits the queued responses whose writes have completed.
-    pub(crate) fn release(&mut self, out: &mut Outputs) {
+    pub(crate) fn release_held_responses(&mut self, out: &mut Outputs) {
         while let Some((seq, _, _)) = self.held_responses.front()
             && *seq <= self.durable_seq
             && let Some((_, _, output)) = self.held_responses.pop_front()
@@ -126,7 +126,7 @@ impl Election {
         self.held_responses.retain(|(_, held, _)| *held != token);
     }
 
-    pub(crate) fn is_holding(&self) -> bool {
+    pub(crate) fn has_held_responses(&self) -> bool {
         !self.held_responses.is_empty()
     }
 }
@@ -148,34 +148,34 @@ mod tests {
     #[test]
     fn responses_wait_for_their_election_state_write_and_keep_their_order() {
         let mut out = Vec::new();
-        let mut election = Election::new(ElectionState::default());
+        let mut election = ElectionStateWriter::new(ElectionState::default());
         election.set(voted(1, 2));
-        election.write(&mut out);
+        election.request_write(&mut out);
         election.respond_when_durable(RequestToken(1), Output::ShutdownComplete, &mut out);
         election.set(voted(2, 3));
-        election.write(&mut out);
+        election.request_write(&mut out);
         election.respond_when_durable(RequestToken(2), Output::ShutdownComplete, &mut out);
         election.respond_when_durable(RequestToken(3), Output::ShutdownComplete, &mut out);
         assert_eq!(out.len(), 2, "nothing but the two writes");
 
         election.on_persisted(ElectionSeq(1));
-        election.release(&mut out);
+        election.release_held_responses(&mut out);
         assert_eq!(out.len(), 3);
-        assert!(!election.is_durable() && election.is_holding());
+        assert!(!election.is_durable() && election.has_held_responses());
 
         election.drop_response(RequestToken(2));
         election.on_persisted(ElectionSeq(2));
-        election.release(&mut out);
+        election.release_held_responses(&mut out);
         assert_eq!(out.len(), 4);
-        assert!(election.is_durable() && !election.is_holding());
+        assert!(election.is_durable() && !election.has_held_responses());
     }
 
     #[test]
     fn one_input_causes_one_write_or_none_if_nothing_changed() {
         let mut out = Vec::new();
-        let mut election = Election::new(voted(1, 2));
+        let mut election = ElectionStateWriter::new(voted(1, 2));
         election.set(voted(1, 2));
-        election.write(&mut out);
+        election.request_write(&mut out);
         assert!(out.is_empty() && election.is_durable());
         election.set(ElectionState {
             voted: None,
@@ -183,8 +183,8 @@ mod tests {
         });
         election.set(voted(2, 3));
         assert!(!election.is_durable(), "before the write is even asked for");
-        election.write(&mut out);
-        election.write(&mut out);
+        election.request_write(&mut out);
+        election.request_write(&mut out);
         let seq = ElectionSeq(1);
         let election = voted(2, 3);
         assert_eq!(out, [Output::PersistElection { seq, election }]);
@@ -193,7 +193,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "to ElectionState")]
     fn second_vote_in_an_epoch_panics() {
-        let mut election = Election::new(voted(1, 2));
+        let mut election = ElectionStateWriter::new(voted(1, 2));
         election.set(voted(1, 3));
     }
 }

@@ -12,25 +12,27 @@ use crate::types::Instant;
 
 /// The minimum election timeout, as a multiple of the time to persist a vote. An election needs
 /// three sequential writes.
-const SAVES_PER_ELECTION: u64 = 4;
+const WRITES_PER_ELECTION_TIMEOUT: u64 = 4;
 
 /// An estimate of the time to persist the election state. It rises immediately after a slow write
 /// and decays gradually.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SaveTime {
+pub(crate) struct VotePersistLatency {
     /// The write that is being timed, and when it was requested.
-    timed_write: Option<(ElectionSeq, Instant)>,
-    ms: u64,
+    write_in_flight: Option<(ElectionSeq, Instant)>,
+    estimate_ms: u64,
 }
 
-impl SaveTime {
-    pub(crate) fn on_asked(&mut self, now: Instant, seq: ElectionSeq) {
-        self.timed_write.get_or_insert((seq, now));
+impl VotePersistLatency {
+    pub(crate) fn on_write_requested(&mut self, now: Instant, seq: ElectionSeq) {
+        self.write_in_flight.get_or_insert((seq, now));
     }
 
-    pub(crate) fn on_saved(&mut self, now: Instant, seq: ElectionSeq) {
-        if let Some((_, asked_at)) = self.timed_write.take_if(|(waiting, _)| *waiting <= seq) {
-            self.ms = now.ms_since(asked_at).max(self.ms - self.ms.div_ceil(4));
+    pub(crate) fn on_write_completed(&mut self, now: Instant, seq: ElectionSeq) {
+        if let Some((_, asked_at)) = self.write_in_flight.take_if(|(waiting, _)| *waiting <= seq) {
+            self.estimate_ms = now
+                .ms_since(asked_at)
+                .max(self.estimate_ms - self.estimate_ms.div_ceil(4));
         }
     }
 }
@@ -38,37 +40,38 @@ impl SaveTime {
 impl Raft {
     /// Returns the estimated time to persist a vote, in ms. It is capped at the election timeout,
     /// because a write to a full disk can take arbitrarily long.
-    fn save_ms(&self) -> u64 {
+    fn vote_persist_latency_ms(&self) -> u64 {
         if self.is_mutant(Mutant::SlowVotesIgnored) {
             return 0;
         }
-        self.vote_persist_time
-            .ms
+        self.vote_persist_latency
+            .estimate_ms
             .min(self.config.election_timeout_ms)
     }
 
     /// Returns the configured election timeout, extended if votes are slow to persist.
     pub(crate) fn adapted_election_timeout_ms(&self) -> u64 {
-        let needed_ms = self.save_ms() * SAVES_PER_ELECTION;
+        let needed_ms = self.vote_persist_latency_ms() * WRITES_PER_ELECTION_TIMEOUT;
         self.config.election_timeout_ms.max(needed_ms).max(1)
     }
 
     /// Returns the minimum range of the random backoff after a lost election, which is the time
     /// another candidate needs to win.
-    pub(crate) fn min_backoff_ms(&self) -> u64 {
-        self.save_ms() * SAVES_PER_ELECTION
+    pub(crate) fn min_election_backoff_ms(&self) -> u64 {
+        self.vote_persist_latency_ms() * WRITES_PER_ELECTION_TIMEOUT
     }
 
     /// Postpones this replica's own election, to give an up-to-date candidate time to win.
-    pub(crate) fn wait_for_candidate(&mut self, now: Instant) {
-        let soonest = now.plus_ms(self.save_ms() * SAVES_PER_ELECTION);
+    pub(crate) fn delay_election_for_candidate(&mut self, now: Instant) {
+        let soonest = now.plus_ms(self.vote_persist_latency_ms() * WRITES_PER_ELECTION_TIMEOUT);
         match &mut self.state {
             State::Unattached(state) => {
                 state.election_deadline = state.election_deadline.map(|at| at.max(soonest));
             }
             State::Follower(state) => {
                 state.fetch_deadline = state.fetch_deadline.max(soonest);
-                state.early.deadline = state.early.deadline.map(|at| at.max(soonest));
+                state.early_pre_vote.deadline =
+                    state.early_pre_vote.deadline.map(|at| at.max(soonest));
             }
             _ => {}
         }
@@ -85,17 +88,17 @@ mod tests {
 
     #[test]
     fn slow_vote_write_raises_the_estimate_at_once_and_fast_writes_lower_it() {
-        let mut time = SaveTime::default();
-        time.on_asked(ms(0), ElectionSeq(1));
-        time.on_asked(ms(100), ElectionSeq(2));
-        time.on_saved(ms(300), ElectionSeq(2));
-        assert_eq!(time.ms, 300, "since the first was asked for");
+        let mut time = VotePersistLatency::default();
+        time.on_write_requested(ms(0), ElectionSeq(1));
+        time.on_write_requested(ms(100), ElectionSeq(2));
+        time.on_write_completed(ms(300), ElectionSeq(2));
+        assert_eq!(time.estimate_ms, 300, "since the first was asked for");
         for seq in 3..30 {
-            let before = time.ms;
-            time.on_asked(ms(1000), ElectionSeq(seq));
-            time.on_saved(ms(1001), ElectionSeq(seq));
-            assert!(time.ms < before || before == 1);
+            let before = time.estimate_ms;
+            time.on_write_requested(ms(1000), ElectionSeq(seq));
+            time.on_write_completed(ms(1001), ElectionSeq(seq));
+            assert!(time.estimate_ms < before || before == 1);
         }
-        assert_eq!(time.ms, 1);
+        assert_eq!(time.estimate_ms, 1);
     }
 }

@@ -8,7 +8,7 @@
 //! such a candidate, so that a removed voter cannot depose the leader.
 
 use crate::error_code::ErrorCode;
-use crate::identity::stamp::Stamp;
+use crate::identity::stamp::SenderMetadata;
 use crate::message::{Response, VoteRequest, VoteResponse};
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs, RequestToken};
@@ -17,13 +17,13 @@ use crate::types::{Epoch, Instant, Offset, ReplicaKey};
 
 impl Raft {
     /// Handles a Vote request (Kafka `KafkaRaftClient.handleVoteRequest`).
-    pub(crate) fn on_vote(
+    pub(crate) fn on_vote_request(
         &mut self,
         now: Instant,
         token: RequestToken,
         request: &VoteRequest,
         sender_start: u64,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
         let (error, granted) = match self.decide_vote(now, request, sender_start, stamp, out) {
@@ -44,11 +44,11 @@ impl Raft {
         now: Instant,
         request: &VoteRequest,
         sender_start: u64,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) -> Result<bool, ErrorCode> {
         let VoteRequest { epoch, replica, .. } = *request;
-        if !is_valid_position(request) {
+        if !has_valid_log_position(request) {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         if epoch < self.epoch() {
@@ -64,20 +64,20 @@ impl Raft {
             // The local voter set may be stale, so the log comparison decides. But a replica that
             // is in contact with a leader does not let a non-voter depose it.
             let hears_leader =
-                !self.may_pre_vote(now) && !self.is_mutant(Mutant::StrangerDeposesLeader);
+                !self.may_grant_pre_vote(now) && !self.is_mutant(Mutant::StrangerDeposesLeader);
             // A non-voter with a shorter log gets no vote. Adopting its epoch would only disrupt
             // elections.
-            let is_behind = !self.log.is_no_longer_than(request.last);
+            let is_behind = !self.log.is_other_log_up_to_date(request.last);
             let refuses = self.is_mutant(Mutant::StrangerRefused) || hears_leader || is_behind;
             if is_binding && !is_voter && refuses {
-                self.on_newer_epoch_outside(now, epoch, out);
+                self.on_non_voter_with_newer_epoch(now, epoch, out);
                 return Ok(false);
             }
         } else if is_binding && !is_voter {
             // Kafka would adopt the epoch. A node outside the quorum could then depose the leader
             // repeatedly, or use up the vote.
             let what = "a vote request of a node that is not a voter";
-            self.conflict(what, Some(replica.id), out);
+            self.report_conflict(what, Some(replica.id), out);
             return Ok(false);
         }
         if !self.is_plausible_epoch(epoch) {
@@ -93,12 +93,12 @@ impl Raft {
             .is_some_and(|key| !self.is_addressed_to_self(key))
         {
             // An emptied directory cannot vote, but its own candidacy would depose the winner.
-            if self.log.is_no_longer_than(request.last) {
-                self.wait_for_candidate(now);
+            if self.log.is_other_log_up_to_date(request.last) {
+                self.delay_election_for_candidate(now);
             }
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
-        Ok(self.vote(now, request, sender_start, stamp))
+        Ok(self.try_grant_vote(now, request, sender_start, stamp))
     }
 
     /// Returns whether a request addressed to `key` is meant for this replica. A negative id
@@ -110,18 +110,18 @@ impl Raft {
     }
 
     /// Decides on a vote or pre-vote request of the current epoch. Returns whether it is granted.
-    fn vote(
+    fn try_grant_vote(
         &mut self,
         now: Instant,
         request: &VoteRequest,
         sender_start: u64,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
     ) -> bool {
-        let is_up_to_date = self.log.is_no_longer_than(request.last)
+        let is_up_to_date = self.log.is_other_log_up_to_date(request.last)
             && self.bootstrap_allows_vote(now, request, stamp)
             && self.ms_until_first_election(now) == 0;
         if request.pre_vote {
-            return self.pre_vote(now, request.replica, is_up_to_date);
+            return self.try_grant_pre_vote(now, request.replica, is_up_to_date);
         }
         if !matches!(self.state, State::Unattached(_) | State::Prospective(_)) {
             return false;
@@ -130,11 +130,11 @@ impl Raft {
             epoch,
             leader_id,
             voted,
-        } = *self.election();
+        } = *self.election_state();
         match (voted, leader_id) {
             // The log was compared when the vote was given.
             (Some(voted), _) => {
-                voted.matches(request.replica) && self.has_vote_of_start(sender_start)
+                voted.matches(request.replica) && self.may_regrant_vote_to_process(sender_start)
             }
             (None, Some(_)) => false,
             (None, None) if is_up_to_date => {
@@ -143,7 +143,7 @@ impl Raft {
                     leader_id,
                     voted: Some(request.replica),
                 };
-                self.add_vote(now, voted, sender_start);
+                self.record_granted_vote(now, voted, sender_start);
                 true
             }
             (None, None) => false,
@@ -152,7 +152,12 @@ impl Raft {
 
     /// Returns whether to grant a pre-vote to `replica`, and adjusts the local election timers
     /// accordingly.
-    fn pre_vote(&mut self, now: Instant, replica: ReplicaKey, is_up_to_date: bool) -> bool {
+    fn try_grant_pre_vote(
+        &mut self,
+        now: Instant,
+        replica: ReplicaKey,
+        is_up_to_date: bool,
+    ) -> bool {
         if !is_up_to_date {
             // The sender has lost the leader too, so it may now grant a pre-vote that it refused
             // earlier. A sender whose own pre-vote is granted is not asked again, or both might
@@ -160,13 +165,13 @@ impl Raft {
             if let State::Prospective(_) = self.state {
                 self.requests.clear_backoff(replica.id);
             }
-            self.campaign_after_shorter_log(now);
+            self.preempt_lagging_candidate(now);
             return false;
         }
-        let granted = self.may_pre_vote(now);
+        let granted = self.may_grant_pre_vote(now);
         if granted {
             self.postpone_early_pre_vote(now);
-            self.wait_for_candidate(now);
+            self.delay_election_for_candidate(now);
         }
         granted
     }
@@ -176,13 +181,13 @@ impl Raft {
     /// A leader always refuses. A follower refuses from its first successful Fetch until the leader
     /// resigns, refuses a connection or goes silent (KIP-996). All other roles grant the pre-vote.
     /// Observers follow the same rule, because other logs may list them as voters.
-    fn may_pre_vote(&self, now: Instant) -> bool {
+    fn may_grant_pre_vote(&self, now: Instant) -> bool {
         match &self.state {
             State::Leader(_) => false,
             State::Follower(follower) => {
                 let is_silent =
                     follower.fetch_deadline <= now && !self.is_mutant(Mutant::ObserverWaitsForEver);
-                let is_gone = is_silent || follower.early.is_leader_gone;
+                let is_gone = is_silent || follower.early_pre_vote.is_leader_presumed_dead;
                 !follower.has_fetched || follower.leader_resigned || is_gone
             }
             _ => true,
@@ -191,12 +196,12 @@ impl Raft {
 
     /// Records the vote for this epoch. The replica keeps its role, but resets its election timer
     /// and its requests.
-    fn add_vote(&mut self, now: Instant, voted: ElectionState, sender_start: u64) {
+    fn record_granted_vote(&mut self, now: Instant, voted: ElectionState, sender_start: u64) {
         self.election.set(voted);
-        self.on_voted(sender_start);
+        self.record_vote_recipient(sender_start);
         self.requests.reset();
         let deadline = self.random_election_deadline(now);
-        let tally = self.is_voter().then(|| self.new_tally());
+        let tally = self.is_voter().then(|| self.new_vote_tally());
         match (&mut self.state, tally) {
             (State::Unattached(state), Some(_)) => state.election_deadline = Some(deadline),
             (State::Prospective(state), Some(tally)) => {
@@ -210,7 +215,7 @@ impl Raft {
 
 /// Returns whether the log position in a Vote request is valid. The last record must be from an
 /// earlier epoch than the request, or for a pre-vote from the same epoch at most.
-fn is_valid_position(request: &VoteRequest) -> bool {
+fn has_valid_log_position(request: &VoteRequest) -> bool {
     let last = request.last;
     let is_after_log =
         last.epoch < request.epoch || (request.pre_vote && last.epoch == request.epoch);

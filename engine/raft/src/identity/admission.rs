@@ -2,9 +2,10 @@
 //! one. The parent module describes the rules and the state.
 
 use crate::error_code::ErrorCode;
-use crate::identity::stamp::Stamp;
+use crate::identity::stamp::SenderMetadata;
 use crate::identity::{
-    Holder, Introduction, RefusalReason, VoterProcessEntry, are_on_other_disks, contains_disk_id,
+    Holder, Introduction, RefusalReason, VoterProcessEntry, are_on_different_disks,
+    contains_disk_id,
 };
 use crate::message::{FetchSnapshotResponse, Request, Response, VoteResponse};
 use crate::mutant::Mutant;
@@ -16,7 +17,7 @@ use alloc::vec::Vec;
 
 /// The number of fetch timeouts for which a voter must be silent before another directory may
 /// replace it.
-const REPLACEMENT_FETCH_TIMEOUTS: u64 = 3;
+const FETCH_TIMEOUTS_BEFORE_REPLACEMENT: u64 = 3;
 
 impl Raft {
     pub(crate) fn refuse_process(
@@ -28,11 +29,11 @@ impl Raft {
         out: &mut Outputs,
     ) {
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let is_reported = self.identities.as_mut().is_some_and(|identities| {
-            identities.refuse(now, reason, replica, process, fetch_timeout_ms)
+        let is_reported = self.voter_process_table.as_mut().is_some_and(|identities| {
+            identities.record_refusal(now, reason, replica, process, fetch_timeout_ms)
         });
         if is_reported {
-            self.conflict(reason.text(), Some(replica.id), out);
+            self.report_conflict(reason.description(), Some(replica.id), out);
         }
     }
 
@@ -43,7 +44,7 @@ impl Raft {
         reason: RefusalReason,
         out: &mut Outputs,
     ) {
-        self.refuse_with_error(token, request, reason.error(), out);
+        self.refuse_with_error(token, request, reason.error_code(), out);
     }
 
     pub(crate) fn refuse_with_error(
@@ -60,10 +61,10 @@ impl Raft {
                 granted: false,
             }),
             Request::BeginQuorumEpoch(_) => {
-                Response::BeginQuorumEpoch(self.epoch_response(Some(error)))
+                Response::BeginQuorumEpoch(self.quorum_epoch_response(Some(error)))
             }
             Request::EndQuorumEpoch(_) => {
-                Response::EndQuorumEpoch(self.epoch_response(Some(error)))
+                Response::EndQuorumEpoch(self.quorum_epoch_response(Some(error)))
             }
             Request::Fetch(_) => Response::Fetch(self.fetch_response(error, None, None)),
             Request::FetchSnapshot(request) => Response::FetchSnapshot(FetchSnapshotResponse {
@@ -75,7 +76,7 @@ impl Raft {
                 bytes: 0,
             }),
         };
-        if error == RefusalReason::OtherVoters.error() {
+        if error == RefusalReason::OtherVoters.error_code() {
             // Hide the leader, so that the sender does not follow it.
             match &mut response {
                 Response::Vote(answer) => answer.leader = Default::default(),
@@ -97,19 +98,19 @@ impl Raft {
         now: Instant,
         sender: Option<&Introduction>,
         request: &Request,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
     ) -> Option<(RefusalReason, ReplicaKey)> {
-        let identities = self.identities.as_ref()?;
+        let identities = self.voter_process_table.as_ref()?;
         if let Some(clone) = sender.filter(|one| self.is_proven_clone(one.replica, one.start)) {
             return Some((RefusalReason::CopiedDirectory, clone.replica));
         }
         if self.has_voters_in_log() {
-            return self.check_logged_voter(now, sender?, request);
+            return self.check_dynamic_voter_identity(now, sender?, request);
         }
         // A process keeps sending its configured list even after its log defines the voters.
         if let Some(sender) = sender
             && self.has_conflicting_voters(sender)
-            && !stamp.is_some_and(|stamp| stamp.names_voters)
+            && !stamp.is_some_and(|stamp| stamp.has_voters_in_log)
         {
             return Some((RefusalReason::OtherVoters, sender.replica));
         }
@@ -139,10 +140,12 @@ impl Raft {
         }
         let refused = match request {
             Request::Vote(_) if self.awaits_unanimous_bootstrap() => None,
-            Request::Vote(vote) => self.check_candidate(now, replica, start, vote.pre_vote),
-            Request::Fetch(fetch) if self.check_fetch(fetch).is_none() => {
+            Request::Vote(vote) => {
+                self.check_candidate_identity(now, replica, start, vote.pre_vote)
+            }
+            Request::Fetch(fetch) if self.validate_fetch_request(fetch).is_none() => {
                 let endpoint = sender.map(|sender| &sender.endpoint);
-                self.check_fetcher(now, replica, start, fetch.fetch_offset, endpoint)
+                self.check_fetcher_identity(now, replica, start, fetch.fetch_offset, endpoint)
             }
             _ => None,
         };
@@ -154,19 +157,20 @@ impl Raft {
     ///
     /// - The process has the voter's directory id, but runs on a wiped disk.
     /// - The voter id is vacant, meaning that its directory is being replaced.
-    fn is_wiped(&self, replica: ReplicaKey, start: u64) -> bool {
-        let identities = self.identities.as_ref();
+    fn is_disk_wiped(&self, replica: ReplicaKey, start: u64) -> bool {
+        let identities = self.voter_process_table.as_ref();
         let held = identities.and_then(|identities| identities.voter_processes.get(&replica.id));
         let is_wiped = |held: &VoterProcessEntry| {
-            let is_same = held.holder.directory_id == replica.directory_id;
-            held.is_vacant() || is_same && are_on_other_disks(held.holder.start, start)
+            let is_same = held.process.directory_id == replica.directory_id;
+            held.has_no_accepted_process()
+                || is_same && are_on_different_disks(held.process.start, start)
         };
         held.is_some_and(is_wiped) && !self.is_mutant(Mutant::EmptiedVoterHeard)
     }
 
     /// Checks a request's sender when the log defines the voters. A different directory id is then
     /// simply a different replica, so only copied, wiped and rolled-back directories are refused.
-    fn check_logged_voter(
+    fn check_dynamic_voter_identity(
         &mut self,
         now: Instant,
         sender: &Introduction,
@@ -175,11 +179,13 @@ impl Raft {
         let replica = sender.replica;
         // Only a real vote or a Fetch served by this leader registers a process as the holder,
         // because copies send other requests to every node.
-        let is_own = replica == self.identities.as_ref()?.own_identity.replica;
+        let is_own = replica == self.voter_process_table.as_ref()?.own_identity.replica;
         let counts = match request {
             Request::Vote(vote) => !vote.pre_vote,
             // A copy of the leader never gets beyond its search for a leader.
-            Request::Fetch(fetch) if !is_own && self.check_fetch(fetch).is_some() => return None,
+            Request::Fetch(fetch) if !is_own && self.validate_fetch_request(fetch).is_some() => {
+                return None;
+            }
             Request::Fetch(_) => true,
             Request::BeginQuorumEpoch(_)
             | Request::EndQuorumEpoch(_)
@@ -188,10 +194,10 @@ impl Raft {
         if !self.voters().contains(replica) {
             return None;
         }
-        if self.is_wiped(replica, sender.start) {
+        if self.is_disk_wiped(replica, sender.start) {
             let is_heard = match request {
                 Request::Vote(_) => false,
-                Request::Fetch(_) => self.replace(now, replica, sender.start),
+                Request::Fetch(_) => self.try_replace_voter_directory(now, replica, sender.start),
                 _ => return None,
             };
             if !is_heard {
@@ -202,14 +208,17 @@ impl Raft {
         let has_lost = match request {
             Request::Fetch(fetch) if fetch.replica == replica => {
                 Some(fetch.fetch_offset) < self.acknowledged_by(replica.id)
-                    && !self.may_replace(now, replica.id)
+                    && !self.may_replace_voter_directory(now, replica.id)
             }
             _ => false,
         };
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let hears_copies = self.is_mutant(Mutant::CopyHeard);
         let is_voter = self.is_voter();
-        let identities = self.identities.as_mut().filter(|_| !hears_copies)?;
+        let identities = self
+            .voter_process_table
+            .as_mut()
+            .filter(|_| !hears_copies)?;
         let copy = Some((RefusalReason::CopiedDirectory, replica));
         if is_own {
             return copy.filter(|_| sender.start != identities.own_identity.start);
@@ -217,10 +226,11 @@ impl Raft {
         let known = identities
             .voter_processes
             .get(&replica.id)
-            .map(|held| held.holder);
+            .map(|held| held.process);
         let is_same = known.is_some_and(|known| known.directory_id == replica.directory_id);
         let is_other_start = known.is_some_and(|known| known.start != sender.start);
-        if is_same && is_other_start && identities.is_alive(replica.id, now, fetch_timeout_ms) {
+        if is_same && is_other_start && identities.is_voter_alive(replica.id, now, fetch_timeout_ms)
+        {
             return copy;
         }
         if is_same && is_other_start && has_lost {
@@ -230,10 +240,10 @@ impl Raft {
             return None;
         }
         if is_voter && (!is_same || is_other_start) {
-            identities.change(replica.id, now, replica.directory_id, sender.start);
+            identities.set_voter_process(replica.id, now, replica.directory_id, sender.start);
         }
-        identities.on_seen(replica.id, now, Some(&sender.endpoint));
-        if !identities.refused.is_empty() {
+        identities.mark_voter_seen(replica.id, now, Some(&sender.endpoint));
+        if !identities.refused_peers.is_empty() {
             identities.clear_refusal(replica, sender.start);
         }
         None
@@ -256,7 +266,7 @@ impl Raft {
     }
 
     /// Checks the identity of a Vote request's sender, and returns the reason to refuse it, if any.
-    fn check_candidate(
+    fn check_candidate_identity(
         &mut self,
         now: Instant,
         replica: ReplicaKey,
@@ -266,13 +276,13 @@ impl Raft {
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let hears_strays = self.is_mutant(Mutant::StrayHeard);
         let hears_copies = self.is_mutant(Mutant::CopyHeard);
-        let is_wiped = self.is_wiped(replica, start);
-        let identities = self.identities.as_mut()?;
-        let is_alive = identities.is_alive(replica.id, now, fetch_timeout_ms);
+        let is_wiped = self.is_disk_wiped(replica, start);
+        let identities = self.voter_process_table.as_mut()?;
+        let is_alive = identities.is_voter_alive(replica.id, now, fetch_timeout_ms);
         let known = identities
             .voter_processes
             .get(&replica.id)
-            .map(|held| held.holder);
+            .map(|held| held.process);
         let is_other = known.is_some_and(|known| known.directory_id != replica.directory_id);
         if (is_other || is_wiped) && !hears_strays {
             return Some(RefusalReason::OtherDirectory);
@@ -284,14 +294,14 @@ impl Raft {
         }
         // A pre-vote changes nothing.
         if !pre_vote && (known.is_none() || is_other_start && start != 0) {
-            identities.change(replica.id, now, replica.directory_id, start);
+            identities.set_voter_process(replica.id, now, replica.directory_id, start);
         }
         None
     }
 
     /// Checks the identity of a process that fetches as a voter, and returns the reason to refuse
     /// it, if any.
-    fn check_fetcher(
+    fn check_fetcher_identity(
         &mut self,
         now: Instant,
         replica: ReplicaKey,
@@ -306,36 +316,36 @@ impl Raft {
         let hears_copies = self.is_mutant(Mutant::CopyHeard);
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let acknowledged = self.acknowledged_by(id);
-        let is_wiped = self.is_wiped(replica, start);
-        let identities = self.identities.as_mut()?;
-        let is_alive = identities.is_alive(id, now, fetch_timeout_ms);
-        let known = identities.voter_processes.get(&id).map(|held| held.holder);
+        let is_wiped = self.is_disk_wiped(replica, start);
+        let identities = self.voter_process_table.as_mut()?;
+        let is_alive = identities.is_voter_alive(id, now, fetch_timeout_ms);
+        let known = identities.voter_processes.get(&id).map(|held| held.process);
         match known {
-            None => identities.change(id, now, replica.directory_id, start),
+            None => identities.set_voter_process(id, now, replica.directory_id, start),
             Some(known) if known.directory_id == replica.directory_id && !is_wiped => {
                 let is_restarted = start != known.start && start != 0;
                 if is_restarted && known.start != 0 && !hears_copies {
                     if is_alive {
                         return Some(RefusalReason::CopiedDirectory);
                     }
-                    if Some(offset) < acknowledged && !self.may_replace(now, id) {
+                    if Some(offset) < acknowledged && !self.may_replace_voter_directory(now, id) {
                         return Some(RefusalReason::LostRecords);
                     }
                 }
-                let identities = self.identities.as_mut()?;
+                let identities = self.voter_process_table.as_mut()?;
                 if is_restarted {
-                    identities.change(id, now, replica.directory_id, start);
+                    identities.set_voter_process(id, now, replica.directory_id, start);
                 }
             }
             Some(_) => {
-                if !self.replace(now, replica, start) {
+                if !self.try_replace_voter_directory(now, replica, start) {
                     return Some(RefusalReason::OtherDirectory);
                 }
             }
         }
-        let identities = self.identities.as_mut()?;
-        identities.on_seen(id, now, endpoint);
-        if !identities.refused.is_empty() {
+        let identities = self.voter_process_table.as_mut()?;
+        identities.mark_voter_seen(id, now, endpoint);
+        if !identities.refused_peers.is_empty() {
             identities.clear_refusal(replica, start);
         }
         None
@@ -347,39 +357,48 @@ impl Raft {
     /// The voter id is first marked vacant, so that no process may use it. It is assigned to
     /// `replica` once the leader and all other voters have persisted that mark. The leader does not
     /// wait for voters that await replacement themselves.
-    fn replace(&mut self, now: Instant, replica: ReplicaKey, start: u64) -> bool {
+    fn try_replace_voter_directory(
+        &mut self,
+        now: Instant,
+        replica: ReplicaKey,
+        start: u64,
+    ) -> bool {
         let id = replica.id;
-        let identities = self.identities.as_mut();
+        let identities = self.voter_process_table.as_mut();
         if let Some(held) =
             identities.and_then(|identities| identities.voter_processes.get_mut(&id))
         {
-            held.claimed_at = Some(now);
+            held.replacement_requested_at = Some(now);
         }
-        let Some(voter) = self.voters().get(id).filter(|_| self.may_replace(now, id)) else {
+        let Some(voter) = self
+            .voters()
+            .get(id)
+            .filter(|_| self.may_replace_voter_directory(now, id))
+        else {
             return false;
         };
         let vacant = Progress::new(voter.key);
         let State::Leader(leader) = &mut self.state else {
             return false;
         };
-        let Some(identities) = &mut self.identities else {
+        let Some(identities) = &mut self.voter_process_table else {
             return false;
         };
         let held = identities.voter_processes.get(&id);
-        if !held.is_some_and(VoterProcessEntry::is_vacant) {
-            identities.change(id, now, DirectoryId::UNDEFINED, 0);
+        if !held.is_some_and(VoterProcessEntry::has_no_accepted_process) {
+            identities.set_voter_process(id, now, DirectoryId::UNDEFINED, 0);
             leader.voters.insert(id, vacant);
             return false;
         }
-        let vacant_since = held.map_or(0, |held| held.vacant_since);
-        let is_stored = identities.stored >= vacant_since
+        let vacant_since = held.map_or(0, |held| held.vacant_since_version);
+        let is_stored = identities.stored_version >= vacant_since
             && leader.voters.iter().all(|(other, progress)| {
                 *other == id
                     || progress.stored_voter_table_version >= vacant_since
-                    || identities.is_claimed(*other, now)
+                    || identities.is_replacement_requested(*other, now)
             });
         if is_stored {
-            identities.change(id, now, replica.directory_id, start);
+            identities.set_voter_process(id, now, replica.directory_id, start);
             leader.voters.insert(id, Progress::new(replica));
         }
         is_stored
@@ -394,8 +413,9 @@ impl Raft {
     ///
     /// A voter is in sync if it is fetching, and has flushed both the committed records and those
     /// that the old process acknowledged.
-    fn may_replace(&self, now: Instant, id: NodeId) -> bool {
-        let (State::Leader(leader), Some(identities)) = (&self.state, &self.identities) else {
+    fn may_replace_voter_directory(&self, now: Instant, id: NodeId) -> bool {
+        let (State::Leader(leader), Some(identities)) = (&self.state, &self.voter_process_table)
+        else {
             return false;
         };
         let (Some(held), Some(high_watermark)) =
@@ -404,18 +424,23 @@ impl Raft {
             return false;
         };
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let silent_ms = now.ms_since(held.seen_at.max(identities.leads_since));
-        if !held.is_vacant() && silent_ms < REPLACEMENT_FETCH_TIMEOUTS * fetch_timeout_ms {
+        let silent_ms = now.ms_since(held.last_seen_at.max(identities.became_leader_at));
+        if !held.has_no_accepted_process()
+            && silent_ms < FETCH_TIMEOUTS_BEFORE_REPLACEMENT * fetch_timeout_ms
+        {
             return false;
         }
-        let acknowledged = leader.voters.get(&id).and_then(|progress| progress.end);
+        let acknowledged = leader
+            .voters
+            .get(&id)
+            .and_then(|progress| progress.flushed_end_offset);
         let needed = acknowledged.unwrap_or_default().max(high_watermark);
-        let mut in_sync = usize::from(self.log.flushed() >= needed);
+        let mut in_sync = usize::from(self.log.flushed_offset() >= needed);
         for (other, progress) in leader.voters.iter().filter(|(other, _)| **other != id) {
-            let has_all = progress.end >= Some(needed);
+            let has_all = progress.flushed_end_offset >= Some(needed);
             if has_all && progress.has_fetched_within(now, fetch_timeout_ms) {
                 in_sync += 1;
-            } else if !identities.is_claimed(*other, now) {
+            } else if !identities.is_replacement_requested(*other, now) {
                 return false;
             }
         }
@@ -430,12 +455,17 @@ impl Raft {
     /// A vote that carries a history id (the id shared by all replicas of a log) rules out a wipe,
     /// whereas the connection handshake proves nothing. Votes from Kafka nodes and older releases
     /// cannot carry that id, and are trusted without it.
-    fn may_be_wiped(&self, id: NodeId, is_vote: bool, stamp: Option<&Stamp>) -> bool {
-        let identities = self.identities.as_ref();
+    fn may_have_wiped_disk(
+        &self,
+        id: NodeId,
+        is_vote: bool,
+        stamp: Option<&SenderMetadata>,
+    ) -> bool {
+        let identities = self.voter_process_table.as_ref();
         let is_unknown = identities.is_some_and(|known| {
             known.has_lost_voter_table && !known.voter_processes.contains_key(&id)
         });
-        let lacks_id = |stamp: &Stamp| !stamp.is_older && stamp.history.id == 0;
+        let lacks_id = |stamp: &SenderMetadata| !stamp.is_older_release && stamp.history_id.id == 0;
         is_unknown && (!is_vote || stamp.is_some_and(lacks_id))
     }
 
@@ -444,9 +474,9 @@ impl Raft {
     /// A node created by an older release may not know the other voters' disks. Its quorum is not
     /// new, so an empty voter was probably wiped. A quorum of two is safe, because each voter has
     /// all committed records.
-    fn is_vote_of_empty_log_unsafe(&self, stamp: Option<&Stamp>) -> bool {
-        stamp.is_some_and(|stamp| stamp.is_empty())
-            && self.began_under_older_release()
+    fn is_vote_of_empty_log_unsafe(&self, stamp: Option<&SenderMetadata>) -> bool {
+        stamp.is_some_and(|stamp| stamp.has_empty_log())
+            && self.is_log_from_older_release()
             && self.voters().len() > 2
     }
 
@@ -466,7 +496,12 @@ impl Raft {
             directory_id,
             start,
             ..
-        } = self.identities.as_ref()?.voter_processes.get(&id)?.holder;
+        } = self
+            .voter_process_table
+            .as_ref()?
+            .voter_processes
+            .get(&id)?
+            .process;
         let is_fixed = !self.has_voters_in_log()
             && self.voters().len() > 2
             && !self.awaits_unanimous_bootstrap();
@@ -478,12 +513,13 @@ impl Raft {
     /// log lists.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_other_directory_at(&self, voter: NodeId) -> bool {
+    pub fn has_wrong_directory_id(&self, voter: NodeId) -> bool {
         let identities = self
-            .identities
+            .voter_process_table
             .as_ref()
             .filter(|_| self.has_voters_in_log());
-        let responding = identities.and_then(|identities| identities.responding.get(&voter));
+        let responding =
+            identities.and_then(|identities| identities.processes_at_peer_addresses.get(&voter));
         responding.is_some_and(|(process, _)| {
             process.replica.id == voter && !self.voters().contains(process.replica)
         })
@@ -491,16 +527,17 @@ impl Raft {
 
     /// Returns whether the process that sent a response passes the identity checks, and records a
     /// refusal otherwise.
-    pub(crate) fn is_trusted(
+    pub(crate) fn verify_responder_identity(
         &mut self,
         now: Instant,
         from: NodeId,
         response: &Response,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) -> bool {
-        let identities = self.identities.as_ref();
-        let responding = identities.and_then(|identities| identities.responding.get(&from));
+        let identities = self.voter_process_table.as_ref();
+        let responding =
+            identities.and_then(|identities| identities.processes_at_peer_addresses.get(&from));
         let is_vote = match response {
             Response::Vote(vote) => vote.granted || vote.error == ErrorCode::INVALID_VOTER_KEY,
             Response::BeginQuorumEpoch(response) => response.error.is_none(),
@@ -515,10 +552,10 @@ impl Raft {
         };
         let responding = responding.clone();
         let has_other_voters = *has_other_voters;
-        let reason = if has_other_voters && !stamp.is_some_and(|stamp| stamp.names_voters) {
+        let reason = if has_other_voters && !stamp.is_some_and(|stamp| stamp.has_voters_in_log) {
             Some(RefusalReason::OtherVoters)
         } else if is_vote {
-            self.check_voter(now, from, &responding, true, stamp)
+            self.check_responding_voter(now, from, &responding, true, stamp)
         } else {
             None
         };
@@ -536,13 +573,13 @@ impl Raft {
     /// directly overrides the start id that other nodes have reported.
     ///
     /// A start id identifies one run of a process, and changes with each restart.
-    pub(crate) fn check_voter(
+    pub(crate) fn check_responding_voter(
         &mut self,
         now: Instant,
         from: NodeId,
         responding: &Introduction,
         is_vote: bool,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
     ) -> Option<RefusalReason> {
         let ReplicaKey { id, directory_id } = responding.replica;
         // If the log lists the directory, so does the Vote request, and a different directory
@@ -550,53 +587,53 @@ impl Raft {
         if id != from || self.voters().get(id).is_none() || self.awaits_unanimous_bootstrap() {
             return None;
         }
-        if self.may_be_wiped(id, is_vote, stamp)
+        if self.may_have_wiped_disk(id, is_vote, stamp)
             || is_vote && self.is_vote_of_empty_log_unsafe(stamp)
         {
             return is_vote.then_some(RefusalReason::OtherDirectory);
         }
         let is_voter = self.voters().contains(responding.replica);
-        let is_wiped = is_voter && self.is_wiped(responding.replica, responding.start);
+        let is_wiped = is_voter && self.is_disk_wiped(responding.replica, responding.start);
         if self.has_voters_in_log() && !is_wiped {
             let are_voters = is_voter && self.is_voter();
-            if let Some(identities) = self.identities.as_mut().filter(|_| are_voters) {
+            if let Some(identities) = self.voter_process_table.as_mut().filter(|_| are_voters) {
                 let known = identities
                     .voter_processes
                     .get(&id)
-                    .map(|held| held.holder.start);
+                    .map(|held| held.process.start);
                 if id != identities.own_identity.replica.id && known != Some(responding.start) {
-                    identities.change(id, now, directory_id, responding.start);
+                    identities.set_voter_process(id, now, directory_id, responding.start);
                 }
             }
             return None;
         }
         let is_mutant = self.is_mutant(Mutant::StrayHeard);
-        let replacement_ms = REPLACEMENT_FETCH_TIMEOUTS * self.config.fetch_timeout_ms;
+        let replacement_ms = FETCH_TIMEOUTS_BEFORE_REPLACEMENT * self.config.fetch_timeout_ms;
         let is_pair = self.voters().len() == 2;
-        let identities = self.identities.as_mut()?;
+        let identities = self.voter_process_table.as_mut()?;
         if id == identities.own_identity.replica.id {
             return None;
         }
         match identities.voter_processes.get(&id) {
-            Some(held) if held.holder.directory_id != directory_id || is_wiped => {
+            Some(held) if held.process.directory_id != directory_id || is_wiped => {
                 // With two voters, this replica is the only one left, and is trivially in sync.
-                let is_lost = is_pair && now.ms_since(held.seen_at) >= replacement_ms;
+                let is_lost = is_pair && now.ms_since(held.last_seen_at) >= replacement_ms;
                 if !is_lost {
                     return (is_vote && !is_mutant).then_some(RefusalReason::OtherDirectory);
                 }
-                identities.change(id, now, directory_id, responding.start);
+                identities.set_voter_process(id, now, directory_id, responding.start);
             }
-            Some(held) if held.holder.start == responding.start => {}
-            _ => identities.change(id, now, directory_id, responding.start),
+            Some(held) if held.process.start == responding.start => {}
+            _ => identities.set_voter_process(id, now, directory_id, responding.start),
         }
-        identities.on_seen(id, now, Some(&responding.endpoint));
+        identities.mark_voter_seen(id, now, Some(&responding.endpoint));
         None
     }
 
     /// Adopts the leader's table of which process acts as each voter. Returns whether the resulting
     /// local table is already durable.
     pub(crate) fn adopt_voter_table(&mut self, now: Instant, holders: &[Holder]) -> bool {
-        let Some(identities) = &mut self.identities else {
+        let Some(identities) = &mut self.voter_process_table else {
             return true;
         };
         for holder in holders {
@@ -604,13 +641,13 @@ impl Raft {
             let known = identities
                 .voter_processes
                 .get(&holder.id)
-                .map(|held| held.holder);
+                .map(|held| held.process);
             if is_voter && holder.id != identities.own_identity.replica.id && known != Some(*holder)
             {
-                identities.change(holder.id, now, holder.directory_id, holder.start);
+                identities.set_voter_process(holder.id, now, holder.directory_id, holder.start);
             }
         }
-        identities.stored >= identities.version
+        identities.stored_version >= identities.version
     }
 
     /// Returns the table of which process acts as each voter, as the leader sends it to the other
@@ -639,38 +676,38 @@ impl Raft {
     /// table.
     pub(crate) fn on_voter_table_confirmed(&mut self, now: Instant) {
         let is_voter = self.is_voter();
-        if let Some(identities) = self.identities.as_mut().filter(|_| is_voter) {
-            identities.confirmed_at = Some(now);
+        if let Some(identities) = self.voter_process_table.as_mut().filter(|_| is_voter) {
+            identities.confirmed_by_leader_at = Some(now);
         }
     }
 
     /// Marks voter `id` as alive because it is receiving a large response.
-    pub(crate) fn on_voter_receives(&mut self, now: Instant, id: NodeId) {
-        if let Some(identities) = &mut self.identities {
-            identities.on_seen(id, now, None);
+    pub(crate) fn mark_receiving_voter_alive(&mut self, now: Instant, id: NodeId) {
+        if let Some(identities) = &mut self.voter_process_table {
+            identities.mark_voter_seen(id, now, None);
         }
     }
 
     /// Records when, and with which last log epoch, this replica became leader. The silence of
     /// other voters is measured from this time.
-    pub(crate) fn on_leads(&mut self, now: Instant) {
-        self.history.last_epoch_at_election = self.log.last_epoch();
+    pub(crate) fn record_leadership_start(&mut self, now: Instant) {
+        self.log_identity.last_epoch_at_election = self.log.last_epoch();
         if self.voters().len() > 1 {
-            self.join_epoch();
+            self.record_joined_epoch();
         }
         let epoch = self.epoch();
-        if let Some(identities) = &mut self.identities {
+        if let Some(identities) = &mut self.voter_process_table {
             identities.leader_epoch = epoch;
-            identities.leads_since = now;
+            identities.became_leader_at = now;
         }
     }
 
     /// Records that the connection on which voter `id` fetched has closed.
-    pub(crate) fn on_voter_left(&mut self, id: NodeId) {
-        if let Some(identities) = &mut self.identities {
-            let latest = identities.latest;
+    pub(crate) fn on_voter_disconnected(&mut self, id: NodeId) {
+        if let Some(identities) = &mut self.voter_process_table {
+            let latest = identities.last_request_at;
             if let Some(held) = identities.voter_processes.get_mut(&id) {
-                held.disconnected_at = Some(latest.max(held.seen_at));
+                held.disconnected_at = Some(latest.max(held.last_seen_at));
             }
         }
     }
@@ -680,20 +717,20 @@ impl Raft {
     /// `sender_start` identifies the current run of that process, or is 0 if it sent no such id. A
     /// non-zero id must match the run that received the vote, so that two copies of a data
     /// directory cannot share one vote.
-    pub(crate) fn has_vote_of_start(&self, sender_start: u64) -> bool {
-        let Some(identities) = &self.identities else {
+    pub(crate) fn may_regrant_vote_to_process(&self, sender_start: u64) -> bool {
+        let Some(identities) = &self.voter_process_table else {
             return true;
         };
         sender_start == 0
-            || identities.voted == Some((self.epoch(), sender_start))
+            || identities.last_vote_recipient == Some((self.epoch(), sender_start))
             || self.is_mutant(Mutant::CopyHeard)
     }
 
     /// Records which process received this epoch's vote.
-    pub(crate) fn on_voted(&mut self, sender_start: u64) {
+    pub(crate) fn record_vote_recipient(&mut self, sender_start: u64) {
         let epoch = self.epoch();
-        if let Some(identities) = &mut self.identities {
-            identities.voted = Some((epoch, sender_start));
+        if let Some(identities) = &mut self.voter_process_table {
+            identities.last_vote_recipient = Some((epoch, sender_start));
         }
     }
 }

@@ -21,7 +21,7 @@
 //!   count, because the clone of a leader raises that without an election.
 
 use crate::error_code::ErrorCode;
-use crate::identity::{Identities, Introduction, are_on_other_disks};
+use crate::identity::{Introduction, VoterProcessTable, are_on_different_disks};
 use crate::message::Response;
 use crate::mutant::Mutant;
 use crate::raft::{Raft, State};
@@ -30,17 +30,17 @@ use crate::types::{Endpoint, Instant, ReplicaKey};
 use alloc::vec::Vec;
 
 /// The maximum number of suspected and proven clones that are remembered.
-const SUSPECTS_MAX: usize = 32;
+const SUSPECTED_CLONES_MAX: usize = 32;
 
 /// A process that has a voter's directory id, but was not the accepted process when it was heard.
 #[derive(Debug)]
 pub(crate) struct SuspectedClone {
     replica: ReplicaKey,
-    start: u64,
-    first_heard_at: Instant,
-    heard_at: Instant,
+    process_start_id: u64,
+    first_seen_at: Instant,
+    last_seen_at: Instant,
     /// The time at which the accepted process was found to run as well.
-    proven_at: Option<Instant>,
+    clone_proven_at: Option<Instant>,
 }
 
 impl Introduction {
@@ -49,28 +49,29 @@ impl Introduction {
     #[doc(hidden)]
     #[must_use]
     pub fn shares_directory_with(&self, replica: ReplicaKey, start: u64) -> bool {
-        self.replica == replica && !are_on_other_disks(self.start, start)
+        self.replica == replica && !are_on_different_disks(self.start, start)
     }
 }
 
-impl Identities {
+impl VoterProcessTable {
     /// Returns the start id of the process that is accepted for the directory of `replica`.
-    fn accepted_start(&self, replica: ReplicaKey) -> Option<u64> {
-        let holder = self.voter_processes.get(&replica.id)?.holder;
+    fn accepted_process_start_id(&self, replica: ReplicaKey) -> Option<u64> {
+        let holder = self.voter_processes.get(&replica.id)?.process;
         (holder.directory_id == replica.directory_id && holder.start != 0).then_some(holder.start)
     }
 
     /// Returns the time at which a process was proven to be a clone, if it was.
-    pub(crate) fn clone_since(&self, replica: ReplicaKey, start: u64) -> Option<Instant> {
+    pub(crate) fn clone_proven_at(&self, replica: ReplicaKey, start: u64) -> Option<Instant> {
         let mut suspects = self.suspected_clones.iter();
-        let suspect = suspects.find(|one| one.replica == replica && one.start == start)?;
-        suspect.proven_at
+        let suspect =
+            suspects.find(|one| one.replica == replica && one.process_start_id == start)?;
+        suspect.clone_proven_at
     }
 
     /// Ends the suspicion against a process that has become the accepted one.
-    pub(crate) fn clear_suspect(&mut self, replica: ReplicaKey, start: u64) {
+    pub(crate) fn clear_suspected_clone(&mut self, replica: ReplicaKey, start: u64) {
         self.suspected_clones
-            .retain(|one| one.replica != replica || one.start != start);
+            .retain(|one| one.replica != replica || one.process_start_id != start);
     }
 }
 
@@ -81,12 +82,14 @@ impl Raft {
     #[must_use]
     #[inline]
     pub fn is_clone(&self) -> bool {
-        self.identities.as_ref().is_some_and(|own| own.is_clone)
+        self.voter_process_table
+            .as_ref()
+            .is_some_and(|own| own.is_local_process_clone)
     }
 
     pub(crate) fn is_proven_clone(&self, replica: ReplicaKey, start: u64) -> bool {
-        let identities = self.identities.as_ref();
-        identities.is_some_and(|known| known.clone_since(replica, start).is_some())
+        let identities = self.voter_process_table.as_ref();
+        identities.is_some_and(|known| known.clone_proven_at(replica, start).is_some())
     }
 
     /// Schedules a probe of the accepted process, if `process` is another one of its directory.
@@ -95,45 +98,49 @@ impl Raft {
         if self.is_mutant(Mutant::CopyHeard) {
             return;
         }
-        let Some(identities) = &mut self.identities else {
+        let Some(identities) = &mut self.voter_process_table else {
             return;
         };
         let is_second =
             |accepted| accepted != start && process.shares_directory_with(replica, accepted);
-        if !identities.accepted_start(replica).is_some_and(is_second) {
+        if !identities
+            .accepted_process_start_id(replica)
+            .is_some_and(is_second)
+        {
             return;
         }
         let suspects = &mut identities.suspected_clones;
-        let is_known = |one: &&mut SuspectedClone| one.replica == replica && one.start == start;
+        let is_known =
+            |one: &&mut SuspectedClone| one.replica == replica && one.process_start_id == start;
         if let Some(known) = suspects.iter_mut().find(is_known) {
-            known.heard_at = now;
+            known.last_seen_at = now;
             return;
         }
-        suspects.sort_by_key(|one| core::cmp::Reverse(one.heard_at));
-        suspects.truncate(SUSPECTS_MAX - 1);
+        suspects.sort_by_key(|one| core::cmp::Reverse(one.last_seen_at));
+        suspects.truncate(SUSPECTED_CLONES_MAX - 1);
         suspects.push(SuspectedClone {
             replica,
-            start,
-            first_heard_at: now,
-            heard_at: now,
-            proven_at: None,
+            process_start_id: start,
+            first_seen_at: now,
+            last_seen_at: now,
+            clone_proven_at: None,
         });
         // An ordinary restart is usually accepted before the next round, and then costs no probe.
-        if self.address_of(replica.id) != Some(&process.endpoint) {
-            self.probe_early(now);
+        if self.voter_address(replica.id) != Some(&process.endpoint) {
+            self.schedule_early_probes(now);
         }
     }
 
     /// Returns the addresses of the voters that may have a clone.
-    pub(crate) fn addresses_of_originals(&self, now: Instant) -> Vec<Endpoint> {
+    pub(crate) fn possibly_cloned_voter_addresses(&self, now: Instant) -> Vec<Endpoint> {
         let suspects = self
-            .identities
+            .voter_process_table
             .iter()
             .flat_map(|known| &known.suspected_clones);
         suspects
-            .filter(|one| one.proven_at.is_none())
-            .filter(|one| now.ms_since(one.heard_at) < self.config.fetch_timeout_ms)
-            .filter_map(|one| self.address_of(one.replica.id).cloned())
+            .filter(|one| one.clone_proven_at.is_none())
+            .filter(|one| now.ms_since(one.last_seen_at) < self.config.fetch_timeout_ms)
+            .filter_map(|one| self.voter_address(one.replica.id).cloned())
             .collect()
     }
 
@@ -144,12 +151,12 @@ impl Raft {
         process: &Introduction,
         asked_at: Instant,
     ) {
-        if let Some(identities) = &mut self.identities
-            && identities.accepted_start(process.replica) == Some(process.start)
+        if let Some(identities) = &mut self.voter_process_table
+            && identities.accepted_process_start_id(process.replica) == Some(process.start)
         {
             for suspect in &mut identities.suspected_clones {
-                if suspect.replica == process.replica && suspect.first_heard_at < asked_at {
-                    suspect.proven_at.get_or_insert(now);
+                if suspect.replica == process.replica && suspect.first_seen_at < asked_at {
+                    suspect.clone_proven_at.get_or_insert(now);
                 }
             }
         }
@@ -157,7 +164,8 @@ impl Raft {
 
     /// Returns whether this replica must make the refused `process` stop as a clone.
     pub(crate) fn must_stop_clone(&self, process: &Introduction) -> bool {
-        let (State::Leader(leader), Some(identities)) = (&self.state, &self.identities) else {
+        let (State::Leader(leader), Some(identities)) = (&self.state, &self.voter_process_table)
+        else {
             return false;
         };
         if process.shares_directory_with(
@@ -167,14 +175,14 @@ impl Raft {
             return process.start != identities.own_identity.start;
         }
         let progress = leader.voters.get(&process.replica.id);
-        let accepted = identities.accepted_start(process.replica);
+        let accepted = identities.accepted_process_start_id(process.replica);
         self.is_proven_clone(process.replica, process.start)
-            && progress.is_some_and(|progress| Some(progress.start) == accepted)
+            && progress.is_some_and(|progress| Some(progress.process_start_id) == accepted)
     }
 
     /// Records whether the response to an outstanding request says that this process is a clone.
     #[inline]
-    pub(crate) fn note_clone_refusal(&mut self, kind: RequestKind, response: &Response) {
+    pub(crate) fn record_if_refused_as_clone(&mut self, kind: RequestKind, response: &Response) {
         let Response::Fetch(fetch) = response else {
             return;
         };
@@ -185,8 +193,9 @@ impl Raft {
         // the leader follows no node, so it sends only probes.
         let is_heeded = !matches!(self.state, State::Leader(_))
             && (kind == RequestKind::Fetch || fetch.leader.leader_id == Some(self.local_id()));
-        if let Some(identities) = &mut self.identities {
-            identities.is_clone |= is_heeded && fetch.leader.epoch >= identities.leader_epoch;
+        if let Some(identities) = &mut self.voter_process_table {
+            identities.is_local_process_clone |=
+                is_heeded && fetch.leader.epoch >= identities.leader_epoch;
         }
     }
 }

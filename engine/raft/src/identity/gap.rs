@@ -19,20 +19,22 @@
 //! a different state. However, a replica with an open gap adopts the agreed epoch from any peer
 //! restored from the same backup, unless it is the only voter.
 
-use crate::identity::gap_clock::{ms_until_after, start_by_clock, start_of_epoch};
-use crate::identity::stamp::Stamp;
+use crate::identity::gap_clock::{
+    ms_until_clock_passes_epoch, restore_position_from_clock, restore_position_from_epoch,
+};
+use crate::identity::stamp::SenderMetadata;
 use crate::membership::voters::VotersRecord;
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs};
 use crate::raft::{Raft, State};
 use crate::types::{Epoch, Instant, NodeId, OffsetAndEpoch};
 
-const NO_NUMBERS: &str = "too few offsets or epochs are left after the backup, or the clock is \
-    after the year 2079. Set the clock, or restore with --offset-gap";
+const OFFSETS_EXHAUSTED_MESSAGE: &str = "too few offsets or epochs are left after the backup, or \
+    the clock is after the year 2079. Set the clock, or restore with --offset-gap";
 
-const OTHER_CLOCK: &str = "a restored voter whose clock differs by more than 10 s. The offset gap \
-                           after the backup follows the clock, so a majority must agree on the \
-                           time. Synchronize the clocks";
+const CLOCK_SKEW_MESSAGE: &str = "a restored voter whose clock differs by more than 10 s. The \
+                           offset gap after the backup follows the clock, so a majority must \
+                           agree on the time. Synchronize the clocks";
 
 const CLOCK_TOLERANCE_S: u64 = 10;
 
@@ -42,7 +44,7 @@ const CLOCK_TOLERANCE_S: u64 = 10;
 /// that the offsets of lost records are never reused.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Gap {
+pub enum RestoreGapState {
     /// The normal state. Either the log was not restored from a backup, or it has already skipped
     /// ahead so that the offsets of records lost in the restore are never reused.
     #[default]
@@ -66,22 +68,26 @@ impl Raft {
     /// so that the offsets of lost records are never reused.
     #[doc(hidden)]
     #[must_use]
-    pub fn gap(&self) -> Gap {
-        self.history.current.gap
+    pub fn restore_gap(&self) -> RestoreGapState {
+        self.log_identity.current_identity.restore_gap
     }
 
     /// Sets the wall-clock time, in ms since the Unix epoch. Call this at startup and before each
     /// tick.
     #[doc(hidden)]
-    pub fn know_wall_clock(&mut self, now: Instant, wall_ms: i64) {
-        let is_first = self.history.wall_clock.replace((now, wall_ms)).is_none();
-        if is_first && self.is_only_voter() && !self.must_listen_for_quorum() {
+    pub fn set_wall_clock(&mut self, now: Instant, wall_ms: i64) {
+        let is_first = self
+            .log_identity
+            .wall_clock
+            .replace((now, wall_ms))
+            .is_none();
+        if is_first && self.is_only_voter() && !self.must_wait_before_bootstrap() {
             self.schedule_election(now, 0);
         }
     }
 
-    fn wall_ms(&self, now: Instant) -> Option<i64> {
-        let (at, wall_ms) = self.history.wall_clock?;
+    fn wall_clock_ms(&self, now: Instant) -> Option<i64> {
+        let (at, wall_ms) = self.log_identity.wall_clock?;
         Some(wall_ms.saturating_add_unsigned(now.ms_since(at)))
     }
 
@@ -90,8 +96,11 @@ impl Raft {
     ///
     /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
     /// so that the offsets of lost records are never reused.
-    pub(crate) fn clock_for_peers_s(&self) -> i64 {
-        let clock = self.history.wall_clock.filter(|_| self.gap() == Gap::Open);
+    pub(crate) fn advertised_unix_time_s(&self) -> i64 {
+        let clock = self
+            .log_identity
+            .wall_clock
+            .filter(|_| self.restore_gap() == RestoreGapState::Open);
         clock.map_or(0, |(_, wall_ms)| wall_ms / 1_000)
     }
 
@@ -100,34 +109,36 @@ impl Raft {
     ///
     /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
     /// so that the offsets of lost records are never reused.
-    pub(crate) fn gap_allows_campaign(&self) -> bool {
-        let knows_clock = self.history.wall_clock.is_some();
-        let first = self.history.origin_epoch();
-        match self.gap() {
-            Gap::Settled => {
-                knows_clock || start_of_epoch(first).is_none() || !self.has_no_own_records()
+    pub(crate) fn restore_gap_allows_election(&self) -> bool {
+        let knows_clock = self.log_identity.wall_clock.is_some();
+        let first = self.log_identity.restore_epoch();
+        match self.restore_gap() {
+            RestoreGapState::Settled => {
+                knows_clock
+                    || restore_position_from_epoch(first).is_none()
+                    || !self.is_log_empty_or_backup_only()
             }
-            Gap::Open => knows_clock,
-            Gap::Agreed => false,
+            RestoreGapState::Open => knows_clock,
+            RestoreGapState::Agreed => false,
         }
     }
 
     /// Returns the epoch for a new candidacy, or `None` if no epoch is available.
     pub(crate) fn candidate_epoch(&self, now: Instant, out: &mut Outputs) -> Option<Epoch> {
         let next = self.next_epoch()?;
-        if self.gap() != Gap::Open {
+        if self.restore_gap() != RestoreGapState::Open {
             return Some(next);
         }
         let wall_ms = if self.is_mutant(Mutant::GapIgnoresClock) {
             0
         } else {
-            self.wall_ms(now)?
+            self.wall_clock_ms(now)?
         };
-        let start = start_by_clock(self.log.start_position(), wall_ms);
+        let start = restore_position_from_clock(self.log.start_position(), wall_ms);
         let epoch = start.map(|start| start.epoch.max(next));
-        let epoch = epoch.filter(|epoch| start_of_epoch(*epoch).is_some());
+        let epoch = epoch.filter(|epoch| restore_position_from_epoch(*epoch).is_some());
         if epoch.is_none() {
-            self.conflict(NO_NUMBERS, None, out);
+            self.report_conflict(OFFSETS_EXHAUSTED_MESSAGE, None, out);
         }
         epoch
     }
@@ -137,14 +148,17 @@ impl Raft {
     /// The log's new start offset is derived from a wall-clock second, and that second must be over
     /// first. Every voter enforces the wait, so one wrong clock cannot shorten it.
     pub(crate) fn ms_until_first_election(&self, now: Instant) -> u64 {
-        let is_first = self.gap() == Gap::Settled && self.has_no_own_records();
-        let wall_ms = self.wall_ms(now).filter(|_| is_first);
-        wall_ms.map_or(0, |ms| ms_until_after(self.history.origin_epoch(), ms))
+        let is_first =
+            self.restore_gap() == RestoreGapState::Settled && self.is_log_empty_or_backup_only();
+        let wall_ms = self.wall_clock_ms(now).filter(|_| is_first);
+        wall_ms.map_or(0, |ms| {
+            ms_until_clock_passes_epoch(self.log_identity.restore_epoch(), ms)
+        })
     }
 
     /// Postpones the first election after a restore until the wall clock has passed the second from
     /// which the log's start offset was derived. Returns whether the election was postponed.
-    pub(crate) fn waits_for_clock(&mut self, now: Instant) -> bool {
+    pub(crate) fn delay_election_for_wall_clock(&mut self, now: Instant) -> bool {
         let wait_ms = self.ms_until_first_election(now);
         let waits = wait_ms > 0;
         if waits {
@@ -157,7 +171,7 @@ impl Raft {
     /// voters.
     fn schedule_election(&mut self, now: Instant, wait_ms: u64) {
         let spread_ms = u64::from(!self.is_only_voter()) * self.config.election_timeout_ms / 2;
-        let at = now.plus_ms(wait_ms + self.rng.below(spread_ms + 1));
+        let at = now.plus_ms(wait_ms + self.rng.next_below(spread_ms + 1));
         if let State::Unattached(state) = &mut self.state {
             state.election_deadline = state.election_deadline.map(|_| at);
         }
@@ -166,16 +180,16 @@ impl Raft {
     /// Finalizes the offset at which a log restored from a backup continues. Called once a majority
     /// has flushed a record of this leader.
     pub(crate) fn finalize_restore_offset(&mut self) {
-        let origin = self.history.origin_epoch();
+        let origin = self.log_identity.restore_epoch();
         let mut epochs = self.log.epochs().iter().map(|start| start.epoch);
         let first = epochs.find(|epoch| *epoch > origin);
         let first = first.filter(|_| !self.is_mutant(Mutant::GapOfLastLeader));
-        self.agree_on(first.unwrap_or(self.epoch()));
+        self.mark_restore_gap_agreed(first.unwrap_or(self.epoch()));
     }
 
-    fn agree_on(&mut self, epoch: Epoch) {
-        let history = &mut self.history.current;
-        (history.gap, history.origin_epoch) = (Gap::Agreed, epoch);
+    fn mark_restore_gap_agreed(&mut self, epoch: Epoch) {
+        let history = &mut self.log_identity.current_identity;
+        (history.restore_gap, history.restore_epoch) = (RestoreGapState::Agreed, epoch);
     }
 
     /// Returns whether to accept a peer's message, given how far each side is in choosing the
@@ -184,36 +198,44 @@ impl Raft {
     /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
     /// so that the offsets of lost records are never reused.
     #[inline]
-    pub(crate) fn check_peer_gap(
+    pub(crate) fn check_peer_restore_gap(
         &mut self,
         from: NodeId,
-        stamp: Option<Stamp>,
+        stamp: Option<SenderMetadata>,
         out: &mut Outputs,
     ) -> bool {
-        let other = stamp.map_or(Gap::Settled, |stamp| stamp.gap);
-        match (self.gap(), stamp) {
-            (Gap::Open, Some(stamp)) => self.check_peer_with_open_gap(from, &stamp, out),
-            (own, _) => own == Gap::Settled && other == Gap::Settled,
+        let other = stamp.map_or(RestoreGapState::Settled, |stamp| stamp.restore_gap);
+        match (self.restore_gap(), stamp) {
+            (RestoreGapState::Open, Some(stamp)) => {
+                self.check_peer_with_undecided_gap(from, &stamp, out)
+            }
+            (own, _) => own == RestoreGapState::Settled && other == RestoreGapState::Settled,
         }
     }
 
     #[cold]
-    fn check_peer_with_open_gap(&mut self, from: NodeId, stamp: &Stamp, out: &mut Outputs) -> bool {
-        if stamp.gap == Gap::Open {
-            let agrees = stamp.clock_s.abs_diff(self.clock_for_peers_s()) <= CLOCK_TOLERANCE_S
+    fn check_peer_with_undecided_gap(
+        &mut self,
+        from: NodeId,
+        stamp: &SenderMetadata,
+        out: &mut Outputs,
+    ) -> bool {
+        if stamp.restore_gap == RestoreGapState::Open {
+            let agrees = stamp.unix_time_s.abs_diff(self.advertised_unix_time_s())
+                <= CLOCK_TOLERANCE_S
                 || self.is_mutant(Mutant::GapOfAnyClock);
             if !agrees {
-                self.conflict(OTHER_CLOCK, Some(from), out);
+                self.report_conflict(CLOCK_SKEW_MESSAGE, Some(from), out);
             }
             return agrees;
         }
-        if let Some(epoch) = stamp.landmarks.origin_epoch
-            && stamp.history.origin == self.history().origin
+        if let Some(epoch) = stamp.log_lineage.restore_epoch
+            && stamp.history_id.restore_origin_id == self.history_id().restore_origin_id
             && !self.is_only_voter()
-            && start_of_epoch(epoch).is_some_and(|start| start.offset > self.log.end())
+            && restore_position_from_epoch(epoch).is_some_and(|start| start.offset > self.log.end())
         {
-            self.history.current.history = stamp.history;
-            self.agree_on(epoch);
+            self.log_identity.current_identity.history_id = stamp.history_id;
+            self.mark_restore_gap_agreed(epoch);
         }
         false
     }
@@ -224,9 +246,9 @@ impl Raft {
     /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
     /// so that the offsets of lost records are never reused.
     #[inline(never)]
-    pub(crate) fn sync_elections_with_gap(&mut self, now: Instant, out: &mut Outputs) {
-        let first = self.history.origin_epoch();
-        if self.gap() != Gap::Agreed {
+    pub(crate) fn toggle_elections_for_restore(&mut self, now: Instant, out: &mut Outputs) {
+        let first = self.log_identity.restore_epoch();
+        if self.restore_gap() != RestoreGapState::Agreed {
             return;
         }
         if self.epoch() < first || !matches!(self.state, State::Unattached(_)) {
@@ -235,7 +257,7 @@ impl Raft {
             self.become_unattached(now, epoch, None, reason, out);
         }
         if self.log.start_position().epoch >= first && !self.log.is_truncating() {
-            self.history.current.gap = Gap::Settled;
+            self.log_identity.current_identity.restore_gap = RestoreGapState::Settled;
             // Any listening for an existing quorum was already done before the first election.
             self.schedule_election(now, 0);
         }
@@ -246,50 +268,54 @@ impl Raft {
     /// no copy is due.
     #[doc(hidden)]
     #[must_use]
-    pub fn agreed_start(&self) -> Option<OffsetAndEpoch> {
-        let first = self.history.origin_epoch();
-        let is_stored = self.history.stored_gap() == Gap::Agreed && self.election.is_durable();
-        let is_due = self.gap() == Gap::Agreed
+    pub fn agreed_restore_position(&self) -> Option<OffsetAndEpoch> {
+        let first = self.log_identity.restore_epoch();
+        let is_stored = self.log_identity.stored_restore_gap() == RestoreGapState::Agreed
+            && self.election.is_durable();
+        let is_due = self.restore_gap() == RestoreGapState::Agreed
             && (is_stored || self.is_mutant(Mutant::GapNotStored))
             && self.epoch() >= first
             && self.log.start_position().epoch < first;
-        start_of_epoch(first).filter(|_| is_due && !self.has_storage_failed)
+        restore_position_from_epoch(first).filter(|_| is_due && !self.has_storage_failed)
     }
 
-    /// Reports that the snapshot requested by [`Raft::agreed_start`] is durable. `voters` is the
-    /// snapshot's voter set. Call [`Raft::know_snapshots`] first.
+    /// Reports that the snapshot requested by [`Raft::agreed_restore_position`] is durable.
+    /// `voters` is the snapshot's voter set. Call [`Raft::know_snapshots`] first.
     ///
     /// # Panics
     /// Panics if `id` is not the requested snapshot.
     #[doc(hidden)]
-    pub fn on_gap_copied(
+    pub fn on_restore_snapshot_copied(
         &mut self,
         now: Instant,
         id: OffsetAndEpoch,
         voters: Option<VotersRecord>,
         out: &mut Outputs,
     ) {
-        assert_eq!(start_of_epoch(self.history.origin_epoch()), Some(id));
+        assert_eq!(
+            restore_position_from_epoch(self.log_identity.restore_epoch()),
+            Some(id)
+        );
         let names_voters = voters.is_some();
         if let Some(voters) = voters {
-            self.voters.replace(voters);
+            self.voters.reset_from_snapshot(voters);
         }
         out.push(Output::ReplaceLog {
             id,
-            generation: self.log.replace(id),
+            generation: self.log.reset_to_snapshot(id),
             names_voters,
         });
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Returns whether this replica's log holds only a restored backup, although a quorum has
     /// already started from that backup. The replica may then be a former member that lost its
     /// records. Always `false` for a sole voter.
     pub(crate) fn is_behind_restored_quorum(&self) -> bool {
-        let first = self.history.origin_epoch();
+        let first = self.log_identity.restore_epoch();
         first > Epoch(0)
-            && self.has_no_own_records()
-            && self.history().id != 0
+            && self.is_log_empty_or_backup_only()
+            && self.history_id().id != 0
             && !self.is_only_voter()
     }
 }

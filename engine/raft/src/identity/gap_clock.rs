@@ -16,36 +16,36 @@ const CLOCK_ORIGIN_UNIX_S: i64 = 1_767_225_600;
 
 /// The epoch at which a log starts if it is restored at the start of 2026. Each later second adds
 /// one. Restores with an explicit `--offset-gap` use lower epochs.
-const FIRST_EPOCH: i64 = 100_000_000;
+const CLOCK_DERIVED_EPOCH_MIN: i64 = 100_000_000;
 
 /// The last clock-derived epoch, reached in 2079. The remaining 347 million epochs are reserved for
 /// elections.
 ///
 /// After a restore from a backup, the log's first epoch and offset are derived from the wall clock,
 /// with one epoch per second.
-const LAST_EPOCH: i64 = 1_800_000_000;
+const CLOCK_DERIVED_EPOCH_MAX: i64 = 1_800_000_000;
 
 /// The offset at which a log starts if it is restored at the start of 2026. This is twice the
 /// largest allowed `--offset-gap`.
-const FIRST_CLOCK_OFFSET: i64 = 2_000_000_000_000_000;
+const CLOCK_DERIVED_OFFSET_MIN: i64 = 2_000_000_000_000_000;
 
-const OFFSETS_PER_SECOND: i64 = 4_000_000;
+const RESERVED_OFFSETS_PER_SECOND: i64 = 4_000_000;
 
 /// The number of seconds by which the time implied by a backup's last epoch and offset may be ahead
 /// of the wall clock before the clock is considered wrong.
-const CLOCK_LEAD_MAX_S: i64 = 10;
+const BACKUP_CLOCK_SKEW_S_MAX: i64 = 10;
 
 /// The number of epochs that a restore skips if the wall clock is behind the time implied by the
 /// backup's last epoch and offset. This equals a trillion offsets.
-const FALLBACK_EPOCHS: i64 = 250_000;
+const FALLBACK_EPOCH_GAP: i64 = 250_000;
 
 /// The bound on the extra epochs that a restore skips if the wall clock is behind the time implied
 /// by the backup. The extra number is the clock's seconds modulo this value, so that a second
 /// restore usually still starts after the first.
-const FALLBACK_PERIOD: i64 = 1_000_000;
+const FALLBACK_EXTRA_EPOCHS_MAX: i64 = 1_000_000;
 
-fn epoch_at(wall_ms: i64) -> i64 {
-    FIRST_EPOCH + wall_ms.div_euclid(1_000) - CLOCK_ORIGIN_UNIX_S
+fn epoch_from_wall_clock(wall_ms: i64) -> i64 {
+    CLOCK_DERIVED_EPOCH_MIN + wall_ms.div_euclid(1_000) - CLOCK_ORIGIN_UNIX_S
 }
 
 /// Returns the log start position for a clock-derived epoch, or `None` if the epoch is outside the
@@ -55,10 +55,11 @@ fn epoch_at(wall_ms: i64) -> i64 {
 /// with one epoch per second.
 #[doc(hidden)]
 #[must_use]
-pub fn start_of_epoch(epoch: Epoch) -> Option<OffsetAndEpoch> {
+pub fn restore_position_from_epoch(epoch: Epoch) -> Option<OffsetAndEpoch> {
     let number = i64::from(epoch.0);
-    let offset = FIRST_CLOCK_OFFSET + OFFSETS_PER_SECOND * (number - FIRST_EPOCH);
-    let is_of_clock = (FIRST_EPOCH..=LAST_EPOCH).contains(&number);
+    let offset =
+        CLOCK_DERIVED_OFFSET_MIN + RESERVED_OFFSETS_PER_SECOND * (number - CLOCK_DERIVED_EPOCH_MIN);
+    let is_of_clock = (CLOCK_DERIVED_EPOCH_MIN..=CLOCK_DERIVED_EPOCH_MAX).contains(&number);
     is_of_clock.then_some(OffsetAndEpoch::new(Offset(offset), epoch))
 }
 
@@ -66,19 +67,22 @@ pub fn start_of_epoch(epoch: Epoch) -> Option<OffsetAndEpoch> {
 /// `end`. Returns `None` if the offsets or epochs are exhausted.
 #[doc(hidden)]
 #[must_use]
-pub fn start_by_clock(end: OffsetAndEpoch, wall_ms: i64) -> Option<OffsetAndEpoch> {
-    let seconds = (end.offset.0 - FIRST_CLOCK_OFFSET).div_euclid(OFFSETS_PER_SECOND);
-    let used = (FIRST_EPOCH + seconds).max(end.epoch.0.into());
-    let used = used.max(FIRST_EPOCH - 1);
-    let clock = epoch_at(wall_ms);
+pub fn restore_position_from_clock(end: OffsetAndEpoch, wall_ms: i64) -> Option<OffsetAndEpoch> {
+    let seconds = (end.offset.0 - CLOCK_DERIVED_OFFSET_MIN).div_euclid(RESERVED_OFFSETS_PER_SECOND);
+    let used = (CLOCK_DERIVED_EPOCH_MIN + seconds).max(end.epoch.0.into());
+    let used = used.max(CLOCK_DERIVED_EPOCH_MIN - 1);
+    let clock = epoch_from_wall_clock(wall_ms);
     let epoch = if clock > used {
         clock
-    } else if clock + CLOCK_LEAD_MAX_S > used {
+    } else if clock + BACKUP_CLOCK_SKEW_S_MAX > used {
         used + 1
     } else {
-        used + FALLBACK_EPOCHS + wall_ms.div_euclid(1_000).rem_euclid(FALLBACK_PERIOD)
+        used + FALLBACK_EPOCH_GAP
+            + wall_ms
+                .div_euclid(1_000)
+                .rem_euclid(FALLBACK_EXTRA_EPOCHS_MAX)
     };
-    start_of_epoch(Epoch(epoch.try_into().ok()?))
+    restore_position_from_epoch(Epoch(epoch.try_into().ok()?))
 }
 
 /// Returns the time in ms until the wall-clock second that corresponds to `epoch` is over, or 0 if
@@ -88,9 +92,10 @@ pub fn start_by_clock(end: OffsetAndEpoch, wall_ms: i64) -> Option<OffsetAndEpoc
 /// with one epoch per second.
 #[doc(hidden)]
 #[must_use]
-pub fn ms_until_after(epoch: Epoch, wall_ms: i64) -> u64 {
-    let lead = i64::from(epoch.0) - epoch_at(wall_ms);
-    let is_near = start_of_epoch(epoch).is_some() && (0..=CLOCK_LEAD_MAX_S + 1).contains(&lead);
+pub fn ms_until_clock_passes_epoch(epoch: Epoch, wall_ms: i64) -> u64 {
+    let lead = i64::from(epoch.0) - epoch_from_wall_clock(wall_ms);
+    let is_near = restore_position_from_epoch(epoch).is_some()
+        && (0..=BACKUP_CLOCK_SKEW_S_MAX + 1).contains(&lead);
     let left_ms = (lead + 1) * 1_000 - wall_ms.rem_euclid(1_000);
     if is_near { left_ms.unsigned_abs() } else { 0 }
 }
@@ -107,13 +112,13 @@ mod tests {
 
     #[test]
     fn later_restore_starts_above_all_offsets_an_earlier_restore_could_have_used() {
-        let first = start_by_clock(BACKUP, NOW_MS).unwrap();
+        let first = restore_position_from_clock(BACKUP, NOW_MS).unwrap();
         assert_eq!(first.offset, Offset(2_120_000_000_000_000));
         assert_eq!(first.epoch, Epoch(130_000_000));
-        let opens_ms = NOW_MS + ms_until_after(first.epoch, NOW_MS).cast_signed();
+        let opens_ms = NOW_MS + ms_until_clock_passes_epoch(first.epoch, NOW_MS).cast_signed();
         assert_eq!(opens_ms, NOW_MS + 600);
         for used_ms in [0, 999, 1_000, 86_400_000] {
-            let second = start_by_clock(BACKUP, opens_ms + used_ms).unwrap();
+            let second = restore_position_from_clock(BACKUP, opens_ms + used_ms).unwrap();
             assert!(second.offset.0 > first.offset.0 + 4_000 * used_ms);
             assert!(second.epoch > first.epoch);
         }
@@ -121,7 +126,7 @@ mod tests {
 
     #[test]
     fn restored_log_starts_after_the_backup_regardless_of_the_clock() {
-        let restored = start_by_clock(BACKUP, NOW_MS).unwrap();
+        let restored = restore_position_from_clock(BACKUP, NOW_MS).unwrap();
         let ahead = OffsetAndEpoch::new(Offset(restored.offset.0 + 9), Epoch(130_000_003));
         let explicit = OffsetAndEpoch::new(Offset(5_000_000_000_000_000), Epoch(500_000));
         for end in [BACKUP, restored, ahead, explicit] {
@@ -132,10 +137,10 @@ mod tests {
                 NOW_MS - 60_000,
                 NOW_MS,
             ] {
-                let start = start_by_clock(end, wall_ms).unwrap();
+                let start = restore_position_from_clock(end, wall_ms).unwrap();
                 assert!(start.offset > end.offset && start.epoch > end.epoch);
-                assert!(ms_until_after(start.epoch, wall_ms) <= 12_000);
-                let later = start_by_clock(end, wall_ms + 20_000).unwrap();
+                assert!(ms_until_clock_passes_epoch(start.epoch, wall_ms) <= 12_000);
+                let later = restore_position_from_clock(end, wall_ms + 20_000).unwrap();
                 assert!(later.offset > start.offset, "{end:?} at {wall_ms}");
             }
         }
@@ -143,9 +148,9 @@ mod tests {
 
     #[test]
     fn clock_derived_offsets_and_epochs_do_not_overflow() {
-        let last = start_of_epoch(Epoch(1_800_000_000)).unwrap();
+        let last = restore_position_from_epoch(Epoch(1_800_000_000)).unwrap();
         assert!(last.offset.0 + 200_000_000_000_000 < 1 << 53);
-        assert_eq!(start_by_clock(last, NOW_MS), None);
-        assert_eq!(start_by_clock(BACKUP, i64::MAX), None);
+        assert_eq!(restore_position_from_clock(last, NOW_MS), None);
+        assert_eq!(restore_position_from_clock(BACKUP, i64::MAX), None);
     }
 }

@@ -5,37 +5,37 @@
 //! quorum takes a name once all its voters are configured with it. From then on, the stored name
 //! takes precedence. Older releases send no name and are not checked.
 
-use crate::identity::stamp::Stamp;
+use crate::identity::stamp::SenderMetadata;
 use crate::mutant::Mutant;
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 
 /// The placeholder hash for a node with no configured quorum name.
-const UNNAMED: u64 = 1;
+const UNNAMED_QUORUM_HASH: u64 = 1;
 
 /// The hashes of the quorum names that a node sends to its peers. Both are 0 for an older release.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Names {
+pub struct QuorumNameHashes {
     /// The hash of the persisted quorum name, or 0 if there is none.
-    pub stored: u64,
+    pub stored_hash: u64,
     /// The hash of the quorum name in the node's configuration.
-    pub configured: u64,
+    pub configured_hash: u64,
     /// Whether the node has yet to join a quorum, so that its configured quorum name must match its
     /// peers' name. Set only if the node has a configured name or is listed as an initial voter.
-    pub is_new: bool,
+    pub is_new_node: bool,
 }
 
-impl Names {
+impl QuorumNameHashes {
     /// Returns whether the names prove that two nodes belong to different quorums. Different names
     /// count only if both are persisted, or if one of the nodes has yet to join a quorum.
-    pub(crate) fn contradict(self, other: Self) -> bool {
-        let [own, its] = [self, other].map(|names| match names.stored {
-            0 => names.configured,
+    pub(crate) fn conflicts_with(self, other: Self) -> bool {
+        let [own, its] = [self, other].map(|names| match names.stored_hash {
+            0 => names.configured_hash,
             stored => stored,
         });
-        let are_stored = self.stored != 0 && other.stored != 0;
-        own != its && own != 0 && its != 0 && (self.is_new || other.is_new || are_stored)
+        let are_stored = self.stored_hash != 0 && other.stored_hash != 0;
+        own != its && own != 0 && its != 0 && (self.is_new_node || other.is_new_node || are_stored)
     }
 }
 
@@ -43,37 +43,42 @@ impl Names {
 /// releases.
 #[doc(hidden)]
 #[must_use]
-pub fn hash_of_name(name: &str) -> u64 {
+pub fn hash_quorum_name(name: &str) -> u64 {
     let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     name.bytes()
         .fold(0xcbf2_9ce4_8422_2325, step)
-        .max(UNNAMED + 1)
+        .max(UNNAMED_QUORUM_HASH + 1)
 }
 
 impl Raft {
-    pub(crate) fn names(&self) -> Names {
+    pub(crate) fn quorum_name_hashes(&self) -> QuorumNameHashes {
         if self.is_mutant(Mutant::NameIgnored) {
-            return Names::default();
+            return QuorumNameHashes::default();
         }
         let is_listed = self.config.voters.get(self.local_id()).is_some();
         // A leader may admit a node and send it records before the id and the name are stored.
-        let lacks_history = self.bootstrap.is_self_formatting()
-            && self.history().id == 0
-            && !self.began_under_older_release();
-        Names {
-            stored: self.history.current.name,
-            configured: self.bootstrap.name.unwrap_or(UNNAMED),
-            is_new: (self.is_unadmitted() || lacks_history)
-                && (is_listed || self.bootstrap.name.is_some()),
+        let lacks_history = self.bootstrap.formats_own_directory()
+            && self.history_id().id == 0
+            && !self.is_log_from_older_release();
+        QuorumNameHashes {
+            stored_hash: self.log_identity.current_identity.quorum_name_hash,
+            configured_hash: self
+                .bootstrap
+                .quorum_name_hash
+                .unwrap_or(UNNAMED_QUORUM_HASH),
+            is_new_node: (self.awaits_quorum_admission() || lacks_history)
+                && (is_listed || self.bootstrap.quorum_name_hash.is_some()),
         }
     }
 
     /// Returns whether the sender of a message belongs to a quorum with a different name.
     #[inline]
-    pub(crate) fn has_other_name(&self, stamp: Option<Stamp>) -> bool {
-        stamp.is_some_and(|stamp| self.names().contradict(stamp.names))
-            && self.history.is_active()
-            && self.older_release().is_none()
+    pub(crate) fn has_different_quorum_name(&self, stamp: Option<SenderMetadata>) -> bool {
+        stamp.is_some_and(|stamp| {
+            self.quorum_name_hashes()
+                .conflicts_with(stamp.quorum_name_hashes)
+        }) && self.log_identity.is_enabled()
+            && self.emulated_log_version().is_none()
     }
 
     /// Chooses the quorum name to persist, if this replica is the leader and has not stored one
@@ -83,20 +88,23 @@ impl Raft {
     /// configured name after its first commit, provided that it created the quorum or that all
     /// voters are configured with that name.
     #[inline]
-    pub(crate) fn maybe_store_name(&mut self) {
-        let (State::Leader(leader), Some(own), 0) =
-            (&self.state, self.bootstrap.name, self.history.current.name)
-        else {
+    pub(crate) fn maybe_store_quorum_name(&mut self) {
+        let (State::Leader(leader), Some(own), 0) = (
+            &self.state,
+            self.bootstrap.quorum_name_hash,
+            self.log_identity.current_identity.quorum_name_hash,
+        ) else {
             return;
         };
-        let names = |voter: &Progress| voter.stamp.unwrap_or_default().names;
+        let names = |voter: &Progress| voter.sender_metadata.unwrap_or_default().quorum_name_hashes;
         let mut voters = leader.voters.values().map(names);
-        if let Some(known) = voters.clone().find(|names| names.stored != 0) {
-            self.history.current.name = known.stored;
+        if let Some(known) = voters.clone().find(|names| names.stored_hash != 0) {
+            self.log_identity.current_identity.quorum_name_hash = known.stored_hash;
         } else if leader.high_watermark.is_some()
-            && (self.history.has_started_history() || voters.all(|names| names.configured == own))
+            && (self.log_identity.has_created_log()
+                || voters.all(|names| names.configured_hash == own))
         {
-            self.history.current.name = own;
+            self.log_identity.current_identity.quorum_name_hash = own;
         }
     }
 }
@@ -107,25 +115,29 @@ mod tests {
 
     #[test]
     fn different_quorum_name_excludes_a_new_voter_but_not_an_existing_member() {
-        let names = |stored, configured, is_new| Names {
-            stored,
-            configured,
-            is_new,
+        let names = |stored_hash, configured_hash, is_new_node| QuorumNameHashes {
+            stored_hash,
+            configured_hash,
+            is_new_node,
         };
         let production = names(5, 6, false);
-        let older = Names::default();
+        let older = QuorumNameHashes::default();
         for (one, other, contradict) in [
             (production, names(0, 5, true), false),
             (production, names(0, 6, true), true),
-            (production, names(0, UNNAMED, true), true),
+            (production, names(0, UNNAMED_QUORUM_HASH, true), true),
             (production, names(0, 7, false), false),
             (production, names(7, 5, false), true),
-            (names(0, UNNAMED, false), names(0, 7, true), true),
+            (
+                names(0, UNNAMED_QUORUM_HASH, false),
+                names(0, 7, true),
+                true,
+            ),
             (names(0, 5, true), names(0, 7, true), true),
             (older, names(0, 7, true), false),
         ] {
-            assert_eq!(one.contradict(other), contradict, "{one:?} {other:?}");
-            assert_eq!(other.contradict(one), contradict, "{other:?} {one:?}");
+            assert_eq!(one.conflicts_with(other), contradict, "{one:?} {other:?}");
+            assert_eq!(other.conflicts_with(one), contradict, "{other:?} {one:?}");
         }
     }
 }

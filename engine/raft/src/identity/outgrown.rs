@@ -9,13 +9,13 @@
 //! one. A leader for which this is not true refuses the request, and its driver stops the node.
 //! The evidence is a committed record, so it stays true however long the request was delayed.
 
-use crate::identity::stamp::Stamp;
+use crate::identity::stamp::SenderMetadata;
 use crate::raft::{Raft, State};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The conflict that a sole voter reports when it learns of voters that its log lacks.
 #[doc(hidden)]
-pub const OUTGROWN: &str = "a voter that was added after this directory was copied";
+pub const STALE_SOLE_VOTER_MESSAGE: &str = "a voter that was added after this directory was copied";
 
 impl Raft {
     /// Returns the position of the last committed voters record, if it lists several voters. The
@@ -25,36 +25,36 @@ impl Raft {
         if matches!(self.state, State::Leader(_)) || !self.voters.is_local_voter() {
             return None;
         }
-        let committed = self.known_committed().max(self.log.start());
-        let record = self.voters.last_committed(committed)?;
+        let committed = self.known_committed_offset().max(self.log.start());
+        let record = self.voters.last_committed_record(committed)?;
         let is_evidence = record.offset >= Offset(0) && record.voters.voters().len() > 1;
         is_evidence.then(|| {
-            let epoch = self.log.epoch_at(record.offset).unwrap_or_default();
+            let epoch = self.log.epoch_at_offset(record.offset).unwrap_or_default();
             OffsetAndEpoch::new(record.offset, epoch)
         })
     }
 
     /// Returns whether this replica leads alone, but lacks the peer's committed voters record.
-    pub(crate) fn is_outgrown_by(&self, peer: &Stamp) -> bool {
+    pub(crate) fn is_stale_sole_voter(&self, peer: &SenderMetadata) -> bool {
         let (State::Leader(_), Some(alone_since), Some(record)) = (
             &self.state,
-            self.voters.alone_since(),
-            peer.committed_voters,
+            self.voters.sole_voter_since_offset(),
+            peer.committed_voters_position,
         ) else {
             return false;
         };
-        let own_epoch = self.log.epoch_at(record.offset);
+        let own_epoch = self.log.epoch_at_offset(record.offset);
         let has_other_epoch =
             record.epoch > Epoch(0) && own_epoch.is_some_and(|own| own != record.epoch);
-        let is_same_log = peer.history.id != 0 && peer.history == self.history();
+        let is_same_log = peer.history_id.id != 0 && peer.history_id == self.history_id();
         is_same_log && (record.offset >= alone_since || has_other_epoch)
     }
 
     /// Returns whether `committed` covers the addition of a second voter, and the stored committed
     /// offset does not. No other record proves that commit after a restart.
-    pub(crate) fn commits_second_voter(&self, committed: Offset) -> bool {
-        let unstored = self.history.written().committed..committed;
-        self.voters.record().is_some_and(|record| {
+    pub(crate) fn is_second_voter_newly_committed(&self, committed: Offset) -> bool {
+        let unstored = self.log_identity.persisted_identity().committed_offset..committed;
+        self.voters.latest_record().is_some_and(|record| {
             record.voters.voters().len() == 2 && unstored.contains(&record.offset)
         })
     }

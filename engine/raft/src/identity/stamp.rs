@@ -4,13 +4,13 @@
 //! Every message passes through this module before any Raft rule sees it. A message from a
 //! different history is rejected without even changing the epoch. See `history` for how a log gets
 //! its id, and `formats` for how voters switch to a new log version. The checks are inactive until
-//! [`Raft::know_history`] is called.
+//! [`Raft::load_history`] is called.
 
 use crate::config::RequestFailure;
-use crate::identity::gap::Gap;
+use crate::identity::gap::RestoreGapState;
 use crate::identity::history::HistoryId;
-use crate::identity::name::Names;
-use crate::identity::outgrown::OUTGROWN;
+use crate::identity::name::QuorumNameHashes;
+use crate::identity::outgrown::STALE_SOLE_VOTER_MESSAGE;
 use crate::identity::{Introduction, RefusalReason};
 use crate::membership::voters::VotersRecord;
 use crate::message::{BatchMeta, Request, Response};
@@ -21,63 +21,63 @@ use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
 use alloc::vec::Vec;
 
 /// The maximum number of rejected processes that are remembered.
-const REJECTED_MAX: usize = 16;
+const REJECTED_PEERS_MAX: usize = 16;
 
 /// The number of fetch timeouts that a sole voter waits before leading again after voters of a
 /// different quorum contacted it.
-const YIELD_FETCH_TIMEOUTS: u64 = 5;
+const FETCH_TIMEOUTS_AFTER_STEP_DOWN: u64 = 5;
 
 /// Metadata about the sender that a Quorate node attaches to each request and response. Kafka nodes
 /// send none.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Stamp {
+pub struct SenderMetadata {
     /// The identifier that all replicas of the sender's log share, and that no unrelated log has.
-    pub history: HistoryId,
+    pub history_id: HistoryId,
     /// Whether the sender is starting the log of a new quorum, and cannot announce that log's id
     /// yet.
-    pub is_founding: bool,
+    pub is_bootstrapping: bool,
     /// The batch at offset 0, if the sender's log contains it.
-    pub first_batch: Option<FirstBatch>,
+    pub first_batch: Option<FirstBatchFingerprint>,
     /// Log positions that help to detect unrelated logs when one side has no history id.
     ///
     /// The history id is a random id that all replicas of one log share, and that tells it apart
     /// from unrelated logs.
-    pub landmarks: Landmarks,
+    pub log_lineage: LogLineage,
     /// Whether the sender runs an older release that neither identifies its log nor negotiates the
     /// log format version.
-    pub is_older: bool,
+    pub is_older_release: bool,
     /// The highest log format version that the sender can read.
-    pub readable_version: u8,
+    pub readable_log_version: u8,
     /// The log format version persisted in the sender's data directory.
-    pub stored_version: u8,
+    pub stored_log_version: u8,
     /// The log format version that the sender, as leader, asks all voters to persist.
-    pub wanted_version: u8,
+    pub requested_log_version: u8,
     /// Whether the sender, as leader, searches its log for the offset of an old retried batch.
-    pub locates_retries: bool,
+    pub supports_retry_offset_lookup: bool,
     /// The position of the sender's last committed voters record, if that lists several voters.
     /// Leaders and observers send none.
-    pub committed_voters: Option<OffsetAndEpoch>,
+    pub committed_voters_position: Option<OffsetAndEpoch>,
     /// Whether the sender is currently not allowed to become leader.
-    pub is_locked: bool,
+    pub is_ineligible_to_lead: bool,
     /// Whether the sender's voter set comes from its log instead of its configuration.
-    pub names_voters: bool,
+    pub has_voters_in_log: bool,
     /// The checksum of the sender's configured voter list while the sender waits to create a new
     /// quorum with all of those voters. 0 at any other time.
-    pub founding_list: u32,
+    pub bootstrap_voters_checksum: u32,
     /// The sender's stored and configured quorum names.
-    pub names: Names,
+    pub quorum_name_hashes: QuorumNameHashes,
     /// The sender's progress in choosing the offset gap after a restore.
     ///
     /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
     /// so that the offsets of lost records are never reused.
-    pub gap: Gap,
+    pub restore_gap: RestoreGapState,
     /// The sender's Unix time in seconds while the offset gap after a restore is being chosen, and
     /// 0 otherwise.
     ///
     /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
     /// so that the offsets of lost records are never reused.
-    pub clock_s: i64,
+    pub unix_time_s: i64,
 }
 
 /// A fingerprint of a log's first batch. The batch contains the time of the first election, so it
@@ -87,7 +87,7 @@ pub struct Stamp {
 /// unrelated logs.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FirstBatch {
+pub struct FirstBatchFingerprint {
     /// The leader epoch of the batch.
     pub epoch: Epoch,
     /// The checksum of the batch.
@@ -96,7 +96,7 @@ pub struct FirstBatch {
     pub is_committed: bool,
 }
 
-impl FirstBatch {
+impl FirstBatchFingerprint {
     /// Returns whether two first batches prove that their logs are unrelated. In related logs they
     /// differ only if an uncommitted one was superseded in a later epoch.
     fn contradicts(self, other: Self) -> bool {
@@ -113,40 +113,42 @@ impl FirstBatch {
 /// The history id is a random id that all replicas of one log share, and that tells it apart from
 /// unrelated logs.
 ///
-/// A log whose id or originating backup is known sets `origin_epoch` and `alone_since`. Any other
-/// log sets `last_epoch` and `several_since`.
+/// A log whose id or originating backup is known sets `restore_epoch` and
+/// `sole_voter_since_offset`. Any other log sets `last_epoch` and `multi_voter_record_offset`.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Landmarks {
+pub struct LogLineage {
     /// The epoch at which the log started after a restore from a backup or a recovery.
-    pub origin_epoch: Option<Epoch>,
+    pub restore_epoch: Option<Epoch>,
     /// The offset of the record that made the replica the only voter.
-    pub alone_since: Option<Offset>,
+    pub sole_voter_since_offset: Option<Offset>,
     /// The epoch of the last record in the log.
     pub last_epoch: Option<Epoch>,
     /// The offset of the last committed voters record, if it lists more than one voter.
-    pub several_since: Option<Offset>,
+    pub multi_voter_record_offset: Option<Offset>,
 }
 
-impl Landmarks {
+impl LogLineage {
     /// Returns whether `other` must belong to an unrelated log. A related log cannot end before the
     /// restore point, or have a committed voter change that the sole voter lacks.
-    fn proves_unrelated(self, other: Self) -> bool {
-        let epochs = self.origin_epoch.zip(other.last_epoch);
-        let offsets = self.alone_since.zip(other.several_since);
+    fn proves_logs_unrelated(self, other: Self) -> bool {
+        let epochs = self.restore_epoch.zip(other.last_epoch);
+        let offsets = self
+            .sole_voter_since_offset
+            .zip(other.multi_voter_record_offset);
         epochs.is_some_and(|(origin, last)| last < origin)
             || offsets.is_some_and(|(alone, several)| several >= alone)
     }
 }
 
-impl Stamp {
+impl SenderMetadata {
     /// Creates placeholder metadata for a peer whose older release attaches none to its messages.
-    /// The peer reads log format versions up to `readable_version`.
+    /// The peer reads log format versions up to `readable_log_version`.
     #[must_use]
-    pub fn of_older_release(readable_version: u8) -> Self {
+    pub fn for_older_release(readable_log_version: u8) -> Self {
         Self {
-            is_older: true,
-            readable_version,
+            is_older_release: true,
+            readable_log_version,
             ..Self::default()
         }
     }
@@ -155,43 +157,49 @@ impl Stamp {
     ///
     /// The history id is a random id that all replicas of one log share, and that tells it apart
     /// from unrelated logs.
-    pub(crate) fn is_empty(&self) -> bool {
-        let has_history = self.is_older || self.is_founding || self.history.is_known();
-        !has_history && self.landmarks.last_epoch.is_none()
+    pub(crate) fn has_empty_log(&self) -> bool {
+        let has_history =
+            self.is_older_release || self.is_bootstrapping || self.history_id.is_known();
+        !has_history && self.log_lineage.last_epoch.is_none()
     }
 
     /// Returns whether the metadata of two nodes proves that they have unrelated logs or different
     /// quorum names.
     #[must_use]
-    pub fn contradicts(&self, other: &Self) -> bool {
-        let own = self.history;
-        let its = other.history;
-        let knows_origin = |stamp: &Self| stamp.history.is_known() || stamp.is_founding;
-        let other_origin = knows_origin(self) && knows_origin(other) && own.origin != its.origin;
+    pub fn proves_different_quorum(&self, other: &Self) -> bool {
+        let own = self.history_id;
+        let its = other.history_id;
+        let knows_origin = |stamp: &Self| stamp.history_id.is_known() || stamp.is_bootstrapping;
+        let other_origin = knows_origin(self)
+            && knows_origin(other)
+            && own.restore_origin_id != its.restore_origin_id;
         let other_id = match (own.id, its.id) {
             (0, 0) => false,
-            (0, _) => self.is_founding,
-            (_, 0) => other.is_founding,
+            (0, _) => self.is_bootstrapping,
+            (_, 0) => other.is_bootstrapping,
             (own, its) => own != its,
         };
         let firsts = self.first_batch.zip(other.first_batch);
-        let agreed =
-            |stamp: &Self| (stamp.landmarks.origin_epoch).filter(|_| stamp.gap != Gap::Open);
+        let agreed = |stamp: &Self| {
+            (stamp.log_lineage.restore_epoch).filter(|_| stamp.restore_gap != RestoreGapState::Open)
+        };
         let starts = agreed(self).zip(agreed(other));
         other_origin
             || other_id
             || starts.is_some_and(|(own, its)| own != its)
-            || self.names.contradict(other.names)
+            || self
+                .quorum_name_hashes
+                .conflicts_with(other.quorum_name_hashes)
             || firsts.is_some_and(|(own, its)| own.contradicts(its))
-            || self.landmarks.proves_unrelated(other.landmarks)
-            || other.landmarks.proves_unrelated(self.landmarks)
+            || self.log_lineage.proves_logs_unrelated(other.log_lineage)
+            || other.log_lineage.proves_logs_unrelated(self.log_lineage)
     }
 }
 
 /// The reason why a process is rejected regardless of its node id and directory.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mismatch {
+pub enum PeerRejectionReason {
     /// The process's log is unrelated to the local log, so the process belongs to another quorum.
     History {
         /// The identifier of the local log.
@@ -216,43 +224,43 @@ pub enum Mismatch {
 /// A process whose messages this replica rejects.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rejected {
+pub struct RejectedPeer {
     /// The node id of the process. Negative if it is only known as a bootstrap server.
     pub id: NodeId,
     /// The controller listener of the process, if known.
     pub endpoint: Option<Endpoint>,
     /// The reason for the rejection.
-    pub mismatch: Mismatch,
+    pub mismatch: PeerRejectionReason,
     /// The time of the latest rejection.
-    pub at: Instant,
+    pub last_rejected_at: Instant,
 }
 
 impl Raft {
-    /// Returns the metadata to attach to outgoing messages, or `None` before [`Raft::know_history`]
+    /// Returns the metadata to attach to outgoing messages, or `None` before [`Raft::load_history`]
     /// is called.
     #[doc(hidden)]
     #[must_use]
-    pub fn stamp(&self) -> Option<Stamp> {
-        if let Some(readable_version) = self.older_release() {
-            return Some(Stamp::of_older_release(readable_version));
+    pub fn sender_metadata(&self) -> Option<SenderMetadata> {
+        if let Some(readable_version) = self.emulated_log_version() {
+            return Some(SenderMetadata::for_older_release(readable_version));
         }
-        self.history.is_active().then(|| Stamp {
-            history: self.history.announced_id(),
-            is_founding: self.is_starting_history(),
-            first_batch: self.first_batch(),
-            landmarks: self.landmarks(),
-            is_older: false,
-            readable_version: self.formats.readable,
-            stored_version: self.formats.stored_version,
-            wanted_version: self.wanted_version(),
-            locates_retries: true,
-            committed_voters: self.committed_voters_position(),
-            is_locked: !self.eligibility.may_lead(),
-            names_voters: self.has_voters_in_log(),
-            founding_list: self.bootstrap_list(),
-            names: self.names(),
-            gap: self.gap(),
-            clock_s: self.clock_for_peers_s(),
+        self.log_identity.is_enabled().then(|| SenderMetadata {
+            history_id: self.log_identity.announced_id(),
+            is_bootstrapping: self.is_creating_new_log(),
+            first_batch: self.first_batch_fingerprint(),
+            log_lineage: self.log_lineage(),
+            is_older_release: false,
+            readable_log_version: self.log_versions.readable_version,
+            stored_log_version: self.log_versions.stored_version,
+            requested_log_version: self.requested_log_version(),
+            supports_retry_offset_lookup: true,
+            committed_voters_position: self.committed_voters_position(),
+            is_ineligible_to_lead: !self.leader_eligibility.may_lead(),
+            has_voters_in_log: self.has_voters_in_log(),
+            bootstrap_voters_checksum: self.bootstrap_voters_checksum(),
+            quorum_name_hashes: self.quorum_name_hashes(),
+            restore_gap: self.restore_gap(),
+            unix_time_s: self.advertised_unix_time_s(),
         })
     }
 
@@ -261,12 +269,12 @@ impl Raft {
     /// The caller must have validated the cluster id, topic and partition. Everything else,
     /// including `sender` and `stamp`, is validated here.
     #[doc(hidden)]
-    pub fn on_stamped_request(
+    pub fn on_peer_request(
         &mut self,
         now: Instant,
         token: RequestToken,
         sender: Option<&Introduction>,
-        stamp: Option<Stamp>,
+        stamp: Option<SenderMetadata>,
         request: &Request,
         out: &mut Outputs,
     ) {
@@ -279,32 +287,35 @@ impl Raft {
         };
         let id = sender.map_or(id, |sender| sender.replica.id);
         let endpoint = sender.map(|sender| &sender.endpoint);
-        if self.has_other_name(stamp) {
-            self.reject(now, id, endpoint.cloned(), Mismatch::Name, out);
+        if self.has_different_quorum_name(stamp) {
+            self.record_rejection(now, id, endpoint.cloned(), PeerRejectionReason::Name, out);
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
-            return self.settle(now, out);
+            return self.run_after_input(now, out);
         }
-        self.on_peer_stamp(now, id, stamp);
-        let too_old = || self.too_old_to_serve(stamp).filter(|_| wants_records);
-        if let Some(mismatch) = self.other_history(stamp).or_else(too_old) {
-            self.reject(now, id, endpoint.cloned(), mismatch, out);
+        self.update_bootstrap_from_peer(now, id, stamp);
+        let too_old = || {
+            self.check_peer_can_read_log(stamp)
+                .filter(|_| wants_records)
+        };
+        if let Some(mismatch) = self.history_mismatch(stamp).or_else(too_old) {
+            self.record_rejection(now, id, endpoint.cloned(), mismatch, out);
             if !wants_records {
-                let origin = stamp.map_or(0, |stamp| stamp.history.origin);
-                self.yield_to_quorum_of(now, origin, out);
+                let origin = stamp.map_or(0, |stamp| stamp.history_id.restore_origin_id);
+                self.step_down_for_existing_quorum(now, origin, out);
             }
             // This response names no leader, so the sender cannot use it to join.
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
-            return self.settle(now, out);
+            return self.run_after_input(now, out);
         }
-        if stamp.is_some_and(|stamp| self.is_outgrown_by(&stamp)) {
-            self.conflict(OUTGROWN, Some(id), out);
+        if stamp.is_some_and(|stamp| self.is_stale_sole_voter(&stamp)) {
+            self.report_conflict(STALE_SOLE_VOTER_MESSAGE, Some(id), out);
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
-            return self.settle(now, out);
+            return self.run_after_input(now, out);
         }
         self.clear_rejection(id, endpoint);
-        if !self.check_peer_gap(id, stamp, out) {
+        if !self.check_peer_restore_gap(id, stamp, out) {
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
-            return self.settle(now, out);
+            return self.run_after_input(now, out);
         }
         self.admit_request(now, token, sender, request, stamp.as_ref(), out);
     }
@@ -314,34 +325,34 @@ impl Raft {
     /// `batches` are the complete, CRC-checked batches of a Fetch response, in order. `voters` are
     /// the voters records in those batches.
     #[doc(hidden)]
-    pub fn on_stamped_response(
+    pub fn on_peer_response(
         &mut self,
         now: Instant,
         (from, id): (NodeId, RequestId),
-        stamp: Option<Stamp>,
+        stamp: Option<SenderMetadata>,
         response: &Response,
         batches: &[BatchMeta],
         voters: Vec<VotersRecord>,
         out: &mut Outputs,
     ) {
-        if self.has_other_name(stamp) {
-            self.reject_peer(now, from, Mismatch::Name, out);
+        if self.has_different_quorum_name(stamp) {
+            self.reject_peer(now, from, PeerRejectionReason::Name, out);
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
-        self.on_peer_stamp(now, from, stamp);
-        if let Some(mismatch) = self.other_history(stamp) {
+        self.update_bootstrap_from_peer(now, from, stamp);
+        if let Some(mismatch) = self.history_mismatch(stamp) {
             self.reject_peer(now, from, mismatch, out);
             // Treat a node of another quorum like a closed port.
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
-        if !self.check_peer_gap(from, stamp, out) {
+        if !self.check_peer_restore_gap(from, stamp, out) {
             return self.on_request_failed(now, from, id, RequestFailure::Disconnected, out);
         }
-        let stored = stamp.map_or(0, |stamp| stamp.stored_version);
-        self.formats.of_peers = self.formats.of_peers.max(stored);
+        let stored = stamp.map_or(0, |stamp| stamp.stored_log_version);
+        self.log_versions.highest_peer_version = self.log_versions.highest_peer_version.max(stored);
         if let Response::Vote(vote) = response
             && vote.leader.leader_id.is_none()
-            && self.is_other_directory_at(from)
+            && self.has_wrong_directory_id(from)
         {
             // That directory cannot vote, and its epoch must not disrupt this election.
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
@@ -364,27 +375,28 @@ impl Raft {
         response: &Response,
         batches: &[BatchMeta],
         voters: &[VotersRecord],
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
         self.dispatch_response(now, from, id, response, batches, voters, stamp, out);
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Returns the processes whose messages this replica rejects, with the most recent last.
     #[doc(hidden)]
     #[must_use]
-    pub fn rejected(&self) -> &[Rejected] {
-        &self.rejected
+    pub fn rejected_peers(&self) -> &[RejectedPeer] {
+        &self.rejected_peers
     }
 
-    fn other_history(&self, stamp: Option<Stamp>) -> Option<Mismatch> {
-        let own = self.stamp()?;
+    fn history_mismatch(&self, stamp: Option<SenderMetadata>) -> Option<PeerRejectionReason> {
+        let own = self.sender_metadata()?;
         let other = stamp?;
-        let is_other = own.contradicts(&other) && !self.is_mutant(Mutant::HistoryIgnored);
-        is_other.then_some(Mismatch::History {
-            own: own.history,
-            other: other.history,
+        let is_other =
+            own.proves_different_quorum(&other) && !self.is_mutant(Mutant::HistoryIgnored);
+        is_other.then_some(PeerRejectionReason::History {
+            own: own.history_id,
+            other: other.history_id,
         })
     }
 
@@ -398,15 +410,15 @@ impl Raft {
     /// for voters restored from the same backup, because survivors of the original quorum must not
     /// block the restore.
     #[doc(hidden)]
-    pub fn yield_to_quorum_of(&mut self, now: Instant, origin: u64, out: &mut Outputs) {
-        if !self.started_history_alone(origin) {
+    pub fn step_down_for_existing_quorum(&mut self, now: Instant, origin: u64, out: &mut Outputs) {
+        if !self.bootstrapped_as_sole_voter(origin) {
             return;
         }
         if let State::Leader(_) = self.state {
             let reason = "voters with another history count this node among them";
             self.resign(now, reason, out);
         }
-        let later = now.plus_ms(YIELD_FETCH_TIMEOUTS * self.config.fetch_timeout_ms);
+        let later = now.plus_ms(FETCH_TIMEOUTS_AFTER_STEP_DOWN * self.config.fetch_timeout_ms);
         if let State::Resigned(resigned) = &mut self.state {
             resigned.election_deadline = later;
         }
@@ -417,51 +429,51 @@ impl Raft {
         &mut self,
         now: Instant,
         peer: NodeId,
-        mismatch: Mismatch,
+        mismatch: PeerRejectionReason,
         out: &mut Outputs,
     ) {
         let (id, endpoint) = match self.process_at_address(peer) {
             Some(process) => (process.replica.id, Some(process.endpoint.clone())),
             None => (peer, None),
         };
-        self.reject(now, id, endpoint, mismatch, out);
+        self.record_rejection(now, id, endpoint, mismatch, out);
     }
 
-    fn reject(
+    fn record_rejection(
         &mut self,
         now: Instant,
         id: NodeId,
         endpoint: Option<Endpoint>,
-        mismatch: Mismatch,
+        mismatch: PeerRejectionReason,
         out: &mut Outputs,
     ) {
         let endpoint = endpoint.or_else(|| self.voter_endpoint(id));
-        self.rejected
+        self.rejected_peers
             .retain(|known| (known.id, &known.endpoint) != (id, &endpoint));
-        if self.rejected.len() >= REJECTED_MAX {
-            self.rejected.remove(0);
+        if self.rejected_peers.len() >= REJECTED_PEERS_MAX {
+            self.rejected_peers.remove(0);
         }
-        self.rejected.push(Rejected {
+        self.rejected_peers.push(RejectedPeer {
             id,
             endpoint,
             mismatch,
-            at: now,
+            last_rejected_at: now,
         });
         let what = match mismatch {
-            Mismatch::History { .. } => "a process whose log has another history",
-            Mismatch::LacksCommitted { .. } => "a divergence below the high watermark",
-            Mismatch::Name => "a process whose quorum has another name",
-            Mismatch::Release { .. } => "a process whose release cannot read the log",
+            PeerRejectionReason::History { .. } => "a process whose log has another history",
+            PeerRejectionReason::LacksCommitted { .. } => "a divergence below the high watermark",
+            PeerRejectionReason::Name => "a process whose quorum has another name",
+            PeerRejectionReason::Release { .. } => "a process whose release cannot read the log",
         };
-        self.conflict(what, Some(id), out);
+        self.report_conflict(what, Some(id), out);
     }
 
     /// Clears an earlier rejection of a process, which may have been reformatted or upgraded since.
     fn clear_rejection(&mut self, id: NodeId, endpoint: Option<&Endpoint>) {
-        self.rejected.retain(|known| {
+        self.rejected_peers.retain(|known| {
             let is_elsewhere = known.endpoint.is_some() && known.endpoint.as_ref() != endpoint;
             // Only a leader's responses show whether it lacks committed records.
-            let is_leader = matches!(known.mismatch, Mismatch::LacksCommitted { .. });
+            let is_leader = matches!(known.mismatch, PeerRejectionReason::LacksCommitted { .. });
             known.id != id || is_elsewhere || is_leader
         });
     }
@@ -471,26 +483,32 @@ impl Raft {
 mod tests {
     use super::*;
 
-    fn stamp(origin: u64, id: u64, is_founding: bool) -> Stamp {
-        Stamp {
-            history: HistoryId { origin, id },
-            is_founding,
-            ..Stamp::default()
+    fn stamp(restore_origin_id: u64, id: u64, is_bootstrapping: bool) -> SenderMetadata {
+        SenderMetadata {
+            history_id: HistoryId {
+                restore_origin_id,
+                id,
+            },
+            is_bootstrapping,
+            ..SenderMetadata::default()
         }
     }
 
     #[test]
     fn first_batches_distinguish_logs_without_a_history_id() {
-        let first = |epoch, crc, is_committed| Stamp {
-            first_batch: Some(FirstBatch {
+        let first = |epoch, crc, is_committed| SenderMetadata {
+            first_batch: Some(FirstBatchFingerprint {
                 epoch: Epoch(epoch),
                 crc,
                 is_committed,
             }),
-            ..Stamp::default()
+            ..SenderMetadata::default()
         };
-        let leader = Stamp {
-            history: HistoryId { origin: 0, id: 5 },
+        let leader = SenderMetadata {
+            history_id: HistoryId {
+                restore_origin_id: 0,
+                id: 5,
+            },
             ..first(2, 7, true)
         };
         for (other, contradicts) in [
@@ -499,29 +517,41 @@ mod tests {
             (first(1, 8, false), false),
             (first(1, 8, true), true),
         ] {
-            assert_eq!(leader.contradicts(&other), contradicts, "{other:?}");
+            assert_eq!(
+                leader.proves_different_quorum(&other),
+                contradicts,
+                "{other:?}"
+            );
         }
     }
 
     #[test]
     fn log_without_a_history_id_conflicts_with_a_history_that_developed_without_it() {
-        let stamp = |landmarks| Stamp {
-            landmarks,
-            ..Stamp::default()
+        let stamp = |log_lineage| SenderMetadata {
+            log_lineage,
+            ..SenderMetadata::default()
         };
-        let known = stamp(Landmarks {
-            origin_epoch: Some(Epoch(100)),
-            alone_since: Some(Offset(50)),
-            ..Landmarks::default()
+        let known = stamp(LogLineage {
+            restore_epoch: Some(Epoch(100)),
+            sole_voter_since_offset: Some(Offset(50)),
+            ..LogLineage::default()
         });
         for (last, several, is_other) in [(100, 49, false), (99, 49, true), (100, 50, true)] {
-            let unknown = stamp(Landmarks {
+            let unknown = stamp(LogLineage {
                 last_epoch: Some(Epoch(last)),
-                several_since: Some(Offset(several)),
-                ..Landmarks::default()
+                multi_voter_record_offset: Some(Offset(several)),
+                ..LogLineage::default()
             });
-            assert_eq!(known.contradicts(&unknown), is_other, "{unknown:?}");
-            assert_eq!(unknown.contradicts(&known), is_other, "{unknown:?}");
+            assert_eq!(
+                known.proves_different_quorum(&unknown),
+                is_other,
+                "{unknown:?}"
+            );
+            assert_eq!(
+                unknown.proves_different_quorum(&known),
+                is_other,
+                "{unknown:?}"
+            );
         }
     }
 
@@ -546,10 +576,18 @@ mod tests {
             (unknown, named, false),
             (unknown, founding, false),
             (unknown, restored, false),
-            (Stamp::of_older_release(1), named, false),
+            (SenderMetadata::for_older_release(1), named, false),
         ] {
-            assert_eq!(one.contradicts(&other), contradicts, "{one:?} {other:?}");
-            assert_eq!(other.contradicts(&one), contradicts, "{other:?} {one:?}");
+            assert_eq!(
+                one.proves_different_quorum(&other),
+                contradicts,
+                "{one:?} {other:?}"
+            );
+            assert_eq!(
+                other.proves_different_quorum(&one),
+                contradicts,
+                "{other:?} {one:?}"
+            );
         }
     }
 }

@@ -37,17 +37,17 @@ pub(crate) enum ProbeResult {
 
 /// A new address that a process advertises for itself, and that this replica does not use yet.
 #[derive(Debug)]
-struct AddressClaim {
+struct UnverifiedAddress {
     replica: ReplicaKey,
     /// The id of the advertising process's current run, or 0 if unknown.
-    start: u64,
+    process_start_id: u64,
     endpoint: Endpoint,
-    heard_at: Instant,
+    last_advertised_at: Instant,
     /// Whether the last probe found the process at the advertised address. `None` until a probe
     /// completes.
-    is_reached: Option<bool>,
+    is_reachable: Option<bool>,
     /// Whether a probe confirmed that no other process of this replica runs at the old address.
-    is_old_address_vacant: bool,
+    is_old_address_unused: bool,
 }
 
 /// A verified voter address that differs from the one in the voter set.
@@ -56,55 +56,59 @@ struct AddressChange {
     replica: ReplicaKey,
     /// The address that the voter set listed when the voter's new address was verified. The new
     /// address is forgotten when the listed one changes.
-    listed_address: Endpoint,
-    endpoint: Endpoint,
+    address_in_voter_set: Endpoint,
+    new_endpoint: Endpoint,
 }
 
 /// The voter addresses learned at runtime, in addition to those in the log and the configuration.
 #[derive(Debug, Default)]
-pub(crate) struct Addresses {
-    claims: Vec<AddressClaim>,
+pub(crate) struct LearnedAddresses {
+    unverified_addresses: Vec<UnverifiedAddress>,
     /// The verified new addresses of voters. They apply before they are logged, because there is no
     /// leader if all voters move at once.
-    moves: BTreeMap<NodeId, AddressChange>,
+    verified_changes: BTreeMap<NodeId, AddressChange>,
 }
 
 impl Raft {
     /// Returns the current address of voter `id`, if known.
     #[doc(hidden)]
     #[must_use]
-    pub fn address_of(&self, id: NodeId) -> Option<&Endpoint> {
+    pub fn voter_address(&self, id: NodeId) -> Option<&Endpoint> {
         let voter = self.voters().get(id)?;
         let holds = |one: &&AddressChange| {
-            voter.key.matches(one.replica) && one.listed_address == voter.endpoint
+            voter.key.matches(one.replica) && one.address_in_voter_set == voter.endpoint
         };
-        let moved = self.addresses.moves.get(&id).filter(holds);
-        let endpoint = moved.map_or(&voter.endpoint, |moved| &moved.endpoint);
+        let moved = self
+            .learned_addresses
+            .verified_changes
+            .get(&id)
+            .filter(holds);
+        let endpoint = moved.map_or(&voter.endpoint, |moved| &moved.new_endpoint);
         endpoint.is_known().then_some(endpoint)
     }
 
     /// Returns the voter set with each voter's current address, where known.
     #[doc(hidden)]
     #[must_use]
-    pub fn located_voters(&self) -> VoterSet {
+    pub fn voters_with_current_addresses(&self) -> VoterSet {
         self.with_current_addresses(self.voters().voters().to_vec())
     }
 
     /// Returns the replicas that could not be reached at their advertised addresses.
     #[doc(hidden)]
-    pub fn unreached_addresses(&self) -> impl Iterator<Item = (NodeId, &Endpoint)> {
-        let claims = self.addresses.claims.iter();
-        let failed = claims.filter(|claim| claim.is_reached == Some(false));
+    pub fn unreachable_addresses(&self) -> impl Iterator<Item = (NodeId, &Endpoint)> {
+        let claims = self.learned_addresses.unverified_addresses.iter();
+        let failed = claims.filter(|claim| claim.is_reachable == Some(false));
         failed.map(|claim| (claim.replica.id, &claim.endpoint))
     }
 
     /// Builds a voter set from `voters`, replacing each endpoint with the address in use.
     pub(crate) fn with_current_addresses(&self, mut voters: Vec<Voter>) -> VoterSet {
-        for voter in voters.iter_mut().filter(|_| self.checks_addresses()) {
+        for voter in voters.iter_mut().filter(|_| self.should_verify_addresses()) {
             let in_use = if voter.key.id == self.local_id() {
                 Some(self.verified_own_address())
             } else {
-                self.address_of(voter.key.id)
+                self.voter_address(voter.key.id)
             };
             if let Some(endpoint) = in_use {
                 voter.endpoint = endpoint.clone();
@@ -113,8 +117,8 @@ impl Raft {
         VoterSet::new(voters)
     }
 
-    fn checks_addresses(&self) -> bool {
-        self.identities.is_some() && !self.is_mutant(Mutant::UnreachedAddressCounts)
+    fn should_verify_addresses(&self) -> bool {
+        self.voter_process_table.is_some() && !self.is_mutant(Mutant::UnreachedAddressCounts)
     }
 
     /// Returns the address that this replica announces as leader.
@@ -132,8 +136,8 @@ impl Raft {
     /// Returns the local address to write to the log. It is verified even for a sole voter, because
     /// it stays in the log when voters are added.
     fn verified_own_address(&self) -> &Endpoint {
-        let in_use = self.address_of(self.local_id());
-        let in_use = in_use.filter(|_| self.checks_addresses());
+        let in_use = self.voter_address(self.local_id());
+        let in_use = in_use.filter(|_| self.should_verify_addresses());
         in_use.unwrap_or(&self.config.local_endpoint)
     }
 
@@ -143,7 +147,7 @@ impl Raft {
     /// the address in the voter set. Otherwise this returns the locally known address, which may be
     /// newer: a leader that has moved keeps announcing its old address until it has verified the
     /// new one.
-    pub(crate) fn address_of_leader(
+    pub(crate) fn leader_address(
         &self,
         id: NodeId,
         announced: Option<Endpoint>,
@@ -156,19 +160,23 @@ impl Raft {
     }
 
     /// Returns a voter whose new address this leader must write to the log, if any.
-    pub(crate) fn moved_voter(&self) -> Option<Voter> {
+    pub(crate) fn voter_with_changed_address(&self) -> Option<Voter> {
         let (State::Leader(leader), true) = (&self.state, self.has_voters_in_log()) else {
             return None;
         };
         let own = (self.config.local, self.verified_own_address());
-        let moves = self.addresses.moves.values().filter(|moved| {
-            let advertised = leader
-                .replica_progress(moved.replica)
-                .map(|known| &known.endpoint);
-            advertised.and_then(Option::as_ref) == Some(&moved.endpoint)
-                && self.address_of(moved.replica.id) == Some(&moved.endpoint)
-        });
-        let others = moves.map(|moved| (moved.replica, &moved.endpoint));
+        let moves = self
+            .learned_addresses
+            .verified_changes
+            .values()
+            .filter(|moved| {
+                let advertised = leader
+                    .replica_progress(moved.replica)
+                    .map(|known| &known.endpoint);
+                advertised.and_then(Option::as_ref) == Some(&moved.new_endpoint)
+                    && self.voter_address(moved.replica.id) == Some(&moved.new_endpoint)
+            });
+        let others = moves.map(|moved| (moved.replica, &moved.new_endpoint));
         let mut all = [own].into_iter().chain(others);
         let (key, endpoint) = all.find(|(key, endpoint)| {
             let listed = self.voters().get(key.id);
@@ -179,32 +187,32 @@ impl Raft {
     }
 
     /// Returns whether the voter's endpoint is verified, and so may be written to the log.
-    pub(crate) fn is_verified_at(&self, voter: &Voter) -> bool {
-        if !self.checks_addresses() {
+    pub(crate) fn is_address_verified(&self, voter: &Voter) -> bool {
+        if !self.should_verify_addresses() {
             return true;
         }
         if self.voters().contains(voter.key) {
-            return self.address_of(voter.key.id) == Some(&voter.endpoint);
+            return self.voter_address(voter.key.id) == Some(&voter.endpoint);
         }
-        let mut claims = self.addresses.claims.iter();
+        let mut claims = self.learned_addresses.unverified_addresses.iter();
         claims.any(|claim| {
             (claim.replica, &claim.endpoint) == (voter.key, &voter.endpoint)
-                && claim.is_reached == Some(true)
+                && claim.is_reachable == Some(true)
         })
     }
 
     /// Returns whether the voter's endpoint is verified. If not, a leader starts to verify it.
     #[doc(hidden)]
     pub fn check_address(&mut self, now: Instant, voter: &Voter) -> bool {
-        let is_reached = self.is_verified_at(voter);
-        let is_in_use = self.address_of(voter.key.id) == Some(&voter.endpoint);
+        let is_reached = self.is_address_verified(voter);
+        let is_in_use = self.voter_address(voter.key.id) == Some(&voter.endpoint);
         if let State::Leader(leader) = &self.state
             && !(is_reached && is_in_use)
         {
             let start = leader
                 .replica_progress(voter.key)
-                .map_or(0, |known| known.start);
-            self.claim(now, voter.key, start, &voter.endpoint);
+                .map_or(0, |known| known.process_start_id);
+            self.add_unverified_address(now, voter.key, start, &voter.endpoint);
         }
         is_reached
     }
@@ -212,10 +220,11 @@ impl Raft {
     /// Schedules verification of the address that `process` advertises, if it is another voter and
     /// the address is new. A leader also verifies the addresses of observers that a reassignment
     /// will promote.
-    pub(crate) fn note_address(&mut self, now: Instant, process: &Introduction) {
+    pub(crate) fn on_address_advertised(&mut self, now: Instant, process: &Introduction) {
         let replica = process.replica;
         let is_news = if self.voters().contains(replica) {
-            replica.id != self.local_id() && self.address_of(replica.id) != Some(&process.endpoint)
+            replica.id != self.local_id()
+                && self.voter_address(replica.id) != Some(&process.endpoint)
         } else {
             let reassignment = self.voters_record().and_then(|it| it.reassignment.as_ref());
             matches!(self.state, State::Leader(_))
@@ -223,30 +232,37 @@ impl Raft {
         };
         if is_news {
             self.probe_if_possible_clone(now, process);
-            self.claim(now, replica, process.start, &process.endpoint);
+            self.add_unverified_address(now, replica, process.start, &process.endpoint);
         }
     }
 
-    fn claim(&mut self, now: Instant, replica: ReplicaKey, start: u64, endpoint: &Endpoint) {
-        let claims = &mut self.addresses.claims;
-        let is_it = |claim: &&mut AddressClaim| {
-            (claim.replica, claim.start, &claim.endpoint) == (replica, start, endpoint)
+    fn add_unverified_address(
+        &mut self,
+        now: Instant,
+        replica: ReplicaKey,
+        process_start_id: u64,
+        endpoint: &Endpoint,
+    ) {
+        let claims = &mut self.learned_addresses.unverified_addresses;
+        let is_it = |claim: &&mut UnverifiedAddress| {
+            (claim.replica, claim.process_start_id, &claim.endpoint)
+                == (replica, process_start_id, endpoint)
         };
         if let Some(known) = claims.iter_mut().find(is_it) {
-            known.heard_at = now;
+            known.last_advertised_at = now;
         } else if claims.len() < UNVERIFIED_ADDRESSES_MAX
             && endpoint.is_known()
-            && self.identities.is_some()
+            && self.voter_process_table.is_some()
         {
-            claims.push(AddressClaim {
+            claims.push(UnverifiedAddress {
                 replica,
-                start,
+                process_start_id,
                 endpoint: endpoint.clone(),
-                heard_at: now,
-                is_reached: None,
-                is_old_address_vacant: false,
+                last_advertised_at: now,
+                is_reachable: None,
+                is_old_address_unused: false,
             });
-            self.probe_early(now);
+            self.schedule_early_probes(now);
         }
     }
 
@@ -262,28 +278,34 @@ impl Raft {
         let own = self.config.local_endpoint.clone();
         if self.is_voter() && *self.verified_own_address() != own {
             let start = self.introduction().map_or(0, |process| process.start);
-            self.claim(now, self.config.local, start, &own);
+            self.add_unverified_address(now, self.config.local, start, &own);
         }
         let memory_ms = self.address_ttl_ms();
-        let mut claims = core::mem::take(&mut self.addresses.claims);
-        claims.retain(|claim| now.ms_since(claim.heard_at) < memory_ms && !self.is_in_use(claim));
+        let mut claims = core::mem::take(&mut self.learned_addresses.unverified_addresses);
+        claims.retain(|claim| {
+            now.ms_since(claim.last_advertised_at) < memory_ms && !self.is_address_in_use(claim)
+        });
         let mut wanted = Vec::new();
         for claim in &claims {
             if self.voters().contains(claim.replica) {
-                let in_use = self.address_of(claim.replica.id);
-                wanted.extend(in_use.filter(|_| !self.is_accepted(claim)).cloned());
-            } else if claim.is_reached == Some(true) {
+                let in_use = self.voter_address(claim.replica.id);
+                wanted.extend(
+                    in_use
+                        .filter(|_| !self.is_from_accepted_process(claim))
+                        .cloned(),
+                );
+            } else if claim.is_reachable == Some(true) {
                 continue;
             }
             wanted.push(claim.endpoint.clone());
         }
-        self.addresses.claims = claims;
+        self.learned_addresses.unverified_addresses = claims;
         wanted
     }
 
-    fn is_in_use(&self, claim: &AddressClaim) -> bool {
+    fn is_address_in_use(&self, claim: &UnverifiedAddress) -> bool {
         self.voters().contains(claim.replica)
-            && self.address_of(claim.replica.id) == Some(&claim.endpoint)
+            && self.voter_address(claim.replica.id) == Some(&claim.endpoint)
     }
 
     /// Applies the result of probing `endpoint` to the addresses that await verification.
@@ -293,30 +315,30 @@ impl Raft {
         endpoint: &Endpoint,
         found: ProbeResult,
     ) {
-        for mut claim in core::mem::take(&mut self.addresses.claims) {
+        for mut claim in core::mem::take(&mut self.learned_addresses.unverified_addresses) {
             if claim.endpoint == *endpoint {
-                let is_it = found == ProbeResult::Process(claim.replica, claim.start)
-                    || found == ProbeResult::Unnamed && claim.start == 0;
-                claim.is_reached = Some(is_it && !self.advertises_only_loopback(&claim));
-            } else if self.address_of(claim.replica.id) == Some(endpoint) {
-                claim.is_old_address_vacant = !matches!(found, ProbeResult::Process(replica, start)
-                    if replica == claim.replica && start != claim.start);
+                let is_it = found == ProbeResult::Process(claim.replica, claim.process_start_id)
+                    || found == ProbeResult::Unnamed && claim.process_start_id == 0;
+                claim.is_reachable = Some(is_it && !self.advertises_only_loopback(&claim));
+            } else if self.voter_address(claim.replica.id) == Some(endpoint) {
+                claim.is_old_address_unused = !matches!(found, ProbeResult::Process(replica, start)
+                    if replica == claim.replica && start != claim.process_start_id);
             }
-            if claim.is_reached == Some(true) && self.may_move(now, &claim) {
-                self.move_voter(claim);
+            if claim.is_reachable == Some(true) && self.may_change_voter_address(now, &claim) {
+                self.change_voter_address(claim);
             } else {
-                self.addresses.claims.push(claim);
+                self.learned_addresses.unverified_addresses.push(claim);
             }
         }
     }
 
     /// Returns whether this replica advertises a loopback address that voters on other machines
     /// cannot reach.
-    fn advertises_only_loopback(&self, claim: &AddressClaim) -> bool {
+    fn advertises_only_loopback(&self, claim: &UnverifiedAddress) -> bool {
         let is_loopback = |endpoint: &Endpoint| {
             matches!(&*endpoint.host, "localhost" | "::1") || endpoint.host.starts_with("127.")
         };
-        let mut others = self.other_voters().filter_map(|id| self.address_of(id));
+        let mut others = self.other_voters().filter_map(|id| self.voter_address(id));
         claim.replica == self.config.local
             && self.voters().len() > 1
             && is_loopback(&claim.endpoint)
@@ -325,13 +347,13 @@ impl Raft {
 
     /// Returns whether the process that advertises a new address is already accepted as the voter
     /// that it claims to be.
-    fn is_accepted(&self, claim: &AddressClaim) -> bool {
-        let identities = self.identities.as_ref();
+    fn is_from_accepted_process(&self, claim: &UnverifiedAddress) -> bool {
+        let identities = self.voter_process_table.as_ref();
         let held =
             identities.and_then(|identities| identities.voter_processes.get(&claim.replica.id));
-        let process = (claim.replica.directory_id, claim.start);
+        let process = (claim.replica.directory_id, claim.process_start_id);
         claim.replica == self.config.local
-            || held.is_some_and(|held| (held.holder.directory_id, held.holder.start) == process)
+            || held.is_some_and(|held| (held.process.directory_id, held.process.start) == process)
     }
 
     /// Returns whether the process found at a new address really is the voter.
@@ -339,40 +361,43 @@ impl Raft {
     /// It is accepted if it is already known to be that voter, or if the voter has no address yet.
     /// Otherwise it must have the voter's directory id, and the previous process must be gone,
     /// because the directory could be a copy.
-    fn may_move(&self, now: Instant, claim: &AddressClaim) -> bool {
+    fn may_change_voter_address(&self, now: Instant, claim: &UnverifiedAddress) -> bool {
         let ReplicaKey { id, directory_id } = claim.replica;
-        let (Some(identities), true) = (&self.identities, self.voters().contains(claim.replica))
-        else {
+        let (Some(identities), true) = (
+            &self.voter_process_table,
+            self.voters().contains(claim.replica),
+        ) else {
             return false;
         };
-        if self.address_of(id).is_none() || self.is_accepted(claim) {
+        if self.voter_address(id).is_none() || self.is_from_accepted_process(claim) {
             return true;
         }
         let held = identities.voter_processes.get(&id);
         let has_directory = self.has_voters_in_log()
-            || held.is_some_and(|held| held.holder.directory_id == directory_id);
+            || held.is_some_and(|held| held.process.directory_id == directory_id);
         has_directory
-            && claim.is_old_address_vacant
-            && !self.is_proven_clone(claim.replica, claim.start)
-            && !identities.is_alive(id, now, self.config.fetch_timeout_ms)
+            && claim.is_old_address_unused
+            && !self.is_proven_clone(claim.replica, claim.process_start_id)
+            && !identities.is_voter_alive(id, now, self.config.fetch_timeout_ms)
             && !self.is_mutant(Mutant::MovedVotersLost)
     }
 
-    fn move_voter(&mut self, claim: AddressClaim) {
+    fn change_voter_address(&mut self, claim: UnverifiedAddress) {
         let id = claim.replica.id;
-        let Some(listed_address) = self.voters().get(id).map(|voter| voter.endpoint.clone()) else {
+        let Some(address_in_voter_set) = self.voters().get(id).map(|voter| voter.endpoint.clone())
+        else {
             return;
         };
         if self.leader_id() == Some(id) && self.leader_endpoint.is_some() {
-            self.on_leader_endpoint(claim.endpoint.clone());
+            self.update_leader_endpoint(claim.endpoint.clone());
         }
         let moved = AddressChange {
             replica: claim.replica,
-            listed_address,
-            endpoint: claim.endpoint,
+            address_in_voter_set,
+            new_endpoint: claim.endpoint,
         };
         let voters = self.voters.current();
-        let moves = &mut self.addresses.moves;
+        let moves = &mut self.learned_addresses.verified_changes;
         moves.retain(|id, _| voters.get(*id).is_some());
         moves.insert(id, moved);
         self.on_voter_reachable(id);

@@ -13,7 +13,7 @@
 
 use crate::error_code::ErrorCode;
 use crate::identity::Introduction;
-use crate::identity::stamp::Stamp;
+use crate::identity::stamp::SenderMetadata;
 use crate::membership::addresses::ProbeResult;
 use crate::message::{FetchRequest, LeaderInfo, Request};
 use crate::mutant::Mutant;
@@ -26,20 +26,20 @@ use alloc::vec::Vec;
 
 /// The first peer id used for discovery probes. The ids count down from here, far below those of
 /// bootstrap servers.
-const FIRST_PROBE: NodeId = -1_000_000;
+const FIRST_PROBE_PEER_ID: NodeId = -1_000_000;
 
 /// The maximum number of address hints from other nodes that are remembered.
-const HINTS_MAX: usize = 64;
+const ADDRESS_HINTS_MAX: usize = 64;
 
 /// Returns whether a peer id is reserved for discovery probes.
 #[doc(hidden)]
 #[must_use]
-pub fn is_probe(peer: NodeId) -> bool {
-    peer <= FIRST_PROBE
+pub fn is_probe_peer_id(peer: NodeId) -> bool {
+    peer <= FIRST_PROBE_PEER_ID
 }
 
-fn probe_id(slot: usize) -> NodeId {
-    FIRST_PROBE - NodeId::try_from(slot).expect("few addresses")
+fn probe_peer_id(slot: usize) -> NodeId {
+    FIRST_PROBE_PEER_ID - NodeId::try_from(slot).expect("few addresses")
 }
 
 /// An address being probed. Its index in the probe list determines its peer id.
@@ -49,7 +49,7 @@ struct Probe {
     is_pending: bool,
     sent_at: Instant,
     /// The identity that the process at the probed address has sent since the last request, if any.
-    process: Option<Introduction>,
+    responder_identity: Option<Introduction>,
 }
 
 /// The state of a replica's search for its peers and its leader.
@@ -59,24 +59,26 @@ pub(crate) struct Discovery {
     /// Voter addresses reported by other nodes, each with the time of the last report.
     address_hints: Vec<(Endpoint, Instant)>,
     pub(crate) leader_contact_at: Instant,
-    round_at: Instant,
+    last_probe_round_at: Instant,
     /// The next time to check whether probes are needed, or `None` if discovery is off.
-    pub(crate) due_at: Option<Instant>,
+    pub(crate) next_check_at: Option<Instant>,
 }
 
 impl Raft {
     pub(crate) fn start_discovery(&mut self, now: Instant) {
         self.discovery.leader_contact_at = now;
-        self.discovery.due_at = Some(now.plus_ms(1));
+        self.discovery.next_check_at = Some(now.plus_ms(1));
     }
 
     /// Schedules the next round of probes early. Rounds stay one retry backoff apart, so that new
     /// addresses cannot cause a busy loop.
-    pub(crate) fn probe_early(&mut self, now: Instant) {
+    pub(crate) fn schedule_early_probes(&mut self, now: Instant) {
         let discovery = &mut self.discovery;
-        let earliest = discovery.round_at.plus_ms(self.config.retry_backoff_ms);
+        let earliest = discovery
+            .last_probe_round_at
+            .plus_ms(self.config.retry_backoff_ms);
         let soon = earliest.max(now.plus_ms(1));
-        discovery.due_at = discovery.due_at.map(|due_at| due_at.min(soon));
+        discovery.next_check_at = discovery.next_check_at.map(|due_at| due_at.min(soon));
     }
 
     /// Records another node's hint that voter `id` is at `endpoint`. The next search probes that
@@ -86,13 +88,13 @@ impl Raft {
         if id == self.local_id() || !endpoint.is_known() {
             return;
         }
-        let is_news = self.address_of(id) != Some(&endpoint);
+        let is_news = self.voter_address(id) != Some(&endpoint);
         let hints = &mut self.discovery.address_hints;
         if let Some(known) = hints.iter_mut().find(|known| known.0 == endpoint) {
             known.1 = now;
-        } else if is_news && hints.len() < HINTS_MAX {
+        } else if is_news && hints.len() < ADDRESS_HINTS_MAX {
             hints.push((endpoint, now));
-            self.probe_early(now);
+            self.schedule_early_probes(now);
         }
     }
 
@@ -102,7 +104,7 @@ impl Raft {
         let own = self.voters().get(self.local_id());
         let listed = announced.or(own.map(|voter| &voter.endpoint)).cloned();
         if let Some(endpoint) = listed.filter(|listed| *listed != self.config.local_endpoint) {
-            self.on_address_hint(now, FIRST_PROBE, endpoint);
+            self.on_address_hint(now, FIRST_PROBE_PEER_ID, endpoint);
         }
     }
 
@@ -113,9 +115,9 @@ impl Raft {
     }
 
     /// Handles the discovery timer, and sends a round of probes if any are needed.
-    pub(crate) fn discover(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn on_discovery_timer(&mut self, now: Instant, out: &mut Outputs) {
         if self.shutdown != Shutdown::NotAsked || self.has_storage_failed {
-            self.discovery.due_at = None;
+            self.discovery.next_check_at = None;
             return;
         }
         if let State::Leader(_) = self.state {
@@ -126,12 +128,12 @@ impl Raft {
         let hints = &mut self.discovery.address_hints;
         hints.retain(|(_, at)| now.ms_since(*at) < memory_ms);
         let mut wanted = self.addresses_to_check(now);
-        wanted.extend(self.addresses_of_originals(now));
-        if self.is_searching(now) {
+        wanted.extend(self.possibly_cloned_voter_addresses(now));
+        if self.is_searching_for_peers(now) {
             wanted.extend(self.known_addresses());
         }
         for endpoint in &wanted {
-            self.probe(now, endpoint, &wanted, out);
+            self.send_probe(now, endpoint, &wanted, out);
         }
         let discovery = &mut self.discovery;
         let silent_at = discovery
@@ -141,20 +143,22 @@ impl Raft {
         if silent_at > now {
             due_at = due_at.min(silent_at);
         }
-        (discovery.round_at, discovery.due_at) = (now, Some(due_at));
+        (discovery.last_probe_round_at, discovery.next_check_at) = (now, Some(due_at));
     }
 
-    fn is_searching(&self, now: Instant) -> bool {
+    fn is_searching_for_peers(&self, now: Instant) -> bool {
         let is_off = self.is_mutant(Mutant::MovedVotersLost)
             || self.is_mutant(Mutant::ObserverWaitsForEver) && !self.is_voter();
-        let lacks_address = self.other_voters().any(|id| self.address_of(id).is_none());
+        let lacks_address = self
+            .other_voters()
+            .any(|id| self.voter_address(id).is_none());
         lacks_address || self.has_lost_leader_contact(now) && !is_off
     }
 
     /// Returns all known addresses of other nodes.
     fn known_addresses(&self) -> impl Iterator<Item = Endpoint> {
         let servers = self.config.bootstrap.iter().map(|peer| &peer.endpoint);
-        let voters = self.other_voters().filter_map(|id| self.address_of(id));
+        let voters = self.other_voters().filter_map(|id| self.voter_address(id));
         let hints = self
             .discovery
             .address_hints
@@ -162,7 +166,7 @@ impl Raft {
             .map(|(endpoint, _)| endpoint);
         // A self-formatting node also uses its configured voters as bootstrap servers.
         let listed = self.config.voters.voters().iter().map(|one| &one.endpoint);
-        let listed = listed.filter(|one| one.is_known() && self.bootstrap.is_self_formatting());
+        let listed = listed.filter(|one| one.is_known() && self.bootstrap.formats_own_directory());
         let all = servers
             .chain(voters)
             .chain(listed)
@@ -174,13 +178,19 @@ impl Raft {
 
     /// Sends a discovery probe to `endpoint`, unless one is in flight. The probe may take over
     /// another address's entry in the probe list, but not that of an address in `wanted`.
-    fn probe(&mut self, now: Instant, endpoint: &Endpoint, wanted: &[Endpoint], out: &mut Outputs) {
+    fn send_probe(
+        &mut self,
+        now: Instant,
+        endpoint: &Endpoint,
+        wanted: &[Endpoint],
+        out: &mut Outputs,
+    ) {
         let probes = &mut self.discovery.probes;
         let is_free = |probe: &Probe| !probe.is_pending && !wanted.contains(&probe.endpoint);
         let own = probes.iter().position(|probe| probe.endpoint == *endpoint);
         let slot = own.or_else(|| probes.iter().position(is_free));
         let slot = slot.unwrap_or(probes.len());
-        let id = probe_id(slot);
+        let id = probe_peer_id(slot);
         self.requests.clear_backoff(id);
         if !self.requests.is_ready(id) {
             return;
@@ -189,7 +199,7 @@ impl Raft {
             endpoint: endpoint.clone(),
             is_pending: true,
             sent_at: now,
-            process: None,
+            responder_identity: None,
         };
         match probes.get_mut(slot) {
             Some(before) => *before = probe,
@@ -213,15 +223,15 @@ impl Raft {
         self.send(now, Peer { id, endpoint }, RequestKind::Probe, request, out);
     }
 
-    fn probe_of(&mut self, peer: NodeId) -> Option<&mut Probe> {
-        let slot = usize::try_from(FIRST_PROBE.checked_sub(peer)?).ok()?;
+    fn find_probe_mut(&mut self, peer: NodeId) -> Option<&mut Probe> {
+        let slot = usize::try_from(FIRST_PROBE_PEER_ID.checked_sub(peer)?).ok()?;
         self.discovery.probes.get_mut(slot)
     }
 
     /// Marks probes as failed if they timed out or their responses were rejected.
     fn end_overdue_probes(&mut self, now: Instant) {
         for slot in 0..self.discovery.probes.len() {
-            let id = probe_id(slot);
+            let id = probe_peer_id(slot);
             let is_over = self.requests.is_ready(id) || self.requests.is_backing_off(id);
             if is_over && self.discovery.probes[slot].is_pending {
                 self.on_probe_failed(now, id);
@@ -231,14 +241,14 @@ impl Raft {
 
     /// Records the identity of a probed process. It is used only after the response shows that the
     /// process belongs to this quorum.
-    pub(crate) fn on_probe_identity(&mut self, peer: NodeId, process: &Introduction) {
-        if let Some(probe) = self.probe_of(peer) {
-            probe.process = Some(process.clone());
+    pub(crate) fn record_probed_process_identity(&mut self, peer: NodeId, process: &Introduction) {
+        if let Some(probe) = self.find_probe_mut(peer) {
+            probe.responder_identity = Some(process.clone());
         }
     }
 
     pub(crate) fn on_probe_failed(&mut self, now: Instant, peer: NodeId) {
-        if let Some(probe) = self.probe_of(peer) {
+        if let Some(probe) = self.find_probe_mut(peer) {
             probe.is_pending = false;
             let endpoint = probe.endpoint.clone();
             self.on_probe_result(now, &endpoint, ProbeResult::Nobody);
@@ -251,7 +261,7 @@ impl Raft {
         peer: NodeId,
         error: ErrorCode,
         info: &LeaderInfo,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
         let is_of_quorum = [
@@ -262,14 +272,14 @@ impl Raft {
             ErrorCode::DUPLICATE_VOTER,
         ];
         let Some(probe) = self
-            .probe_of(peer)
+            .find_probe_mut(peer)
             .filter(|_| is_of_quorum.contains(&error))
         else {
             return self.on_probe_failed(now, peer);
         };
         probe.is_pending = false;
         let endpoint = probe.endpoint.clone();
-        let process = probe.process.take();
+        let process = probe.responder_identity.take();
         let sent_at = probe.sent_at;
         if let Some(process) = &process {
             // A clone may name the leader of a quorum of clones.
@@ -279,7 +289,7 @@ impl Raft {
             self.on_process_alive(now, process, sent_at);
         }
         let found = process.as_ref().map_or(ProbeResult::Unnamed, |process| {
-            self.note_address(now, process);
+            self.on_address_advertised(now, process);
             ProbeResult::Process(process.replica, process.start)
         });
         self.on_probe_result(now, &endpoint, found);
@@ -292,14 +302,14 @@ impl Raft {
         if leader_id == self.local_id() {
             self.probe_duplicate_leader(now, info.endpoint.as_ref());
         }
-        if !self.is_of_this_epoch(now, peer, info, stamp, out) {
+        if !self.apply_response_leader_info(now, peer, info, stamp, out) {
             return;
         }
         // The unreachable leader may have moved. Only its own response can change its address.
         let is_leader = process.is_some_and(|process| process.replica.id == leader_id);
-        match self.address_of_leader(leader_id, info.endpoint.clone()) {
+        match self.leader_address(leader_id, info.endpoint.clone()) {
             Some(announced) if is_leader && self.leader_endpoint.is_some() => {
-                self.on_leader_endpoint(announced);
+                self.update_leader_endpoint(announced);
             }
             Some(announced) => self.on_address_hint(now, leader_id, announced),
             None => {}

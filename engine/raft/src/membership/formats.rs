@@ -9,7 +9,7 @@
 //! 3. The leader switches. After that it serves only nodes that can read the new version, so no
 //!    other node can catch up and become a voter.
 
-use crate::identity::stamp::{Mismatch, Stamp};
+use crate::identity::stamp::{PeerRejectionReason, SenderMetadata};
 use crate::membership::VoterChangeError;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
@@ -20,30 +20,30 @@ use alloc::vec::Vec;
 
 /// The log version that stores the voter set in the log, and allows the log to start with a
 /// snapshot.
-pub(crate) const VOTERS_IN_LOG: u8 = 1;
+pub(crate) const LOG_VERSION_DYNAMIC_VOTERS: u8 = 1;
 
 /// The log version that adds conditional appends, whose rejections are recorded in the log.
 #[doc(hidden)]
-pub const CONDITIONS_IN_LOG: u8 = 2;
+pub const LOG_VERSION_CONDITIONAL_APPENDS: u8 = 2;
 
 /// The log version that stores users and ACL rules in the log.
 #[doc(hidden)]
-pub const ACCESS_IN_LOG: u8 = 3;
+pub const LOG_VERSION_ACCESS_CONTROL: u8 = 3;
 
 /// The highest log version that this release reads.
 #[doc(hidden)]
-pub const LOG_VERSION_MAX: u8 = ACCESS_IN_LOG;
+pub const LOG_VERSION_MAX: u8 = LOG_VERSION_ACCESS_CONTROL;
 
 /// The highest log version that Kafka nodes can read. They do not persist a version.
-const KAFKA_READS: u8 = VOTERS_IN_LOG;
+const KAFKA_LOG_VERSION_MAX: u8 = LOG_VERSION_DYNAMIC_VOTERS;
 
 /// The log versions that this replica supports, has persisted and has seen.
 ///
 /// The log version is the version of the log's format, which determines the releases that can read
 /// it.
 #[derive(Debug)]
-pub(crate) struct Formats {
-    pub(crate) readable: u8,
+pub(crate) struct LogFormatVersions {
+    pub(crate) readable_version: u8,
     /// The log version persisted in the local data directory.
     ///
     /// The log version is the version of the log's format, which determines the releases that can
@@ -51,23 +51,24 @@ pub(crate) struct Formats {
     pub(crate) stored_version: u8,
     /// The highest log format version that a leader has asked this replica to persist.
     requested_version: u8,
-    /// The log format version that the records in the log require, as set by `know_log_version`.
-    of_records: u8,
+    /// The log format version that the records in the log require, as set by
+    /// `set_required_log_version`.
+    version_required_by_records: u8,
     /// The highest log version that a peer of this quorum has reported as persisted.
     ///
     /// The log version is the version of the log's format, which determines the releases that can
     /// read it.
-    pub(crate) of_peers: u8,
+    pub(crate) highest_peer_version: u8,
 }
 
-impl Default for Formats {
+impl Default for LogFormatVersions {
     fn default() -> Self {
         Self {
-            readable: LOG_VERSION_MAX,
+            readable_version: LOG_VERSION_MAX,
             stored_version: 0,
             requested_version: 0,
-            of_records: 0,
-            of_peers: 0,
+            version_required_by_records: 0,
+            highest_peer_version: 0,
         }
     }
 }
@@ -85,8 +86,8 @@ impl Raft {
         version: u8,
         out: &mut Outputs,
     ) -> Result<(), VoterChangeError> {
-        self.check_may_change()?;
-        if self.version_in_use() >= version {
+        self.check_voter_change_allowed()?;
+        if self.log_version_in_use() >= version {
             return Ok(());
         }
         self.negotiate_log_version(now, version, &[], out)
@@ -99,12 +100,18 @@ impl Raft {
     /// read it.
     #[doc(hidden)]
     #[must_use]
-    pub fn followers_below(&self, now: Instant, version: u8) -> Vec<NodeId> {
+    pub fn followers_below_log_version(&self, now: Instant, version: u8) -> Vec<NodeId> {
         let State::Leader(leader) = &self.state else {
             return Vec::new();
         };
-        let readable = |one: &Progress| one.stamp.map_or(KAFKA_READS, |it| it.readable_version);
-        let all = leader.voters.values().chain(leader.observers.active(now));
+        let readable = |one: &Progress| {
+            one.sender_metadata
+                .map_or(KAFKA_LOG_VERSION_MAX, |it| it.readable_log_version)
+        };
+        let all = leader
+            .voters
+            .values()
+            .chain(leader.observers.iter_active(now));
         let old = all.filter(|one| {
             one.is_live(now, self.config.fetch_timeout_ms) && readable(one) < version
         });
@@ -112,15 +119,19 @@ impl Raft {
     }
 
     /// Returns whether this replica leads, and every other voter has reported
-    /// [`Stamp::locates_retries`] in its latest Fetch.
+    /// [`SenderMetadata::supports_retry_offset_lookup`] in its latest Fetch.
     #[doc(hidden)]
     #[must_use]
-    pub fn all_voters_locate_retries(&self) -> bool {
+    pub fn all_voters_support_retry_lookup(&self) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
         let mut voters = leader.voters.values();
-        voters.all(|voter| voter.stamp.is_some_and(|stamp| stamp.locates_retries))
+        voters.all(|voter| {
+            voter
+                .sender_metadata
+                .is_some_and(|stamp| stamp.supports_retry_offset_lookup)
+        })
     }
 
     /// Returns whether the quorum may have switched to log `version`, even if the local log has no
@@ -130,8 +141,11 @@ impl Raft {
     /// read it.
     #[doc(hidden)]
     #[must_use]
-    pub fn may_have_switched_to(&self, version: u8) -> bool {
-        self.formats.stored_version.max(self.formats.of_peers) >= version
+    pub fn may_be_using_log_version(&self, version: u8) -> bool {
+        self.log_versions
+            .stored_version
+            .max(self.log_versions.highest_peer_version)
+            >= version
     }
 
     /// Sets the log version that the records in the log require.
@@ -140,8 +154,8 @@ impl Raft {
     /// read it.
     #[doc(hidden)]
     #[inline]
-    pub fn know_log_version(&mut self, version: u8) {
-        self.formats.of_records = version;
+    pub fn set_required_log_version(&mut self, version: u8) {
+        self.log_versions.version_required_by_records = version;
     }
 
     /// Advances the negotiation of log `version` with the voters. Retry until this succeeds before
@@ -156,17 +170,22 @@ impl Raft {
         left_out: &[NodeId],
         out: &mut Outputs,
     ) -> Result<(), Vec<NodeId>> {
-        assert!(version <= self.formats.readable, "log version {version}");
+        assert!(
+            version <= self.log_versions.readable_version,
+            "log version {version}"
+        );
         let State::Leader(leader) = &self.state else {
             unreachable!("only a leader switches formats");
         };
-        if !self.history.is_active() || self.is_mutant(Mutant::GateSkipped) {
+        if !self.log_identity.is_enabled() || self.is_mutant(Mutant::GateSkipped) {
             return Ok(());
         }
-        let voters_without = |has: &dyn Fn(Stamp) -> bool| -> Vec<NodeId> {
+        let voters_without = |has: &dyn Fn(SenderMetadata) -> bool| -> Vec<NodeId> {
             let agrees = |voter: &Progress| {
                 voter.is_live(now, self.config.fetch_timeout_ms)
-                    && voter.stamp.map_or(version <= KAFKA_READS, has)
+                    && voter
+                        .sender_metadata
+                        .map_or(version <= KAFKA_LOG_VERSION_MAX, has)
             };
             let lacking = leader
                 .voters
@@ -174,17 +193,21 @@ impl Raft {
                 .filter(|(id, voter)| !agrees(voter) && !left_out.contains(id));
             lacking.map(|(id, _)| *id).collect()
         };
-        let unable = voters_without(&|stamp| !stamp.is_older && stamp.readable_version >= version);
+        let unable = voters_without(&|stamp| {
+            !stamp.is_older_release && stamp.readable_log_version >= version
+        });
         if !unable.is_empty() {
             return Err(unable);
         }
-        let is_too_old =
-            |one: &&Progress| one.stamp.is_some_and(|it| it.readable_version < version);
-        let too_old = leader.observers.active(now).filter(is_too_old);
+        let is_too_old = |one: &&Progress| {
+            one.sender_metadata
+                .is_some_and(|it| it.readable_log_version < version)
+        };
+        let too_old = leader.observers.iter_active(now).filter(is_too_old);
         let too_old: Vec<NodeId> = too_old.map(|observer| observer.key.id).collect();
-        let mut waiting = voters_without(&|stamp| stamp.stored_version >= version);
-        self.formats.requested_version = self.formats.requested_version.max(version);
-        if self.formats.stored_version < version {
+        let mut waiting = voters_without(&|stamp| stamp.stored_log_version >= version);
+        self.log_versions.requested_version = self.log_versions.requested_version.max(version);
+        if self.log_versions.stored_version < version {
             waiting.push(self.local_id());
         }
         if !waiting.is_empty() {
@@ -192,7 +215,7 @@ impl Raft {
         }
         // Their parked Fetches would get the first records of the new format.
         for observer in too_old {
-            self.respond_to_parked_of(now, observer, out);
+            self.release_node_parked_fetches(now, observer, out);
         }
         Ok(())
     }
@@ -202,9 +225,9 @@ impl Raft {
     ///
     /// The log version is the version of the log's format, which determines the releases that can
     /// read it.
-    pub(crate) fn wanted_version(&self) -> u8 {
+    pub(crate) fn requested_log_version(&self) -> u8 {
         match self.state {
-            State::Leader(_) => self.formats.requested_version,
+            State::Leader(_) => self.log_versions.requested_version,
             _ => 0,
         }
     }
@@ -213,12 +236,12 @@ impl Raft {
     ///
     /// The log version is the version of the log's format, which determines the releases that can
     /// read it.
-    pub(crate) fn on_version_wanted(&mut self, version: u8) {
-        if version > self.formats.requested_version
-            && version <= self.formats.readable
+    pub(crate) fn on_log_version_requested(&mut self, version: u8) {
+        if version > self.log_versions.requested_version
+            && version <= self.log_versions.readable_version
             && self.is_voter()
         {
-            self.formats.requested_version = version;
+            self.log_versions.requested_version = version;
         }
     }
 
@@ -229,7 +252,7 @@ impl Raft {
     /// quorum.
     pub(crate) fn may_voters_have_changed(&self) -> bool {
         self.has_voters_in_log()
-            || self.formats.stored_version >= VOTERS_IN_LOG
+            || self.log_versions.stored_version >= LOG_VERSION_DYNAMIC_VOTERS
             || self.awaits_existing_quorum()
     }
 
@@ -237,11 +260,13 @@ impl Raft {
     ///
     /// The log version is the version of the log's format, which determines the releases that can
     /// read it.
-    fn version_in_use(&self) -> u8 {
+    fn log_version_in_use(&self) -> u8 {
         if self.has_voters_in_log() || self.log.start() > Offset(0) {
-            self.formats.of_records.max(VOTERS_IN_LOG)
+            self.log_versions
+                .version_required_by_records
+                .max(LOG_VERSION_DYNAMIC_VOTERS)
         } else {
-            self.formats.of_records
+            self.log_versions.version_required_by_records
         }
     }
 
@@ -249,21 +274,25 @@ impl Raft {
     ///
     /// A restored log with static voters can need this even though no leader asked for it, because
     /// such a log starts with a snapshot.
-    pub(crate) fn unstored_version(&self) -> Option<u8> {
+    pub(crate) fn log_version_to_persist(&self) -> Option<u8> {
         // The log writer stores the version before a record that names the voters.
-        let own = self.version_in_use() * u8::from(!self.has_voters_in_log());
+        let own = self.log_version_in_use() * u8::from(!self.has_voters_in_log());
         let wanted = self
-            .formats
+            .log_versions
             .requested_version
             .max(own)
-            .max(self.formats.of_records);
-        (wanted > self.formats.stored_version).then_some(wanted)
+            .max(self.log_versions.version_required_by_records);
+        (wanted > self.log_versions.stored_version).then_some(wanted)
     }
 
     /// Returns a mismatch if the peer's release is too old to read this log.
-    pub(crate) fn too_old_to_serve(&self, stamp: Option<Stamp>) -> Option<Mismatch> {
-        let needed = self.version_in_use();
-        let readable = stamp.map_or(KAFKA_READS, |stamp| stamp.readable_version);
-        (self.history.is_active() && readable < needed).then_some(Mismatch::Release { needed })
+    pub(crate) fn check_peer_can_read_log(
+        &self,
+        stamp: Option<SenderMetadata>,
+    ) -> Option<PeerRejectionReason> {
+        let needed = self.log_version_in_use();
+        let readable = stamp.map_or(KAFKA_LOG_VERSION_MAX, |stamp| stamp.readable_log_version);
+        (self.log_identity.is_enabled() && readable < needed)
+            .then_some(PeerRejectionReason::Release { needed })
     }
 }

@@ -1,7 +1,7 @@
 //! Moves the voters from the configuration into the log, after which they can change.
 
 use crate::membership::VoterChangeError;
-use crate::membership::formats::VOTERS_IN_LOG;
+use crate::membership::formats::LOG_VERSION_DYNAMIC_VOTERS;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 /// Returns a placeholder directory id for an absent voter. Its repeated prefix keeps it distinct
 /// from random ids.
-fn directory_of_absent(id: NodeId) -> DirectoryId {
+fn placeholder_directory_id(id: NodeId) -> DirectoryId {
     let mut bytes = [0x7f; 16];
     bytes[12..].copy_from_slice(&id.to_be_bytes());
     DirectoryId(bytes)
@@ -28,7 +28,7 @@ impl Raft {
         now: Instant,
         out: &mut Outputs,
     ) -> Result<Offset, VoterChangeError> {
-        self.upgrade_voters_without(now, &[], out)
+        self.upgrade_voters_skipping_silent(now, &[], out)
     }
 
     /// Moves the voter set into the log without waiting for silent voters in `unwanted`, which are
@@ -40,21 +40,21 @@ impl Raft {
     /// # Errors
     /// Returns why the upgrade is not possible now. Nothing is appended in that case.
     #[doc(hidden)]
-    pub fn upgrade_voters_without(
+    pub fn upgrade_voters_skipping_silent(
         &mut self,
         now: Instant,
         unwanted: &[NodeId],
         out: &mut Outputs,
     ) -> Result<Offset, VoterChangeError> {
-        self.check_may_change()?;
+        self.check_voter_change_allowed()?;
         if self.has_voters_in_log() {
             return Err(VoterChangeError::LoggedVoters);
         }
-        let absent = self.silent_among(now, unwanted);
+        let absent = self.filter_silent_voters(now, unwanted);
         if self.voters().len() - absent.len() < self.voters().majority() {
             return Err(VoterChangeError::NoMajority);
         }
-        let gate = self.negotiate_log_version(now, VOTERS_IN_LOG, &absent, out);
+        let gate = self.negotiate_log_version(now, LOG_VERSION_DYNAMIC_VOTERS, &absent, out);
         gate.map_err(VoterChangeError::Unsupported)?;
         let State::Leader(leader) = &self.state else {
             return Err(VoterChangeError::NotLeader(self.leader_info()));
@@ -69,7 +69,7 @@ impl Raft {
             let id = key.id;
             match leader.voters.get(&id).map(Progress::as_voter) {
                 Some(_) if absent.contains(&id) => voters.push(Voter {
-                    key: ReplicaKey::new(id, directory_of_absent(id)),
+                    key: ReplicaKey::new(id, placeholder_directory_id(id)),
                     endpoint: endpoint.clone(),
                 }),
                 None => voters.push(own.clone()),
@@ -94,7 +94,7 @@ impl Raft {
         voters: VoterSet,
         out: &mut Outputs,
     ) -> Result<Offset, VoterChangeError> {
-        self.check_may_change()?;
+        self.check_voter_change_allowed()?;
         let ids = |set: &VoterSet| -> Vec<NodeId> {
             set.voters().iter().map(|voter| voter.key.id).collect()
         };
@@ -109,13 +109,13 @@ impl Raft {
             return Err(VoterChangeError::InvalidVoters);
         }
         let offset = self.append_voters(now, voters, None, &[], out);
-        self.settle(now, out);
+        self.run_after_input(now, out);
         Ok(offset)
     }
 
     /// Returns the voters in `ids` that have not fetched for a full fetch timeout under this
     /// leader.
-    fn silent_among(&self, now: Instant, ids: &[NodeId]) -> Vec<NodeId> {
+    fn filter_silent_voters(&self, now: Instant, ids: &[NodeId]) -> Vec<NodeId> {
         let State::Leader(leader) = &self.state else {
             return Vec::new();
         };

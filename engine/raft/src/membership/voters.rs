@@ -35,45 +35,50 @@ pub struct Reassignment {
 
 /// The current voter set, and the earlier ones that a truncation could restore.
 #[derive(Clone, Debug)]
-pub(crate) struct Voters {
-    configured: VoterSet,
+pub(crate) struct VoterSetHistory {
+    static_voters: VoterSet,
     /// The last committed voters record and all later ones, ascending by offset.
     records: Vec<VotersRecord>,
-    local: ReplicaKey,
+    local_key: ReplicaKey,
     /// Whether this replica is a current voter. Cached because each commit checks it many times.
     is_local_voter: bool,
     /// The first offset of the latest records that list one voter. It outlasts those records,
     /// which a change of address supersedes.
-    alone_since: Option<Offset>,
+    sole_voter_since_offset: Option<Offset>,
 }
 
-impl Voters {
+impl VoterSetHistory {
     /// Creates the voter set history from the configuration and the log's voters records.
     ///
     /// # Panics
     /// Panics if the records are out of order.
-    pub(crate) fn new(local: ReplicaKey, configured: VoterSet, records: Vec<VotersRecord>) -> Self {
+    pub(crate) fn new(
+        local_key: ReplicaKey,
+        static_voters: VoterSet,
+        records: Vec<VotersRecord>,
+    ) -> Self {
         let is_ascending = |pair: &[VotersRecord]| pair[0].offset < pair[1].offset;
         assert!(records.windows(2).all(is_ascending), "{records:?}");
         let mut voters = Self {
-            configured,
+            static_voters,
             records,
-            local,
+            local_key,
             is_local_voter: false,
-            alone_since: None,
+            sole_voter_since_offset: None,
         };
-        voters.update_cache();
+        voters.refresh_is_local_voter();
         voters
     }
 
-    fn update_cache(&mut self) {
-        self.is_local_voter = self.current().contains(self.local);
+    fn refresh_is_local_voter(&mut self) {
+        self.is_local_voter = self.current().contains(self.local_key);
         // After a restart, the first record may come from a snapshot, with others missing after it.
         let consecutive = &self.records[usize::from(self.records.len() > 1)..];
         let newest_first = consecutive.iter().rev();
         let alone = newest_first.take_while(|record| record.voters.voters().len() == 1);
         let first = alone.last().map(|record| record.offset);
-        self.alone_since = first.map(|first| first.min(self.alone_since.unwrap_or(first)));
+        self.sole_voter_since_offset =
+            first.map(|first| first.min(self.sole_voter_since_offset.unwrap_or(first)));
     }
 
     /// Returns whether this replica is in the current voter set.
@@ -85,32 +90,32 @@ impl Voters {
     pub(crate) fn current(&self) -> &VoterSet {
         match self.records.last() {
             Some(record) => &record.voters,
-            None => &self.configured,
+            None => &self.static_voters,
         }
     }
 
     /// Returns the last committed voter set. Only used to inject a bug in mutation tests.
-    pub(crate) fn committed(&self, committed: Option<Offset>) -> &VoterSet {
-        let last = committed.and_then(|end| self.record_before(end));
-        last.map_or(&self.configured, |record| &record.voters)
+    pub(crate) fn committed_voters(&self, committed: Option<Offset>) -> &VoterSet {
+        let last = committed.and_then(|end| self.last_record_before_offset(end));
+        last.map_or(&self.static_voters, |record| &record.voters)
     }
 
-    pub(crate) fn record_before(&self, end: Offset) -> Option<&VotersRecord> {
+    pub(crate) fn last_record_before_offset(&self, end: Offset) -> Option<&VotersRecord> {
         self.records.iter().rfind(|record| record.offset < end)
     }
 
     /// Returns the last record that is below `committed` or has a successor. A leader appends a
     /// voters record only after the previous one is committed.
-    pub(crate) fn last_committed(&self, committed: Offset) -> Option<&VotersRecord> {
-        self.record_before(committed.max(self.record()?.offset))
+    pub(crate) fn last_committed_record(&self, committed: Offset) -> Option<&VotersRecord> {
+        self.last_record_before_offset(committed.max(self.latest_record()?.offset))
     }
 
     /// Returns the offset of the earliest known record since which there is only one voter.
-    pub(crate) fn alone_since(&self) -> Option<Offset> {
-        self.alone_since
+    pub(crate) fn sole_voter_since_offset(&self) -> Option<Offset> {
+        self.sole_voter_since_offset
     }
 
-    pub(crate) fn record(&self) -> Option<&VotersRecord> {
+    pub(crate) fn latest_record(&self) -> Option<&VotersRecord> {
         self.records.last()
     }
 
@@ -122,21 +127,21 @@ impl Voters {
         let last = self.records.last().map(|last| last.offset);
         assert!(last < Some(record.offset), "{record:?} after {last:?}");
         self.records.push(record);
-        self.update_cache();
+        self.refresh_is_local_voter();
     }
 
     /// Replaces all voters records with the one from a snapshot.
-    pub(crate) fn replace(&mut self, record: VotersRecord) {
+    pub(crate) fn reset_from_snapshot(&mut self, record: VotersRecord) {
         self.records = [record].into();
-        self.alone_since = None;
-        self.update_cache();
+        self.sole_voter_since_offset = None;
+        self.refresh_is_local_voter();
     }
 
     /// Drops the voters records at or after offset `end`.
     pub(crate) fn truncate_to(&mut self, end: Offset) {
         let kept = self.records.partition_point(|record| record.offset < end);
         self.records.truncate(kept);
-        self.update_cache();
+        self.refresh_is_local_voter();
     }
 
     /// Drops the voters records that a committed one has superseded.
@@ -154,13 +159,13 @@ impl Raft {
     /// Returns the newest voters record, or `None` if the configured voters apply.
     #[must_use]
     pub fn voters_record(&self) -> Option<&VotersRecord> {
-        self.voters.record()
+        self.voters.latest_record()
     }
 
     /// Returns whether the voter set comes from the log instead of the configuration.
     #[must_use]
     pub fn has_voters_in_log(&self) -> bool {
-        self.voters.record().is_some()
+        self.voters.latest_record().is_some()
     }
 }
 
@@ -193,7 +198,7 @@ mod tests {
     /// truncating it restores the previous voter set.
     #[test]
     fn latest_voters_record_applies_until_it_is_truncated() {
-        let mut voters = Voters::new(ReplicaKey::of(1), set(&[1]), Vec::new());
+        let mut voters = VoterSetHistory::new(ReplicaKey::of(1), set(&[1]), Vec::new());
         assert_eq!(voters.current(), &set(&[1]));
         voters.push(record(4, &[1, 2]));
         voters.push(record(9, &[1, 2, 3]));
@@ -207,26 +212,26 @@ mod tests {
     #[test]
     fn sole_voter_counts_as_alone_since_the_last_removal() {
         let records = [record(1, &[1]), record(5, &[1, 2])].to_vec();
-        let mut voters = Voters::new(ReplicaKey::of(1), set(&[9]), records);
-        assert_eq!(voters.alone_since(), None);
+        let mut voters = VoterSetHistory::new(ReplicaKey::of(1), set(&[9]), records);
+        assert_eq!(voters.sole_voter_since_offset(), None);
         for offset in [8, 12, 15] {
             voters.push(record(offset, &[1]));
             voters.on_committed(Offset(offset + 1));
-            assert_eq!(voters.alone_since(), Some(Offset(8)));
+            assert_eq!(voters.sole_voter_since_offset(), Some(Offset(8)));
         }
-        voters.replace(record(40, &[1]));
-        assert_eq!(voters.alone_since(), Some(Offset(40)));
+        voters.reset_from_snapshot(record(40, &[1]));
+        assert_eq!(voters.sole_voter_since_offset(), Some(Offset(40)));
 
         let after_restart = [-1, 8, 12, 15].map(|offset| record(offset, &[1])).to_vec();
-        let voters = Voters::new(ReplicaKey::of(1), set(&[9]), after_restart);
-        assert_eq!(voters.alone_since(), Some(Offset(8)));
+        let voters = VoterSetHistory::new(ReplicaKey::of(1), set(&[9]), after_restart);
+        assert_eq!(voters.sole_voter_since_offset(), Some(Offset(8)));
     }
 
     #[test]
     fn voters_record_is_dropped_once_a_later_one_is_committed() {
         let records = [(1, &[1][..]), (5, &[1, 2]), (8, &[1, 2, 3])];
         let records = records.map(|(offset, ids)| record(offset, ids)).to_vec();
-        let mut voters = Voters::new(ReplicaKey::of(1), set(&[9]), records);
+        let mut voters = VoterSetHistory::new(ReplicaKey::of(1), set(&[9]), records);
         voters.on_committed(Offset(5));
         assert_eq!(voters.records.len(), 3);
         voters.on_committed(Offset(6));

@@ -18,29 +18,30 @@ pub const RESPONSE_RATE_MIN: u64 = 128 * 1024;
 
 /// The number of transfer rate measurements per fetch timeout or request timeout, whichever is
 /// shorter.
-const MEASURES: u64 = 4;
+const RATE_SAMPLES_PER_TIMEOUT: u64 = 4;
 
 /// Bytes that arrived since the rate was last measured.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Arrival {
-    since: Instant,
-    bytes: u64,
+pub(crate) struct TransferRateMeter {
+    window_started_at: Instant,
+    bytes_in_window: u64,
 }
 
-impl Arrival {
+impl TransferRateMeter {
     /// Counts newly transferred bytes, and returns `true` each time a measurement window reaches
     /// the minimum rate. Bytes that arrive after the window has expired only start a new window.
     fn record_bytes(&mut self, now: Instant, bytes: usize, config: &Config) -> bool {
-        let measure_ms = config.fetch_timeout_ms.min(config.request_timeout_ms) / MEASURES;
-        let is_late = now.ms_since(self.since) > measure_ms;
+        let measure_ms =
+            config.fetch_timeout_ms.min(config.request_timeout_ms) / RATE_SAMPLES_PER_TIMEOUT;
+        let is_late = now.ms_since(self.window_started_at) > measure_ms;
         if is_late {
-            (self.since, self.bytes) = (now, 0);
+            (self.window_started_at, self.bytes_in_window) = (now, 0);
             return false;
         }
-        self.bytes += bytes as u64;
-        let is_enough = self.bytes * 1000 >= config.response_rate_min * measure_ms;
+        self.bytes_in_window += bytes as u64;
+        let is_enough = self.bytes_in_window * 1000 >= config.response_rate_min * measure_ms;
         if is_enough {
-            (self.since, self.bytes) = (now, 0);
+            (self.window_started_at, self.bytes_in_window) = (now, 0);
         }
         is_enough
     }
@@ -54,10 +55,14 @@ impl Raft {
             self.reset_failure_detector(now);
             self.poll_failure_detector(now);
         }
-        if !self.receive_rate.record_bytes(now, bytes, &self.config) {
+        if !self
+            .fetch_receive_rate
+            .record_bytes(now, bytes, &self.config)
+        {
             return;
         }
-        let is_awaited = self.requests.extend_fetch(now, from) | self.extend_session(now, from);
+        let is_awaited = self.requests.extend_fetch_deadline(now, from)
+            | self.extend_session_deadlines(now, from);
         if is_awaited && self.leader_id() == Some(from) {
             self.on_leader_contact(now);
             self.on_voter_table_confirmed(now);
@@ -75,13 +80,13 @@ impl Raft {
         let receiving = leader
             .voters
             .iter_mut()
-            .find(|(_, voter)| voter.is_on(connection));
+            .find(|(_, voter)| voter.uses_connection(connection));
         let Some((&id, voter)) = receiving else {
             return;
         };
         if voter.send_rate.record_bytes(now, bytes, &self.config) {
             self.on_voter_contact(now, id);
-            self.on_voter_receives(now, id);
+            self.mark_receiving_voter_alive(now, id);
         }
     }
 }
@@ -105,7 +110,7 @@ mod tests {
             response_rate_min: 1000,
             ..Config::with_defaults(key, VoterSet::default(), endpoint)
         };
-        let mut arrival = Arrival::default();
+        let mut arrival = TransferRateMeter::default();
         let times = (10_000..20_000).step_by(usize::try_from(pause_ms).unwrap());
         times
             .filter(|at| arrival.record_bytes(ms(*at), bytes, &config))

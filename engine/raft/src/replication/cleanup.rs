@@ -10,9 +10,9 @@ use alloc::vec::Vec;
 impl Raft {
     /// Returns the retention and compaction progress that this follower's leader last reported.
     #[must_use]
-    pub fn leader_cleanup(&self) -> Option<CleanupProgress> {
+    pub fn leader_cleanup_progress(&self) -> Option<CleanupProgress> {
         match &self.state {
-            State::Follower(follower) => follower.leader_cleanup,
+            State::Follower(follower) => follower.leader_cleanup_progress,
             _ => None,
         }
     }
@@ -34,7 +34,7 @@ impl Raft {
     /// Each voter must have fetched once, because it may have removed more as an earlier leader. A
     /// majority must have repeated the removal, so that a later leader learns of it.
     #[must_use]
-    pub fn voters_unsettled_in_retention(&self, removed_end: Offset) -> Vec<NodeId> {
+    pub fn voters_with_unconfirmed_retention(&self, removed_end: Offset) -> Vec<NodeId> {
         let State::Leader(leader) = &self.state else {
             return Vec::new();
         };
@@ -44,7 +44,7 @@ impl Raft {
             let reported = voter
                 .cleanup_report
                 .and_then(|(_, report)| report.removed_end);
-            if voter.last_fetch.is_none() || reported == Some(CleanupReport::REMOVING) {
+            if voter.last_fetch.is_none() || reported == Some(CleanupReport::REMOVAL_IN_PROGRESS) {
                 unknown.push(voter.key.id);
             } else if reported.is_some_and(|end| end < removed_end) {
                 behind.push(voter.key.id);

@@ -30,16 +30,16 @@ use alloc::vec::Vec;
 /// still follow it.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Round {
+pub struct ConfirmationRound {
     epoch: Epoch,
     number: u64,
     log_end: Offset,
-    pub(crate) began: Instant,
+    pub(crate) started_at: Instant,
 }
 
 /// The latest BeginQuorumEpoch request sent to a replica to confirm the leadership.
 #[derive(Clone, Copy, Debug)]
-struct ConfirmRequest {
+struct LeadershipConfirmRequest {
     id: RequestId,
     replica: ReplicaKey,
     round: u64,
@@ -50,21 +50,24 @@ struct ConfirmRequest {
 /// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the replicas
 /// still follow it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rounds {
-    newest: Option<Round>,
+pub(crate) struct ConfirmationRounds {
+    latest_round: Option<ConfirmationRound>,
     /// The latest confirmation request sent to each node.
-    requests: Vec<ConfirmRequest>,
+    requests: Vec<LeadershipConfirmRequest>,
     /// The observers that must confirm the leadership in addition to the voters, each with the
     /// round of confirmation requests that needs its response.
-    observers: Vec<(Voter, Round)>,
+    required_observers: Vec<(Voter, ConfirmationRound)>,
 }
 
 impl Progress {
-    fn has_responded_in(&self, round: Round) -> bool {
+    fn has_confirmed_round(&self, round: ConfirmationRound) -> bool {
         // Kafka nodes, which send no start id, may queue a Fetch before the previous response
         // arrives.
-        let has_fetched_again = self.start != 0 && self.last_contact_at > Some(round.began);
-        self.accepted_round >= round.number || self.end > Some(round.log_end) || has_fetched_again
+        let has_fetched_again =
+            self.process_start_id != 0 && self.last_contact_at > Some(round.started_at);
+        self.last_confirmed_round >= round.number
+            || self.flushed_end_offset > Some(round.log_end)
+            || has_fetched_again
     }
 
     /// Returns whether a confirmation request may be sent to this replica.
@@ -80,20 +83,23 @@ impl Raft {
     /// Starts a round that confirms this replica's leadership, or returns `None` if it is not the
     /// leader. The requests are sent by the end of the event loop iteration.
     #[doc(hidden)]
-    pub fn begin_round(&mut self, now: Instant) -> Option<Round> {
+    pub fn begin_confirmation_round(&mut self, now: Instant) -> Option<ConfirmationRound> {
         let epoch = self.epoch();
         let log_end = self.log.end();
         let State::Leader(leader) = &mut self.state else {
             return None;
         };
-        let before = leader.rounds.newest.map_or(0, |round| round.number);
-        leader.rounds.newest = Some(Round {
+        let before = leader
+            .confirmation_rounds
+            .latest_round
+            .map_or(0, |round| round.number);
+        leader.confirmation_rounds.latest_round = Some(ConfirmationRound {
             epoch,
             number: before + 1,
             log_end,
-            began: now,
+            started_at: now,
         });
-        leader.rounds.newest
+        leader.confirmation_rounds.latest_round
     }
 
     /// Returns whether a majority of the voters has confirmed the leadership in `round`.
@@ -102,15 +108,19 @@ impl Raft {
     /// watermark, once known, then covers every record acknowledged before the round.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_confirmed(&self, round: Round) -> bool {
+    pub fn is_leadership_confirmed(&self, round: ConfirmationRound) -> bool {
         let voters = self.voters().voters().iter();
-        let responded = voters.filter(|voter| self.has_responded(voter.key, round));
+        let responded = voters.filter(|voter| self.has_replica_confirmed(voter.key, round));
         responded.count() >= self.voters().majority() || self.is_mutant(Mutant::ReadNotConfirmed)
     }
 
     /// Returns whether `replica` has confirmed the leadership in `round`. The leader itself always
     /// has.
-    pub(crate) fn has_responded(&self, replica: ReplicaKey, round: Round) -> bool {
+    pub(crate) fn has_replica_confirmed(
+        &self,
+        replica: ReplicaKey,
+        round: ConfirmationRound,
+    ) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
@@ -120,20 +130,20 @@ impl Raft {
         let progress = voter.or_else(|| leader.observers.get(replica));
         round.epoch == self.epoch()
             && (replica.matches(self.config.local)
-                || progress.is_some_and(|progress| progress.has_responded_in(round)))
+                || progress.is_some_and(|progress| progress.has_confirmed_round(round)))
     }
 
     /// Sends BeginQuorumEpoch to an observer that does not fetch, if this replica is the leader.
     /// The observer cannot find the quorum itself once all nodes that it knew have been replaced.
     #[doc(hidden)]
-    pub fn invite(&mut self, now: Instant, observer: Peer, out: &mut Outputs) {
+    pub fn announce_leader_to_observer(&mut self, now: Instant, observer: Peer, out: &mut Outputs) {
         let Peer { id, endpoint } = observer;
         if self.voters().get(id).is_some() || !self.election.is_durable() {
             return;
         }
         self.requests.clear_backoff(id);
         if self.requests.is_ready(id)
-            && let Some(round) = self.begin_round(now)
+            && let Some(round) = self.begin_confirmation_round(now)
         {
             let key = ReplicaKey::new(id, DirectoryId::UNDEFINED);
             self.send_confirmation_request(now, Voter { key, endpoint }, round, out);
@@ -144,10 +154,14 @@ impl Raft {
     ///
     /// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the
     /// replicas still follow it.
-    pub(crate) fn include_observer(&mut self, observer: Voter, round: Round) {
+    pub(crate) fn require_observer_confirmation(
+        &mut self,
+        observer: Voter,
+        round: ConfirmationRound,
+    ) {
         if let State::Leader(leader) = &mut self.state {
             self.requests.clear_backoff(observer.key.id);
-            let observers = &mut leader.rounds.observers;
+            let observers = &mut leader.confirmation_rounds.required_observers;
             observers.retain(|(known, _)| known.key != observer.key);
             observers.push((observer, round));
         }
@@ -157,29 +171,35 @@ impl Raft {
     /// observers that a voter change waits for. Skips replicas that are disconnected, have a
     /// request in flight or are in a retry backoff.
     #[inline]
-    pub(crate) fn ask_for_confirmation(&mut self, now: Instant, out: &mut Outputs) {
-        if matches!(&self.state, State::Leader(leader) if leader.rounds.newest.is_some()) {
-            self.ask_in_newest_round(now, out);
+    pub(crate) fn request_leadership_confirmation(&mut self, now: Instant, out: &mut Outputs) {
+        if matches!(&self.state, State::Leader(leader)
+            if leader.confirmation_rounds.latest_round.is_some())
+        {
+            self.send_latest_round_requests(now, out);
         }
     }
 
     #[inline(never)]
-    fn ask_in_newest_round(&mut self, now: Instant, out: &mut Outputs) {
+    fn send_latest_round_requests(&mut self, now: Instant, out: &mut Outputs) {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        let Some(round) = leader.rounds.newest.filter(|_| self.election.is_durable()) else {
+        let Some(round) = leader
+            .confirmation_rounds
+            .latest_round
+            .filter(|_| self.election.is_durable())
+        else {
             return;
         };
         let timeout_ms = self.config.fetch_timeout_ms;
-        let observers = &mut leader.rounds.observers;
-        observers.retain(|(_, round)| now.ms_since(round.began) < timeout_ms);
-        while let Some(replica) = self.next_to_ask(round) {
+        let observers = &mut leader.confirmation_rounds.required_observers;
+        observers.retain(|(_, round)| now.ms_since(round.started_at) < timeout_ms);
+        while let Some(replica) = self.next_replica_to_confirm(round) {
             self.send_confirmation_request(now, replica, round, out);
         }
     }
 
-    fn next_to_ask(&self, newest: Round) -> Option<Voter> {
+    fn next_replica_to_confirm(&self, newest: ConfirmationRound) -> Option<Voter> {
         let State::Leader(leader) = &self.state else {
             return None;
         };
@@ -187,14 +207,21 @@ impl Raft {
             progress.may_request_confirmation() && self.requests.is_ready(progress.key.id)
         };
         // Observers go first, because one may share its node id with a voter that never responds.
-        let observer = leader.rounds.observers.iter().find(|(observer, round)| {
-            let progress = leader.observers.get(observer.key);
-            progress.is_some_and(|progress| !progress.has_responded_in(*round) && is_free(progress))
-        });
+        let observer =
+            leader
+                .confirmation_rounds
+                .required_observers
+                .iter()
+                .find(|(observer, round)| {
+                    let progress = leader.observers.get(observer.key);
+                    progress.is_some_and(|progress| {
+                        !progress.has_confirmed_round(*round) && is_free(progress)
+                    })
+                });
         if let Some((observer, _)) = observer {
             return Some(observer.clone());
         }
-        let owes = |voter: &&Progress| !voter.has_responded_in(newest) && is_free(voter);
+        let owes = |voter: &&Progress| !voter.has_confirmed_round(newest) && is_free(voter);
         let key = leader.voters.values().find(owes)?.key;
         let endpoint = self.voter_endpoint(key.id)?;
         Some(Voter { key, endpoint })
@@ -206,7 +233,7 @@ impl Raft {
         &mut self,
         now: Instant,
         replica: Voter,
-        round: Round,
+        round: ConfirmationRound,
         out: &mut Outputs,
     ) {
         let Voter { key, endpoint } = replica;
@@ -227,9 +254,9 @@ impl Raft {
         let kind = RequestKind::BeginQuorumEpoch;
         let id = self.requests.start(now, key.id, kind);
         if let State::Leader(leader) = &mut self.state {
-            let requests = &mut leader.rounds.requests;
+            let requests = &mut leader.confirmation_rounds.requests;
             requests.retain(|request| request.replica.id != key.id);
-            requests.push(ConfirmRequest {
+            requests.push(LeadershipConfirmRequest {
                 id,
                 replica: key,
                 round: round.number,
@@ -244,16 +271,18 @@ impl Raft {
 
     /// Records that BeginQuorumEpoch request `id` was accepted. Returns whether it was a
     /// confirmation request to an observer.
-    pub(crate) fn on_round_accepted(&mut self, id: RequestId) -> bool {
+    pub(crate) fn on_confirmation_accepted(&mut self, id: RequestId) -> bool {
         let State::Leader(leader) = &mut self.state else {
             return false;
         };
-        let mut requests = leader.rounds.requests.iter();
-        let Some(&ConfirmRequest { replica, round, .. }) = requests.find(|one| one.id == id) else {
+        let mut requests = leader.confirmation_rounds.requests.iter();
+        let Some(&LeadershipConfirmRequest { replica, round, .. }) =
+            requests.find(|one| one.id == id)
+        else {
             return false;
         };
-        if let Some(progress) = leader.progress_of(replica) {
-            progress.accepted_round = round;
+        if let Some(progress) = leader.replica_progress_mut(replica) {
+            progress.last_confirmed_round = round;
         }
         !self.voters().contains(replica)
     }

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 /// The result of validating a fetch position against the local log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FetchPosition {
+pub(crate) enum FetchPositionValidity {
     /// The fetcher's log is a prefix of this one.
     Valid,
     /// The fetcher's log diverges. Holds the largest local epoch that is not above the fetcher's,
@@ -32,10 +32,10 @@ pub(crate) struct LogView {
     end: Offset,
     /// The end of the durable records (exclusive). Flush reports from before the log's last
     /// truncation or replacement do not advance it.
-    flushed: Offset,
+    flushed_offset: Offset,
     generation: Generation,
     /// Whether a truncation was requested and has not completed yet.
-    truncating: bool,
+    is_truncating: bool,
     /// The start offset of each epoch, ascending. All are below `end`.
     epochs: Vec<EpochStart>,
 }
@@ -51,9 +51,9 @@ impl LogView {
             start_epoch: Epoch(0),
             snapshot: None,
             end: log.end_offset,
-            flushed: log.end_offset,
+            flushed_offset: log.end_offset,
             generation: Generation(0),
-            truncating: false,
+            is_truncating: false,
             epochs: log.epochs,
         };
         view.check_invariants();
@@ -81,8 +81,8 @@ impl LogView {
         self.end
     }
 
-    pub(crate) fn flushed(&self) -> Offset {
-        self.flushed
+    pub(crate) fn flushed_offset(&self) -> Offset {
+        self.flushed_offset
     }
 
     pub(crate) fn generation(&self) -> Generation {
@@ -100,7 +100,7 @@ impl LogView {
     }
 
     /// Returns the epoch of the record at `offset`, if the log contains it.
-    pub(crate) fn epoch_at(&self, offset: Offset) -> Option<Epoch> {
+    pub(crate) fn epoch_at_offset(&self, offset: Offset) -> Option<Epoch> {
         let after = self
             .epochs
             .partition_point(|entry| entry.start_offset <= offset);
@@ -120,25 +120,25 @@ impl LogView {
     pub(crate) fn durable_position(&self) -> OffsetAndEpoch {
         let below = self
             .epochs
-            .partition_point(|e| e.start_offset < self.flushed);
+            .partition_point(|e| e.start_offset < self.flushed_offset);
         let epoch = below.checked_sub(1).map(|index| self.epochs[index].epoch);
-        OffsetAndEpoch::new(self.flushed, epoch.unwrap_or(self.start_epoch))
+        OffsetAndEpoch::new(self.flushed_offset, epoch.unwrap_or(self.start_epoch))
     }
 
     /// Returns the position that this replica may acknowledge, or `None` while a truncation is in
     /// progress.
     pub(crate) fn flushed_position(&self) -> Option<OffsetAndEpoch> {
-        (!self.truncating).then(|| self.durable_position())
+        (!self.is_truncating).then(|| self.durable_position())
     }
 
     /// Returns whether all appends and truncations are durable.
     pub(crate) fn is_flushed(&self) -> bool {
-        !self.truncating && self.flushed == self.end
+        !self.is_truncating && self.flushed_offset == self.end
     }
 
     /// Returns whether a log that ends at `other` is at least as up to date as the flushed local
     /// log, comparing epochs first and then offsets (KIP-595, Vote).
-    pub(crate) fn is_no_longer_than(&self, other: OffsetAndEpoch) -> bool {
+    pub(crate) fn is_other_log_up_to_date(&self, other: OffsetAndEpoch) -> bool {
         let own = self.durable_position();
         (other.epoch, other.offset) >= (own.epoch, own.offset)
     }
@@ -147,7 +147,7 @@ impl LogView {
     ///
     /// # Panics
     /// Panics if no records are added or the epoch decreases. Callers check both first.
-    pub(crate) fn append_to(&mut self, end: Offset, epoch: Epoch) -> Offset {
+    pub(crate) fn extend_to_offset(&mut self, end: Offset, epoch: Epoch) -> Offset {
         let base = self.end;
         assert!(end > base, "append of nothing: end {end} at {base}");
         assert!(
@@ -188,27 +188,30 @@ impl LogView {
 
     /// Checks whether a log that ends at `position` is a prefix of this one (KIP-595, Fetch, step
     /// 2). An offset beyond the log end also counts as diverging.
-    pub(crate) fn validate(&self, position: OffsetAndEpoch) -> FetchPosition {
+    pub(crate) fn validate_fetch_position(
+        &self,
+        position: OffsetAndEpoch,
+    ) -> FetchPositionValidity {
         let is_first = position.offset == Offset(0);
         // An empty replica gets the snapshot instead of replaying the whole log.
         if is_first && self.snapshot.is_some() {
-            return FetchPosition::NeedsSnapshot(self.snapshot);
+            return FetchPositionValidity::NeedsSnapshot(self.snapshot);
         }
         if is_first && self.start == Offset(0) {
-            return FetchPosition::Valid;
+            return FetchPositionValidity::Valid;
         }
         let is_other = position.offset == self.start && position.epoch != self.start_epoch;
         let knows_epoch = self.start_epoch > Epoch(0);
         if position.offset < self.start
             || knows_epoch && (is_other || position.epoch < self.start_epoch)
         {
-            return FetchPosition::NeedsSnapshot(self.snapshot);
+            return FetchPositionValidity::NeedsSnapshot(self.snapshot);
         }
         let end = self.end_offset_for_epoch(position.epoch);
         if end.epoch == position.epoch && end.offset >= position.offset {
-            FetchPosition::Valid
+            FetchPositionValidity::Valid
         } else {
-            FetchPosition::Diverging(end)
+            FetchPositionValidity::Diverging(end)
         }
     }
 
@@ -242,11 +245,11 @@ impl LogView {
             self.start
         );
         self.end = end;
-        self.flushed = self.flushed.min(end);
+        self.flushed_offset = self.flushed_offset.min(end);
         let kept = self.epochs.partition_point(|e| e.start_offset < end);
         self.epochs.truncate(kept);
         self.generation.0 += 1;
-        self.truncating = true;
+        self.is_truncating = true;
         self.generation
     }
 
@@ -254,11 +257,11 @@ impl LogView {
     ///
     /// # Panics
     /// Panics if `start` is beyond the flushed offset.
-    pub(crate) fn trim(&mut self, start: OffsetAndEpoch) {
+    pub(crate) fn advance_log_start(&mut self, start: OffsetAndEpoch) {
         assert!(
-            start.offset <= self.flushed,
+            start.offset <= self.flushed_offset,
             "a log to {} begins at {}",
-            self.flushed,
+            self.flushed_offset,
             start.offset
         );
         if start.offset > self.start {
@@ -269,18 +272,18 @@ impl LogView {
 
     /// Resets the log to an empty one that starts at snapshot `at`. Returns the new generation that
     /// flush reports must carry.
-    pub(crate) fn replace(&mut self, at: OffsetAndEpoch) -> Generation {
+    pub(crate) fn reset_to_snapshot(&mut self, at: OffsetAndEpoch) -> Generation {
         (self.start, self.start_epoch) = (at.offset, at.epoch);
-        (self.end, self.flushed) = (at.offset, at.offset);
+        (self.end, self.flushed_offset) = (at.offset, at.offset);
         self.epochs.clear();
         self.generation.0 += 1;
-        self.truncating = true;
+        self.is_truncating = true;
         self.generation
     }
 
     /// Returns whether the disk may still hold records that were truncated or replaced.
     pub(crate) fn is_truncating(&self) -> bool {
-        self.truncating
+        self.is_truncating
     }
 
     /// Applies a flush report. Returns `false` and ignores it if it belongs to another generation.
@@ -292,18 +295,18 @@ impl LogView {
             return false;
         }
         assert!(end <= self.end, "flushed to {end} of a log to {}", self.end);
-        self.truncating = false;
-        self.flushed = self.flushed.max(end);
+        self.is_truncating = false;
+        self.flushed_offset = self.flushed_offset.max(end);
         true
     }
 
     pub(crate) fn check_invariants(&self) {
         assert!(self.start >= Offset(0), "log start {}", self.start);
         assert!(
-            self.start <= self.flushed && self.flushed <= self.end,
+            self.start <= self.flushed_offset && self.flushed_offset <= self.end,
             "start {}, flushed {}, end {}",
             self.start,
-            self.flushed,
+            self.flushed_offset,
             self.end
         );
         for pair in self.epochs.windows(2) {
@@ -361,10 +364,19 @@ mod tests {
     #[test]
     fn empty_log_is_a_prefix_of_every_log() {
         let ours = log(&[(1, 0)], 5);
-        assert_eq!(ours.validate(at(0, 0)), FetchPosition::Valid);
+        assert_eq!(
+            ours.validate_fetch_position(at(0, 0)),
+            FetchPositionValidity::Valid
+        );
         let empty = log(&[], 0);
-        assert_eq!(empty.validate(at(0, 0)), FetchPosition::Valid);
-        assert_eq!(empty.validate(at(3, 2)), FetchPosition::Diverging(at(0, 0)));
+        assert_eq!(
+            empty.validate_fetch_position(at(0, 0)),
+            FetchPositionValidity::Valid
+        );
+        assert_eq!(
+            empty.validate_fetch_position(at(3, 2)),
+            FetchPositionValidity::Diverging(at(0, 0))
+        );
     }
 
     /// Conformance 287. Checks that a fetch position diverges if its epoch is not in the log, or if
@@ -372,12 +384,24 @@ mod tests {
     #[test]
     fn fetch_position_diverges_by_epoch_or_beyond_the_epoch_end() {
         let log = log(&[(1, 0), (3, 10), (6, 15)], 20);
-        assert_eq!(log.validate(at(10, 1)), FetchPosition::Valid);
-        assert_eq!(log.validate(at(11, 1)), FetchPosition::Diverging(at(10, 1)));
-        assert_eq!(log.validate(at(13, 2)), FetchPosition::Diverging(at(10, 1)));
-        assert_eq!(log.validate(at(21, 6)), FetchPosition::Diverging(at(20, 6)));
-        let far = log.validate(at(i64::MAX, 6));
-        assert_eq!(far, FetchPosition::Diverging(at(20, 6)));
+        assert_eq!(
+            log.validate_fetch_position(at(10, 1)),
+            FetchPositionValidity::Valid
+        );
+        assert_eq!(
+            log.validate_fetch_position(at(11, 1)),
+            FetchPositionValidity::Diverging(at(10, 1))
+        );
+        assert_eq!(
+            log.validate_fetch_position(at(13, 2)),
+            FetchPositionValidity::Diverging(at(10, 1))
+        );
+        assert_eq!(
+            log.validate_fetch_position(at(21, 6)),
+            FetchPositionValidity::Diverging(at(20, 6))
+        );
+        let far = log.validate_fetch_position(at(i64::MAX, 6));
+        assert_eq!(far, FetchPositionValidity::Diverging(at(20, 6)));
     }
 
     #[test]
@@ -399,16 +423,26 @@ mod tests {
             let base = shared.last().copied().unwrap_or(0);
             let leader = log_of(&extended(&mut rng, &shared, base + 1, 2));
             // The follower may also have more of the last shared epoch than the leader.
-            let first = base + if base > 0 && rng.below(2) == 0 { 0 } else { 2 };
+            let first = base
+                + if base > 0 && rng.next_below(2) == 0 {
+                    0
+                } else {
+                    2
+                };
             let mut follower = log_of(&extended(&mut rng, &shared, first, 2));
             let mut rounds = 0;
-            while let FetchPosition::Diverging(end) = leader.validate(follower.end_position()) {
+            while let FetchPositionValidity::Diverging(end) =
+                leader.validate_fetch_position(follower.end_position())
+            {
                 rounds += 1;
                 assert!(rounds <= 14, "no progress");
                 follower.truncate_to(follower.truncation_offset(end));
             }
             let position = follower.end_position();
-            assert_eq!(leader.validate(position), FetchPosition::Valid);
+            assert_eq!(
+                leader.validate_fetch_position(position),
+                FetchPositionValidity::Valid
+            );
             assert!(position.offset >= Offset(i64::try_from(shared.len()).unwrap()));
         }
     }
@@ -418,9 +452,9 @@ mod tests {
     fn extended(rng: &mut Rng, prefix: &[i32], first: i32, step: i32) -> Vec<i32> {
         let mut epochs = prefix.to_vec();
         let mut epoch = first;
-        for _ in 0..rng.below(12) {
+        for _ in 0..rng.next_below(12) {
             epochs.push(epoch);
-            epoch += step * i32::try_from(rng.below(3)).unwrap();
+            epoch += step * i32::try_from(rng.next_below(3)).unwrap();
         }
         epochs
     }
@@ -428,7 +462,7 @@ mod tests {
     fn log_of(record_epochs: &[i32]) -> LogView {
         let mut view = log(&[], 0);
         for &epoch in record_epochs {
-            view.append_to(Offset(view.end.0 + 1), Epoch(epoch));
+            view.extend_to_offset(Offset(view.end.0 + 1), Epoch(epoch));
         }
         view
     }
@@ -436,11 +470,11 @@ mod tests {
     #[test]
     fn late_flush_of_an_older_generation_acknowledges_nothing() {
         let mut log = log(&[(1, 0)], 4);
-        log.append_to(Offset(6), Epoch(1));
+        log.extend_to_offset(Offset(6), Epoch(1));
         let generation = log.truncate_to(Offset(5));
-        log.append_to(Offset(9), Epoch(2));
+        log.extend_to_offset(Offset(9), Epoch(2));
         assert!(!log.on_flushed(Generation(0), Offset(6)));
-        assert_eq!(log.flushed(), Offset(4));
+        assert_eq!(log.flushed_offset(), Offset(4));
         assert_eq!(log.flushed_position(), None);
         assert!(log.on_flushed(generation, Offset(5)));
         assert_eq!(log.flushed_position(), Some(at(5, 1)));
@@ -464,20 +498,20 @@ mod tests {
     #[test]
     fn vote_compares_epoch_first_and_then_offset() {
         let log = log(&[(1, 0), (3, 10)], 12);
-        assert!(log.is_no_longer_than(at(12, 3)));
-        assert!(log.is_no_longer_than(at(1, 4)));
-        assert!(!log.is_no_longer_than(at(11, 3)));
-        assert!(!log.is_no_longer_than(at(99, 2)));
+        assert!(log.is_other_log_up_to_date(at(12, 3)));
+        assert!(log.is_other_log_up_to_date(at(1, 4)));
+        assert!(!log.is_other_log_up_to_date(at(11, 3)));
+        assert!(!log.is_other_log_up_to_date(at(99, 2)));
     }
 
     #[test]
     fn vote_compares_only_the_flushed_log() {
         let mut log = log(&[(1, 0)], 4);
-        log.append_to(Offset(6), Epoch(3));
+        log.extend_to_offset(Offset(6), Epoch(3));
         assert_eq!(log.durable_position(), at(4, 1));
-        assert!(log.is_no_longer_than(at(4, 1)));
+        assert!(log.is_other_log_up_to_date(at(4, 1)));
         log.on_flushed(Generation(0), Offset(5));
-        assert!(!log.is_no_longer_than(at(4, 1)));
+        assert!(!log.is_other_log_up_to_date(at(4, 1)));
     }
 
     /// Conformance 191. Checks that a fetch position below the log start requires a snapshot.
@@ -492,17 +526,29 @@ mod tests {
             }]
             .to_vec(),
         });
-        let none = FetchPosition::NeedsSnapshot(None);
-        assert_eq!(log.validate(at(9, 3)), none);
-        assert_eq!(log.validate(at(10, 3)), FetchPosition::Valid);
-        assert_eq!(log.validate(at(11, 2)), FetchPosition::Diverging(at(10, 2)));
+        let none = FetchPositionValidity::NeedsSnapshot(None);
+        assert_eq!(log.validate_fetch_position(at(9, 3)), none);
+        assert_eq!(
+            log.validate_fetch_position(at(10, 3)),
+            FetchPositionValidity::Valid
+        );
+        assert_eq!(
+            log.validate_fetch_position(at(11, 2)),
+            FetchPositionValidity::Diverging(at(10, 2))
+        );
         log.set_start_epoch(Epoch(1));
         log.set_snapshot(Some(at(12, 3)));
-        let snapshot = FetchPosition::NeedsSnapshot(Some(at(12, 3)));
-        assert_eq!(log.validate(at(0, 0)), snapshot);
-        assert_eq!(log.validate(at(10, 1)), FetchPosition::Valid);
-        assert_eq!(log.validate(at(10, 3)), snapshot);
-        assert_eq!(log.validate(at(11, 0)), snapshot);
-        assert_eq!(log.validate(at(11, 2)), FetchPosition::Diverging(at(10, 1)));
+        let snapshot = FetchPositionValidity::NeedsSnapshot(Some(at(12, 3)));
+        assert_eq!(log.validate_fetch_position(at(0, 0)), snapshot);
+        assert_eq!(
+            log.validate_fetch_position(at(10, 1)),
+            FetchPositionValidity::Valid
+        );
+        assert_eq!(log.validate_fetch_position(at(10, 3)), snapshot);
+        assert_eq!(log.validate_fetch_position(at(11, 0)), snapshot);
+        assert_eq!(
+            log.validate_fetch_position(at(11, 2)),
+            FetchPositionValidity::Diverging(at(10, 1))
+        );
     }
 }

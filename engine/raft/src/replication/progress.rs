@@ -1,8 +1,8 @@
 //! The leader's record of each replica's replication progress and liveness.
 
-use crate::identity::stamp::Stamp;
+use crate::identity::stamp::SenderMetadata;
 use crate::message::{CleanupReport, FetchRequest};
-use crate::replication::arrival::Arrival;
+use crate::replication::arrival::TransferRateMeter;
 use crate::replication::pipeline::LeaderSession;
 use crate::transfer::trouble::DiskTrouble;
 use crate::types::{Endpoint, Instant, Offset, ReplicaKey};
@@ -17,12 +17,12 @@ pub(crate) const OBSERVER_SESSION_TIMEOUT_MS: u64 = 300_000;
 const OBSERVERS_MAX: usize = 1000;
 
 /// The maximum number of observers that may pipeline their Fetches.
-const PIPELINING_MAX: usize = 128;
+const PIPELINING_OBSERVERS_MAX: usize = 128;
 
 /// The interval at which pipelining observers are recounted.
-const RECOUNT_MS: u64 = 1_000;
+const OBSERVER_RECOUNT_INTERVAL_MS: u64 = 1_000;
 /// The idle time after which an observer no longer counts towards the pipelining limit.
-const OBSERVER_IDLE_MS: u64 = 5_000;
+const OBSERVER_IDLE_TIMEOUT_MS: u64 = 5_000;
 
 /// The leader's view of one replica, built from its Fetch requests.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ pub(crate) struct Progress {
     /// The replica's identity, including the directory id from its Fetches.
     pub(crate) key: ReplicaKey,
     /// The replica's flushed end offset (exclusive). It can decrease if the replica loses its disk.
-    pub(crate) end: Option<Offset>,
+    pub(crate) flushed_end_offset: Option<Offset>,
     pub(crate) last_fetch: Option<Instant>,
     /// The connection on which the last Fetch arrived.
     connection: u64,
@@ -41,16 +41,16 @@ pub(crate) struct Progress {
     ///
     /// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the
     /// replicas still follow it.
-    pub(crate) accepted_round: u64,
+    pub(crate) last_confirmed_round: u64,
     pub(crate) last_caught_up: Option<Instant>,
     /// The end of the records that this replica was allowed to fetch at its last Fetch. This is the
     /// leader's log end, or the high watermark for an observer that gets only committed records.
-    leader_end: Offset,
+    leader_end_at_last_fetch: Offset,
     /// The end of the records that this replica was allowed to fetch at an earlier time. Once the
     /// replica reaches that offset, it counts as caught up as of that time.
     catch_up_target: Option<(Offset, Instant)>,
     /// Whether this voter is not fetching, and so must be sent a BeginQuorumEpoch.
-    pub(crate) is_silent: bool,
+    pub(crate) needs_begin_quorum_epoch: bool,
     /// The version that this voter has persisted of the leader's table of which process acts as
     /// each voter.
     pub(crate) stored_voter_table_version: u64,
@@ -58,7 +58,7 @@ pub(crate) struct Progress {
     /// voter.
     pub(crate) sent_voter_table_version: u64,
     /// The replica's pipelined Fetch session, if any.
-    pub(crate) session: Option<LeaderSession>,
+    pub(crate) pipeline_session: Option<LeaderSession>,
     /// The disk problems reported in the replica's last Fetch.
     pub(crate) disk_problems: DiskTrouble,
     /// The clock and compaction report from the replica's last Fetch, with its arrival time.
@@ -66,59 +66,60 @@ pub(crate) struct Progress {
     /// Whether the connection of the replica's last Fetch has closed.
     pub(crate) is_disconnected: bool,
     /// The transfer rate measurement for responses being sent to the replica.
-    pub(crate) send_rate: Arrival,
+    pub(crate) send_rate: TransferRateMeter,
     /// Whether the replica has fetched as a Quorate observer. If it has no `endpoint`, its release
     /// does not support voter changes.
-    pub(crate) is_quorate: bool,
+    pub(crate) is_quorate_observer: bool,
     /// The replica's advertised address, if it supports voter changes.
     pub(crate) endpoint: Option<Endpoint>,
     /// The id of the fetching process's current run, or 0 if unknown.
-    pub(crate) start: u64,
-    /// The id of the process run that fetched before the current one (`start`). If it reappears,
-    /// two copies of the data directory are running.
-    pub(crate) previous_start_id: u64,
+    pub(crate) process_start_id: u64,
+    /// The id of the process run that fetched before the current one (`process_start_id`). If it
+    /// reappears, two copies of the data directory are running.
+    pub(crate) previous_process_start_id: u64,
     /// Whether the replica has reported that it can catch up from a snapshot.
-    pub(crate) loads_snapshots: bool,
+    pub(crate) supports_snapshots: bool,
     /// The sender metadata from the replica's last valid Fetch.
-    pub(crate) stamp: Option<Stamp>,
+    pub(crate) sender_metadata: Option<SenderMetadata>,
 }
 
 impl Progress {
     pub(crate) fn new(key: ReplicaKey) -> Self {
         Self {
             key,
-            end: None,
+            flushed_end_offset: None,
             last_fetch: None,
             connection: 0,
             last_contact_at: None,
-            accepted_round: 0,
+            last_confirmed_round: 0,
             last_caught_up: None,
-            leader_end: Offset(0),
+            leader_end_at_last_fetch: Offset(0),
             catch_up_target: None,
-            is_silent: false,
+            needs_begin_quorum_epoch: false,
             stored_voter_table_version: 0,
             sent_voter_table_version: 0,
-            session: None,
+            pipeline_session: None,
             disk_problems: DiskTrouble::default(),
             cleanup_report: None,
             is_disconnected: false,
-            send_rate: Arrival::default(),
-            is_quorate: false,
+            send_rate: TransferRateMeter::default(),
+            is_quorate_observer: false,
             endpoint: None,
-            start: 0,
-            previous_start_id: 0,
-            loads_snapshots: false,
-            stamp: None,
+            process_start_id: 0,
+            previous_process_start_id: 0,
+            supports_snapshots: false,
+            sender_metadata: None,
         }
     }
 
     /// Returns whether the replica reports that it is not allowed to lead.
-    pub(crate) fn is_locked(&self) -> bool {
-        self.stamp.is_some_and(|stamp| stamp.is_locked)
+    pub(crate) fn is_ineligible_to_lead(&self) -> bool {
+        self.sender_metadata
+            .is_some_and(|stamp| stamp.is_ineligible_to_lead)
     }
 
     /// Returns whether the replica's last Fetch arrived on `connection`.
-    pub(crate) fn is_on(&self, connection: u64) -> bool {
+    pub(crate) fn uses_connection(&self, connection: u64) -> bool {
         self.last_fetch.is_some() && self.connection == connection
     }
 
@@ -127,7 +128,7 @@ impl Progress {
     pub(crate) fn on_fetch(&mut self, now: Instant, offset: Offset, log_end: Offset) {
         if offset >= log_end {
             self.last_caught_up = Some(now);
-        } else if self.last_fetch.is_some() && offset >= self.leader_end {
+        } else if self.last_fetch.is_some() && offset >= self.leader_end_at_last_fetch {
             self.last_caught_up = self.last_caught_up.max(self.last_fetch);
         }
         // Under a steady load, a replica can always be several responses behind.
@@ -135,10 +136,10 @@ impl Progress {
             self.last_caught_up = self.last_caught_up.max(Some(at));
         }
         self.catch_up_target.get_or_insert((log_end, now));
-        self.end = Some(offset);
+        self.flushed_end_offset = Some(offset);
         self.last_fetch = Some(now);
-        self.leader_end = log_end;
-        self.is_silent = false;
+        self.leader_end_at_last_fetch = log_end;
+        self.needs_begin_quorum_epoch = false;
     }
 
     /// Records a FetchSnapshot request as contact. A later Fetch on the same connection proves that
@@ -146,8 +147,8 @@ impl Progress {
     pub(crate) fn on_snapshot_fetch(&mut self, now: Instant, connection: u64) {
         (self.last_fetch, self.connection) = (Some(now), connection);
         // The log end of an earlier Fetch does not make the replica caught up as of this time.
-        self.leader_end = Offset(i64::MAX);
-        self.is_silent = false;
+        self.leader_end_at_last_fetch = Offset(i64::MAX);
+        self.needs_begin_quorum_epoch = false;
         self.is_disconnected = false;
     }
 
@@ -164,13 +165,13 @@ impl Progress {
     ) {
         let goes_on = request.session.is_some_and(|session| !session.is_first());
         assert!(
-            !goes_on || Some(request.fetch_offset) >= self.end,
+            !goes_on || Some(request.fetch_offset) >= self.flushed_end_offset,
             "{} acknowledges {} after {:?}",
             self.key.id,
             request.fetch_offset,
-            self.end
+            self.flushed_end_offset
         );
-        let heard_at = match &mut self.session {
+        let heard_at = match &mut self.pipeline_session {
             Some(session) if goes_on => session.on_fetch(now, request),
             // A response on another connection may have been lost with it.
             _ => self
@@ -180,17 +181,18 @@ impl Progress {
         if goes_on && heard_at.is_none() {
             // The two sides disagree on the response count, so this session could never renew the
             // lease.
-            self.session = None;
+            self.pipeline_session = None;
         }
         self.last_contact_at = self.last_contact_at.max(heard_at);
         self.connection = request.connection;
         self.disk_problems = request.trouble;
         self.cleanup_report = request.cleanup.map(|report| (now, report));
-        self.is_quorate |= request.wants_lag;
+        self.is_quorate_observer |= request.wants_lag;
         self.is_disconnected = false;
         if !goes_on {
             let opened = request.session.filter(|_| may_open);
-            self.session = opened.map(|session| LeaderSession::new(now, session.id, request));
+            self.pipeline_session =
+                opened.map(|session| LeaderSession::new(now, session.id, request));
         }
     }
 
@@ -214,62 +216,70 @@ impl Progress {
 /// The replication progress of non-voting replicas, limited by [`OBSERVERS_MAX`].
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Observers {
-    by_key: BTreeMap<ReplicaKey, Progress>,
+    progress_by_replica: BTreeMap<ReplicaKey, Progress>,
     /// An estimate of how many observers pipeline their Fetches.
-    pipelining: usize,
-    counted_at: Option<Instant>,
+    pipelining_count: usize,
+    last_recount_at: Option<Instant>,
 }
 
 impl Observers {
     /// Returns the progress of observer `key`, creating it unless the table is full.
-    pub(crate) fn track(&mut self, now: Instant, key: ReplicaKey) -> Option<&mut Progress> {
-        if !self.by_key.contains_key(&key) && self.by_key.len() >= OBSERVERS_MAX {
-            self.by_key.retain(|_, progress| !progress.is_expired(now));
-            if self.by_key.len() >= OBSERVERS_MAX {
+    pub(crate) fn get_or_insert(&mut self, now: Instant, key: ReplicaKey) -> Option<&mut Progress> {
+        if !self.progress_by_replica.contains_key(&key)
+            && self.progress_by_replica.len() >= OBSERVERS_MAX
+        {
+            self.progress_by_replica
+                .retain(|_, progress| !progress.is_expired(now));
+            if self.progress_by_replica.len() >= OBSERVERS_MAX {
                 return None;
             }
         }
-        Some(self.by_key.entry(key).or_insert_with(|| Progress::new(key)))
+        Some(
+            self.progress_by_replica
+                .entry(key)
+                .or_insert_with(|| Progress::new(key)),
+        )
     }
 
     /// Returns whether another observer may pipeline its Fetches. The limit leaves capacity for
     /// other observers' parked Fetches. A periodic recount drops idle observers.
     pub(crate) fn may_pipeline(&mut self, now: Instant) -> bool {
         if self
-            .counted_at
-            .is_none_or(|at| now.ms_since(at) > RECOUNT_MS)
+            .last_recount_at
+            .is_none_or(|at| now.ms_since(at) > OBSERVER_RECOUNT_INTERVAL_MS)
         {
-            self.counted_at = Some(now);
+            self.last_recount_at = Some(now);
             let is_one = |progress: &&Progress| {
-                progress.session.is_some() && progress.has_fetched_within(now, OBSERVER_IDLE_MS)
+                progress.pipeline_session.is_some()
+                    && progress.has_fetched_within(now, OBSERVER_IDLE_TIMEOUT_MS)
             };
-            self.pipelining = self.by_key.values().filter(is_one).count();
+            self.pipelining_count = self.progress_by_replica.values().filter(is_one).count();
         }
-        self.pipelining += 1;
-        self.pipelining <= PIPELINING_MAX
+        self.pipelining_count += 1;
+        self.pipelining_count <= PIPELINING_OBSERVERS_MAX
     }
 
     /// Starts tracking a former voter as an observer.
     pub(crate) fn insert(&mut self, progress: Progress) {
-        self.by_key.insert(progress.key, progress);
+        self.progress_by_replica.insert(progress.key, progress);
     }
 
     /// Removes and returns the progress of an observer that is being promoted.
     pub(crate) fn remove(&mut self, key: ReplicaKey) -> Option<Progress> {
-        self.by_key.remove(&key)
+        self.progress_by_replica.remove(&key)
     }
 
     pub(crate) fn get(&self, key: ReplicaKey) -> Option<&Progress> {
-        self.by_key.get(&key)
+        self.progress_by_replica.get(&key)
     }
 
     pub(crate) fn get_mut(&mut self, key: ReplicaKey) -> Option<&mut Progress> {
-        self.by_key.get_mut(&key)
+        self.progress_by_replica.get_mut(&key)
     }
 
     /// Returns the observers that have not expired, ordered by key.
-    pub(crate) fn active(&self, now: Instant) -> impl Iterator<Item = &Progress> {
-        let all = self.by_key.values();
+    pub(crate) fn iter_active(&self, now: Instant) -> impl Iterator<Item = &Progress> {
+        let all = self.progress_by_replica.values();
         all.filter(move |progress| !progress.is_expired(now))
     }
 }
@@ -319,13 +329,25 @@ mod tests {
     fn observer_table_is_bounded_and_evicts_idle_observers() {
         let mut observers = Observers::default();
         for id in 0..1000 {
-            let progress = observers.track(ms(0), ReplicaKey::of(id)).unwrap();
+            let progress = observers.get_or_insert(ms(0), ReplicaKey::of(id)).unwrap();
             progress.on_fetch(ms(0), Offset(0), Offset(0));
         }
-        assert!(observers.track(ms(300_000), ReplicaKey::of(5)).is_some());
-        assert!(observers.track(ms(300_000), ReplicaKey::of(5000)).is_none());
-        assert_eq!(observers.active(ms(300_000)).count(), 1000);
-        assert_eq!(observers.active(ms(300_001)).count(), 0);
-        assert!(observers.track(ms(300_001), ReplicaKey::of(5000)).is_some());
+        assert!(
+            observers
+                .get_or_insert(ms(300_000), ReplicaKey::of(5))
+                .is_some()
+        );
+        assert!(
+            observers
+                .get_or_insert(ms(300_000), ReplicaKey::of(5000))
+                .is_none()
+        );
+        assert_eq!(observers.iter_active(ms(300_000)).count(), 1000);
+        assert_eq!(observers.iter_active(ms(300_001)).count(), 0);
+        assert!(
+            observers
+                .get_or_insert(ms(300_001), ReplicaKey::of(5000))
+                .is_some()
+        );
     }
 }

@@ -22,15 +22,15 @@ where
 
 /// The votes of one election.
 #[derive(Clone, Debug)]
-pub(crate) struct Tally {
+pub(crate) struct VoteTally {
     votes: Vec<(NodeId, Option<bool>)>,
     /// The number of votes needed to win.
-    needed: usize,
+    votes_needed: usize,
     /// The voters whose votes count only if the election is unanimous.
-    unanimous_only_voters: Vec<NodeId>,
+    voters_counted_if_unanimous: Vec<NodeId>,
 }
 
-impl Tally {
+impl VoteTally {
     /// Creates a tally for `voters` in which `local` has voted for itself.
     ///
     /// # Panics
@@ -42,30 +42,33 @@ impl Tally {
                 .iter()
                 .map(|voter| (voter.key.id, None))
                 .collect(),
-            needed: voters.majority(),
-            unanimous_only_voters: Vec::new(),
+            votes_needed: voters.majority(),
+            voters_counted_if_unanimous: Vec::new(),
         };
-        assert!(tally.record(local, true), "an observer stood for election");
+        assert!(
+            tally.record_vote(local, true),
+            "an observer stood for election"
+        );
         tally
     }
 
     /// Makes the election require the votes of all voters.
-    pub(crate) fn unanimous(mut self) -> Self {
-        self.needed = self.votes.len();
+    pub(crate) fn require_unanimity(mut self) -> Self {
+        self.votes_needed = self.votes.len();
         self
     }
 
     /// Makes the vote of `voter` count only in a unanimous election, because the voter may have
     /// lost records.
     pub(crate) fn count_only_if_unanimous(&mut self, voter: NodeId) {
-        if !self.unanimous_only_voters.contains(&voter) {
-            self.unanimous_only_voters.push(voter);
+        if !self.voters_counted_if_unanimous.contains(&voter) {
+            self.voters_counted_if_unanimous.push(voter);
         }
     }
 
     /// Records the response of `voter`, replacing any earlier one. Returns `false` if it is not a
     /// voter.
-    pub(crate) fn record(&mut self, voter: NodeId, granted: bool) -> bool {
+    pub(crate) fn record_vote(&mut self, voter: NodeId, granted: bool) -> bool {
         match self.votes.iter_mut().find(|(id, _)| *id == voter) {
             Some((_, vote)) => {
                 *vote = Some(granted);
@@ -76,36 +79,36 @@ impl Tally {
     }
 
     /// Returns whether `voter` granted its vote, or `None` if it has not responded.
-    pub(crate) fn vote_of(&self, voter: NodeId) -> Option<bool> {
+    pub(crate) fn recorded_vote(&self, voter: NodeId) -> Option<bool> {
         let entry = self.votes.iter().find(|(id, _)| *id == voter);
         entry.and_then(|(_, vote)| *vote)
     }
 
     /// Returns whether the voters selected by `grants` are enough to win.
-    fn is_won_by(&self, grants: impl Fn(NodeId, Option<bool>) -> bool) -> bool {
+    fn would_win_with_votes(&self, grants: impl Fn(NodeId, Option<bool>) -> bool) -> bool {
         let granting = self.votes.iter().filter(|(id, vote)| grants(*id, *vote));
         let sure = granting
             .clone()
-            .filter(|(id, _)| !self.unanimous_only_voters.contains(id));
-        sure.count() >= self.needed || granting.count() == self.votes.len()
+            .filter(|(id, _)| !self.voters_counted_if_unanimous.contains(id));
+        sure.count() >= self.votes_needed || granting.count() == self.votes.len()
     }
 
     pub(crate) fn is_won(&self) -> bool {
-        self.is_won_by(|_, vote| vote == Some(true))
+        self.would_win_with_votes(|_, vote| vote == Some(true))
     }
 
     /// Returns whether so many voters have refused that the election cannot be won.
     pub(crate) fn is_lost(&self) -> bool {
-        self.is_lost_without(&[])
+        self.is_lost_without_voters(&[])
     }
 
     /// Returns whether the election is lost, assuming that the voters in `gone` will not respond.
-    pub(crate) fn is_lost_without(&self, gone: &[NodeId]) -> bool {
-        !self.is_won_by(|id, vote| vote.unwrap_or(!gone.contains(&id)))
+    pub(crate) fn is_lost_without_voters(&self, gone: &[NodeId]) -> bool {
+        !self.would_win_with_votes(|id, vote| vote.unwrap_or(!gone.contains(&id)))
     }
 
     /// Returns the voters that granted their vote, ascending by id.
-    pub(crate) fn granting(&self) -> Vec<NodeId> {
+    pub(crate) fn granting_voters(&self) -> Vec<NodeId> {
         let granted = self.votes.iter().filter(|(_, vote)| *vote == Some(true));
         granted.map(|(id, _)| *id).collect()
     }
@@ -142,11 +145,11 @@ mod tests {
     fn majority_offset_matches_a_naive_implementation() {
         let mut rng = Rng::new(3);
         for _ in 0..20_000 {
-            let count = rng.index(8);
+            let count = rng.next_index(8);
             let mut ends = Vec::new();
             for _ in 0..count {
-                let offset = i64::try_from(rng.below(6)).unwrap();
-                ends.push((rng.below(4) > 0).then_some(Offset(offset)));
+                let offset = i64::try_from(rng.next_below(6)).unwrap();
+                ends.push((rng.next_below(4) > 0).then_some(Offset(offset)));
             }
             assert_eq!(
                 majority_offset(ends.iter().copied()),
@@ -160,13 +163,13 @@ mod tests {
     fn vote_tally_matches_a_naive_implementation() {
         let mut rng = Rng::new(4);
         for _ in 0..5_000 {
-            let count = i32::try_from(rng.index(7)).unwrap() + 1;
-            let mut tally = Tally::new(&voters(count), 1);
+            let count = i32::try_from(rng.next_index(7)).unwrap() + 1;
+            let mut tally = VoteTally::new(&voters(count), 1);
             let mut responses = alloc::collections::BTreeMap::from([(1, true)]);
-            for _ in 0..rng.index(6) {
-                let voter = i32::try_from(rng.index(7)).unwrap() + 1;
-                let granted = rng.below(2) == 0;
-                assert_eq!(tally.record(voter, granted), voter <= count);
+            for _ in 0..rng.next_index(6) {
+                let voter = i32::try_from(rng.next_index(7)).unwrap() + 1;
+                let granted = rng.next_below(2) == 0;
+                assert_eq!(tally.record_vote(voter, granted), voter <= count);
                 if voter <= count {
                     responses.insert(voter, granted);
                 }
@@ -182,24 +185,24 @@ mod tests {
     /// Conformance 102. Checks that a sole voter wins with its own vote.
     #[test]
     fn sole_voter_wins_its_election_at_once() {
-        let tally = Tally::new(&voters(1), 1);
+        let tally = VoteTally::new(&voters(1), 1);
         assert!(tally.is_won());
-        assert_eq!(tally.granting(), [1]);
+        assert_eq!(tally.granting_voters(), [1]);
     }
 
     /// Conformance 73, 102, 103. Checks that a candidate among three voters wins with one other
     /// vote, and loses with two refusals.
     #[test]
     fn three_voter_election_is_won_by_one_grant_and_lost_by_two_rejections() {
-        let mut tally = Tally::new(&voters(3), 2);
+        let mut tally = VoteTally::new(&voters(3), 2);
         assert!(!tally.is_won() && !tally.is_lost());
-        tally.record(1, false);
-        assert!(!tally.is_lost() && tally.is_lost_without(&[3]));
-        tally.record(3, false);
+        tally.record_vote(1, false);
+        assert!(!tally.is_lost() && tally.is_lost_without_voters(&[3]));
+        tally.record_vote(3, false);
         assert!(tally.is_lost());
-        tally.record(3, true);
+        tally.record_vote(3, true);
         assert!(tally.is_won());
-        assert_eq!(tally.granting(), [2, 3]);
-        assert_eq!(tally.vote_of(1), Some(false));
+        assert_eq!(tally.granting_voters(), [2, 3]);
+        assert_eq!(tally.recorded_vote(1), Some(false));
     }
 }

@@ -26,7 +26,7 @@ use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Peer};
 use alloc::vec::Vec;
 
 /// The upper bound for plausible snapshot offsets. No real log reaches it.
-const OFFSET_LIMIT: i64 = i64::MAX / 2;
+const PLAUSIBLE_OFFSET_MAX: i64 = i64::MAX / 2;
 
 /// A wildcard epoch in a FetchSnapshot request. At position 0, it matches the newest snapshot that
 /// ends at or after the requested offset. At later positions, the end offset must match exactly.
@@ -44,28 +44,28 @@ pub struct StoredSnapshot {
 
 /// A follower's snapshot download in progress.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Loading {
+pub(crate) struct SnapshotDownload {
     id: OffsetAndEpoch,
     /// The number of bytes stored so far.
-    position: u64,
+    stored_bytes: u64,
     /// Whether a chunk is being written to disk.
-    is_storing: bool,
+    is_writing_chunk: bool,
     /// Whether the local log already reaches the snapshot, so that it is kept and replication
     /// continues during the download.
-    keeps_log: bool,
+    should_keep_log: bool,
     /// Whether the next request should be a Fetch, so that the follower keeps up during the
     /// download.
-    fetches_next: bool,
+    should_fetch_records_next: bool,
 }
 
-impl Loading {
-    fn new(id: OffsetAndEpoch, keeps_log: bool) -> Self {
+impl SnapshotDownload {
+    fn new(id: OffsetAndEpoch, should_keep_log: bool) -> Self {
         Self {
             id,
-            position: 0,
-            is_storing: false,
-            keeps_log,
-            fetches_next: false,
+            stored_bytes: 0,
+            is_writing_chunk: false,
+            should_keep_log,
+            should_fetch_records_next: false,
         }
     }
 }
@@ -111,15 +111,15 @@ impl Raft {
     /// # Panics
     /// Panics if `start` is beyond the flushed offset.
     pub fn on_log_trimmed(&mut self, start: OffsetAndEpoch) {
-        self.log.trim(start);
+        self.log.advance_log_start(start);
     }
 
     /// Returns the snapshot that this follower is downloading, and the number of bytes stored so
     /// far.
     #[must_use]
     pub fn loading_snapshot(&self) -> Option<(OffsetAndEpoch, u64)> {
-        let loading = self.loading()?;
-        Some((loading.id, loading.position))
+        let loading = self.snapshot_download()?;
+        Some((loading.id, loading.stored_bytes))
     }
 
     /// Makes a follower download the leader's newest snapshot, if the leader has trimmed its log.
@@ -129,8 +129,8 @@ impl Raft {
             follower.wants_snapshot = true;
         }
         // The snapshot id cannot be requested within a pipelining session.
-        if self.snapshot_probe_position().is_some() {
-            self.end_session();
+        if self.position_forcing_snapshot().is_some() {
+            self.end_follower_session();
         }
     }
 
@@ -138,31 +138,32 @@ impl Raft {
     /// injects a bug.
     #[doc(hidden)]
     #[must_use]
-    pub fn repairs_snapshots(&self) -> bool {
+    pub fn should_repair_snapshots(&self) -> bool {
         !self.is_mutant(Mutant::SnapshotNeverRepaired)
     }
 
     /// Makes a follower download a replacement for its damaged snapshot. The log is kept, so no
     /// acknowledged record is lost.
     #[doc(hidden)]
-    pub fn replace_snapshot(&mut self, now: Instant, out: &mut Outputs) {
+    pub fn replace_damaged_snapshot(&mut self, now: Instant, out: &mut Outputs) {
         let any = OffsetAndEpoch::new(self.log.start(), ANY_EPOCH);
         if let State::Follower(follower) = &mut self.state
-            && follower.loading.is_none()
+            && follower.snapshot_download.is_none()
         {
-            follower.loading = Some(Loading::new(any, true));
-            self.end_session();
+            follower.snapshot_download = Some(SnapshotDownload::new(any, true));
+            self.end_follower_session();
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Returns the minimum end offset of a snapshot that a peer has requested and this replica has
     /// yet to create.
     #[doc(hidden)]
     #[must_use]
-    pub fn wanted_snapshot(&self) -> Option<Offset> {
+    pub fn requested_snapshot_end(&self) -> Option<Offset> {
         let newest = self.newest_snapshot().map(|id| id.offset);
-        self.wanted_snapshot.filter(|end| newest < Some(*end))
+        self.requested_snapshot_end
+            .filter(|end| newest < Some(*end))
     }
 
     /// Appends the current voters record again, so that the driver can update other data stored in
@@ -179,41 +180,41 @@ impl Raft {
         loses_records: bool,
         out: &mut Outputs,
     ) -> Result<Offset, VoterChangeError> {
-        let record = self.changeable_voters()?;
+        let record = self.voters_record_for_change()?;
         let voters = record.voters.clone();
         let reassignment = record.reassignment.clone();
-        let unable = self.replicas_without_snapshots(now);
+        let unable = self.replicas_without_snapshot_support(now);
         if loses_records && !unable.is_empty() {
             return Err(VoterChangeError::Unsupported(unable));
         }
         let offset = self.append_voters(now, voters, reassignment, &[], out);
-        self.settle(now, out);
+        self.run_after_input(now, out);
         Ok(offset)
     }
 
     /// Returns the replicas that have not reported support for snapshots.
-    fn replicas_without_snapshots(&self, now: Instant) -> Vec<NodeId> {
+    fn replicas_without_snapshot_support(&self, now: Instant) -> Vec<NodeId> {
         let State::Leader(leader) = &self.state else {
             return Vec::new();
         };
         let voters = leader.voters.values();
         // A removed voter that never fetched from this leader is gone.
-        let observers = leader.observers.active(now);
+        let observers = leader.observers.iter_active(now);
         let replicas = voters.chain(observers.filter(|one| one.last_fetch.is_some()));
-        let unable = replicas.filter(|replica| !replica.loads_snapshots);
+        let unable = replicas.filter(|replica| !replica.supports_snapshots);
         unable.map(|replica| replica.key.id).collect()
     }
 
-    fn loading(&self) -> Option<&Loading> {
+    fn snapshot_download(&self) -> Option<&SnapshotDownload> {
         match &self.state {
-            State::Follower(follower) => follower.loading.as_ref(),
+            State::Follower(follower) => follower.snapshot_download.as_ref(),
             _ => None,
         }
     }
 
-    fn stop_loading(&mut self) {
+    fn abort_snapshot_download(&mut self) {
         if let State::Follower(follower) = &mut self.state {
-            follower.loading = None;
+            follower.snapshot_download = None;
         }
     }
 
@@ -229,7 +230,7 @@ impl Raft {
         out: &mut Outputs,
     ) {
         if request.current_leader_epoch > self.epoch() {
-            self.on_newer_epoch_outside(now, request.current_leader_epoch, out);
+            self.on_non_voter_with_newer_epoch(now, request.current_leader_epoch, out);
         }
         let stored = self.find_snapshot(request);
         // A node that repairs its snapshot before startup has no replica id. Any node may serve it,
@@ -258,7 +259,7 @@ impl Raft {
         }
         let is_wanted = error == ErrorCode::SNAPSHOT_NOT_FOUND && request.id.epoch == ANY_EPOCH;
         if is_wanted && (1..=self.log.end().0).contains(&request.id.offset.0) {
-            self.wanted_snapshot = self.wanted_snapshot.max(Some(request.id.offset));
+            self.requested_snapshot_end = self.requested_snapshot_end.max(Some(request.id.offset));
         }
         let response = FetchSnapshotResponse {
             error,
@@ -300,7 +301,7 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        if let Some(progress) = leader.progress_of(request.replica) {
+        if let Some(progress) = leader.replica_progress_mut(request.replica) {
             progress.on_snapshot_fetch(now, request.connection);
         }
         if is_voter && request.replica.id != self.local_id() {
@@ -318,13 +319,13 @@ impl Raft {
         from: NodeId,
         out: &mut Outputs,
     ) -> bool {
-        self.end_session();
-        let is_possible = (0..OFFSET_LIMIT).contains(&id.offset.0);
+        self.end_follower_session();
+        let is_possible = (0..PLAUSIBLE_OFFSET_MAX).contains(&id.offset.0);
         if !is_possible || id.epoch < Epoch(0) || id.epoch > self.epoch() {
-            self.conflict("the leader names an impossible snapshot", Some(from), out);
+            self.report_conflict("the leader names an impossible snapshot", Some(from), out);
             return false;
         }
-        let keeps_log = self.log.covers(id);
+        let keeps_log = self.log.reaches_snapshot_end(id);
         // A stored snapshot that is ahead of the log is downloaded again, because the node crashed
         // before replacing its log.
         let has_it = keeps_log && self.newest_snapshot() == Some(id);
@@ -337,14 +338,20 @@ impl Raft {
         let is_needless = has_it && !is_damaged || id.offset < start;
         if let State::Follower(follower) = &mut self.state {
             follower.wants_snapshot = false;
-            follower.loading = (!is_needless).then(|| Loading::new(id, keeps_log));
+            follower.snapshot_download =
+                (!is_needless).then(|| SnapshotDownload::new(id, keeps_log));
         }
         !is_needless
     }
 
     /// Requests the next snapshot chunk if one is due. Returns `true` if the download prevents
     /// sending a Fetch now.
-    pub(crate) fn load_snapshot(&mut self, now: Instant, leader: &Peer, out: &mut Outputs) -> bool {
+    pub(crate) fn request_next_snapshot_chunk(
+        &mut self,
+        now: Instant,
+        leader: &Peer,
+        out: &mut Outputs,
+    ) -> bool {
         let request = FetchSnapshotRequest {
             replica: self.config.local,
             current_leader_epoch: self.epoch(),
@@ -357,18 +364,19 @@ impl Raft {
         let State::Follower(follower) = &mut self.state else {
             return false;
         };
-        let Some(loading) = &mut follower.loading else {
+        let Some(loading) = &mut follower.snapshot_download else {
             return false;
         };
-        let may_fetch = loading.keeps_log && (loading.fetches_next || loading.is_storing);
-        if loading.is_storing || may_fetch || !is_ready {
-            loading.fetches_next &= !(may_fetch && is_ready);
+        let may_fetch = loading.should_keep_log
+            && (loading.should_fetch_records_next || loading.is_writing_chunk);
+        if loading.is_writing_chunk || may_fetch || !is_ready {
+            loading.should_fetch_records_next &= !(may_fetch && is_ready);
             return !may_fetch;
         }
-        loading.fetches_next = true;
+        loading.should_fetch_records_next = true;
         let request = Request::FetchSnapshot(FetchSnapshotRequest {
             id: loading.id,
-            position: i64::try_from(loading.position).unwrap_or(i64::MAX),
+            position: i64::try_from(loading.stored_bytes).unwrap_or(i64::MAX),
             ..request
         });
         self.send(
@@ -383,17 +391,17 @@ impl Raft {
 
     /// Returns whether the leader may hold this replica's Fetch while it waits for new records.
     /// This is not allowed during a snapshot download.
-    pub(crate) fn may_wait(&self) -> bool {
-        self.loading().is_none()
+    pub(crate) fn may_long_poll_fetch(&self) -> bool {
+        self.snapshot_download().is_none()
     }
 
     /// Returns the fetch position of an empty log, which makes the leader respond with its newest
     /// snapshot. Returns `None` if no snapshot is wanted or the leader's log is untrimmed.
-    pub(crate) fn snapshot_probe_position(&self) -> Option<OffsetAndEpoch> {
+    pub(crate) fn position_forcing_snapshot(&self) -> Option<OffsetAndEpoch> {
         let State::Follower(follower) = &self.state else {
             return None;
         };
-        let wants = follower.wants_snapshot && follower.loading.is_none();
+        let wants = follower.wants_snapshot && follower.snapshot_download.is_none();
         (wants && follower.leader_log_start > Offset(0)).then(OffsetAndEpoch::default)
     }
 
@@ -405,7 +413,7 @@ impl Raft {
         response: &FetchSnapshotResponse,
         out: &mut Outputs,
     ) {
-        let Some(mut loading) = self.loading().copied() else {
+        let Some(mut loading) = self.snapshot_download().copied() else {
             self.requests.on_success(from);
             return;
         };
@@ -413,7 +421,7 @@ impl Raft {
             ErrorCode::NONE => {}
             ErrorCode::SNAPSHOT_NOT_FOUND => {
                 // The leader has probably replaced the snapshot with a newer one.
-                self.stop_loading();
+                self.abort_snapshot_download();
                 // An older release names its snapshot only in the response to a Fetch.
                 if loading.id.epoch == ANY_EPOCH {
                     self.look_for_snapshot();
@@ -423,7 +431,7 @@ impl Raft {
                 return;
             }
             error => {
-                self.stop_loading();
+                self.abort_snapshot_download();
                 self.on_fetch_refused(now, from, error, out);
                 return;
             }
@@ -433,19 +441,19 @@ impl Raft {
         if loading.id.epoch == ANY_EPOCH {
             let is_usable = response.id.epoch > ANY_EPOCH && response.id.offset >= self.log.start();
             // The log catches up first. The snapshot is then asked for again.
-            if !is_usable || !self.log.covers(response.id) {
-                self.stop_loading();
+            if !is_usable || !self.log.reaches_snapshot_end(response.id) {
+                self.abort_snapshot_download();
                 self.requests.on_success(from);
                 return;
             }
             loading.id = response.id;
         }
         let position = u64::try_from(response.position).ok();
-        let end = loading.position + response.bytes;
-        let is_asked = response.id == loading.id && position == Some(loading.position);
+        let end = loading.stored_bytes + response.bytes;
+        let is_asked = response.id == loading.id && position == Some(loading.stored_bytes);
         if !is_asked || response.bytes == 0 || end > response.size {
-            self.stop_loading();
-            self.conflict(
+            self.abort_snapshot_download();
+            self.report_conflict(
                 "the leader sends another part of a snapshot",
                 Some(from),
                 out,
@@ -454,13 +462,13 @@ impl Raft {
             return;
         }
         self.requests.on_success(from);
-        loading.is_storing = true;
+        loading.is_writing_chunk = true;
         if let State::Follower(follower) = &mut self.state {
-            follower.loading = Some(loading);
+            follower.snapshot_download = Some(loading);
         }
         out.push(Output::StoreSnapshot {
             id: loading.id,
-            position: loading.position,
+            position: loading.stored_bytes,
             size: response.size,
         });
     }
@@ -475,13 +483,13 @@ impl Raft {
         out: &mut Outputs,
     ) {
         if let State::Follower(follower) = &mut self.state
-            && let Some(loading) = &mut follower.loading
+            && let Some(loading) = &mut follower.snapshot_download
             && loading.id == id
-            && loading.is_storing
+            && loading.is_writing_chunk
         {
-            (loading.position, loading.is_storing) = (position, false);
+            (loading.stored_bytes, loading.is_writing_chunk) = (position, false);
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Reports that snapshot `id` is completely stored and verified. `voters` is the snapshot's
@@ -493,50 +501,53 @@ impl Raft {
         voters: Option<VotersRecord>,
         out: &mut Outputs,
     ) {
-        if let Some(loading) = self.loading().copied()
+        if let Some(loading) = self.snapshot_download().copied()
             && loading.id == id
-            && loading.is_storing
+            && loading.is_writing_chunk
         {
-            self.stop_loading();
+            self.abort_snapshot_download();
             if let Some(leader_id) = self.leader_id()
-                && !self.log.covers(id)
+                && !self.log.reaches_snapshot_end(id)
             {
-                self.replace_log(id, voters, leader_id, out);
+                self.replace_log_with_snapshot(id, voters, leader_id, out);
             }
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Aborts the download of snapshot `id`, because it is corrupt or cannot be stored.
     pub fn on_snapshot_refused(&mut self, now: Instant, id: OffsetAndEpoch, out: &mut Outputs) {
-        if self.loading().is_some_and(|loading| loading.id == id) {
-            self.stop_loading();
+        if self
+            .snapshot_download()
+            .is_some_and(|loading| loading.id == id)
+        {
+            self.abort_snapshot_download();
             if let Some(leader_id) = self.leader_id() {
                 self.requests.on_failure(now, leader_id, &mut self.rng);
             }
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Replaces the whole log with a snapshot, unless that would discard committed records.
-    fn replace_log(
+    fn replace_log_with_snapshot(
         &mut self,
         id: OffsetAndEpoch,
         voters: Option<VotersRecord>,
         from: NodeId,
         out: &mut Outputs,
     ) {
-        if self.known_committed() > id.offset {
+        if self.known_committed_offset() > id.offset {
             let what = "a snapshot ends below the high watermark";
-            self.conflict(what, Some(from), out);
-            self.stop_loading();
+            self.report_conflict(what, Some(from), out);
+            self.abort_snapshot_download();
             return;
         }
-        self.end_session();
-        let generation = self.log.replace(id);
+        self.end_follower_session();
+        let generation = self.log.reset_to_snapshot(id);
         let names_voters = voters.is_some();
         if let Some(voters) = voters {
-            self.voters.replace(voters);
+            self.voters.reset_from_snapshot(voters);
             self.forget_former_voters();
         }
         out.push(Output::ReplaceLog {
@@ -545,7 +556,7 @@ impl Raft {
             names_voters,
         });
         if id.offset > Offset(0) {
-            self.commit_to(id.offset, out);
+            self.advance_committed_offset(id.offset, out);
         }
     }
 
@@ -561,7 +572,7 @@ impl Raft {
 impl LogView {
     /// Returns whether this log reaches the end of snapshot `id` in the same epoch, so that it need
     /// not be replaced.
-    pub(crate) fn covers(&self, id: OffsetAndEpoch) -> bool {
+    pub(crate) fn reaches_snapshot_end(&self, id: OffsetAndEpoch) -> bool {
         let end = self.end_offset_for_epoch(id.epoch);
         end.epoch == id.epoch && end.offset >= id.offset
     }

@@ -6,7 +6,7 @@
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Outputs};
 use crate::raft::{Raft, State};
-use crate::replication::quorum::Tally;
+use crate::replication::quorum::VoteTally;
 use crate::requests::backoff_ms;
 use crate::types::{Instant, NodeId};
 use alloc::vec::Vec;
@@ -18,11 +18,11 @@ pub(crate) struct Candidate {
     started_at: Instant,
     /// The time at which this election is abandoned.
     pub(crate) election_deadline: Instant,
-    pub(crate) tally: Tally,
+    pub(crate) tally: VoteTally,
     /// Whether the election is lost and a retry has been scheduled.
-    lost: bool,
+    has_lost: bool,
     /// The voters that have yet to be notified that this candidate is shutting down.
-    pub(crate) unnotified: Vec<NodeId>,
+    pub(crate) voters_to_notify_of_withdrawal: Vec<NodeId>,
 }
 
 impl Raft {
@@ -34,7 +34,7 @@ impl Raft {
         out: &mut Outputs,
     ) {
         let Some(epoch) = self.candidate_epoch(now, out) else {
-            self.leave_prospective(now, "there is no epoch left", out);
+            self.abandon_pre_vote(now, "there is no epoch left", out);
             return;
         };
         let next = ElectionState {
@@ -44,7 +44,7 @@ impl Raft {
         };
         let state = State::Candidate(self.new_candidate(now));
         self.enter_role(state, next, None, reason, out);
-        self.maybe_win(now, out);
+        self.maybe_become_leader(now, out);
     }
 
     /// Creates the state for a new candidacy, with a random election deadline.
@@ -52,9 +52,9 @@ impl Raft {
         Candidate {
             started_at: now,
             election_deadline: self.random_election_deadline(now),
-            tally: self.new_tally(),
-            lost: false,
-            unnotified: Vec::new(),
+            tally: self.new_vote_tally(),
+            has_lost: false,
+            voters_to_notify_of_withdrawal: Vec::new(),
         }
     }
 
@@ -71,27 +71,27 @@ impl Raft {
             return;
         };
         self.requests.on_success(from);
-        match state.tally.vote_of(from) {
+        match state.tally.recorded_vote(from) {
             Some(before) if before != granted => {
-                self.conflict("a voter changed its vote", Some(from), out);
+                self.report_conflict("a voter changed its vote", Some(from), out);
                 return;
             }
             _ => {}
         }
-        if !state.tally.record(from, granted) {
-            self.conflict("a vote of a node that is not a voter", Some(from), out);
+        if !state.tally.record_vote(from, granted) {
+            self.report_conflict("a vote of a node that is not a voter", Some(from), out);
             return;
         }
-        self.maybe_win(now, out);
-        self.maybe_lose(now);
+        self.maybe_become_leader(now, out);
+        self.maybe_concede_election(now);
     }
 
     /// Becomes leader if this candidate has enough votes.
-    pub(crate) fn maybe_win(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn maybe_become_leader(&mut self, now: Instant, out: &mut Outputs) {
         if let State::Candidate(state) = &self.state
             && state.tally.is_won()
         {
-            let granting = state.tally.granting();
+            let granting = state.tally.granting_voters();
             self.become_leader(now, granting, out);
         }
     }
@@ -99,12 +99,12 @@ impl Raft {
     /// Withdraws the candidacy at shutdown, and schedules a notification so that the voters do not
     /// wait for it (KIP-595, EndQuorumEpoch). Does nothing while the candidate's own vote is not
     /// durable, because no Vote request has been sent yet.
-    pub(crate) fn withdraw(&mut self) {
+    pub(crate) fn withdraw_candidacy(&mut self) {
         let others: Vec<NodeId> = self.other_voters().collect();
         if let State::Candidate(state) = &mut self.state
             && self.election.is_durable()
         {
-            state.unnotified = others;
+            state.voters_to_notify_of_withdrawal = others;
             self.requests.reset();
         }
     }
@@ -113,7 +113,10 @@ impl Raft {
     /// notification is attempted once.
     pub(crate) fn is_withdrawing(&self) -> bool {
         match &self.state {
-            State::Candidate(state) => !state.unnotified.is_empty() || self.requests.is_awaiting(),
+            State::Candidate(state) => {
+                !state.voters_to_notify_of_withdrawal.is_empty()
+                    || self.requests.has_request_in_flight()
+            }
             _ => false,
         }
     }
@@ -121,7 +124,7 @@ impl Raft {
     /// Schedules an election after a short random delay, because this epoch's candidate has
     /// withdrawn.
     pub(crate) fn on_candidate_withdrew(&mut self, now: Instant) {
-        let pause = 1 + self.rng.below(self.config.election_backoff_max_ms);
+        let pause = 1 + self.rng.next_below(self.config.election_backoff_max_ms);
         if self.leader_id().is_none()
             && let State::Unattached(state) = &mut self.state
         {
@@ -132,16 +135,16 @@ impl Raft {
 
     /// Schedules a retry if the reachable voters can no longer elect this candidate. Not waiting
     /// for dead voters resolves split votes quickly.
-    pub(crate) fn maybe_lose(&mut self, now: Instant) {
-        let least_ms = self.min_backoff_ms();
+    pub(crate) fn maybe_concede_election(&mut self, now: Instant) {
+        let least_ms = self.min_election_backoff_ms();
         let waits_for_winner = !self.is_mutant(Mutant::SlowVotesIgnored);
         let State::Candidate(state) = &mut self.state else {
             return;
         };
-        if state.lost || !state.tally.is_lost_without(&self.unreachable_voters) {
+        if state.has_lost || !state.tally.is_lost_without_voters(&self.unreachable_voters) {
             return;
         }
-        state.lost = true;
+        state.has_lost = true;
         self.lost_elections = self.lost_elections.saturating_add(1);
         let pause = backoff_ms(
             self.config.retry_backoff_ms,
@@ -152,7 +155,7 @@ impl Raft {
         // Give a winner time to persist its leadership, which takes about as long as the votes did.
         // The random part keeps two candidates from splitting the vote again.
         let winner_ms = u64::from(waits_for_winner) * now.ms_since(state.started_at);
-        let again = now.plus_ms(winner_ms + 1 + self.rng.below(pause.max(least_ms)));
+        let again = now.plus_ms(winner_ms + 1 + self.rng.next_below(pause.max(least_ms)));
         state.election_deadline = state.election_deadline.min(again);
     }
 }

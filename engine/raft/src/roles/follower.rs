@@ -5,9 +5,9 @@
 //! `sends`). No response can make the follower truncate below the known high watermark.
 
 use crate::election::early::EarlyPreVote;
-use crate::election::failure_detector::SilenceTimer;
+use crate::election::failure_detector::LeaderSilenceTimer;
 use crate::error_code::ErrorCode;
-use crate::identity::stamp::{Mismatch, Stamp};
+use crate::identity::stamp::{PeerRejectionReason, SenderMetadata};
 use crate::membership::voters::VotersRecord;
 use crate::message::{BatchMeta, CleanupProgress, FetchResponse, Lag};
 use crate::mutant::Mutant;
@@ -15,7 +15,7 @@ use crate::output::{ElectionState, Output, Outputs};
 use crate::raft::{Raft, State};
 use crate::replication::log_view::LogView;
 use crate::replication::pipeline::FollowerSession;
-use crate::replication::snapshot::Loading;
+use crate::replication::snapshot::SnapshotDownload;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 /// The maximum number of records in a batch, limited by the 32-bit offset delta.
@@ -35,26 +35,26 @@ pub(crate) struct Follower {
     pub(crate) leader_resigned: bool,
     /// Whether this follower has already postponed an election because its disk is full. It does so
     /// only once after each contact with the leader.
-    pub(crate) has_postponed: bool,
+    pub(crate) has_postponed_election: bool,
     /// The state for starting an early pre-vote if the leader appears dead.
-    pub(crate) early: EarlyPreVote,
-    pub(crate) watch: SilenceTimer,
+    pub(crate) early_pre_vote: EarlyPreVote,
+    pub(crate) silence_timer: LeaderSilenceTimer,
     /// The high watermark last reported by this leader. It never decreases.
     pub(crate) leader_high_watermark: Option<Offset>,
     /// The lag that the leader last reported to this observer, and the time of the report.
     pub(crate) lag: Option<(Instant, Lag)>,
     /// The pipelined Fetch session, if the leader accepted one.
-    pub(crate) session: Option<FollowerSession>,
+    pub(crate) pipeline_session: Option<FollowerSession>,
     /// The id of the pipelining session offered by the Fetch in flight.
-    pub(crate) offered_session: Option<i64>,
+    pub(crate) offered_session_id: Option<i64>,
     /// The snapshot download in progress, if any.
-    pub(crate) loading: Option<Loading>,
+    pub(crate) snapshot_download: Option<SnapshotDownload>,
     /// Whether to download the leader's newest snapshot while keeping the local log.
     pub(crate) wants_snapshot: bool,
     /// The log start offset last reported by the leader.
     pub(crate) leader_log_start: Offset,
     /// The retention and compaction progress last reported by the leader.
-    pub(crate) leader_cleanup: Option<CleanupProgress>,
+    pub(crate) leader_cleanup_progress: Option<CleanupProgress>,
 }
 
 impl Follower {
@@ -63,23 +63,23 @@ impl Follower {
             fetch_deadline,
             has_fetched: false,
             leader_resigned: false,
-            has_postponed: false,
-            early: EarlyPreVote::default(),
-            watch: SilenceTimer::default(),
+            has_postponed_election: false,
+            early_pre_vote: EarlyPreVote::default(),
+            silence_timer: LeaderSilenceTimer::default(),
             leader_high_watermark: None,
             lag: None,
-            session: None,
-            offered_session: None,
-            loading: None,
+            pipeline_session: None,
+            offered_session_id: None,
+            snapshot_download: None,
             wants_snapshot: false,
             leader_log_start: Offset(0),
-            leader_cleanup: None,
+            leader_cleanup_progress: None,
         }
     }
 
     /// Returns the time at which this follower starts a pre-vote.
     pub(crate) fn next_deadline(&self) -> Instant {
-        let early = self.early.deadline.unwrap_or(self.fetch_deadline);
+        let early = self.early_pre_vote.deadline.unwrap_or(self.fetch_deadline);
         early.min(self.fetch_deadline)
     }
 }
@@ -95,12 +95,12 @@ impl Raft {
         reason: &'static str,
         out: &mut Outputs,
     ) {
-        if let Some(identities) = &mut self.identities {
+        if let Some(identities) = &mut self.voter_process_table {
             identities.leader_epoch = epoch;
         }
         assert_ne!(leader_id, self.local_id(), "a replica followed itself");
         let voted = (epoch == self.epoch())
-            .then_some(self.election().voted)
+            .then_some(self.election_state().voted)
             .flatten();
         let fetch_deadline = now.plus_ms(self.config.fetch_timeout_ms);
         self.lost_elections = 0;
@@ -135,8 +135,8 @@ impl Raft {
             && !follower.leader_resigned
         {
             follower.fetch_deadline = now.plus_ms(fetch_timeout_ms);
-            follower.has_postponed = false;
-            follower.early = EarlyPreVote::default();
+            follower.has_postponed_election = false;
+            follower.early_pre_vote = EarlyPreVote::default();
             return true;
         }
         false
@@ -153,7 +153,9 @@ impl Raft {
         let max_ms = self.config.election_backoff_max_ms;
         let pause = match preferred {
             // A restarted leader names no successors, so there is nobody to wait for.
-            [] => self.rng.below(self.config.election_early_jitter_ms + 1),
+            [] => self
+                .rng
+                .next_below(self.config.election_early_jitter_ms + 1),
             _ => successor_backoff_ms(place, preferred.len(), max_ms),
         };
         match &mut self.state {
@@ -169,20 +171,20 @@ impl Raft {
     /// Starts this replica's pending election immediately, because a replica with a shorter log
     /// asked for a pre-vote after the leader resigned or died. Waiting for that replica would be
     /// pointless.
-    pub(crate) fn campaign_after_shorter_log(&mut self, now: Instant) {
+    pub(crate) fn preempt_lagging_candidate(&mut self, now: Instant) {
         match &mut self.state {
             State::Follower(follower) => {
                 if follower.leader_resigned {
                     follower.fetch_deadline = follower.fetch_deadline.min(now);
-                    follower.has_postponed = true;
+                    follower.has_postponed_election = true;
                 }
-                if follower.early.deadline.is_some()
-                    || follower.watch.is_silent && self.voter_without_pre_vote.is_none()
+                if follower.early_pre_vote.deadline.is_some()
+                    || follower.silence_timer.is_silent && self.voter_without_pre_vote.is_none()
                 {
-                    follower.early.deadline = Some(now);
+                    follower.early_pre_vote.deadline = Some(now);
                 }
             }
-            State::Resigned(resigned) if !resigned.defers_to_successors => {
+            State::Resigned(resigned) if !resigned.leaves_election_to_successors => {
                 resigned.election_deadline = resigned.election_deadline.min(now);
                 resigned.campaigns_immediately = true;
             }
@@ -198,19 +200,19 @@ impl Raft {
         response: &FetchResponse,
         batches: &[BatchMeta],
         voters: &[VotersRecord],
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
         let is_of_leader = response.leader.leader_id == self.leader_id()
             && (self.leader_id() == Some(from) || response.error.is_none());
         if !is_of_leader {
-            self.end_session();
+            self.end_follower_session();
             self.requests.back_off_briefly(now, from, &mut self.rng);
             return;
         }
-        self.expect_responses(false, stamp);
+        self.toggle_failure_detector(false, stamp);
         if !response.error.is_none() {
-            self.end_session();
+            self.end_follower_session();
             self.on_fetch_refused(now, from, response.error, out);
             return;
         }
@@ -222,16 +224,16 @@ impl Raft {
             self.restart_fetch_timer(now);
         }
         self.on_voter_table_confirmed(now);
-        self.on_leader_stamp(response, stamp);
+        self.adopt_leader_metadata(response, stamp);
         (self.has_abandoned_pre_vote, self.is_isolated) = (false, false);
-        if !self.join_epoch() {
-            self.end_session();
+        if !self.record_joined_epoch() {
+            self.end_follower_session();
             self.requests.on_failure(now, from, &mut self.rng);
             return;
         }
         if let State::Follower(follower) = &mut self.state {
             follower.leader_log_start = response.log_start_offset;
-            follower.leader_cleanup = response.cleanup;
+            follower.leader_cleanup_progress = response.cleanup;
         }
         if let Some(id) = response.snapshot {
             match self.on_snapshot_offered(id, from, out) {
@@ -242,9 +244,13 @@ impl Raft {
         }
         let end = self.log.end();
         let taken = match response.diverging {
-            Some(diverging) => self.on_diverging(now, diverging, from, out),
-            None if self.is_gap(batches) && !self.appends_gap(batches) => true,
-            None => self.on_records(response, batches, from, voters, out),
+            Some(diverging) => self.truncate_diverging_log(now, diverging, from, out),
+            None if self.has_gap_before_batches(batches)
+                && !self.should_inject_offset_gap(batches) =>
+            {
+                true
+            }
+            None => self.append_fetched_records(response, batches, from, voters, out),
         };
         self.update_session(response, self.log.end() > end);
         if let State::Follower(follower) = &mut self.state {
@@ -258,7 +264,7 @@ impl Raft {
                 self.caught_up_at = Some(now);
             }
         }
-        self.expect_responses(taken && self.leader_id() == Some(from), stamp);
+        self.toggle_failure_detector(taken && self.leader_id() == Some(from), stamp);
         if taken {
             self.requests.on_success(from);
         } else {
@@ -278,7 +284,7 @@ impl Raft {
         self.requests.on_failure(now, from, &mut self.rng);
         if error == ErrorCode::OFFSET_OUT_OF_RANGE {
             let what = "the leader lacks records and has no snapshot of them";
-            self.conflict(what, Some(from), out);
+            self.report_conflict(what, Some(from), out);
         }
         let gave_up = [
             ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -295,12 +301,12 @@ impl Raft {
             self.on_leader_contact(now);
         }
         if let State::Follower(follower) = &mut self.state {
-            follower.watch.was_refused = true;
+            follower.silence_timer.has_error_response = true;
         }
         if !gave_up.contains(&error) {
             return;
         }
-        let pause = 1 + self.rng.below(self.config.election_backoff_max_ms);
+        let pause = 1 + self.rng.next_below(self.config.election_backoff_max_ms);
         if let State::Follower(follower) = &mut self.state
             && !follower.leader_resigned
         {
@@ -311,7 +317,7 @@ impl Raft {
 
     /// Appends the acceptable batches of a Fetch response, and applies its high watermark. Returns
     /// `false` if the batches were all rejected.
-    fn on_records(
+    fn append_fetched_records(
         &mut self,
         response: &FetchResponse,
         batches: &[BatchMeta],
@@ -319,28 +325,28 @@ impl Raft {
         voters: &[VotersRecord],
         out: &mut Outputs,
     ) -> bool {
-        let mut acceptable = acceptable_batches(&self.log, self.epoch(), batches);
-        if self.appends_gap(batches) {
+        let mut acceptable = count_acceptable_batches(&self.log, self.epoch(), batches);
+        if self.should_inject_offset_gap(batches) {
             acceptable = Some(batches.len());
         }
         let Some(count) = acceptable else {
-            self.conflict("batches that do not continue the log", Some(from), out);
+            self.report_conflict("batches that do not continue the log", Some(from), out);
             return false;
         };
         if count > 0 {
             for batch in &batches[..count] {
-                self.log.append_to(batch.end_offset, batch.epoch);
+                self.log.extend_to_offset(batch.end_offset, batch.epoch);
             }
             self.adopt_fetched_voters(voters);
             out.push(Output::AppendFetched { count });
-            if let Some(flushed) = self.falsely_flushed_offset() {
+            if let Some(flushed) = self.injected_false_flushed_offset() {
                 self.log.on_flushed(self.log.generation(), flushed);
             }
         }
         self.on_leader_high_watermark(response.high_watermark, from, out);
         let is_progress = batches.is_empty() || count > 0;
         if !is_progress {
-            self.conflict(
+            self.report_conflict(
                 "batches of a newer epoch than the leader's",
                 Some(from),
                 out,
@@ -374,23 +380,23 @@ impl Raft {
         match (high_watermark, known) {
             (None, None) => {}
             (None, Some(_)) => {
-                self.conflict(
+                self.report_conflict(
                     "a response lacks the leader's high watermark",
                     Some(from),
                     out,
                 );
             }
             (Some(next), known)
-                if next < known.unwrap_or(next) || next < self.committed.unwrap_or(next) =>
+                if next < known.unwrap_or(next) || next < self.committed_offset.unwrap_or(next) =>
             {
-                self.conflict("the leader's high watermark went back", Some(from), out);
+                self.report_conflict("the leader's high watermark went back", Some(from), out);
             }
             (Some(next), _) => {
                 follower.leader_high_watermark = Some(next);
                 let known = next.min(self.log.end());
                 // The local log may still be empty.
                 if known > Offset(0) {
-                    self.commit_to(known, out);
+                    self.advance_committed_offset(known, out);
                 }
             }
         }
@@ -399,7 +405,7 @@ impl Raft {
     /// Truncates a diverging log, and returns whether it did (KIP-595, FetchResponse; Kafka
     /// `ReplicatedLog.truncateToEndOffset`). A truncation that would remove committed records is
     /// refused.
-    fn on_diverging(
+    fn truncate_diverging_log(
         &mut self,
         now: Instant,
         diverging: OffsetAndEpoch,
@@ -407,23 +413,28 @@ impl Raft {
         out: &mut Outputs,
     ) -> bool {
         if diverging.offset < Offset(0) || diverging.epoch < Epoch(0) {
-            self.conflict("a diverging epoch out of range", Some(from), out);
+            self.report_conflict("a diverging epoch out of range", Some(from), out);
             return false;
         }
         let mut end = self.log.truncation_offset(diverging);
-        let mut kept = self.known_committed().max(self.log.start());
+        let mut kept = self.known_committed_offset().max(self.log.start());
         if self.is_mutant(Mutant::CutsCommitted) {
             (end, kept) = (self.log.start(), self.log.start());
         }
         if end < kept || diverging.offset < kept {
-            self.reject_peer(now, from, Mismatch::LacksCommitted { committed: kept }, out);
+            self.reject_peer(
+                now,
+                from,
+                PeerRejectionReason::LacksCommitted { committed: kept },
+                out,
+            );
             return false;
         }
         if end >= self.log.end() {
-            self.conflict("a divergence beyond the log end", Some(from), out);
+            self.report_conflict("a divergence beyond the log end", Some(from), out);
             return false;
         }
-        self.before_cut();
+        self.before_truncation();
         let generation = self.log.truncate_to(end);
         if !self.is_mutant(Mutant::TruncationKeepsVoters) {
             self.voters.truncate_to(end);
@@ -439,7 +450,7 @@ impl Raft {
 
 /// Returns how many batches to append, stopping at the first one from an epoch newer than `epoch`.
 /// Returns `None` if the batches do not continue the log.
-fn acceptable_batches(log: &LogView, epoch: Epoch, batches: &[BatchMeta]) -> Option<usize> {
+fn count_acceptable_batches(log: &LogView, epoch: Epoch, batches: &[BatchMeta]) -> Option<usize> {
     let (mut end, mut last_epoch) = (log.end(), log.last_epoch());
     for (index, batch) in batches.iter().enumerate() {
         if batch.epoch > epoch {
@@ -496,7 +507,7 @@ mod tests {
     }
 
     fn accepted(batches: &[BatchMeta]) -> Option<usize> {
-        acceptable_batches(&log_of_ten(), Epoch(5), batches)
+        count_acceptable_batches(&log_of_ten(), Epoch(5), batches)
     }
 
     #[test]

@@ -11,20 +11,20 @@
 
 use crate::config::{Appended, NotLeader};
 use crate::error_code::ErrorCode;
-use crate::identity::gap::Gap;
-use crate::identity::stamp::Stamp;
-use crate::membership::change_check::Check;
+use crate::identity::gap::RestoreGapState;
+use crate::identity::stamp::SenderMetadata;
+use crate::membership::change_check::LivenessCheck;
 use crate::message::{FetchRequest, FetchResponse, Lag};
 use crate::mutant::Mutant;
 use crate::node_map::NodeMap;
 use crate::output::{ElectionState, Output, Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
-use crate::replication::confirm::Rounds;
-use crate::replication::log_view::FetchPosition;
+use crate::replication::confirm::ConfirmationRounds;
+use crate::replication::log_view::FetchPositionValidity;
 use crate::replication::pipeline::LeaderSession;
 use crate::replication::progress::{Observers, Progress};
 use crate::replication::quorum::majority_offset;
-use crate::transfer::Transfers;
+use crate::transfer::LeaderTransferState;
 use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 use alloc::vec::Vec;
 
@@ -32,7 +32,7 @@ use alloc::vec::Vec;
 /// The limit is global, because anonymous observers cannot be told apart.
 ///
 /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
-const PARKED_MAX: usize = 4096;
+const PARKED_FETCHES_MAX: usize = 4096;
 
 /// A Fetch request that is held until there are new records or a new high watermark.
 #[derive(Clone, Debug)]
@@ -51,60 +51,60 @@ struct ParkedFetch {
 pub(crate) struct Leader {
     /// The log end offset when this epoch began. The high watermark must be above it (KIP-595,
     /// Fetch, step 3).
-    pub(crate) epoch_start: Offset,
+    pub(crate) epoch_start_offset: Offset,
     /// Whether the LeaderChange record has been appended. Until then, no records are accepted or
     /// served.
     pub(crate) has_appended_leader_change: bool,
     /// Voters that granted their vote, for the LeaderChange record.
-    granting: Vec<NodeId>,
+    granting_voters: Vec<NodeId>,
     /// The high watermark, or `None` until a record of this epoch is committed. It is always above
-    /// `epoch_start`.
+    /// `epoch_start_offset`.
     pub(crate) high_watermark: Option<Offset>,
     /// The replication progress of the other voters.
     pub(crate) voters: NodeMap<Progress>,
     pub(crate) observers: Observers,
     /// A duplicate process that uses this leader's node id or an observer's directory. It is
     /// tracked only so that operators can see it.
-    pub(crate) duplicate: Option<Progress>,
+    pub(crate) duplicate_replica: Option<Progress>,
     /// Whether any voter has reported a full disk in this epoch.
     pub(crate) has_seen_full_disk_voter: bool,
-    pub(crate) rounds: Rounds,
+    pub(crate) confirmation_rounds: ConfirmationRounds,
     /// The voter changes that are waiting for a liveness check.
-    pub(crate) checks: Vec<Check>,
+    pub(crate) voter_change_liveness_checks: Vec<LivenessCheck>,
     /// The time at which the leader resigns unless a majority fetches. `None` for a sole voter.
     pub(crate) check_quorum_deadline: Option<Instant>,
     /// The voters that have fetched since the check-quorum timer was last restarted.
-    pub(crate) fetched: Vec<NodeId>,
+    pub(crate) recently_fetched_voters: Vec<NodeId>,
     /// The next time to send BeginQuorumEpoch to voters that are not fetching. `None` for a sole
     /// voter.
-    pub(crate) announce_deadline: Option<Instant>,
-    pub(crate) transfers: Transfers,
+    pub(crate) begin_quorum_epoch_deadline: Option<Instant>,
+    pub(crate) transfer_state: LeaderTransferState,
     /// The first and the latest time at which a non-voter was seen in a newer epoch. The period
     /// restarts after a gap of two fetch timeouts.
-    pub(crate) newer_epoch_seen: Option<(Instant, Instant)>,
-    /// The Fetches that are waiting for new data, in arrival order. See [`PARKED_MAX`] for the
-    /// limit.
-    parked: Vec<ParkedFetch>,
+    pub(crate) newer_epoch_seen_period: Option<(Instant, Instant)>,
+    /// The Fetches that are waiting for new data, in arrival order. See [`PARKED_FETCHES_MAX`] for
+    /// the limit.
+    parked_fetches: Vec<ParkedFetch>,
     /// The earliest time at which records delayed by pipeline pacing must be sent.
-    records_deadline: Option<Instant>,
+    paced_send_deadline: Option<Instant>,
     pub(crate) leading_since: Instant,
     /// Whether observers receive uncommitted records.
     ///
     /// This is off when the voters can change. A voter that learned of its removal before the
     /// commit would stop taking part in elections, which could leave the quorum without a majority.
-    pub(crate) serves_uncommitted: bool,
-    /// See [`Raft::hold_records`].
-    holds_records: bool,
+    pub(crate) sends_uncommitted_to_observers: bool,
+    /// See [`Raft::set_withholding_records`].
+    is_withholding_records: bool,
 }
 
 impl Leader {
     /// Returns the offset up to which `replica` may fetch records.
-    fn end_for(&self, replica: ReplicaKey, log_end: Offset) -> Offset {
+    fn fetchable_end_offset(&self, replica: ReplicaKey, log_end: Offset) -> Offset {
         let is_voter = || {
             let voter = self.voters.get(&replica.id);
             voter.is_some_and(|voter| voter.key == replica)
         };
-        if self.serves_uncommitted || is_voter() {
+        if self.sends_uncommitted_to_observers || is_voter() {
             log_end
         } else {
             self.high_watermark.unwrap_or_default()
@@ -112,9 +112,16 @@ impl Leader {
     }
 
     /// Returns whether records are available to `replica` at `offset`.
-    fn has_records(&self, log_end: Offset, replica: ReplicaKey, offset: Offset) -> bool {
-        let is_held = self.holds_records && Some(offset) >= self.high_watermark;
-        self.has_appended_leader_change && !is_held && self.end_for(replica, log_end) > offset
+    fn has_records_for_replica(
+        &self,
+        log_end: Offset,
+        replica: ReplicaKey,
+        offset: Offset,
+    ) -> bool {
+        let is_held = self.is_withholding_records && Some(offset) >= self.high_watermark;
+        self.has_appended_leader_change
+            && !is_held
+            && self.fetchable_end_offset(replica, log_end) > offset
     }
 
     /// Returns whether the leader's high watermark is above `known`.
@@ -123,61 +130,68 @@ impl Leader {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        let parked = self.parked.iter().map(|parked| parked.deadline).min();
-        let [trouble, transfer, review] = self.transfers.deadlines();
+        let parked = self
+            .parked_fetches
+            .iter()
+            .map(|parked| parked.deadline)
+            .min();
+        let [trouble, transfer, review] = self.transfer_state.deadlines();
         Instant::earliest([
             self.check_quorum_deadline,
-            self.announce_deadline,
+            self.begin_quorum_epoch_deadline,
             trouble,
             transfer,
             review,
-            self.records_deadline,
+            self.paced_send_deadline,
             parked,
         ])
     }
 
     /// Returns the offset at which the response to a Fetch starts. Returns `None` if its pipelining
     /// session has ended, or the session's previous response is still being built.
-    fn next_offset(&mut self, request: &FetchRequest) -> Option<Offset> {
+    fn response_start_offset(&mut self, request: &FetchRequest) -> Option<Offset> {
         match request.session {
             None => Some(request.fetch_offset),
-            Some(_) => self.session_of(request)?.next_offset(),
+            Some(_) => self.pipeline_session_mut(request)?.next_offset(),
         }
     }
 
     /// Returns the pipelining session of a Fetch, if it is still active.
-    fn session_of(&mut self, request: &FetchRequest) -> Option<&mut LeaderSession> {
+    fn pipeline_session_mut(&mut self, request: &FetchRequest) -> Option<&mut LeaderSession> {
         let session = request.session?;
-        let serving = self.progress_of(request.replica)?.session.as_mut();
-        serving.filter(|serving| serving.is(session))
+        let serving = self
+            .replica_progress_mut(request.replica)?
+            .pipeline_session
+            .as_mut();
+        serving.filter(|serving| serving.has_same_id(session))
     }
 
     /// Returns whether pacing allows sending new records to a parked Fetch now. If not, sets a
     /// timer for when it does.
     ///
     /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
-    fn are_records_due(&mut self, now: Instant, request: &FetchRequest) -> bool {
-        let progress = self.progress_of(request.replica);
-        let acknowledged = progress.and_then(|progress| progress.end);
-        let session = self.session_of(request);
-        let due_at = session.map(|session| session.records_due_at(acknowledged));
+    fn pacing_allows_send(&mut self, now: Instant, request: &FetchRequest) -> bool {
+        let progress = self.replica_progress_mut(request.replica);
+        let acknowledged = progress.and_then(|progress| progress.flushed_end_offset);
+        let session = self.pipeline_session_mut(request);
+        let due_at = session.map(|session| session.next_records_send_at(acknowledged));
         let later = due_at.filter(|due_at| *due_at > now);
-        self.records_deadline = Instant::earliest([self.records_deadline, later]);
+        self.paced_send_deadline = Instant::earliest([self.paced_send_deadline, later]);
         later.is_none()
     }
 
     /// Shortens the wait of the Fetches that the leader is holding, so that they are answered by
     /// the time `lingered`, if the high watermark has advanced. In a pipelining session, only the
     /// oldest Fetch is affected.
-    fn shorten_parked_waits(&mut self, lingered: Instant) {
+    fn shorten_parked_fetch_waits(&mut self, lingered: Instant) {
         let high_watermark = self.high_watermark;
-        let mut all = core::mem::take(&mut self.parked);
+        let mut all = core::mem::take(&mut self.parked_fetches);
         for parked in &mut all {
             let progress = parked
                 .request
                 .session
-                .and_then(|_| self.progress_of(parked.request.replica));
-            let session = progress.and_then(|progress| progress.session.as_mut());
+                .and_then(|_| self.replica_progress_mut(parked.request.replica));
+            let session = progress.and_then(|progress| progress.pipeline_session.as_mut());
             let known = session.map_or(&mut parked.high_watermark, |session| {
                 &mut session.sent_high_watermark
             });
@@ -186,11 +200,11 @@ impl Leader {
                 parked.deadline = parked.deadline.min(lingered);
             }
         }
-        self.parked = all;
+        self.parked_fetches = all;
     }
 
     /// Returns the mutable replication progress of a voter or observer.
-    pub(crate) fn progress_of(&mut self, replica: ReplicaKey) -> Option<&mut Progress> {
+    pub(crate) fn replica_progress_mut(&mut self, replica: ReplicaKey) -> Option<&mut Progress> {
         match self.voters.get_mut(&replica.id) {
             Some(voter) if voter.key == replica => Some(voter),
             _ => self.observers.get_mut(replica),
@@ -203,11 +217,11 @@ impl Leader {
     /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     pub(crate) fn drop_parked_fetch(&mut self, token: RequestToken) -> Option<NodeId> {
         let is_it = |parked: &ParkedFetch| parked.token == token;
-        let index = self.parked.iter().position(is_it)?;
-        let request = self.parked.remove(index).request;
+        let index = self.parked_fetches.iter().position(is_it)?;
+        let request = self.parked_fetches.remove(index).request;
         let voter = self.voters.get_mut(&request.replica.id)?;
-        voter.is_disconnected |= voter.is_on(request.connection);
-        let is_latest = voter.key == request.replica && voter.is_on(request.connection);
+        voter.is_disconnected |= voter.uses_connection(request.connection);
+        let is_latest = voter.key == request.replica && voter.uses_connection(request.connection);
         is_latest.then_some(request.replica.id)
     }
 
@@ -215,8 +229,8 @@ impl Leader {
     /// limits.
     ///
     /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
-    pub(crate) fn take_parked(&mut self) -> Vec<(RequestToken, i32)> {
-        let parked = self.parked.drain(..);
+    pub(crate) fn take_parked_fetches(&mut self) -> Vec<(RequestToken, i32)> {
+        let parked = self.parked_fetches.drain(..);
         parked
             .map(|parked| (parked.token, parked.request.max_bytes))
             .collect()
@@ -226,38 +240,43 @@ impl Leader {
 impl Raft {
     /// Becomes the leader of the current epoch. The LeaderChange record and the announcements wait
     /// until the election state is durable.
-    pub(crate) fn become_leader(&mut self, now: Instant, granting: Vec<NodeId>, out: &mut Outputs) {
+    pub(crate) fn become_leader(
+        &mut self,
+        now: Instant,
+        granting_voters: Vec<NodeId>,
+        out: &mut Outputs,
+    ) {
         let others = self.voters().voters().iter().map(|voter| voter.key);
         let others = others.filter(|key| key.id != self.local_id());
         let voters: NodeMap<_> = others.map(|key| (key.id, Progress::new(key))).collect();
         let has_peers = !voters.is_empty();
-        let check_quorum_deadline = now.plus_ms(self.check_quorum_ms());
-        let transfers = self.new_transfers(now, has_peers);
+        let check_quorum_deadline = now.plus_ms(self.check_quorum_timeout_ms());
+        let transfer_state = self.new_transfer_state(now, has_peers);
         let leader = Leader {
-            epoch_start: self.log.end(),
+            epoch_start_offset: self.log.end(),
             has_appended_leader_change: false,
-            granting,
+            granting_voters,
             high_watermark: None,
             voters,
             observers: Observers::default(),
-            duplicate: None,
+            duplicate_replica: None,
             has_seen_full_disk_voter: false,
-            rounds: Rounds::default(),
-            checks: Vec::new(),
+            confirmation_rounds: ConfirmationRounds::default(),
+            voter_change_liveness_checks: Vec::new(),
             check_quorum_deadline: has_peers.then_some(check_quorum_deadline),
-            fetched: Vec::new(),
-            announce_deadline: has_peers.then_some(now),
-            transfers,
-            newer_epoch_seen: None,
-            parked: Vec::new(),
-            records_deadline: None,
+            recently_fetched_voters: Vec::new(),
+            begin_quorum_epoch_deadline: has_peers.then_some(now),
+            transfer_state,
+            newer_epoch_seen_period: None,
+            parked_fetches: Vec::new(),
+            paced_send_deadline: None,
             leading_since: now,
-            holds_records: false,
-            serves_uncommitted: !self.has_voters_in_log()
+            is_withholding_records: false,
+            sends_uncommitted_to_observers: !self.has_voters_in_log()
                 || self.is_mutant(Mutant::RemovalToldEarly),
         };
         self.lost_elections = 0;
-        self.on_leads(now);
+        self.record_leadership_start(now);
         self.check_transfer_outcome(now, None);
         let next = ElectionState {
             epoch: self.epoch(),
@@ -270,7 +289,7 @@ impl Raft {
 
     /// Appends the LeaderChange record once the leadership is durable
     /// (KIP-595, "LeaderChangeMessage"). The first leader of a quorum also writes its voters.
-    pub(crate) fn maybe_begin_epoch(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn maybe_append_leader_change(&mut self, now: Instant, out: &mut Outputs) {
         let epoch = self.epoch();
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -283,19 +302,21 @@ impl Raft {
         let voters = voters.map(|voter| voter.key.id).collect();
         assert_eq!(
             self.log.end(),
-            leader.epoch_start,
+            leader.epoch_start_offset,
             "appended before the epoch began"
         );
-        let granting = core::mem::take(&mut leader.granting);
-        let base_offset = self.log.append_to(Offset(leader.epoch_start.0 + 1), epoch);
+        let granting = core::mem::take(&mut leader.granting_voters);
+        let base_offset = self
+            .log
+            .extend_to_offset(Offset(leader.epoch_start_offset.0 + 1), epoch);
         out.push(Output::AppendLeaderChange {
             base_offset,
             epoch,
             voters,
             granting,
         });
-        if self.gap() == Gap::Settled {
-            self.maybe_write_first_voters(now, out);
+        if self.restore_gap() == RestoreGapState::Settled {
+            self.maybe_append_initial_voters(now, out);
             self.maybe_write_bootstrap_voters(now, out);
         }
     }
@@ -309,10 +330,10 @@ impl Raft {
                 if leader.has_appended_leader_change
                     && !leader.is_transferring_leadership()
                     && !self.has_storage_failed
-                    && self.gap() == Gap::Settled =>
+                    && self.restore_gap() == RestoreGapState::Settled =>
             {
                 let end = Offset(self.log.end().0 + i64::from(record_count));
-                let base_offset = self.log.append_to(end, epoch);
+                let base_offset = self.log.extend_to_offset(end, epoch);
                 Ok(Appended { base_offset, epoch })
             }
             _ => Err(NotLeader {
@@ -326,9 +347,9 @@ impl Raft {
     /// Their Fetches are parked as if the log had not grown, and the first [`Raft::finish_turn`]
     /// after the hold answers them. The driver uses this to send several appends in one response.
     #[doc(hidden)]
-    pub fn hold_records(&mut self, holds: bool) {
+    pub fn set_withholding_records(&mut self, holds: bool) {
         if let State::Leader(leader) = &mut self.state {
-            leader.holds_records = holds;
+            leader.is_withholding_records = holds;
         }
     }
 
@@ -339,50 +360,50 @@ impl Raft {
         now: Instant,
         token: RequestToken,
         request: &FetchRequest,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
         if request.current_leader_epoch < self.epoch() && self.is_mutant(Mutant::DeposedFetchCounts)
         {
-            self.on_acknowledged(now, request, stamp, out);
+            self.record_fetch_acknowledgement(now, request, stamp, out);
         }
         if request.current_leader_epoch > self.epoch() {
-            self.on_newer_epoch_outside(now, request.current_leader_epoch, out);
+            self.on_non_voter_with_newer_epoch(now, request.current_leader_epoch, out);
         }
         self.note_duplicate_leader_id(now, request.replica);
-        if let Some(error) = self.check_fetch(request) {
+        if let Some(error) = self.validate_fetch_request(request) {
             self.refuse_fetch(token, request.max_bytes, error, out);
             return;
         }
-        if self.is_of_ended_session(request) {
+        if self.is_stale_pipelined_fetch(request) {
             let response = self.fetch_response(ErrorCode::NONE, None, None);
             self.respond_to_fetch(token, request, response, out);
             return;
         }
         let position = OffsetAndEpoch::new(request.fetch_offset, request.last_fetched_epoch);
-        match self.log.validate(position) {
-            FetchPosition::NeedsSnapshot(Some(id)) => {
-                self.end_pipeline_session(request.replica);
+        match self.log.validate_fetch_position(position) {
+            FetchPositionValidity::NeedsSnapshot(Some(id)) => {
+                self.end_leader_session(request.replica);
                 let response = self.snapshot_response(id);
                 self.respond_to_fetch(token, request, response, out);
             }
-            FetchPosition::NeedsSnapshot(None) => {
+            FetchPositionValidity::NeedsSnapshot(None) => {
                 let error = ErrorCode::OFFSET_OUT_OF_RANGE;
                 self.refuse_fetch(token, request.max_bytes, error, out);
             }
-            FetchPosition::Diverging(end) => {
-                self.end_pipeline_session(request.replica);
+            FetchPositionValidity::Diverging(end) => {
+                self.end_leader_session(request.replica);
                 let response = self.fetch_response(ErrorCode::NONE, Some(end), None);
                 self.respond_to_fetch(token, request, response, out);
             }
-            FetchPosition::Valid => {
-                self.on_acknowledged(now, request, stamp, out);
-                self.respond_or_park(now, token, request, out);
+            FetchPositionValidity::Valid => {
+                self.record_fetch_acknowledgement(now, request, stamp, out);
+                self.respond_to_or_park_fetch(now, token, request, out);
             }
         }
     }
 
-    pub(crate) fn check_fetch(&self, request: &FetchRequest) -> Option<ErrorCode> {
+    pub(crate) fn validate_fetch_request(&self, request: &FetchRequest) -> Option<ErrorCode> {
         let epoch = request.current_leader_epoch;
         let in_range = request.fetch_offset >= Offset(0)
             && request.last_fetched_epoch >= Epoch(0)
@@ -431,7 +452,7 @@ impl Raft {
         let is_in_session = response.next_offset.is_some();
         let log_end = self.log.end();
         let records_end = match &self.state {
-            State::Leader(leader) => leader.end_for(request.replica, log_end),
+            State::Leader(leader) => leader.fetchable_end_offset(request.replica, log_end),
             _ => log_end,
         };
         let output = Output::RespondFetch {
@@ -470,11 +491,11 @@ impl Raft {
 
     /// Counts a Fetch as an acknowledgement of all records below its offset, and as contact for
     /// check-quorum. Its position must have been validated against this log.
-    fn on_acknowledged(
+    fn record_fetch_acknowledgement(
         &mut self,
         now: Instant,
         request: &FetchRequest,
-        stamp: Option<&Stamp>,
+        stamp: Option<&SenderMetadata>,
         out: &mut Outputs,
     ) {
         let (log_end, local_id) = (self.log.end(), self.local_id());
@@ -492,7 +513,7 @@ impl Raft {
         // A new leader serves observers nothing yet, which must not make an empty one caught up.
         // The first leader's own log is empty too, until its election is durable.
         let visible_end = if leader.high_watermark.is_some() {
-            leader.end_for(request.replica, log_end)
+            leader.fetchable_end_offset(request.replica, log_end)
         } else {
             log_end.max(Offset(1))
         };
@@ -501,15 +522,19 @@ impl Raft {
         let progress = if is_voter {
             leader.voters.get_mut(&request.replica.id)
         } else {
-            leader.observers.track(now, request.replica)
+            leader.observers.get_or_insert(now, request.replica)
         };
         if let Some(progress) = progress {
             progress.key = request.replica;
-            progress.stamp = stamp.copied();
-            let before = if keeps_sent { progress.session } else { None };
+            progress.sender_metadata = stamp.copied();
+            let before = if keeps_sent {
+                progress.pipeline_session
+            } else {
+                None
+            };
             progress.record_fetch_status(now, request, may_open);
-            if let (Some(before), Some(session)) = (before, &mut progress.session) {
-                session.keep_next(before);
+            if let (Some(before), Some(session)) = (before, &mut progress.pipeline_session) {
+                session.inherit_send_position(before);
             }
             progress.on_fetch(now, request.fetch_offset, visible_end);
         }
@@ -526,20 +551,20 @@ impl Raft {
     /// `LeaderState.updateCheckQuorumForFollowingVoter`).
     pub(crate) fn on_voter_contact(&mut self, now: Instant, voter: NodeId) {
         let others_needed = self.voters().majority() - 1;
-        let restarted = now.plus_ms(self.check_quorum_ms());
+        let restarted = now.plus_ms(self.check_quorum_timeout_ms());
         let State::Leader(leader) = &mut self.state else {
             return;
         };
         // If this process was paused, voters that fetched before the pause may now follow another
         // leader.
         if leader.check_quorum_deadline.is_some_and(|due| due <= now) {
-            leader.fetched.clear();
+            leader.recently_fetched_voters.clear();
         }
-        if !leader.fetched.contains(&voter) {
-            leader.fetched.push(voter);
+        if !leader.recently_fetched_voters.contains(&voter) {
+            leader.recently_fetched_voters.push(voter);
         }
-        if leader.fetched.len() >= others_needed {
-            leader.fetched.clear();
+        if leader.recently_fetched_voters.len() >= others_needed {
+            leader.recently_fetched_voters.clear();
             leader.check_quorum_deadline = Some(restarted);
         }
     }
@@ -561,7 +586,7 @@ impl Raft {
         };
         let mut lately = leader.voters.values().filter(is_recent).count();
         if counts_removed {
-            lately += leader.observers.active(now).filter(is_recent).count();
+            lately += leader.observers.iter_active(now).filter(is_recent).count();
         }
         lately + 1 >= self.voters().majority() || self.is_mutant(Mutant::LeaseIgnored)
     }
@@ -577,16 +602,19 @@ impl Raft {
         let flushed = if self.is_mutant(Mutant::LeaderCountsUnflushed) {
             self.log.end()
         } else {
-            self.log.flushed()
+            self.log.flushed_offset()
         };
-        if self.awaits_bootstrap_flush(now) && self.gap() == Gap::Settled {
+        if self.awaits_bootstrap_flush(now) && self.restore_gap() == RestoreGapState::Settled {
             return;
         }
         let majority = self.voters().majority();
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        let others = leader.voters.values().map(|progress| progress.end);
+        let others = leader
+            .voters
+            .values()
+            .map(|progress| progress.flushed_end_offset);
         let ends = others.chain([Some(flushed)]);
         // Fast path: usually the high watermark cannot advance, which a single pass shows.
         let ahead = ends.clone().filter(|end| *end > leader.high_watermark);
@@ -597,20 +625,20 @@ impl Raft {
             return;
         };
         let is_of_this_epoch =
-            offset > leader.epoch_start || commits_old_epoch && offset > Offset(0);
+            offset > leader.epoch_start_offset || commits_old_epoch && offset > Offset(0);
         if is_of_this_epoch && Some(offset) > leader.high_watermark {
-            match self.history.current.gap {
-                Gap::Settled => {}
-                Gap::Open => return self.finalize_restore_offset(),
-                Gap::Agreed => return,
+            match self.log_identity.current_identity.restore_gap {
+                RestoreGapState::Settled => {}
+                RestoreGapState::Open => return self.finalize_restore_offset(),
+                RestoreGapState::Agreed => return,
             }
             leader.high_watermark = Some(offset);
-            leader.transfers.on_commit(now, offset, flushed);
-            self.commit_to(offset, out);
+            leader.transfer_state.on_commit(now, offset, flushed);
+            self.advance_committed_offset(offset, out);
         }
     }
 
-    fn respond_or_park(
+    fn respond_to_or_park_fetch(
         &mut self,
         now: Instant,
         token: RequestToken,
@@ -623,8 +651,8 @@ impl Raft {
             return;
         };
         let mut request = request.clone();
-        match leader.session_of(&request) {
-            Some(session) => session.on_waiting(),
+        match leader.pipeline_session_mut(&request) {
+            Some(session) => session.add_waiting_fetch(),
             // The request may have offered a session that was declined.
             None => request.session = None,
         }
@@ -639,8 +667,8 @@ impl Raft {
             if leader.has_newer_high_watermark(known) {
                 wait_ms = wait_ms.min(linger_ms);
             }
-            let is_full = !is_voter && leader.parked.len() >= PARKED_MAX;
-            if leader.has_records(log_end, request.replica, request.fetch_offset)
+            let is_full = !is_voter && leader.parked_fetches.len() >= PARKED_FETCHES_MAX;
+            if leader.has_records_for_replica(log_end, request.replica, request.fetch_offset)
                 || wait_ms == 0
                 || is_full
             {
@@ -648,7 +676,7 @@ impl Raft {
                 return;
             }
         }
-        leader.parked.push(ParkedFetch {
+        leader.parked_fetches.push(ParkedFetch {
             token,
             request,
             deadline: now.plus_ms(wait_ms),
@@ -668,21 +696,21 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        let next_offset = leader.next_offset(request);
-        let records_from =
-            next_offset.filter(|offset| leader.has_records(log_end, request.replica, *offset));
-        if let Some(session) = leader.session_of(request) {
-            session.on_responding(now, token, records_from.is_some());
+        let next_offset = leader.response_start_offset(request);
+        let records_from = next_offset
+            .filter(|offset| leader.has_records_for_replica(log_end, request.replica, *offset));
+        if let Some(session) = leader.pipeline_session_mut(request) {
+            session.on_fetch_answered(now, token, records_from.is_some());
         }
         let mut response = self.fetch_response(ErrorCode::NONE, None, records_from);
         response.next_offset = next_offset.filter(|_| request.session.is_some());
         if request.wants_lag {
-            response.lag = self.lag_of(now, request.replica);
+            response.lag = self.observer_lag(now, request.replica);
         }
         self.respond_to_fetch(token, request, response, out);
     }
 
-    fn lag_of(&self, now: Instant, observer: ReplicaKey) -> Option<Lag> {
+    fn observer_lag(&self, now: Instant, observer: ReplicaKey) -> Option<Lag> {
         let State::Leader(leader) = &self.state else {
             return None;
         };
@@ -701,19 +729,19 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        leader.records_deadline = None;
-        if leader.parked.is_empty() {
+        leader.paced_send_deadline = None;
+        if leader.parked_fetches.is_empty() {
             return;
         }
         if leader.has_appended_leader_change {
-            leader.shorten_parked_waits(now.plus_ms(self.config.fetch_hw_linger_ms));
+            leader.shorten_parked_fetch_waits(now.plus_ms(self.config.fetch_hw_linger_ms));
         }
-        self.respond_to_parked(now, out, |leader, log_end, parked| {
-            let next_offset = leader.next_offset(&parked.request);
+        self.release_due_parked_fetches(now, out, |leader, log_end, parked| {
+            let next_offset = leader.response_start_offset(&parked.request);
             let replica = parked.request.replica;
-            let has_records =
-                next_offset.is_some_and(|offset| leader.has_records(log_end, replica, offset));
-            let is_due = has_records && leader.are_records_due(now, &parked.request);
+            let has_records = next_offset
+                .is_some_and(|offset| leader.has_records_for_replica(log_end, replica, offset));
+            let is_due = has_records && leader.pacing_allows_send(now, &parked.request);
             is_due || parked.deadline <= now
         });
     }
@@ -721,15 +749,22 @@ impl Raft {
     /// Responds immediately to all parked Fetches of the given node.
     ///
     /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
-    pub(crate) fn respond_to_parked_of(&mut self, now: Instant, voter: NodeId, out: &mut Outputs) {
-        self.respond_to_parked(now, out, |_, _, parked| parked.request.replica.id == voter);
+    pub(crate) fn release_node_parked_fetches(
+        &mut self,
+        now: Instant,
+        voter: NodeId,
+        out: &mut Outputs,
+    ) {
+        self.release_due_parked_fetches(now, out, |_, _, parked| {
+            parked.request.replica.id == voter
+        });
     }
 
     /// Responds to the parked Fetches for which `is_due` holds. They are evaluated one by one,
     /// because a response affects the next Fetch of the same session.
     ///
     /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
-    fn respond_to_parked(
+    fn release_due_parked_fetches(
         &mut self,
         now: Instant,
         out: &mut Outputs,
@@ -739,7 +774,7 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        let mut parked = core::mem::take(&mut leader.parked);
+        let mut parked = core::mem::take(&mut leader.parked_fetches);
         parked.retain(|parked| {
             let State::Leader(leader) = &mut self.state else {
                 unreachable!("no answer ends a leadership");
@@ -751,13 +786,13 @@ impl Raft {
             !is_due
         });
         if let State::Leader(leader) = &mut self.state {
-            leader.parked = parked;
+            leader.parked_fetches = parked;
         }
     }
 
     /// Fires the leader's timers.
     pub(crate) fn on_leader_timers(&mut self, now: Instant, out: &mut Outputs) {
-        self.respond_to_parked(now, out, |_, _, parked| parked.deadline <= now);
+        self.release_due_parked_fetches(now, out, |_, _, parked| parked.deadline <= now);
         let half_fetch_timeout_ms = self.config.fetch_timeout_ms / 2;
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -767,26 +802,30 @@ impl Raft {
             self.resign(now, "no majority of the voters fetches", out);
             return;
         }
-        if leader.announce_deadline.is_some_and(|due| due <= now) {
-            leader.announce_deadline = Some(now.plus_ms(half_fetch_timeout_ms.max(1)));
+        if leader
+            .begin_quorum_epoch_deadline
+            .is_some_and(|due| due <= now)
+        {
+            leader.begin_quorum_epoch_deadline = Some(now.plus_ms(half_fetch_timeout_ms.max(1)));
             for progress in leader.voters.values_mut() {
-                progress.is_silent = !progress.has_fetched_within(now, half_fetch_timeout_ms);
+                progress.needs_begin_quorum_epoch =
+                    !progress.has_fetched_within(now, half_fetch_timeout_ms);
             }
         }
         self.maybe_transfer_for_disk_problem(now, out);
-        self.review_priorities(now, out);
+        self.maybe_transfer_by_priority(now, out);
         self.transfer_if_disk_stalled(now, out);
     }
 
     /// Handles a successful BeginQuorumEpoch response.
-    pub(crate) fn on_begin_acknowledged(&mut self, from: NodeId, id: RequestId) {
+    pub(crate) fn on_begin_epoch_acknowledged(&mut self, from: NodeId, id: RequestId) {
         self.requests.on_success(from);
-        let is_observer = self.on_round_accepted(id);
+        let is_observer = self.on_confirmation_accepted(id);
         if let State::Leader(leader) = &mut self.state
             && !is_observer
             && let Some(progress) = leader.voters.get_mut(&from)
         {
-            progress.is_silent = false;
+            progress.needs_begin_quorum_epoch = false;
             progress.stored_voter_table_version = progress.sent_voter_table_version;
         }
     }

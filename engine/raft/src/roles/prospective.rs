@@ -3,11 +3,11 @@
 //! Entering the role writes nothing to disk. The epoch's leader and vote are kept, because the
 //! replica may resume following.
 
-use crate::election::early::SavedFollower;
+use crate::election::early::SavedFollowerState;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
-use crate::replication::quorum::Tally;
+use crate::replication::quorum::VoteTally;
 use crate::types::{Instant, NodeId};
 use alloc::vec::Vec;
 
@@ -16,14 +16,14 @@ use alloc::vec::Vec;
 pub(crate) struct Prospective {
     /// The time at which the pre-vote is abandoned.
     pub(crate) election_deadline: Instant,
-    pub(crate) tally: Tally,
+    pub(crate) tally: VoteTally,
     /// Whether this epoch's leader has resigned. If so, there is no leader to return to, and
     /// refusals are retried because those voters may not know yet.
     pub(crate) leader_resigned: bool,
     /// The follower state to restore on failure, if the pre-vote started before the fetch timeout.
-    pub(crate) saved_follower: Option<SavedFollower>,
+    pub(crate) saved_follower_state: Option<SavedFollowerState>,
     /// The voters that do not support pre-votes, and so can neither grant nor refuse one.
-    pub(crate) without_pre_vote: Vec<NodeId>,
+    pub(crate) voters_without_pre_vote: Vec<NodeId>,
 }
 
 impl Raft {
@@ -46,27 +46,27 @@ impl Raft {
         };
         let state = Prospective {
             election_deadline: self.random_election_deadline(now),
-            tally: self.new_tally(),
+            tally: self.new_vote_tally(),
             leader_resigned,
-            saved_follower: self.saved_follower(now),
-            without_pre_vote: Vec::new(),
+            saved_follower_state: self.follower_state_to_restore(now),
+            voters_without_pre_vote: Vec::new(),
         };
         if let State::Resigned(_) = self.state {
             // Only a sole voter takes this path, because no other node can become its leader.
             assert_eq!(self.voters().len(), 1, "resigned, then prospective");
         }
-        let unchanged = *self.election();
+        let unchanged = *self.election_state();
         let endpoint = self.leader_endpoint.clone();
         self.enter_role(State::Prospective(state), unchanged, endpoint, reason, out);
         if !leader_resigned && let Some(leader_id) = self.leader_id() {
             // The leader is presumed dead, so the election should not wait for its vote.
             self.on_voter_unreachable(leader_id);
         }
-        self.settle_pre_vote(now, out);
+        self.check_pre_vote_outcome(now, out);
     }
 
     /// Counts a pre-vote response. Unlike a vote, it may replace an earlier response.
-    pub(crate) fn on_pre_vote(
+    pub(crate) fn count_pre_vote(
         &mut self,
         now: Instant,
         from: NodeId,
@@ -76,8 +76,8 @@ impl Raft {
         let State::Prospective(state) = &mut self.state else {
             return;
         };
-        if !state.tally.record(from, granted) {
-            self.conflict("a pre-vote of a replica that is no voter", Some(from), out);
+        if !state.tally.record_vote(from, granted) {
+            self.report_conflict("a pre-vote of a replica that is no voter", Some(from), out);
             return;
         }
         self.voter_without_pre_vote = self.voter_without_pre_vote.filter(|id| *id != from);
@@ -87,7 +87,7 @@ impl Raft {
             // Retry after a backoff, because the voter may change its response.
             self.requests.on_failure(now, from, &mut self.rng);
         }
-        self.settle_pre_vote(now, out);
+        self.check_pre_vote_outcome(now, out);
     }
 
     /// Handles a voter without pre-vote support by falling back to a real election (KIP-996).
@@ -107,16 +107,18 @@ impl Raft {
         let State::Prospective(state) = &mut self.state else {
             return;
         };
-        if is_patient && !state.without_pre_vote.contains(&from) {
-            state.without_pre_vote.push(from);
+        if is_patient && !state.voters_without_pre_vote.contains(&from) {
+            state.voters_without_pre_vote.push(from);
         }
         let reason = "a voter does not know pre-votes";
-        let is_early = state.saved_follower.is_some_and(|back| back.is_open(now));
+        let is_early = state
+            .saved_follower_state
+            .is_some_and(|back| back.is_before_fetch_deadline(now));
         self.voter_without_pre_vote = Some(from);
         if is_early {
-            self.leave_prospective(now, reason, out);
+            self.abandon_pre_vote(now, reason, out);
         } else if is_patient {
-            self.settle_pre_vote(now, out);
+            self.check_pre_vote_outcome(now, out);
         } else {
             self.become_candidate(now, reason, out);
         }
@@ -129,11 +131,11 @@ impl Raft {
         let State::Prospective(state) = &self.state else {
             return false;
         };
-        let silent = &state.without_pre_vote;
+        let silent = &state.voters_without_pre_vote;
         let others = self.other_voters().filter(|id| !silent.contains(id));
         let responses: Vec<Option<bool>> = others
             .filter(|id| !self.unreachable_voters.contains(id))
-            .map(|id| state.tally.vote_of(id))
+            .map(|id| state.tally.recorded_vote(id))
             .collect();
         let granted = responses
             .iter()
@@ -146,7 +148,7 @@ impl Raft {
             && 1 + granted + silent.len() >= self.voters().majority()
     }
 
-    fn settle_pre_vote(&mut self, now: Instant, out: &mut Outputs) {
+    fn check_pre_vote_outcome(&mut self, now: Instant, out: &mut Outputs) {
         let State::Prospective(state) = &self.state else {
             return;
         };
@@ -156,15 +158,15 @@ impl Raft {
             self.become_candidate(now, "a voter does not know pre-votes", out);
         } else if self.should_abandon_pre_vote(now) {
             self.has_abandoned_pre_vote = true;
-            self.leave_prospective(now, "others still hear the leader", out);
+            self.abandon_pre_vote(now, "others still hear the leader", out);
         } else if state.tally.is_lost() && !state.leader_resigned {
-            self.leave_prospective(now, "a majority would not vote for this replica", out);
+            self.abandon_pre_vote(now, "a majority would not vote for this replica", out);
         }
     }
 
     /// Abandons the pre-vote. Resumes following the leader if its address is known and it has not
     /// resigned, and otherwise becomes unattached.
-    pub(crate) fn leave_prospective(
+    pub(crate) fn abandon_pre_vote(
         &mut self,
         now: Instant,
         reason: &'static str,
@@ -173,7 +175,7 @@ impl Raft {
         let State::Prospective(state) = &self.state else {
             unreachable!("left prospective in another state");
         };
-        let saved_follower = state.saved_follower;
+        let saved_follower = state.saved_follower_state;
         let epoch = self.epoch();
         let leader_id = self.leader_id();
         match (leader_id, self.leader_endpoint.clone()) {

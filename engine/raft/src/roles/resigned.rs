@@ -7,7 +7,7 @@
 
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
-use crate::transfer::Cause;
+use crate::transfer::TransferCause;
 use crate::types::{Instant, NodeId, ReplicaKey};
 use alloc::vec::Vec;
 
@@ -17,15 +17,15 @@ pub(crate) struct Resigned {
     /// The time at which the replica moves to the next epoch.
     pub(crate) election_deadline: Instant,
     /// The voters that have not acknowledged the resignation yet.
-    pub(crate) unacknowledged: Vec<NodeId>,
+    pub(crate) unacknowledged_voters: Vec<NodeId>,
     /// The preferred successors to send in EndQuorumEpoch, best first.
-    pub(crate) preferred: Vec<ReplicaKey>,
+    pub(crate) preferred_successors: Vec<ReplicaKey>,
     /// Whether the leader resigned because of a slow disk.
     pub(crate) has_slow_disk: bool,
     /// Whether the leader resigned during a leadership transfer or with a full disk, and so leaves
     /// the next election to its successors. Any other former leader, such as one that restarted,
     /// may have records that they lack.
-    pub(crate) defers_to_successors: bool,
+    pub(crate) leaves_election_to_successors: bool,
     /// Whether to start an election right after leaving this epoch, because another candidate's log
     /// was too short.
     pub(crate) campaigns_immediately: bool,
@@ -39,52 +39,57 @@ impl Raft {
             unreachable!("only a leader resigns");
         };
         let preferred = self.live_successors(now, leader);
-        let transfer = leader.transfers.active();
-        let has_slow_disk = transfer.is_some_and(|transfer| transfer.cause == Cause::SlowDisk);
+        let transfer = leader.transfer_state.active_transfer();
+        let has_slow_disk =
+            transfer.is_some_and(|transfer| transfer.cause == TransferCause::SlowDisk);
         let is_transfer_finished = leader.is_transfer_finished(self.log.end());
-        let expected_successor =
-            transfer.filter(|transfer| transfer.cause == Cause::Priority && is_transfer_finished);
-        self.eligibility
-            .expect_successor(expected_successor.map(|transfer| transfer.successor));
+        let expected_successor = transfer
+            .filter(|transfer| transfer.cause == TransferCause::Priority && is_transfer_finished);
+        self.leader_eligibility
+            .set_expected_successor(expected_successor.map(|transfer| transfer.successor));
         let defers_to_successors = transfer.is_some() || self.is_disk_full();
-        let mut resigned = self.new_resigned(now, preferred);
-        resigned.defers_to_successors = defers_to_successors;
+        let mut resigned = self.new_resigned_state(now, preferred);
+        resigned.leaves_election_to_successors = defers_to_successors;
         resigned.has_slow_disk = has_slow_disk;
         if has_slow_disk {
-            self.demote(now, self.local_id());
+            self.lower_leader_priority(now, self.local_id());
         }
-        let unchanged = *self.election();
+        let unchanged = *self.election_state();
         self.enter_role(State::Resigned(resigned), unchanged, None, reason, out);
     }
 
     /// Creates the state of a resigned leader that has not notified any voter yet.
-    pub(crate) fn new_resigned(&mut self, now: Instant, preferred: Vec<ReplicaKey>) -> Resigned {
+    pub(crate) fn new_resigned_state(
+        &mut self,
+        now: Instant,
+        preferred_successors: Vec<ReplicaKey>,
+    ) -> Resigned {
         Resigned {
             election_deadline: self.random_election_deadline(now),
-            unacknowledged: self.other_voters().collect(),
-            preferred,
+            unacknowledged_voters: self.other_voters().collect(),
+            preferred_successors,
             has_slow_disk: false,
-            defers_to_successors: false,
+            leaves_election_to_successors: false,
             campaigns_immediately: false,
         }
     }
 
     /// Records that a voter has acknowledged the resignation.
-    pub(crate) fn on_end_acknowledged(&mut self, from: NodeId) {
+    pub(crate) fn on_end_epoch_acknowledged(&mut self, from: NodeId) {
         self.requests.on_success(from);
         if let State::Resigned(resigned) = &mut self.state {
-            resigned.unacknowledged.retain(|id| *id != from);
+            resigned.unacknowledged_voters.retain(|id| *id != from);
         }
     }
 
     /// Returns whether this replica has resigned and another voter may be alive to succeed it.
-    pub(crate) fn may_be_succeeded(&self) -> bool {
+    pub(crate) fn may_have_live_successor(&self) -> bool {
         matches!(self.state, State::Resigned(_))
             && self.unreachable_voters.len() < self.other_voters().count()
     }
 
     /// Moves a resigned leader to the next epoch when its election timer expires.
-    pub(crate) fn leave_own_epoch(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn advance_epoch_after_resigning(&mut self, now: Instant, out: &mut Outputs) {
         if let Some(epoch) = self.next_epoch() {
             let is_hurried =
                 matches!(&self.state, State::Resigned(state) if state.campaigns_immediately);

@@ -3,14 +3,14 @@
 //! The rows follow the state diagram of Kafka's `QuorumState`. Granting a vote within an epoch is
 //! not a transition here.
 
-use crate::identity::gap::Gap;
-use crate::identity::gap_clock::start_of_epoch;
+use crate::identity::gap::RestoreGapState;
+use crate::identity::gap_clock::restore_position_from_epoch;
 use crate::output::Role;
 use crate::types::Epoch;
 
 /// The epoch change that a role transition allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum EpochRule {
+enum AllowedEpochChange {
     /// The epoch stays the same.
     Same,
     /// The epoch increases by one, or jumps to a clock-derived epoch after a restore.
@@ -21,11 +21,11 @@ enum EpochRule {
     SameOrHigher,
 }
 
-use EpochRule::{Higher, Next, Same, SameOrHigher};
+use AllowedEpochChange::{Higher, Next, Same, SameOrHigher};
 use Role::{Candidate, Follower, Leader, Prospective, Resigned, Unattached};
 
 /// All legal role transitions. Any other transition is a bug.
-const LEGAL_TRANSITIONS: &[(Role, Role, EpochRule)] = &[
+const LEGAL_TRANSITIONS: &[(Role, Role, AllowedEpochChange)] = &[
     // A newer epoch without a leader.
     (Unattached, Unattached, Higher),
     (Candidate, Unattached, Higher),
@@ -56,14 +56,20 @@ const LEGAL_TRANSITIONS: &[(Role, Role, EpochRule)] = &[
 ];
 
 /// Returns whether a replica may move from one role and epoch to another.
-pub(crate) fn is_legal(from: (Role, Epoch), to: (Role, Epoch), gap: Gap) -> bool {
+pub(crate) fn is_legal_transition(
+    from: (Role, Epoch),
+    to: (Role, Epoch),
+    gap: RestoreGapState,
+) -> bool {
     let rule = LEGAL_TRANSITIONS
         .iter()
         .find(|row| row.0 == from.0 && row.1 == to.0);
     rule.is_some_and(|(_, _, rule)| match rule {
         Same => to.1 == from.1,
         Next => {
-            let is_of_clock = gap == Gap::Open && to.1 > from.1 && start_of_epoch(to.1).is_some();
+            let is_of_clock = gap == RestoreGapState::Open
+                && to.1 > from.1
+                && restore_position_from_epoch(to.1).is_some();
             from.1.0.checked_add(1) == Some(to.1.0) || is_of_clock
         }
         Higher => to.1 > from.1,
@@ -96,7 +102,13 @@ mod tests {
         let mut matrix = String::new();
         for from in ROLES {
             for to in ROLES {
-                let legal = |epoch| is_legal((from, Epoch(5)), (to, Epoch(epoch)), Gap::Settled);
+                let legal = |epoch| {
+                    is_legal_transition(
+                        (from, Epoch(5)),
+                        (to, Epoch(epoch)),
+                        RestoreGapState::Settled,
+                    )
+                };
                 let letter = |epoch, letter| if legal(epoch) { letter } else { '.' };
                 let letters = [letter(5, 's'), letter(6, 'n'), letter(7, 'h')];
                 matrix.extend(letters);
@@ -123,7 +135,7 @@ snh ... .n. ... snh ... Prospective
         for from in ROLES {
             for to in ROLES {
                 assert!(
-                    !is_legal((from, Epoch(5)), (to, Epoch(4)), Gap::Open),
+                    !is_legal_transition((from, Epoch(5)), (to, Epoch(4)), RestoreGapState::Open),
                     "{from:?} {to:?}"
                 );
             }

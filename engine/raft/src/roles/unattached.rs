@@ -27,7 +27,7 @@ impl Raft {
         assert_ne!(leader_id, Some(self.local_id()), "unattached to itself");
         let election_deadline = self.inherited_election_deadline(now);
         let voted = (epoch == self.epoch())
-            .then_some(self.election().voted)
+            .then_some(self.election_state().voted)
             .flatten();
         let next = ElectionState {
             epoch,

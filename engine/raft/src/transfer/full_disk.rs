@@ -9,7 +9,7 @@
 
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
-use crate::transfer::Cause;
+use crate::transfer::TransferCause;
 use crate::transfer::trouble::Severity;
 use crate::types::Instant;
 use core::cmp::Reverse;
@@ -17,7 +17,7 @@ use core::mem::replace;
 
 /// How many fetch timeouts a leader waits before another transfer if it is re-elected with the same
 /// disk problem. Voters that do not report problems, such as Kafka nodes, may be no healthier.
-const RETRY_FETCH_TIMEOUTS: u64 = 5;
+const FETCH_TIMEOUTS_BETWEEN_TRANSFERS: u64 = 5;
 
 impl Raft {
     /// Reports whether the disk has free space.
@@ -25,15 +25,15 @@ impl Raft {
     /// A full disk can still persist the election state, and records that fit into preallocated
     /// space. Records that do not fit must not be reported as flushed.
     pub fn on_disk_room(&mut self, now: Instant, has_room: bool, out: &mut Outputs) {
-        self.eligibility.set_disk_full(!has_room);
+        self.leader_eligibility.set_disk_full(!has_room);
         self.on_disk_problem_changed(now, out);
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Returns whether the local disk is full.
     #[must_use]
     pub fn is_disk_full(&self) -> bool {
-        self.eligibility.trouble().is_full
+        self.leader_eligibility.disk_problems().is_full
     }
 
     /// Returns whether this replica is the leader and too few voters have free disk space to form a
@@ -44,7 +44,7 @@ impl Raft {
     #[doc(hidden)]
     #[inline]
     #[must_use]
-    pub fn is_majority_full(&self) -> bool {
+    pub fn is_majority_out_of_disk_space(&self) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
@@ -60,13 +60,13 @@ impl Raft {
     /// Returns when a newly elected leader should transfer leadership because of disk problems, or
     /// `None` if its disk is healthy. The first time, it only waits briefly for the others to fetch
     /// the records that they lack.
-    pub(super) fn disk_problem_deadline(&mut self, now: Instant) -> Option<Instant> {
+    pub(super) fn first_disk_problem_transfer_at(&mut self, now: Instant) -> Option<Instant> {
         if self.disk_trouble().severity() == Severity::Healthy {
             return None;
         }
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let term_ms = if self.eligibility.on_leading_with_disk_problem() {
-            fetch_timeout_ms.saturating_mul(RETRY_FETCH_TIMEOUTS)
+        let term_ms = if self.leader_eligibility.on_leading_with_disk_problem() {
+            fetch_timeout_ms.saturating_mul(FETCH_TIMEOUTS_BETWEEN_TRANSFERS)
         } else {
             fetch_timeout_ms / 4
         };
@@ -80,42 +80,42 @@ impl Raft {
     /// its log, which needs free space. If that fails, a leader with a full disk resigns.
     pub(crate) fn maybe_transfer_for_disk_problem(&mut self, now: Instant, out: &mut Outputs) {
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let committed = self.committed;
+        let committed = self.committed_offset;
         let severity = self.disk_trouble().severity();
         let State::Leader(leader) = &mut self.state else {
             return;
         };
         if leader
-            .transfers
-            .disk_problem_deadline
+            .transfer_state
+            .disk_problem_transfer_at
             .is_none_or(|due| due > now)
         {
             return;
         }
         let successor = leader.voters.values().filter(|voter| {
             voter.disk_problems.severity() < severity
-                && !voter.is_locked()
+                && !voter.is_ineligible_to_lead()
                 && voter.has_fetched_within(now, fetch_timeout_ms)
-                && voter.end >= committed
+                && voter.flushed_end_offset >= committed
         });
         let successor = successor.max_by_key(|voter| {
             (
                 Reverse(voter.disk_problems.severity()),
-                voter.end,
+                voter.flushed_end_offset,
                 Reverse(voter.key),
             )
         });
         let Some(successor) = successor.map(|voter| voter.key.id) else {
-            leader.transfers.disk_problem_deadline =
+            leader.transfer_state.disk_problem_transfer_at =
                 Some(now.plus_ms((fetch_timeout_ms / 2).max(1)));
             return;
         };
         let cause = match severity {
-            Severity::Full => Cause::FullDisk,
-            _ => Cause::DamagedLog,
+            Severity::Full => TransferCause::FullDisk,
+            _ => TransferCause::DamagedLog,
         };
-        let has_tried = replace(&mut leader.transfers.has_tried_transfer, true);
-        if has_tried && cause == Cause::FullDisk {
+        let has_tried = replace(&mut leader.transfer_state.has_tried_transfer, true);
+        if has_tried && cause == TransferCause::FullDisk {
             self.resign(now, cause.reason(), out);
             return;
         }
@@ -124,7 +124,7 @@ impl Raft {
         } else {
             self.config.election_timeout_ms
         };
-        leader.transfers.disk_problem_deadline = Some(now.plus_ms(pause_ms));
+        leader.transfer_state.disk_problem_transfer_at = Some(now.plus_ms(pause_ms));
         self.begin_transfer(now, successor, cause, None, out);
     }
 
@@ -136,12 +136,12 @@ impl Raft {
         let State::Follower(follower) = &mut self.state else {
             return false;
         };
-        if !is_full || follower.has_postponed {
+        if !is_full || follower.has_postponed_election {
             return false;
         }
-        follower.has_postponed = true;
+        follower.has_postponed_election = true;
         follower.fetch_deadline = now.plus_ms(pause_ms);
-        let early = &mut follower.early.deadline;
+        let early = &mut follower.early_pre_vote.deadline;
         *early = early.map(|_| follower.fetch_deadline);
         true
     }

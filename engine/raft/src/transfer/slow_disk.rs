@@ -50,33 +50,36 @@ pub(crate) struct FlushLag {
     unflushed_commits: VecDeque<(Offset, Instant)>,
     /// A bitmap of the leader's recent flushes that lagged too far behind the majority, with the
     /// newest in the lowest bit.
-    late_flush_bits: u64,
-    flushed_at: Instant,
+    late_flush_bitmap: u64,
+    last_flush_at: Instant,
     /// The base offset and start time of the append whose commit latency is being measured.
-    timed: Option<(Offset, Instant)>,
+    pending_latency_sample: Option<(Offset, Instant)>,
     /// The most recently measured latency from append to commit.
-    commit_ms: u64,
+    commit_latency_ms: u64,
 }
 
 impl FlushLag {
     pub(crate) fn new() -> Self {
         Self {
             unflushed_commits: VecDeque::with_capacity(UNFLUSHED_COMMITS_MAX),
-            late_flush_bits: 0,
-            flushed_at: Instant::default(),
-            timed: None,
-            commit_ms: 0,
+            late_flush_bitmap: 0,
+            last_flush_at: Instant::default(),
+            pending_latency_sample: None,
+            commit_latency_ms: 0,
         }
     }
 
     pub(crate) fn on_append(&mut self, now: Instant, offset: Offset) {
-        self.timed.get_or_insert((offset, now));
+        self.pending_latency_sample.get_or_insert((offset, now));
     }
 
     /// Records a commit up to `end` at a time when the leader has flushed up to `flushed`.
     pub(crate) fn on_commit(&mut self, now: Instant, end: Offset, flushed: Offset) {
-        if let Some((_, at)) = self.timed.take_if(|(offset, _)| *offset < end) {
-            self.commit_ms = now.ms_since(at);
+        if let Some((_, at)) = self
+            .pending_latency_sample
+            .take_if(|(offset, _)| *offset < end)
+        {
+            self.commit_latency_ms = now.ms_since(at);
         }
         if end <= flushed {
             return;
@@ -105,13 +108,14 @@ impl FlushLag {
         {
             self.unflushed_commits.pop_front();
         }
-        let begun = core::mem::replace(&mut self.flushed_at, now);
+        let begun = core::mem::replace(&mut self.last_flush_at, now);
         let late_ms = self
             .unflushed_commits
             .front()
             .map(|(_, at)| now.ms_since(begun.max(*at)));
-        let is_late = limits.late_ms > 0 && late_ms >= Some(limits.late_ms.max(self.commit_ms));
-        self.late_flush_bits = self.late_flush_bits << 1 | u64::from(is_late);
+        let is_late =
+            limits.late_ms > 0 && late_ms >= Some(limits.late_ms.max(self.commit_latency_ms));
+        self.late_flush_bitmap = self.late_flush_bitmap << 1 | u64::from(is_late);
     }
 
     /// Returns whether records that were committed at least `limit_ms` ago are still not flushed
@@ -126,15 +130,15 @@ impl FlushLag {
     }
 
     /// Forgets which of the leader's recent flushes lagged behind the majority.
-    pub(crate) fn restart(&mut self) {
-        self.late_flush_bits = 0;
+    pub(crate) fn clear_late_flushes(&mut self) {
+        self.late_flush_bitmap = 0;
     }
 
     /// Returns whether too many of the leader's recent flushes lagged behind the majority.
     pub(crate) fn is_too_slow(&self, limits: &SlowDisk) -> bool {
         let window = u64::MAX >> (64 - limits.window.clamp(1, 64));
         limits.late_ms > 0
-            && (self.late_flush_bits & window).count_ones() >= limits.late_groups.max(1)
+            && (self.late_flush_bitmap & window).count_ones() >= limits.late_groups.max(1)
     }
 }
 
@@ -229,6 +233,6 @@ mod tests {
         }
         assert_eq!(flush_lag.unflushed_commits.len(), UNFLUSHED_COMMITS_MAX);
         flush_lag.on_flush(ms(10_010), Offset(9_000), &LIMITS);
-        assert_eq!(flush_lag.late_flush_bits, 0);
+        assert_eq!(flush_lag.late_flush_bitmap, 0);
     }
 }

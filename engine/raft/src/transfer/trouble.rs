@@ -51,31 +51,31 @@ impl Raft {
     /// Returns the problems of the local disk.
     #[must_use]
     pub fn disk_trouble(&self) -> DiskTrouble {
-        self.eligibility.trouble()
+        self.leader_eligibility.disk_problems()
     }
 
     /// Reports that the records in `range` are unreadable. The replica still acknowledges and
     /// votes, but a leader transfers leadership to a voter with an intact log.
     pub fn on_log_damaged(&mut self, now: Instant, range: OffsetRange, out: &mut Outputs) {
-        if self.eligibility.on_damaged(range) {
+        if self.leader_eligibility.on_log_damaged(range) {
             self.on_disk_problem_changed(now, out);
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Reports that unreadable records were repaired. `rest` is the first range that is still
     /// damaged, if any.
     pub fn on_log_repaired(&mut self, now: Instant, rest: Option<OffsetRange>, out: &mut Outputs) {
-        if self.eligibility.on_repaired(rest) {
+        if self.leader_eligibility.on_log_repaired(rest) {
             self.on_disk_problem_changed(now, out);
         }
-        self.settle(now, out);
+        self.run_after_input(now, out);
     }
 
     /// Returns the first range of records that this replica cannot read, if any.
     #[must_use]
     pub fn damaged_records(&self) -> Option<OffsetRange> {
-        self.eligibility.trouble().damaged
+        self.leader_eligibility.disk_problems().damaged
     }
 
     /// Returns whether this replica is the leader and another voter reports a healthy disk. That
@@ -86,25 +86,27 @@ impl Raft {
             return false;
         };
         let mut voters = leader.voters.values();
-        voters
-            .any(|voter| voter.end.is_some() && voter.disk_problems.severity() == Severity::Healthy)
+        voters.any(|voter| {
+            voter.flushed_end_offset.is_some()
+                && voter.disk_problems.severity() == Severity::Healthy
+        })
     }
 
     /// Schedules a leadership transfer if the leader's disk has a problem, or cancels it if the
     /// disk has recovered.
     pub(crate) fn on_disk_problem_changed(&mut self, now: Instant, out: &mut Outputs) {
-        let has_trouble = self.eligibility.has_trouble();
+        let has_trouble = self.leader_eligibility.has_disk_problem();
         let State::Leader(leader) = &mut self.state else {
             return;
         };
         let is_due = has_trouble && !leader.voters.is_empty();
-        leader.transfers.disk_problem_deadline = is_due.then_some(now);
+        leader.transfer_state.disk_problem_transfer_at = is_due.then_some(now);
         if is_due {
-            self.eligibility.on_leading_with_disk_problem();
+            self.leader_eligibility.on_leading_with_disk_problem();
         }
         if !has_trouble {
-            leader.transfers.has_tried_transfer = false;
-            let transfer = leader.transfers.active.as_ref();
+            leader.transfer_state.has_tried_transfer = false;
+            let transfer = leader.transfer_state.active_transfer.as_ref();
             if transfer.is_some_and(|transfer| transfer.cause.is_disk_problem()) {
                 self.abort_transfer(out);
             }

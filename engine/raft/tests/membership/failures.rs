@@ -106,7 +106,10 @@ fn liveness_check_ignores_responses_to_an_earlier_request() {
     let asked = change_by(&mut cluster, first, &removal);
     assert_eq!(asked, Err(VoterChangeError::NotReady));
     let now = cluster.nodes[&first].now;
-    assert_eq!(cluster.raft(first).awaited_replicas(now), [rest[1]]);
+    assert_eq!(
+        cluster.raft(first).replicas_blocking_voter_change(now),
+        [rest[1]]
+    );
 }
 
 /// A voter fails after the reassignment target is appended but before the first step. The leader

@@ -45,7 +45,7 @@ fn start(id: NodeId, leader_id: Option<NodeId>, bootstrap: &[NodeId]) -> Replica
 
 fn take_probes(replica: &mut Replica) -> Vec<Probe> {
     let sent = replica.done.drain(..).filter_map(|output| match output {
-        Output::Send { to, id, .. } if is_probe(to.id) => Some((to, id)),
+        Output::Send { to, id, .. } if is_probe_peer_id(to.id) => Some((to, id)),
         _ => None,
     });
     sent.collect()
@@ -136,7 +136,7 @@ fn leader_that_responds_only_as_a_bootstrap_server_is_asked_for_its_address() {
                 observer.act(|raft, now, out| {
                     raft.on_request_failed(now, to.id, id, RequestFailure::Refused, out);
                 });
-            } else if is_probe(to.id) {
+            } else if is_probe_peer_id(to.id) {
                 respond(&mut observer, &(to, id), &process(1, 2, 7), leader.clone());
             } else {
                 let response = Response::Fetch(fetch_response(1, 1, Some(3)));
@@ -154,18 +154,18 @@ fn voter_that_was_restarted_elsewhere_is_found_through_a_bootstrap_server() {
     // Address 7 is a load balancer, so the replica must use the advertised address instead.
     let moved = process(2, 2, 8);
     live(&mut replica, 4_000, &[(7, moved.clone()), (8, moved)]);
-    assert_eq!(replica.raft.address_of(2), Some(&endpoint(8)));
+    assert_eq!(replica.raft.voter_address(2), Some(&endpoint(8)));
 }
 
 #[test]
 fn advertised_address_that_nobody_reaches_is_reported_and_not_used() {
     let mut replica = start(1, None, &[]);
     live(&mut replica, 4_000, &[(2, process(2, 1, 8))]);
-    assert_eq!(replica.raft.address_of(2), Some(&endpoint(2)));
-    let unreached: Vec<_> = replica.raft.unreached_addresses().collect();
+    assert_eq!(replica.raft.voter_address(2), Some(&endpoint(2)));
+    let unreached: Vec<_> = replica.raft.unreachable_addresses().collect();
     assert_eq!(unreached, [(2, &endpoint(8))]);
     live(&mut replica, 8_000, &[(2, process(2, 2, 2))]);
-    assert_eq!(replica.raft.unreached_addresses().count(), 0);
+    assert_eq!(replica.raft.unreachable_addresses().count(), 0);
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn clone_or_different_directory_does_not_change_a_voters_address() {
     for processes in [&copy[..], &[(8, stray)]] {
         let mut replica = start(1, None, &[8]);
         live(&mut replica, 10_000, processes);
-        assert_eq!(replica.raft.address_of(2), Some(&endpoint(2)));
+        assert_eq!(replica.raft.voter_address(2), Some(&endpoint(2)));
     }
 }
 
@@ -185,7 +185,7 @@ fn address_hint_is_used_once_the_voter_responds_there() {
     let mut replica = start(1, None, &[]);
     replica.act(|raft, now, _| raft.on_address_hint(now, 2, endpoint(8)));
     live(&mut replica, 2_500, &[(8, process(3, 1, 3))]);
-    assert_eq!(replica.raft.address_of(2), Some(&endpoint(2)));
+    assert_eq!(replica.raft.voter_address(2), Some(&endpoint(2)));
     live(&mut replica, 2_500, &[(8, process(2, 2, 8))]);
-    assert_eq!(replica.raft.address_of(2), Some(&endpoint(8)));
+    assert_eq!(replica.raft.voter_address(2), Some(&endpoint(8)));
 }

@@ -128,7 +128,7 @@ fn records_of_the_leader_are_sent_before_they_are_flushed_and_committed_after() 
 #[test]
 fn caught_up_follower_gets_held_records_only_after_the_group_hold_ends() {
     let mut leader = Replica::leader();
-    leader.raft.hold_records(true);
+    leader.raft.set_withholding_records(true);
     let now = leader.now;
     leader.raft.append(now, 10).expect("the leader");
     let mut current = fetch_request(2, 2, at(4, 2));
@@ -138,7 +138,7 @@ fn caught_up_follower_gets_held_records_only_after_the_group_hold_ends() {
     assert!(leader.answer(parked).is_none());
     let lagging = leader.fetch(fetch_request(7, 2, at(0, 0)));
     assert_eq!(lagging.expect("no hold").records_from, Some(Offset(0)));
-    leader.raft.hold_records(false);
+    leader.raft.set_withholding_records(false);
     leader.act(|_, _, _| ());
     let Some(Response::Fetch(response)) = leader.answer(parked) else {
         panic!("still parked");

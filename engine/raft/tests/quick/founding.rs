@@ -1,4 +1,5 @@
-//! Tests of the first election and commit when bootstrap requires all voters (`Founding::All`).
+//! Tests of the first election and commit when bootstrap requires all voters
+//! (`BootstrapPolicy::All`).
 
 use crate::replica::*;
 use quorate_raft::*;
@@ -17,9 +18,9 @@ fn process(replica: ReplicaKey) -> Introduction {
 
 fn newcomer() -> Replica {
     let mut stored = StoredState::plain(ElectionState::default(), log_state(&[], 0));
-    stored.founding = Founding::All;
-    stored.history = Some((StoredHistory::default(), 0, 77));
-    stored.process = Some((process(key(1)), Vec::new()));
+    stored.bootstrap_policy = BootstrapPolicy::All;
+    stored.log_identity = Some((StoredHistory::default(), 0, 77));
+    stored.process_identities = Some((process(key(1)), Vec::new()));
     Replica::open(config(1, &[1, 2, 3]), stored)
 }
 
@@ -30,7 +31,7 @@ fn first_leader() -> Replica {
 }
 
 fn elect(mut leader: Replica) -> Replica {
-    let empty = leader.raft.stamp();
+    let empty = leader.raft.sender_metadata();
     for id in [2, 3] {
         leader.raft.on_introduced(leader.now, id, &process(key(id)));
     }
@@ -42,7 +43,7 @@ fn elect(mut leader: Replica) -> Replica {
             };
             let response = granted_vote(vote.epoch.0);
             leader.act(|raft, now, out| {
-                raft.on_stamped_response(now, (to, id), empty, &response, &[], Vec::new(), out);
+                raft.on_peer_response(now, (to, id), empty, &response, &[], Vec::new(), out);
             });
         }
     }
@@ -69,11 +70,11 @@ fn first_commit_waits_until_each_voter_has_the_bootstrap_records() {
     fetch(&mut leader, key(3), at(0, 0));
     fetch(&mut leader, key(2), at(end.0, 1));
     assert_eq!(leader.raft.high_watermark(), None);
-    let awaited = leader.raft.awaited_voters(leader.now);
-    assert_eq!(awaited, [(3, Awaited::Silent)]);
+    let awaited = leader.raft.voters_blocking_bootstrap(leader.now);
+    assert_eq!(awaited, [(3, BootstrapBlocker::Silent)]);
     fetch(&mut leader, key(3), at(end.0, 1));
     assert_eq!(leader.raft.high_watermark(), Some(end));
-    assert_eq!(leader.raft.awaited_voters(leader.now), []);
+    assert_eq!(leader.raft.voters_blocking_bootstrap(leader.now), []);
 }
 
 /// The first commit needs the leader's own flush. Otherwise a crash would leave the leader with an
@@ -107,7 +108,11 @@ fn bootstrap_does_not_wait_for_a_voter_wiped_after_its_vote() {
 
 /// Returns whether `leader`, which resigns because no follower fetches, is re-elected within a
 /// minute when only `voters` grant their votes.
-fn is_elected_again(leader: &mut Replica, voters: &[NodeId], stamp: Option<Stamp>) -> bool {
+fn is_elected_again(
+    leader: &mut Replica,
+    voters: &[NodeId],
+    stamp: Option<SenderMetadata>,
+) -> bool {
     (0..300).any(|_| {
         leader.elapse(200);
         grant_votes(leader, voters, stamp);
@@ -120,7 +125,7 @@ fn is_elected_again(leader: &mut Replica, voters: &[NodeId], stamp: Option<Stamp
 #[test]
 fn empty_bootstrap_voter_elects_a_leader_only_unanimously() {
     let mut leader = first_leader();
-    let empty = newcomer().raft.stamp();
+    let empty = newcomer().raft.sender_metadata();
     assert!(!is_elected_again(&mut leader, &[2], empty));
     assert!(is_elected_again(&mut leader, &[2, 3], empty));
 }
@@ -128,7 +133,7 @@ fn empty_bootstrap_voter_elects_a_leader_only_unanimously() {
 #[test]
 fn later_leader_also_waits_for_every_voter_during_bootstrap() {
     let mut leader = first_leader();
-    let stamp = leader.raft.stamp();
+    let stamp = leader.raft.sender_metadata();
     assert!(is_elected_again(&mut leader, &[2], stamp));
     let end = at(leader.raft.log_end_offset().0, leader.raft.epoch().0);
     fetch(&mut leader, key(2), end);
@@ -144,14 +149,14 @@ fn later_leader_also_waits_for_every_voter_during_bootstrap() {
 fn bootstrap_ends_when_the_first_commit_is_stored() {
     let mut leader = first_leader();
     let end = at(leader.raft.log_end_offset().0, 1);
-    assert!(leader.raft.is_in_founding());
+    assert!(leader.raft.is_bootstrapping());
     for id in [2, 3] {
         fetch(&mut leader, key(id), end);
     }
     while leader.raft.next_history_write(leader.now).is_some() {
         leader.raft.on_history_written(leader.now, true);
     }
-    assert!(leader.raft.is_founder() && !leader.raft.is_in_founding());
+    assert!(leader.raft.took_part_in_bootstrap() && !leader.raft.is_bootstrapping());
 }
 
 /// Checks that a majority of empty voters never creates a quorum while another voter does not
@@ -164,7 +169,7 @@ fn an_empty_majority_waits_for_a_silent_voter_however_long_it_takes() {
     const HOUR_MS: u64 = 3_600_000;
     const STEP_MS: u64 = 200;
     let mut node = newcomer();
-    let empty = node.raft.stamp();
+    let empty = node.raft.sender_metadata();
     let mut wins_with = |voters: &[NodeId]| {
         (0..HOUR_MS / STEP_MS).any(|_| {
             for id in voters {
@@ -180,14 +185,14 @@ fn an_empty_majority_waits_for_a_silent_voter_however_long_it_takes() {
 }
 
 /// Grants the votes and pre-votes that `node` has requested from `voters`.
-fn grant_votes(node: &mut Replica, voters: &[NodeId], stamp: Option<Stamp>) {
+fn grant_votes(node: &mut Replica, voters: &[NodeId], stamp: Option<SenderMetadata>) {
     for (to, id, request) in node.take_sent() {
         if let Request::Vote(vote) = request
             && voters.contains(&to)
         {
             let response = granted_vote(vote.epoch.0);
             node.act(|raft, now, out| {
-                raft.on_stamped_response(now, (to, id), stamp, &response, &[], Vec::new(), out);
+                raft.on_peer_response(now, (to, id), stamp, &response, &[], Vec::new(), out);
             });
         }
     }

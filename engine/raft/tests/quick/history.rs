@@ -1,8 +1,8 @@
 //! Tests of history ids, the persisted committed offset, and log version upgrades.
 //!
 //! A history id is shared by all replicas of one log, and distinguishes that log from others with
-//! the same offsets and epochs. Each message carries a `Stamp` with the sender's history id and log
-//! versions. The *gate* delays a new log version until every voter has stored it.
+//! the same offsets and epochs. Each message carries a `SenderMetadata` with the sender's history
+//! id and log versions. The *gate* delays a new log version until every voter has stored it.
 
 use crate::replica::*;
 use quorate_raft::*;
@@ -13,21 +13,24 @@ use quorate_raft::*;
 /// unrelated logs.
 const DRAWN: u64 = 77;
 
-fn stamp(id: u64) -> Stamp {
-    Stamp {
-        history: HistoryId { origin: 0, id },
-        readable_version: 1,
-        ..Stamp::default()
+fn stamp(id: u64) -> SenderMetadata {
+    SenderMetadata {
+        history_id: HistoryId {
+            restore_origin_id: 0,
+            id,
+        },
+        readable_log_version: 1,
+        ..SenderMetadata::default()
     }
 }
 
 fn knowing(mut replica: Replica, id: u64, committed: i64) -> Replica {
     let stored = StoredHistory {
-        history: stamp(id).history,
-        committed: Offset(committed),
+        history_id: stamp(id).history_id,
+        committed_offset: Offset(committed),
         ..StoredHistory::default()
     };
-    replica.raft.know_history(stored, 0, DRAWN);
+    replica.raft.load_history(stored, 0, DRAWN);
     replica
 }
 
@@ -61,14 +64,14 @@ fn record_of(ids: &[NodeId]) -> VotersRecord {
 ///
 /// A stamp is the metadata on each Raft message that identifies the sender's log and the formats
 /// that it can read.
-fn send(replica: &mut Replica, stamp: Option<Stamp>, request: &Request) -> Response {
+fn send(replica: &mut Replica, stamp: Option<SenderMetadata>, request: &Request) -> Response {
     let token = RequestToken(1_000 + replica.done.len() as u64);
-    replica.act(|raft, now, out| raft.on_stamped_request(now, token, None, stamp, request, out));
+    replica.act(|raft, now, out| raft.on_peer_request(now, token, None, stamp, request, out));
     replica.answer(token).expect("a response")
 }
 
 /// Sends a Fetch from replica `id` at the leader's log end offset, and returns the error code.
-fn fetch(leader: &mut Replica, id: NodeId, stamp: Option<Stamp>) -> ErrorCode {
+fn fetch(leader: &mut Replica, id: NodeId, stamp: Option<SenderMetadata>) -> ErrorCode {
     let epoch = leader.raft.epoch().0;
     let end = leader.raft.log_end_offset().0;
     let request = FetchRequest {
@@ -81,7 +84,7 @@ fn fetch(leader: &mut Replica, id: NodeId, stamp: Option<Stamp>) -> ErrorCode {
 /// Advances the clock by 100 ms, then responds to the follower's Fetch on behalf of leader 2.
 fn respond(
     follower: &mut Replica,
-    stamp: Option<Stamp>,
+    stamp: Option<SenderMetadata>,
     response: FetchResponse,
     batches: &[BatchMeta],
 ) {
@@ -89,7 +92,7 @@ fn respond(
     let (_, id, _) = follower.take_sent().pop().expect("a Fetch");
     let response = Response::Fetch(response);
     follower.act(|raft, now, out| {
-        raft.on_stamped_response(now, (2, id), stamp, &response, batches, Vec::new(), out);
+        raft.on_peer_response(now, (2, id), stamp, &response, batches, Vec::new(), out);
     });
 }
 
@@ -106,7 +109,7 @@ fn store(replica: &mut Replica) -> Option<HistoryWrite> {
 /// history writes along the way.
 ///
 /// The history files store the log's identity, its committed offset and the bootstrap state.
-fn fetch_for_a_while(leader: &mut Replica, stamps: [Option<Stamp>; 2]) {
+fn fetch_for_a_while(leader: &mut Replica, stamps: [Option<SenderMetadata>; 2]) {
     for _ in 0..5 {
         leader.elapse(500);
         fetch(leader, 2, stamps[0]);
@@ -136,7 +139,7 @@ fn request_with_another_history_id_changes_nothing() {
         (leader.raft.role(), leader.raft.epoch()),
         (Role::Leader, Epoch(2))
     );
-    assert_eq!(leader.raft.rejected().len(), 1);
+    assert_eq!(leader.raft.rejected_peers().len(), 1);
     // The same Fetch is accepted with a matching history id, or without a stamp.
     assert_eq!(fetch(&mut leader, 2, Some(stamp(5))), ErrorCode::NONE);
     assert_eq!(fetch(&mut leader, 3, None), ErrorCode::NONE);
@@ -145,8 +148,8 @@ fn request_with_another_history_id_changes_nothing() {
 
 #[test]
 fn records_with_another_history_id_are_not_appended_even_if_contiguous() {
-    let founding = Stamp {
-        is_founding: true,
+    let founding = SenderMetadata {
+        is_bootstrapping: true,
         ..stamp(0)
     };
     for (stamp, end) in [(stamp(6), 3), (founding, 3), (stamp(5), 5)] {
@@ -171,15 +174,15 @@ fn restarted_node_keeps_committed_records_against_a_leader_without_a_history_id(
         };
         respond(&mut follower, None, response, &[]);
         assert_eq!(follower.truncations(), truncations);
-        assert_eq!(follower.raft.rejected().len(), 1 - truncations);
+        assert_eq!(follower.raft.rejected_peers().len(), 1 - truncations);
     }
 }
 
 #[test]
 fn follower_reports_a_new_history_id_as_pending_until_it_is_durable() {
     let mut follower = knowing(Replica::voter(1, Some(2), 3), 0, 0);
-    let choosing = Stamp {
-        is_founding: true,
+    let choosing = SenderMetadata {
+        is_bootstrapping: true,
         ..stamp(0)
     };
     // A leader that sends no stamp is a Kafka node, and will never send a history id.
@@ -209,7 +212,7 @@ fn follower_stores_the_history_id_durably_and_the_committed_offset_lazily() {
         &[],
     );
     let write = store(&mut follower).expect("the id");
-    assert_eq!((write.content.history.id, write.needs_fsync), (5, true));
+    assert_eq!((write.content.history_id.id, write.needs_fsync), (5, true));
     respond(
         &mut follower,
         Some(stamp(5)),
@@ -220,21 +223,21 @@ fn follower_stores_the_history_id_durably_and_the_committed_offset_lazily() {
     follower.elapse(1_000);
     let write = store(&mut follower).expect("the offset");
     assert_eq!(
-        (write.content.committed, write.needs_fsync),
+        (write.content.committed_offset, write.needs_fsync),
         (Offset(5), false)
     );
-    assert_eq!(follower.raft.history_deadline(), None);
+    assert_eq!(follower.raft.history_write_deadline(), None);
 }
 
 #[test]
 fn first_leader_announces_the_history_id_only_once_committed_and_stored() {
     let mut leader = knowing(Replica::voter(0, None, 0), 0, 0).elected();
     let announced = |leader: &Replica| {
-        let stamp = leader.raft.stamp().expect("a stamp");
-        (stamp.history.id, stamp.is_founding)
+        let stamp = leader.raft.sender_metadata().expect("a stamp");
+        (stamp.history_id.id, stamp.is_bootstrapping)
     };
     let first = store(&mut leader).expect("a write").content;
-    assert_eq!((first.history.id, first.joined_epoch), (0, Epoch(1)));
+    assert_eq!((first.history_id.id, first.joined_epoch), (0, Epoch(1)));
     assert_eq!(announced(&leader), (0, true));
     assert_ne!(fetch(&mut leader, 3, Some(stamp(5))), ErrorCode::NONE);
     fetch(&mut leader, 2, Some(stamp(0)));
@@ -246,7 +249,7 @@ fn first_leader_announces_the_history_id_only_once_committed_and_stored() {
 #[test]
 fn leader_of_a_legacy_log_generates_a_history_id_only_if_no_voter_can_have_one() {
     let none = Some(stamp(0));
-    let older = Some(Stamp::of_older_release(1));
+    let older = Some(SenderMetadata::for_older_release(1));
     for (stamps, id) in [
         ([none, none], DRAWN),
         ([none, None], DRAWN),
@@ -255,7 +258,7 @@ fn leader_of_a_legacy_log_generates_a_history_id_only_if_no_voter_can_have_one()
     ] {
         let mut leader = knowing(Replica::leader(), 0, 0);
         fetch_for_a_while(&mut leader, stamps);
-        assert_eq!(leader.raft.history().id, id, "{stamps:?}");
+        assert_eq!(leader.raft.history_id().id, id, "{stamps:?}");
     }
 }
 
@@ -273,14 +276,24 @@ fn log_version_is_requested_when_all_support_it_and_enabled_when_all_stored_it()
         leader.raft.upgrade_voters(leader.now, &mut Outputs::new())
     };
     let waits_for = |ids: &[NodeId]| Err(VoterChangeError::Unsupported(ids.to_vec()));
-    let wanted = |leader: &Replica| leader.raft.stamp().expect("a stamp").wanted_version;
-    let stored = Some(Stamp {
-        stored_version: 1,
+    let wanted = |leader: &Replica| {
+        leader
+            .raft
+            .sender_metadata()
+            .expect("a stamp")
+            .requested_log_version
+    };
+    let stored = Some(SenderMetadata {
+        stored_log_version: 1,
         ..stamp(5)
     });
     for readable in [0, 1] {
         fetch(&mut leader, 2, Some(stamp(5)));
-        fetch(&mut leader, 3, Some(Stamp::of_older_release(readable)));
+        fetch(
+            &mut leader,
+            3,
+            Some(SenderMetadata::for_older_release(readable)),
+        );
         assert_eq!(
             (upgrade(&mut leader), wanted(&leader)),
             (waits_for(&[3]), 0)
@@ -296,19 +309,19 @@ fn log_version_is_requested_when_all_support_it_and_enabled_when_all_stored_it()
     assert_eq!(upgrade(&mut leader), waits_for(&[3]));
     fetch(&mut leader, 3, stored);
     assert_eq!(upgrade(&mut leader), Ok(Offset(5)));
-    let first_release = Some(Stamp::of_older_release(0));
+    let first_release = Some(SenderMetadata::for_older_release(0));
     assert_ne!(fetch(&mut leader, 4, first_release), ErrorCode::NONE);
     assert_eq!(
-        leader.raft.rejected()[0].mismatch,
-        Mismatch::Release { needed: 1 }
+        leader.raft.rejected_peers()[0].mismatch,
+        PeerRejectionReason::Release { needed: 1 }
     );
 }
 
 #[test]
 fn parked_fetch_of_an_older_observer_ends_before_the_log_version_upgrade() {
     let mut leader = knowing(Replica::leader(), 5, 0);
-    let stored = Some(Stamp {
-        stored_version: 1,
+    let stored = Some(SenderMetadata {
+        stored_log_version: 1,
         ..stamp(5)
     });
     for id in [2, 3] {
@@ -326,14 +339,13 @@ fn parked_fetch_of_an_older_observer_ends_before_the_log_version_upgrade() {
     );
     store(&mut leader);
     let token = RequestToken(7_000);
-    let first_release = Some(Stamp::of_older_release(0));
+    let first_release = Some(SenderMetadata::for_older_release(0));
     let waiting = Request::Fetch(FetchRequest {
         high_watermark: None,
         ..fetch_request(4, 2, at(4, 2))
     });
-    leader.act(|raft, now, out| {
-        raft.on_stamped_request(now, token, None, first_release, &waiting, out)
-    });
+    leader
+        .act(|raft, now, out| raft.on_peer_request(now, token, None, first_release, &waiting, out));
     assert_eq!(leader.answer(token), None);
     leader.act(|raft, now, out| assert!(raft.upgrade_voters(now, out).is_ok()));
     let Some(Response::Fetch(response)) = leader.answer(token) else {
@@ -372,8 +384,8 @@ fn static_voter_log_that_begins_with_a_snapshot_locks_out_the_first_release() {
 #[test]
 fn voter_reports_a_log_version_only_after_persisting_it() {
     let mut follower = knowing(Replica::voter(1, Some(2), 3), 5, 0);
-    let wanting = Stamp {
-        wanted_version: 1,
+    let wanting = SenderMetadata {
+        requested_log_version: 1,
         ..stamp(5)
     };
     respond(
@@ -382,7 +394,13 @@ fn voter_reports_a_log_version_only_after_persisting_it() {
         fetch_response(2, 1, Some(3)),
         &[],
     );
-    let stored = |follower: &Replica| follower.raft.stamp().expect("a stamp").stored_version;
+    let stored = |follower: &Replica| {
+        follower
+            .raft
+            .sender_metadata()
+            .expect("a stamp")
+            .stored_log_version
+    };
     assert!(follower.raft.next_history_write(follower.now).is_some());
     follower.raft.on_history_written(follower.now, false);
     assert_eq!((stored(&follower), store(&mut follower)), (0, None));
@@ -394,17 +412,20 @@ fn voter_reports_a_log_version_only_after_persisting_it() {
 #[test]
 fn sole_voter_of_a_new_history_does_not_lead_while_former_peers_contact_it() {
     // A history created before this start may be the one that holds the data, so its leader stays.
-    for (origin, id, role) in [
+    for (restore_origin_id, id, role) in [
         (0, 0, Role::Resigned),
         (9, 0, Role::Leader),
         (0, 6, Role::Leader),
     ] {
         let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
         let stored = StoredHistory {
-            history: HistoryId { origin, id },
+            history_id: HistoryId {
+                restore_origin_id,
+                id,
+            },
             ..StoredHistory::default()
         };
-        alone.raft.know_history(stored, 1, DRAWN);
+        alone.raft.load_history(stored, 1, DRAWN);
         alone.elapse(1);
         store(&mut alone);
         // An observer from another history does not make the leader resign.
@@ -427,7 +448,7 @@ fn sole_voter_of_a_new_history_does_not_lead_while_former_peers_contact_it() {
 /// voter 2 a pre-vote even though no leader has announced that voter's new disk.
 #[test]
 fn observer_votes_for_a_voter_whose_disk_was_replaced() {
-    let process = |id, disk| process(key(id), start_id(disk, 1));
+    let process = |id, disk| process(key(id), new_process_start_id(disk, 1));
     let record = record_of(&[2, 3, 4]);
     let mut replica = Replica::voter(1, None, 3);
     replica.act(|raft, now, out| {
@@ -465,7 +486,7 @@ fn sole_voter_of_a_legacy_log_waits_for_observers_that_know_the_history_id() {
             store(&mut alone);
             fetch(&mut alone, 4, observer);
         }
-        assert_eq!(alone.raft.history().id, id);
+        assert_eq!(alone.raft.history_id().id, id);
     }
 }
 
@@ -507,7 +528,7 @@ fn epochs_of_a_wiped_voter_do_not_disrupt_an_election() {
         granted: false,
     });
     replica.act(|raft, now, out| {
-        raft.on_stamped_response(now, (2, id), None, &fenced, &[], Vec::new(), out);
+        raft.on_peer_response(now, (2, id), None, &fenced, &[], Vec::new(), out);
     });
     let state = (replica.raft.role(), replica.raft.epoch());
     assert_eq!(state, (Role::Prospective, epoch));
@@ -525,7 +546,7 @@ fn vote_of_an_empty_voter_counts_unless_the_local_log_is_from_an_older_release()
             joined_epoch: Epoch(joined_epoch),
             ..StoredHistory::default()
         };
-        replica.raft.know_history(stored, 0, DRAWN);
+        replica.raft.load_history(stored, 0, DRAWN);
         replica.act(|raft, now, _| {
             raft.identify(now, process(key(1), 1), &[]);
             raft.on_introduced(now, 2, &process(key(2), 1));
@@ -537,9 +558,9 @@ fn vote_of_an_empty_voter_counts_unless_the_local_log_is_from_an_older_release()
             .rfind(|(to, _, request)| *to == 2 && matches!(request, Request::Vote(_)))
             .expect("a pre-vote");
         let mut voter = stamp(0);
-        voter.landmarks.last_epoch = last_epoch;
+        voter.log_lineage.last_epoch = last_epoch;
         replica.act(|raft, now, out| {
-            raft.on_stamped_response(
+            raft.on_peer_response(
                 now,
                 (2, id),
                 Some(voter),
@@ -556,28 +577,31 @@ fn vote_of_an_empty_voter_counts_unless_the_local_log_is_from_an_older_release()
 #[test]
 fn sole_voter_stores_its_history_id_before_its_first_record() {
     let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
-    alone.raft.know_history(StoredHistory::default(), 1, DRAWN);
+    alone.raft.load_history(StoredHistory::default(), 1, DRAWN);
     let mut stored = None;
-    alone.raft.store_first_history(alone.now, |write| {
-        stored = Some((write.content.history.id, write.needs_fsync));
+    alone.raft.store_history_at_startup(alone.now, |write| {
+        stored = Some((write.content.history_id.id, write.needs_fsync));
         true
     });
     assert_eq!(stored, Some((DRAWN, true)));
-    assert_eq!(alone.raft.history().id, DRAWN);
+    assert_eq!(alone.raft.history_id().id, DRAWN);
 }
 
 #[test]
 fn restored_sole_voter_does_not_lead_while_voters_of_its_backup_contact_it() {
     let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
-    let history = |id| HistoryId { origin: 9, id };
+    let history = |id| HistoryId {
+        restore_origin_id: 9,
+        id,
+    };
     let stored = StoredHistory {
-        history: history(0),
+        history_id: history(0),
         ..StoredHistory::default()
     };
-    alone.raft.know_history(stored, 1, DRAWN);
+    alone.raft.load_history(stored, 1, DRAWN);
     store(&mut alone);
-    let peer = Stamp {
-        history: history(5),
+    let peer = SenderMetadata {
+        history_id: history(5),
         ..stamp(5)
     };
     let vote = Request::Vote(pre_vote_request(2, 1, at(60, 1)));
@@ -626,7 +650,7 @@ fn sole_voter_of_a_voter_set_that_predates_its_join_does_not_lead() {
             };
             let stored = StoredState {
                 voters: records,
-                history: Some((stored, 1, DRAWN)),
+                log_identity: Some((stored, 1, DRAWN)),
                 ..StoredState::plain(election, log)
             };
             *raft = Raft::open(config(1, &[]), stored, |_| false, now, out);
@@ -646,7 +670,7 @@ fn voter_with_the_upgraded_log_version_votes_for_an_unknown_voter() {
         let mut voter = Replica::voter(1, None, 3);
         voter
             .raft
-            .know_history(StoredHistory::default(), log_version, DRAWN);
+            .load_history(StoredHistory::default(), log_version, DRAWN);
         assert_eq!(voter.vote(vote_request(4, 3, at(9, 2))).granted, is_heard);
         assert_eq!(voter.begin(4, 3).error.is_none(), is_heard);
     }

@@ -337,7 +337,7 @@ fn startup_deletes_the_stored_identity_of_a_removed_voter() {
         });
         let mut replica = Replica::voter(1, None, 3);
         replica.act(|raft, now, _| raft.identify(now, rightful(1), &holders));
-        let stored = replica.raft.stored_holders_version();
+        let stored = replica.raft.stored_voter_table_version();
         assert_eq!(replica.raft.holders_version() > stored, must_store);
     }
 }
@@ -351,7 +351,7 @@ fn answer_probes(replica: &mut Replica, process: &Introduction) {
     });
     for output in std::mem::take(&mut replica.done) {
         if let Output::Send { to, id, .. } = output
-            && is_probe(to.id)
+            && is_probe_peer_id(to.id)
         {
             replica.act(|raft, now, out| {
                 raft.on_introduced(now, to.id, process);

@@ -24,8 +24,8 @@ fn quorum() -> Cluster {
     cluster
 }
 
-fn begin(cluster: &mut Cluster) -> Round {
-    let round = cluster.step(1, &[], |raft, now, _| raft.begin_round(now));
+fn begin(cluster: &mut Cluster) -> ConfirmationRound {
+    let round = cluster.step(1, &[], |raft, now, _| raft.begin_confirmation_round(now));
     round.flatten().expect("1 leads")
 }
 
@@ -50,9 +50,9 @@ fn idle_leader_is_confirmed_by_one_follower_without_a_write() {
     let mut cluster = quorum();
     let end = cluster.raft(1).log_end_offset();
     let round = begin(&mut cluster);
-    assert!(!cluster.raft(1).is_confirmed(round));
+    assert!(!cluster.raft(1).is_leadership_confirmed(round));
     cluster.run(&[1, 2]);
-    assert!(cluster.raft(1).is_confirmed(round));
+    assert!(cluster.raft(1).is_leadership_confirmed(round));
     assert_eq!(cluster.raft(1).log_end_offset(), end);
 }
 
@@ -63,12 +63,12 @@ fn confirmation_rounds_share_the_next_request_but_never_one_in_flight() {
     deliver_sent(&mut cluster);
     let later = [(); 5].map(|()| begin(&mut cluster));
     deliver_sent(&mut cluster);
-    assert!(cluster.raft(1).is_confirmed(first));
-    assert!(!cluster.raft(1).is_confirmed(later[0]));
+    assert!(cluster.raft(1).is_leadership_confirmed(first));
+    assert!(!cluster.raft(1).is_leadership_confirmed(later[0]));
     assert_eq!(questions(&cluster), 2, "one for each follower");
     deliver_sent(&mut cluster);
     deliver_sent(&mut cluster);
-    assert!(cluster.raft(1).is_confirmed(later[4]));
+    assert!(cluster.raft(1).is_leadership_confirmed(later[4]));
     assert!(cluster.network.is_empty());
 }
 
@@ -81,10 +81,10 @@ fn acknowledgement_confirms_leadership_only_for_a_record_newer_than_the_round() 
     cluster.run(&ALL);
     let leader = cluster.raft(1);
     assert_eq!(leader.high_watermark(), Some(leader.log_end_offset()));
-    assert!(!leader.is_confirmed(round));
+    assert!(!leader.is_leadership_confirmed(round));
     assert!(cluster.append(1));
     cluster.run(&ALL);
-    assert!(cluster.raft(1).is_confirmed(round));
+    assert!(cluster.raft(1).is_leadership_confirmed(round));
 }
 
 #[test]
@@ -101,10 +101,10 @@ fn deposed_leader_is_not_confirmed_within_its_lease() {
     assert!(cluster.raft(1).leads_for_sure(cluster.nodes[&1].now));
     let round = begin(&mut cluster);
     while !cluster.network.is_empty() {
-        assert!(!cluster.raft(1).is_confirmed(round));
+        assert!(!cluster.raft(1).is_leadership_confirmed(round));
         cluster.deliver(0);
     }
-    assert!(!cluster.raft(1).is_confirmed(round));
+    assert!(!cluster.raft(1).is_leadership_confirmed(round));
     assert_ne!(cluster.raft(1).role(), Role::Leader, "the round tells it");
 }
 
@@ -125,7 +125,7 @@ fn wiped_voter_cannot_confirm_leadership() {
     let is_response = |one: &crate::common::Message| matches!(one.payload, Payload::Response(..));
     let response = cluster.network.iter().position(is_response);
     cluster.deliver(response.expect("2 responds"));
-    assert!(!cluster.raft(1).is_confirmed(round));
+    assert!(!cluster.raft(1).is_leadership_confirmed(round));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use quorate_raft::*;
 ///
 /// A stamp is the metadata on each Raft message that identifies the sender's log and the formats
 /// that it can read.
-fn follower(notices_silence: bool, stamp: Option<Stamp>) -> Replica {
+fn follower(has_fast_failure_detection: bool, stamp: Option<SenderMetadata>) -> Replica {
     let mut replica = Replica::voter(3, Some(2), 2);
     let election = ElectionState {
         epoch: Epoch(3),
@@ -17,7 +17,7 @@ fn follower(notices_silence: bool, stamp: Option<Stamp>) -> Replica {
         voted: None,
     };
     let stored = StoredState {
-        notices_silence,
+        has_fast_failure_detection,
         ..StoredState::plain(election, log_state(&[(1, 0)], 2))
     };
     replica.done.clear();
@@ -30,14 +30,14 @@ fn follower(notices_silence: bool, stamp: Option<Stamp>) -> Replica {
 }
 
 fn default_follower() -> Replica {
-    follower(true, Some(Stamp::default()))
+    follower(true, Some(SenderMetadata::default()))
 }
 
-fn respond(replica: &mut Replica, stamp: Option<Stamp>, batches: &[BatchMeta]) -> Outputs {
+fn respond(replica: &mut Replica, stamp: Option<SenderMetadata>, batches: &[BatchMeta]) -> Outputs {
     let (from, id, _) = replica.take_sent().pop().unwrap();
     let response = Response::Fetch(fetch_response(2, 3, None));
     let mut out = Outputs::new();
-    replica.raft.on_stamped_response(
+    replica.raft.on_peer_response(
         replica.now,
         (from, id),
         stamp,
@@ -51,7 +51,7 @@ fn respond(replica: &mut Replica, stamp: Option<Stamp>, batches: &[BatchMeta]) -
 
 fn respond_after(replica: &mut Replica, ms: u64) {
     (0..ms).for_each(|_| replica.elapse(1));
-    let out = respond(replica, Some(Stamp::default()), &[]);
+    let out = respond(replica, Some(SenderMetadata::default()), &[]);
     replica.settle(out);
     assert_eq!(replica.raft.role(), Role::Follower);
 }
@@ -78,12 +78,12 @@ fn follower_requests_short_fetch_waits_and_campaigns_when_the_leader_is_silent()
 
 #[test]
 fn configured_fetch_timeout_is_used_exactly() {
-    assert_stands_after(&mut follower(false, Some(Stamp::default())), 2_000);
+    assert_stands_after(&mut follower(false, Some(SenderMetadata::default())), 2_000);
 }
 
 #[test]
 fn older_leader_that_relies_on_its_lease_gets_the_full_fetch_timeout() {
-    for stamp in [None, Some(Stamp::of_older_release(1))] {
+    for stamp in [None, Some(SenderMetadata::for_older_release(1))] {
         assert_stands_after(&mut follower(true, stamp), 2_000);
     }
 }
@@ -114,7 +114,11 @@ fn local_process_pause_is_not_mistaken_for_leader_silence() {
 #[test]
 fn slow_local_disk_is_not_mistaken_for_leader_silence() {
     let mut replica = default_follower();
-    respond(&mut replica, Some(Stamp::default()), &[batch(2, 3, 3)]);
+    respond(
+        &mut replica,
+        Some(SenderMetadata::default()),
+        &[batch(2, 3, 3)],
+    );
     assert_stands_after(&mut replica, 2_000);
 }
 
@@ -127,10 +131,10 @@ fn backoff_after_an_error_does_not_count_as_response_delay() {
         ..fetch_response(2, 3, None)
     });
     replica.act(|raft, now, out| {
-        raft.on_stamped_response(
+        raft.on_peer_response(
             now,
             (from, id),
-            Some(Stamp::default()),
+            Some(SenderMetadata::default()),
             &refusal,
             &[],
             Vec::new(),

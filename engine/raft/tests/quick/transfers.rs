@@ -21,9 +21,9 @@ fn voter(priorities: &[(NodeId, u32)]) -> Replica {
 fn run(leader: &mut Replica, ms: u64, live: &[NodeId], locked: &[NodeId]) -> Option<NodeId> {
     (0..ms / STEP_MS).find_map(|_| {
         for id in live {
-            let stamp = Some(Stamp {
-                is_locked: locked.contains(id),
-                ..Stamp::default()
+            let stamp = Some(SenderMetadata {
+                is_ineligible_to_lead: locked.contains(id),
+                ..SenderMetadata::default()
             });
             let request = Request::Fetch(FetchRequest {
                 max_wait_ms: 50,
@@ -32,7 +32,7 @@ fn run(leader: &mut Replica, ms: u64, live: &[NodeId], locked: &[NodeId]) -> Opt
             });
             let token = leader.new_token();
             leader.act(|raft, now, out| {
-                raft.on_stamped_request(now, token, None, stamp, &request, out);
+                raft.on_peer_request(now, token, None, stamp, &request, out);
             });
         }
         leader.elapse(STEP_MS);

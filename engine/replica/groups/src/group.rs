@@ -14,7 +14,10 @@
 
 mod stored;
 
-use crate::member::{MEMBER_BYTES, Member, Responses, join_error, memory_of, ms, sync_error};
+use crate::member::{
+    MEMBER_OVERHEAD_BYTES, Member, Responses, estimate_member_bytes, join_error, non_negative_ms,
+    sync_error,
+};
 use bytes::Bytes;
 use quorate_raft::{ErrorCode, Instant};
 use quorate_wire::ApiResponse;
@@ -26,12 +29,12 @@ use std::collections::BTreeMap;
 /// Maximum group size, chosen so that the whole assignment fits in a 64 KiB request.
 pub(crate) const MEMBERS_MAX: usize = 500;
 /// The first JoinGroup version in which a new member must obtain an id before joining (KIP-394).
-const ID_REQUIRED_MIN_VERSION: i16 = 4;
+const MEMBER_ID_REQUIRED_MIN_VERSION: i16 = 4;
 /// The first JoinGroup version that can tell the group leader to skip the assignment (KIP-814).
 const SKIP_ASSIGNMENT_MIN_VERSION: i16 = 9;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum RebalancePhase {
     /// Waiting for every member's JoinGroup request, until the given deadline.
     Joining(Instant),
     /// Waiting for the group leader's assignment, until the given deadline.
@@ -40,22 +43,22 @@ pub(crate) enum Phase {
 }
 
 pub(crate) struct Group<T> {
-    pub phase: Phase,
+    pub phase: RebalancePhase,
     /// The partition assignment protocol chosen for this generation.
     pub protocol: String,
     generation: i32,
     /// The id of the member that computes the assignment (Kafka's "group leader").
-    assignor: String,
+    leader_member_id: String,
     members: BTreeMap<String, Member<T>>,
     /// Member ids that were issued but not yet used to join, with their expiry times.
-    pending_ids: BTreeMap<String, Instant>,
+    pending_member_ids: BTreeMap<String, Instant>,
     /// Whether the group must be written to the log, because it has become empty or has stabilized
     /// with new members or assignments.
-    pub must_store: bool,
+    pub needs_persisting: bool,
 }
 
 /// Returns whether member id `id` was issued after `other`. Ids end in an epoch and a counter.
-fn is_issued_after(id: &str, other: &str) -> bool {
+fn is_newer_member_id(id: &str, other: &str) -> bool {
     let age = |id: &str| {
         let mut numbers = id.rsplit('-').map(|number| number.parse::<u64>().ok());
         let counter = numbers.next()??;
@@ -67,13 +70,13 @@ fn is_issued_after(id: &str, other: &str) -> bool {
 impl<T> Default for Group<T> {
     fn default() -> Self {
         Self {
-            phase: Phase::Stable,
+            phase: RebalancePhase::Stable,
             protocol: String::new(),
             generation: 0,
-            assignor: String::new(),
+            leader_member_id: String::new(),
             members: BTreeMap::new(),
-            pending_ids: BTreeMap::new(),
-            must_store: false,
+            pending_member_ids: BTreeMap::new(),
+            needs_persisting: false,
         }
     }
 }
@@ -86,54 +89,54 @@ impl<T> Group<T> {
     /// Returns Kafka's name for the state of a non-empty group.
     pub(crate) fn state(&self) -> &'static str {
         match self.phase {
-            Phase::Joining(_) => "PreparingRebalance",
-            Phase::Syncing(_) => "CompletingRebalance",
-            Phase::Stable => "Stable",
+            RebalancePhase::Joining(_) => "PreparingRebalance",
+            RebalancePhase::Syncing(_) => "CompletingRebalance",
+            RebalancePhase::Stable => "Stable",
         }
     }
 
     pub(crate) fn protocol_type(&self) -> Option<&str> {
-        Some(&self.members.values().next()?.request.protocol_type)
+        Some(&self.members.values().next()?.join_request.protocol_type)
     }
 
     /// Returns the group's approximate memory use in bytes, or 0 if the group can be dropped.
-    pub(crate) fn memory(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         let members = self
             .members
             .values()
-            .map(|one| memory_of(&one.request) + one.assignment.len());
-        members.sum::<usize>() + self.pending_ids.len() * MEMBER_BYTES
+            .map(|one| estimate_member_bytes(&one.join_request) + one.assignment.len());
+        members.sum::<usize>() + self.pending_member_ids.len() * MEMBER_OVERHEAD_BYTES
     }
 
     /// Returns the earliest time at which [`Self::on_tick`] has work to do.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let phase = match self.phase {
-            Phase::Joining(until) | Phase::Syncing(until) => Some(until),
-            Phase::Stable => None,
+            RebalancePhase::Joining(until) | RebalancePhase::Syncing(until) => Some(until),
+            RebalancePhase::Stable => None,
         };
         let sessions = self.members.values().filter_map(Member::expires_at);
         sessions
-            .chain(self.pending_ids.values().copied())
+            .chain(self.pending_member_ids.values().copied())
             .chain(phase)
             .min()
     }
 
-    fn id_of_instance(&self, instance: Option<&str>) -> Option<&String> {
+    fn static_member_id(&self, instance: Option<&str>) -> Option<&String> {
         instance?;
         let (id, _) = self
             .members
             .iter()
-            .find(|(_, one)| one.instance() == instance)?;
+            .find(|(_, one)| one.group_instance_id() == instance)?;
         Some(id)
     }
 
-    fn check_id(&self, id: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
-        let is_it = |one: &Member<T>| instance.is_none() || one.instance() == instance;
+    fn check_member_id(&self, id: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
+        let is_it = |one: &Member<T>| instance.is_none() || one.group_instance_id() == instance;
         // An earlier leader may have given the instance a newer id without storing it.
-        let is_replaced = |known: &String| !is_issued_after(id, known);
+        let is_replaced = |known: &String| !is_newer_member_id(id, known);
         if self.members.get(id).is_some_and(is_it) {
             Ok(())
-        } else if self.id_of_instance(instance).is_some_and(is_replaced) {
+        } else if self.static_member_id(instance).is_some_and(is_replaced) {
             Err(ErrorCode::FENCED_INSTANCE_ID)
         } else {
             Err(ErrorCode::UNKNOWN_MEMBER_ID)
@@ -148,7 +151,7 @@ impl<T> Group<T> {
         instance: Option<&str>,
         generation: i32,
     ) -> Result<(), ErrorCode> {
-        self.check_id(id, instance)?;
+        self.check_member_id(id, instance)?;
         if generation != self.generation {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
@@ -161,7 +164,7 @@ impl<T> Group<T> {
 
     /// Handles a JoinGroup request. `new_id` is used if the sender has no member id yet, and
     /// `free_bytes` limits how much the group may grow.
-    pub(crate) fn join(
+    pub(crate) fn handle_join_group(
         &mut self,
         now: Instant,
         (token, version): (T, i16),
@@ -169,34 +172,41 @@ impl<T> Group<T> {
         (new_id, free_bytes): (String, usize),
         out: &mut Responses<T>,
     ) {
-        let old_id = match self.admit(&request, free_bytes) {
+        let old_id = match self.validate_join(&request, free_bytes) {
             Ok(old_id) => old_id,
             Err(error) => return out.push((token, join_error(error, &request.member_id))),
         };
         let is_new = request.member_id.is_empty();
-        if is_new && request.group_instance_id.is_none() && version >= ID_REQUIRED_MIN_VERSION {
+        if is_new
+            && request.group_instance_id.is_none()
+            && version >= MEMBER_ID_REQUIRED_MIN_VERSION
+        {
             out.push((token, join_error(ErrorCode::MEMBER_ID_REQUIRED, &new_id)));
-            self.pending_ids
-                .insert(new_id, now.plus_ms(ms(request.session_timeout_ms)));
+            self.pending_member_ids.insert(
+                new_id,
+                now.plus_ms(non_negative_ms(request.session_timeout_ms)),
+            );
             return;
         }
         if is_new {
             request.member_id = new_id;
         }
         let id = request.member_id.clone();
-        self.pending_ids.remove(&id);
+        self.pending_member_ids.remove(&id);
         let old = self.members.remove(&old_id);
         let assignment = old.as_ref().map(|old| old.assignment.clone());
         let member = Member::new(now, request, assignment.unwrap_or_default());
-        let assigns = old_id == self.assignor;
+        let assigns = old_id == self.leader_member_id;
         let changes_nothing = old.as_ref().is_some_and(|old| {
-            let is_same = old.request.protocols == member.request.protocols;
+            let is_same = old.join_request.protocols == member.join_request.protocols;
             match self.phase {
                 // A restarted static member gets its partitions back (KIP-345).
-                Phase::Stable if is_new => member.metadata(&self.protocol).is_some(),
-                Phase::Stable => is_same && !assigns,
-                Phase::Syncing(_) => is_same && !is_new,
-                Phase::Joining(_) => false,
+                RebalancePhase::Stable if is_new => {
+                    member.protocol_metadata(&self.protocol).is_some()
+                }
+                RebalancePhase::Stable => is_same && !assigns,
+                RebalancePhase::Syncing(_) => is_same && !is_new,
+                RebalancePhase::Joining(_) => false,
             }
         });
         if let Some(old) = old {
@@ -205,17 +215,17 @@ impl<T> Group<T> {
             } else {
                 ErrorCode::REBALANCE_IN_PROGRESS
             };
-            old.fail_pending(error, out);
+            old.fail_pending_requests(error, out);
         }
         if assigns {
-            self.assignor.clone_from(&id);
+            self.leader_member_id.clone_from(&id);
         }
         let member = self.members.entry(id.clone()).or_insert(member);
         if !changes_nothing {
-            member.joining = Some(token);
+            member.pending_join = Some(token);
             return self.rebalance(now, out);
         }
-        self.must_store |= is_new;
+        self.needs_persisting |= is_new;
         let mut response = self.join_response(&id);
         if assigns && is_new && version >= SKIP_ASSIGNMENT_MIN_VERSION {
             response.skip_assignment = true;
@@ -228,19 +238,23 @@ impl<T> Group<T> {
     }
 
     /// Validates a JoinGroup request. Returns the sender's existing member id, or an empty string.
-    fn admit(&self, request: &JoinGroupRequest, free_bytes: usize) -> Result<String, ErrorCode> {
+    fn validate_join(
+        &self,
+        request: &JoinGroupRequest,
+        free_bytes: usize,
+    ) -> Result<String, ErrorCode> {
         let instance = request.group_instance_id.as_deref();
         let mut id = &request.member_id;
         if id.is_empty() {
-            id = self.id_of_instance(instance).unwrap_or(id);
-        } else if instance.is_some() || !self.pending_ids.contains_key(id) {
-            self.check_id(id, instance)?;
+            id = self.static_member_id(instance).unwrap_or(id);
+        } else if instance.is_some() || !self.pending_member_ids.contains_key(id) {
+            self.check_member_id(id, instance)?;
         }
         let others = self.members.iter().filter(|(other, _)| *other != id);
         let is_common = |name: &str| {
             others.clone().all(|(_, other)| {
-                other.request.protocol_type == request.protocol_type
-                    && other.metadata(name).is_some()
+                other.join_request.protocol_type == request.protocol_type
+                    && other.protocol_metadata(name).is_some()
             })
         };
         if !request.protocols.iter().any(|one| is_common(&one.name)) {
@@ -249,16 +263,17 @@ impl<T> Group<T> {
         let own_bytes = self
             .members
             .get(id)
-            .map_or(0, |old| memory_of(&old.request));
-        let is_full = id.is_empty() && self.members.len() + self.pending_ids.len() >= MEMBERS_MAX;
-        if is_full || memory_of(request) > own_bytes + free_bytes {
+            .map_or(0, |old| estimate_member_bytes(&old.join_request));
+        let is_full =
+            id.is_empty() && self.members.len() + self.pending_member_ids.len() >= MEMBERS_MAX;
+        if is_full || estimate_member_bytes(request) > own_bytes + free_bytes {
             return Err(ErrorCode::GROUP_MAX_SIZE_REACHED);
         }
         Ok(id.clone())
     }
 
     fn join_response(&self, id: &str) -> JoinGroupResponse {
-        let shown = if id == self.assignor {
+        let shown = if id == self.leader_member_id {
             self.members.len()
         } else {
             0
@@ -269,14 +284,14 @@ impl<T> Group<T> {
             .take(shown)
             .map(|(id, member)| JoinGroupMember {
                 member_id: id.clone(),
-                group_instance_id: member.request.group_instance_id.clone(),
-                metadata: member.metadata(&self.protocol).cloned(),
+                group_instance_id: member.join_request.group_instance_id.clone(),
+                metadata: member.protocol_metadata(&self.protocol).cloned(),
             });
         JoinGroupResponse {
             generation_id: self.generation,
             protocol_type: self.protocol_type().map(str::to_owned),
             protocol_name: Some(self.protocol.clone()),
-            leader: self.assignor.clone(),
+            leader: self.leader_member_id.clone(),
             member_id: id.to_owned(),
             members: members.collect(),
             ..Default::default()
@@ -294,14 +309,18 @@ impl<T> Group<T> {
 
     /// Starts a rebalance, or advances the current one after a membership change.
     fn rebalance(&mut self, now: Instant, out: &mut Responses<T>) {
-        if !matches!(self.phase, Phase::Joining(_)) {
-            self.phase = Phase::Joining(self.phase_deadline(now));
+        if !matches!(self.phase, RebalancePhase::Joining(_)) {
+            self.phase = RebalancePhase::Joining(self.phase_deadline(now));
             for member in self.members.values_mut() {
-                member.end_sync(now, sync_error(ErrorCode::REBALANCE_IN_PROGRESS), out);
+                member.complete_pending_sync(
+                    now,
+                    sync_error(ErrorCode::REBALANCE_IN_PROGRESS),
+                    out,
+                );
             }
         }
-        let have_joined = self.members.values().all(|one| one.joining.is_some());
-        if self.members.is_empty() || have_joined && self.pending_ids.is_empty() {
+        let have_joined = self.members.values().all(|one| one.pending_join.is_some());
+        if self.members.is_empty() || have_joined && self.pending_member_ids.is_empty() {
             self.begin_generation(now, out);
         }
     }
@@ -310,25 +329,29 @@ impl<T> Group<T> {
     /// session expires.
     fn begin_generation(&mut self, now: Instant, out: &mut Responses<T>) {
         self.members
-            .retain(|_, one| one.joining.is_some() || one.instance().is_some());
-        let present = self.members.iter().filter(|(_, one)| one.joining.is_some());
-        let Some((assignor, _)) = present.min_by_key(|(id, _)| **id != self.assignor) else {
+            .retain(|_, one| one.pending_join.is_some() || one.group_instance_id().is_some());
+        let present = self
+            .members
+            .iter()
+            .filter(|(_, one)| one.pending_join.is_some());
+        let Some((assignor, _)) = present.min_by_key(|(id, _)| **id != self.leader_member_id)
+        else {
             self.phase = if self.has_members() {
-                Phase::Joining(self.phase_deadline(now))
+                RebalancePhase::Joining(self.phase_deadline(now))
             } else {
-                Phase::Stable
+                RebalancePhase::Stable
             };
-            self.must_store = !self.has_members();
+            self.needs_persisting = !self.has_members();
             return;
         };
-        self.assignor = assignor.clone();
+        self.leader_member_id = assignor.clone();
         self.protocol = self.choose_protocol();
         self.generation = self.generation % i32::MAX + 1;
-        self.phase = Phase::Syncing(self.phase_deadline(now));
+        self.phase = RebalancePhase::Syncing(self.phase_deadline(now));
         let mut waiting = Vec::new();
         for (id, member) in &mut self.members {
             member.assignment = Bytes::new();
-            if let Some(token) = member.joining.take() {
+            if let Some(token) = member.pending_join.take() {
                 member.last_seen_at = now;
                 waiting.push((token, id.clone()));
             }
@@ -343,15 +366,18 @@ impl<T> Group<T> {
     /// Chooses the assignment protocol by vote. Each member votes for its first choice among the
     /// protocols that all members support.
     fn choose_protocol(&self) -> String {
-        let known = self.members[&self.assignor].request.protocols.iter();
+        let known = self.members[&self.leader_member_id]
+            .join_request
+            .protocols
+            .iter();
         let common = known.filter(|one| {
             self.members
                 .values()
-                .all(|member| member.metadata(&one.name).is_some())
+                .all(|member| member.protocol_metadata(&one.name).is_some())
         });
         let mut votes: Vec<(&String, usize)> = common.map(|one| (&one.name, 0)).collect();
         for member in self.members.values() {
-            let mut preferences = member.request.protocols.iter();
+            let mut preferences = member.join_request.protocols.iter();
             let first = preferences.find_map(|preference| {
                 votes.iter().position(|(name, _)| **name == preference.name)
             });
@@ -361,27 +387,27 @@ impl<T> Group<T> {
         winner.expect("the assigning member has voted").0.clone()
     }
 
-    pub(crate) fn sync(
+    pub(crate) fn handle_sync_group(
         &mut self,
         now: Instant,
         token: T,
         request: &SyncGroupRequest,
         out: &mut Responses<T>,
     ) {
-        if let Err(error) = self.check_sync(now, request) {
+        if let Err(error) = self.validate_sync_request(now, request) {
             return out.push((token, sync_error(error)));
         }
         let member = self
             .members
             .get_mut(&request.member_id)
             .expect("it was checked");
-        member.end_sync(now, sync_error(ErrorCode::REBALANCE_IN_PROGRESS), out);
-        member.syncing = Some(token);
-        if self.phase != Phase::Stable {
-            if request.member_id != self.assignor {
+        member.complete_pending_sync(now, sync_error(ErrorCode::REBALANCE_IN_PROGRESS), out);
+        member.pending_sync = Some(token);
+        if self.phase != RebalancePhase::Stable {
+            if request.member_id != self.leader_member_id {
                 return;
             }
-            (self.phase, self.must_store) = (Phase::Stable, true);
+            (self.phase, self.needs_persisting) = (RebalancePhase::Stable, true);
             for part in &request.assignments {
                 if let Some(member) = self.members.get_mut(&part.member_id) {
                     member.assignment =
@@ -392,23 +418,27 @@ impl<T> Group<T> {
         for member in self
             .members
             .values_mut()
-            .filter(|one| one.syncing.is_some())
+            .filter(|one| one.pending_sync.is_some())
         {
             let response = ApiResponse::SyncGroup(SyncGroupResponse {
-                protocol_type: Some(member.request.protocol_type.clone()),
+                protocol_type: Some(member.join_request.protocol_type.clone()),
                 protocol_name: Some(self.protocol.clone()),
                 assignment: Some(member.assignment.clone()),
                 ..Default::default()
             });
-            member.end_sync(now, response, out);
+            member.complete_pending_sync(now, response, out);
         }
     }
 
-    fn check_sync(&mut self, now: Instant, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
+    fn validate_sync_request(
+        &mut self,
+        now: Instant,
+        request: &SyncGroupRequest,
+    ) -> Result<(), ErrorCode> {
         let instance = request.group_instance_id.as_deref();
         self.refresh_session(now, &request.member_id, instance, request.generation_id)?;
         let differs = |named: &Option<String>, own| named.is_some() && named.as_deref() != own;
-        if let Phase::Joining(_) = self.phase {
+        if let RebalancePhase::Joining(_) = self.phase {
             Err(ErrorCode::REBALANCE_IN_PROGRESS)
         } else if differs(&request.protocol_type, self.protocol_type())
             || differs(&request.protocol_name, Some(&self.protocol))
@@ -428,29 +458,29 @@ impl<T> Group<T> {
         instance: Option<&str>,
         out: &mut Responses<T>,
     ) -> Result<(), ErrorCode> {
-        if self.pending_ids.remove(id).is_some() {
+        if self.pending_member_ids.remove(id).is_some() {
             self.on_tick(now, out);
             return Ok(());
         }
-        let named = self.id_of_instance(instance).filter(|_| id.is_empty());
+        let named = self.static_member_id(instance).filter(|_| id.is_empty());
         let id = named.map_or(id, String::as_str).to_owned();
-        self.check_id(&id, instance)?;
+        self.check_member_id(&id, instance)?;
         let member = self.members.remove(&id).expect("it was checked");
-        member.fail_pending(ErrorCode::UNKNOWN_MEMBER_ID, out);
+        member.fail_pending_requests(ErrorCode::UNKNOWN_MEMBER_ID, out);
         self.rebalance(now, out);
         Ok(())
     }
 
     /// Removes members whose session has ended, or that hold up a rebalance for too long.
     pub(crate) fn on_tick(&mut self, now: Instant, out: &mut Responses<T>) {
-        self.pending_ids.retain(|_, until| now < *until);
-        let is_sync_late = matches!(self.phase, Phase::Syncing(until) if until <= now);
+        self.pending_member_ids.retain(|_, until| now < *until);
+        let is_sync_late = matches!(self.phase, RebalancePhase::Syncing(until) if until <= now);
         let before = self.members.len();
         self.members
             .retain(|_, one| one.expires_at().is_none_or(|at| now < at && !is_sync_late));
         match self.phase {
-            Phase::Joining(until) if until <= now => self.begin_generation(now, out),
-            Phase::Joining(_) => self.rebalance(now, out),
+            RebalancePhase::Joining(until) if until <= now => self.begin_generation(now, out),
+            RebalancePhase::Joining(_) => self.rebalance(now, out),
             _ if self.members.len() < before => self.rebalance(now, out),
             _ => {}
         }
@@ -458,11 +488,11 @@ impl<T> Group<T> {
 
     /// Drops the pending requests of closed connections, so that those members' sessions can expire
     /// again. Returns whether any were dropped.
-    pub(crate) fn drop_closed_requests(&mut self, is_gone: &impl Fn(&T) -> bool) -> bool {
+    pub(crate) fn drop_disconnected_requests(&mut self, is_gone: &impl Fn(&T) -> bool) -> bool {
         let waiting = self
             .members
             .values_mut()
-            .flat_map(|one| [&mut one.joining, &mut one.syncing]);
+            .flat_map(|one| [&mut one.pending_join, &mut one.pending_sync]);
         waiting
             .filter_map(|token| token.take_if(|token| is_gone(token)))
             .count()
@@ -471,7 +501,7 @@ impl<T> Group<T> {
 
     pub(crate) fn close(self, out: &mut Responses<T>) {
         for member in self.members.into_values() {
-            member.fail_pending(ErrorCode::NOT_COORDINATOR, out);
+            member.fail_pending_requests(ErrorCode::NOT_COORDINATOR, out);
         }
     }
 
@@ -481,17 +511,17 @@ impl<T> Group<T> {
         let shown = |bytes: Option<&Bytes>| {
             Some(
                 bytes
-                    .filter(|_| self.phase == Phase::Stable)
+                    .filter(|_| self.phase == RebalancePhase::Stable)
                     .cloned()
                     .unwrap_or_default(),
             )
         };
         let members = self.members.iter().map(|(id, member)| DescribedMember {
             member_id: id.clone(),
-            group_instance_id: member.request.group_instance_id.clone(),
-            client_id: member.request.client_id.clone(),
-            client_host: member.request.client_host.clone(),
-            member_metadata: shown(member.metadata(&self.protocol)),
+            group_instance_id: member.join_request.group_instance_id.clone(),
+            client_id: member.join_request.client_id.clone(),
+            client_host: member.join_request.client_host.clone(),
+            member_metadata: shown(member.protocol_metadata(&self.protocol)),
             member_assignment: shown(Some(&member.assignment)),
         });
         members.collect()

@@ -6,30 +6,30 @@
 //! were current. It then waits briefly for a second, empty record to reach the other voters. That
 //! record brings them the new high watermark, so a new user can log in at any of them.
 
-use super::access_import::{AccessImport, append, refused, timeout_refusal};
+use super::access_import::{AccessImport, append_access_record, import_refusal, timeout_refusal};
 use super::broker::Broker;
 use super::context::{Context, PendingRequests, Requester};
-use super::refusals::{Refusal, features_response, not_leader};
+use super::refusals::{Refusal, not_leader_refusal, update_features_response};
 use crate::replica::Replica;
 use crate::work::response::Answer;
 use quorate_raft::{Instant, Offset};
-use quorate_security::{answer_without_security, is_in_use};
-use quorate_wire::update_features::{ACCESS_FEATURE, UpdateFeaturesRequest};
+use quorate_security::{answer_without_security, is_import_complete};
+use quorate_wire::update_features::{ACLS_IN_LOG_FEATURE, UpdateFeaturesRequest};
 use quorate_wire::{ApiRequest, ApiResponse};
 
 /// Timeout for committing a change. It is below the 5 s for which the CLI waits for a response.
-const COMMIT_WAIT_MS: u64 = 4_000;
+const COMMIT_TIMEOUT_MS: u64 = 4_000;
 
 /// Maximum time that a response is delayed while a committed change propagates to other voters.
-const PROPAGATION_WAIT_MS: u64 = 500;
+const PROPAGATION_TIMEOUT_MS: u64 = 500;
 
 /// Interval at which pending changes are retried.
-const RETRY_MS: u64 = 50;
+const RETRY_INTERVAL_MS: u64 = 50;
 
 /// Maximum number of pending changes.
-const WAITING_MAX: usize = 1024;
+const PENDING_CHANGES_MAX: usize = 1024;
 
-enum Step {
+enum AccessChangeStage {
     /// Waiting for the log version upgrade and the import of the security files, which must have
     /// the given checksum.
     Gate(i64),
@@ -39,56 +39,64 @@ enum Step {
     Propagate(Offset, Box<ApiResponse>),
 }
 
-struct Change {
+struct PendingAccessChange {
     requester: Requester,
     request: ApiRequest,
-    step: Step,
+    stage: AccessChangeStage,
     deadline: Instant,
 }
 
 #[derive(Default)]
 pub(super) struct AccessChanges {
-    waiting: Vec<Change>,
+    pending_changes: Vec<PendingAccessChange>,
     retry_at: Option<Instant>,
     import: AccessImport,
 }
 
 impl PendingRequests for AccessChanges {
     fn needs_polling(&self) -> bool {
-        !self.waiting.is_empty() || self.import.is_running()
+        !self.pending_changes.is_empty() || self.import.is_running()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.waiting.retain(|change| !is_gone(change.requester));
+        self.pending_changes
+            .retain(|change| !is_gone(change.requester));
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.retry_at.filter(|_| !self.waiting.is_empty())
+        self.retry_at.filter(|_| !self.pending_changes.is_empty())
     }
 
     fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
         self.import = AccessImport::default();
-        responses.extend(self.waiting.drain(..).map(|change| match change.step {
-            Step::Propagate(_, response) => change.requester.answer(*response),
-            _ => refuse(change.requester, &change.request, &not_leader()),
-        }));
+        responses.extend(
+            self.pending_changes
+                .drain(..)
+                .map(|change| match change.stage {
+                    AccessChangeStage::Propagate(_, response) => {
+                        change.requester.to_client_response(*response)
+                    }
+                    _ => refusal_response(change.requester, &change.request, &not_leader_refusal()),
+                }),
+        );
     }
 }
 
-fn refuse(requester: Requester, request: &ApiRequest, refusal: &Refusal) -> Answer {
-    requester.answer(requester.error_response(request, refusal.error, &refusal.message))
+fn refusal_response(requester: Requester, request: &ApiRequest, refusal: &Refusal) -> Answer {
+    requester.to_client_response(requester.error_response(request, refusal.error, &refusal.message))
 }
 
 /// Returns whether the request asks to move users and ACL rules into the log.
 pub(super) fn is_import_request(request: &UpdateFeaturesRequest) -> bool {
-    matches!(&request.feature_updates[..], [one] if one.feature.starts_with(ACCESS_FEATURE))
+    matches!(&request.feature_updates[..], [one] if one.feature.starts_with(ACLS_IN_LOG_FEATURE))
 }
 
 /// Returns whether users and ACL rules are stored in the log, and the request has passed access
 /// control.
-pub(super) fn is_for_log(cx: &Context, requester: Requester) -> bool {
-    let tables = cx.replica.derived.replay.state().access.as_deref();
-    requester.origin.slot.access().generation != 0 && tables.is_some_and(is_in_use)
+pub(super) fn should_handle_via_log(cx: &Context, requester: Requester) -> bool {
+    let tables = cx.replica.derived.replay.state().access_tables.as_deref();
+    requester.origin.slot.access().security_generation != 0
+        && tables.is_some_and(is_import_complete)
 }
 
 impl AccessChanges {
@@ -102,28 +110,31 @@ impl AccessChanges {
         let Some(guard) = cx
             .broker
             .options
-            .guard
+            .access_control
             .as_deref()
-            .filter(|_| is_for_log(cx, requester))
+            .filter(|_| should_handle_via_log(cx, requester))
         else {
             return cx.respond(requester, answer_without_security(&request));
         };
-        let step = self.check_may_take(cx).and_then(|()| {
-            let log = cx.replica.derived_state().ok_or_else(not_leader)?;
-            let tables = log.access.as_deref().ok_or_else(not_leader)?;
-            let planned = guard.plan(
+        let step = self.check_can_accept_change(cx).and_then(|()| {
+            let log = cx.replica.derived_state().ok_or_else(not_leader_refusal)?;
+            let tables = log
+                .access_tables
+                .as_deref()
+                .ok_or_else(not_leader_refusal)?;
+            let planned = guard.plan_access_change(
                 (tables, cx.replica.raft().log_end_offset()),
                 cx.now.wall_ms,
                 &request,
             );
-            let end = append(cx, &planned.edits)?;
-            Ok(Step::Commit(end, planned.response.into()))
+            let end = append_access_record(cx, &planned.encoded_edits)?;
+            Ok(AccessChangeStage::Commit(end, planned.response.into()))
         });
-        self.begin(cx, requester, request, step);
+        self.begin_change(cx, requester, request, step);
     }
 
     /// Handles the request sent by `quorate security switch`.
-    pub(super) fn switch(
+    pub(super) fn handle_import_request(
         &mut self,
         cx: &mut Context,
         requester: Requester,
@@ -135,39 +146,46 @@ impl AccessChanges {
             .split_once('@')
             .and_then(|it| it.1.parse().ok());
         let checksum = checksum.filter(|_| update.max_version_level == 1 && !request.validate_only);
-        let step = self.check_may_take(cx).and_then(|()| {
+        let step = self.check_can_accept_change(cx).and_then(|()| {
             let text = "use `quorate security switch`, which compares the files of the voters";
-            checksum.map(Step::Gate).ok_or_else(|| refused(text))
+            checksum
+                .map(AccessChangeStage::Gate)
+                .ok_or_else(|| import_refusal(text))
         });
-        self.begin(cx, requester, request.into(), step);
+        self.begin_change(cx, requester, request.into(), step);
     }
 
-    fn check_may_take(&self, cx: &Context) -> Result<(), Refusal> {
-        match (cx.broker.takes_appends(cx.replica), self.waiting.len()) {
-            (false, _) => Err(not_leader()),
-            (true, WAITING_MAX..) => Err(timeout_refusal(
+    fn check_can_accept_change(&self, cx: &Context) -> Result<(), Refusal> {
+        match (
+            cx.broker.accepts_appends(cx.replica),
+            self.pending_changes.len(),
+        ) {
+            (false, _) => Err(not_leader_refusal()),
+            (true, PENDING_CHANGES_MAX..) => Err(timeout_refusal(
                 "too many changes are pending. Retry this change",
             )),
             (true, _) => Ok(()),
         }
     }
 
-    fn begin(
+    fn begin_change(
         &mut self,
         cx: &mut Context,
         requester: Requester,
         request: ApiRequest,
-        step: Result<Step, Refusal>,
+        step: Result<AccessChangeStage, Refusal>,
     ) {
         match step {
-            Err(refusal) => cx.responses.push(refuse(requester, &request, &refusal)),
-            Ok(step) => {
+            Err(refusal) => cx
+                .responses
+                .push(refusal_response(requester, &request, &refusal)),
+            Ok(stage) => {
                 self.retry_at = Some(cx.now.instant);
-                self.waiting.push(Change {
+                self.pending_changes.push(PendingAccessChange {
                     requester,
                     request,
-                    step,
-                    deadline: cx.now.instant.plus_ms(COMMIT_WAIT_MS),
+                    stage,
+                    deadline: cx.now.instant.plus_ms(COMMIT_TIMEOUT_MS),
                 });
             }
         }
@@ -176,62 +194,69 @@ impl AccessChanges {
     /// Advances all pending changes. Access control must already reflect the current high
     /// watermark.
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
-        if self.waiting.is_empty() {
+        if self.pending_changes.is_empty() {
             return;
         }
-        self.retry_at = Some(cx.now.instant.plus_ms(RETRY_MS));
+        self.retry_at = Some(cx.now.instant.plus_ms(RETRY_INTERVAL_MS));
         // All changes that one commit covers share the second record.
         let mut filler = None;
-        for mut change in std::mem::take(&mut self.waiting) {
+        for mut change in std::mem::take(&mut self.pending_changes) {
             let raft = cx.replica.raft();
             let is_late = change.deadline <= cx.now.instant;
-            let step = match change.step {
-                Step::Gate(checksum) => (self
+            let step = match change.stage {
+                AccessChangeStage::Gate(checksum) => (self
                     .import
                     .advance_requested_import(cx, checksum, is_late))
                 .map(|end| match end {
-                    Some(end) => {
-                        Step::Commit(end, features_response(&[ACCESS_FEATURE], Ok(())).into())
-                    }
-                    None => Step::Gate(checksum),
+                    Some(end) => AccessChangeStage::Commit(
+                        end,
+                        update_features_response(&[ACLS_IN_LOG_FEATURE], Ok(())).into(),
+                    ),
+                    None => AccessChangeStage::Gate(checksum),
                 }),
-                Step::Commit(end, response) if Some(end) <= raft.high_watermark() => {
-                    change.deadline = cx.now.instant.plus_ms(PROPAGATION_WAIT_MS);
+                AccessChangeStage::Commit(end, response) if Some(end) <= raft.high_watermark() => {
+                    change.deadline = cx.now.instant.plus_ms(PROPAGATION_TIMEOUT_MS);
                     let is_alone = raft.voters().len() == 1;
-                    let second = || append(cx, &[]).unwrap_or(end);
+                    let second = || append_access_record(cx, &[]).unwrap_or(end);
                     let end = if is_alone {
                         end
                     } else {
                         *filler.get_or_insert_with(second)
                     };
-                    Ok(Step::Propagate(end, response))
+                    Ok(AccessChangeStage::Propagate(end, response))
                 }
-                Step::Commit(..) if is_late => Err(timeout_refusal(
+                AccessChangeStage::Commit(..) if is_late => Err(timeout_refusal(
                     "a majority has not stored the change yet. It takes effect if it is committed",
                 )),
                 step => Ok(step),
             };
             match step {
                 Err(refusal) => {
-                    (cx.responses).push(refuse(change.requester, &change.request, &refusal));
+                    (cx.responses).push(refusal_response(
+                        change.requester,
+                        &change.request,
+                        &refusal,
+                    ));
                 }
-                Ok(Step::Propagate(end, response))
-                    if change.deadline <= cx.now.instant || has_propagated(cx, end) =>
+                Ok(AccessChangeStage::Propagate(end, response))
+                    if change.deadline <= cx.now.instant || has_propagated_to_voters(cx, end) =>
                 {
                     cx.respond(change.requester, *response);
                 }
-                Ok(step) => self.waiting.push(Change { step, ..change }),
+                Ok(stage) => self
+                    .pending_changes
+                    .push(PendingAccessChange { stage, ..change }),
             }
         }
     }
 
     /// Advances the import of users and ACL rules, starting it automatically in a new quorum.
     pub(super) fn advance_import(&mut self, cx: &mut Context) {
-        self.import.step(cx);
+        self.import.advance_import(cx);
     }
 }
 
-fn has_propagated(cx: &Context, end: Offset) -> bool {
+fn has_propagated_to_voters(cx: &Context, end: Offset) -> bool {
     let raft = cx.replica.raft();
     raft.voters()
         .voters()

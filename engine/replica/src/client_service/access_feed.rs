@@ -14,73 +14,74 @@
 //! records instead would require a key that every new disk would have to be given.
 
 use crate::now::Now;
-use crate::replica::{CAUGHT_UP_WITHIN_MS, Replica};
+use crate::replica::{CAUGHT_UP_LAG_MAX_MS, Replica};
 use bytes::Bytes;
-use quorate_format::without_access;
+use quorate_format::redact_access_batches;
 use quorate_net::connection_set::Origin;
-use quorate_raft::{ACCESS_IN_LOG, Generation, Instant, Offset, Role};
-use quorate_security::{Guard, LoggedAccess, is_in_use};
+use quorate_raft::{Generation, Instant, LOG_VERSION_ACCESS_CONTROL, Offset, Role};
+use quorate_security::{Guard, ReplicatedAccessState, is_import_complete};
 use quorate_storage::AccessTables;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Time allowed after a process pause for draining stale messages from the sockets.
-const STALE_INPUT_MS: u64 = 100;
+const POST_PAUSE_DRAIN_MS: u64 = 100;
 
-type Tables = Option<Arc<AccessTables>>;
+type SharedAccessTables = Option<Arc<AccessTables>>;
 
 #[derive(Default)]
-pub(crate) struct AccessFeed {
+pub(crate) struct AccessTablePublisher {
     /// The state most recently published to access control.
-    published: LoggedAccess,
+    published_state: ReplicatedAccessState,
     /// Uncommitted versions of the access tables, each with the high watermark that commits it.
-    uncommitted: VecDeque<(Offset, Tables)>,
+    uncommitted_tables: VecDeque<(Offset, SharedAccessTables)>,
     /// Whether any version of the access tables is known to be committed since the node started.
-    knows_committed: bool,
+    has_committed_tables: bool,
     /// The access tables last seen at the end of the log, including a partial import.
-    last_seen_tables: Tables,
-    generation: Option<Generation>,
+    last_seen_tables: SharedAccessTables,
+    log_generation: Option<Generation>,
     /// An exclusive upper bound on the offsets of user and ACL records.
-    records_end: Offset,
+    access_records_end: Offset,
     /// The latest time at which the local log is known to have been caught up with a leader.
     caught_up_at: Option<Instant>,
     /// A leader high watermark that the local log has not reached yet, and when it was received.
     awaited_high_watermark: Option<(Offset, Instant)>,
     /// The log end offset at the moment when a node with stale access tables caught up.
-    caught_up_end: Option<Offset>,
-    followed_at: Instant,
+    log_end_when_caught_up: Option<Offset>,
+    last_synced_at: Instant,
     /// Messages received before this time may be stale, because the process was paused.
-    stale_until: Instant,
+    messages_stale_until: Instant,
     /// The oldest access control generation that includes all changes made by other leaders.
-    oldest_valid_generation: u64,
+    oldest_valid_acl_generation: u64,
 }
 
-impl AccessFeed {
+impl AccessTablePublisher {
     /// Returns whether any change to the access tables is waiting to be committed.
-    pub(super) fn awaits_commit(&self) -> bool {
-        !self.uncommitted.is_empty()
+    pub(super) fn has_uncommitted_changes(&self) -> bool {
+        !self.uncommitted_tables.is_empty()
     }
 
     /// Returns a log end at which a replica has all current users and ACL rules.
-    pub(super) fn records_end(&self) -> Offset {
-        self.records_end
+    pub(super) fn access_records_end(&self) -> Offset {
+        self.access_records_end
     }
 
     /// Returns when to check again that the access tables are current. Checks are frequent enough
     /// to distinguish an idle process from a paused one.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let is_serving = self.published.newest.is_some() && !self.published.is_unsure;
+        let is_serving =
+            self.published_state.latest_tables.is_some() && !self.published_state.may_be_stale;
         let at = self.caught_up_at.filter(|_| is_serving)?;
-        let look = self.followed_at.plus_ms(CAUGHT_UP_WITHIN_MS / 2);
-        Some(at.plus_ms(CAUGHT_UP_WITHIN_MS + 1).min(look))
+        let look = self.last_synced_at.plus_ms(CAUGHT_UP_LAG_MAX_MS / 2);
+        Some(at.plus_ms(CAUGHT_UP_LAG_MAX_MS + 1).min(look))
     }
 
     /// Returns whether a request was authorized before this node had received an earlier leader's
     /// access changes. This can happen to a request that waited through an election.
     #[inline]
-    pub(super) fn is_outdated(&self, origin: Origin) -> bool {
-        let checked = origin.slot.access().generation;
-        checked != 0 && u64::from(checked) < self.oldest_valid_generation
+    pub(super) fn is_authorization_stale(&self, origin: Origin) -> bool {
+        let checked = origin.slot.access().security_generation;
+        checked != 0 && u64::from(checked) < self.oldest_valid_acl_generation
     }
 
     /// Strips user and ACL data from batches that a consumer reads, starting at offset `from`.
@@ -91,12 +92,12 @@ impl AccessFeed {
         from: Offset,
         records: &mut [Bytes],
     ) {
-        let is_known = self.generation == Some(replica.raft().generation())
+        let is_known = self.log_generation == Some(replica.raft().generation())
             && (replica.derived_state())
-                .is_some_and(|log| is_same(&log.access, &self.last_seen_tables));
-        if from < self.records_end || !is_known {
+                .is_some_and(|log| are_same_tables(&log.access_tables, &self.last_seen_tables));
+        if from < self.access_records_end || !is_known {
             for part in records {
-                *part = without_access(std::mem::take(part));
+                *part = redact_access_batches(std::mem::take(part));
             }
         }
     }
@@ -104,66 +105,74 @@ impl AccessFeed {
     /// Brings access control up to date with the log. Call this in every full iteration, and before
     /// responding to an access change.
     pub(super) fn sync_with_log(&mut self, now: Now, replica: &mut Replica, guard: Option<&Guard>) {
-        let versions = std::mem::take(&mut replica.access_versions).into_iter();
+        let versions = std::mem::take(&mut replica.queued_access_tables).into_iter();
         let replica = &*replica;
         let raft = replica.raft();
-        let mut news = self.published.clone();
-        if self.generation != Some(raft.generation()) {
-            self.uncommitted.clear();
-            self.generation = None;
+        let mut news = self.published_state.clone();
+        if self.log_generation != Some(raft.generation()) {
+            self.uncommitted_tables.clear();
+            self.log_generation = None;
         }
         let versions = versions.filter(|(generation, ..)| *generation == raft.generation());
-        (self.uncommitted).extend(versions.map(|(_, end, tables)| (end, tables)));
+        (self.uncommitted_tables).extend(versions.map(|(_, end, tables)| (end, tables)));
         if let Some(log) = replica.derived_state()
-            && (self.generation.is_none() || !is_same(&log.access, &self.last_seen_tables))
+            && (self.log_generation.is_none()
+                || !are_same_tables(&log.access_tables, &self.last_seen_tables))
         {
             let end = raft.log_end_offset();
-            self.last_seen_tables.clone_from(&log.access);
-            news.newest = log.access.clone().filter(|tables| is_in_use(tables));
-            self.uncommitted.push_back((end, news.newest.clone()));
-            self.generation = Some(raft.generation());
-            self.records_end = log.access.as_ref().map_or(Offset(0), |_| end);
+            self.last_seen_tables.clone_from(&log.access_tables);
+            news.latest_tables = log
+                .access_tables
+                .clone()
+                .filter(|tables| is_import_complete(tables));
+            self.uncommitted_tables
+                .push_back((end, news.latest_tables.clone()));
+            self.log_generation = Some(raft.generation());
+            self.access_records_end = log.access_tables.as_ref().map_or(Offset(0), |_| end);
         }
-        let is_committed = |(end, _): &mut (Offset, Tables)| Some(*end) <= raft.high_watermark();
-        while let Some((_, tables)) = self.uncommitted.pop_front_if(is_committed) {
-            (news.committed, self.knows_committed) = (tables, true);
+        let is_committed =
+            |(end, _): &mut (Offset, SharedAccessTables)| Some(*end) <= raft.high_watermark();
+        while let Some((_, tables)) = self.uncommitted_tables.pop_front_if(is_committed) {
+            (news.committed_tables, self.has_committed_tables) = (tables, true);
         }
-        let is_switched = news.newest.is_some();
-        news.has_heard_of_switch = raft.may_have_switched_to(ACCESS_IN_LOG);
+        let is_switched = news.latest_tables.is_some();
+        news.has_seen_migration = raft.may_be_using_log_version(LOG_VERSION_ACCESS_CONTROL);
         let may_be_switched = is_switched
-            || news.has_heard_of_switch
-            || guard.is_some_and(|guard| guard.knew_of_switch)
+            || news.has_seen_migration
+            || guard.is_some_and(|guard| guard.was_migrated_at_startup)
             || raft.log_end_offset() == Offset(0);
-        let is_current = self.is_current(now.instant, replica);
-        news.is_unsure = !self.may_serve(is_current, raft.log_end_offset()) && may_be_switched;
-        if news != self.published {
-            let generation = guard.map_or(0, |guard| guard.follow_log(&news));
+        let is_current = self.is_log_caught_up(now.instant, replica);
+        news.may_be_stale =
+            !self.may_serve_clients(is_current, raft.log_end_offset()) && may_be_switched;
+        if news != self.published_state {
+            let generation = guard.map_or(0, |guard| guard.apply_logged_access(&news));
             if is_switched && raft.role() != Role::Leader {
-                self.oldest_valid_generation = generation;
+                self.oldest_valid_acl_generation = generation;
             }
-            self.published = news;
+            self.published_state = news;
         }
     }
 
     /// Returns whether the access tables are fresh enough to serve clients. A node that was stale
     /// resumes only once the changes it fetched while catching up are committed.
-    fn may_serve(&mut self, is_current: bool, log_end: Offset) -> bool {
-        if !is_current || !self.published.is_unsure {
-            self.caught_up_end = None;
+    fn may_serve_clients(&mut self, is_current: bool, log_end: Offset) -> bool {
+        if !is_current || !self.published_state.may_be_stale {
+            self.log_end_when_caught_up = None;
             return is_current;
         }
-        let fetched = *self.caught_up_end.get_or_insert(log_end);
-        (self.uncommitted.front()).is_none_or(|(end, _)| *end > fetched)
+        let fetched = *self.log_end_when_caught_up.get_or_insert(log_end);
+        (self.uncommitted_tables.front()).is_none_or(|(end, _)| *end > fetched)
     }
 
-    fn is_current(&mut self, now: Instant, replica: &Replica) -> bool {
+    fn is_log_caught_up(&mut self, now: Instant, replica: &Replica) -> bool {
         let raft = replica.raft();
         let end = replica.raft().log_end_offset();
-        let idle_ms = now.ms_since(std::mem::replace(&mut self.followed_at, now));
-        let is_serving = self.published.newest.is_some() && !self.published.is_unsure;
+        let idle_ms = now.ms_since(std::mem::replace(&mut self.last_synced_at, now));
+        let is_serving =
+            self.published_state.latest_tables.is_some() && !self.published_state.may_be_stale;
         let is_alone = raft.role() == Role::Leader && raft.voters().len() == 1;
-        if is_serving && !is_alone && idle_ms > CAUGHT_UP_WITHIN_MS {
-            self.stale_until = now.plus_ms(STALE_INPUT_MS);
+        if is_serving && !is_alone && idle_ms > CAUGHT_UP_LAG_MAX_MS {
+            self.messages_stale_until = now.plus_ms(POST_PAUSE_DRAIN_MS);
         }
         // After a truncation, the tables lack the newest records until they are rebuilt.
         if replica.derived_state().is_some() {
@@ -174,7 +183,9 @@ impl AccessFeed {
                 .awaited_high_watermark
                 .take_if(|(awaited, _)| *awaited <= end);
             let times = [leads.then_some(now), had_all, reached.map(|(_, at)| at)];
-            let times = times.into_iter().filter(|at| *at >= Some(self.stale_until));
+            let times = times
+                .into_iter()
+                .filter(|at| *at >= Some(self.messages_stale_until));
             self.caught_up_at = times.fold(self.caught_up_at, Option::max);
         } else if raft.role() != Role::Follower {
             return false;
@@ -185,12 +196,12 @@ impl AccessFeed {
             }
             _ => self.awaited_high_watermark = None,
         }
-        let is_recent = |at| now.ms_since(at) <= CAUGHT_UP_WITHIN_MS;
-        self.knows_committed && self.caught_up_at.is_some_and(is_recent)
+        let is_recent = |at| now.ms_since(at) <= CAUGHT_UP_LAG_MAX_MS;
+        self.has_committed_tables && self.caught_up_at.is_some_and(is_recent)
     }
 }
 
-fn is_same(one: &Tables, other: &Tables) -> bool {
+fn are_same_tables(one: &SharedAccessTables, other: &SharedAccessTables) -> bool {
     one.as_ref().map(Arc::as_ptr) == other.as_ref().map(Arc::as_ptr)
 }
 
@@ -200,17 +211,19 @@ mod tests {
 
     #[test]
     fn node_resumes_serving_once_its_fetched_acl_changes_are_committed() {
-        let mut feed = AccessFeed::default();
-        feed.published.is_unsure = true;
-        feed.uncommitted.push_back((Offset(10), None));
-        assert!(!feed.may_serve(false, Offset(5)));
-        assert!(!feed.may_serve(true, Offset(10)));
+        let mut feed = AccessTablePublisher::default();
+        feed.published_state.may_be_stale = true;
+        feed.uncommitted_tables.push_back((Offset(10), None));
+        assert!(!feed.may_serve_clients(false, Offset(5)));
+        assert!(!feed.may_serve_clients(true, Offset(10)));
         // Later changes do not delay the reopening.
-        feed.uncommitted.push_back((Offset(11), None));
-        assert!(!feed.may_serve(true, Offset(11)));
-        feed.uncommitted.pop_front();
-        assert!(feed.may_serve(true, Offset(11)));
-        feed.published.is_unsure = false;
-        assert!(feed.may_serve(true, Offset(11)) && !feed.may_serve(false, Offset(11)));
+        feed.uncommitted_tables.push_back((Offset(11), None));
+        assert!(!feed.may_serve_clients(true, Offset(11)));
+        feed.uncommitted_tables.pop_front();
+        assert!(feed.may_serve_clients(true, Offset(11)));
+        feed.published_state.may_be_stale = false;
+        assert!(
+            feed.may_serve_clients(true, Offset(11)) && !feed.may_serve_clients(false, Offset(11))
+        );
     }
 }

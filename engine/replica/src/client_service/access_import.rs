@@ -4,21 +4,21 @@
 //! quorum. Each record is appended only after the previous one is committed.
 
 use super::context::Context;
-use super::refusals::{Refusal, format_ids, not_leader};
-use quorate_raft::{ACCESS_IN_LOG, ErrorCode, Offset, VoterChangeError};
-use quorate_security::{Guard, Import, SecurityError};
+use super::refusals::{Refusal, format_node_ids, not_leader_refusal};
+use quorate_raft::{ErrorCode, LOG_VERSION_ACCESS_CONTROL, Offset, VoterChangeError};
+use quorate_security::{Guard, SecurityError, SecurityFileImport};
 
 /// The state of the user and ACL import. It is reset when leadership is lost.
 #[derive(Default)]
 pub(super) struct AccessImport {
     /// The import in progress, and the end offset of the last record it appended.
-    running: Option<(Import, Offset)>,
+    running_import: Option<(SecurityFileImport, Offset)>,
     /// The error that ended the last import, kept until it is reported to a client.
     failure: Option<Refusal>,
-    has_tried_bootstrap: bool,
+    has_tried_auto_import: bool,
 }
 
-pub(super) fn refused(text: impl Into<String>) -> Refusal {
+pub(super) fn import_refusal(text: impl Into<String>) -> Refusal {
     Refusal::new(ErrorCode::INVALID_UPDATE_VERSION, text)
 }
 
@@ -27,26 +27,29 @@ pub(super) fn timeout_refusal(text: &str) -> Refusal {
 }
 
 fn security_refusal(error: SecurityError) -> Refusal {
-    refused(error.to_string())
+    import_refusal(error.to_string())
 }
 
 /// Appends an access record with `edits`, which may be empty. Returns the new log end offset.
-pub(super) fn append(cx: &mut Context, edits: &[u8]) -> Result<Offset, Refusal> {
+pub(super) fn append_access_record(cx: &mut Context, edits: &[u8]) -> Result<Offset, Refusal> {
     if cx.replica.is_disk_full() {
         let text = "the disk of the leader is full, so nothing was changed. Free disk space";
         return Err(Refusal::new(ErrorCode::KAFKA_STORAGE_ERROR, text));
     }
-    (cx.replica.append_access(cx.now, edits)).ok_or_else(not_leader)
+    (cx.replica.append_access_record(cx.now, edits)).ok_or_else(not_leader_refusal)
 }
 
 fn is_imported(cx: &Context) -> Result<bool, Refusal> {
-    let log = cx.replica.derived_state().ok_or_else(not_leader)?;
-    Ok(log.access.as_deref().is_some_and(Guard::is_imported))
+    let log = cx.replica.derived_state().ok_or_else(not_leader_refusal)?;
+    Ok(log
+        .access_tables
+        .as_deref()
+        .is_some_and(Guard::are_files_imported))
 }
 
-fn check_followers(cx: &Context) -> Result<(), Refusal> {
-    if cx.broker.options.rules.for_kraft {
-        return Err(refused(
+fn check_followers_support_import(cx: &Context) -> Result<(), Refusal> {
+    if cx.broker.options.batch_rules.for_kraft {
+        return Err(import_refusal(
             "users and ACLs cannot be stored in a log with records=kraft, because Kafka's \
              controllers cannot read it afterwards",
         ));
@@ -54,20 +57,20 @@ fn check_followers(cx: &Context) -> Result<(), Refusal> {
     match &cx
         .replica
         .raft()
-        .followers_below(cx.now.instant, ACCESS_IN_LOG)[..]
+        .followers_below_log_version(cx.now.instant, LOG_VERSION_ACCESS_CONTROL)[..]
     {
         [] => Ok(()),
-        ids => Err(refused(format!(
+        ids => Err(import_refusal(format!(
             "these nodes run Kafka, or a release before 0.4.0: {}. Upgrade them, or remove them \
              permanently",
-            format_ids(ids)
+            format_node_ids(ids)
         ))),
     }
 }
 
 impl AccessImport {
     pub(super) fn is_running(&self) -> bool {
-        self.running.is_some()
+        self.running_import.is_some()
     }
 
     /// Advances an import that a client requested. Nothing is changed until all checks have passed.
@@ -79,10 +82,11 @@ impl AccessImport {
         checksum: i64,
         is_late: bool,
     ) -> Result<Option<Offset>, Refusal> {
-        let guard = cx.broker.options.guard.as_deref();
-        let guard = guard.ok_or_else(|| refused("this node has no users and no ACLs to import"))?;
+        let guard = cx.broker.options.access_control.as_deref();
+        let guard =
+            guard.ok_or_else(|| import_refusal("this node has no users and no ACLs to import"))?;
         if is_imported(cx)? {
-            return append(cx, &[]).map(Some);
+            return append_access_record(cx, &[]).map(Some);
         }
         self.failure.take().map_or(Ok(()), Err)?;
         if self.is_running() {
@@ -94,25 +98,29 @@ impl AccessImport {
                 Ok(None)
             };
         }
-        check_followers(cx)?;
-        if guard.switch_checksum() != checksum {
-            return Err(refused(
+        check_followers_support_import(cx)?;
+        if guard.migration_checksum() != checksum {
+            return Err(import_refusal(
                 "the leader's user or ACL files have just changed. Try again",
             ));
         }
-        match cx.replica.prepare_log_version(cx.now, ACCESS_IN_LOG) {
+        match cx
+            .replica
+            .prepare_log_version_upgrade(cx.now, LOG_VERSION_ACCESS_CONTROL)
+        {
             Ok(()) => {
-                let import = guard.begin_import(Some(cx.now.wall_ms));
-                self.running = Some((import.map_err(security_refusal)?, Offset(0)));
-                self.step(cx);
+                let import = guard.begin_file_import(Some(cx.now.wall_ms));
+                self.running_import = Some((import.map_err(security_refusal)?, Offset(0)));
+                self.advance_import(cx);
                 Ok(None)
             }
-            Err(VoterChangeError::NotLeader(_)) => Err(not_leader()),
+            Err(VoterChangeError::NotLeader(_)) => Err(not_leader_refusal()),
             Err(_) if !is_late => Ok(None),
-            Err(VoterChangeError::Unsupported(ids)) => Err(refused(format!(
-                "these voters have not confirmed that they read log version {ACCESS_IN_LOG}: {}. \
-                 Start them with release 0.4.0 or later, and try again",
-                format_ids(&ids)
+            Err(VoterChangeError::Unsupported(ids)) => Err(import_refusal(format!(
+                "these voters have not confirmed that they read log version \
+                 {LOG_VERSION_ACCESS_CONTROL}: {}. Start them with release 0.4.0 or later, and \
+                 try again",
+                format_node_ids(&ids)
             ))),
             Err(_) => Err(timeout_refusal(
                 "a voter change or a leader change is in progress. Try again",
@@ -122,26 +130,26 @@ impl AccessImport {
 
     /// Appends the next import record if the previous one is committed. The first leader of a
     /// secured `quorate start` quorum starts the import automatically.
-    pub(super) fn step(&mut self, cx: &mut Context) {
-        let Some(guard) = cx.broker.options.guard.as_deref() else {
+    pub(super) fn advance_import(&mut self, cx: &mut Context) {
+        let Some(guard) = cx.broker.options.access_control.as_deref() else {
             return;
         };
-        let bootstraps = !self.has_tried_bootstrap
+        let bootstraps = !self.has_tried_auto_import
             && !self.is_running()
             && cx.replica.should_auto_import_access()
-            && guard.has_users_or_rules();
-        self.has_tried_bootstrap |= bootstraps;
+            && guard.has_sasl_or_authorizer();
+        self.has_tried_auto_import |= bootstraps;
         let begun = bootstraps.then(|| {
-            check_followers(cx)?;
-            self.running = Some((
-                guard.begin_import(None).map_err(security_refusal)?,
+            check_followers_support_import(cx)?;
+            self.running_import = Some((
+                guard.begin_file_import(None).map_err(security_refusal)?,
                 Offset(0),
             ));
             Ok(())
         });
         if let Err(refusal) = begun
             .unwrap_or(Ok(()))
-            .and_then(|()| self.append_next(cx, guard))
+            .and_then(|()| self.append_next_record(cx, guard))
         {
             tracing::warn!(
                 "users and ACLs stay in the files of the nodes: {}. To move them into the log, \
@@ -153,15 +161,16 @@ impl AccessImport {
         }
     }
 
-    fn append_next(&mut self, cx: &mut Context, guard: &Guard) -> Result<(), Refusal> {
+    fn append_next_record(&mut self, cx: &mut Context, guard: &Guard) -> Result<(), Refusal> {
         let committed = cx.replica.raft().high_watermark().unwrap_or_default();
-        let Some((mut import, _)) = self.running.take_if(|(_, end)| *end <= committed) else {
+        let Some((mut import, _)) = self.running_import.take_if(|(_, end)| *end <= committed)
+        else {
             return Ok(());
         };
-        let log = cx.replica.derived_state().ok_or_else(not_leader)?;
-        let edits = import.next_record(guard, log.access.as_deref());
-        let end = append(cx, &edits.map_err(security_refusal)?)?;
-        self.running = (!is_imported(cx)?).then_some((import, end));
+        let log = cx.replica.derived_state().ok_or_else(not_leader_refusal)?;
+        let edits = import.next_record(guard, log.access_tables.as_deref());
+        let end = append_access_record(cx, &edits.map_err(security_refusal)?)?;
+        self.running_import = (!is_imported(cx)?).then_some((import, end));
         Ok(())
     }
 }

@@ -2,12 +2,12 @@
 //! (`checks.rs`), appended, and acknowledged after its commit (`produce.rs`).
 
 use super::broker::Broker;
-use super::checks::{Checks, ConnectionQueue};
+use super::checks::{BatchValidator, ConnectionQueue};
 use super::context::{Context, PendingRequests, Requester};
 use super::held::HeldAppends;
-use super::produce::Commits;
+use super::produce::CommitQueue;
 use crate::replica::{ReadId, Replica};
-use crate::work::batch_check::{BatchCheck, CheckId, ValidationResults};
+use crate::work::batch_check::{BatchCheck, BatchJobId, ValidationResults};
 use crate::work::response::Answer;
 use bytes::Bytes;
 use quorate_raft::{Instant, Offset};
@@ -15,25 +15,27 @@ use quorate_wire::produce::ProduceRequest;
 use std::mem::take;
 
 #[derive(Default)]
-pub(super) struct Appends {
-    held: HeldAppends,
-    checks: Checks,
-    commits: Commits,
+pub(super) struct ProducePipeline {
+    held_appends: HeldAppends,
+    validator: BatchValidator,
+    commit_queue: CommitQueue,
 }
 
-impl PendingRequests for Appends {
+impl PendingRequests for ProducePipeline {
     fn needs_polling(&self) -> bool {
-        self.held.len() > 0 || self.checks.has_ready() || self.commits.needs_polling()
+        self.held_appends.len() > 0
+            || self.validator.has_ready_jobs()
+            || self.commit_queue.needs_polling()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.held.drop_closed_requests(is_gone);
-        self.checks.drop_closed_requests(is_gone);
-        self.commits.forget(is_gone);
+        self.held_appends.drop_disconnected_requests(is_gone);
+        self.validator.drop_disconnected_requests(is_gone);
+        self.commit_queue.forget(is_gone);
     }
 
     fn deadline(&self) -> Option<Instant> {
-        Instant::earliest([self.held.deadline(), self.commits.deadline()])
+        Instant::earliest([self.held_appends.deadline(), self.commit_queue.deadline()])
     }
 
     fn on_leadership_lost(
@@ -42,17 +44,18 @@ impl PendingRequests for Appends {
         replica: &Replica,
         responses: &mut Vec<Answer>,
     ) {
-        self.commits.on_leadership_lost(broker, replica, responses);
+        self.commit_queue
+            .on_leadership_lost(broker, replica, responses);
     }
 }
 
-impl Appends {
+impl ProducePipeline {
     pub(super) fn len(&self) -> usize {
-        self.commits.len() + self.held.len()
+        self.commit_queue.len() + self.held_appends.len()
     }
 
-    pub(super) fn has_uncommitted(&self) -> bool {
-        self.commits.len() > 0
+    pub(super) fn has_uncommitted_appends(&self) -> bool {
+        self.commit_queue.len() > 0
     }
 
     /// Validates and appends a Produce request, or queues it if it must wait for a worker thread or
@@ -63,48 +66,65 @@ impl Appends {
         requester: Requester,
         request: &mut ProduceRequest,
     ) {
-        if let Some(queue) = self.checks.queue_of(requester) {
+        if let Some(queue) = self.validator.connection_queue_mut(requester) {
             return queue.push_back((requester, take(request)));
         }
-        if !cx.broker.refuses_appends && self.held.must_wait(cx.now.instant, cx.replica) {
-            return self.held.push(requester, take(request));
+        if !cx.broker.refuses_appends
+            && self
+                .held_appends
+                .must_hold_append(cx.now.instant, cx.replica)
+        {
+            return self.held_appends.push(requester, take(request));
         }
-        let rules = (cx.broker.options.rules, cx.replica.key_rules());
+        let rules = (
+            cx.broker.options.batch_rules,
+            cx.replica.key_validation_rules(),
+        );
         // A non-leader rejects every batch, so validation is unnecessary.
-        let validation = if cx.broker.takes_appends(cx.replica) {
-            self.checks.check_inline(rules, request)
+        let validation = if cx.broker.accepts_appends(cx.replica) {
+            self.validator.validate_inline(rules, request)
         } else {
             Some(ValidationResults::default())
         };
         match validation {
-            Some(validation) => self.commits.produce(cx, requester, request, &validation),
-            None => self.checks.dispatch_jobs(rules, requester, take(request)),
+            Some(validation) => self
+                .commit_queue
+                .produce(cx, requester, request, &validation),
+            None => self.validator.enqueue_job(rules, requester, take(request)),
         }
     }
 
-    pub(super) fn next_check(&mut self) -> Option<BatchCheck> {
-        self.checks.next()
+    pub(super) fn next_validation_job(&mut self) -> Option<BatchCheck> {
+        self.validator.next_job()
     }
 
-    pub(super) fn on_checked(
+    pub(super) fn on_validated(
         &mut self,
         cx: &mut Context,
-        id: CheckId,
+        id: BatchJobId,
         mut request: ProduceRequest,
         validation: &ValidationResults,
     ) {
-        let Some(ConnectionQueue { first, mut others }) = self.checks.finish(id) else {
+        let Some(ConnectionQueue {
+            validating_requester,
+            mut waiting_requests,
+        }) = self.validator.finish_job(id)
+        else {
             return;
         };
-        if self.held.must_wait(cx.now.instant, cx.replica) {
-            self.held.push(first, request);
+        if self
+            .held_appends
+            .must_hold_append(cx.now.instant, cx.replica)
+        {
+            self.held_appends.push(validating_requester, request);
         } else {
-            self.commits.produce(cx, first, &mut request, validation);
+            self.commit_queue
+                .produce(cx, validating_requester, &mut request, validation);
         }
-        while let Some((requester, mut request)) = others.pop_front() {
+        while let Some((requester, mut request)) = waiting_requests.pop_front() {
             self.handle_produce(cx, requester, &mut request);
-            if let Some(queue) = self.checks.queue_of(first) {
-                *queue = others;
+            if let Some(queue) = self.validator.connection_queue_mut(validating_requester) {
+                *queue = waiting_requests;
                 return;
             }
         }
@@ -112,10 +132,10 @@ impl Appends {
 
     /// Resumes the appends held during an election once the leader is known. Call this in every
     /// iteration.
-    pub(super) fn serve_held(&mut self, cx: &mut Context) {
-        let released = self
-            .held
-            .release(cx.now.instant, cx.replica, cx.broker.refuses_appends);
+    pub(super) fn resume_held_appends(&mut self, cx: &mut Context) {
+        let released =
+            self.held_appends
+                .release(cx.now.instant, cx.replica, cx.broker.refuses_appends);
         if let Some(requests) = released {
             for (requester, mut request) in requests {
                 self.handle_produce(cx, requester, &mut request);
@@ -124,19 +144,19 @@ impl Appends {
     }
 
     pub(super) fn on_commit(&mut self, cx: &mut Context, high_watermark: Offset) {
-        self.commits
+        self.commit_queue
             .on_commit(cx.replica.raft(), high_watermark, cx.responses);
     }
 
-    pub(super) fn awaits_read(&self, id: ReadId) -> bool {
-        self.commits.awaits_read(id)
+    pub(super) fn awaits_disk_read(&self, id: ReadId) -> bool {
+        self.commit_queue.awaits_disk_read(id)
     }
 
-    pub(super) fn on_read(&mut self, cx: &mut Context, batches: Bytes) {
-        self.commits.on_read(cx, batches);
+    pub(super) fn on_disk_read(&mut self, cx: &mut Context, batches: Bytes) {
+        self.commit_queue.on_disk_read(cx, batches);
     }
 
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
-        self.commits.on_tick(cx);
+        self.commit_queue.on_tick(cx);
     }
 }

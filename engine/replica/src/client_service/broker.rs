@@ -4,7 +4,7 @@
 //! advertises itself as the leader and serves reads. Appends have to wait until a Quorate node
 //! leads.
 
-use super::access_feed::AccessFeed;
+use super::access_feed::AccessTablePublisher;
 use crate::now::Now;
 use crate::replica::Replica;
 use crate::work::batch_check::BatchRules;
@@ -31,7 +31,7 @@ pub struct NodeDescription {
 #[doc(hidden)]
 pub struct ServiceOptions {
     /// The validation rules for produced batches.
-    pub rules: BatchRules,
+    pub batch_rules: BatchRules,
     /// What DescribeConfigs and DescribeLogDirs report about this node.
     pub node: NodeDescription,
     /// How long an observer may lag behind the committed log and still serve reads.
@@ -40,19 +40,19 @@ pub struct ServiceOptions {
     pub problems: Problems,
     /// The node's access control, which receives the users and ACL rules from the log. It also
     /// tracks the additional client listeners of all nodes.
-    pub guard: Option<Arc<Guard>>,
+    pub access_control: Option<Arc<Guard>>,
 }
 
 impl ServiceOptions {
     /// Creates options with the given batch rules and defaults for everything else.
     #[must_use]
-    pub fn with_rules(rules: BatchRules) -> Self {
+    pub fn with_rules(batch_rules: BatchRules) -> Self {
         Self {
-            rules,
+            batch_rules,
             node: NodeDescription::default(),
             observer_lag_max_ms: None,
             problems: Problems::default(),
-            guard: None,
+            access_control: None,
         }
     }
 }
@@ -60,62 +60,67 @@ impl ServiceOptions {
 /// Node-wide state that is shared, read-only, by all request handlers.
 pub(crate) struct Broker {
     pub(super) identity: Arc<Identity>,
-    pub(super) directory: Directory,
+    pub(super) endpoint_directory: Directory,
     pub(crate) options: ServiceOptions,
     /// Whether this node's leader lease is valid. Only meaningful on the leader.
     pub(super) has_lease: bool,
     /// Whether this node is an observer that has lagged for too long to serve reads.
-    lags: bool,
+    is_lagging_observer: bool,
     /// Whether appends are rejected because the node is shutting down.
     pub(super) refuses_appends: bool,
-    pub(super) access: AccessFeed,
+    pub(super) access_table_publisher: AccessTablePublisher,
     /// The nodes that a reassignment holds back, each with the time at which its wait began.
-    pub(super) delayed_promotions: Vec<(NodeId, Instant)>,
+    pub(super) delayed_voter_promotions: Vec<(NodeId, Instant)>,
 }
 
 impl Broker {
     pub(super) fn new(
         identity: Arc<Identity>,
-        directory: Directory,
+        endpoint_directory: Directory,
         options: ServiceOptions,
     ) -> Self {
         Self {
             identity,
-            directory,
+            endpoint_directory,
             options,
             has_lease: true,
-            lags: false,
+            is_lagging_observer: false,
             refuses_appends: false,
-            access: AccessFeed::default(),
-            delayed_promotions: Vec::new(),
+            access_table_publisher: AccessTablePublisher::default(),
+            delayed_voter_promotions: Vec::new(),
         }
     }
 
     pub(super) fn check_lease(&mut self, now: Now, replica: &Replica) {
         let raft = replica.raft();
         self.has_lease = raft.leads_for_sure(now.instant);
-        self.lags = self.options.observer_lag_max_ms.is_some_and(|max_ms| {
+        self.is_lagging_observer = self.options.observer_lag_max_ms.is_some_and(|max_ms| {
             let behind_ms = raft.behind_ms(now.instant);
             !raft.is_voter() && behind_ms.is_none_or(|ms| ms > max_ms)
         });
     }
 
-    pub(super) fn follow_access(&mut self, now: Now, replica: &mut Replica) {
-        let guard = self.options.guard.as_deref();
-        self.access.sync_with_log(now, replica, guard);
-        self.review_promotions(now, replica);
+    pub(super) fn sync_access_control(&mut self, now: Now, replica: &mut Replica) {
+        let guard = self.options.access_control.as_deref();
+        self.access_table_publisher
+            .sync_with_log(now, replica, guard);
+        self.update_promotable_nodes(now, replica);
     }
 
-    pub(super) fn takes_appends(&self, replica: &Replica) -> bool {
+    pub(super) fn accepts_appends(&self, replica: &Replica) -> bool {
         !self.refuses_appends && replica.raft().role() == Role::Leader
     }
 
     /// Returns the endpoint of node `id` on the listener with the same name as the one the client
     /// used. The nodes' first listeners match each other even if their names differ.
-    pub(super) fn endpoint_for(&self, origin: Origin, id: NodeId) -> Option<Endpoint> {
-        let first = self.directory.get(id)?;
+    pub(super) fn node_endpoint_for_client(&self, origin: Origin, id: NodeId) -> Option<Endpoint> {
+        let first = self.endpoint_directory.get(id)?;
         let access = origin.slot.access();
-        let guard = self.options.guard.as_ref().filter(|_| !access.is_node);
+        let guard = self
+            .options
+            .access_control
+            .as_ref()
+            .filter(|_| !access.is_node);
         let same_name = guard.and_then(|guard| guard.address_of(id, access.further_listener));
         same_name.or_else(|| access.further_listener.is_none().then(|| first.clone()))
     }
@@ -133,9 +138,10 @@ impl Broker {
     }
     /// Returns whether consumer groups are available. They are disabled in a log shared with Kafka
     /// nodes, which stop at unknown control records.
-    pub(super) fn has_groups(&self, replica: &Replica) -> bool {
+    pub(super) fn supports_consumer_groups(&self, replica: &Replica) -> bool {
         let mut voters = replica.raft().voters().voters().iter();
-        !self.options.rules.for_kraft && !voters.any(|voter| self.directory.is_kafka(voter.key.id))
+        !self.options.batch_rules.for_kraft
+            && !voters.any(|voter| self.endpoint_directory.is_kafka(voter.key.id))
     }
 
     /// Returns an error code unless the topic and partition identify this log. From version 13,
@@ -159,7 +165,9 @@ impl Broker {
 
     /// Returns the node to advertise to clients as the leader, if one is known.
     pub(super) fn advertised_leader(&self, leader: &LeaderInfo) -> Option<NodeId> {
-        leader.leader_id.and_then(|id| self.directory.host_of(id))
+        leader
+            .leader_id
+            .and_then(|id| self.endpoint_directory.host_of(id))
     }
 
     /// Returns whether this node serves client reads. That is the case for a leader with a valid
@@ -170,7 +178,7 @@ impl Broker {
             // A leader without a high watermark cannot serve stale data, because its readers wait.
             Role::Leader => self.has_lease || raft.high_watermark().is_none(),
             Role::Follower => {
-                !self.lags
+                !self.is_lagging_observer
                     && self.advertised_leader(&raft.leader_info()) == Some(self.identity.node_id)
             }
             _ => false,
@@ -184,13 +192,13 @@ impl Broker {
         }
     }
 
-    pub(super) fn broker_endpoint(
+    pub(super) fn leader_endpoints(
         &self,
         origin: Origin,
         leader: &LeaderInfo,
     ) -> Vec<BrokerEndpoint> {
         let endpoint = |node_id| {
-            let Endpoint { host, port } = self.endpoint_for(origin, node_id)?;
+            let Endpoint { host, port } = self.node_endpoint_for_client(origin, node_id)?;
             Some(BrokerEndpoint {
                 node_id,
                 host: host.to_string(),

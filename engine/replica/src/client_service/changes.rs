@@ -6,12 +6,14 @@
 
 use super::broker::Broker;
 use super::configs::{
-    PolicyResponse, check_retention, policy_change, sets_conditions, store_changes, with_changes,
+    PolicyChangeResponse, append_config_changes, changes_condition_settings,
+    check_voters_agree_on_retention, settings_after_changes, validate_policy_change,
 };
 use super::context::{Context, PendingRequests, Requester};
 use super::refusals::{
-    Refusal, add_response, code_and_text, features_response, format_ids, not_leader,
-    reassignment_response, remove_response, target_errors,
+    Refusal, add_voter_response, error_code_and_message, format_node_ids, not_leader_refusal,
+    not_ready_message, reassignment_response, remove_voter_response, static_voters_refusal,
+    target_errors, update_features_response,
 };
 use crate::now::Now;
 use crate::replica::Replica;
@@ -32,20 +34,20 @@ use quorate_wire::update_features::UpdateFeaturesRequest;
 use quorate_wire::{KRAFT_VERSION_FEATURE, KRAFT_VERSIONS};
 
 /// Upper limit on a request's timeout, chosen to be shorter than clients wait for a response.
-const WAIT_MAX_MS: u64 = 20_000;
+const REQUEST_TIMEOUT_MAX_MS: u64 = 20_000;
 
 /// Timeout for requests that do not specify one.
 const DEFAULT_TIMEOUT_MS: u64 = 10_000;
 
 /// Timeout for a policy change. It is below the CLI's 5 s, so that the user sees what blocked the
 /// change.
-const POLICY_WAIT_MS: u64 = 4_000;
+const POLICY_CHANGE_TIMEOUT_MS: u64 = 4_000;
 
 /// Interval at which pending changes are retried.
-const RETRY_MS: u64 = 50;
+const RETRY_INTERVAL_MS: u64 = 50;
 
 /// Maximum number of pending requests.
-const WAITING_MAX: usize = 64;
+const PENDING_CHANGES_MAX: usize = 64;
 
 /// The reconfiguration that a client requested.
 #[derive(Debug)]
@@ -66,13 +68,13 @@ enum ChangeKind {
     /// another request may change other settings in the meantime.
     Policy {
         changes: Vec<AlteredConfig>,
-        response: PolicyResponse,
+        response: PolicyChangeResponse,
     },
 }
 
 /// A pending reconfiguration request.
 #[derive(Debug)]
-struct Change {
+struct PendingReconfiguration {
     requester: Requester,
     kind: ChangeKind,
     deadline: Instant,
@@ -82,34 +84,35 @@ struct Change {
 
 /// All pending reconfiguration requests.
 #[derive(Debug, Default)]
-pub(super) struct Changes {
-    waiting: Vec<Change>,
+pub(super) struct Reconfigurations {
+    pending_changes: Vec<PendingReconfiguration>,
     retry_at: Option<Instant>,
 }
 
-impl PendingRequests for Changes {
+impl PendingRequests for Reconfigurations {
     fn needs_polling(&self) -> bool {
-        !self.waiting.is_empty()
+        !self.pending_changes.is_empty()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.waiting.retain(|change| !is_gone(change.requester));
+        self.pending_changes
+            .retain(|change| !is_gone(change.requester));
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.retry_at.filter(|_| !self.waiting.is_empty())
+        self.retry_at.filter(|_| !self.pending_changes.is_empty())
     }
 
     fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
         responses.extend(
-            self.waiting
+            self.pending_changes
                 .drain(..)
-                .map(|change| change.respond(Err(not_leader()))),
+                .map(|change| change.respond(Err(not_leader_refusal()))),
         );
     }
 }
 
-impl Changes {
+impl Reconfigurations {
     pub(super) fn add_voter(
         &mut self,
         cx: &mut Context,
@@ -132,15 +135,15 @@ impl Changes {
         let endpoint = listeners.iter().find(is_ours).or(listeners.first());
         let refuse = |error, message: &str| {
             let refusal = Refusal::new(error, message);
-            requester.answer(add_response(Err(refusal)))
+            requester.to_client_response(add_voter_response(Err(refusal)))
         };
         let hopeless = match cx.replica.raft().role() {
             Role::Leader if cx.replica.raft().has_voters_in_log() => None,
-            Role::Leader => Some(configured_voters()),
-            _ => Some(not_leader()),
+            Role::Leader => Some(static_voters_refusal()),
+            _ => Some(not_leader_refusal()),
         };
         if let Some(refusal) = hopeless {
-            return cx.respond(requester, add_response(Err(refusal)));
+            return cx.respond(requester, add_voter_response(Err(refusal)));
         }
         let told = endpoint.map(|listener| listener.endpoint.clone());
         let Some(endpoint) = told.or_else(|| cx.replica.raft().endpoint_of(key)) else {
@@ -174,7 +177,7 @@ impl Changes {
             acks_early: !request.ack_when_committed,
         };
         let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
-        self.take_change(cx, requester, kind, wait_ms);
+        self.accept_change(cx, requester, kind, wait_ms);
     }
 
     pub(super) fn remove_voter(
@@ -186,14 +189,14 @@ impl Changes {
         if cx.broker.is_other_cluster(request.cluster_id.as_deref()) {
             let message = "the request is for another cluster";
             let refusal = Refusal::new(ErrorCode::INCONSISTENT_CLUSTER_ID, message);
-            return cx.respond(requester, remove_response(Err(refusal)));
+            return cx.respond(requester, remove_voter_response(Err(refusal)));
         }
         let key = ReplicaKey::new(request.voter_id, request.voter_directory_id);
         let kind = ChangeKind::Change {
             change: VoterChange::Remove(key),
             acks_early: false,
         };
-        self.take_change(cx, requester, kind, DEFAULT_TIMEOUT_MS);
+        self.accept_change(cx, requester, kind, DEFAULT_TIMEOUT_MS);
     }
 
     pub(super) fn update_features(
@@ -210,7 +213,7 @@ impl Changes {
         let current = i16::from(cx.replica.raft().has_voters_in_log());
         let refuse = |message: &str| {
             let refusal = Refusal::new(ErrorCode::INVALID_UPDATE_VERSION, message);
-            requester.answer(features_response(&names, Err(refusal)))
+            requester.to_client_response(update_features_response(&names, Err(refusal)))
         };
         let [update] = &request.feature_updates[..] else {
             return cx
@@ -237,13 +240,13 @@ impl Changes {
         let is_committed =
             record.is_none_or(|one| Some(one.offset) < cx.replica.raft().high_watermark());
         if level == current && is_committed || request.validate_only {
-            return cx.respond(requester, features_response(&names, Ok(())));
+            return cx.respond(requester, update_features_response(&names, Ok(())));
         }
         let kind = ChangeKind::Upgrade {
             feature: update.feature.clone(),
         };
         let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
-        self.take_change(cx, requester, kind, wait_ms);
+        self.accept_change(cx, requester, kind, wait_ms);
     }
 
     pub(super) fn alter_reassignment(
@@ -294,7 +297,7 @@ impl Changes {
             },
             None => ChangeKind::Cancel { topic: topic.name },
         };
-        self.take_change(cx, requester, kind, wait_ms);
+        self.accept_change(cx, requester, kind, wait_ms);
     }
 
     pub(super) fn alter_configs(
@@ -303,23 +306,23 @@ impl Changes {
         requester: Requester,
         request: &IncrementalAlterConfigsRequest,
     ) {
-        if let Some((changes, response)) = policy_change(cx, requester, request) {
-            self.take_change(
+        if let Some((changes, response)) = validate_policy_change(cx, requester, request) {
+            self.accept_change(
                 cx,
                 requester,
                 ChangeKind::Policy { changes, response },
-                POLICY_WAIT_MS,
+                POLICY_CHANGE_TIMEOUT_MS,
             );
         }
     }
 
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
         if self.deadline().is_some_and(|at| at <= cx.now.instant) {
-            self.retry(cx);
+            self.retry_pending_changes(cx);
         }
     }
 
-    fn take_change(
+    fn accept_change(
         &mut self,
         cx: &mut Context,
         requester: Requester,
@@ -327,33 +330,33 @@ impl Changes {
         wait_ms: u64,
     ) {
         let wait_ms = match wait_ms {
-            _ if self.waiting.len() >= WAITING_MAX => 0,
-            _ => wait_ms.min(WAIT_MAX_MS),
+            _ if self.pending_changes.len() >= PENDING_CHANGES_MAX => 0,
+            _ => wait_ms.min(REQUEST_TIMEOUT_MAX_MS),
         };
-        let change = Change {
+        let change = PendingReconfiguration {
             requester,
             kind,
             deadline: cx.now.instant.plus_ms(wait_ms),
             record_offset: None,
         };
-        cx.replica.on_change_requested();
-        self.try_change(cx, change);
+        cx.replica.on_reconfiguration_requested();
+        self.try_submit_change(cx, change);
     }
 
     /// Submits a change to the Raft core unless it is already appended. Then responds, or keeps the
     /// request for a retry.
-    fn try_change(&mut self, cx: &mut Context, mut change: Change) {
+    fn try_submit_change(&mut self, cx: &mut Context, mut change: PendingReconfiguration) {
         if change.record_offset.is_none() {
             // Another request may have made a conflicting change in the meantime.
             if let ChangeKind::Policy { changes, .. } = &change.kind
-                && let Err((error, message)) = with_changes(cx.replica, changes)
+                && let Err((error, message)) = settings_after_changes(cx.replica, changes)
             {
                 return cx
                     .responses
                     .push(change.respond(Err(Refusal::new(error, message))));
             }
-            let written = check_voters(cx, &change.kind).and_then(|()| {
-                execute(cx.now, cx.replica, &change.kind)
+            let written = check_voters_ready(cx, &change.kind).and_then(|()| {
+                submit_reconfiguration(cx.now, cx.replica, &change.kind)
                     .map_err(|error| to_client_error(cx.now, cx.replica, &change.kind, error))
             });
             match written {
@@ -362,7 +365,7 @@ impl Changes {
                     if !may_wait || change.deadline <= cx.now.instant {
                         cx.responses.push(change.respond(Err(refusal)));
                     } else {
-                        self.keep_change(cx.now, change);
+                        self.queue_for_retry(cx.now, change);
                     }
                     return;
                 }
@@ -384,36 +387,36 @@ impl Changes {
             let refusal = Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message);
             cx.responses.push(change.respond(Err(refusal)));
         } else {
-            self.keep_change(cx.now, change);
+            self.queue_for_retry(cx.now, change);
         }
     }
 
-    fn keep_change(&mut self, now: Now, change: Change) {
-        let retry_at = now.instant.plus_ms(RETRY_MS);
+    fn queue_for_retry(&mut self, now: Now, change: PendingReconfiguration) {
+        let retry_at = now.instant.plus_ms(RETRY_INTERVAL_MS);
         self.retry_at.get_or_insert(retry_at);
-        self.waiting.push(change);
+        self.pending_changes.push(change);
         assert!(
-            self.waiting.len() <= WAITING_MAX,
+            self.pending_changes.len() <= PENDING_CHANGES_MAX,
             "a further change has no time to wait"
         );
     }
 
     /// Retries all pending requests, after a commit or when the retry timer fires.
-    pub(super) fn retry(&mut self, cx: &mut Context) {
-        if self.waiting.is_empty() {
+    pub(super) fn retry_pending_changes(&mut self, cx: &mut Context) {
+        if self.pending_changes.is_empty() {
             return;
         }
         self.retry_at = None;
-        for change in std::mem::take(&mut self.waiting) {
-            self.try_change(cx, change);
+        for change in std::mem::take(&mut self.pending_changes) {
+            self.try_submit_change(cx, change);
         }
     }
 }
 
 /// Makes a change wait until the voters agree on retention, or would admit a new voter.
-fn check_voters(cx: &mut Context, kind: &ChangeKind) -> Result<(), (Refusal, bool)> {
+fn check_voters_ready(cx: &mut Context, kind: &ChangeKind) -> Result<(), (Refusal, bool)> {
     if let ChangeKind::Policy { changes, .. } = kind {
-        return check_retention(cx, changes).map_err(|refusal| (refusal, true));
+        return check_voters_agree_on_retention(cx, changes).map_err(|refusal| (refusal, true));
     }
     if let ChangeKind::Change {
         change: VoterChange::Add(voter),
@@ -422,7 +425,7 @@ fn check_voters(cx: &mut Context, kind: &ChangeKind) -> Result<(), (Refusal, boo
         && cx.replica.raft().voters().get(voter.key.id).is_none()
         && let Some(message) = cx
             .broker
-            .promotion_obstacle(cx.now, cx.replica, voter.key.id)
+            .promotion_blocked_reason(cx.now, cx.replica, voter.key.id)
     {
         return Err((
             Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message),
@@ -432,7 +435,11 @@ fn check_voters(cx: &mut Context, kind: &ChangeKind) -> Result<(), (Refusal, boo
     Ok(())
 }
 
-fn execute(now: Now, replica: &mut Replica, kind: &ChangeKind) -> Result<Offset, VoterChangeError> {
+fn submit_reconfiguration(
+    now: Now,
+    replica: &mut Replica,
+    kind: &ChangeKind,
+) -> Result<Offset, VoterChangeError> {
     match kind {
         ChangeKind::Change { change, .. } => replica.change_voters(now, change),
         ChangeKind::Upgrade { .. } => match replica.upgrade_voters(now) {
@@ -441,18 +448,18 @@ fn execute(now: Now, replica: &mut Replica, kind: &ChangeKind) -> Result<Offset,
             written => written,
         },
         ChangeKind::Cancel { .. } => replica.cancel_reassignment(now),
-        ChangeKind::Policy { changes, .. } => store_changes(now, replica, changes),
+        ChangeKind::Policy { changes, .. } => append_config_changes(now, replica, changes),
         ChangeKind::Reassign { target, .. } => {
             let raft = replica.raft();
             // A mistyped target must not cause a voter to lose its vote.
             if (target.iter()).all(|id| raft.replica_with_id(now.instant, *id).is_some()) {
-                replica.upgrade_for_change(now, |id| target.contains(&id))?;
+                replica.ensure_dynamic_voters(now, |id| target.contains(&id))?;
             }
             let raft = replica.raft();
             if target
                 .iter()
                 .any(|id| raft.has_two_directories(now.instant, *id))
-                || !locked_nodes(now, replica, kind).is_empty()
+                || !nodes_lacking_access_tables(now, replica, kind).is_empty()
             {
                 return Err(VoterChangeError::NotCaughtUp);
             }
@@ -479,7 +486,7 @@ fn execute(now: Now, replica: &mut Replica, kind: &ChangeKind) -> Result<Offset,
 
 /// Returns the locked nodes that a change would add or leave as the only voters. A locked node
 /// cannot lead, because it lacks users or ACL rules.
-fn locked_nodes(now: Now, replica: &Replica, kind: &ChangeKind) -> Vec<NodeId> {
+fn nodes_lacking_access_tables(now: Now, replica: &Replica, kind: &ChangeKind) -> Vec<NodeId> {
     let raft = replica.raft();
     let keys: Vec<ReplicaKey> = match kind {
         ChangeKind::Change {
@@ -491,17 +498,11 @@ fn locked_nodes(now: Now, replica: &Replica, kind: &ChangeKind) -> Vec<NodeId> {
             .collect(),
         _ => Vec::new(),
     };
-    let are_all = keys.iter().all(|key| raft.is_locked(*key));
-    let counts =
-        |key: &ReplicaKey| are_all || raft.is_locked(*key) && !raft.voters().contains(*key);
+    let are_all = keys.iter().all(|key| raft.is_ineligible_to_lead(*key));
+    let counts = |key: &ReplicaKey| {
+        are_all || raft.is_ineligible_to_lead(*key) && !raft.voters().contains(*key)
+    };
     keys.into_iter().filter(counts).map(|key| key.id).collect()
-}
-
-fn configured_voters() -> Refusal {
-    let message = "this quorum has static voters from controller.quorum.voters (kraft.version 0), \
-                   so they cannot change. Run quorate quorum upgrade first, while all voters are \
-                   running";
-    Refusal::new(ErrorCode::UNSUPPORTED_VERSION, message)
 }
 
 /// Converts a Raft error into the error for the client, and a flag that says whether a retry may
@@ -514,7 +515,7 @@ fn to_client_error(
 ) -> (Refusal, bool) {
     if let (VoterChangeError::NotCaughtUp, ChangeKind::Change { change, .. }) = (&error, kind)
         && let VoterChange::Add(Voter { key, endpoint }) = change
-        && (replica.raft().unreached_addresses()).any(|one| one == (key.id, endpoint))
+        && (replica.raft().unreachable_addresses()).any(|one| one == (key.id, endpoint))
     {
         let message = format!(
             "the leader does not reach node {} at {endpoint}. Correct advertised.listeners of \
@@ -523,7 +524,7 @@ fn to_client_error(
         );
         return (Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message), true);
     }
-    let locked = locked_nodes(now, replica, kind);
+    let locked = nodes_lacking_access_tables(now, replica, kind);
     let (code, may_wait, message) = match error {
         VoterChangeError::NotCaughtUp if !locked.is_empty() => (
             ErrorCode::INVALID_REPLICA_ASSIGNMENT,
@@ -531,18 +532,24 @@ fn to_client_error(
             format!(
                 "these nodes are locked, so they could not lead: {}. Their log output says which \
                  users or ACLs they lack. Run quorate security copy on those nodes, and try again",
-                format_ids(&locked)
+                format_node_ids(&locked)
             ),
         ),
-        VoterChangeError::NotLeader(_) => return (not_leader(), false),
-        VoterChangeError::ConfiguredVoters => return (configured_voters(), false),
+        VoterChangeError::NotLeader(_) => return (not_leader_refusal(), false),
+        VoterChangeError::ConfiguredVoters => return (static_voters_refusal(), false),
         VoterChangeError::LoggedVoters => (
             ErrorCode::INVALID_UPDATE_VERSION,
             false,
             "the voter set is already stored in the log, so no upgrade is needed".to_owned(),
         ),
-        VoterChangeError::Unsupported(ids) => return unsupported_refusal(replica, kind, &ids),
-        VoterChangeError::NotReady => (ErrorCode::REQUEST_TIMED_OUT, true, not_ready(now, replica)),
+        VoterChangeError::Unsupported(ids) => {
+            return unsupported_change_refusal(replica, kind, &ids);
+        }
+        VoterChangeError::NotReady => (
+            ErrorCode::REQUEST_TIMED_OUT,
+            true,
+            not_ready_message(now, replica),
+        ),
         VoterChangeError::Reassigning => (
             ErrorCode::REASSIGNMENT_IN_PROGRESS,
             false,
@@ -585,7 +592,7 @@ fn to_client_error(
              stop. Start them, or remove a voter that is down first"
                 .to_owned(),
         ),
-        VoterChangeError::InvalidVoters => return invalid_voters(now, replica, kind),
+        VoterChangeError::InvalidVoters => return invalid_voters_refusal(now, replica, kind),
         VoterChangeError::HandingOver => (
             ErrorCode::REQUEST_TIMED_OUT,
             true,
@@ -600,17 +607,6 @@ fn to_client_error(
         ),
     };
     (Refusal::new(code, message), may_wait)
-}
-
-fn not_ready(now: Now, replica: &Replica) -> String {
-    match &replica.raft().awaited_replicas(now.instant)[..] {
-        [] => "the previous change is not committed yet. Try again".to_owned(),
-        ids => format!(
-            "nodes {} do not respond to the leader, so nothing was changed. Check that they run, \
-             and try again",
-            format_ids(ids)
-        ),
-    }
 }
 
 /// Returns the error message for a reassignment in which a target node's data directory is
@@ -630,8 +626,12 @@ fn ambiguous_target_message(now: Now, replica: &Replica, kind: &ChangeKind) -> S
     .to_owned()
 }
 
-fn unsupported_refusal(replica: &Replica, kind: &ChangeKind, ids: &[NodeId]) -> (Refusal, bool) {
-    let named = format_ids(ids);
+fn unsupported_change_refusal(
+    replica: &Replica,
+    kind: &ChangeKind,
+    ids: &[NodeId],
+) -> (Refusal, bool) {
+    let named = format_node_ids(ids);
     let is_upgrade = match kind {
         ChangeKind::Reassign { .. } => !replica.raft().has_voters_in_log(),
         _ => matches!(kind, ChangeKind::Upgrade { .. }),
@@ -653,7 +653,7 @@ fn unsupported_refusal(replica: &Replica, kind: &ChangeKind, ids: &[NodeId]) -> 
                  with kafka-metadata-quorum.sh add-controller"
             ),
         ),
-        ChangeKind::Policy { changes, .. } if sets_conditions(replica, changes) => (
+        ChangeKind::Policy { changes, .. } if changes_condition_settings(replica, changes) => (
             ErrorCode::UNSUPPORTED_VERSION,
             format!(
                 "these nodes have not confirmed that they support conditions: {named}. Start them \
@@ -673,12 +673,12 @@ fn unsupported_refusal(replica: &Replica, kind: &ChangeKind, ids: &[NodeId]) -> 
         ),
     };
     let mut refusal = Refusal::new(code, message);
-    refusal.targets = target_errors(ids, ErrorCode::UNSUPPORTED_VERSION);
+    refusal.target_errors = target_errors(ids, ErrorCode::UNSUPPORTED_VERSION);
     let may_wait = is_upgrade || matches!(kind, ChangeKind::Policy { .. });
     (refusal, may_wait)
 }
 
-fn invalid_voters(now: Now, replica: &Replica, kind: &ChangeKind) -> (Refusal, bool) {
+fn invalid_voters_refusal(now: Now, replica: &Replica, kind: &ChangeKind) -> (Refusal, bool) {
     let ChangeKind::Reassign { target, .. } = kind else {
         let message = "cannot remove this voter, because it is the only one";
         return (Refusal::new(ErrorCode::INVALID_REQUEST, message), false);
@@ -690,36 +690,36 @@ fn invalid_voters(now: Now, replica: &Replica, kind: &ChangeKind) -> (Refusal, b
     } else if unknown.is_empty() {
         format!(
             "the list of new voters has an id twice: {}",
-            format_ids(target)
+            format_node_ids(target)
         )
     } else {
         format!(
             "nodes {} do not fetch from the leader. Start them first, with the cluster id of this \
              quorum",
-            format_ids(&unknown)
+            format_node_ids(&unknown)
         )
     };
     let mut refusal = Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message);
-    refusal.targets = target_errors(&unknown, ErrorCode::VOTER_NOT_FOUND);
+    refusal.target_errors = target_errors(&unknown, ErrorCode::VOTER_NOT_FOUND);
     (refusal, false)
 }
 
-impl Change {
+impl PendingReconfiguration {
     fn respond(&self, outcome: Result<(), Refusal>) -> Answer {
         let response = match &self.kind {
             ChangeKind::Change { change, .. } => match change {
-                VoterChange::Remove(_) => remove_response(outcome),
-                VoterChange::Add(_) | VoterChange::Update(_) => add_response(outcome),
+                VoterChange::Remove(_) => remove_voter_response(outcome),
+                VoterChange::Add(_) | VoterChange::Update(_) => add_voter_response(outcome),
             },
-            ChangeKind::Upgrade { feature, .. } => features_response(&[feature], outcome),
+            ChangeKind::Upgrade { feature, .. } => update_features_response(&[feature], outcome),
             ChangeKind::Reassign { topic, .. } | ChangeKind::Cancel { topic } => {
                 reassignment_response(topic, outcome)
             }
             ChangeKind::Policy { response, .. } => {
-                let (error, message) = code_and_text(outcome);
-                response.with(error, message)
+                let (error, message) = error_code_and_message(outcome);
+                response.to_api_response(error, message)
             }
         };
-        self.requester.answer(response)
+        self.requester.to_client_response(response)
     }
 }

@@ -11,7 +11,7 @@
 
 use super::context::{ConnectionKey, Requester};
 use crate::work::batch_check::{
-    BatchCheck, BatchRules, CheckId, CheckTask, KeyRules, ValidationResults,
+    BatchCheck, BatchJobId, BatchJobKind, BatchRules, KeyValidationRules, ValidationResults,
 };
 use quorate_format::{BatchError, Decompressor};
 use quorate_wire::produce::ProduceRequest;
@@ -19,57 +19,60 @@ use std::collections::{HashMap, VecDeque};
 
 /// Maximum decompressed bytes per request that are validated on the raft loop. The worst case (gzip
 /// with 7-byte records) takes about 2 ms.
-const INLINE_BYTES_MAX: u64 = 128 * 1024;
+const INLINE_DECOMPRESSED_BYTES_MAX: u64 = 128 * 1024;
 
 /// Compressed size above which a request goes straight to the worker thread.
-const INLINE_COMPRESSED_MAX: usize = 64 * 1024;
+const INLINE_COMPRESSED_BYTES_MAX: usize = 64 * 1024;
 
 /// Maximum number of jobs at the worker thread, enough to keep it busy. Further jobs stay queued
 /// here, where they can be dropped if their connection closes.
 const DISPATCHED_JOBS_MAX: usize = 4;
 
 /// Number of dispatched jobs after which the per-connection fairness counters are reset.
-const FAIRNESS_PERIOD: u32 = 256;
+const JOBS_PER_FAIRNESS_RESET: u32 = 256;
 
 /// The Produce requests of one connection: the first is being validated, and the rest wait for it.
 pub(super) struct ConnectionQueue {
-    pub first: Requester,
-    pub others: VecDeque<(Requester, ProduceRequest)>,
+    pub validating_requester: Requester,
+    pub waiting_requests: VecDeque<(Requester, ProduceRequest)>,
 }
 
 /// Tracks and schedules batch validation jobs.
 #[derive(Default)]
-pub(super) struct Checks {
+pub(super) struct BatchValidator {
     decompressor: Decompressor,
-    queues: HashMap<ConnectionKey, ConnectionQueue>,
-    ready: VecDeque<BatchCheck>,
+    connection_queues: HashMap<ConnectionKey, ConnectionQueue>,
+    ready_jobs: VecDeque<BatchCheck>,
     /// Jobs dispatched per connection since the fairness counters were last reset.
-    dispatch_counts: HashMap<ConnectionKey, u32>,
+    dispatches_per_connection: HashMap<ConnectionKey, u32>,
     /// Total jobs dispatched since the fairness counters were last reset.
-    total_served: u32,
-    handed_out: HashMap<CheckId, ConnectionKey>,
-    next_id: u64,
+    dispatches_since_reset: u32,
+    connections_by_job: HashMap<BatchJobId, ConnectionKey>,
+    next_job_id: u64,
 }
 
-impl Checks {
-    pub(super) fn has_ready(&self) -> bool {
-        !self.ready.is_empty()
+impl BatchValidator {
+    pub(super) fn has_ready_jobs(&self) -> bool {
+        !self.ready_jobs.is_empty()
     }
 
     /// Validates a request inline, or returns `None` if it is too large for that.
-    pub(super) fn check_inline(
+    pub(super) fn validate_inline(
         &mut self,
-        (rules, keys): (BatchRules, KeyRules),
+        (rules, keys): (BatchRules, KeyValidationRules),
         request: &mut ProduceRequest,
     ) -> Option<ValidationResults> {
-        let compressed: usize = rules.batches(request).map(|(_, batch)| batch.len()).sum();
-        if compressed > INLINE_COMPRESSED_MAX {
+        let compressed: usize = rules
+            .batches_to_validate(request)
+            .map(|(_, batch)| batch.len())
+            .sum();
+        if compressed > INLINE_COMPRESSED_BYTES_MAX {
             return None;
         }
-        let mut left = INLINE_BYTES_MAX.min(rules.bytes_max);
-        let mut validation = ValidationResults::begun();
-        for batch in rules.batches(request) {
-            match validation.check((rules, keys), batch, left, &mut self.decompressor) {
+        let mut left = INLINE_DECOMPRESSED_BYTES_MAX.min(rules.bytes_max);
+        let mut validation = ValidationResults::new_for_validation();
+        for batch in rules.batches_to_validate(request) {
+            match validation.validate_batch((rules, keys), batch, left, &mut self.decompressor) {
                 Err(BatchError::Decompressed(_)) => return None,
                 checked => left = left.saturating_sub(checked.unwrap_or(0)),
             }
@@ -78,11 +81,11 @@ impl Checks {
     }
 
     /// Drops the queued requests of closed connections. None of them has been appended.
-    pub(super) fn drop_closed_requests(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        let queues = &mut self.queues;
-        queues.retain(|_, line| !is_gone(line.first));
-        let handed_out = &mut self.handed_out;
-        self.ready.retain(|check| {
+    pub(super) fn drop_disconnected_requests(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        let queues = &mut self.connection_queues;
+        queues.retain(|_, line| !is_gone(line.validating_requester));
+        let handed_out = &mut self.connections_by_job;
+        self.ready_jobs.retain(|check| {
             let is_wanted =
                 (handed_out.get(&check.id)).is_some_and(|line| queues.contains_key(line));
             if !is_wanted {
@@ -93,41 +96,46 @@ impl Checks {
     }
 
     /// Returns the connection's request queue, if one of its requests is being validated.
-    pub(super) fn queue_of(
+    pub(super) fn connection_queue_mut(
         &mut self,
         requester: Requester,
     ) -> Option<&mut VecDeque<(Requester, ProduceRequest)>> {
-        Some(&mut self.queues.get_mut(&requester.connection())?.others)
+        Some(
+            &mut self
+                .connection_queues
+                .get_mut(&requester.connection())?
+                .waiting_requests,
+        )
     }
 
     /// Completes a job and returns its connection's queue, or `None` if the connection has closed.
-    pub(super) fn finish(&mut self, id: CheckId) -> Option<ConnectionQueue> {
-        let line = self.handed_out.remove(&id)?;
-        self.queues.remove(&line)
+    pub(super) fn finish_job(&mut self, id: BatchJobId) -> Option<ConnectionQueue> {
+        let line = self.connections_by_job.remove(&id)?;
+        self.connection_queues.remove(&line)
     }
 
-    pub(super) fn dispatch_jobs(
+    pub(super) fn enqueue_job(
         &mut self,
-        (rules, keys): (BatchRules, KeyRules),
+        (rules, keys): (BatchRules, KeyValidationRules),
         requester: Requester,
         request: ProduceRequest,
     ) {
-        let id = CheckId(self.next_id);
-        self.next_id += 1;
+        let id = BatchJobId(self.next_job_id);
+        self.next_job_id += 1;
         let line = requester.connection();
-        let others = VecDeque::new();
-        let before = self.queues.insert(
+        let waiting_requests = VecDeque::new();
+        let before = self.connection_queues.insert(
             line,
             ConnectionQueue {
-                first: requester,
-                others,
+                validating_requester: requester,
+                waiting_requests,
             },
         );
         assert!(before.is_none(), "a connection has one check at a time");
-        self.handed_out.insert(id, line);
-        self.ready.push_back(BatchCheck {
+        self.connections_by_job.insert(id, line);
+        self.ready_jobs.push_back(BatchCheck {
             id,
-            task: CheckTask::Request(request, rules, keys),
+            kind: BatchJobKind::Request(request, rules, keys),
         });
     }
 
@@ -136,29 +144,29 @@ impl Checks {
     /// Alternates between the least-served connection, so that heavy producers cannot delay
     /// everyone else, and the oldest job, so that none starves.
     #[inline]
-    pub(super) fn next(&mut self) -> Option<BatchCheck> {
-        if self.handed_out.len() - self.ready.len() >= DISPATCHED_JOBS_MAX {
+    pub(super) fn next_job(&mut self) -> Option<BatchCheck> {
+        if self.connections_by_job.len() - self.ready_jobs.len() >= DISPATCHED_JOBS_MAX {
             return None;
         }
-        if self.ready.is_empty() || self.total_served >= FAIRNESS_PERIOD {
-            self.dispatch_counts.clear();
-            self.total_served = 0;
+        if self.ready_jobs.is_empty() || self.dispatches_since_reset >= JOBS_PER_FAIRNESS_RESET {
+            self.dispatches_per_connection.clear();
+            self.dispatches_since_reset = 0;
         }
         let served = |check: &BatchCheck| {
-            let line = self.handed_out.get(&check.id);
-            let served = line.and_then(|line| self.dispatch_counts.get(line));
+            let line = self.connections_by_job.get(&check.id);
+            let served = line.and_then(|line| self.dispatches_per_connection.get(line));
             served.copied().unwrap_or(0)
         };
-        let waiting = self.ready.iter().enumerate();
-        let place = match self.total_served % 2 {
+        let waiting = self.ready_jobs.iter().enumerate();
+        let place = match self.dispatches_since_reset % 2 {
             0 => waiting.min_by_key(|(_, check)| served(check))?.0,
             _ => 0,
         };
-        let check = self.ready.remove(place)?;
-        if let Some(line) = self.handed_out.get(&check.id) {
-            *self.dispatch_counts.entry(*line).or_default() += 1;
+        let check = self.ready_jobs.remove(place)?;
+        if let Some(line) = self.connections_by_job.get(&check.id) {
+            *self.dispatches_per_connection.entry(*line).or_default() += 1;
         }
-        self.total_served += 1;
+        self.dispatches_since_reset += 1;
         Some(check)
     }
 }
@@ -186,7 +194,7 @@ mod tests {
             received: Instant(0),
         };
         Requester {
-            lane: Lane::Loop(number),
+            connection_set: Lane::Loop(number),
             origin,
         }
     }
@@ -197,17 +205,20 @@ mod tests {
             bytes_max: 1,
             for_kraft: false,
         };
-        let mut checks = Checks::default();
-        let next = |checks: &mut Checks| {
-            let check = checks.next().expect("one waits");
-            let line = checks.handed_out.remove(&check.id).expect("handed out");
-            checks.queues.remove(&line);
+        let mut checks = BatchValidator::default();
+        let next = |checks: &mut BatchValidator| {
+            let check = checks.next_job().expect("one waits");
+            let line = checks
+                .connections_by_job
+                .remove(&check.id)
+                .expect("handed out");
+            checks.connection_queues.remove(&line);
             line.0
         };
         let mut order = Vec::new();
         for greedy in [0, 1] {
-            checks.dispatch_jobs(
-                (rules, KeyRules::default()),
+            checks.enqueue_job(
+                (rules, KeyValidationRules::default()),
                 requester(greedy),
                 ProduceRequest::default(),
             );
@@ -216,22 +227,22 @@ mod tests {
             let done = next(&mut checks);
             order.push(done);
             let Lane::Loop(greedy) = done else { panic!() };
-            checks.dispatch_jobs(
-                (rules, KeyRules::default()),
+            checks.enqueue_job(
+                (rules, KeyValidationRules::default()),
                 requester(greedy),
                 ProduceRequest::default(),
             );
         }
         assert_eq!(order, [0, 1, 0, 1].map(Lane::Loop));
-        checks.dispatch_jobs(
-            (rules, KeyRules::default()),
+        checks.enqueue_job(
+            (rules, KeyValidationRules::default()),
             requester(2),
             ProduceRequest::default(),
         );
         assert_eq!(next(&mut checks), Lane::Loop(2));
         for newcomer in [3, 4, 5] {
-            checks.dispatch_jobs(
-                (rules, KeyRules::default()),
+            checks.enqueue_job(
+                (rules, KeyValidationRules::default()),
                 requester(newcomer),
                 ProduceRequest::default(),
             );
@@ -242,6 +253,6 @@ mod tests {
             [0, 3, 1, 4, 5].map(Lane::Loop),
             "nobody waits for ever"
         );
-        assert!(checks.next().is_none() && checks.dispatch_counts.is_empty());
+        assert!(checks.next_job().is_none() && checks.dispatches_per_connection.is_empty());
     }
 }

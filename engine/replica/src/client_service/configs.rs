@@ -3,11 +3,11 @@
 
 use super::broker::Broker;
 use super::context::{Context, Requester};
-use super::refusals::{Refusal, format_ids};
+use super::refusals::{Refusal, format_node_ids};
 use crate::now::Now;
 use crate::replica::Replica;
 use quorate_format::{
-    BATCH_BYTES_MAX, Cleanup, CleanupPolicy, ConditionSettings, Conditions, POLICY_SETTINGS,
+    BATCH_BYTES_MAX, Cleanup, CleanupPolicy, ConditionSettings, ConditionSupport, POLICY_SETTINGS,
     PolicyError,
 };
 use quorate_raft::{ErrorCode, Offset, Role, VoterChangeError};
@@ -25,25 +25,25 @@ use quorate_wire::incremental_alter_configs::{
 use std::collections::BTreeSet;
 
 /// The IncrementalAlterConfigs operation code that sets a value.
-const SET: i8 = 0;
+const CONFIG_OPERATION_SET: i8 = 0;
 
 /// Kafka's config source code for a value that was set on the topic.
-const SET_FOR_TOPIC: i8 = 1;
-const DEFAULT: i8 = 5;
-const STRING: i8 = 2;
-const LONG: i8 = 5;
-const LIST: i8 = 7;
+const TOPIC_CONFIG_SOURCE: i8 = 1;
+const DEFAULT_CONFIG_SOURCE: i8 = 5;
+const CONFIG_TYPE_STRING: i8 = 2;
+const CONFIG_TYPE_LONG: i8 = 5;
+const CONFIG_TYPE_LIST: i8 = 7;
 
 /// A prepared response to a policy change, whose result is filled in later.
 #[derive(Debug)]
-pub(super) struct PolicyResponse {
+pub(super) struct PolicyChangeResponse {
     response: IncrementalAlterConfigsResponse,
     /// The index of the log's topic among the response's resources.
     resource_index: usize,
 }
 
-impl PolicyResponse {
-    pub(super) fn with(
+impl PolicyChangeResponse {
+    pub(super) fn to_api_response(
         &self,
         error: ErrorCode,
         message: Option<String>,
@@ -59,7 +59,7 @@ impl PolicyResponse {
 type ConfigRejection = (ErrorCode, String);
 
 /// Validates `configs` and returns the log settings that would result from applying them.
-pub(super) fn with_changes(
+pub(super) fn settings_after_changes(
     replica: &Replica,
     configs: &[AlteredConfig],
 ) -> Result<(CleanupPolicy, ConditionSettings), ConfigRejection> {
@@ -67,7 +67,7 @@ pub(super) fn with_changes(
     let mut settings = replica.condition_settings();
     for config in configs {
         let value = match config.config_operation {
-            SET => config.value.as_deref().or(Some("")),
+            CONFIG_OPERATION_SET => config.value.as_deref().or(Some("")),
             DELETE => None,
             _ => {
                 let name = &config.name;
@@ -75,22 +75,22 @@ pub(super) fn with_changes(
                 return Err((ErrorCode::INVALID_CONFIG, message));
             }
         };
-        let set = if is_of_conditions(config) {
+        let set = if is_condition_setting(config) {
             settings.set(&config.name, value)
         } else {
             policy.set(&config.name, value)
         };
         set.map_err(|error| match error {
             PolicyError::UnknownSetting { .. } => {
-                format!("{error}, {}", ConditionSettings::NAMES.join(", "))
+                format!("{error}, {}", ConditionSettings::SETTING_NAMES.join(", "))
             }
             PolicyError::InvalidValue { .. } => error.to_string(),
         })
         .map_err(|message| (ErrorCode::INVALID_CONFIG, message))?;
     }
-    if let Some(machine) = replica.logged_machine() {
+    if let Some(machine) = replica.state_machine_descriptor() {
         let name = &machine.name;
-        let has_keys = settings.conditions == Conditions::On;
+        let has_keys = settings.support_level == ConditionSupport::On;
         let refusal = |reason| {
             (
                 ErrorCode::INVALID_CONFIG,
@@ -108,7 +108,7 @@ pub(super) fn with_changes(
             ));
         }
     }
-    if settings.conditions == Conditions::On && policy.cleanup == Cleanup::Delete {
+    if settings.support_level == ConditionSupport::On && policy.cleanup == Cleanup::Delete {
         let message = "conditions=on and cleanup.policy=delete exclude each other, because \
                        retention would remove live keys. Set cleanup.policy=compact, or set \
                        conditions=off or conditions=end";
@@ -117,40 +117,44 @@ pub(super) fn with_changes(
     Ok((policy, settings))
 }
 
-fn is_of_conditions(config: &AlteredConfig) -> bool {
-    ConditionSettings::NAMES.contains(&config.name.trim())
+fn is_condition_setting(config: &AlteredConfig) -> bool {
+    ConditionSettings::SETTING_NAMES.contains(&config.name.trim())
 }
 
 /// Returns whether the changes require a condition settings record. Setting the defaults on a log
 /// that never used conditions does not, which avoids a log version upgrade.
-pub(super) fn sets_conditions(replica: &Replica, configs: &[AlteredConfig]) -> bool {
-    let is_new =
-        with_changes(replica, configs).is_ok_and(|(_, new)| new != ConditionSettings::default());
+pub(super) fn changes_condition_settings(replica: &Replica, configs: &[AlteredConfig]) -> bool {
+    let is_new = settings_after_changes(replica, configs)
+        .is_ok_and(|(_, new)| new != ConditionSettings::default());
     let has_had_them = replica
         .derived_state()
-        .is_none_or(|state| state.conditions.is_some());
-    configs.iter().any(is_of_conditions) && (is_new || has_had_them)
+        .is_none_or(|state| state.condition_settings.is_some());
+    configs.iter().any(is_condition_setting) && (is_new || has_had_them)
 }
 
 /// Refuses changes that must wait, because the voters may differ in what retention has removed.
-pub(super) fn check_retention(cx: &mut Context, configs: &[AlteredConfig]) -> Result<(), Refusal> {
-    let (policy, settings) = with_changes(cx.replica, configs).expect("they were accepted");
+pub(super) fn check_voters_agree_on_retention(
+    cx: &mut Context,
+    configs: &[AlteredConfig],
+) -> Result<(), Refusal> {
+    let (policy, settings) =
+        settings_after_changes(cx.replica, configs).expect("they were accepted");
     let awaited = cx
         .replica
-        .awaited_for_retention(cx.now, policy, settings.conditions);
+        .voters_blocking_policy_change(cx.now, policy, settings.support_level);
     if awaited.is_empty() {
         return Ok(());
     }
     let message = format!(
         "these voters have not confirmed which records retention has removed: {}. Start or remove \
          them, and try again",
-        format_ids(&awaited)
+        format_node_ids(&awaited)
     );
     Err(Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message))
 }
 
-/// Appends the records for changes that [`with_changes`] has just accepted.
-pub(super) fn store_changes(
+/// Appends the records for changes that [`settings_after_changes`] has just accepted.
+pub(super) fn append_config_changes(
     now: Now,
     replica: &mut Replica,
     configs: &[AlteredConfig],
@@ -158,9 +162,9 @@ pub(super) fn store_changes(
     if replica.derived_state().is_none() && replica.raft().role() == Role::Leader {
         return Err(VoterChangeError::NotReady);
     }
-    let (policy, settings) = with_changes(replica, configs).expect("they were accepted");
-    if sets_conditions(replica, configs) {
-        replica.change_conditions(now, settings, policy)
+    let (policy, settings) = settings_after_changes(replica, configs).expect("they were accepted");
+    if changes_condition_settings(replica, configs) {
+        replica.change_condition_settings(now, settings, policy)
     } else {
         replica.change_policy(now, policy)
     }
@@ -168,17 +172,23 @@ pub(super) fn store_changes(
 
 /// Validates an IncrementalAlterConfigs request and returns the changes to append. If there are
 /// none, responds immediately and returns `None`.
-pub(super) fn policy_change(
+pub(super) fn validate_policy_change(
     cx: &mut Context,
     requester: Requester,
     request: &IncrementalAlterConfigsRequest,
-) -> Option<(Vec<AlteredConfig>, PolicyResponse)> {
+) -> Option<(Vec<AlteredConfig>, PolicyChangeResponse)> {
     let mut response = IncrementalAlterConfigsResponse {
-        responses: request.resources.iter().map(without_policy).collect(),
+        responses: request
+            .resources
+            .iter()
+            .map(read_only_resource_response)
+            .collect(),
         ..Default::default()
     };
     let is_ours = |one: &AlteredResource| {
-        cx.broker.is_log(one.resource_type, &one.resource_name) && is_policy(one)
+        cx.broker
+            .is_log_topic(one.resource_type, &one.resource_name)
+            && has_policy_settings(one)
     };
     let Some(resource_index) = request.resources.iter().position(is_ours) else {
         cx.respond(requester, response);
@@ -186,7 +196,7 @@ pub(super) fn policy_change(
     };
     let changed = cx
         .broker
-        .changed_policy(cx.replica, &request.resources[resource_index].configs);
+        .policy_after_changes(cx.replica, &request.resources[resource_index].configs);
     let result = &mut response.responses[resource_index];
     let policy = match changed {
         Ok(policy) => {
@@ -206,12 +216,12 @@ pub(super) fn policy_change(
         && (raft.high_watermark().is_some() || !raft.has_voters_in_log());
     let is_set = policy == cx.replica.cleanup_policy()
         && policy == cx.replica.committed_policy()
-        && !sets_conditions(cx.replica, &request.resources[resource_index].configs);
+        && !changes_condition_settings(cx.replica, &request.resources[resource_index].configs);
     if request.validate_only || is_set && is_current {
         cx.respond(requester, response);
         return None;
     }
-    let response = PolicyResponse {
+    let response = PolicyChangeResponse {
         response,
         resource_index,
     };
@@ -219,39 +229,41 @@ pub(super) fn policy_change(
     Some((changes, response))
 }
 impl Broker {
-    pub(super) fn is_log(&self, resource_type: i8, name: &str) -> bool {
+    pub(super) fn is_log_topic(&self, resource_type: i8, name: &str) -> bool {
         resource_type == TOPIC_RESOURCE && name == self.identity.topic_name
     }
 
     /// Returns whether a request changes the log's cleanup or condition settings.
-    pub(super) fn changes_policy(&self, request: &IncrementalAlterConfigsRequest) -> bool {
+    pub(super) fn request_changes_policy(&self, request: &IncrementalAlterConfigsRequest) -> bool {
         let mut resources = request.resources.iter();
-        resources.any(|one| self.is_log(one.resource_type, &one.resource_name) && is_policy(one))
+        resources.any(|one| {
+            self.is_log_topic(one.resource_type, &one.resource_name) && has_policy_settings(one)
+        })
     }
 
     /// Returns whether a request sets the cleanup policy to its current value.
-    pub(super) fn repeats_policy(
+    pub(super) fn request_sets_same_policy(
         &self,
         replica: &Replica,
         request: &IncrementalAlterConfigsRequest,
     ) -> bool {
         request.resources.iter().any(|one| {
-            self.is_log(one.resource_type, &one.resource_name)
-                && is_policy(one)
-                && with_changes(replica, &one.configs)
+            self.is_log_topic(one.resource_type, &one.resource_name)
+                && has_policy_settings(one)
+                && settings_after_changes(replica, &one.configs)
                     .is_ok_and(|(policy, _)| policy == replica.cleanup_policy())
         })
     }
 
     /// Returns the cleanup policy with `configs` applied, or an error if this log does not allow
     /// it.
-    fn changed_policy(
+    fn policy_after_changes(
         &self,
         replica: &Replica,
         configs: &[AlteredConfig],
     ) -> Result<CleanupPolicy, ConfigRejection> {
-        let (policy, settings) = with_changes(replica, configs)?;
-        let is_shared = self.options.rules.for_kraft;
+        let (policy, settings) = settings_after_changes(replica, configs)?;
+        let is_shared = self.options.batch_rules.for_kraft;
         if is_shared && policy.cleanup != Cleanup::Keep {
             let message = "records cannot be removed with records=kraft, because Kafka's nodes \
                            decide what a snapshot contains";
@@ -276,7 +288,7 @@ impl Broker {
                 resource_name: asked.resource_name.clone(),
                 ..Default::default()
             };
-            match self.configs_of(replica, asked) {
+            match self.resource_configs(replica, asked) {
                 Ok(configs) => result.configs = configs,
                 Err((error, text)) => {
                     (result.error_code, result.error_message) = (error, Some(text))
@@ -315,7 +327,7 @@ impl Broker {
         }
     }
 
-    fn configs_of(
+    fn resource_configs(
         &self,
         replica: &Replica,
         asked: &DescribeConfigsResource,
@@ -323,7 +335,7 @@ impl Broker {
         let own = self.identity.node_id;
         let name = &asked.resource_name;
         match asked.resource_type {
-            kind if self.is_log(kind, name) => Ok(described_configs(replica)
+            kind if self.is_log_topic(kind, name) => Ok(described_configs(replica)
                 .chain(read_only_settings(replica))
                 .collect()),
             TOPIC_RESOURCE => Err((
@@ -386,40 +398,49 @@ fn read_only_settings(replica: &Replica) -> [DescribedConfig; 6] {
         name: name.to_owned(),
         value: Some(value.to_owned()),
         read_only: true,
-        config_source: DEFAULT,
+        config_source: DEFAULT_CONFIG_SOURCE,
         ..Default::default()
     })
 }
 
-fn is_policy(resource: &AlteredResource) -> bool {
+fn has_policy_settings(resource: &AlteredResource) -> bool {
     let mut configs = resource.configs.iter();
-    configs.any(|config| POLICY_SETTINGS.contains(&config.name.trim()) || is_of_conditions(config))
+    configs
+        .any(|config| POLICY_SETTINGS.contains(&config.name.trim()) || is_condition_setting(config))
 }
 
 fn described_configs(replica: &Replica) -> impl Iterator<Item = DescribedConfig> {
     let all = |policy: CleanupPolicy, conditions: ConditionSettings| {
-        policy.settings().into_iter().chain(conditions.settings())
+        policy
+            .settings()
+            .into_iter()
+            .chain(conditions.to_name_value_pairs())
     };
     let defaults = all(CleanupPolicy::default(), ConditionSettings::default());
     let settings = all(replica.committed_policy(), replica.condition_settings()).zip(defaults);
     let machine = replica
-        .logged_machine()
+        .state_machine_descriptor()
         .into_iter()
-        .flat_map(|machine| machine.settings());
+        .flat_map(|machine| machine.to_name_value_pairs());
     let settings = settings.chain(machine.map(|setting| (setting, Default::default())));
     settings.map(|((name, value), (_, default))| DescribedConfig {
         name: name.to_owned(),
         config_source: if value == default {
-            DEFAULT
+            DEFAULT_CONFIG_SOURCE
         } else {
-            SET_FOR_TOPIC
+            TOPIC_CONFIG_SOURCE
         },
         config_type: if name == POLICY_SETTINGS[0] {
-            LIST
-        } else if [ConditionSettings::NAMES[0], quorate_format::STATE_NAME].contains(&name) {
-            STRING
+            CONFIG_TYPE_LIST
+        } else if [
+            ConditionSettings::SETTING_NAMES[0],
+            quorate_format::STATE_MACHINE_NAME_SETTING,
+        ]
+        .contains(&name)
+        {
+            CONFIG_TYPE_STRING
         } else {
-            LONG
+            CONFIG_TYPE_LONG
         },
         value: Some(value),
         ..Default::default()
@@ -428,7 +449,7 @@ fn described_configs(replica: &Replica) -> impl Iterator<Item = DescribedConfig>
 
 /// Builds the result for a resource without dynamic settings: setting a key fails, and deleting one
 /// is a no-op.
-fn without_policy(resource: &AlteredResource) -> AlteredResourceResponse {
+fn read_only_resource_response(resource: &AlteredResource) -> AlteredResourceResponse {
     let mut configs = resource.configs.iter();
     let set = configs.find(|config| config.config_operation != DELETE);
     let message = set.map(|config| match config.name.contains("throttle") {
@@ -437,7 +458,7 @@ fn without_policy(resource: &AlteredResource) -> AlteredResourceResponse {
             .to_owned(),
         false
             if POLICY_SETTINGS.contains(&&*config.name)
-                || ConditionSettings::NAMES.contains(&&*config.name) =>
+                || ConditionSettings::SETTING_NAMES.contains(&&*config.name) =>
         {
             format!(
                 "{} cannot be set here. Name the log's topic (--topic), not \"{:.100}\"",
@@ -448,7 +469,7 @@ fn without_policy(resource: &AlteredResource) -> AlteredResourceResponse {
             "{:.100} cannot be set here. A quorum supports only these settings, which belong to \
              the log's topic: {}",
             config.name,
-            [&POLICY_SETTINGS[..], &ConditionSettings::NAMES]
+            [&POLICY_SETTINGS[..], &ConditionSettings::SETTING_NAMES]
                 .concat()
                 .join(", ")
         ),

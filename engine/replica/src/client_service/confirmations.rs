@@ -9,7 +9,7 @@ use super::broker::Broker;
 use super::context::{Context, PendingRequests, Requester};
 use crate::replica::Replica;
 use crate::work::response::Answer;
-use quorate_raft::{ErrorCode, Instant, Role, Round};
+use quorate_raft::{ConfirmationRound, ErrorCode, Instant, Role};
 use quorate_wire::ApiRequest;
 use std::collections::VecDeque;
 
@@ -17,20 +17,20 @@ use std::collections::VecDeque;
 pub(super) const CONFIRMATION_TIMEOUT_MS: u64 = 2_000;
 
 /// Maximum number of pending requests. Further requests get a retriable error.
-const WAITING_MAX: usize = 16_384;
+const PENDING_REQUESTS_MAX: usize = 16_384;
 
-struct Waiting {
+struct UnconfirmedRequest {
     requester: Requester,
     request: ApiRequest,
-    round: Round,
+    confirmation_round: ConfirmationRound,
     deadline: Instant,
 }
 
 /// Requests waiting for leadership confirmation, in arrival order and therefore in round order.
 #[derive(Default)]
-pub(super) struct Confirmations(VecDeque<Waiting>);
+pub(super) struct LeadershipConfirmations(VecDeque<UnconfirmedRequest>);
 
-impl PendingRequests for Confirmations {
+impl PendingRequests for LeadershipConfirmations {
     fn needs_polling(&self) -> bool {
         !self.0.is_empty()
     }
@@ -45,11 +45,11 @@ impl PendingRequests for Confirmations {
 
     fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
         let all = self.0.drain(..);
-        responses.extend(all.map(|one| refusal(one.requester, &one.request)));
+        responses.extend(all.map(|one| not_leader_response(one.requester, &one.request)));
     }
 }
 
-fn refusal(requester: Requester, request: &ApiRequest) -> Answer {
+fn not_leader_response(requester: Requester, request: &ApiRequest) -> Answer {
     let error = match request {
         ApiRequest::ListOffsets(_)
         | ApiRequest::OffsetForLeaderEpoch(_)
@@ -62,26 +62,28 @@ fn refusal(requester: Requester, request: &ApiRequest) -> Answer {
     };
     let text = "this node could not confirm its leadership with a majority of the voters. Find \
                 the current leader, and try again";
-    requester.answer(requester.error_response(request, error, text))
+    requester.to_client_response(requester.error_response(request, error, text))
 }
 
 /// Returns whether `request` needs leadership confirmation, because a deposed leader would answer
 /// it incorrectly.
-pub(super) fn is_needed(cx: &Context, request: &ApiRequest) -> bool {
+pub(super) fn needs_leadership_confirmation(cx: &Context, request: &ApiRequest) -> bool {
     let broker = cx.broker;
     let replica = &*cx.replica;
     let claims_to_be_current = match request {
         ApiRequest::ListOffsets(request) => {
-            super::list_offsets::depends_on_end(request) && broker.serves_reads(replica)
+            super::list_offsets::depends_on_high_watermark(request) && broker.serves_reads(replica)
         }
         ApiRequest::OffsetForLeaderEpoch(_) => broker.serves_reads(replica),
         ApiRequest::GetKey(_) | ApiRequest::ListPartitionReassignments(_) => true,
         // An unchanged setting appends no record, so no commit would confirm the leadership.
-        ApiRequest::IncrementalAlterConfigs(request) => broker.repeats_policy(replica, request),
+        ApiRequest::IncrementalAlterConfigs(request) => {
+            broker.request_sets_same_policy(replica, request)
+        }
         ApiRequest::DescribeConfigs(request) => request
             .resources
             .iter()
-            .any(|one| broker.is_log(one.resource_type, &one.resource_name)),
+            .any(|one| broker.is_log_topic(one.resource_type, &one.resource_name)),
         // OFFSET_OUT_OF_RANGE would reset a consumer that has read from a newer leader.
         ApiRequest::Fetch(request) => {
             let mut asked = request.topics.iter().flat_map(|topic| &topic.partitions);
@@ -93,12 +95,12 @@ pub(super) fn is_needed(cx: &Context, request: &ApiRequest) -> bool {
         | ApiRequest::SyncGroup(_)
         | ApiRequest::Heartbeat(_)
         | ApiRequest::LeaveGroup(_)
-        | ApiRequest::DescribeGroups(_) => broker.has_groups(replica),
+        | ApiRequest::DescribeGroups(_) => broker.supports_consumer_groups(replica),
         _ => false,
     };
     claims_to_be_current && replica.raft().role() == Role::Leader
 }
-impl Confirmations {
+impl LeadershipConfirmations {
     /// Starts a leadership confirmation round and holds `request` until it completes.
     pub(super) fn start_confirmation(
         &mut self,
@@ -106,30 +108,42 @@ impl Confirmations {
         requester: Requester,
         request: ApiRequest,
     ) {
-        let has_room = self.0.len() < WAITING_MAX;
-        let Some(round) = cx.replica.begin_round(cx.now).filter(|_| has_room) else {
-            return cx.responses.push(refusal(requester, &request));
+        let has_room = self.0.len() < PENDING_REQUESTS_MAX;
+        let Some(confirmation_round) = cx
+            .replica
+            .begin_confirmation_round(cx.now)
+            .filter(|_| has_room)
+        else {
+            return cx.responses.push(not_leader_response(requester, &request));
         };
         let deadline = cx.now.instant.plus_ms(CONFIRMATION_TIMEOUT_MS);
-        self.0.push_back(Waiting {
+        self.0.push_back(UnconfirmedRequest {
             requester,
             request,
-            round,
+            confirmation_round,
             deadline,
         });
     }
 
     /// Returns the next request for which leadership is confirmed, rejecting any that have timed
     /// out.
-    pub(super) fn next_confirmed(&mut self, cx: &mut Context) -> Option<(Requester, ApiRequest)> {
+    pub(super) fn next_confirmed_request(
+        &mut self,
+        cx: &mut Context,
+    ) -> Option<(Requester, ApiRequest)> {
         loop {
-            let is_confirmed = cx.replica.raft().is_confirmed(self.0.front()?.round);
-            let is_over = |first: &mut Waiting| is_confirmed || first.deadline <= cx.now.instant;
+            let is_confirmed = cx
+                .replica
+                .raft()
+                .is_leadership_confirmed(self.0.front()?.confirmation_round);
+            let is_over =
+                |first: &mut UnconfirmedRequest| is_confirmed || first.deadline <= cx.now.instant;
             let first = self.0.pop_front_if(is_over)?;
             if is_confirmed {
                 return Some((first.requester, first.request));
             }
-            cx.responses.push(refusal(first.requester, &first.request));
+            cx.responses
+                .push(not_leader_response(first.requester, &first.request));
         }
     }
 }

@@ -19,21 +19,24 @@ pub(super) struct Context<'a> {
 
 impl Context<'_> {
     pub(super) fn respond(&mut self, requester: Requester, response: impl Into<ApiResponse>) {
-        self.responses.push(requester.answer(response.into()));
+        self.responses
+            .push(requester.to_client_response(response.into()));
     }
 
     /// Returns whether this node is the leader and the request was authorized against outdated ACL
     /// rules.
     #[inline]
-    pub(super) fn is_outdated(&self, requester: Requester) -> bool {
-        self.broker.access.is_outdated(requester.origin)
+    pub(super) fn is_authorization_stale(&self, requester: Requester) -> bool {
+        self.broker
+            .access_table_publisher
+            .is_authorization_stale(requester.origin)
             && self.replica.raft().role() == Role::Leader
     }
 
     /// Closes the connection, so that the client resends its request and it is authorized again.
     pub(super) fn close_connection(&mut self, requester: Requester) {
         let reply = Reply::HangUp(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        self.responses.push(requester.reply(reply));
+        self.responses.push(requester.to_client_reply(reply));
     }
 }
 
@@ -59,7 +62,7 @@ pub(super) trait PendingRequests {
 /// The sender of a request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Requester {
-    pub lane: Lane,
+    pub connection_set: Lane,
     pub origin: Origin,
 }
 
@@ -68,11 +71,11 @@ pub(super) type ConnectionKey = (Lane, ConnectionId);
 
 impl Requester {
     pub(super) fn connection(self) -> ConnectionKey {
-        (self.lane, self.origin.connection)
+        (self.connection_set, self.origin.connection)
     }
 
-    pub(super) fn answer(self, response: ApiResponse) -> Answer {
-        self.reply(Reply::Response(response))
+    pub(super) fn to_client_response(self, response: ApiResponse) -> Answer {
+        self.to_client_reply(Reply::Response(response))
     }
 
     /// Builds a response that fails the whole request. `request` must not be a Produce request.
@@ -86,15 +89,15 @@ impl Requester {
             .expect("only a Produce can lack a response")
     }
 
-    pub(super) fn reply(self, reply: Reply) -> Answer {
+    pub(super) fn to_client_reply(self, reply: Reply) -> Answer {
         Answer {
-            lane: self.lane,
+            lane: self.connection_set,
             origin: self.origin,
             reply,
         }
     }
 }
 
-pub(super) fn positive_ms(ms: i32) -> u64 {
+pub(super) fn non_negative_ms(ms: i32) -> u64 {
     u64::try_from(ms).unwrap_or(0)
 }

@@ -23,12 +23,12 @@ impl Broker {
             let keys = request.coordinator_keys.into_iter();
             return FindCoordinatorResponse {
                 coordinators: keys
-                    .map(|key| self.coordinator(replica, origin, request.key_type, key))
+                    .map(|key| self.coordinator_for_key(replica, origin, request.key_type, key))
                     .collect(),
                 ..Default::default()
             };
         }
-        let found = self.coordinator(replica, origin, request.key_type, request.key);
+        let found = self.coordinator_for_key(replica, origin, request.key_type, request.key);
         FindCoordinatorResponse {
             error_code: found.error_code,
             error_message: found.error_message,
@@ -38,7 +38,7 @@ impl Broker {
             ..Default::default()
         }
     }
-    fn coordinator(
+    fn coordinator_for_key(
         &self,
         replica: &Replica,
         origin: Origin,
@@ -53,13 +53,13 @@ impl Broker {
             error_message: Some(message.to_owned()),
             ..Default::default()
         };
-        let node_id = if self.has_groups(replica) {
+        let node_id = if self.supports_consumer_groups(replica) {
             self.advertised_leader(&replica.raft().leader_info())
                 .unwrap_or(-1)
         } else {
             self.identity.node_id
         };
-        match (key_type, self.endpoint_for(origin, node_id)) {
+        match (key_type, self.node_endpoint_for_client(origin, node_id)) {
             (KEY_TYPE_GROUP, Some(endpoint)) => Coordinator {
                 node_id,
                 host: endpoint.host.to_string(),

@@ -4,7 +4,7 @@
 
 use super::broker::Broker;
 use super::context::Requester;
-use super::reassignments::code_of;
+use super::reassignments::target_error_code;
 use crate::now::Now;
 use crate::replica::Replica;
 use crate::work::response::Lane;
@@ -40,7 +40,7 @@ use quorate_wire::{DESCRIBE_CLIENT_QUOTAS, KRAFT_VERSION_FEATURE, ListenerKind, 
 use std::collections::BTreeSet;
 
 /// The most problems that a node names as causes for the lack of a leader.
-const CAUSES_MAX: usize = 4;
+const NO_LEADER_CAUSES_MAX: usize = 4;
 
 /// Kafka's error code that tells a client to reconnect through its bootstrap servers.
 const REBOOTSTRAP_REQUIRED: ErrorCode = ErrorCode(129);
@@ -54,12 +54,12 @@ impl Broker {
         requester: Requester,
         request: &ApiVersionsRequest,
     ) -> ApiVersionsResponse {
-        let kind = match requester.lane {
+        let kind = match requester.connection_set {
             Lane::Controllers => ListenerKind::Controller,
             Lane::Clients | Lane::Loop(_) => ListenerKind::Client,
         };
         let mut response = api_versions_response(kind, requester.origin.version, request);
-        if (self.options.guard.as_deref()).is_some_and(Guard::has_users_or_rules) {
+        if (self.options.access_control.as_deref()).is_some_and(Guard::has_sasl_or_authorizer) {
             let is_before = |api: &ApiVersion| api.api_key < DESCRIBE_CLIENT_QUOTAS;
             let quotas = ApiVersion {
                 api_key: DESCRIBE_CLIENT_QUOTAS,
@@ -77,16 +77,20 @@ impl Broker {
                 min_version_level: 1,
             }];
         }
-        if kind == ListenerKind::Client && ClientHints::are_understood_by(request) {
+        if kind == ListenerKind::Client && ClientHints::are_supported_by_client(request) {
             let may_describe = !requester.origin.slot.access().hides_topics;
             let committed = replica.raft().committed_offset().filter(|_| may_describe);
-            let notice = self.options.guard.as_deref().and_then(Guard::client_notice);
+            let notice = self
+                .options
+                .access_control
+                .as_deref()
+                .and_then(Guard::client_rejection_notice);
             let hints = ClientHints {
-                may_merge: replica.key_rules().admits.is_none(),
-                committed: Some(committed.unwrap_or_default()),
-                notice: notice.map(str::to_owned),
+                may_merge_appends: replica.key_validation_rules().record_filter.is_none(),
+                committed_offset: Some(committed.unwrap_or_default()),
+                close_reason: notice.map(str::to_owned),
             };
-            hints.add_to(&mut response);
+            hints.add_to_response(&mut response);
         }
         let expected = request.cluster_id.as_ref();
         let is_other = expected.is_some_and(|id| {
@@ -102,7 +106,7 @@ impl Broker {
         let is_asked = kind == ListenerKind::Controller && !request.process.is_empty();
         if let Some(own) = replica.raft().introduction().filter(|_| is_asked) {
             let mut own = process_to_wire(own);
-            if let Some(guard) = self.access_control_for_peer(requester.origin) {
+            if let Some(guard) = self.access_control_if_peer(requester.origin) {
                 own.client_listeners = guard.own_listeners();
                 own.security_files = guard.reported_files();
             }
@@ -112,37 +116,37 @@ impl Broker {
     }
 
     /// Returns the access control state if the request came from another node.
-    fn access_control_for_peer(&self, origin: Origin) -> Option<&Guard> {
+    fn access_control_if_peer(&self, origin: Origin) -> Option<&Guard> {
         self.options
-            .guard
+            .access_control
             .as_deref()
             .filter(|_| origin.slot.access().is_node)
     }
     /// Returns the nodes to advertise to clients. Nodes that have lost contact with the leader are
     /// omitted, because clients would time out on them.
     fn advertised_nodes(&self, now: Now, replica: &Replica) -> Vec<NodeId> {
-        let ids = self.directory.iter().map(|(id, _)| id);
-        ids.filter(|id| self.is_present(now, replica, *id))
+        let ids = self.endpoint_directory.iter().map(|(id, _)| id);
+        ids.filter(|id| self.is_node_in_contact(now, replica, *id))
             .collect()
     }
 
     /// Pairs each node with its endpoint on the client's listener, skipping nodes without that
     /// listener.
-    fn with_endpoints(
+    fn nodes_with_endpoints(
         &self,
         origin: Origin,
         nodes: Vec<NodeId>,
     ) -> impl Iterator<Item = (NodeId, Endpoint)> {
         nodes
             .into_iter()
-            .filter_map(move |id| Some((id, self.endpoint_for(origin, id)?)))
+            .filter_map(move |id| Some((id, self.node_endpoint_for_client(origin, id)?)))
     }
 
-    pub(super) fn is_present(&self, now: Now, replica: &Replica, id: NodeId) -> bool {
+    pub(super) fn is_node_in_contact(&self, now: Now, replica: &Replica, id: NodeId) -> bool {
         match replica.raft().role() {
             Role::Leader => !replica.raft().is_silent(now.instant, id),
             // The previous leader may have reported the current leader as absent.
-            _ => !self.directory.is_absent(id) || replica.raft().leader_id() == Some(id),
+            _ => !self.endpoint_directory.is_absent(id) || replica.raft().leader_id() == Some(id),
         }
     }
 
@@ -166,7 +170,7 @@ impl Broker {
                 name: Some(name),
                 ..Default::default()
             };
-            let topic = self.asked_topic(now, replica, 0, &leader, &asked);
+            let topic = self.requested_topic_metadata(now, replica, 0, &leader, &asked);
             let partitions = topic.partitions.into_iter().map(|one| DescribedPartition {
                 error_code: one.error_code,
                 leader_id: one.leader_id,
@@ -199,7 +203,7 @@ impl Broker {
         let version = origin.version;
         let mut leader = replica.raft().leader_info();
         let mut nodes: Vec<_> = self
-            .with_endpoints(origin, self.advertised_nodes(now, replica))
+            .nodes_with_endpoints(origin, self.advertised_nodes(now, replica))
             .collect();
         // kafka-python never asks again if a response names a leader and lacks its address.
         if nodes
@@ -248,7 +252,7 @@ impl Broker {
             asked if origin.slot.access().hides_topics => {
                 let denied = |asked| MetadataTopic {
                     topic_id: Uuid::ZERO,
-                    ..refused_topic(version, asked, ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+                    ..topic_metadata_error(version, asked, ErrorCode::TOPIC_AUTHORIZATION_FAILED)
                 };
                 asked.iter().flatten().map(denied).collect()
             }
@@ -259,7 +263,9 @@ impl Broker {
             Some(topics) => {
                 let asked = topics.iter();
                 asked
-                    .map(|topic| self.asked_topic(now, replica, version, &leader, topic))
+                    .map(|topic| {
+                        self.requested_topic_metadata(now, replica, version, &leader, topic)
+                    })
                     .collect()
             }
         };
@@ -273,7 +279,7 @@ impl Broker {
         }
     }
 
-    fn asked_topic(
+    fn requested_topic_metadata(
         &self,
         now: Now,
         replica: &Replica,
@@ -294,7 +300,7 @@ impl Broker {
         } else {
             ErrorCode::UNKNOWN_TOPIC_ID
         };
-        refused_topic(version, asked, error_code)
+        topic_metadata_error(version, asked, error_code)
     }
 
     fn topic_metadata(&self, now: Now, replica: &Replica, leader: &LeaderInfo) -> MetadataTopic {
@@ -316,7 +322,7 @@ impl Broker {
                 replica_nodes: voters.clone(),
                 isr_nodes: voters
                     .into_iter()
-                    .filter(|id| self.is_present(now, replica, *id))
+                    .filter(|id| self.is_node_in_contact(now, replica, *id))
                     .collect(),
                 ..Default::default()
             }],
@@ -361,7 +367,7 @@ impl Broker {
         let any = described
             .into_iter()
             .any(|partition| partition.error_code.is_none());
-        let voters = replica.raft().located_voters();
+        let voters = replica.raft().voters_with_current_addresses();
         let voters = voters.voters().iter();
         let voters = voters.filter(|voter| any && voter.endpoint.is_known());
         DescribeQuorumResponse {
@@ -388,7 +394,10 @@ impl Broker {
         &self,
         now: Now,
         replica: &Replica,
-        Requester { lane, origin }: Requester,
+        Requester {
+            connection_set,
+            origin,
+        }: Requester,
         request: &DescribeClusterRequest,
     ) -> DescribeClusterResponse {
         let refuse = |error_code, message: &str| DescribeClusterResponse {
@@ -398,10 +407,10 @@ impl Broker {
             ..Default::default()
         };
         let leader = replica.raft().leader_info();
-        let (controller_id, brokers) = match (request.endpoint_type, lane) {
+        let (controller_id, brokers) = match (request.endpoint_type, connection_set) {
             // Other nodes expect the endpoint of each node's first client listener.
             (ENDPOINT_TYPE_BROKER, Lane::Controllers) => {
-                let first = |id| Some((id, self.directory.get(id)?.clone()));
+                let first = |id| Some((id, self.endpoint_directory.get(id)?.clone()));
                 let nodes = self.advertised_nodes(now, replica).into_iter();
                 (
                     self.advertised_leader(&leader),
@@ -409,11 +418,11 @@ impl Broker {
                 )
             }
             (ENDPOINT_TYPE_BROKER, _) => {
-                let nodes = self.with_endpoints(origin, self.advertised_nodes(now, replica));
+                let nodes = self.nodes_with_endpoints(origin, self.advertised_nodes(now, replica));
                 (self.advertised_leader(&leader), nodes.collect())
             }
             (ENDPOINT_TYPE_CONTROLLER, Lane::Controllers) => {
-                let voters = replica.raft().located_voters();
+                let voters = replica.raft().voters_with_current_addresses();
                 let voters = voters.voters().iter();
                 // A leader may have moved since the configuration was written.
                 let announced = |id| {
@@ -444,11 +453,15 @@ impl Broker {
                 );
             }
         };
-        let guard = self.access_control_for_peer(origin);
+        let guard = self.access_control_if_peer(origin);
         // A node without security cannot tell other nodes from clients.
         let is_for_node =
-            lane == Lane::Controllers && request.endpoint_type == ENDPOINT_TYPE_BROKER;
-        let addresses = self.options.guard.as_deref().filter(|_| is_for_node);
+            connection_set == Lane::Controllers && request.endpoint_type == ENDPOINT_TYPE_BROKER;
+        let addresses = self
+            .options
+            .access_control
+            .as_deref()
+            .filter(|_| is_for_node);
         DescribeClusterResponse {
             security_checksum: guard.map_or(0, Guard::checksum),
             authorizer_checksum: guard.map_or(0, |guard| guard.authorizer_checksum),
@@ -456,14 +469,14 @@ impl Broker {
                 Some(guard) => guard.reported_files(),
                 None => self
                     .options
-                    .guard
+                    .access_control
                     .as_deref()
-                    .map_or(0, Guard::protection_flags),
+                    .map_or(0, Guard::access_control_flags),
             },
             node_id: self.identity.node_id,
-            observers_known_in_ms: replica.raft().observers_known_in_ms(now.instant) as i64,
-            history_id: replica.raft().history().id as i64,
-            is_restored: replica.raft().history().origin != 0,
+            observers_known_in_ms: replica.raft().ms_until_observers_known(now.instant) as i64,
+            history_id: replica.raft().history_id().id as i64,
+            is_restored: replica.raft().history_id().restore_origin_id != 0,
             endpoint_type: request.endpoint_type,
             cluster_id: self.cluster_id(replica),
             controller_id: controller_id.unwrap_or(-1),
@@ -482,7 +495,7 @@ impl Broker {
     }
 }
 
-fn refused_topic(
+fn topic_metadata_error(
     version: i16,
     asked: &MetadataTopicRequest,
     error_code: ErrorCode,
@@ -500,21 +513,26 @@ fn refused_topic(
 impl Broker {
     /// Builds the DescribeQuorum result of a node that is not the leader. If the node follows no
     /// leader, the message names the causes after a colon.
-    fn describe_without_leading(
+    fn describe_quorum_as_non_leader(
         &self,
         now: Now,
         replica: &Replica,
     ) -> DescribeQuorumPartitionResponse {
         let leader = replica.raft().leader_info();
         let mut message = "this node is not the leader of the quorum".to_owned();
-        let lost = replica.lost_majority(now.instant, &self.options.problems);
+        let lost = replica.diagnose_lost_majority(now.instant, &self.options.problems);
         if lost.is_some() || replica.raft().role() != Role::Follower {
             let problems = self.options.problems.current(now.instant);
             let causes: Vec<String> = lost
                 .iter()
                 .map(ToString::to_string)
-                .chain(replica.election_wait(now.instant))
-                .chain(problems.iter().take(CAUSES_MAX).map(ToString::to_string))
+                .chain(replica.election_blocked_reason(now.instant))
+                .chain(
+                    problems
+                        .iter()
+                        .take(NO_LEADER_CAUSES_MAX)
+                        .map(ToString::to_string),
+                )
                 .collect();
             if !causes.is_empty() {
                 message = format!("{message}: {}", causes.join(". "));
@@ -532,7 +550,7 @@ impl Broker {
     /// Builds the DescribeQuorum result for the log's partition.
     fn describe_partition(&self, now: Now, replica: &Replica) -> DescribeQuorumPartitionResponse {
         let Some(quorum) = replica.raft().describe(now.instant) else {
-            return self.describe_without_leading(now, replica);
+            return self.describe_quorum_as_non_leader(now, replica);
         };
         let describe = |one: &ReplicaDescription| DescribedReplica {
             replica_id: one.replica.id,
@@ -544,7 +562,7 @@ impl Broker {
         let target = |target: &TargetDescription| DescribedTarget {
             replica_id: target.replica.id,
             replica_directory_id: target.replica.directory_id,
-            error_code: code_of(target),
+            error_code: target_error_code(target),
             lag: match target.obstacle {
                 Some(Obstacle::Lagging(records)) => i64::try_from(records).unwrap_or(i64::MAX),
                 _ => 0,

@@ -5,7 +5,7 @@
 //! need this confirmation before they resume.
 
 use super::broker::Broker;
-use super::reads::epoch_error;
+use super::reads::leader_epoch_error;
 use crate::replica::Replica;
 use quorate_raft::{Epoch, ErrorCode, Offset, OffsetAndEpoch, Role};
 use quorate_wire::offset_for_leader_epoch::{
@@ -48,12 +48,12 @@ fn end_of_epoch(
         Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
     } else if !serves_reads {
         Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
-    } else if let Some(fault) = epoch_error(replica, asked.current_leader_epoch) {
+    } else if let Some(fault) = leader_epoch_error(replica, asked.current_leader_epoch) {
         Err(fault)
     } else if raft.role() == Role::Follower && asked.leader_epoch >= raft.last_epoch() {
         // This follower stands in for a leader that serves no clients. The client may have read
         // further on another node.
-        unseen_epoch_end(raft.last_epoch(), asked.leader_epoch)
+        epoch_end_when_unknown(raft.last_epoch(), asked.leader_epoch)
     } else if raft.last_epoch() < raft.epoch() && lacks_leader_high_watermark(replica) {
         // The local log may still diverge from the leader's.
         Err(ErrorCode::OFFSET_NOT_AVAILABLE)
@@ -64,7 +64,7 @@ fn end_of_epoch(
             Role::Follower => raft.log_end_offset(),
             _ => high_watermark,
         };
-        Ok(committed_end(replica, asked.leader_epoch, end))
+        Ok(committed_epoch_end(replica, asked.leader_epoch, end))
     } else {
         Err(ErrorCode::OFFSET_NOT_AVAILABLE)
     };
@@ -92,7 +92,7 @@ fn lacks_leader_high_watermark(replica: &Replica) -> bool {
 
 /// Returns a follower's answer for an epoch whose end it has not seen. Its last epoch is reported
 /// as unbounded, because committed records are never lost. A later epoch gets a retriable error.
-fn unseen_epoch_end(last: Epoch, asked: Epoch) -> Result<Option<OffsetAndEpoch>, ErrorCode> {
+fn epoch_end_when_unknown(last: Epoch, asked: Epoch) -> Result<Option<OffsetAndEpoch>, ErrorCode> {
     if asked > last {
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
     }
@@ -101,7 +101,11 @@ fn unseen_epoch_end(last: Epoch, asked: Epoch) -> Result<Option<OffsetAndEpoch>,
 
 /// Returns the largest epoch not above `epoch`, with its end offset capped at `committed`. Like
 /// Kafka's `LeaderEpochFileCache.endOffsetFor`, returns `None` for an epoch beyond the log.
-fn committed_end(replica: &Replica, epoch: Epoch, committed: Offset) -> Option<OffsetAndEpoch> {
+fn committed_epoch_end(
+    replica: &Replica,
+    epoch: Epoch,
+    committed: Offset,
+) -> Option<OffsetAndEpoch> {
     let raft = replica.raft();
     let is_known = epoch >= Epoch(0) && epoch <= raft.last_epoch();
     is_known.then(|| {

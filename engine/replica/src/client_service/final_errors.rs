@@ -21,47 +21,51 @@ mod open;
 mod recent;
 mod refused;
 
-pub(super) use open::OpenBatches;
-use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, floor_of};
+pub(super) use open::UnresolvedBatches;
+use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, dedup_floor_offset};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::ProducerBatch;
 pub(super) use refused::{RefusedBatches, SequenceDecision};
 
 /// The position of the length field in a batch header.
-const LENGTH_AT: std::ops::Range<usize> = 8..12;
+const BATCH_LENGTH_FIELD_RANGE: std::ops::Range<usize> = 8..12;
 
 /// The identity of an idempotent producer's batch: producer, sequence numbers and checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BatchIdentity {
-    pub(super) numbers: ProducerBatch,
+    pub(super) producer_sequences: ProducerBatch,
     crc: u32,
     /// The offset below which the log has no copy of the batch. Only Quorate's client sends it.
-    pub(super) floor: Option<Offset>,
+    pub(super) lowest_possible_offset: Option<Offset>,
 }
 
 impl BatchIdentity {
     /// Reads a batch's identity from its header, even if the batch is invalid or too large. Returns
     /// `None` if the header is unreadable or the producer is not idempotent.
-    pub(super) fn of(batch: &[u8]) -> Option<Self> {
+    pub(super) fn from_batch_header(batch: &[u8]) -> Option<Self> {
         let mut header = *batch.first_chunk::<BATCH_HEADER_BYTES>()?;
-        let length = (BATCH_HEADER_BYTES - LENGTH_AT.end) as u32;
-        header[LENGTH_AT].copy_from_slice(&length.to_be_bytes());
+        let length = (BATCH_HEADER_BYTES - BATCH_LENGTH_FIELD_RANGE.end) as u32;
+        header[BATCH_LENGTH_FIELD_RANGE].copy_from_slice(&length.to_be_bytes());
         let header = BatchHeader::parse(&header).ok()?;
         Some(Self {
-            numbers: ProducerBatch::of(&header)?,
+            producer_sequences: ProducerBatch::of(&header)?,
             crc: header.crc,
-            floor: floor_of(&header),
+            lowest_possible_offset: dedup_floor_offset(&header),
         })
     }
 
     /// Returns the number of records in the batch.
-    pub(super) fn count(&self) -> i32 {
-        sequence_distance(self.numbers.first_sequence, self.numbers.last_sequence).saturating_add(1)
+    pub(super) fn record_count(&self) -> i32 {
+        sequence_distance(
+            self.producer_sequences.first_sequence,
+            self.producer_sequences.last_sequence,
+        )
+        .saturating_add(1)
     }
 }
 
 /// Returns whether a producer treats this result code as a successful commit.
-pub(super) fn is_acknowledgement(error: ErrorCode) -> bool {
+pub(super) fn is_success_for_producer(error: ErrorCode) -> bool {
     error.is_none() || error == ErrorCode::DUPLICATE_SEQUENCE_NUMBER
 }
 
@@ -81,6 +85,6 @@ fn sequence_distance(from: i32, to: i32) -> i32 {
     to.wrapping_sub(from) & i32::MAX
 }
 
-fn is_before(sequence: i32, other: i32) -> bool {
+fn is_earlier_sequence(sequence: i32, other: i32) -> bool {
     (1..1 << 30).contains(&sequence_distance(sequence, other))
 }

@@ -1,9 +1,9 @@
 //! Forwards DescribeQuorum and changes to voters, log settings, users and ACL rules to the leader.
 //! Kafka's brokers do the same, so Kafka's tools ask only one node.
 
-use super::access_changes::is_for_log;
+use super::access_changes::should_handle_via_log;
 use super::context::{Context, PendingRequests, Requester};
-use super::refusals::{Refusal, not_leader};
+use super::refusals::{Refusal, not_leader_refusal};
 use crate::work::forward::Forward;
 use crate::work::response::{Answer, Lane};
 use quorate_raft::{Instant, NodeId, Role};
@@ -11,8 +11,8 @@ use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::VecDeque;
 
 /// Maximum number of forwarded changes in flight. Further requests get a not-leader error.
-const CHANGES_MAX: usize = 16;
-const DESCRIBES_MAX: usize = 64;
+const FORWARDED_CHANGES_MAX: usize = 16;
+const FORWARDED_DESCRIBES_MAX: usize = 64;
 
 /// A forwarded request that is waiting for the leader's response.
 struct ForwardedRequest {
@@ -26,29 +26,29 @@ struct ForwardedRequest {
 }
 
 impl ForwardedRequest {
-    fn is_describe(&self) -> bool {
+    fn is_describe_request(&self) -> bool {
         matches!(self.fallback_response, ApiResponse::DescribeQuorum(_))
     }
 }
 
 #[derive(Default)]
-pub(super) struct Forwards {
-    last_id: u64,
-    unsent: VecDeque<Forward>,
-    waiting: Vec<ForwardedRequest>,
+pub(super) struct RequestForwarder {
+    last_request_id: u64,
+    unsent_requests: VecDeque<Forward>,
+    pending_requests: Vec<ForwardedRequest>,
 }
 
-impl PendingRequests for Forwards {
+impl PendingRequests for RequestForwarder {
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.waiting.retain(|one| !is_gone(one.requester));
+        self.pending_requests.retain(|one| !is_gone(one.requester));
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.waiting.iter().map(|one| one.deadline).min()
+        self.pending_requests.iter().map(|one| one.deadline).min()
     }
 }
 
-impl Forwards {
+impl RequestForwarder {
     /// Returns whether `request` should be forwarded: it needs the leader, another node is known to
     /// lead, and the in-flight limit allows it.
     pub(super) fn should_forward(
@@ -59,81 +59,93 @@ impl Forwards {
     ) -> bool {
         let (is_describe, max) = match request {
             // Clients of a controller listener look for the leader themselves.
-            _ if requester.lane == Lane::Controllers => return false,
+            _ if requester.connection_set == Lane::Controllers => return false,
             ApiRequest::DescribeQuorum(_) => {
                 let problems = &cx.broker.options.problems;
-                if cx.replica.lost_majority(cx.now.instant, problems).is_some() {
+                if cx
+                    .replica
+                    .diagnose_lost_majority(cx.now.instant, problems)
+                    .is_some()
+                {
                     return false;
                 }
-                (true, DESCRIBES_MAX)
+                (true, FORWARDED_DESCRIBES_MAX)
             }
-            ApiRequest::AddRaftVoter(_) | ApiRequest::RemoveRaftVoter(_) => (false, CHANGES_MAX),
-            ApiRequest::IncrementalAlterConfigs(one) if cx.broker.changes_policy(one) => {
-                (false, CHANGES_MAX)
+            ApiRequest::AddRaftVoter(_) | ApiRequest::RemoveRaftVoter(_) => {
+                (false, FORWARDED_CHANGES_MAX)
             }
-            _ if request.api().changes_access() && is_for_log(cx, requester) => {
-                (false, CHANGES_MAX)
+            ApiRequest::IncrementalAlterConfigs(one) if cx.broker.request_changes_policy(one) => {
+                (false, FORWARDED_CHANGES_MAX)
+            }
+            _ if request.api().changes_users_or_acls() && should_handle_via_log(cx, requester) => {
+                (false, FORWARDED_CHANGES_MAX)
             }
             _ => return false,
         };
         let raft = cx.replica.raft();
         let leader = raft.leader_info();
         let alike = self
-            .waiting
+            .pending_requests
             .iter()
-            .filter(|one| one.is_describe() == is_describe);
+            .filter(|one| one.is_describe_request() == is_describe);
         raft.role() != Role::Leader
             && leader.leader_id.and(leader.endpoint).is_some()
             && alike.count() < max
     }
 
-    pub(super) fn take(&mut self, cx: &Context, requester: Requester, request: ApiRequest) {
+    pub(super) fn enqueue_request(
+        &mut self,
+        cx: &Context,
+        requester: Requester,
+        request: ApiRequest,
+    ) {
         let fallback_response = match &request {
             ApiRequest::DescribeQuorum(one) => {
                 cx.broker.describe_quorum(cx.now, cx.replica, one).into()
             }
             change => {
-                let Refusal { error, message, .. } = not_leader();
+                let Refusal { error, message, .. } = not_leader_refusal();
                 requester.error_response(change, error, &message)
             }
         };
-        self.last_id += 1;
+        self.last_request_id += 1;
         let info = cx.replica.raft().leader_info();
         let leader = info.leader_id;
-        let forward = Forward::new(self.last_id, info, request).expect("the leader is known");
+        let forward =
+            Forward::new(self.last_request_id, info, request).expect("the leader is known");
         let deadline = cx.now.instant.plus_ms(forward.timeout_ms());
-        self.waiting.push(ForwardedRequest {
+        self.pending_requests.push(ForwardedRequest {
             id: forward.id,
             requester,
             leader,
             fallback_response,
             deadline,
         });
-        self.unsent.push_back(forward);
+        self.unsent_requests.push_back(forward);
     }
 
-    pub(super) fn next(&mut self) -> Option<Forward> {
-        self.unsent.pop_front()
+    pub(super) fn next_unsent_request(&mut self) -> Option<Forward> {
+        self.unsent_requests.pop_front()
     }
 
     pub(super) fn on_response(&mut self, id: u64, response: Option<ApiResponse>) -> Option<Answer> {
-        let at = self.waiting.iter().position(|one| one.id == id)?;
+        let at = self.pending_requests.iter().position(|one| one.id == id)?;
         let ForwardedRequest {
             requester,
             fallback_response,
             ..
-        } = self.waiting.swap_remove(at);
+        } = self.pending_requests.swap_remove(at);
         let is_of_use = |response: &ApiResponse| match response {
-            ApiResponse::DescribeQuorum(quorum) => quorum.leaders_view().is_some(),
+            ApiResponse::DescribeQuorum(quorum) => quorum.partition_with_leader().is_some(),
             other => other.api() == fallback_response.api(),
         };
-        Some(requester.answer(response.filter(is_of_use).unwrap_or(fallback_response)))
+        Some(requester.to_client_response(response.filter(is_of_use).unwrap_or(fallback_response)))
     }
 
     /// Sends the fallback response for requests that timed out, or whose leader was replaced and
     /// may never respond.
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
-        if self.waiting.is_empty() {
+        if self.pending_requests.is_empty() {
             return;
         }
         let now = cx.now.instant;
@@ -141,7 +153,7 @@ impl Forwards {
         let is_late = |one: &mut ForwardedRequest| {
             one.deadline <= now || (leader.is_some() && leader != one.leader)
         };
-        for late in self.waiting.extract_if(.., is_late) {
+        for late in self.pending_requests.extract_if(.., is_late) {
             cx.respond(late.requester, late.fallback_response);
         }
     }

@@ -14,38 +14,40 @@ const TRACKED_CONNECTIONS_MAX: usize = 1024;
 
 /// How long a connection is tracked. By default, a live client refreshes its metadata every five
 /// minutes.
-const KEEP_MS: u64 = 600_000;
+const CONNECTION_TRACKING_TTL_MS: u64 = 600_000;
 
-const CHECK_MS: u64 = 1_000;
+const CHECK_INTERVAL_MS: u64 = 1_000;
 
 /// An admin client's connection, and the controller that the client probably knows.
 struct AdminConnection {
     requester: Requester,
-    controller: Option<NodeId>,
-    at: Instant,
+    known_controller: Option<NodeId>,
+    last_seen_at: Instant,
 }
 
 #[derive(Default)]
-pub(super) struct IdleAdmins {
+pub(super) struct IdleAdminConnections {
     connections: VecDeque<AdminConnection>,
-    next_check: Instant,
+    next_check_at: Instant,
 }
 
-impl PendingRequests for IdleAdmins {
+impl PendingRequests for IdleAdminConnections {
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.connections.retain(|one| !is_gone(one.requester));
     }
 
     fn deadline(&self) -> Option<Instant> {
-        (!self.connections.is_empty()).then_some(self.next_check)
+        (!self.connections.is_empty()).then_some(self.next_check_at)
     }
 }
 
-impl IdleAdmins {
+impl IdleAdminConnections {
     /// Tracks a librdkafka admin connection on ApiVersions or Metadata. Both count, because some
     /// connections never send Metadata.
     pub(super) fn track_connection(&mut self, cx: &Context, requester: Requester) {
-        if !requester.origin.slot.is_librdkafka_admin() || requester.lane == Lane::Controllers {
+        if !requester.origin.slot.is_librdkafka_admin()
+            || requester.connection_set == Lane::Controllers
+        {
             return;
         }
         (self.connections).retain(|one| one.requester.connection() != requester.connection());
@@ -54,21 +56,21 @@ impl IdleAdmins {
         }
         self.connections.push_back(AdminConnection {
             requester,
-            controller: cx
+            known_controller: cx
                 .broker
                 .advertised_leader(&cx.replica.raft().leader_info()),
-            at: cx.now.instant,
+            last_seen_at: cx.now.instant,
         });
     }
 
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
         let now = cx.now.instant;
-        if self.connections.is_empty() || now < self.next_check {
+        if self.connections.is_empty() || now < self.next_check_at {
             return;
         }
-        self.next_check = now.plus_ms(CHECK_MS);
+        self.next_check_at = now.plus_ms(CHECK_INTERVAL_MS);
         self.connections
-            .retain(|one| now.ms_since(one.at) < KEEP_MS);
+            .retain(|one| now.ms_since(one.last_seen_at) < CONNECTION_TRACKING_TTL_MS);
         // The client would keep its controller if the next response named none.
         let Some(leader) = cx
             .broker
@@ -77,12 +79,15 @@ impl IdleAdmins {
             return;
         };
         self.connections.retain(|one| {
-            let is_there = |id| id == leader || cx.broker.is_present(cx.now, cx.replica, id);
-            if one.controller.is_some_and(is_there) || now.ms_since(one.at) < CHECK_MS {
+            let is_there =
+                |id| id == leader || cx.broker.is_node_in_contact(cx.now, cx.replica, id);
+            if one.known_controller.is_some_and(is_there)
+                || now.ms_since(one.last_seen_at) < CHECK_INTERVAL_MS
+            {
                 return true;
             }
             let mut requester = one.requester;
-            requester.origin.slot = requester.origin.slot.answered();
+            requester.origin.slot = requester.origin.slot.into_answered();
             cx.close_connection(requester);
             false
         });

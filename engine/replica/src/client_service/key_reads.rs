@@ -11,7 +11,7 @@ use crate::replica::{CommittedRead, KeyState, ReadId, Replica};
 use crate::work::batch_keys::KeyHash;
 use crate::work::response::Answer;
 use bytes::Bytes;
-use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, Codec, Conditions, keyed_records};
+use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, Codec, ConditionSupport, keyed_records};
 use quorate_net::connection_set::AnswerRoom;
 use quorate_raft::{Epoch, ErrorCode, Instant, Offset, Role};
 use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
@@ -21,13 +21,13 @@ use std::collections::{HashMap, VecDeque};
 const READ_TIMEOUT_MS: u64 = 2_000;
 
 /// Interval at which blocked reads are retried.
-const RETRY_MS: u64 = 5;
+const RETRY_INTERVAL_MS: u64 = 5;
 
 /// Maximum number of queued reads. Further reads that would block get a retriable error.
-const WAITING_MAX: usize = 16_384;
+const QUEUED_READS_MAX: usize = 16_384;
 
 /// The largest value that is still sent while response memory is low.
-const SMALL_VALUE_BYTES: usize = 4 << 10;
+const LOW_MEMORY_VALUE_BYTES_MAX: usize = 4 << 10;
 
 #[derive(Clone, Copy)]
 struct KeyRead {
@@ -35,40 +35,44 @@ struct KeyRead {
     key: Option<KeyHash>,
     /// The epoch in which leadership was confirmed for this read.
     epoch: Epoch,
-    state: Option<KeyState>,
+    key_state: Option<KeyState>,
     deadline: Instant,
 }
 
 #[derive(Default)]
 pub(super) struct KeyReads {
     /// Reads that are waiting for the key index, a commit or a free disk read slot.
-    waiting: VecDeque<KeyRead>,
-    reading: HashMap<ReadId, KeyRead>,
+    queued_reads: VecDeque<KeyRead>,
+    disk_reads_in_flight: HashMap<ReadId, KeyRead>,
     retry_at: Instant,
 }
 
 impl PendingRequests for KeyReads {
     fn needs_polling(&self) -> bool {
-        !self.waiting.is_empty()
+        !self.queued_reads.is_empty()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.waiting.retain(|read| !is_gone(read.requester));
-        self.reading.retain(|_, read| !is_gone(read.requester));
+        self.queued_reads.retain(|read| !is_gone(read.requester));
+        self.disk_reads_in_flight
+            .retain(|_, read| !is_gone(read.requester));
     }
 
     fn deadline(&self) -> Option<Instant> {
-        (!self.waiting.is_empty()).then_some(self.retry_at)
+        (!self.queued_reads.is_empty()).then_some(self.retry_at)
     }
 
     fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
-        let all = self.waiting.drain(..);
-        responses.extend(all.map(|read| read.requester.answer(not_leader().into())));
+        let all = self.queued_reads.drain(..);
+        responses.extend(all.map(|read| {
+            read.requester
+                .to_client_response(not_leader_response().into())
+        }));
     }
 }
 
 impl KeyReads {
-    pub(super) fn get(
+    pub(super) fn handle_get_key(
         &mut self,
         cx: &mut Context,
         room: &mut AnswerRoom,
@@ -77,70 +81,78 @@ impl KeyReads {
     ) {
         if request.topic != cx.broker.identity.topic_name {
             let error = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-            return cx.respond(requester, refusal(error, "the quorum has no such topic"));
+            return cx.respond(
+                requester,
+                error_response(error, "the quorum has no such topic"),
+            );
         }
-        let wait_ms = if self.waiting.len() < WAITING_MAX {
+        let wait_ms = if self.queued_reads.len() < QUEUED_READS_MAX {
             READ_TIMEOUT_MS
         } else {
             0
         };
-        let hasher = cx.replica.key_rules().hasher;
+        let hasher = cx.replica.key_validation_rules().hasher;
         let read = KeyRead {
             requester,
             key: request.key.as_deref().map(|key| hasher.hash(key)),
             epoch: cx.replica.raft().epoch(),
-            state: None,
+            key_state: None,
             deadline: cx.now.instant.plus_ms(wait_ms),
         };
-        let waiting = self.advance(cx, room, read);
-        self.waiting.extend(waiting);
+        let waiting = self.advance_read(cx, room, read);
+        self.queued_reads.extend(waiting);
     }
 
     /// Serves queued reads in order, stopping at the first one that is still blocked.
     pub(super) fn on_tick(&mut self, cx: &mut Context, room: &mut AnswerRoom) {
-        while let Some(read) = self.waiting.pop_front() {
-            if let Some(read) = self.advance(cx, room, read) {
-                return self.waiting.push_front(read);
+        while let Some(read) = self.queued_reads.pop_front() {
+            if let Some(read) = self.advance_read(cx, room, read) {
+                return self.queued_reads.push_front(read);
             }
         }
     }
 
-    pub(super) fn awaits(&self, id: ReadId) -> bool {
-        self.reading.contains_key(&id)
+    pub(super) fn awaits_disk_read(&self, id: ReadId) -> bool {
+        self.disk_reads_in_flight.contains_key(&id)
     }
 
-    pub(super) fn on_read(
+    pub(super) fn on_disk_read(
         &mut self,
         cx: &mut Context,
         room: &mut AnswerRoom,
         id: ReadId,
         batch: Result<Bytes, ErrorCode>,
     ) {
-        let read = self.reading.remove(&id).expect("it was awaited");
-        let state = read.state.expect("only a known offset is read");
+        let read = self
+            .disk_reads_in_flight
+            .remove(&id)
+            .expect("it was awaited");
+        let state = read.key_state.expect("only a known offset is read");
         let is_live = cx
             .replica
             .key_state(read.key)
-            .is_some_and(|now| now.offset == state.offset);
+            .is_some_and(|now| now.latest_record_offset == state.latest_record_offset);
         // Compaction may have removed a replaced record meanwhile.
         if !is_live {
             self.retry_at = cx.now.instant;
-            return self.waiting.push_back(KeyRead {
-                state: None,
+            return self.queued_reads.push_back(KeyRead {
+                key_state: None,
                 ..read
             });
         }
         let response = match batch {
             Ok(batch) => response_with_value(cx.replica, room, state, &batch),
-            Err(ErrorCode::CORRUPT_MESSAGE) => refusal(ErrorCode::CORRUPT_MESSAGE, UNREADABLE),
-            Err(_) => refusal(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE),
+            Err(ErrorCode::CORRUPT_MESSAGE) => {
+                error_response(ErrorCode::CORRUPT_MESSAGE, UNREADABLE_RECORD_MESSAGE)
+            }
+            Err(_) => error_response(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE_RECORD_MESSAGE),
         };
         cx.respond(read.requester, response);
         self.on_tick(cx, room);
     }
 
     /// Advances a read as far as possible. Returns the read if it must be queued.
-    fn advance(
+    fn advance_read(
         &mut self,
         cx: &mut Context,
         room: &mut AnswerRoom,
@@ -148,25 +160,35 @@ impl KeyReads {
     ) -> Option<KeyRead> {
         let raft = cx.replica.raft();
         let committed = raft.high_watermark();
-        read.state = read.state.or_else(|| cx.replica.key_state(read.key));
-        let response = match read.state.filter(|state| Some(state.end) <= committed) {
-            _ if raft.role() != Role::Leader || raft.epoch() != read.epoch => Some(not_leader()),
+        read.key_state = read.key_state.or_else(|| cx.replica.key_state(read.key));
+        let response = match read
+            .key_state
+            .filter(|state| Some(state.as_of_offset) <= committed)
+        {
+            _ if raft.role() != Role::Leader || raft.epoch() != read.epoch => {
+                Some(not_leader_response())
+            }
             None => cx
                 .replica
-                .lacks_conditions(Conditions::On)
-                .map(|text| refusal(ErrorCode::POLICY_VIOLATION, text)),
-            Some(state @ KeyState { offset: None, .. }) => Some(offsets(cx.replica, state)),
+                .unsupported_conditions_message(ConditionSupport::On)
+                .map(|text| error_response(ErrorCode::POLICY_VIOLATION, text)),
             Some(
                 state @ KeyState {
-                    offset: Some(offset),
+                    latest_record_offset: None,
                     ..
                 },
-            ) => match cx.replica.read_batch_at(offset) {
+            ) => Some(response_without_value(cx.replica, state)),
+            Some(
+                state @ KeyState {
+                    latest_record_offset: Some(offset),
+                    ..
+                },
+            ) => match cx.replica.read_batch_at_offset(offset) {
                 CommittedRead::Records(batches) => {
                     Some(response_with_value(cx.replica, room, state, &batches[0]))
                 }
                 CommittedRead::Pending(id) => {
-                    self.reading.insert(id, read);
+                    self.disk_reads_in_flight.insert(id, read);
                     return None;
                 }
                 _ => None,
@@ -176,10 +198,10 @@ impl KeyReads {
             "the leader is still building its key index, or is waiting for its disk. Try again";
         let late = || {
             (read.deadline <= cx.now.instant)
-                .then(|| refusal(ErrorCode::OFFSET_NOT_AVAILABLE, text))
+                .then(|| error_response(ErrorCode::OFFSET_NOT_AVAILABLE, text))
         };
         let Some(response) = response.or_else(late) else {
-            self.retry_at = cx.now.instant.plus_ms(RETRY_MS);
+            self.retry_at = cx.now.instant.plus_ms(RETRY_INTERVAL_MS);
             return Some(read);
         };
         cx.respond(read.requester, response);
@@ -187,10 +209,10 @@ impl KeyReads {
     }
 }
 
-const UNREADABLE: &str =
+const UNREADABLE_RECORD_MESSAGE: &str =
     "the leader cannot read the record of this key. See the leader's log output for the cause";
 
-fn refusal(error_code: ErrorCode, text: &str) -> GetKeyResponse {
+fn error_response(error_code: ErrorCode, text: &str) -> GetKeyResponse {
     GetKeyResponse {
         error_code,
         error_message: Some(text.to_owned()),
@@ -198,21 +220,21 @@ fn refusal(error_code: ErrorCode, text: &str) -> GetKeyResponse {
     }
 }
 
-fn not_leader() -> GetKeyResponse {
-    refusal(
+fn not_leader_response() -> GetKeyResponse {
+    error_response(
         ErrorCode::NOT_LEADER_OR_FOLLOWER,
         "this node is not the leader",
     )
 }
 
 /// Builds a GetKey response that has the offsets filled in but no value.
-fn offsets(replica: &Replica, state: KeyState) -> GetKeyResponse {
+fn response_without_value(replica: &Replica, state: KeyState) -> GetKeyResponse {
     GetKeyResponse {
-        offset: state.offset.unwrap_or(Offset(-1)),
-        end: state.end,
+        offset: state.latest_record_offset.unwrap_or(Offset(-1)),
+        end: state.as_of_offset,
         leader_epoch: replica.raft().epoch(),
         earliest: replica.earliest_offset(),
-        latest: replica.visible_end().unwrap_or_default(),
+        latest: replica.consumer_high_watermark().unwrap_or_default(),
         snapshot_end: replica.snapshot().map_or(Offset(0), |info| info.id.offset),
         tombstones_from: replica.tombstones_needed_from(),
         ..Default::default()
@@ -234,15 +256,15 @@ fn response_with_value(
         let records = keyed_records(&header, &batch[BATCH_HEADER_BYTES..header.size]);
         let record = records
             .map_while(Result::ok)
-            .find(|one| Some(one.offset) == state.offset)?;
+            .find(|one| Some(one.offset) == state.latest_record_offset)?;
         Some((record.value()?, false))
     });
     let Some((value, is_batch)) = value else {
-        return refusal(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE);
+        return error_response(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE_RECORD_MESSAGE);
     };
-    if room.last == 0 || room.plenty == 0 && value.len() > SMALL_VALUE_BYTES {
+    if room.last == 0 || room.plenty == 0 && value.len() > LOW_MEMORY_VALUE_BYTES_MAX {
         let text = "the leader's memory for responses is full. Try again";
-        return refusal(ErrorCode::OFFSET_NOT_AVAILABLE, text);
+        return error_response(ErrorCode::OFFSET_NOT_AVAILABLE, text);
     }
     room.take(value.len());
     // Copy the value, so that it does not keep a large batch in memory.
@@ -250,6 +272,6 @@ fn response_with_value(
     GetKeyResponse {
         value,
         is_batch,
-        ..offsets(replica, state)
+        ..response_without_value(replica, state)
     }
 }

@@ -3,7 +3,7 @@
 //! Clients treat an unknown code as an internal error. Like Kafka, we tell them to look for the
 //! leader instead. kafka-python needs a mapping of its own, see [`adapt_for_kafka_python`].
 
-use super::final_errors::{is_acknowledgement, is_retriable};
+use super::final_errors::{is_retriable, is_success_for_producer};
 use quorate_raft::ErrorCode;
 use quorate_wire::ApiKey;
 use quorate_wire::hints::UNKNOWN_PRODUCER_ID;
@@ -35,7 +35,7 @@ pub(super) fn adapt_for_kafka_python(partition: &mut ProducePartitionResponse, c
         ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::INVALID_PRODUCER_EPOCH => true,
         // The producer splits the batch and retries.
         ErrorCode::MESSAGE_TOO_LARGE => count > 1,
-        _ => is_acknowledgement(error) || is_retriable(error),
+        _ => is_success_for_producer(error) || is_retriable(error),
     };
     if !continues {
         let message = partition.error_message.take().unwrap_or_default();

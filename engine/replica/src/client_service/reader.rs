@@ -1,131 +1,154 @@
 //! The state of one consumer Fetch, and the logic that decides when it has enough records.
 
 use super::context::Requester;
-use crate::replica::{Replica, end_of_batches};
+use crate::replica::{Replica, batches_end_offset};
 use crate::work::response::Lane;
 use bytes::Bytes;
 use quorate_format::BatchHeader;
-use quorate_format::Conditions;
+use quorate_format::ConditionSupport;
 use quorate_raft::{Instant, Offset};
 use quorate_wire::fetch::{FetchPartitionResponse, FetchRequest, FetchResponse, KeyFilter};
 
 /// A consumer Fetch in progress, which may be waiting for new records or for a disk read.
-pub(super) struct Reader {
+pub(super) struct ConsumerFetch {
     pub requester: Requester,
     pub response: FetchResponse,
     /// The topic and partition indexes at which the records go into the response.
-    pub at: (usize, usize),
+    pub response_position: (usize, usize),
     /// The requested offset, advanced past any records that the key filter has already scanned.
     pub requested_offset: Offset,
     /// The offset at which the response starts, after skipping hidden control batches.
-    pub start: Offset,
+    pub response_start_offset: Offset,
     /// The offset of the next read. Earlier records were counted toward `fetch.min.bytes` and then
     /// dropped, so that a waiting Fetch holds no record data.
-    pub next: Offset,
+    pub next_read_offset: Offset,
     /// The number of bytes still needed to reach `fetch.min.bytes`.
-    pub missing_bytes: usize,
+    pub min_bytes_remaining: usize,
     pub bytes_max: usize,
-    /// The size of the part of the log at `next` that a list needs.
-    pub needed_bytes: usize,
+    /// The size of the part of the log at `next_read_offset` that a list needs.
+    pub key_scan_range_bytes: usize,
     /// The offset from which the consumer needs every tombstone, or negative if unspecified.
-    pub tombstones_from: Offset,
+    pub tombstones_needed_from: Offset,
     /// The request's key filter. If present, it always has a prefix.
-    pub filter: Option<Box<KeyFilter>>,
-    pub hides_control: bool,
+    pub key_filter: Option<Box<KeyFilter>>,
+    pub hides_control_records: bool,
     /// Whether the Fetch comes from a node that is repairing its log and needs unmodified batches.
-    pub is_repair: bool,
+    pub is_log_repair: bool,
     pub deadline: Instant,
 }
 
 /// Returns whether the client may be segmentio/kafka-go's `Reader`, which delivers control records
 /// as messages. Empty batches are no substitute, because they make it restart at offset 1.
-pub(super) fn shows_control_records(requester: Requester, request: &FetchRequest) -> bool {
-    requester.lane != Lane::Controllers
+pub(super) fn client_exposes_control_records(requester: Requester, request: &FetchRequest) -> bool {
+    requester.connection_set != Lane::Controllers
         && requester.origin.version == 10
         && request.session_epoch == -1
 }
 
-impl Reader {
+impl ConsumerFetch {
     pub(super) fn partition_mut(&mut self) -> &mut FetchPartitionResponse {
-        &mut self.response.responses[self.at.0].partitions[self.at.1]
+        &mut self.response.responses[self.response_position.0].partitions[self.response_position.1]
     }
 
     /// Returns the size limit of the next read.
-    pub(super) fn read_bytes(&self) -> usize {
-        self.bytes_max.min(self.needed_bytes)
+    pub(super) fn next_read_bytes_max(&self) -> usize {
+        self.bytes_max.min(self.key_scan_range_bytes)
     }
 
-    pub(super) fn misses_tombstones(&self, replica: &Replica) -> bool {
-        let kept_from = || replica.snapshot().map(|info| info.tombstones_from);
+    pub(super) fn needs_removed_tombstones(&self, replica: &Replica) -> bool {
+        let kept_from = || {
+            replica
+                .snapshot()
+                .map(|info| info.tombstones_kept_from_offset)
+        };
         // Without conditions on keys, retention may remove a key without a tombstone.
-        self.tombstones_from >= Offset(0)
-            && (Some(self.tombstones_from) < kept_from()
-                || replica.lacks_conditions(Conditions::On).is_some())
+        self.tombstones_needed_from >= Offset(0)
+            && (Some(self.tombstones_needed_from) < kept_from()
+                || replica
+                    .unsupported_conditions_message(ConditionSupport::On)
+                    .is_some())
     }
 
     /// Returns the offset up to which this reader may read. Readers on a controller listener also
     /// see trailing control records, which repairs need.
-    pub(super) fn end(&self, replica: &Replica) -> Option<Offset> {
+    pub(super) fn readable_end_offset(&self, replica: &Replica) -> Option<Offset> {
         let committed = replica.raft().high_watermark()?;
-        if self.requester.lane == Lane::Controllers || self.requested_offset >= committed {
+        if self.requester.connection_set == Lane::Controllers || self.requested_offset >= committed
+        {
             Some(committed)
         } else {
-            Some(replica.visible_end()?.max(self.requested_offset))
+            Some(
+                replica
+                    .consumer_high_watermark()?
+                    .max(self.requested_offset),
+            )
         }
     }
 
     /// Returns the offset and size limit of a Fetch that needs no special handling. Readers with
     /// equal values can share one read.
-    pub(super) fn plain_read(&self) -> Option<(Offset, usize)> {
-        let is_plain = self.requester.lane != Lane::Controllers
-            && !self.hides_control
-            && self.filter.is_none()
-            && self.missing_bytes <= 1
-            && self.next == self.requested_offset
-            && self.tombstones_from < Offset(0);
+    pub(super) fn shareable_read_params(&self) -> Option<(Offset, usize)> {
+        let is_plain = self.requester.connection_set != Lane::Controllers
+            && !self.hides_control_records
+            && self.key_filter.is_none()
+            && self.min_bytes_remaining <= 1
+            && self.next_read_offset == self.requested_offset
+            && self.tombstones_needed_from < Offset(0);
         is_plain.then_some((self.requested_offset, self.bytes_max))
     }
 
     /// Moves the reader to `end` after its key filter has scanned all earlier records.
-    pub(super) fn advance(&mut self, end: Offset) {
-        (self.requested_offset, self.start, self.next) = (end, end, end);
+    pub(super) fn skip_to_offset(&mut self, end: Offset) {
+        (
+            self.requested_offset,
+            self.response_start_offset,
+            self.next_read_offset,
+        ) = (end, end, end);
         self.partition_mut().next_offset = end;
-        if self.tombstones_from >= Offset(0) {
-            self.tombstones_from = self.tombstones_from.max(end);
+        if self.tombstones_needed_from >= Offset(0) {
+            self.tombstones_needed_from = self.tombstones_needed_from.max(end);
         }
     }
 
-    pub(super) fn has_advanced(&self) -> bool {
-        self.response.responses[self.at.0].partitions[self.at.1].next_offset >= Offset(0)
+    pub(super) fn has_skipped_records(&self) -> bool {
+        self.response.responses[self.response_position.0].partitions[self.response_position.1]
+            .next_offset
+            >= Offset(0)
     }
 
     /// Stops waiting for `fetch.min.bytes`. Returns whether counted records must be read again.
     pub(super) fn stop_waiting_for_min_bytes(&mut self) -> bool {
-        self.missing_bytes = 0;
-        std::mem::replace(&mut self.next, self.start) != self.start
+        self.min_bytes_remaining = 0;
+        std::mem::replace(&mut self.next_read_offset, self.response_start_offset)
+            != self.response_start_offset
     }
 
-    /// Processes the batches read at `next`. Returns the batches to respond with, or `None` if the
-    /// caller must read again.
+    /// Processes the batches read at `next_read_offset`. Returns the batches to respond with, or
+    /// `None` if the caller must read again.
     pub(super) fn process_batches(
         &mut self,
         replica: &Replica,
         mut records: Vec<Bytes>,
     ) -> Option<Vec<Bytes>> {
-        if !self.hides_control && self.missing_bytes <= 1 && self.next == self.start {
+        if !self.hides_control_records
+            && self.min_bytes_remaining <= 1
+            && self.next_read_offset == self.response_start_offset
+        {
             return Some(records);
         }
-        let Some(end) = records.last().and_then(|last| end_of_batches(last)) else {
+        let Some(end) = records.last().and_then(|last| batches_end_offset(last)) else {
             return Some(records);
         };
-        if self.hides_control {
-            records = without_control(&records);
+        if self.hides_control_records {
+            records = strip_control_batches(&records);
         }
         let bytes: usize = records.iter().map(Bytes::len).sum();
-        if bytes == 0 && self.next == self.start {
-            (self.start, self.next) = (end, end);
-        } else if bytes < self.missing_bytes && Some(end) >= self.end(replica) {
-            (self.missing_bytes, self.next) = (self.missing_bytes - bytes, end);
+        if bytes == 0 && self.next_read_offset == self.response_start_offset {
+            (self.response_start_offset, self.next_read_offset) = (end, end);
+        } else if bytes < self.min_bytes_remaining && Some(end) >= self.readable_end_offset(replica)
+        {
+            (self.min_bytes_remaining, self.next_read_offset) =
+                (self.min_bytes_remaining - bytes, end);
         } else if !self.stop_waiting_for_min_bytes() {
             return Some(records);
         }
@@ -133,7 +156,7 @@ impl Reader {
     }
 }
 
-fn without_control(parts: &[Bytes]) -> Vec<Bytes> {
+fn strip_control_batches(parts: &[Bytes]) -> Vec<Bytes> {
     let mut kept = Vec::new();
     for part in parts {
         let mut from = 0;

@@ -11,7 +11,7 @@ use quorate_wire::list_partition_reassignments::{
 };
 
 /// Returns the error code that describes why a reassignment target is not ready to be a voter.
-pub(super) fn code_of(target: &TargetDescription) -> ErrorCode {
+pub(super) fn target_error_code(target: &TargetDescription) -> ErrorCode {
     match target.obstacle {
         None => ErrorCode::NONE,
         Some(Obstacle::Silent) => ErrorCode::BROKER_NOT_AVAILABLE,
@@ -32,7 +32,7 @@ impl Broker {
             let mut topics = topics.iter();
             topics.any(|topic| topic.name == *name && topic.partition_indexes.contains(&0))
         });
-        let moving = moving_partition(now, replica).filter(|_| is_asked);
+        let moving = ongoing_reassignment(now, replica).filter(|_| is_asked);
         ListPartitionReassignmentsResponse {
             topics: moving
                 .map(|partition| MovingTopic {
@@ -57,7 +57,7 @@ impl Broker {
     }
 }
 
-fn moving_partition(now: Now, replica: &Replica) -> Option<MovingPartition> {
+fn ongoing_reassignment(now: Now, replica: &Replica) -> Option<MovingPartition> {
     let record = replica.raft().voters_record()?;
     let target = &record.reassignment.as_ref()?.target;
     let is_voter = |key: &&ReplicaKey| {
@@ -81,7 +81,7 @@ fn moving_partition(now: Now, replica: &Replica) -> Option<MovingPartition> {
         target_errors: waits
             .map(|target| TargetError {
                 voter_id: target.replica.id,
-                error_code: code_of(target),
+                error_code: target_error_code(target),
             })
             .collect(),
     })

@@ -22,7 +22,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 /// The number of offsets in the first range of a search.
-const FIRST_RANGE_OFFSETS: i64 = 64;
+const INITIAL_SEARCH_RANGE_LEN: i64 = 64;
 
 /// The size limit of one read.
 const READ_BYTES_MAX: usize = 512 << 10;
@@ -34,94 +34,104 @@ const SEARCH_BYTES_MAX: usize = 512 << 20;
 const FAILED_READS_MAX: u32 = 3;
 
 /// The delay before a read is attempted again while the disk is busy.
-const BUSY_DELAY_MS: u64 = 5;
+const DISK_BUSY_RETRY_MS: u64 = 5;
 
 /// A retried batch whose offset is wanted, with the request `T` that waits for the result.
-pub(super) struct Retry<T> {
+pub(super) struct RetriedBatch<T> {
     pub request: T,
     pub batch: ProducerBatch,
     /// The committed offsets among which the batch lies. The range ends at a batch boundary.
-    pub bounds: Range<Offset>,
+    pub search_range: Range<Offset>,
     /// The batch's base offset, once it is found.
-    pub found: Option<Offset>,
+    pub found_offset: Option<Offset>,
 }
 
 /// The retries that wait for their offsets.
-pub(super) struct RetrySearches<T> {
+pub(super) struct RetryOffsetSearches<T> {
     /// The retries whose search has not begun, grouped by producer.
-    queued: VecDeque<Vec<Retry<T>>>,
-    running: Option<Search<T>>,
+    queued_retries: VecDeque<Vec<RetriedBatch<T>>>,
+    running_search: Option<RetryOffsetSearch<T>>,
     next_step_at: Instant,
 }
 
-impl<T> Default for RetrySearches<T> {
+impl<T> Default for RetryOffsetSearches<T> {
     fn default() -> Self {
         Self {
-            queued: VecDeque::new(),
-            running: None,
+            queued_retries: VecDeque::new(),
+            running_search: None,
             next_step_at: Instant(0),
         }
     }
 }
 
-impl<T> RetrySearches<T> {
+impl<T> RetryOffsetSearches<T> {
     pub(super) fn is_empty(&self) -> bool {
-        self.queued.is_empty() && self.running.is_none()
+        self.queued_retries.is_empty() && self.running_search.is_none()
     }
 
-    pub(super) fn push(&mut self, retry: Retry<T>) {
-        let mut groups = self.queued.iter_mut();
+    pub(super) fn push(&mut self, retry: RetriedBatch<T>) {
+        let mut groups = self.queued_retries.iter_mut();
         match groups.rfind(|group| group[0].batch.producer_id == retry.batch.producer_id) {
             Some(group) => group.push(retry),
-            None => self.queued.push_back(vec![retry]),
+            None => self.queued_retries.push_back(vec![retry]),
         }
     }
 
     /// Removes and returns the requests that `is_selected` accepts.
-    pub(super) fn remove(&mut self, is_selected: impl Fn(&T) -> bool) -> Vec<T> {
-        let running = self.running.iter_mut().map(|search| &mut search.retries);
+    pub(super) fn remove_matching(&mut self, is_selected: impl Fn(&T) -> bool) -> Vec<T> {
+        let running = self
+            .running_search
+            .iter_mut()
+            .map(|search| &mut search.retried_batches);
         let mut removed = Vec::new();
-        for group in running.chain(&mut self.queued) {
+        for group in running.chain(&mut self.queued_retries) {
             let retries = group.extract_if(.., |retry| is_selected(&retry.request));
             removed.extend(retries.map(|retry| retry.request));
         }
-        self.queued.retain(|group| !group.is_empty());
+        self.queued_retries.retain(|group| !group.is_empty());
         removed
     }
 
-    /// Returns when [`Self::step`] has work to do.
+    /// Returns when [`Self::advance_search`] has work to do.
     pub(super) fn deadline(&self) -> Option<Instant> {
         (!self.is_empty() && self.pending_read().is_none()).then_some(self.next_step_at)
     }
 
     pub(super) fn pending_read(&self) -> Option<ReadId> {
-        self.running.as_ref()?.pending_read
+        self.running_search.as_ref()?.pending_read
     }
 
     /// Handles the result of [`Self::pending_read`]. A failed read has no batches.
-    pub(super) fn on_read(&mut self, batches: Bytes) {
-        let search = self.running.as_mut().expect("a search is reading");
+    pub(super) fn on_disk_read(&mut self, batches: Bytes) {
+        let search = self.running_search.as_mut().expect("a search is reading");
         search.pending_read = None;
-        search.scan(&[batches]);
+        search.scan_batches(&[batches]);
     }
 
     /// Reads the next part of the log. Returns the retries of a search that has ended.
-    pub(super) fn step(&mut self, now: Instant, replica: &mut Replica) -> Option<Vec<Retry<T>>> {
+    pub(super) fn advance_search(
+        &mut self,
+        now: Instant,
+        replica: &mut Replica,
+    ) -> Option<Vec<RetriedBatch<T>>> {
         if now < self.deadline()? {
             return None;
         }
         self.next_step_at = now;
-        if self.running.is_none() {
-            self.running = self.queued.pop_front().map(Search::new);
+        if self.running_search.is_none() {
+            self.running_search = self.queued_retries.pop_front().map(RetryOffsetSearch::new);
         }
-        let search = self.running.as_mut()?;
-        let Some(range) = search.next_range(replica.uncompacted_start()) else {
-            return self.running.take().map(|search| search.retries);
+        let search = self.running_search.as_mut()?;
+        let Some(range) = search.next_range(replica.uncompacted_start_offset()) else {
+            return self
+                .running_search
+                .take()
+                .map(|search| search.retried_batches);
         };
         match replica.read_uncompacted(range.start, READ_BYTES_MAX, range.end) {
-            CommittedRead::Records(parts) => search.scan(&parts),
+            CommittedRead::Records(parts) => search.scan_batches(&parts),
             CommittedRead::Pending(id) => search.pending_read = Some(id),
-            CommittedRead::Busy => self.next_step_at = now.plus_ms(BUSY_DELAY_MS),
+            CommittedRead::Busy => self.next_step_at = now.plus_ms(DISK_BUSY_RETRY_MS),
             _ => search.failed_reads += 1,
         }
         None
@@ -129,27 +139,27 @@ impl<T> RetrySearches<T> {
 }
 
 /// The progress of the search for one producer's retries.
-struct Search<T> {
-    retries: Vec<Retry<T>>,
+struct RetryOffsetSearch<T> {
+    retried_batches: Vec<RetriedBatch<T>>,
     /// The rest of the current range.
-    unread: Range<Offset>,
+    unread_range: Range<Offset>,
     /// The base offset of the earliest batch that was read, at which the next range ends.
-    lowest_read: Offset,
-    next_range_offsets: i64,
+    lowest_read_offset: Offset,
+    next_range_len: i64,
     pending_read: Option<ReadId>,
     bytes_read: usize,
     failed_reads: u32,
 }
 
-impl<T> Search<T> {
-    fn new(retries: Vec<Retry<T>>) -> Self {
-        let ends = retries.iter().map(|retry| retry.bounds.end);
+impl<T> RetryOffsetSearch<T> {
+    fn new(retried_batches: Vec<RetriedBatch<T>>) -> Self {
+        let ends = retried_batches.iter().map(|retry| retry.search_range.end);
         let end = ends.max().expect("no group is empty");
         Self {
-            retries,
-            unread: end..end,
-            lowest_read: end,
-            next_range_offsets: FIRST_RANGE_OFFSETS,
+            retried_batches,
+            unread_range: end..end,
+            lowest_read_offset: end,
+            next_range_len: INITIAL_SEARCH_RANGE_LEN,
             pending_read: None,
             bytes_read: 0,
             failed_reads: 0,
@@ -161,44 +171,53 @@ impl<T> Search<T> {
         if self.bytes_read >= SEARCH_BYTES_MAX || self.failed_reads >= FAILED_READS_MAX {
             return None;
         }
-        let missing = self.retries.iter().filter(|retry| retry.found.is_none());
-        let floor = missing.map(|retry| retry.bounds.start).min()?;
-        if self.unread.is_empty() {
-            let start = self.lowest_read.0.saturating_sub(self.next_range_offsets);
-            self.unread = Offset(start)..self.lowest_read;
-            self.next_range_offsets = self.next_range_offsets.saturating_mul(2);
+        let missing = self
+            .retried_batches
+            .iter()
+            .filter(|retry| retry.found_offset.is_none());
+        let floor = missing.map(|retry| retry.search_range.start).min()?;
+        if self.unread_range.is_empty() {
+            let start = self
+                .lowest_read_offset
+                .0
+                .saturating_sub(self.next_range_len);
+            self.unread_range = Offset(start)..self.lowest_read_offset;
+            self.next_range_len = self.next_range_len.saturating_mul(2);
         }
-        self.unread.start = self.unread.start.max(floor).max(log_start);
-        (!self.unread.is_empty()).then(|| self.unread.clone())
+        self.unread_range.start = self.unread_range.start.max(floor).max(log_start);
+        (!self.unread_range.is_empty()).then(|| self.unread_range.clone())
     }
 
     /// Compares the headers of the batches in `parts` with the retries.
-    fn scan(&mut self, parts: &[Bytes]) {
-        let start = self.unread.start;
+    fn scan_batches(&mut self, parts: &[Bytes]) {
+        let start = self.unread_range.start;
         for part in parts {
             self.bytes_read += part.len();
             let mut rest = &part[..];
             while let Ok(header) = BatchHeader::parse(rest) {
-                self.compare(&header);
-                self.lowest_read = self.lowest_read.min(header.base_offset);
-                self.unread.start = self.unread.start.max(header.end_offset());
+                self.match_batch_header(&header);
+                self.lowest_read_offset = self.lowest_read_offset.min(header.base_offset);
+                self.unread_range.start = self.unread_range.start.max(header.end_offset());
                 rest = rest.get(header.size..).unwrap_or_default();
             }
         }
-        if self.unread.start == start {
+        if self.unread_range.start == start {
             self.failed_reads += 1;
         }
     }
 
-    fn compare(&mut self, header: &BatchHeader) {
-        let producer = self.retries.first().map(|retry| retry.batch.producer_id);
+    fn match_batch_header(&mut self, header: &BatchHeader) {
+        let producer = self
+            .retried_batches
+            .first()
+            .map(|retry| retry.batch.producer_id);
         if producer != Some(header.producer_id) {
             return;
         }
         let stored = ProducerBatch::of(header);
-        for retry in &mut self.retries {
-            if stored == Some(retry.batch) && retry.bounds.contains(&header.base_offset) {
-                retry.found = Some(header.base_offset);
+        for retry in &mut self.retried_batches {
+            if stored == Some(retry.batch) && retry.search_range.contains(&header.base_offset) {
+                retry.found_offset = Some(header.base_offset);
             }
         }
     }
@@ -227,21 +246,21 @@ mod tests {
     }
 
     /// Starts a search for some of the log's first 10,000 batches.
-    fn search_for(indexes: &[i64]) -> Search<()> {
-        let retry = |index: &i64| Retry {
+    fn search_for(indexes: &[i64]) -> RetryOffsetSearch<()> {
+        let retry = |index: &i64| RetriedBatch {
             request: (),
             batch: ProducerBatch::of(&BatchHeader::parse(&batch_at(*index)).unwrap()).unwrap(),
-            bounds: Offset(0)..Offset(10_000 * BATCH_RECORDS),
-            found: None,
+            search_range: Offset(0)..Offset(10_000 * BATCH_RECORDS),
+            found_offset: None,
         };
-        Search::new(indexes.iter().map(retry).collect())
+        RetryOffsetSearch::new(indexes.iter().map(retry).collect())
     }
 
     /// Runs `search` to its end, and returns the number of batches that it has read.
-    fn run(search: &mut Search<()>, log_start: Offset) -> usize {
+    fn run(search: &mut RetryOffsetSearch<()>, log_start: Offset) -> usize {
         let mut reads = 0;
         while let Some(range) = search.next_range(log_start) {
-            search.scan(&[batch_at(range.start.0 / BATCH_RECORDS)]);
+            search.scan_batches(&[batch_at(range.start.0 / BATCH_RECORDS)]);
             reads += 1;
         }
         reads
@@ -253,7 +272,10 @@ mod tests {
             let index = 10_000 - distance as i64;
             let mut search = search_for(&[index]);
             assert!(run(&mut search, Offset(0)) <= 2 * distance + 10);
-            assert_eq!(search.retries[0].found, Some(Offset(index * BATCH_RECORDS)));
+            assert_eq!(
+                search.retried_batches[0].found_offset,
+                Some(Offset(index * BATCH_RECORDS))
+            );
         }
     }
 
@@ -262,8 +284,8 @@ mod tests {
         let mut search = search_for(&[9_898, 9_900]);
         let log_start = Offset(9_900 * BATCH_RECORDS);
         assert_eq!(run(&mut search, log_start), 100);
-        assert_eq!(search.retries[0].found, None);
-        assert_eq!(search.retries[1].found, Some(log_start));
+        assert_eq!(search.retried_batches[0].found_offset, None);
+        assert_eq!(search.retried_batches[1].found_offset, Some(log_start));
     }
 
     #[test]
@@ -271,7 +293,7 @@ mod tests {
         let mut search = search_for(&[9_000]);
         for _ in 0..FAILED_READS_MAX {
             assert!(search.next_range(Offset(0)).is_some());
-            search.scan(&[Bytes::new()]);
+            search.scan_batches(&[Bytes::new()]);
         }
         assert_eq!(search.next_range(Offset(0)), None);
     }

@@ -4,7 +4,7 @@
 //! information when they introduce themselves.
 
 use super::broker::Broker;
-use super::reads::epoch_error;
+use super::reads::leader_epoch_error;
 use crate::now::Now;
 use crate::replica::Replica;
 use quorate_format::{LoggedVoter, VoterListener};
@@ -58,7 +58,7 @@ impl Broker {
         if self.is_other_cluster(request.cluster_id.as_deref()) {
             return Some(ErrorCode::INCONSISTENT_CLUSTER_ID);
         }
-        if let Some(fault) = epoch_error(replica, request.current_leader_epoch) {
+        if let Some(fault) = leader_epoch_error(replica, request.current_leader_epoch) {
             return Some(fault);
         }
         if replica.raft().role() != Role::Leader {

@@ -2,17 +2,17 @@
 //! component needs one entry here.
 
 use super::access_changes::AccessChanges;
-use super::appends::Appends;
+use super::appends::ProducePipeline;
 use super::broker::Broker;
-use super::changes::Changes;
-use super::confirmations::Confirmations;
+use super::changes::Reconfigurations;
+use super::confirmations::LeadershipConfirmations;
 use super::context::{PendingRequests, Requester};
-use super::forwards::Forwards;
-use super::groups::Groups;
-use super::idle_admins::IdleAdmins;
+use super::forwards::RequestForwarder;
+use super::groups::ConsumerGroups;
+use super::idle_admins::IdleAdminConnections;
 use super::key_reads::KeyReads;
-use super::list_offsets::Searches;
-use super::reads::Readers;
+use super::list_offsets::TimestampSearches;
+use super::reads::ConsumerFetches;
 use crate::replica::Replica;
 use crate::work::response::Answer;
 use quorate_raft::Instant;
@@ -51,23 +51,23 @@ macro_rules! waiting {
 
 waiting! {
     /// Produce requests waiting for validation, a leader or a commit.
-    appends: Appends,
+    appends: ProducePipeline,
     /// Fetch requests waiting for records, a disk read or a key filter.
-    readers: Readers,
+    readers: ConsumerFetches,
     /// GetKey requests waiting for the key index, a commit or a disk read.
     key_reads: KeyReads,
     /// Voter and policy changes waiting to be accepted or committed.
-    changes: Changes,
+    changes: Reconfigurations,
     /// User and ACL changes waiting to be committed.
     access: AccessChanges,
     /// Requests waiting for a majority to confirm this node's leadership.
-    confirmations: Confirmations,
+    confirmations: LeadershipConfirmations,
     /// Consumer group requests waiting for other members or a commit.
-    groups: Groups,
+    groups: ConsumerGroups,
     /// ListOffsets requests waiting for a timestamp search.
-    searches: Searches,
+    searches: TimestampSearches,
     /// Forwarded requests waiting for the leader's response.
-    forwards: Forwards,
+    forwards: RequestForwarder,
     /// Idle admin connections that must be closed if their controller goes away.
-    admins: IdleAdmins,
+    admins: IdleAdminConnections,
 }

@@ -2,106 +2,118 @@
 //!
 //! `gathering.rs` decides when a leader waits for more appends before it starts a write group. The
 //! member withholds the new records from its followers, but only the driver can withhold them from
-//! the disk. So nothing is held unless the driver calls [`Member::enable_group_hold`]. Each of its
-//! iterations must then take these steps:
+//! the disk. So nothing is held unless the driver calls [`Member::enable_write_group_hold`]. Each
+//! of its iterations must then take these steps:
 //!
-//! 1. Call [`Member::begin_turn`] before passing in requests.
+//! 1. Call [`Member::begin_loop_iteration`] before passing in requests.
 //! 2. Report flush times and forwarded proposals along with the other input.
-//! 3. If [`Member::may_hold`], execute the pending work, from which the hold learns of appends.
-//! 4. Call [`Member::end_turn`], which begins or ends a hold, and execute the resulting work.
-//! 5. Start no log I/O while [`Member::held_until`] returns a time. [`Member::plan_turn`] includes
+//! 3. If [`Member::may_hold_writes`], execute the pending work, from which the hold learns of
+//! appends. 4. Call [`Member::end_loop_iteration`], which begins or ends a hold, and execute the
+//! resulting work. 5. Start no log I/O while [`Member::write_hold_deadline`] returns a time.
+//! [`Member::schedule_next_iteration`] includes
 //!    that time.
 //!
 //! A change of role ends the hold and discards its forecasts.
 
 use super::Member;
-use super::gathering::Gathering;
+use super::gathering::GroupCommitPlanner;
 use crate::work::{Emitted, Work};
 use quorate_raft::{Instant, Role};
 use quorate_storage::LogCommand;
 
 /// A member's state for holding write groups.
 #[derive(Default)]
-pub(super) struct GroupHold {
+pub(super) struct WriteGroupHold {
     is_enabled: bool,
-    gathering: Gathering,
-    /// Whether the deliberate bug of [`Member::never_end_holds`] is enabled.
+    group_commit_planner: GroupCommitPlanner,
+    /// Whether the deliberate bug of [`Member::inject_endless_hold_bug`] is enabled.
     #[cfg(feature = "mutants")]
-    never_ends: bool,
+    has_endless_hold_bug: bool,
 }
 
 #[doc(hidden)]
 impl Member {
     /// Allows the member to hold write groups while it leads.
-    pub fn enable_group_hold(&mut self) {
-        self.hold.is_enabled = true;
+    pub fn enable_write_group_hold(&mut self) {
+        self.write_group_hold.is_enabled = true;
     }
 
     /// Enables a deliberate bug for mutation testing: a hold lasts as long as the leadership.
     #[cfg(feature = "mutants")]
-    pub fn never_end_holds(&mut self) {
-        self.hold.never_ends = true;
+    pub fn inject_endless_hold_bug(&mut self) {
+        self.write_group_hold.has_endless_hold_bug = true;
     }
 
     /// Prepares for the requests of an iteration. A Fetch that commits one group must not take the
-    /// next one before [`Self::end_turn`] has decided whether to hold it.
+    /// next one before [`Self::end_loop_iteration`] has decided whether to hold it.
     #[inline]
-    pub fn begin_turn(&mut self) {
-        self.replica.hold_records(self.hold.gathering.is_active());
+    pub fn begin_loop_iteration(&mut self) {
+        self.replica
+            .set_withholding_records(self.write_group_hold.group_commit_planner.may_hold_writes());
     }
 
-    /// Returns whether [`Self::end_turn`] will decide on a hold, so that all pending work must be
-    /// executed before it.
+    /// Returns whether [`Self::end_loop_iteration`] will decide on a hold, so that all pending work
+    /// must be executed before it.
     #[inline]
     #[must_use]
-    pub fn may_hold(&self) -> bool {
-        self.hold.is_enabled && self.replica.raft().role() == Role::Leader
+    pub fn may_hold_writes(&self) -> bool {
+        self.write_group_hold.is_enabled && self.replica.raft().role() == Role::Leader
     }
 
     /// Returns the latest end of the current hold, or `None` if the log writer may run.
     #[inline]
     #[must_use]
-    pub fn held_until(&self) -> Option<Instant> {
-        self.hold.gathering.held_until()
+    pub fn write_hold_deadline(&self) -> Option<Instant> {
+        self.write_group_hold.group_commit_planner.hold_deadline()
     }
 
     /// Records the time that a group took to write and flush.
-    pub fn on_flush_time(&mut self, nanos: u64) {
-        self.hold.gathering.on_flushed(nanos);
-        self.replica.on_flush_time(nanos);
+    pub fn record_flush_duration(&mut self, nanos: u64) {
+        self.write_group_hold.group_commit_planner.on_flushed(nanos);
+        self.replica.record_flush_duration(nanos);
     }
 
     /// Suspends holding, because it would delay the proposal that a follower has just forwarded.
     pub fn on_forwarded_proposal(&mut self) {
-        self.hold.gathering.on_forwarded();
+        self.write_group_hold
+            .group_commit_planner
+            .on_forwarded_proposal();
     }
 
     /// Passes a leader's appends and all changes of role to the forecast.
     #[inline]
-    pub(super) fn track_for_hold(&mut self, emitted: &Emitted) {
+    pub(super) fn update_append_forecast(&mut self, emitted: &Emitted) {
         match emitted {
-            Emitted::Work(Work::Log(LogCommand::Append(batch))) if self.may_hold() => {
-                self.hold
-                    .gathering
+            Emitted::Work(Work::Log(LogCommand::Append(batch))) if self.may_hold_writes() => {
+                self.write_group_hold
+                    .group_commit_planner
                     .on_append(batch.end_offset, batch.bytes.len());
             }
-            Emitted::Work(Work::Became(..)) => self.hold.gathering = Gathering::default(),
+            Emitted::Work(Work::Became(..)) => {
+                self.write_group_hold.group_commit_planner = GroupCommitPlanner::default()
+            }
             _ => {}
         }
     }
 
     /// Decides whether a leader holds its new records for the appends that it expects.
     #[inline]
-    pub(super) fn update_hold(&mut self, now: Instant) {
-        if !self.may_hold() {
+    pub(super) fn update_write_hold(&mut self, now: Instant) {
+        if !self.may_hold_writes() {
             return;
         }
         #[cfg(feature = "mutants")]
-        if self.hold.never_ends && self.held_until().is_some() {
-            return self.hold.gathering.prolong(now);
+        if self.write_group_hold.has_endless_hold_bug && self.write_hold_deadline().is_some() {
+            return self
+                .write_group_hold
+                .group_commit_planner
+                .extend_hold_deadline(now);
         }
         let high_watermark = self.replica.raft().high_watermark().unwrap_or_default();
-        let holds = self.hold.gathering.update(now, high_watermark);
-        self.replica.hold_records(holds);
+        let holds = self
+            .write_group_hold
+            .group_commit_planner
+            .update_write_hold(now, high_watermark);
+        self.replica.set_withholding_records(holds);
     }
 }

@@ -139,9 +139,9 @@ impl Harness {
     }
 
     fn run_iteration(&mut self) {
-        if self.member.may_hold() {
+        if self.member.may_hold_writes() {
             self.drain();
-            self.member.end_turn(self.now);
+            self.member.end_loop_iteration(self.now);
         } else {
             self.member.finish_turn(self.now);
         }
@@ -256,7 +256,7 @@ impl Harness {
     /// Drives a lingering member through to `Done`, checking each stage.
     fn close(&mut self) {
         assert_eq!(self.member.stage(), Stage::Lingering);
-        self.advance_time(LINGER_MS - 1);
+        self.advance_time(SHUTDOWN_LINGER_MS - 1);
         assert!(!self.is_log_closed);
         self.advance_time(1);
         assert!(self.is_log_closed);
@@ -273,7 +273,7 @@ fn shutdown_waits_for_the_commit_of_appends_and_refuses_new_ones() {
     harness.member.stop(harness.now);
     harness.produce();
     assert_eq!(harness.results, [ErrorCode::NOT_LEADER_OR_FOLLOWER]);
-    harness.advance_time(DRAIN_MS - 1);
+    harness.advance_time(SHUTDOWN_DRAIN_TIMEOUT_MS - 1);
     assert_eq!(harness.member.stage(), Stage::Draining);
     harness.flush();
     assert_eq!(harness.results[1..], [ErrorCode::NONE]);
@@ -287,8 +287,8 @@ fn shutdown_wait_for_a_slow_disk_or_absent_successor_is_bounded() {
     harness.member.stop(harness.now);
     harness.run_iteration();
     let deadline = harness.member.next_deadline();
-    assert!(deadline <= Some(harness.now.instant.plus_ms(DRAIN_MS)));
-    harness.advance_time(DRAIN_MS);
+    assert!(deadline <= Some(harness.now.instant.plus_ms(SHUTDOWN_DRAIN_TIMEOUT_MS)));
+    harness.advance_time(SHUTDOWN_DRAIN_TIMEOUT_MS);
     assert_eq!(harness.member.stage(), Stage::Leaving);
     harness.advance_time(SUCCESSOR_WAIT_MS - 1);
     assert_eq!(harness.member.stage(), Stage::Leaving);
@@ -305,7 +305,7 @@ fn second_signal_skips_the_leadership_transfer_and_still_seals_the_log() {
         harness.produce();
         if has_begun {
             harness.member.stop(harness.now);
-            harness.advance_time(DRAIN_MS);
+            harness.advance_time(SHUTDOWN_DRAIN_TIMEOUT_MS);
             assert_eq!(harness.member.stage(), Stage::Leaving);
         }
         harness.member.stop_at_once(harness.now);
@@ -333,7 +333,7 @@ fn failed_disk_ends_the_member_without_sealing_the_log() {
         harness.results
     );
     harness.member.stop(harness.now);
-    harness.advance_time(RESIGN_MS - 1);
+    harness.advance_time(RESIGN_TIMEOUT_MS - 1);
     assert_eq!(harness.member.stage(), Stage::Failed);
     harness.advance_time(1);
     assert_eq!(harness.member.stage(), Stage::Done);

@@ -3,32 +3,35 @@
 
 use super::Replica;
 use crate::now::Now;
-use quorate_format::{access_batch, access_edits_in, filler_batch};
+use quorate_format::{access_edits_in_batch, build_access_edits_batch, no_op_batch};
 use quorate_raft::{Generation, Offset, Role};
-use quorate_security::is_in_use;
+use quorate_security::is_import_complete;
 use quorate_storage::{AccessTables, DerivedState, StampedBatch};
 use std::sync::Arc;
 
 /// A version of the access tables, with the log generation and end offset that it belongs to.
-pub(crate) type AccessVersion = (Generation, Offset, Option<Arc<AccessTables>>);
+pub(crate) type AccessTablesVersion = (Generation, Offset, Option<Arc<AccessTables>>);
 
 impl Replica {
     /// Queues the new access tables for the client service if `batch` changes users or ACL rules.
     pub(super) fn queue_access_tables(&mut self, batch: &StampedBatch) {
-        if access_edits_in(&batch.bytes).is_some()
+        if access_edits_in_batch(&batch.bytes).is_some()
             && let Some(log) = self.derived_state()
         {
-            let tables = log.access.clone().filter(|tables| is_in_use(tables));
-            (self.access_versions).push((self.raft.generation(), batch.end_offset, tables));
+            let tables = log
+                .access_tables
+                .clone()
+                .filter(|tables| is_import_complete(tables));
+            (self.queued_access_tables).push((self.raft.generation(), batch.end_offset, tables));
         }
     }
 
     /// Appends an access record with the encoded `edits`, or a no-op record if they are empty.
     /// Returns the new log end offset, or `None` if this replica cannot append.
-    pub(crate) fn append_access(&mut self, now: Now, edits: &[u8]) -> Option<Offset> {
+    pub(crate) fn append_access_record(&mut self, now: Now, edits: &[u8]) -> Option<Offset> {
         let batch = match edits {
-            [] => filler_batch(now.wall_ms),
-            edits => access_batch(edits, now.wall_ms),
+            [] => no_op_batch(now.wall_ms),
+            edits => build_access_edits_batch(edits, now.wall_ms),
         };
         self.append_as_leader(now, &batch[..], 1).ok()?;
         self.apply_condition_settings();
@@ -38,13 +41,13 @@ impl Replica {
     /// Returns whether this leader should import users and ACL rules automatically. That applies to
     /// a new `quorate start` log that has no data yet or has an unfinished import.
     pub(crate) fn should_auto_import_access(&self) -> bool {
-        let is_blank = |log: &DerivedState| match &log.access {
-            Some(tables) => !is_in_use(tables),
+        let is_blank = |log: &DerivedState| match &log.access_tables {
+            Some(tables) => !is_import_complete(tables),
             None => log.data_end <= Offset(0),
         };
-        self.first_conditions.is_some()
+        self.initial_condition_settings.is_some()
             && self.raft.role() == Role::Leader
-            && self.raft.is_founder()
+            && self.raft.took_part_in_bootstrap()
             && self.raft.has_voters_in_log()
             && self.derived_state().is_some_and(is_blank)
     }

@@ -24,83 +24,83 @@
 mod reports;
 
 use super::Replica;
-use super::cleanup_mutant::CleanupMutant;
-use super::clock_check::{ClockCheck, ClockWarning, SteadyClock};
+use super::cleanup_mutant::InjectedCleanupBug;
+use super::clock_check::{ClockSkewCheck, ClockSkewWarning, JumpFilteredClock};
 use crate::now::Now;
-use quorate_format::{Cleanup, CleanupPolicy, filler_batch};
+use quorate_format::{Cleanup, CleanupPolicy, no_op_batch};
 use quorate_raft::{CleanupProgress, Epoch, Instant, Offset, Role};
-use quorate_storage::{Ages, SnapshotInfo, SnapshotPlan};
+use quorate_storage::{RecordAges, SnapshotInfo, SnapshotPlan};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Interval between updates of the record ages.
-const TICK_MS: u64 = 250;
+const AGE_UPDATE_INTERVAL_MS: u64 = 250;
 
 /// Maximum time that one update adds to the record ages. A longer gap indicates a process pause or
 /// a clock jump.
-const GAP_MAX_MS: u64 = 1_000;
+const AGE_INCREMENT_MAX_MS: u64 = 1_000;
 
 /// Maximum lag at which a follower counts as caught up.
-const CAUGHT_UP_MS: u64 = 1_000;
+const CAUGHT_UP_LAG_MAX_MS: u64 = 1_000;
 
 /// Period after a process pause in which received responses may predate the pause.
-const STALE_RESPONSES_MS: u64 = 500;
+const POST_PAUSE_DRAIN_MS: u64 = 500;
 
 /// Delay before consumers are switched to a new compacted snapshot. Consumers that lag less than
 /// this see every record.
 const SNAPSHOT_SWITCH_DELAY_MS: u64 = 2_000;
 
 /// Extra time that tombstones are kept, to cover values that were prefetched for consumers.
-const READ_AHEAD_MS: u64 = 2_000;
+const TOMBSTONE_PREFETCH_GRACE_MS: u64 = 2_000;
 
 /// Interval between scans for segments that have exceeded `retention.ms`.
-const AGE_SEARCH_MS: u64 = 10_000;
-const SIZE_SEARCH_MS: u64 = 1_000;
+const AGE_RETENTION_INTERVAL_MS: u64 = 10_000;
+const SIZE_RETENTION_INTERVAL_MS: u64 = 1_000;
 
 /// The state behind retention and compaction decisions.
 #[derive(Debug, Default)]
 pub(super) struct Cleaner {
-    ages: Ages,
-    ticked_at: Instant,
+    record_ages: RecordAges,
+    last_tick_at: Instant,
     /// When this process started or last resumed from a pause.
-    awake_since: Instant,
+    process_resumed_at: Instant,
     /// When to next persist the record ages, or `None` if no record is waiting to expire.
-    persist_ages_at: Option<Instant>,
-    warning: ClockWarning,
-    clock: SteadyClock,
+    next_ages_persist_at: Option<Instant>,
+    clock_skew_warning: ClockSkewWarning,
+    clock: JumpFilteredClock,
     /// The cleanup progress that this replica decided as leader, and the epoch in which it did.
-    decided: Option<(Epoch, CleanupProgress)>,
+    progress_decided_as_leader: Option<(Epoch, CleanupProgress)>,
     /// The offset below which consumers read from the compacted snapshot.
-    compacted_end: Offset,
-    /// The next value of `compacted_end`, and when it takes effect.
+    compacted_end_offset: Offset,
+    /// The next value of `compacted_end_offset`, and when it takes effect.
     next_compacted_end: Option<(Offset, Instant)>,
     /// The offset below which all voters serve only compacted records, as reported by a leader.
     leader_compacted_end: Offset,
     /// The highest earliest-available offset that another voter has reported.
-    leader_earliest: Offset,
-    /// The value of [`Self::compacted_by_all_voters`] that was last submitted for storage.
-    stored_hidden_end: Offset,
+    leader_earliest_offset: Offset,
+    /// The value of [`Self::known_quorum_compacted_end`] that was last submitted for storage.
+    stored_quorum_compacted_end: Offset,
     /// The offset below which retention has removed every data record.
-    empty_until: Offset,
+    data_removed_below_offset: Offset,
     /// When the log first had uncompacted data that is still waiting for compaction.
-    dirty_since: Option<Instant>,
-    searched_at: Option<Instant>,
+    uncompacted_since: Option<Instant>,
+    last_retention_scan_at: Option<Instant>,
     /// The policy that the latest snapshot plan is based on, and the flag that cancels the plan.
-    planned: Option<(CleanupPolicy, Arc<AtomicBool>)>,
+    planned_policy_and_cancel_flag: Option<(CleanupPolicy, Arc<AtomicBool>)>,
     /// Whether the latest snapshot plan removes records by this replica's own decision.
-    plans_retention: bool,
+    is_retention_planned: bool,
     retention_paused_until: Instant,
-    pub(super) mutant: Option<CleanupMutant>,
+    pub(super) injected_bug: Option<InjectedCleanupBug>,
 }
 
 impl Cleaner {
-    pub(super) fn new(now: Now, ages: Ages) -> Self {
+    pub(super) fn new(now: Now, record_ages: RecordAges) -> Self {
         Self {
-            stored_hidden_end: ages.compacted.newest(),
-            ages,
-            ticked_at: now.instant,
-            awake_since: now.instant,
-            clock: SteadyClock::new(now),
+            stored_quorum_compacted_end: record_ages.compaction_timeline.newest_offset(),
+            record_ages,
+            last_tick_at: now.instant,
+            process_resumed_at: now.instant,
+            clock: JumpFilteredClock::new(now),
             ..Self::default()
         }
     }
@@ -108,16 +108,19 @@ impl Cleaner {
     /// Switches consumers to the startup snapshot immediately, because the node may already have
     /// reported that compaction to a leader.
     pub(super) fn on_start(&mut self, snapshot: &SnapshotInfo) {
-        self.compacted_end = snapshot.id.offset;
+        self.compacted_end_offset = snapshot.id.offset;
     }
 
     /// Returns the highest offset up to which all voters are known to have compacted.
-    pub(super) fn compacted_by_all_voters(&self) -> Offset {
-        self.ages.compacted.newest().max(self.leader_compacted_end)
+    pub(super) fn known_quorum_compacted_end(&self) -> Offset {
+        self.record_ages
+            .compaction_timeline
+            .newest_offset()
+            .max(self.leader_compacted_end)
     }
 
-    fn is_mutant(&self, mutant: CleanupMutant) -> bool {
-        cfg!(feature = "mutants") && self.mutant == Some(mutant)
+    fn has_injected_bug(&self, mutant: InjectedCleanupBug) -> bool {
+        cfg!(feature = "mutants") && self.injected_bug == Some(mutant)
     }
 }
 
@@ -127,11 +130,11 @@ impl Cleaner {
 /// `delete.retention.ms` shortens the delay.
 fn compaction_delay_ms(policy: &CleanupPolicy, state_bytes: u64) -> u64 {
     let relaxed_ms = 30_000 + state_bytes / 64;
-    let hasty_ms = tombstones_ms(policy).max(3_000) + state_bytes / 4096;
+    let hasty_ms = tombstone_retention_ms(policy).max(3_000) + state_bytes / 4096;
     relaxed_ms.min(hasty_ms)
 }
 
-fn tombstones_ms(policy: &CleanupPolicy) -> u64 {
+fn tombstone_retention_ms(policy: &CleanupPolicy) -> u64 {
     policy.delete_retention_ms.max(0).unsigned_abs()
 }
 
@@ -139,7 +142,7 @@ fn tombstones_ms(policy: &CleanupPolicy) -> u64 {
 fn age_limit_ms(policy: &CleanupPolicy) -> Option<u64> {
     match policy.cleanup {
         Cleanup::Keep => None,
-        Cleanup::Compact => Some(tombstones_ms(policy) + READ_AHEAD_MS),
+        Cleanup::Compact => Some(tombstone_retention_ms(policy) + TOMBSTONE_PREFETCH_GRACE_MS),
         Cleanup::Delete => u64::try_from(policy.retention_ms).ok(),
     }
 }
@@ -147,77 +150,82 @@ fn age_limit_ms(policy: &CleanupPolicy) -> Option<u64> {
 impl Replica {
     /// Returns the cleanup progress announced by the current leader, which may be this replica.
     pub(super) fn cleanup_progress(&self) -> Option<CleanupProgress> {
-        let decided = self.cleaner.decided;
+        let decided = self.cleaner.progress_decided_as_leader;
         let own = decided.filter(|(epoch, _)| *epoch == self.raft.epoch());
         let own = own.map(|(_, progress)| progress);
-        own.or_else(|| self.raft.leader_cleanup())
+        own.or_else(|| self.raft.leader_cleanup_progress())
     }
 
     // ---- Visibility to consumers ----
 
     /// Returns the offset below which consumers read from the snapshot, even if segments still hold
     /// the records.
-    pub(super) fn compacted_end(&self) -> Offset {
-        let readable = self.snapshot().filter(|info| info.serves_consumers());
+    pub(super) fn compacted_end_offset(&self) -> Offset {
+        let readable = self
+            .snapshot()
+            .filter(|info| info.is_readable_by_consumers());
         let end = readable.map_or(Offset(0), |info| info.id.offset);
         let start = self.raft.log_start_offset();
-        end.min(self.cleaner.compacted_end).max(start)
+        end.min(self.cleaner.compacted_end_offset).max(start)
     }
 
     /// Returns the offset below which this replica serves at most one record per key.
-    fn reported_end(&self) -> Offset {
-        if self.may_repeat_keys() {
+    fn reported_compacted_end(&self) -> Offset {
+        if self.may_serve_duplicate_keys() {
             Offset(0)
         } else {
-            self.compacted_end()
+            self.compacted_end_offset()
         }
     }
 
     /// Returns the offset from which a consumer that starts now needs every tombstone. Values
     /// deleted by earlier tombstones are no longer served.
     pub(crate) fn tombstones_needed_from(&self) -> Offset {
-        let kept_from = self.snapshot().map(|info| info.tombstones_from);
-        self.reported_end().max(kept_from.unwrap_or_default())
+        let kept_from = self.snapshot().map(|info| info.tombstones_kept_from_offset);
+        self.reported_compacted_end()
+            .max(kept_from.unwrap_or_default())
     }
 
-    fn may_repeat_keys(&self) -> bool {
-        self.snapshot().is_some_and(SnapshotInfo::may_repeat_keys)
+    fn may_serve_duplicate_keys(&self) -> bool {
+        self.snapshot()
+            .is_some_and(SnapshotInfo::may_have_duplicate_keys)
     }
 
     /// Returns whether a read at `from` must wait for the next compaction. A new voter may still
     /// hold values whose tombstones the other voters are about to remove.
     pub(super) fn awaits_compaction(&self, from: Offset) -> bool {
-        let everywhere = self.cleaner.compacted_by_all_voters();
-        from < everywhere && self.compacted_end() < everywhere
+        let everywhere = self.cleaner.known_quorum_compacted_end();
+        from < everywhere && self.compacted_end_offset() < everywhere
     }
 
     /// Returns whether this replica may have retention or compaction work to do.
-    pub(super) fn has_cleanup(&self) -> bool {
+    pub(super) fn has_cleanup_work(&self) -> bool {
         self.cleanup_policy().cleanup != Cleanup::Keep
             || self.awaits_compaction(Offset(0))
-            || self.lags_in_retention()
+            || self.is_retention_behind_leader()
     }
 
     /// Returns the earliest offset for ListOffsets, which is `end` if retention has removed all
     /// data.
-    pub(crate) fn listed_earliest_offset(&self, end: Offset) -> Offset {
-        if self.is_emptied() {
+    pub(crate) fn earliest_for_list_offsets(&self, end: Offset) -> Offset {
+        if self.is_emptied_by_retention() {
             end
         } else {
             self.earliest_offset()
-                .max(self.cleaner.empty_until)
+                .max(self.cleaner.data_removed_below_offset)
                 .min(end)
         }
     }
 
-    fn is_emptied(&self) -> bool {
+    fn is_emptied_by_retention(&self) -> bool {
         self.snapshot().is_some_and(|info| {
-            info.earliest_offset() == Some(info.id.offset) && self.data_end() <= info.id.offset
+            info.earliest_offset() == Some(info.id.offset)
+                && self.data_end_offset() <= info.id.offset
         })
     }
 
     /// Returns an exclusive upper bound on the offsets of data (non-control) records.
-    fn data_end(&self) -> Offset {
+    fn data_end_offset(&self) -> Offset {
         let end = self.raft.log_end_offset();
         self.derived_state()
             .map_or(end, |known| known.data_end.min(end))
@@ -226,7 +234,7 @@ impl Replica {
     // ---- Record ages and clocks ----
 
     pub(super) fn cleanup_deadline(&self) -> Option<Instant> {
-        (self.has_cleanup()).then(|| self.cleaner.ticked_at.plus_ms(TICK_MS))
+        (self.has_cleanup_work()).then(|| self.cleaner.last_tick_at.plus_ms(AGE_UPDATE_INTERVAL_MS))
     }
 
     /// Updates the record ages and cleanup decisions, and cancels work based on an outdated policy.
@@ -235,104 +243,122 @@ impl Replica {
         let cleaner = &mut self.cleaner;
         cleaner.clock.update(now);
         // Do this in every iteration, because an observer could become leader before the next tick.
-        if let Some(told) = self.raft.leader_cleanup() {
+        if let Some(told) = self.raft.leader_cleanup_progress() {
             cleaner.leader_compacted_end = cleaner.leader_compacted_end.max(told.compacted_end);
-            cleaner.leader_earliest = cleaner.leader_earliest.max(told.earliest);
+            cleaner.leader_earliest_offset = cleaner.leader_earliest_offset.max(told.earliest);
         }
-        if let Some((_, stop)) = cleaner.planned.take_if(|(planned, _)| *planned != policy) {
+        if let Some((_, stop)) = cleaner
+            .planned_policy_and_cancel_flag
+            .take_if(|(planned, _)| *planned != policy)
+        {
             stop.store(true, Ordering::Relaxed);
-            cleaner.searched_at = None;
+            cleaner.last_retention_scan_at = None;
         }
-        let gap_ms = now.instant.ms_since(cleaner.ticked_at);
+        let gap_ms = now.instant.ms_since(cleaner.last_tick_at);
         // Decide at once in a new epoch, or followers would assume that the leader runs an older
         // release.
         let is_silent = self.raft.role() == Role::Leader
-            && (policy.cleanup != Cleanup::Keep || cleaner.compacted_by_all_voters() > Offset(0))
-            && (cleaner.decided).is_none_or(|(epoch, _)| epoch != self.raft.epoch());
-        if gap_ms < TICK_MS && !is_silent {
+            && (policy.cleanup != Cleanup::Keep
+                || cleaner.known_quorum_compacted_end() > Offset(0))
+            && (cleaner.progress_decided_as_leader)
+                .is_none_or(|(epoch, _)| epoch != self.raft.epoch());
+        if gap_ms < AGE_UPDATE_INTERVAL_MS && !is_silent {
             return;
         }
-        cleaner.ticked_at = now.instant;
-        cleaner.ages.running_ms += gap_ms.min(GAP_MAX_MS);
-        if gap_ms > GAP_MAX_MS {
-            cleaner.awake_since = now.instant;
+        cleaner.last_tick_at = now.instant;
+        cleaner.record_ages.total_uptime_ms += gap_ms.min(AGE_INCREMENT_MAX_MS);
+        if gap_ms > AGE_INCREMENT_MAX_MS {
+            cleaner.process_resumed_at = now.instant;
         }
-        self.hide_replaced_records(now);
+        self.switch_to_compacted_snapshot(now);
         if self.raft.role() == Role::Leader {
-            self.decide_as_leader(now, &policy);
+            self.decide_cleanup_as_leader(now, &policy);
         } else {
-            self.cleaner.warning = ClockWarning::default();
+            self.cleaner.clock_skew_warning = ClockSkewWarning::default();
         }
         let Some(committed) = self.raft.high_watermark() else {
             return;
         };
         let age_ms = age_limit_ms(&policy);
-        if age_ms.is_some() && self.is_emptied() {
-            self.cleaner.empty_until = self.visible_end().unwrap_or_default();
+        if age_ms.is_some() && self.is_emptied_by_retention() {
+            self.cleaner.data_removed_below_offset =
+                self.consumer_high_watermark().unwrap_or_default();
         }
         let everywhere = self.cleanup_progress().map(|told| told.compacted_end);
-        let ages = &mut self.cleaner.ages;
+        let ages = &mut self.cleaner.record_ages;
         if let Some(end) = everywhere {
-            (ages.compacted).note(end.min(committed), ages.running_ms, age_ms.unwrap_or(0));
+            (ages.compaction_timeline).record_sample(
+                end.min(committed),
+                ages.total_uptime_ms,
+                age_ms.unwrap_or(0),
+            );
         }
         if let Some(age_ms) = age_ms.filter(|_| policy.cleanup == Cleanup::Delete) {
-            ages.committed.note(committed, ages.running_ms, age_ms);
+            ages.commit_timeline
+                .record_sample(committed, ages.total_uptime_ms, age_ms);
         }
     }
 
-    fn hide_replaced_records(&mut self, now: Now) {
+    fn switch_to_compacted_snapshot(&mut self, now: Now) {
         let end = self.snapshot().map_or(Offset(0), |info| info.id.offset);
         let cleaner = &mut self.cleaner;
         let next = &mut cleaner.next_compacted_end;
         if let Some((end, _)) = next.take_if(|(_, at)| *at <= now.instant) {
-            cleaner.compacted_end = end;
+            cleaner.compacted_end_offset = end;
         }
-        if next.is_none() && end > cleaner.compacted_end {
+        if next.is_none() && end > cleaner.compacted_end_offset {
             *next = Some((end, now.instant.plus_ms(SNAPSHOT_SWITCH_DELAY_MS)));
         }
     }
 
-    fn check_clock(&self, now: Now) -> ClockCheck {
-        if self.cleaner.is_mutant(CleanupMutant::ClockUnchecked) {
-            ClockCheck::Agreed(now.wall_ms)
+    fn check_clock_skew(&self, now: Now) -> ClockSkewCheck {
+        if self
+            .cleaner
+            .has_injected_bug(InjectedCleanupBug::ClockUnchecked)
+        {
+            ClockSkewCheck::Agreed(now.wall_ms)
         } else {
-            (self.cleaner.clock).limit(now, ClockCheck::of(now, &self.raft))
+            (self.cleaner.clock)
+                .cap_agreed_time(now, ClockSkewCheck::compare_with_voters(now, &self.raft))
         }
     }
 
     /// Returns the offset below which all voters currently serve only compacted records.
-    fn compacted_everywhere(&self) -> Offset {
+    fn current_quorum_compacted_end(&self) -> Offset {
         if self.raft.cleanup_reports().count() + 1 < self.raft.voters().len() {
             return Offset(0);
         }
         let reports = self.raft.cleanup_reports();
         let ends = reports.map(|(_, report)| report.compacted_end);
-        ends.fold(self.reported_end(), Offset::min)
+        ends.fold(self.reported_compacted_end(), Offset::min)
     }
 
-    fn decide_as_leader(&mut self, now: Now, policy: &CleanupPolicy) {
-        let clock = self.check_clock(now);
+    fn decide_cleanup_as_leader(&mut self, now: Now, policy: &CleanupPolicy) {
+        let clock = self.check_clock_skew(now);
         let age_ms = age_limit_ms(policy);
         self.cleaner
-            .warning
+            .clock_skew_warning
             .update(now.instant, age_ms.map(|_| clock));
         let compacted_end = match policy.cleanup {
-            Cleanup::Compact => self.compacted_everywhere(),
-            Cleanup::Keep | Cleanup::Delete => self.cleaner.compacted_by_all_voters(),
+            Cleanup::Compact => self.current_quorum_compacted_end(),
+            Cleanup::Keep | Cleanup::Delete => self.cleaner.known_quorum_compacted_end(),
         };
-        let ages = &self.cleaner.ages;
+        let ages = &self.cleaner.record_ages;
         let may_expire = policy.cleanup == Cleanup::Compact
-            && !matches!(clock, ClockCheck::Differs(_))
+            && !matches!(clock, ClockSkewCheck::Differs(_))
             && self.policy_if_committed().is_some()
             && self.is_caught_up(now);
         let old = age_ms.filter(|_| may_expire);
-        let old = old.map(|age_ms| ages.compacted.older_than(ages.running_ms, age_ms));
+        let old = old.map(|age_ms| {
+            ages.compaction_timeline
+                .highest_offset_older_than(ages.total_uptime_ms, age_ms)
+        });
         let tombstones_end = old.unwrap_or_default().min(compacted_end);
         let progress = CleanupProgress::new(self.earliest_offset(), compacted_end, tombstones_end);
         let has_news =
             policy.cleanup != Cleanup::Keep || progress.earliest.max(compacted_end) > Offset(0);
-        self.cleaner.decided =
-            (has_news && !self.saves_state()).then_some((self.raft.epoch(), progress));
+        self.cleaner.progress_decided_as_leader =
+            (has_news && !self.uses_state_snapshots()).then_some((self.raft.epoch(), progress));
     }
 
     // ---- Planning the next snapshot ----
@@ -341,17 +367,23 @@ impl Replica {
     fn policy_if_committed(&self) -> Option<CleanupPolicy> {
         let policy = self
             .derived
-            .policies
-            .policy_before(self.raft.high_watermark()?);
+            .cleanup_policies
+            .policy_before_offset(self.raft.high_watermark()?);
         (policy == self.cleanup_policy()).then_some(policy)
     }
 
     /// Returns whether this replica is up to date enough to trust the latest policy in its own log.
     fn is_caught_up(&self, now: Now) -> bool {
-        let awake_ms = now.instant.ms_since(self.cleaner.awake_since);
-        let is_recent = |ms: u64| ms <= CAUGHT_UP_MS && ms + STALE_RESPONSES_MS <= awake_ms;
+        let awake_ms = now.instant.ms_since(self.cleaner.process_resumed_at);
+        let is_recent =
+            |ms: u64| ms <= CAUGHT_UP_LAG_MAX_MS && ms + POST_PAUSE_DRAIN_MS <= awake_ms;
         match self.raft.role() {
-            _ if self.cleaner.is_mutant(CleanupMutant::ReplacedPolicyUsed) => true,
+            _ if self
+                .cleaner
+                .has_injected_bug(InjectedCleanupBug::ReplacedPolicyUsed) =>
+            {
+                true
+            }
             Role::Leader => self.raft.leads_for_sure(now.instant),
             Role::Follower => self.raft.behind_ms(now.instant).is_some_and(is_recent),
             _ => false,
@@ -362,30 +394,35 @@ impl Replica {
     pub(super) fn plan_cleanup(&mut self, now: Now) -> Option<SnapshotPlan> {
         let policy = self.policy_if_committed()?;
         let committed = self.raft.high_watermark()?;
-        if self.should_persist_ages(now, &policy) {
+        if self.should_persist_record_ages(now, &policy) {
             let keep = CleanupPolicy::default();
-            let plan = self.new_plan(keep, committed, now.wall_ms);
-            self.cleaner.stored_hidden_end = self.cleaner.ages.compacted.newest();
-            self.cleaner.plans_retention = false;
-            return Some(plan.storing(self.cleaner.ages.clone()));
+            let plan = self.new_snapshot_plan(keep, committed, now.wall_ms);
+            self.cleaner.stored_quorum_compacted_end =
+                self.cleaner.record_ages.compaction_timeline.newest_offset();
+            self.cleaner.is_retention_planned = false;
+            return Some(plan.with_record_ages(self.cleaner.record_ages.clone()));
         }
         let decides = self.raft.role() == Role::Leader
-            || self.cleaner.is_mutant(CleanupMutant::FollowerExpires);
-        let following = self.plan_leader_removals(now, policy, committed);
+            || self
+                .cleaner
+                .has_injected_bug(InjectedCleanupBug::FollowerExpires);
+        let following = self.plan_retention_to_match_leader(now, policy, committed);
         let is_following = following.is_some();
         let plan = following.or_else(|| match policy.cleanup {
             Cleanup::Compact => self.plan_compaction(now, policy, committed),
             Cleanup::Delete if decides => (self.plan_retention(now, policy, committed))
-                .or_else(|| self.plan_catch_up(now, policy, committed)),
-            Cleanup::Keep | Cleanup::Delete => self.plan_catch_up(now, policy, committed),
+                .or_else(|| self.plan_catch_up_compaction(now, policy, committed)),
+            Cleanup::Keep | Cleanup::Delete => {
+                self.plan_catch_up_compaction(now, policy, committed)
+            }
         })?;
-        self.cleaner.planned = Some((policy, plan.stop_switch()));
-        self.cleaner.plans_retention =
+        self.cleaner.planned_policy_and_cancel_flag = Some((policy, plan.cancel_flag()));
+        self.cleaner.is_retention_planned =
             policy.cleanup == Cleanup::Delete && decides && !is_following;
         Some(plan)
     }
 
-    pub(super) fn new_plan(
+    pub(super) fn new_snapshot_plan(
         &self,
         policy: CleanupPolicy,
         end: Offset,
@@ -395,7 +432,7 @@ impl Replica {
         let limits = self.snapshots.limits;
         let cluster_id = self.cluster_id();
         SnapshotPlan::new(
-            &self.index,
+            &self.segment_index,
             newest,
             end,
             policy,
@@ -403,7 +440,7 @@ impl Replica {
             limits,
             wall_ms,
         )
-        .with_outline(self.derived.replay.outline())
+        .with_state_checkpoints(self.derived.replay.sparse_state_index())
     }
 
     /// Returns whether the record ages should be persisted now.
@@ -411,37 +448,38 @@ impl Replica {
     /// They are stored periodically while records wait to expire, so that restarts do not stall
     /// retention. They are also stored once after compaction is turned off, because nothing else
     /// records how far all voters had compacted.
-    fn should_persist_ages(&mut self, now: Now, policy: &CleanupPolicy) -> bool {
-        let ages = &self.cleaner.ages;
+    fn should_persist_record_ages(&mut self, now: Now, policy: &CleanupPolicy) -> bool {
+        let ages = &self.cleaner.record_ages;
         let waits = match policy.cleanup {
-            Cleanup::Delete => ages.committed.newest() > self.earliest_offset(),
-            _ => self.has_tombstones_before(ages.compacted.newest()),
+            Cleanup::Delete => ages.commit_timeline.newest_offset() > self.earliest_offset(),
+            _ => self.has_tombstones_below_offset(ages.compaction_timeline.newest_offset()),
         };
         // A successful write of the ages would wrongly clear the snapshot failure.
         let is_failing = self.is_disk_full() || self.snapshot_failures().reason.is_some();
-        let is_unstored = ages.compacted.newest() > self.cleaner.stored_hidden_end;
+        let is_unstored =
+            ages.compaction_timeline.newest_offset() > self.cleaner.stored_quorum_compacted_end;
         if is_unstored && policy.cleanup != Cleanup::Compact && !is_failing {
             return true;
         }
         let Some(age_ms) = age_limit_ms(policy).filter(|_| waits && !is_failing) else {
-            self.cleaner.persist_ages_at = None;
+            self.cleaner.next_ages_persist_at = None;
             return false;
         };
-        let store_at = &mut self.cleaner.persist_ages_at;
+        let store_at = &mut self.cleaner.next_ages_persist_at;
         let next = now.instant.plus_ms((age_ms / 16).clamp(2_000, 60_000));
         let is_due = store_at.is_some_and(|at| at <= now.instant);
         *store_at = Some(store_at.filter(|_| !is_due).unwrap_or(next).min(next));
         is_due
     }
 
-    fn has_tombstones_before(&self, end: Offset) -> bool {
+    fn has_tombstones_below_offset(&self, end: Offset) -> bool {
         self.snapshot()
-            .is_some_and(|info| info.first_tombstone() < end)
+            .is_some_and(|info| info.first_tombstone_offset() < end)
     }
 
     /// Plans a compaction for a log whose policy is no longer `compact`. It goes only as far as all
     /// voters had compacted, or as a replica needs to replace its damaged snapshot.
-    fn plan_catch_up(
+    fn plan_catch_up_compaction(
         &self,
         now: Now,
         policy: CleanupPolicy,
@@ -449,8 +487,8 @@ impl Replica {
     ) -> Option<SnapshotPlan> {
         let (end, policy) = self.plan_due_snapshot(now, (committed, policy), false)?;
         Some(
-            self.new_plan(policy, end, now.wall_ms)
-                .with_tombstones_end(Offset(0)),
+            self.new_snapshot_plan(policy, end, now.wall_ms)
+                .with_tombstone_removal_limit(Offset(0)),
         )
     }
 
@@ -460,21 +498,21 @@ impl Replica {
         policy: CleanupPolicy,
         committed: Offset,
     ) -> Option<SnapshotPlan> {
-        let start = self.snapshot_start();
+        let start = self.first_offset_after_snapshot();
         let is_current = self.is_caught_up(now);
         let told = self.cleanup_progress();
         let tombstones_end = told.map_or(Offset(0), |told| told.tombstones_end);
-        let is_dirty = self.data_end().min(committed) > start
-            || self.may_repeat_keys()
-            || self.has_tombstones_before(tombstones_end);
-        let since = self.cleaner.dirty_since.unwrap_or(now.instant);
-        self.cleaner.dirty_since = is_dirty.then_some(since);
+        let is_dirty = self.data_end_offset().min(committed) > start
+            || self.may_serve_duplicate_keys()
+            || self.has_tombstones_below_offset(tombstones_end);
+        let since = self.cleaner.uncompacted_since.unwrap_or(now.instant);
+        self.cleaner.uncompacted_since = is_dirty.then_some(since);
         let delay_ms = compaction_delay_ms(&policy, self.snapshot().map_or(0, |info| info.bytes));
         let is_late = is_current && is_dirty && now.instant.ms_since(since) >= delay_ms;
         if is_late && start == self.raft.log_end_offset() && !self.is_disk_full() {
             // A snapshot is identified by its end offset, so a new one needs a longer log. Only the
             // leader can append, and followers wait for its record.
-            let _ = self.append_as_leader(now, &filler_batch(now.wall_ms), 1);
+            let _ = self.append_as_leader(now, &no_op_batch(now.wall_ms), 1);
         }
         // Compacting up to the leader's log start is safe under any policy.
         let end = if is_current {
@@ -482,19 +520,23 @@ impl Replica {
         } else {
             committed.min(self.raft.leader_log_start())
         };
-        let end = end.min(self.index.flushed_end());
-        let bytes = (self.index.bytes_from(start)).saturating_sub(self.index.bytes_from(end));
-        let is_behind = is_current && start < self.cleaner.compacted_by_all_voters();
-        let is_due = is_late || is_behind || bytes >= self.snapshots.interval();
+        let end = end.min(self.segment_index.flushed_end());
+        let bytes = (self.segment_index.bytes_from(start))
+            .saturating_sub(self.segment_index.bytes_from(end));
+        let is_behind = is_current && start < self.cleaner.known_quorum_compacted_end();
+        let is_due = is_late || is_behind || bytes >= self.snapshots.effective_interval_bytes();
         let order = self.plan_due_snapshot(now, (end, policy), is_due);
         let (end, policy) = order.filter(|(end, _)| *end > start)?;
-        self.cleaner.dirty_since = None;
-        let plan = self.new_plan(policy, end, now.wall_ms);
+        self.cleaner.uncompacted_since = None;
+        let plan = self.new_snapshot_plan(policy, end, now.wall_ms);
         Some(
-            if self.cleaner.is_mutant(CleanupMutant::DeletionsExpireAlone) {
+            if self
+                .cleaner
+                .has_injected_bug(InjectedCleanupBug::DeletionsExpireAlone)
+            {
                 plan
             } else {
-                plan.with_tombstones_end(tombstones_end)
+                plan.with_tombstone_removal_limit(tombstones_end)
             },
         )
     }
@@ -505,49 +547,52 @@ impl Replica {
         mut policy: CleanupPolicy,
         committed: Offset,
     ) -> Option<SnapshotPlan> {
-        let mut clock = self.check_clock(now);
+        let mut clock = self.check_clock_skew(now);
         if self.raft.role() != Role::Leader {
             // Reachable only with the `FollowerExpires` mutant.
-            clock = ClockCheck::Agreed(now.wall_ms);
+            clock = ClockSkewCheck::Agreed(now.wall_ms);
         } else if !self.is_caught_up(now) || now.instant < self.cleaner.retention_paused_until {
             return None;
         }
-        let ages = &self.cleaner.ages;
-        let age_ms = age_limit_ms(&policy).filter(|_| !matches!(clock, ClockCheck::Differs(_)));
-        let old = age_ms.map(|age_ms| ages.committed.older_than(ages.running_ms, age_ms));
+        let ages = &self.cleaner.record_ages;
+        let age_ms = age_limit_ms(&policy).filter(|_| !matches!(clock, ClockSkewCheck::Differs(_)));
+        let old = age_ms.map(|age_ms| {
+            ages.commit_timeline
+                .highest_offset_older_than(ages.total_uptime_ms, age_ms)
+        });
         let expired_end = old.unwrap_or_default().min(committed);
         if policy.retention_bytes >= 0 {
             // Consumer group records must not cause data to be deleted.
-            let of_groups = self.group_bytes_from(self.index.log_start());
+            let of_groups = self.group_record_bytes_from_offset(self.segment_index.log_start());
             policy.retention_bytes = policy.retention_bytes.saturating_add_unsigned(of_groups);
         }
         let is_large =
-            u64::try_from(policy.retention_bytes).is_ok_and(|max| self.index.bytes() > max);
+            u64::try_from(policy.retention_bytes).is_ok_and(|max| self.segment_index.bytes() > max);
         let pause_ms = if is_large {
-            SIZE_SEARCH_MS
+            SIZE_RETENTION_INTERVAL_MS
         } else {
-            AGE_SEARCH_MS
+            AGE_RETENTION_INTERVAL_MS
         };
-        let searched_at = self.cleaner.searched_at;
+        let searched_at = self.cleaner.last_retention_scan_at;
         let has_searched = searched_at.is_some_and(|at| now.instant.ms_since(at) < pause_ms);
-        if has_searched && expired_end <= self.snapshot_start() {
+        if has_searched && expired_end <= self.first_offset_after_snapshot() {
             return None;
         }
-        self.cleaner.searched_at = Some(now.instant);
+        self.cleaner.last_retention_scan_at = Some(now.instant);
         let wall_ms = match clock {
-            ClockCheck::Agreed(wall_ms) => wall_ms,
-            ClockCheck::Differs(_) | ClockCheck::Unknown => {
+            ClockSkewCheck::Agreed(wall_ms) => wall_ms,
+            ClockSkewCheck::Differs(_) | ClockSkewCheck::Unknown => {
                 policy.retention_ms = -1;
                 now.wall_ms
             }
         };
-        let plan = self.new_plan(policy, committed, wall_ms);
-        Some(plan.with_expired_end(expired_end))
+        let plan = self.new_snapshot_plan(policy, committed, wall_ms);
+        Some(plan.with_expired_end_offset(expired_end))
     }
 
     /// Plans the removal of exactly the records that the leader has removed. This continues even if
     /// the policy changes or this replica becomes the leader.
-    fn plan_leader_removals(
+    fn plan_retention_to_match_leader(
         &self,
         now: Now,
         policy: CleanupPolicy,
@@ -555,20 +600,25 @@ impl Replica {
     ) -> Option<SnapshotPlan> {
         let leaders_start = self.raft.leader_log_start();
         let end = match self.cleanup_progress() {
-            _ if self.raft.role() == Role::Leader => self.cleaner.leader_earliest,
-            _ if self.cleaner.is_mutant(CleanupMutant::FollowerExpires) => return None,
+            _ if self.raft.role() == Role::Leader => self.cleaner.leader_earliest_offset,
+            _ if self
+                .cleaner
+                .has_injected_bug(InjectedCleanupBug::FollowerExpires) =>
+            {
+                return None;
+            }
             Some(told) => told.earliest,
             None if policy.cleanup != Cleanup::Delete => return None,
             // A log start from before the current policy may be the result of compaction, not
             // retention.
             None if self.is_caught_up(now)
-                && leaders_start > self.derived.policies.cleanup_since() =>
+                && leaders_start > self.derived.cleanup_policies.cleanup_mode_start_offset() =>
             {
                 leaders_start
             }
             None => return None,
         };
-        let end = end.min(committed).min(self.index.flushed_end());
+        let end = end.min(committed).min(self.segment_index.flushed_end());
         let no_limits = CleanupPolicy {
             cleanup: Cleanup::Delete,
             retention_bytes: -1,
@@ -581,10 +631,10 @@ impl Replica {
             .and_then(|leader| leader.leader_high_watermark);
         let high_watermark = committed.max(told.unwrap_or_default());
         let plan = || {
-            self.new_plan(no_limits, end, now.wall_ms)
+            self.new_snapshot_plan(no_limits, end, now.wall_ms)
                 .with_high_watermark(high_watermark)
         };
-        (end > self.snapshot_start()).then(|| plan().with_expired_end(end))
+        (end > self.first_offset_after_snapshot()).then(|| plan().with_expired_end_offset(end))
     }
 }
 

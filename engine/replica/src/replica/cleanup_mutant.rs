@@ -6,7 +6,7 @@
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum CleanupMutant {
+pub enum InjectedCleanupBug {
     /// Each node expires tombstones by the age of its own snapshots, ignoring the other voters.
     DeletionsExpireAlone,
     /// A lagging node compacts under a policy that has since been replaced.
@@ -21,7 +21,7 @@ pub enum CleanupMutant {
 impl super::Replica {
     /// Enables a deliberate cleanup bug for mutation testing.
     #[doc(hidden)]
-    pub fn make_cleanup_mistake(&mut self, mutant: CleanupMutant) {
-        self.cleaner.mutant = Some(mutant);
+    pub fn inject_cleanup_bug(&mut self, mutant: InjectedCleanupBug) {
+        self.cleaner.injected_bug = Some(mutant);
     }
 }

@@ -8,18 +8,18 @@ use crate::now::Now;
 use quorate_raft::{Instant, Raft};
 
 /// Maximum difference at which two wall clocks are considered to agree.
-const TOLERANCE_MS: u64 = 5_000;
+const SKEW_TOLERANCE_MS: u64 = 5_000;
 
 /// Age after which a voter's clock report is ignored.
 const REPORT_AGE_MAX_MS: u64 = 6_000;
 
 /// Delay before the first clock skew warning, because a delayed Fetch looks like a slow clock.
-const WARN_AFTER_MS: u64 = 1_000;
-const WARN_AGAIN_MS: u64 = 600_000;
+const FIRST_WARNING_DELAY_MS: u64 = 1_000;
+const WARNING_INTERVAL_MS: u64 = 600_000;
 
 /// The result of comparing the leader's wall clock with those of the other voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ClockCheck {
+pub(super) enum ClockSkewCheck {
     /// A majority agrees. Holds a Unix time in milliseconds that the leader and a majority have
     /// reached.
     Agreed(i64),
@@ -30,8 +30,8 @@ pub(super) enum ClockCheck {
     Unknown,
 }
 
-impl ClockCheck {
-    pub(super) fn of(now: Now, raft: &Raft) -> Self {
+impl ClockSkewCheck {
+    pub(super) fn compare_with_voters(now: Now, raft: &Raft) -> Self {
         let reports = raft.cleanup_reports();
         let fresh = reports.filter(|(at, _)| now.instant.ms_since(*at) < REPORT_AGE_MAX_MS);
         let (leads, reported) = fresh
@@ -43,12 +43,12 @@ impl ClockCheck {
             })
             .unzip();
         let majority = raft.voters().majority();
-        compare_clocks(now.wall_ms, leads, majority).capped_at(reported, majority)
+        compare_clocks(now.wall_ms, leads, majority).cap_at_majority_time(reported, majority)
     }
 
     /// Caps an agreed time at one that a majority has actually reported. This is needed because
     /// report ages are measured with the local clock, which may have jumped.
-    fn capped_at(self, mut reported_ms: Vec<i64>, majority: usize) -> Self {
+    fn cap_at_majority_time(self, mut reported_ms: Vec<i64>, majority: usize) -> Self {
         reported_ms.push(i64::MAX);
         reported_ms.sort_unstable_by(|one, other| other.cmp(one));
         match self {
@@ -63,38 +63,38 @@ impl ClockCheck {
 /// A voter's report may predate such a jump, and the voter's clock may have been corrected since.
 /// The two clocks would then appear to agree although they never did.
 #[derive(Debug, Default)]
-pub(super) struct SteadyClock {
+pub(super) struct JumpFilteredClock {
     /// The minimum of wall-clock time minus monotonic time, for the previous and the current
     /// period.
     min_clock_offsets_ms: [i64; 2],
-    period_end: Instant,
+    sample_period_ends_at: Instant,
 }
 
-impl SteadyClock {
+impl JumpFilteredClock {
     pub(super) fn new(now: Now) -> Self {
         Self {
             min_clock_offsets_ms: [now.wall_ms_of(Instant(0)); 2],
-            period_end: now.instant.plus_ms(REPORT_AGE_MAX_MS),
+            sample_period_ends_at: now.instant.plus_ms(REPORT_AGE_MAX_MS),
         }
     }
 
     pub(super) fn update(&mut self, now: Now) {
         let (lead_ms, [_, least_ms]) = (now.wall_ms_of(Instant(0)), self.min_clock_offsets_ms);
-        if now.instant >= self.period_end {
+        if now.instant >= self.sample_period_ends_at {
             self.min_clock_offsets_ms = [least_ms, lead_ms];
-            self.period_end = now.instant.plus_ms(REPORT_AGE_MAX_MS);
+            self.sample_period_ends_at = now.instant.plus_ms(REPORT_AGE_MAX_MS);
         } else {
             self.min_clock_offsets_ms[1] = least_ms.min(lead_ms);
         }
     }
 
     /// Caps an agreed time at the local time without recent forward jumps.
-    pub(super) fn limit(&self, now: Now, check: ClockCheck) -> ClockCheck {
+    pub(super) fn cap_agreed_time(&self, now: Now, check: ClockSkewCheck) -> ClockSkewCheck {
         let [before_ms, least_ms] = self.min_clock_offsets_ms;
         let steady_ms =
             (before_ms.min(least_ms)).saturating_add_unsigned(now.instant.ms_since(Instant(0)));
         match check {
-            ClockCheck::Agreed(ms) => ClockCheck::Agreed(ms.min(steady_ms)),
+            ClockSkewCheck::Agreed(ms) => ClockSkewCheck::Agreed(ms.min(steady_ms)),
             other => other,
         }
     }
@@ -102,25 +102,30 @@ impl SteadyClock {
 
 /// Rate-limited logging of clock skew that blocks retention.
 #[derive(Debug, Default)]
-pub(super) struct ClockWarning {
+pub(super) struct ClockSkewWarning {
     /// When the next warning is due, or `None` if there is no clock skew.
-    warn_at: Option<Instant>,
+    next_warning_at: Option<Instant>,
     has_warned: bool,
 }
 
-impl ClockWarning {
+impl ClockSkewWarning {
     /// Logs when clock skew starts or stops blocking retention. `clock` is `None` if the policy has
     /// no age limit.
-    pub(super) fn update(&mut self, now: Instant, clock: Option<ClockCheck>) {
-        let Some(ClockCheck::Differs(ahead_ms)) = clock else {
-            self.warn_at = None;
+    pub(super) fn update(&mut self, now: Instant, clock: Option<ClockSkewCheck>) {
+        let Some(ClockSkewCheck::Differs(ahead_ms)) = clock else {
+            self.next_warning_at = None;
             if std::mem::take(&mut self.has_warned) {
                 tracing::info!("the clock of this leader no longer blocks retention by age");
             }
             return;
         };
-        if *self.warn_at.get_or_insert(now.plus_ms(WARN_AFTER_MS)) <= now {
-            (self.warn_at, self.has_warned) = (Some(now.plus_ms(WARN_AGAIN_MS)), true);
+        if *self
+            .next_warning_at
+            .get_or_insert(now.plus_ms(FIRST_WARNING_DELAY_MS))
+            <= now
+        {
+            (self.next_warning_at, self.has_warned) =
+                (Some(now.plus_ms(WARNING_INTERVAL_MS)), true);
             tracing::warn!(
                 ahead_ms,
                 "the clock of this leader disagrees with the majority of the voters, so it \
@@ -132,20 +137,22 @@ impl ClockWarning {
 
 /// Checks whether a majority agrees with the local clock. `leads_ms` holds how far it is ahead of
 /// each other voter's clock.
-fn compare_clocks(wall_ms: i64, mut leads_ms: Vec<i64>, majority: usize) -> ClockCheck {
+fn compare_clocks(wall_ms: i64, mut leads_ms: Vec<i64>, majority: usize) -> ClockSkewCheck {
     leads_ms.push(0);
     leads_ms.sort_unstable();
-    let agrees = |lead: &&i64| lead.unsigned_abs() <= TOLERANCE_MS;
+    let agrees = |lead: &&i64| lead.unsigned_abs() <= SKEW_TOLERANCE_MS;
     if leads_ms.iter().filter(agrees).count() >= majority {
-        return ClockCheck::Agreed(wall_ms - leads_ms[majority - 1].max(0));
+        return ClockSkewCheck::Agreed(wall_ms - leads_ms[majority - 1].max(0));
     }
     let differing = leads_ms.iter().find(|lead| !agrees(lead));
-    differing.map_or(ClockCheck::Unknown, |lead| ClockCheck::Differs(*lead))
+    differing.map_or(ClockSkewCheck::Unknown, |lead| {
+        ClockSkewCheck::Differs(*lead)
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::ClockCheck::{Agreed, Differs, Unknown};
+    use super::ClockSkewCheck::{Agreed, Differs, Unknown};
     use super::*;
 
     #[test]
@@ -164,11 +171,17 @@ mod tests {
     #[test]
     fn local_clock_jump_does_not_move_the_agreed_time() {
         assert_eq!(
-            Agreed(9_000).capped_at(vec![4_000, 5_000], 2),
+            Agreed(9_000).cap_at_majority_time(vec![4_000, 5_000], 2),
             Agreed(5_000)
         );
-        assert_eq!(Agreed(9_000).capped_at(vec![9_500], 2), Agreed(9_000));
-        assert_eq!(Agreed(9_000).capped_at(Vec::new(), 1), Agreed(9_000));
-        assert_eq!(Unknown.capped_at(Vec::new(), 2), Unknown);
+        assert_eq!(
+            Agreed(9_000).cap_at_majority_time(vec![9_500], 2),
+            Agreed(9_000)
+        );
+        assert_eq!(
+            Agreed(9_000).cap_at_majority_time(Vec::new(), 1),
+            Agreed(9_000)
+        );
+        assert_eq!(Unknown.cap_at_majority_time(Vec::new(), 2), Unknown);
     }
 }

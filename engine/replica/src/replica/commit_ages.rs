@@ -12,104 +12,117 @@ use super::Replica;
 use quorate_raft::{Epoch, Instant, Offset, Role};
 
 /// The shortest time between two ticks.
-const RESOLUTION_MS: u64 = 10;
+const TICK_INTERVAL_MIN_MS: u64 = 10;
 
 /// The interval of the ticks while records arrive, and the delay that a tick may have.
-const TICK_MS: u64 = 50;
+const TICK_INTERVAL_MS: u64 = 50;
 
 /// The number of marks at which the old ones are thinned out.
-const MARKS_MAX: usize = 4096;
+const COMMIT_TIMESTAMPS_MAX: usize = 4096;
 
-/// The reading of the clock when all records below `end` were known to be committed.
+/// The reading of the clock when all records below `committed_end_offset` were known to be
+/// committed.
 #[derive(Clone, Copy)]
 struct CommitTimestamp {
-    end: Offset,
+    committed_end_offset: Offset,
     clock_ms: u64,
 }
 
 /// The state of the leader at a tick.
 #[derive(Clone, Copy)]
-struct Sample {
-    at: Instant,
+struct LeaderSample {
+    sampled_at: Instant,
     epoch: Epoch,
-    committed: Offset,
+    high_watermark: Offset,
     log_end: Offset,
     accepts_writes: bool,
 }
 
 #[derive(Default)]
-pub(super) struct CommitAges {
-    last: Option<Sample>,
+pub(super) struct CommitAgeTracker {
+    last_sample: Option<LeaderSample>,
     clock_ms: u64,
-    marks: Vec<CommitTimestamp>,
+    commit_timestamps: Vec<CommitTimestamp>,
     /// The time since the pending records last made progress, which is not counted yet.
-    pending_ms: u64,
+    commit_stall_ms: u64,
 }
 
-impl CommitAges {
+impl CommitAgeTracker {
     pub(super) fn deadline(&self) -> Option<Instant> {
-        Some(self.last?.at.plus_ms(self.interval_ms()))
+        Some(
+            self.last_sample?
+                .sampled_at
+                .plus_ms(self.tick_interval_ms()),
+        )
     }
 
     /// Returns the time between ticks. An idle leader ticks ever more rarely, because a pause that
     /// it misses is then short compared with every age.
-    fn interval_ms(&self) -> u64 {
-        let newest_ms = self.marks.last().map_or(0, |mark| mark.clock_ms);
-        TICK_MS.max((self.clock_ms - newest_ms) / 4)
+    fn tick_interval_ms(&self) -> u64 {
+        let newest_ms = self
+            .commit_timestamps
+            .last()
+            .map_or(0, |mark| mark.clock_ms);
+        TICK_INTERVAL_MS.max((self.clock_ms - newest_ms) / 4)
     }
 
-    fn tick(&mut self, sample: Sample) {
-        match self.last.replace(sample) {
+    fn tick(&mut self, sample: LeaderSample) {
+        match self.last_sample.replace(sample) {
             Some(last) if last.epoch == sample.epoch => self.advance_clock(last, sample),
             _ => {
                 self.clock_ms = 0;
-                self.pending_ms = 0;
-                self.marks.clear();
-                self.marks.reserve(MARKS_MAX);
+                self.commit_stall_ms = 0;
+                self.commit_timestamps.clear();
+                self.commit_timestamps.reserve(COMMIT_TIMESTAMPS_MAX);
             }
         }
-        match self.marks.last_mut() {
-            Some(mark) if mark.end == sample.committed => {}
-            Some(mark) if mark.clock_ms == self.clock_ms => mark.end = sample.committed,
-            _ => self.marks.push(CommitTimestamp {
-                end: sample.committed,
+        match self.commit_timestamps.last_mut() {
+            Some(mark) if mark.committed_end_offset == sample.high_watermark => {}
+            Some(mark) if mark.clock_ms == self.clock_ms => {
+                mark.committed_end_offset = sample.high_watermark
+            }
+            _ => self.commit_timestamps.push(CommitTimestamp {
+                committed_end_offset: sample.high_watermark,
                 clock_ms: self.clock_ms,
             }),
         }
-        if self.marks.len() >= MARKS_MAX {
-            self.thin_marks();
+        if self.commit_timestamps.len() >= COMMIT_TIMESTAMPS_MAX {
+            self.downsample_timestamps();
         }
     }
 
-    fn advance_clock(&mut self, last: Sample, sample: Sample) {
+    fn advance_clock(&mut self, last: LeaderSample, sample: LeaderSample) {
         if last.accepts_writes && sample.accepts_writes {
-            self.pending_ms += sample.at.ms_since(last.at);
+            self.commit_stall_ms += sample.sampled_at.ms_since(last.sampled_at);
         }
-        let is_stuck = sample.committed == last.committed && last.committed < last.log_end;
+        let is_stuck =
+            sample.high_watermark == last.high_watermark && last.high_watermark < last.log_end;
         if !is_stuck {
-            let elapsed_ms = std::mem::take(&mut self.pending_ms);
-            self.clock_ms += elapsed_ms.min(self.interval_ms() + TICK_MS);
+            let elapsed_ms = std::mem::take(&mut self.commit_stall_ms);
+            self.clock_ms += elapsed_ms.min(self.tick_interval_ms() + TICK_INTERVAL_MS);
         }
     }
 
-    fn thin_marks(&mut self) {
+    fn downsample_timestamps(&mut self) {
         let mut kept = 1;
-        for index in 1..self.marks.len() {
-            let previous_ms = self.marks[kept - 1].clock_ms;
-            let is_redundant = self.marks.get(index + 1).is_some_and(|next| {
+        for index in 1..self.commit_timestamps.len() {
+            let previous_ms = self.commit_timestamps[kept - 1].clock_ms;
+            let is_redundant = self.commit_timestamps.get(index + 1).is_some_and(|next| {
                 next.clock_ms - previous_ms <= (self.clock_ms - next.clock_ms) / 64
             });
             if !is_redundant {
-                self.marks[kept] = self.marks[index];
+                self.commit_timestamps[kept] = self.commit_timestamps[index];
                 kept += 1;
             }
         }
-        self.marks.truncate(kept);
+        self.commit_timestamps.truncate(kept);
     }
 
     fn age_ms(&self, offset: Offset) -> u64 {
-        let index = self.marks.partition_point(|mark| mark.end <= offset);
-        let mark = self.last.and(self.marks.get(index));
+        let index = self
+            .commit_timestamps
+            .partition_point(|mark| mark.committed_end_offset <= offset);
+        let mark = self.last_sample.and(self.commit_timestamps.get(index));
         mark.map_or(0, |mark| self.clock_ms - mark.clock_ms)
     }
 }
@@ -123,27 +136,31 @@ impl Replica {
     }
 
     pub(super) fn tick_commit_ages(&mut self, now: Instant) {
-        let serves_keys = self.raft.role() == Role::Leader && self.derived.keys.index.is_some();
-        let Some(committed) = self.raft.high_watermark().filter(|_| serves_keys) else {
-            self.commit_ages.last = None;
+        let serves_keys =
+            self.raft.role() == Role::Leader && self.derived.key_indexer.index.is_some();
+        let Some(high_watermark) = self.raft.high_watermark().filter(|_| serves_keys) else {
+            self.commit_ages.last_sample = None;
             return;
         };
         let epoch = self.raft.epoch();
-        let elapsed_ms = self.commit_ages.last.map(|last| now.ms_since(last.at));
-        let at = match self.commit_ages.last.zip(elapsed_ms) {
-            Some((last, ..RESOLUTION_MS)) if last.epoch == epoch => return,
+        let elapsed_ms = self
+            .commit_ages
+            .last_sample
+            .map(|last| now.ms_since(last.sampled_at));
+        let sampled_at = match self.commit_ages.last_sample.zip(elapsed_ms) {
+            Some((last, ..TICK_INTERVAL_MIN_MS)) if last.epoch == epoch => return,
             // The fraction of a millisecond counts toward the next tick.
-            Some((last, elapsed_ms)) => last.at.plus_ms(elapsed_ms),
+            Some((last, elapsed_ms)) => last.sampled_at.plus_ms(elapsed_ms),
             None => now,
         };
         let accepts_writes = self.raft.leads_for_sure(now)
             && self.key_state(None).is_some()
             && !self.lacks_disk_space()
-            && self.exhausted_quota().is_none();
-        self.commit_ages.tick(Sample {
-            at,
+            && self.quota_if_exhausted().is_none();
+        self.commit_ages.tick(LeaderSample {
+            sampled_at,
             epoch,
-            committed,
+            high_watermark,
             log_end: self.raft.log_end_offset(),
             accepts_writes,
         });
@@ -155,12 +172,12 @@ mod tests {
     use super::*;
 
     /// Returns the ages of a leader that has just committed the record at offset 0.
-    fn new_leader() -> CommitAges {
-        let mut ages = CommitAges::default();
-        ages.tick(Sample {
-            at: Instant(0),
+    fn new_leader() -> CommitAgeTracker {
+        let mut ages = CommitAgeTracker::default();
+        ages.tick(LeaderSample {
+            sampled_at: Instant(0),
             epoch: Epoch(1),
-            committed: Offset(1),
+            high_watermark: Offset(1),
             log_end: Offset(1),
             accepts_writes: true,
         });
@@ -168,19 +185,19 @@ mod tests {
     }
 
     /// Runs the ticks that are due within `ms`, and applies `change` before each.
-    fn run(ages: &mut CommitAges, ms: u64, change: impl Fn(&mut Sample)) {
-        let mut sample = ages.last.unwrap();
-        let end = sample.at.plus_ms(ms);
-        while sample.at < end {
-            sample.at = end.min(ages.deadline().unwrap());
+    fn run(ages: &mut CommitAgeTracker, ms: u64, change: impl Fn(&mut LeaderSample)) {
+        let mut sample = ages.last_sample.unwrap();
+        let end = sample.sampled_at.plus_ms(ms);
+        while sample.sampled_at < end {
+            sample.sampled_at = end.min(ages.deadline().unwrap());
             change(&mut sample);
             ages.tick(sample);
         }
     }
 
-    fn commit_one(sample: &mut Sample) {
+    fn commit_one(sample: &mut LeaderSample) {
         sample.log_end = sample.log_end + 1;
-        sample.committed = sample.log_end;
+        sample.high_watermark = sample.log_end;
     }
 
     #[test]
@@ -195,16 +212,16 @@ mod tests {
 
     #[test]
     fn commit_age_excludes_refusals_stalled_writes_and_pauses() {
-        let faults: [fn(&mut Sample); 3] = [
+        let faults: [fn(&mut LeaderSample); 3] = [
             |sample| sample.accepts_writes = false,
             |sample| sample.log_end = Offset(2),
-            |sample| sample.at = sample.at.plus_ms(60_000),
+            |sample| sample.sampled_at = sample.sampled_at.plus_ms(60_000),
         ];
         for fault in faults {
             let mut ages = new_leader();
             run(&mut ages, 60_000, fault);
             run(&mut ages, 1, commit_one);
-            assert!(ages.age_ms(Offset(0)) <= 3 * TICK_MS);
+            assert!(ages.age_ms(Offset(0)) <= 3 * TICK_INTERVAL_MS);
         }
     }
 
@@ -212,9 +229,9 @@ mod tests {
     fn commit_ages_over_a_busy_day_are_tight_lower_bounds_in_fixed_memory() {
         let mut ages = new_leader();
         run(&mut ages, 86_400_000, commit_one);
-        assert_eq!(ages.marks.capacity(), MARKS_MAX);
-        for offset in (0..86_400_000 / TICK_MS).step_by(97) {
-            let true_ms = 86_400_000 - offset * TICK_MS;
+        assert_eq!(ages.commit_timestamps.capacity(), COMMIT_TIMESTAMPS_MAX);
+        for offset in (0..86_400_000 / TICK_INTERVAL_MS).step_by(97) {
+            let true_ms = 86_400_000 - offset * TICK_INTERVAL_MS;
             let age_ms = ages.age_ms(Offset(offset.cast_signed()));
             assert!((true_ms - true_ms / 64..=true_ms).contains(&age_ms));
         }

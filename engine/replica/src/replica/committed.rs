@@ -38,10 +38,10 @@ impl Replica {
 
     /// Returns the offset at which consumer reads switch from the snapshot to the segments. The
     /// last batch comes from a segment, so that consumers reach the end offset.
-    pub(crate) fn segments_served_from(&self) -> Offset {
-        let last = Offset(self.visible_end().unwrap_or_default().0 - 1);
+    pub(crate) fn first_offset_from_segments(&self) -> Offset {
+        let last = Offset(self.consumer_high_watermark().unwrap_or_default().0 - 1);
         let start = self.raft.log_start_offset();
-        self.compacted_end().min(last).max(start)
+        self.compacted_end_offset().min(last).max(start)
     }
 
     /// Reads batches for a consumer, starting with the one that contains or follows `from` and
@@ -78,9 +78,9 @@ impl Replica {
         if self.awaits_compaction(from) {
             return CommittedRead::NotAvailable;
         }
-        if from < self.segments_served_from() {
-            return if self.may_read_disk() && self.reads.has_free_consumer_slot() {
-                let id = self.note_read(PendingRead::Consumer);
+        if from < self.first_offset_from_segments() {
+            return if self.may_read_segment_files() && self.disk_reads.has_free_consumer_slot() {
+                let id = self.register_pending_read(PendingRead::Consumer);
                 self.read_snapshot(id, from, bytes_max);
                 CommittedRead::Pending(id)
             } else {
@@ -92,9 +92,11 @@ impl Replica {
 
     /// Returns the first offset that [`Self::read_uncompacted`] can read. The in-memory tail can
     /// outlast the segments.
-    pub(crate) fn uncompacted_start(&self) -> Offset {
-        let on_disk = self.next_log_start().max(self.raft.log_start_offset());
-        on_disk.min(self.tail.start())
+    pub(crate) fn uncompacted_start_offset(&self) -> Offset {
+        let on_disk = self
+            .log_start_after_trim()
+            .max(self.raft.log_start_offset());
+        on_disk.min(self.log_tail.start())
     }
 
     /// Reads batches as they were appended, from the in-memory tail or the segments. `end` must not
@@ -105,14 +107,16 @@ impl Replica {
         bytes_max: usize,
         end: Offset,
     ) -> CommittedRead {
-        match self.tail.lend(from, bytes_max, end) {
+        match self.log_tail.lend(from, bytes_max, end) {
             Some(parts) if parts.is_empty() => CommittedRead::AtEnd,
             Some(parts) => CommittedRead::Records(parts),
-            None if !self.may_read_disk() || !self.reads.has_free_consumer_slot() => {
+            None if !self.may_read_segment_files() || !self.disk_reads.has_free_consumer_slot() => {
                 CommittedRead::Busy
             }
-            None => match self.index.plan_for_consumer(from, bytes_max, end) {
-                Some(plan) => CommittedRead::Pending(self.start_read(plan, PendingRead::Consumer)),
+            None => match self.segment_index.plan_for_consumer(from, bytes_max, end) {
+                Some(plan) => {
+                    CommittedRead::Pending(self.start_disk_read(plan, PendingRead::Consumer))
+                }
                 None => CommittedRead::AtEnd,
             },
         }
@@ -120,13 +124,14 @@ impl Replica {
 
     /// Returns whether a consumer can get the record at `offset` without a disk read.
     pub(crate) fn serves_from_memory(&self, offset: Offset) -> bool {
-        offset >= self.segments_served_from() && self.tail.read(offset, 0, offset).is_some()
+        offset >= self.first_offset_from_segments()
+            && self.log_tail.read(offset, 0, offset).is_some()
     }
 
     /// Reads the batch that contains the committed record at `offset`. The record may be missing if
     /// it was overwritten and compacted away.
-    pub(crate) fn read_batch_at(&mut self, offset: Offset) -> CommittedRead {
-        match self.tail.read(offset, 1, self.raft.log_end_offset()) {
+    pub(crate) fn read_batch_at_offset(&mut self, offset: Offset) -> CommittedRead {
+        match self.log_tail.read(offset, 1, self.raft.log_end_offset()) {
             Some(batch) => CommittedRead::Records(batch),
             None => self.read_below(offset, 1, self.raft.high_watermark()),
         }
@@ -135,11 +140,13 @@ impl Replica {
     /// Starts reading the snapshot's records from `from` up to where the segments take over.
     fn read_snapshot(&mut self, id: ReadId, from: Offset, bytes_max: usize) {
         let snapshot = self.snapshots.newest().expect("it has what is asked for");
-        let below = self.segments_served_from();
+        let below = self.first_offset_from_segments();
         let read = PendingRead::Compacted { below, bytes_max };
-        self.reads.resume(id, self.raft.generation(), read);
-        let read = SnapshotRead::records(self.index.dir(), snapshot, from, below, bytes_max);
-        self.emit(Work::ReadSnapshot(id, read));
+        self.disk_reads
+            .register_follow_up_read(id, self.raft.generation(), read);
+        let read =
+            SnapshotRead::records(self.segment_index.dir(), snapshot, from, below, bytes_max);
+        self.emit_work(Work::ReadSnapshot(id, read));
     }
 
     /// Completes a consumer's snapshot read. If it found no records, continues with the segments.
@@ -157,20 +164,23 @@ impl Replica {
             }
             Ok(records) if !records.is_empty() => Ok(records),
             // A newer snapshot covers more of the log by now.
-            Ok(_) if below < self.segments_served_from() => {
+            Ok(_) if below < self.first_offset_from_segments() => {
                 return self.read_snapshot(id, below, bytes_max);
             }
             Ok(_) => {
                 let start = below;
-                let end = self.visible_end().unwrap_or_default();
-                match self.tail.read(start, bytes_max, end) {
+                let end = self.consumer_high_watermark().unwrap_or_default();
+                match self.log_tail.read(start, bytes_max, end) {
                     Some(parts) => Ok(parts.concat().into()),
-                    None if !self.may_read_disk() => Err(ErrorCode::KAFKA_STORAGE_ERROR),
-                    None => match self.index.plan_for_consumer(start, bytes_max, end) {
+                    None if !self.may_read_segment_files() => Err(ErrorCode::KAFKA_STORAGE_ERROR),
+                    None => match self.segment_index.plan_for_consumer(start, bytes_max, end) {
                         Some(plan) => {
-                            self.reads
-                                .resume(id, self.raft.generation(), PendingRead::Consumer);
-                            return self.emit(Work::Read(id, plan));
+                            self.disk_reads.register_follow_up_read(
+                                id,
+                                self.raft.generation(),
+                                PendingRead::Consumer,
+                            );
+                            return self.emit_work(Work::Read(id, plan));
                         }
                         None => Ok(Bytes::new()),
                     },

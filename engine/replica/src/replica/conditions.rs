@@ -13,17 +13,18 @@
 use super::derived::KeyIndex;
 use super::{ProduceError, Produced, Replica};
 use crate::now::Now;
-use crate::work::batch_keys::{BatchKeys, ENTRIES_MAX};
+use crate::work::batch_keys::{BatchKeys, KEYS_AND_CONDITIONS_MAX};
 use quorate_format::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchInfo, Cleanup, CleanupPolicy, Codec,
-    Condition, ConditionSettings, Conditions, FailedCondition, LoggedRefusal,
+    Condition, ConditionSettings, ConditionSupport, FailedCondition, RefusedBatchRecord,
 };
-use quorate_raft::{CONDITIONS_IN_LOG, Offset, VoterChangeError};
+use quorate_raft::{LOG_VERSION_CONDITIONAL_APPENDS, Offset, VoterChangeError};
 use quorate_storage::tail::NewBatch;
 use std::ops::RangeInclusive;
 
-const MISSPELT: &str = "a header name resembles a condition, but is not a valid one. Use \
-                        quorate.if.offset, .absent, .other, .end or .part, or rename the header";
+const MISSPELT_CONDITION_MESSAGE: &str = "a header name resembles a condition, but is not a valid \
+                        one. Use quorate.if.offset, .absent, .other, .end or .part, or rename the \
+                        header";
 
 /// The reason why a validated batch was not appended.
 #[derive(Debug, thiserror::Error)]
@@ -48,28 +49,37 @@ pub(crate) enum AppendError {
 impl Replica {
     /// Returns the latest condition settings in the log, whether committed or not.
     pub(crate) fn condition_settings(&self) -> ConditionSettings {
-        self.derived.replay.state().conditions.unwrap_or_default()
+        self.derived
+            .replay
+            .state()
+            .condition_settings
+            .unwrap_or_default()
     }
 
     /// Returns the effective level of condition support.
     ///
     /// Key conditions are unavailable with `cleanup.policy=delete`. That combination can occur
     /// temporarily, because changing both settings takes two records.
-    pub(super) fn served_conditions(&self) -> Conditions {
-        match self.condition_settings().conditions {
-            Conditions::On if self.cleanup_policy().cleanup == Cleanup::Delete => Conditions::End,
+    pub(super) fn supported_conditions(&self) -> ConditionSupport {
+        match self.condition_settings().support_level {
+            ConditionSupport::On if self.cleanup_policy().cleanup == Cleanup::Delete => {
+                ConditionSupport::End
+            }
             conditions => conditions,
         }
     }
 
     /// Returns an error message for the client if the log is known not to support the `needed`
     /// conditions.
-    pub(crate) fn lacks_conditions(&self, needed: Conditions) -> Option<&'static str> {
+    pub(crate) fn unsupported_conditions_message(
+        &self,
+        needed: ConditionSupport,
+    ) -> Option<&'static str> {
         self.derived_state()
-            .filter(|_| !self.awaits_first_conditions())?;
-        match self.served_conditions() {
+            .filter(|_| !self.awaits_initial_condition_config())?;
+        match self.supported_conditions() {
             served if served >= needed => None,
-            Conditions::Off => Some(
+            ConditionSupport::Off => Some(
                 "conditions and reads by key are switched off. Switch them on with: quorate \
                  quorum policy --set conditions=on",
             ),
@@ -83,7 +93,7 @@ impl Replica {
 
     /// Appends new condition settings, and `policy` if it has changed. The change is complete once
     /// the returned offset is committed.
-    pub(crate) fn change_conditions(
+    pub(crate) fn change_condition_settings(
         &mut self,
         now: Now,
         settings: ConditionSettings,
@@ -93,7 +103,7 @@ impl Replica {
         if changes_policy && !self.raft.has_voters_in_log() {
             return self.change_policy(now, policy);
         }
-        self.prepare_log_version(now, CONDITIONS_IN_LOG)?;
+        self.prepare_log_version_upgrade(now, LOG_VERSION_CONDITIONAL_APPENDS)?;
         if changes_policy {
             self.change_policy(now, policy)?;
         }
@@ -105,7 +115,7 @@ impl Replica {
         now: Now,
         settings: ConditionSettings,
     ) -> Result<Offset, VoterChangeError> {
-        let placed = self.append_as_leader(now, &settings.batch(now.wall_ms), 1);
+        let placed = self.append_as_leader(now, &settings.to_control_batch(now.wall_ms), 1);
         self.apply_condition_settings();
         Ok(placed.map_err(VoterChangeError::NotLeader)?.start)
     }
@@ -125,72 +135,83 @@ impl Replica {
         let base = self.raft.log_end_offset();
         if let Some(keys) = hashed {
             self.check_conditions(keys, info.count)?;
-        } else if info.codec == Codec::None && (has_conditions || self.derived.keys.index.is_some())
+        } else if info.codec == Codec::None
+            && (has_conditions || self.derived.key_indexer.index.is_some())
         {
             let header = BatchHeader::parse(batch)?;
-            let hasher = self.derived.keys.hasher;
-            let mut keys = std::mem::take(&mut self.derived.keys.scratch);
-            keys.read(
+            let hasher = self.derived.key_indexer.hasher;
+            let mut keys = std::mem::take(&mut self.derived.key_indexer.batch_keys_buffer);
+            keys.parse_records(
                 hasher,
                 &header,
                 &batch[BATCH_HEADER_BYTES..],
-                Some(ENTRIES_MAX),
+                Some(KEYS_AND_CONDITIONS_MAX),
             )?;
             let checked = self.check_conditions(&keys, info.count);
-            self.derived.keys.scratch = keys;
+            self.derived.key_indexer.batch_keys_buffer = keys;
             checked?;
         }
         let produced = self.append_produced(now, new, &info);
-        Ok(produced.inspect_err(|_| self.derived.keys.on_truncate(base))?)
+        Ok(produced.inspect_err(|_| self.derived.key_indexer.on_truncate(base))?)
     }
 
     /// Checks the conditions of a batch of `count` records that is about to be appended. On
     /// success, also adds its keys to the key index if that is up to date.
     fn check_conditions(&mut self, keys: &BatchKeys, count: i32) -> Result<(), AppendError> {
-        if let Some(record) = keys.misspelt {
+        if let Some(record) = keys.misspelt_condition_record {
             self.derived_state().ok_or(AppendError::NotReady)?;
-            if self.served_conditions() != Conditions::Off {
+            if self.supported_conditions() != ConditionSupport::Off {
                 let index = record.cast_signed();
-                let fault = MISSPELT;
+                let fault = MISSPELT_CONDITION_MESSAGE;
                 return Err(BatchError::Record { index, fault }.into());
             }
         }
-        let is_indexed = self.current_keys().is_some();
+        let is_indexed = self.up_to_date_key_index().is_some();
         let needs = keys
             .conditions
             .iter()
             .map(|(_, condition)| match condition {
-                Condition::End(_) | Condition::Part { .. } => Conditions::End,
-                _ => Conditions::On,
+                Condition::End(_) | Condition::Part { .. } => ConditionSupport::End,
+                _ => ConditionSupport::On,
             });
         if let Some(needed) = needs.max() {
-            if let Some(text) = self.lacks_conditions(needed) {
+            if let Some(text) = self.unsupported_conditions_message(needed) {
                 return Err(AppendError::NotServed(text));
             }
-            if self.derived_state().is_none() || needed == Conditions::On && !is_indexed {
+            if self.derived_state().is_none() || needed == ConditionSupport::On && !is_indexed {
                 return Err(AppendError::NotReady);
             }
         }
         let base = self.raft.log_end_offset();
-        let max = self.condition_settings().keys_max;
+        let max = self.condition_settings().live_keys_max;
         let data_end = self.derived.replay.state().data_end.min(base);
         // Offsets in the gap after a restore belong to lost records, so they must not match.
-        let restored = self.snapshot().filter(|_| self.raft.history().origin != 0);
+        let restored = self
+            .snapshot()
+            .filter(|_| self.raft.history_id().restore_origin_id != 0);
         let known_from = restored.map_or(data_end, |info| {
-            info.tombstones_from.min(info.id.offset).max(data_end)
+            info.tombstones_kept_from_offset
+                .min(info.id.offset)
+                .max(data_end)
         });
-        check_position_conditions(keys, data_end, known_from..=base)
+        check_log_position_conditions(keys, data_end, known_from..=base)
             .map_err(AppendError::Failed)?;
-        let Some(index) = self.derived.keys.index.as_mut().filter(|_| is_indexed) else {
+        let Some(index) = self
+            .derived
+            .key_indexer
+            .index
+            .as_mut()
+            .filter(|_| is_indexed)
+        else {
             return Ok(());
         };
-        let before = index.count();
-        check_keys(keys, index).map_err(AppendError::Failed)?;
-        if index.count() > before.max(usize::try_from(max).unwrap_or(usize::MAX)) {
+        let before = index.key_count();
+        check_key_conditions(keys, index).map_err(AppendError::Failed)?;
+        if index.key_count() > before.max(usize::try_from(max).unwrap_or(usize::MAX)) {
             assert!(index.truncate(base), "the last batch can be undone");
             return Err(AppendError::TooManyKeys(max));
         }
-        index.advance(Offset(base.0 + i64::from(count)));
+        index.advance_indexed_end(Offset(base.0 + i64::from(count)));
         Ok(())
     }
 
@@ -198,28 +219,29 @@ impl Replica {
     ///
     /// A failed condition is logged even on a full disk, because its batch had already passed the
     /// space check.
-    pub(crate) fn log_refusal(
+    pub(crate) fn append_refusal_record(
         &mut self,
         now: Now,
-        refusal: &LoggedRefusal,
+        refusal: &RefusedBatchRecord,
     ) -> Result<Option<Offset>, ProduceError> {
         let is_kept = || {
             refusal.producer_id >= 0
-                && self.served_conditions() != Conditions::Off
+                && self.supported_conditions() != ConditionSupport::Off
                 && !self.lacks_disk_space()
-                && self.exhausted_quota().is_none()
+                && self.quota_if_exhausted().is_none()
         };
-        if refusal.failed.is_none() && !is_kept() || !self.has_space_for_refusals() {
+        if refusal.failed_condition.is_none() && !is_kept() || !self.has_space_for_refusal_records()
+        {
             return Ok(None);
         }
-        let placed = self.append_as_leader(now, &refusal.batch(now.wall_ms), 1);
+        let placed = self.append_as_leader(now, &refusal.to_control_batch(now.wall_ms), 1);
         Ok(Some(placed.map_err(ProduceError::NotLeader)?.start))
     }
 }
 
 /// Checks the `quorate.if.end` and `quorate.if.part` conditions. An expected end matches if it
 /// equals `data_end` or lies in `ends`.
-fn check_position_conditions(
+fn check_log_position_conditions(
     keys: &BatchKeys,
     data_end: Offset,
     ends: RangeInclusive<Offset>,
@@ -247,11 +269,12 @@ fn check_position_conditions(
 
 /// Checks a batch's key conditions, and adds it to `index` if they hold. Each record sees the
 /// earlier records of the batch, because client libraries merge unrelated sends.
-fn check_keys(keys: &BatchKeys, index: &mut KeyIndex) -> Result<(), FailedCondition> {
-    let (base, mut changes) = (index.end(), &keys.changes[..]);
+fn check_key_conditions(keys: &BatchKeys, index: &mut KeyIndex) -> Result<(), FailedCondition> {
+    let (base, mut changes) = (index.indexed_end_offset(), &keys.key_changes[..]);
     for &(record, condition) in &keys.conditions {
-        let (earlier, rest) = changes.split_at(changes.partition_point(|one| one.record < record));
-        index.apply(base, keys, earlier);
+        let (earlier, rest) =
+            changes.split_at(changes.partition_point(|one| one.offset_delta < record));
+        index.apply_key_changes(base, keys, earlier);
         changes = rest;
         let (key, expected) = match condition {
             Condition::Offset(offset) => (changes[0].key, Some(offset)),
@@ -268,6 +291,6 @@ fn check_keys(keys: &BatchKeys, index: &mut KeyIndex) -> Result<(), FailedCondit
             ));
         }
     }
-    index.apply(base, keys, changes);
+    index.apply_key_changes(base, keys, changes);
     Ok(())
 }

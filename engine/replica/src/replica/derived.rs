@@ -16,38 +16,38 @@ mod voter_details;
 
 use crate::now::Now;
 pub(super) use key_index::KeyIndex;
-use keys::Keys;
-pub(super) use log_parts::NeededSlice;
-use policies::Policies;
+use keys::KeyIndexer;
+pub(super) use log_parts::SliceToScan;
+use policies::CleanupPolicyHistory;
 use quorate_format::BatchHeader;
 use quorate_raft::Offset;
 use quorate_storage::{DerivedState, LoggedSet, voters_in};
-use replay::Replay;
-pub(super) use replay::STEP_BYTES;
+pub(super) use replay::REPLAY_BYTES_PER_ITERATION;
+use replay::StateReplay;
 use voter_details::VoterDetails;
 
-pub(crate) struct Derived {
-    pub replay: Replay,
+pub(crate) struct LogDerivedState {
+    pub replay: StateReplay,
     pub voters: VoterDetails,
-    pub policies: Policies,
-    pub keys: Keys,
+    pub cleanup_policies: CleanupPolicyHistory,
+    pub key_indexer: KeyIndexer,
 }
 
-impl Derived {
+impl LogDerivedState {
     /// Initializes from `state`, the derived state at log offset `end`. An in-memory checkpoint is
     /// taken about every `copy_interval` bytes.
     pub(super) fn new(now: Now, state: DerivedState, end: Offset, copy_interval: usize) -> Self {
         Self {
-            replay: Replay::new(now, state, end, copy_interval),
+            replay: StateReplay::new(now, state, end, copy_interval),
             voters: VoterDetails::default(),
-            policies: Policies::default(),
-            keys: Keys::default(),
+            cleanup_policies: CleanupPolicyHistory::default(),
+            key_indexer: KeyIndexer::default(),
         }
     }
 
     /// Applies a voter set record, including any cleanup policy that it carries.
     pub(crate) fn note_set(&mut self, set: &LoggedSet) {
-        self.policies.apply_voter_set(set);
+        self.cleanup_policies.apply_voter_set(set);
         self.voters.apply_voter_set(set);
     }
 
@@ -58,26 +58,26 @@ impl Derived {
             self.note_set(&set);
         }
         self.replay.on_append(now, header, batch);
-        self.keys.on_append(header, batch);
+        self.key_indexer.on_append(header, batch);
     }
 
     pub(super) fn on_truncate(&mut self, log_start: Offset, end: Offset) {
-        self.policies.on_truncate(end);
-        self.keys.on_truncate(end);
+        self.cleanup_policies.on_truncate(end);
+        self.key_indexer.on_truncate(end);
         self.replay.on_truncate(log_start, end);
     }
 
     /// Resets the derived state after a snapshot ending at `end` has replaced the log.
-    pub(super) fn on_replace(
+    pub(super) fn on_log_replaced(
         &mut self,
         now: Now,
         end: Offset,
         state: DerivedState,
         voters: Option<&LoggedSet>,
     ) {
-        self.replay.restart(now, end, state);
-        self.keys.clear();
-        self.policies = Policies::default();
+        self.replay.reset_to_snapshot(now, end, state);
+        self.key_indexer.clear();
+        self.cleanup_policies = CleanupPolicyHistory::default();
         if let Some(set) = voters {
             self.note_set(set);
         }

@@ -1,7 +1,7 @@
 //! Responses to the Fetches of other replicas, with records from memory or from the disk.
 
 use super::catch_up::DiskRead;
-use super::{PendingRead, Replica, end_of_batches};
+use super::{PendingRead, Replica, batches_end_offset};
 use crate::work::Work;
 use bytes::Bytes;
 use quorate_raft::{
@@ -9,10 +9,10 @@ use quorate_raft::{
 };
 
 impl Replica {
-    /// See [`Raft::hold_records`](quorate_raft::Raft::hold_records).
+    /// See [`Raft::set_withholding_records`](quorate_raft::Raft::set_withholding_records).
     #[doc(hidden)]
-    pub fn hold_records(&mut self, holds: bool) {
-        self.raft.hold_records(holds);
+    pub fn set_withholding_records(&mut self, holds: bool) {
+        self.raft.set_withholding_records(holds);
     }
 
     /// Sends a Fetch response with records from memory, or starts a disk read for them.
@@ -28,28 +28,28 @@ impl Replica {
         let mut records = Vec::new();
         if let Some(from) = response.records_from {
             let bytes_max = usize::try_from(max_bytes).unwrap_or(0);
-            match self.tail.lend(from, bytes_max, end) {
+            match self.log_tail.lend(from, bytes_max, end) {
                 Some(parts) => records = parts,
                 // An error makes the replica ask again after its backoff.
-                None if !self.may_read_disk() || !self.reads.has_free_slot() => {
+                None if !self.may_read_segment_files() || !self.disk_reads.has_free_slot() => {
                     response.error = ErrorCode::UNKNOWN_SERVER_ERROR;
                 }
                 None => {
-                    let bytes_max = self.catch_up.bytes_max(now, bytes_max);
-                    if let Some(plan) = self.index.plan(from, bytes_max, end) {
-                        let id = self.note_read(PendingRead::Replica {
+                    let bytes_max = self.catch_up.allowed_read_bytes(now, bytes_max);
+                    if let Some(plan) = self.segment_index.plan(from, bytes_max, end) {
+                        let id = self.register_pending_read(PendingRead::Replica {
                             token,
                             response,
                             tell_end,
                         });
-                        self.start_paced_read(now, id, DiskRead::Log(plan));
+                        self.start_throttled_read(now, id, DiskRead::Log(plan));
                         return;
                     }
                 }
             }
-            self.report_response_end(token, &mut response, tell_end, &records);
+            self.report_response_end_offset(token, &mut response, tell_end, &records);
         }
-        self.emit(Work::Respond(token, Response::Fetch(response), records));
+        self.emit_work(Work::Respond(token, Response::Fetch(response), records));
     }
 
     pub(super) fn respond_from_disk(
@@ -63,7 +63,7 @@ impl Replica {
         let mut parts = Vec::new();
         match records {
             Ok(bytes) if leads => {
-                self.catch_up.on_sent(bytes.len());
+                self.catch_up.on_bytes_sent(bytes.len());
                 parts.push(bytes);
             }
             Ok(_) => {
@@ -72,14 +72,14 @@ impl Replica {
             }
             Err(error) => response.error = error,
         }
-        self.report_response_end(token, &mut response, tell_end, &parts);
+        self.report_response_end_offset(token, &mut response, tell_end, &parts);
         let response = Response::Fetch(response);
-        self.emit(Work::Respond(token, response, parts));
+        self.emit_work(Work::Respond(token, response, parts));
     }
 
     /// Tells the follower and the Raft core where a response's records end, so that a fetch session
     /// continues from there.
-    pub(super) fn report_response_end(
+    pub(super) fn report_response_end_offset(
         &mut self,
         token: RequestToken,
         response: &mut FetchResponse,
@@ -89,7 +89,7 @@ impl Replica {
         let Some(replica) = replica else {
             return;
         };
-        if let Some(end) = records.last().and_then(|last| end_of_batches(last)) {
+        if let Some(end) = records.last().and_then(|last| batches_end_offset(last)) {
             response.next_offset = Some(end);
         }
         if let Some(end) = response.next_offset {

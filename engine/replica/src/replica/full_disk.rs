@@ -15,7 +15,7 @@ pub const FULL_DISK_RETRY_MS: u64 = 1000;
 
 /// The most recent request to persist the election state, kept for retries.
 #[derive(Debug, Default)]
-pub(super) struct LastElection {
+pub(super) struct ElectionStateWrite {
     pending_write: Option<(ElectionSeq, ElectionState)>,
     /// When to retry the write after it failed on a full disk.
     retry_at: Option<Instant>,
@@ -26,8 +26,8 @@ impl Replica {
     #[doc(hidden)]
     pub fn set_may_lead(&mut self, now: Now, may_lead: bool) {
         self.raft.set_may_lead(may_lead);
-        self.raft.on_tick(now.instant, &mut self.outputs);
-        self.process_outputs(now);
+        self.raft.on_tick(now.instant, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
     }
 
     /// Returns whether the disk lacks space for more records or for the next snapshot.
@@ -38,53 +38,53 @@ impl Replica {
 
     /// Returns whether the local disk is full, or too many other voters have full disks to commit.
     pub(super) fn lacks_disk_space(&self) -> bool {
-        self.raft.is_disk_full() || self.raft.is_majority_full()
+        self.raft.is_disk_full() || self.raft.is_majority_out_of_disk_space()
     }
 
-    pub(super) fn on_disk_space(&mut self, now: Now, has_room: bool) {
-        self.space.is_log_full = !has_room;
+    pub(super) fn on_disk_space_changed(&mut self, now: Now, has_room: bool) {
+        self.disk_space.is_log_disk_full = !has_room;
         self.report_disk_space(now);
     }
 
     /// Notifies the Raft core if the disk has become full or has recovered. Lack of space for the
     /// next snapshot also counts as full.
     pub(super) fn report_disk_space(&mut self, now: Now) {
-        let has_room = !self.space.is_full();
+        let has_room = !self.disk_space.is_full();
         if has_room != self.raft.is_disk_full() {
             return;
         }
         self.raft
-            .on_disk_room(now.instant, has_room, &mut self.outputs);
-        self.process_outputs(now);
+            .on_disk_room(now.instant, has_room, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
     }
 
     pub(super) fn persist_election(&mut self, seq: ElectionSeq, election: ElectionState) {
-        self.last_election = LastElection {
+        self.election_state_write = ElectionStateWrite {
             pending_write: Some((seq, election)),
             retry_at: None,
         };
-        self.emit(Work::PersistElection(seq, election));
+        self.emit_work(Work::PersistElection(seq, election));
     }
 
     /// Schedules a retry for election state `seq` after the disk was full, unless a newer state
     /// supersedes it.
     pub fn on_election_found_no_room(&mut self, now: Now, seq: ElectionSeq) {
-        let last = &mut self.last_election;
+        let last = &mut self.election_state_write;
         if last.pending_write.is_some_and(|(asked, _)| asked == seq) {
             last.retry_at = Some(now.instant.plus_ms(FULL_DISK_RETRY_MS));
         }
     }
 
-    pub(super) fn save_election_again(&mut self, now: Now) {
-        let last = &mut self.last_election;
+    pub(super) fn retry_election_state_write(&mut self, now: Now) {
+        let last = &mut self.election_state_write;
         if last.retry_at.is_some_and(|at| at <= now.instant) {
             last.retry_at = None;
             let (seq, election) = last.pending_write.expect("it found no room");
-            self.emit(Work::PersistElection(seq, election));
+            self.emit_work(Work::PersistElection(seq, election));
         }
     }
 
-    pub(super) fn election_deadline(&self) -> Option<Instant> {
-        self.last_election.retry_at
+    pub(super) fn election_write_retry_at(&self) -> Option<Instant> {
+        self.election_state_write.retry_at
     }
 }

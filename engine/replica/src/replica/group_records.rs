@@ -10,22 +10,22 @@ use quorate_raft::{ErrorCode, Offset, Role};
 use quorate_storage::{GroupMembers, GroupOffsets};
 
 /// Minimum quota for consumer group records, however small `log.max.bytes` is.
-const LOG_BYTES_MIN: u64 = 1 << 20;
+const GROUP_QUOTA_BYTES_MIN: u64 = 1 << 20;
 
 /// Consumer group offsets and storage usage, for monitoring.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-pub struct GroupReport {
+pub struct ConsumerGroupReport {
     /// The committed offset of each group.
     pub offsets: GroupOffsets,
     /// The size of the stored group memberships, in bytes.
-    pub members_bytes: usize,
+    pub membership_bytes: usize,
     /// The size of all consumer group records in the log, in bytes.
     pub log_bytes: u64,
     /// The quota for consumer group records, if there is one.
     pub log_bytes_max: Option<u64>,
     /// The log's earliest and latest offsets. Reported only by the leader.
-    pub range: Option<(Offset, Offset)>,
+    pub log_offset_range: Option<(Offset, Offset)>,
 }
 
 impl Replica {
@@ -42,10 +42,10 @@ impl Replica {
         if self.lacks_disk_space() {
             return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         }
-        if offset.is_some() && self.are_group_records_full() {
+        if offset.is_some() && self.is_group_quota_exhausted() {
             return Err(ErrorCode::POLICY_VIOLATION);
         }
-        self.append_for_group(now, &group_offset_batch(group, offset, now.wall_ms))
+        self.append_consumer_group_batch(now, &group_offset_batch(group, offset, now.wall_ms))
     }
 
     /// Appends the membership of `group` if it has changed. Returns whether it could be stored.
@@ -73,59 +73,64 @@ impl Replica {
             return is_alone.then_some(false).ok_or(ErrorCode::NOT_COORDINATOR);
         }
         let has_room = members.is_empty()
-            || stored.bytes_with(group, members) <= GroupMembers::BYTES_MAX
-                && !self.are_group_records_full();
+            || stored.encoded_bytes_after_update(group, members) <= GroupMembers::ENCODED_BYTES_MAX
+                && !self.is_group_quota_exhausted();
         let members = if has_room { members } else { &[] };
         if stored.get(group) != members {
-            self.append_for_group(now, &group_members_batch(group, members, now.wall_ms))?;
+            self.append_consumer_group_batch(
+                now,
+                &group_members_batch(group, members, now.wall_ms),
+            )?;
         }
         Ok(has_room)
     }
 
-    fn append_for_group(&mut self, now: Now, batch: &[u8]) -> Result<(), ErrorCode> {
+    fn append_consumer_group_batch(&mut self, now: Now, batch: &[u8]) -> Result<(), ErrorCode> {
         let placed = self.append_as_leader(now, batch, 1);
-        self.group_records_end = placed.map_err(|_| ErrorCode::NOT_COORDINATOR)?.end;
+        self.consumer_group_records_end = placed.map_err(|_| ErrorCode::NOT_COORDINATOR)?.end;
         Ok(())
     }
 
     /// Returns the high watermark needed to commit all group records that this leader has appended.
-    pub(crate) fn group_records_end(&self) -> Offset {
-        self.group_records_end
+    pub(crate) fn consumer_group_records_end(&self) -> Offset {
+        self.consumer_group_records_end
     }
 
     /// Returns the size of the consumer group records from `start` on. May slightly underestimate.
-    pub(super) fn group_bytes_from(&self, start: Offset) -> u64 {
+    pub(super) fn group_record_bytes_from_offset(&self, start: Offset) -> u64 {
         self.derived.replay.state().group_bytes_from(start)
     }
 
-    fn group_log_bytes_max(&self) -> Option<u64> {
-        self.log_bytes_max.map(|max| max.max(LOG_BYTES_MIN))
+    fn group_records_quota_bytes(&self) -> Option<u64> {
+        self.log_bytes_max.map(|max| max.max(GROUP_QUOTA_BYTES_MIN))
     }
 
-    fn are_group_records_full(&self) -> bool {
-        let max = self.group_log_bytes_max();
-        max.is_some_and(|max| self.group_bytes_from(self.quota_start_offset()) >= max)
+    fn is_group_quota_exhausted(&self) -> bool {
+        let max = self.group_records_quota_bytes();
+        max.is_some_and(|max| self.group_record_bytes_from_offset(self.quota_start_offset()) >= max)
     }
 
-    pub(super) fn has_space_for_refusals(&self) -> bool {
-        let max = self.group_log_bytes_max();
-        max.is_none_or(|max| self.group_bytes_from(self.quota_start_offset()) < max / 2)
+    pub(super) fn has_space_for_refusal_records(&self) -> bool {
+        let max = self.group_records_quota_bytes();
+        max.is_none_or(|max| {
+            self.group_record_bytes_from_offset(self.quota_start_offset()) < max / 2
+        })
     }
 
     /// Returns consumer group offsets and storage usage, for monitoring.
     #[doc(hidden)]
     #[must_use]
-    pub fn group_report(&self) -> GroupReport {
+    pub fn consumer_group_report(&self) -> ConsumerGroupReport {
         let states = self.derived.replay.state();
         let latest = self
             .latest_offset()
             .filter(|_| self.raft.role() == Role::Leader);
-        GroupReport {
+        ConsumerGroupReport {
             offsets: states.group_offsets.clone(),
-            members_bytes: states.group_members.bytes(),
-            log_bytes: self.group_bytes_from(self.quota_start_offset()),
-            log_bytes_max: self.group_log_bytes_max(),
-            range: latest.map(|latest| (self.listed_earliest_offset(latest), latest)),
+            membership_bytes: states.group_members.encoded_bytes(),
+            log_bytes: self.group_record_bytes_from_offset(self.quota_start_offset()),
+            log_bytes_max: self.group_records_quota_bytes(),
+            log_offset_range: latest.map(|latest| (self.earliest_for_list_offsets(latest), latest)),
         }
     }
 }

@@ -6,11 +6,11 @@ use std::fmt;
 
 /// Maximum lag behind the leader's high watermark at which a follower counts as caught up.
 #[doc(hidden)]
-pub const CAUGHT_UP_WITHIN_MS: u64 = 10_000;
+pub const CAUGHT_UP_LAG_MAX_MS: u64 = 10_000;
 
 /// Time without flush progress after which the disk counts as stalled.
 #[doc(hidden)]
-pub const DISK_STALLED_MS: u64 = 2_000;
+pub const DISK_STALL_THRESHOLD_MS: u64 = 2_000;
 
 /// The health of a node and its quorum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub enum Fault {
 impl Health {
     /// Marks the node as not up to date, and sets `fault` unless another fault is already set.
     #[doc(hidden)]
-    pub fn note_outdated_state(&mut self, fault: Fault) {
+    pub fn mark_out_of_date(&mut self, fault: Fault) {
         self.fault.get_or_insert(fault);
         self.is_current = false;
     }
@@ -72,7 +72,7 @@ impl Fault {
     /// Returns whether this fault is a full or stalled local disk.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_of_disk(self) -> bool {
+    pub fn is_disk_fault(self) -> bool {
         matches!(self, Self::DiskFull | Self::DiskStalled)
     }
 }
@@ -112,36 +112,41 @@ impl fmt::Display for Fault {
 }
 
 /// The observations from which a node's faults follow. [`Health`] and `/readyz` both judge a node
-/// through [`Signs::faults`].
+/// through [`HealthIndicators::faults`].
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
-pub struct Signs {
-    pub leads: bool,
-    pub hears_leader: bool,
+pub struct HealthIndicators {
+    pub is_leader: bool,
+    pub has_leader_contact: bool,
     pub has_majority: bool,
     /// The time since the node was last caught up with a leader, if it ever was.
-    pub behind_ms: Option<u64>,
+    pub replication_lag_ms: Option<u64>,
     /// The time for which pending writes have made no progress, if there are any.
-    pub stalled_ms: Option<u64>,
+    pub disk_stalled_ms: Option<u64>,
     pub is_disk_full: bool,
-    pub is_majority_full: bool,
-    pub repair: RepairState,
-    pub snapshots_fail: bool,
+    pub is_majority_disk_full: bool,
+    pub repair_state: RepairState,
+    pub are_snapshots_failing: bool,
 }
 
-impl Signs {
+impl HealthIndicators {
     /// Returns the node's faults, beginning with the most severe.
     pub fn faults(&self) -> impl Iterator<Item = Fault> {
-        let is_behind = self.behind_ms.is_none_or(|ms| ms > CAUGHT_UP_WITHIN_MS);
+        let is_behind = self
+            .replication_lag_ms
+            .is_none_or(|ms| ms > CAUGHT_UP_LAG_MAX_MS);
         [
             (self.is_disk_full, Fault::DiskFull),
-            (self.stalled_ms > Some(DISK_STALLED_MS), Fault::DiskStalled),
-            (!self.leads && !self.hears_leader, Fault::NoLeader),
-            (self.leads && !self.has_majority, Fault::NoMajority),
-            (self.is_majority_full, Fault::MajorityFull),
-            (self.repair == RepairState::Lacking, Fault::Damaged),
-            (!self.leads && is_behind, Fault::Behind),
-            (self.snapshots_fail, Fault::SnapshotsFail),
+            (
+                self.disk_stalled_ms > Some(DISK_STALL_THRESHOLD_MS),
+                Fault::DiskStalled,
+            ),
+            (!self.is_leader && !self.has_leader_contact, Fault::NoLeader),
+            (self.is_leader && !self.has_majority, Fault::NoMajority),
+            (self.is_majority_disk_full, Fault::MajorityFull),
+            (self.repair_state == RepairState::Lacking, Fault::Damaged),
+            (!self.is_leader && is_behind, Fault::Behind),
+            (self.are_snapshots_failing, Fault::SnapshotsFail),
         ]
         .into_iter()
         .filter_map(|(has, fault)| has.then_some(fault))
@@ -149,7 +154,7 @@ impl Signs {
 
     /// Returns whether the node has `fault`.
     #[must_use]
-    pub fn has(&self, fault: Fault) -> bool {
+    pub fn has_fault(&self, fault: Fault) -> bool {
         self.faults().any(|found| found == fault)
     }
 }
@@ -157,38 +162,38 @@ impl Signs {
 /// Tracks replication lag and flush progress over time, for health checks.
 #[doc(hidden)]
 #[derive(Debug, Default)]
-pub struct Vitals {
+pub struct HealthMonitor {
     /// The latest time at which the replica is known to have been caught up with its leader.
     pub caught_up_at: Option<Instant>,
     /// Since when unflushed records have been waiting without any flush progress.
     pub unflushed_since: Option<Instant>,
-    flushed: Offset,
+    flushed_offset: Offset,
     /// A leader high watermark that the local log has not reached yet, and when it was received.
     awaited_high_watermark: Option<(Offset, Instant)>,
 }
 
-impl Vitals {
+impl HealthMonitor {
     /// Samples the replica's progress. Call this in every loop iteration.
     #[inline]
-    pub fn watch(&mut self, now: Instant, replica: &Replica) {
+    pub fn sample_progress(&mut self, now: Instant, replica: &Replica) {
         let raft = replica.raft();
         let end = raft.log_end_offset();
         match raft.following().filter(|leader| leader.has_fetched) {
-            Some(leader) => self.update_caught_up(now, end, leader.leader_high_watermark),
+            Some(leader) => self.update_caught_up_time(now, end, leader.leader_high_watermark),
             None => self.awaited_high_watermark = None,
         }
         let flushed = raft.flushed_offset();
         if flushed >= end {
             self.unflushed_since = None;
-        } else if self.unflushed_since.is_none() || flushed != self.flushed {
+        } else if self.unflushed_since.is_none() || flushed != self.flushed_offset {
             self.unflushed_since = Some(now);
         }
-        self.flushed = flushed;
+        self.flushed_offset = flushed;
     }
 
     /// Updates `caught_up_at`. Reaching an earlier high watermark also counts, because under full
     /// load a follower may never reach the latest one.
-    fn update_caught_up(&mut self, now: Instant, end: Offset, committed: Option<Offset>) {
+    fn update_caught_up_time(&mut self, now: Instant, end: Offset, committed: Option<Offset>) {
         if let Some((_, at)) = self
             .awaited_high_watermark
             .take_if(|(awaited, _)| *awaited <= end)
@@ -206,28 +211,29 @@ impl Vitals {
     #[must_use]
     pub fn health(&self, now: Instant, replica: &Replica) -> Health {
         let raft = replica.raft();
-        let signs = Signs {
-            leads: raft.role() == Role::Leader,
-            hears_leader: raft.following().is_some_and(|leader| leader.has_fetched),
+        let signs = HealthIndicators {
+            is_leader: raft.role() == Role::Leader,
+            has_leader_contact: raft.following().is_some_and(|leader| leader.has_fetched),
             has_majority: raft.leads_for_sure(now) && raft.high_watermark().is_some(),
-            behind_ms: self.caught_up_at.map(|at| now.ms_since(at)),
-            stalled_ms: self.unflushed_since.map(|at| now.ms_since(at)),
+            replication_lag_ms: self.caught_up_at.map(|at| now.ms_since(at)),
+            disk_stalled_ms: self.unflushed_since.map(|at| now.ms_since(at)),
             is_disk_full: replica.is_disk_full(),
-            is_majority_full: raft.is_majority_full(),
-            repair: replica.repair_state(),
-            snapshots_fail: replica.snapshot_failures().reason.is_some(),
+            is_majority_disk_full: raft.is_majority_out_of_disk_space(),
+            repair_state: replica.repair_state(),
+            are_snapshots_failing: replica.snapshot_failures().reason.is_some(),
         };
         // A follower fetches only what comes after its flushed records.
-        let keeps_up =
-            signs.hears_leader && !signs.has(Fault::Behind) && !signs.has(Fault::DiskStalled);
+        let keeps_up = signs.has_leader_contact
+            && !signs.has_fault(Fault::Behind)
+            && !signs.has_fault(Fault::DiskStalled);
         Health {
             fault: signs.faults().next(),
             is_current: signs.has_majority || keeps_up,
             is_disk_full: replica.is_disk_full(),
-            uncounted_voters: raft.uncounted_voters(now).count(),
+            uncounted_voters: raft.voters_with_wrong_directory(now).count(),
             states_differ: replica
-                .machine_report()
-                .is_some_and(|own| own.differs_at.is_some()),
+                .state_machine_report()
+                .is_some_and(|own| own.divergence_offset.is_some()),
         }
     }
 }
@@ -238,10 +244,10 @@ mod tests {
 
     /// Simulates a minute at a constant `lag_ms`, and returns the resulting age of `caught_up_at`.
     fn age_ms(lag_ms: i64) -> Option<u64> {
-        let mut vitals = Vitals::default();
+        let mut vitals = HealthMonitor::default();
         for ms in (0..=60_000).step_by(100) {
             let now = Instant(0).plus_ms(i64::unsigned_abs(ms));
-            vitals.update_caught_up(now, Offset(ms), Some(Offset(ms + lag_ms)));
+            vitals.update_caught_up_time(now, Offset(ms), Some(Offset(ms + lag_ms)));
         }
         Some(Instant(0).plus_ms(60_000).ms_since(vitals.caught_up_at?))
     }
@@ -250,7 +256,7 @@ mod tests {
     fn follower_with_a_small_steady_lag_counts_as_caught_up() {
         assert_eq!(age_ms(0), Some(0));
         assert_eq!(age_ms(2_000), Some(2_000));
-        assert!(age_ms(11_000) > Some(CAUGHT_UP_WITHIN_MS));
+        assert!(age_ms(11_000) > Some(CAUGHT_UP_LAG_MAX_MS));
         assert_eq!(age_ms(90_000), None);
     }
 }

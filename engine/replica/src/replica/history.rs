@@ -2,7 +2,7 @@
 
 use super::Replica;
 use crate::now::Now;
-use quorate_raft::{HistoryWrite, Introduction, Request, RequestToken, Stamp};
+use quorate_raft::{HistoryWrite, Introduction, Request, RequestToken, SenderMetadata};
 
 #[doc(hidden)]
 impl Replica {
@@ -13,34 +13,34 @@ impl Replica {
         now: Now,
         token: RequestToken,
         sender: Option<&Introduction>,
-        stamp: Option<Stamp>,
+        stamp: Option<SenderMetadata>,
         request: &Request,
     ) {
         self.is_replication_only &= matches!(request, Request::Fetch(_));
-        let outputs = &mut self.outputs;
+        let outputs = &mut self.raft_outputs;
         self.raft
-            .on_stamped_request(now.instant, token, sender, stamp, request, outputs);
+            .on_peer_request(now.instant, token, sender, stamp, request, outputs);
         if matches!(request, Request::Fetch(fetch) if fetch.cleanup.is_some()) {
             self.adopt_reported_retention();
         }
-        self.process_outputs(now);
+        self.process_raft_outputs(now);
     }
 
     /// Tells the Raft core to defer to an existing cluster whose voters list this node as a member.
-    pub fn yield_to_older_quorum(&mut self, now: Now) {
+    pub fn defer_to_existing_cluster(&mut self, now: Now) {
         self.raft
-            .yield_to_quorum_of(now.instant, 0, &mut self.outputs);
-        self.process_outputs(now);
+            .step_down_for_existing_quorum(now.instant, 0, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
     }
 
     /// Returns the pending write of the history file, if any. Call this after each iteration, and
     /// report the result to
-    /// [`Member::on_history_written`](crate::member::Member::on_history_written).
-    pub fn next_history_write(&mut self, now: Now) -> Option<HistoryWrite> {
+    /// [`Member::on_history_file_written`](crate::member::Member::on_history_file_written).
+    pub fn next_history_file_write(&mut self, now: Now) -> Option<HistoryWrite> {
         self.raft.next_history_write(now.instant)
     }
 
-    pub(crate) fn on_history_written(&mut self, now: Now, has_succeeded: bool) {
+    pub(crate) fn on_history_file_written(&mut self, now: Now, has_succeeded: bool) {
         self.raft.on_history_written(now.instant, has_succeeded);
     }
 }

@@ -25,7 +25,7 @@ pub struct ReplicaOptions {
     pub catch_up_bytes_per_s: u64,
     /// The condition settings that the first leader writes to a new log. All voters must support
     /// them.
-    pub first_conditions: Option<ConditionSettings>,
+    pub initial_condition_settings: Option<ConditionSettings>,
 }
 
 impl Default for ReplicaOptions {
@@ -38,8 +38,8 @@ impl Default for ReplicaOptions {
             // As in Kafka.
             snapshot_interval_bytes: 20 << 20,
             log_bytes_max: None,
-            catch_up_bytes_per_s: quorate_raft::Pacer::BYTES_PER_S,
-            first_conditions: None,
+            catch_up_bytes_per_s: quorate_raft::Pacer::DEFAULT_BYTES_PER_S,
+            initial_condition_settings: None,
         }
     }
 }
@@ -50,9 +50,9 @@ pub struct StoredLog {
     /// The index of the log's segments.
     pub index: SegmentIndex,
     /// The derived state, including producers, at the end of the log.
-    pub producers: DerivedState,
+    pub derived_state: DerivedState,
     /// A checkpoint of the derived state at an earlier offset, to replay from after a truncation.
-    pub earlier_producers: Option<(Offset, DerivedState)>,
+    pub earlier_state_checkpoint: Option<(Offset, DerivedState)>,
     /// The voter set records, in offset order.
     pub voters: Vec<LoggedSet>,
     /// The newest snapshot.
@@ -62,11 +62,11 @@ pub struct StoredLog {
 impl StoredLog {
     /// Describes a log with statically configured voters and no snapshot.
     #[must_use]
-    pub fn plain(index: SegmentIndex, producers: DerivedState) -> Self {
+    pub fn plain(index: SegmentIndex, derived_state: DerivedState) -> Self {
         Self {
             index,
-            producers,
-            earlier_producers: None,
+            derived_state,
+            earlier_state_checkpoint: None,
             voters: Vec::new(),
             snapshot: None,
         }

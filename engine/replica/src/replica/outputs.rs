@@ -4,7 +4,7 @@ use super::Replica;
 use crate::now::Now;
 use crate::work::{Emitted, Work};
 use quorate_format::{
-    CleanupPolicy, LeaderChange, leader_change_batch, leader_change_keeping_members,
+    CleanupPolicy, LeaderChange, leader_change_batch, leader_change_batch_keeping_groups,
 };
 use quorate_raft::{Epoch, NodeId, Offset, Output};
 use quorate_storage::{LogCommand, StampedBatch};
@@ -12,19 +12,19 @@ use quorate_storage::{LogCommand, StampedBatch};
 impl Replica {
     /// Converts the Raft core's pending outputs into work for the driver, in order.
     #[inline]
-    pub(super) fn process_outputs(&mut self, now: Now) {
-        if !self.outputs.is_empty() {
-            self.process_outputs_with(now, None);
+    pub(super) fn process_raft_outputs(&mut self, now: Now) {
+        if !self.raft_outputs.is_empty() {
+            self.process_outputs_with_policy(now, None);
         }
     }
 
     /// Converts the Raft core's pending outputs into work, writing `policy` into any new voter set
     /// record.
-    pub(super) fn process_outputs_with(&mut self, now: Now, policy: Option<CleanupPolicy>) {
-        let mut outputs = std::mem::take(&mut self.outputs);
+    pub(super) fn process_outputs_with_policy(&mut self, now: Now, policy: Option<CleanupPolicy>) {
+        let mut outputs = std::mem::take(&mut self.raft_outputs);
         for output in outputs.drain(..) {
             match output {
-                Output::Send { to, id, request } => self.send(now, to, id, request),
+                Output::Send { to, id, request } => self.send_peer_request(now, to, id, request),
                 Output::RespondFetch {
                     token,
                     response,
@@ -37,10 +37,10 @@ impl Replica {
                 }
                 Output::AppendFetched { count } => {
                     assert!(
-                        count <= self.fetched.len(),
+                        count <= self.fetched_batches.len(),
                         "the core appends only what it was given"
                     );
-                    let mut fetched = std::mem::take(&mut self.fetched);
+                    let mut fetched = std::mem::take(&mut self.fetched_batches);
                     for (meta, bytes) in fetched.drain(..count) {
                         let batch = StampedBatch {
                             bytes,
@@ -50,20 +50,25 @@ impl Replica {
                         };
                         self.append(now, batch);
                     }
-                    self.fetched = fetched;
+                    self.fetched_batches = fetched;
                 }
                 Output::Commit { high_watermark } => {
                     self.derived.replay.on_commit(high_watermark);
-                    self.emit(Work::Committed(high_watermark));
+                    self.emit_work(Work::Committed(high_watermark));
                 }
-                rare => self.process_rare_output(now, rare, policy),
+                rare => self.process_cold_path_output(now, rare, policy),
             }
         }
-        self.outputs = outputs;
+        self.raft_outputs = outputs;
     }
 
     #[inline(never)]
-    fn process_rare_output(&mut self, now: Now, output: Output, policy: Option<CleanupPolicy>) {
+    fn process_cold_path_output(
+        &mut self,
+        now: Now,
+        output: Output,
+        policy: Option<CleanupPolicy>,
+    ) {
         self.is_replication_only = false;
         match output {
             Output::Send { .. }
@@ -71,7 +76,7 @@ impl Replica {
             | Output::AppendFetched { .. }
             | Output::Commit { .. } => unreachable!("each commit has these"),
             Output::Respond { token, response } => {
-                self.emit(Work::Respond(token, response, Vec::new()));
+                self.emit_work(Work::Respond(token, response, Vec::new()));
             }
             Output::AppendLeaderChange {
                 base_offset,
@@ -85,15 +90,15 @@ impl Replica {
                 base_offset,
                 epoch,
                 record,
-            } => self.append_voters(now, base_offset, epoch, &record, policy),
+            } => self.append_voters_record(now, base_offset, epoch, &record, policy),
             Output::Truncate {
                 end_offset,
                 generation,
             } => {
-                self.tail.truncate(end_offset);
+                self.log_tail.truncate(end_offset);
                 self.derived
                     .on_truncate(self.raft.log_start_offset(), end_offset);
-                self.emit(Work::Log(LogCommand::Truncate {
+                self.emit_work(Work::Log(LogCommand::Truncate {
                     end_offset,
                     generation,
                 }));
@@ -102,15 +107,15 @@ impl Replica {
                 token,
                 response,
                 max_bytes,
-            } => self.respond_snapshot(now, token, response, max_bytes),
+            } => self.respond_to_fetch_snapshot(now, token, response, max_bytes),
             Output::StoreSnapshot { id, position, size } => {
-                self.store_chunk(id, position, size);
+                self.store_snapshot_chunk(id, position, size);
             }
             Output::ReplaceLog {
                 id,
                 generation,
                 names_voters,
-            } => self.replace_log(now, id, generation, names_voters),
+            } => self.replace_log_with_snapshot(now, id, generation, names_voters),
             Output::PersistElection { seq, election } => {
                 self.persist_election(seq, election);
             }
@@ -120,9 +125,9 @@ impl Replica {
                 leader_id,
                 reason,
             } => {
-                self.emit(Work::Became(role, epoch, leader_id, reason));
+                self.emit_work(Work::Became(role, epoch, leader_id, reason));
             }
-            Output::Conflict { what, from } => self.emit(Work::Conflict(what, from)),
+            Output::Conflict { what, from } => self.emit_work(Work::Conflict(what, from)),
             Output::ShutdownComplete => self.emitted.push_back(Emitted::ShutdownComplete),
         }
     }
@@ -142,14 +147,14 @@ impl Replica {
         };
         let has_no_members = self
             .derived_state()
-            .is_some_and(|known| known.group_members.bytes() == 0);
+            .is_some_and(|known| known.group_members.encoded_bytes() == 0);
         let build = if has_no_members {
             leader_change_batch
         } else {
-            leader_change_keeping_members
+            leader_change_batch_keeping_groups
         };
         let bytes = build(base_offset, epoch, now.wall_ms, &change).into();
-        self.group_records_end = Offset(base_offset.0 + 1);
+        self.consumer_group_records_end = Offset(base_offset.0 + 1);
         let batch = StampedBatch {
             bytes,
             base_offset,

@@ -38,7 +38,7 @@ pub enum Produced {
 
 impl Produced {
     /// Returns the high watermark at which the batch is committed.
-    pub(crate) fn end(self) -> Offset {
+    pub(crate) fn end_offset(self) -> Offset {
         match self {
             Self::Appended { end_offset, .. } | Self::Duplicate { end_offset, .. } => end_offset,
             Self::Older { below } => below,
@@ -89,10 +89,13 @@ impl ProduceError {
 
 impl Replica {
     pub(crate) fn check_room(&self, batch: &[u8]) -> Result<(), ProduceError> {
-        if self.lacks_disk_space() && !self.frees_space(batch) {
+        if self.lacks_disk_space() && !self.is_exempt_tombstone_batch(batch) {
             return Err(ProduceError::DiskFull);
         }
-        if let Some(max) = self.exhausted_quota().filter(|_| !self.frees_space(batch)) {
+        if let Some(max) = self
+            .quota_if_exhausted()
+            .filter(|_| !self.is_exempt_tombstone_batch(batch))
+        {
             return Err(ProduceError::QuotaUsedUp { max });
         }
         Ok(())
@@ -129,7 +132,9 @@ impl Replica {
         let base_offset = appended.base_offset;
         let epoch = appended.epoch;
         let end_offset = Offset(base_offset.0 + i64::from(count));
-        let bytes = self.tail.place(batch.into(), base_offset, epoch);
+        let bytes = self
+            .log_tail
+            .assign_offset_and_epoch(batch.into(), base_offset, epoch);
         self.append(
             now,
             StampedBatch {
@@ -152,7 +157,7 @@ impl Replica {
         let state = self
             .derived
             .replay
-            .current_mut()
+            .up_to_date_state_mut()
             .ok_or(ProduceError::NotReady)?;
         let found = match state.producers.check(now.instant, batch)? {
             SequenceCheck::Next => None,
@@ -170,12 +175,17 @@ impl Replica {
 
     /// Returns whether the log may have forgotten that it stored or refused `batch`, or the batch
     /// before it. No copy of the batch lies below `floor`.
-    pub(crate) fn may_have_forgotten(&self, batch: &ProducerBatch, floor: Offset) -> bool {
+    pub(crate) fn may_have_evicted_batch_state(
+        &self,
+        batch: &ProducerBatch,
+        floor: Offset,
+    ) -> bool {
         let (state, id) = (self.derived.replay.state(), batch.producer_id);
-        let knows_appends = (batch.first_sequence == 0 && state.producers.remembers_from(floor))
+        let knows_appends = (batch.first_sequence == 0
+            && state.producers.has_no_eviction_since_offset(floor))
             || state.producers.knows(id);
-        let knows_refusals =
-            state.refusals.remembers_from(floor) || state.refusals.get(id).is_some();
+        let knows_refusals = state.refused_batches.has_no_eviction_since_offset(floor)
+            || state.refused_batches.get(id).is_some();
         // A floor beyond the end comes from a log that a restore has replaced.
         !knows_appends || !knows_refusals || floor > self.raft.log_end_offset()
     }

@@ -8,16 +8,16 @@
 //! shrink a compacted log or release a lock.
 
 use super::Replica;
-use quorate_format::{Cleanup, Conditions, Decompressor};
+use quorate_format::{Cleanup, ConditionSupport, Decompressor};
 use quorate_raft::Offset;
 use quorate_storage::SnapshotInfo;
 
 /// Allowance for tombstones on top of 110 % of the quota. It covers the last accepted batch, which
 /// may have overshot the quota by this much.
-const TOMBSTONES_EXTRA_BYTES: u64 = 1024 * 1024;
+const TOMBSTONE_ALLOWANCE_BYTES: u64 = 1024 * 1024;
 
 /// Amount of unflushed data at which even tombstones are rejected on a full disk.
-const TOMBSTONES_UNFLUSHED_BYTES: usize = 64 * 1024;
+const FULL_DISK_UNFLUSHED_BYTES_MAX: usize = 64 * 1024;
 
 /// Quota usage, in percent, at which the alarm is raised.
 const ALARM_PERCENT: u64 = 90;
@@ -26,7 +26,7 @@ const ALARM_PERCENT: u64 = 90;
 /// removed, so each must be a small fraction of the quota.
 #[doc(hidden)]
 #[must_use]
-pub fn segment_bytes_within(max: Option<u64>, configured: u64) -> u64 {
+pub fn segment_bytes_for_quota(max: Option<u64>, configured: u64) -> u64 {
     const SEGMENT_BYTES_MIN: u64 = 64 * 1024;
     match max {
         None | Some(0) => configured,
@@ -80,7 +80,7 @@ impl Replica {
     #[must_use]
     pub fn log_size(&self) -> LogSize {
         LogSize {
-            bytes: self.data_bytes_from(self.quota_start_offset()) + self.snapshot_bytes(),
+            bytes: self.data_bytes_from_offset(self.quota_start_offset()) + self.snapshot_bytes(),
             max: self.log_bytes_max,
         }
     }
@@ -88,8 +88,8 @@ impl Replica {
     /// Returns the size of all batches on disk, including consumer group records.
     #[doc(hidden)]
     #[must_use]
-    pub fn batch_bytes(&self) -> u64 {
-        self.index.bytes()
+    pub fn batch_bytes_on_disk(&self) -> u64 {
+        self.segment_index.bytes()
     }
 
     /// Returns the size of the snapshot's records. Producer and group state is excluded, because
@@ -100,15 +100,16 @@ impl Replica {
 
     /// Returns the size of the batches from `start` on, excluding consumer group records. May
     /// slightly overestimate.
-    pub(super) fn data_bytes_from(&self, start: Offset) -> u64 {
-        let flushed = if start <= self.index.log_start() {
-            self.index.bytes()
-        } else if start < self.index.flushed_end() {
-            self.index.bytes_from(start)
+    pub(super) fn data_bytes_from_offset(&self, start: Offset) -> u64 {
+        let flushed = if start <= self.segment_index.log_start() {
+            self.segment_index.bytes()
+        } else if start < self.segment_index.flushed_end() {
+            self.segment_index.bytes_from(start)
         } else {
             0
         };
-        (flushed + self.unflushed_bytes() as u64).saturating_sub(self.group_bytes_from(start))
+        (flushed + self.unflushed_bytes() as u64)
+            .saturating_sub(self.group_record_bytes_from_offset(start))
     }
 
     /// Returns the first offset that counts toward the quota.
@@ -116,37 +117,39 @@ impl Replica {
     /// The last segment can be removed only after further appends. If it is the only one, the part
     /// covered by the snapshot is not counted, since it could block those appends forever.
     pub(super) fn quota_start_offset(&self) -> Offset {
-        let last = Offset(self.index.flushed_end().0 - 1);
-        let is_only_segment = || self.index.segment_of(last) == Some(self.index.log_start());
+        let last = Offset(self.segment_index.flushed_end().0 - 1);
+        let is_only_segment =
+            || self.segment_index.segment_of(last) == Some(self.segment_index.log_start());
         if self.log_bytes_max.is_some() && self.snapshot().is_some() && is_only_segment() {
-            self.snapshot_start()
+            self.first_offset_after_snapshot()
         } else {
-            self.index.log_start()
+            self.segment_index.log_start()
         }
     }
 
     /// Returns the quota that remains after subtracting the snapshot.
-    pub(super) fn quota_for_batches(&self) -> Option<u64> {
+    pub(super) fn quota_excluding_snapshot(&self) -> Option<u64> {
         Some(self.log_bytes_max?.saturating_sub(self.snapshot_bytes()))
     }
 
     /// Returns the quota if it is exhausted. This is checked before each append, so the log can
     /// exceed it by one batch.
-    pub(super) fn exhausted_quota(&self) -> Option<u64> {
+    pub(super) fn quota_if_exhausted(&self) -> Option<u64> {
         (self.log_bytes_max).filter(|_| self.log_size().level() == QuotaLevel::UsedUp)
     }
 
     /// Returns whether `batch` consists of tombstones that may be appended despite a full disk or
     /// quota.
-    pub(super) fn frees_space(&self, batch: &[u8]) -> bool {
-        let is_stuck = self.is_disk_full() && self.unflushed_bytes() >= TOMBSTONES_UNFLUSHED_BYTES;
+    pub(super) fn is_exempt_tombstone_batch(&self, batch: &[u8]) -> bool {
+        let is_stuck =
+            self.is_disk_full() && self.unflushed_bytes() >= FULL_DISK_UNFLUSHED_BYTES_MAX;
         // Ignore batches covered by the snapshot, since only further appends can roll and remove
         // their segment.
-        let since = self.data_bytes_from(self.snapshot_start());
-        let limit = |max: u64| max.saturating_add(max / 10 + TOMBSTONES_EXTRA_BYTES);
+        let since = self.data_bytes_from_offset(self.first_offset_after_snapshot());
+        let limit = |max: u64| max.saturating_add(max / 10 + TOMBSTONE_ALLOWANCE_BYTES);
         let needed = self.snapshot_bytes() + since;
         (self.cleanup_policy().cleanup == Cleanup::Compact
-            || self.served_conditions() == Conditions::On)
+            || self.supported_conditions() == ConditionSupport::On)
             && self.log_bytes_max.is_none_or(|max| needed < limit(max))
             && !is_stuck
             && has_only_tombstones(batch)

@@ -1,6 +1,6 @@
 //! Routes the result of a disk read to the component that requested it.
 
-use super::{PendingRead, ReadId, Replica, error_code_of};
+use super::{PendingRead, ReadId, Replica, read_error_code};
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
 use quorate_raft::ErrorCode;
@@ -12,7 +12,7 @@ impl Replica {
     /// If the log was truncated in the meantime, a segment read's result is discarded and the
     /// requester must retry. Otherwise an error is reported as a fault of the log.
     pub fn on_read(&mut self, id: ReadId, result: Result<Bytes, ReadError>) {
-        let Some((generation, read)) = self.reads.end(id) else {
+        let Some((generation, read)) = self.disk_reads.complete_read(id) else {
             return;
         };
         let read = match read {
@@ -20,46 +20,48 @@ impl Replica {
                 return self.on_compacted_read(id, below, bytes_max, result);
             }
             PendingRead::Piece { token, response } => {
-                return self.on_piece_read(token, response, result);
+                return self.on_snapshot_chunk_read(token, response, result);
             }
-            PendingRead::SnapshotCheck => return self.on_snapshot_checked(id, result.err()),
+            PendingRead::SnapshotCheck => return self.on_snapshot_chunk_scrubbed(id, result.err()),
             PendingRead::SnapshotKeys => {
                 let batches = result.map_err(|error| self.on_snapshot_unreadable(error));
-                return self.derived.keys.on_read(id, batches.ok());
+                return self.derived.key_indexer.on_disk_read(id, batches.ok());
             }
             PendingRead::LentSnapshot => {
                 let bytes = result.map_err(|error| self.on_snapshot_unreadable(error));
-                return self.machine.reads.push((id, bytes));
+                return self.state_machine.completed_reads.push((id, bytes));
             }
             other => other,
         };
-        let is_current = generation == self.raft.generation() && self.may_read_disk();
+        let is_current = generation == self.raft.generation() && self.may_read_segment_files();
         let mut damaged = None;
         let records = match result {
             Ok(records) if is_current => Ok(records),
-            Err(error) if self.was_removed(&error) => Err(ErrorCode::KAFKA_STORAGE_ERROR),
+            Err(error) if self.is_removed_segment_error(&error) => {
+                Err(ErrorCode::KAFKA_STORAGE_ERROR)
+            }
             Err(error) if is_current => {
-                let unreadable = self.index.unreadable(&error);
+                let unreadable = self.segment_index.unreadable(&error);
                 // An undamaged voter is about to take over, so make the requester look for the
                 // leader and retry.
                 let code = if unreadable.is_some() && self.raft.has_sounder_voter() {
                     ErrorCode::KAFKA_STORAGE_ERROR
                 } else {
-                    error_code_of(&error)
+                    read_error_code(&error)
                 };
                 damaged = unreadable;
                 self.damaged_records = self.damaged_records.or(unreadable);
-                self.emit(Work::ReadFault(error));
+                self.emit_work(Work::ReadFault(error));
                 Err(code)
             }
             _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
         };
         match read {
             PendingRead::Consumer => self.emitted.push_back(Emitted::ConsumerRead(id, records)),
-            PendingRead::Lent => self.machine.reads.push((id, records)),
+            PendingRead::Lent => self.state_machine.completed_reads.push((id, records)),
             PendingRead::Scrub => self.on_scrubbed(records.as_ref().ok(), damaged),
-            PendingRead::Replay => self.derived.replay.on_read(id, records.ok()),
-            PendingRead::Keys => self.derived.keys.on_read(id, records.ok()),
+            PendingRead::Replay => self.derived.replay.on_disk_read(id, records.ok()),
+            PendingRead::Keys => self.derived.key_indexer.on_disk_read(id, records.ok()),
             PendingRead::Compacted { .. }
             | PendingRead::LentSnapshot
             | PendingRead::SnapshotKeys

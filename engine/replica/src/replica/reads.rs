@@ -7,7 +7,7 @@ use quorate_raft::{
 use std::collections::HashMap;
 
 /// Maximum number of concurrent disk reads for replicas and consumers combined.
-const READS_MAX: usize = 64;
+const CONCURRENT_READS_MAX: usize = 64;
 
 /// Maximum number of concurrent disk reads for consumers, which leaves slots for lagging replicas.
 const CONSUMER_READS_MAX: usize = 48;
@@ -46,48 +46,53 @@ pub(super) enum PendingRead {
 
 /// The in-flight disk reads, each with the log generation in which it started.
 #[derive(Default)]
-pub(super) struct Reads {
-    pending: HashMap<ReadId, (Generation, PendingRead)>,
+pub(super) struct DiskReads {
+    reads_in_flight: HashMap<ReadId, (Generation, PendingRead)>,
     next_id: u64,
 }
 
-impl Reads {
-    pub(super) fn begin(&mut self, generation: Generation, read: PendingRead) -> ReadId {
+impl DiskReads {
+    pub(super) fn register_read(&mut self, generation: Generation, read: PendingRead) -> ReadId {
         let id = ReadId(self.next_id);
         self.next_id += 1;
-        self.resume(id, generation, read);
+        self.register_follow_up_read(id, generation, read);
         id
     }
 
     /// Registers a follow-up read under an existing id, so that the same requester gets the result.
-    pub(super) fn resume(&mut self, id: ReadId, generation: Generation, read: PendingRead) {
+    pub(super) fn register_follow_up_read(
+        &mut self,
+        id: ReadId,
+        generation: Generation,
+        read: PendingRead,
+    ) {
         assert!(id.0 < self.next_id, "{id:?} has never begun");
-        self.pending.insert(id, (generation, read));
+        self.reads_in_flight.insert(id, (generation, read));
     }
 
     /// Removes a completed read. Returns `None` if it was cancelled.
-    pub(super) fn end(&mut self, id: ReadId) -> Option<(Generation, PendingRead)> {
-        self.pending.remove(&id)
+    pub(super) fn complete_read(&mut self, id: ReadId) -> Option<(Generation, PendingRead)> {
+        self.reads_in_flight.remove(&id)
     }
 
     pub(super) fn is_pending(&self, id: ReadId) -> bool {
-        self.pending.contains_key(&id)
+        self.reads_in_flight.contains_key(&id)
     }
 
     /// Cancels the reads for a peer request whose connection has closed.
     pub(super) fn cancel_reads(&mut self, gone: RequestToken) {
-        self.pending.retain(|_, (_, read)| match read {
+        self.reads_in_flight.retain(|_, (_, read)| match read {
             PendingRead::Replica { token, .. } | PendingRead::Piece { token, .. } => *token != gone,
             _ => true,
         });
     }
 
     pub(super) fn has_free_slot(&self) -> bool {
-        self.pending.len() < READS_MAX
+        self.reads_in_flight.len() < CONCURRENT_READS_MAX
     }
 
     pub(super) fn has_free_consumer_slot(&self) -> bool {
-        let reads = self.pending.values().map(|(_, read)| read);
+        let reads = self.reads_in_flight.values().map(|(_, read)| read);
         let consumers = reads
             .filter(|read| matches!(read, PendingRead::Consumer | PendingRead::Compacted { .. }));
         self.has_free_slot() && consumers.count() < CONSUMER_READS_MAX

@@ -5,66 +5,66 @@
 //! core and repaired one segment at a time, with exponential backoff if no voter can supply the
 //! records. `snapshot_repair.rs` does the same for snapshots.
 
-use super::{PendingRead, ReadId, Replica, end_of_batches};
+use super::{PendingRead, ReadId, Replica, batches_end_offset};
 use crate::now::Now;
 use crate::work::Work;
 use bytes::Bytes;
 use quorate_raft::{Endpoint, ErrorCode, Instant, Offset, OffsetRange};
-use quorate_storage::{ReadPlan, Reader, Repaired, SegmentRepair, StorageError};
+use quorate_storage::{ReadPlan, ReadRequester, Repaired, SegmentRepair, StorageError};
 use std::collections::BTreeMap;
 
 /// Bytes read in each step of the background scrub.
-pub(super) const SCRUB_BYTES: usize = 1024 * 1024;
+pub(super) const SCRUB_CHUNK_BYTES: usize = 1024 * 1024;
 pub(super) const SCRUB_PAUSE_MS: u64 = 250;
 
 /// Pause between two complete scrubs of the log.
 pub(super) const SCRUB_INTERVAL_MS: u64 = 24 * 3600 * 1000;
 
-/// Initial backoff after a failed repair. It doubles each time, up to `RETRY_MAX_MS`.
-const RETRY_MS: u64 = 500;
-const RETRY_MAX_MS: u64 = 10_000;
+/// Initial backoff after a failed repair. It doubles each time, up to `RETRY_BACKOFF_MAX_MS`.
+const RETRY_BACKOFF_INITIAL_MS: u64 = 500;
+const RETRY_BACKOFF_MAX_MS: u64 = 10_000;
 
 /// Number of failed repair attempts that are not reported, because an election could explain them.
-const UNREPORTED_ATTEMPTS: u32 = 4;
+const FAILURES_BEFORE_REPORTING: u32 = 4;
 
 /// The retry and backoff state of a repair.
 #[derive(Debug, Default)]
 pub(super) struct RepairAttempts {
     /// The number of attempts in which no reachable voter had the records.
-    failed: u32,
-    pub(super) next_at: Instant,
+    failure_count: u32,
+    pub(super) next_attempt_at: Instant,
 }
 
 impl RepairAttempts {
     /// Records the start of an attempt and schedules the next one.
-    pub(super) fn begin(&mut self, now: Instant) {
-        let pause_ms = RETRY_MS << self.failed.min(10);
-        self.next_at = now.plus_ms(pause_ms.min(RETRY_MAX_MS));
+    pub(super) fn begin_attempt(&mut self, now: Instant) {
+        let pause_ms = RETRY_BACKOFF_INITIAL_MS << self.failure_count.min(10);
+        self.next_attempt_at = now.plus_ms(pause_ms.min(RETRY_BACKOFF_MAX_MS));
     }
 
     /// Counts a failed attempt. Returns `true` once, when the failure should be logged.
-    pub(super) fn fail(&mut self) -> bool {
-        self.failed = self.failed.saturating_add(1);
-        self.failed == UNREPORTED_ATTEMPTS + 1
+    pub(super) fn record_failure(&mut self) -> bool {
+        self.failure_count = self.failure_count.saturating_add(1);
+        self.failure_count == FAILURES_BEFORE_REPORTING + 1
     }
 
-    pub(super) fn are_many(&self) -> bool {
-        self.failed > UNREPORTED_ATTEMPTS
+    pub(super) fn has_failed_repeatedly(&self) -> bool {
+        self.failure_count > FAILURES_BEFORE_REPORTING
     }
 }
 
 /// The known damage in the log, and the progress of repair and scrubbing.
 #[derive(Debug, Default)]
-pub(super) struct Damage {
+pub(super) struct LogDamage {
     /// The damaged offset range in each segment, by the segment's base offset.
     damaged_ranges: BTreeMap<Offset, OffsetRange>,
     is_repairing: bool,
-    tries: RepairAttempts,
+    repair_attempts: RepairAttempts,
     /// The next offset to scrub.
-    scrub_next: Offset,
+    next_scrub_offset: Offset,
     /// The end of the log when this pass began. Newer records wait for the next pass.
-    scrub_end: Option<Offset>,
-    scrub_at: Instant,
+    scrub_end_offset: Option<Offset>,
+    next_scrub_at: Instant,
     is_scrubbing: bool,
 }
 
@@ -84,10 +84,10 @@ impl Replica {
     #[must_use]
     pub fn repair_state(&self) -> RepairState {
         let snapshot = self.snapshot_repair_state();
-        if self.damage.damaged_ranges.is_empty() || snapshot == RepairState::Lacking {
+        if self.log_damage.damaged_ranges.is_empty() || snapshot == RepairState::Lacking {
             return snapshot;
         }
-        if self.damage.tries.are_many() {
+        if self.log_damage.repair_attempts.has_failed_repeatedly() {
             RepairState::Lacking
         } else {
             RepairState::Repairing
@@ -99,8 +99,8 @@ impl Replica {
     #[must_use]
     pub fn plan_repair_read(&self, from: Offset, bytes_max: usize) -> Option<ReadPlan> {
         let committed = self.raft.high_watermark()?;
-        let is_here = self.may_read_disk();
-        is_here.then(|| self.index.plan(from, bytes_max, committed))?
+        let is_here = self.may_read_segment_files();
+        is_here.then(|| self.segment_index.plan(from, bytes_max, committed))?
     }
 
     /// Starts a segment read for a voter that is repairing its log. The result is emitted as a
@@ -110,95 +110,112 @@ impl Replica {
         from: Offset,
         bytes_max: usize,
     ) -> Result<ReadId, ErrorCode> {
-        let bytes_max = bytes_max.min(SCRUB_BYTES);
-        let plan = self.index.plan(from, bytes_max, self.index.flushed_end());
-        let plan = plan.filter(|_| self.may_read_disk() && self.reads.has_free_consumer_slot());
+        let bytes_max = bytes_max.min(SCRUB_CHUNK_BYTES);
+        let plan = self
+            .segment_index
+            .plan(from, bytes_max, self.segment_index.flushed_end());
+        let plan = plan
+            .filter(|_| self.may_read_segment_files() && self.disk_reads.has_free_consumer_slot());
         let plan = plan.ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
-        Ok(self.start_read(plan, PendingRead::Consumer))
+        Ok(self.start_disk_read(plan, PendingRead::Consumer))
     }
 
-    pub(super) fn damage_deadline(&self) -> Option<Instant> {
+    pub(super) fn scrub_or_repair_deadline(&self) -> Option<Instant> {
         // No timer is needed, because the end of the truncation wakes the loop.
-        if !self.may_read_disk() {
+        if !self.may_read_segment_files() {
             return None;
         }
-        let damage = &self.damage;
+        let damage = &self.log_damage;
         let repair = !damage.damaged_ranges.is_empty() && !damage.is_repairing;
-        let scrub = (!damage.is_scrubbing).then_some(damage.scrub_at);
-        let repair = repair.then_some(damage.tries.next_at);
-        Instant::earliest([repair, scrub, self.snapshot_check_deadline()])
+        let scrub = (!damage.is_scrubbing).then_some(damage.next_scrub_at);
+        let repair = repair.then_some(damage.repair_attempts.next_attempt_at);
+        Instant::earliest([repair, scrub, self.snapshot_scrub_deadline()])
     }
 
     /// Records that `range` is unreadable and schedules its repair.
-    pub(super) fn note_damage(&mut self, now: Now, range: OffsetRange) {
-        let base = self.index.segment_of(range.first).unwrap_or(range.first);
-        if self.damage.damaged_ranges.insert(base, range).is_none() {
-            self.damage.tries.next_at = now.instant;
+    pub(super) fn record_damaged_range(&mut self, now: Now, range: OffsetRange) {
+        let base = self
+            .segment_index
+            .segment_of(range.first)
+            .unwrap_or(range.first);
+        if self.log_damage.damaged_ranges.insert(base, range).is_none() {
+            self.log_damage.repair_attempts.next_attempt_at = now.instant;
         }
     }
 
     /// Advances the background scrub, and starts a repair if one is due.
     pub(super) fn scrub_and_repair(&mut self, now: Now) {
-        if !self.may_read_disk() {
+        if !self.may_read_segment_files() {
             return;
         }
-        self.check_and_repair_snapshot(now);
-        let start = self.index.log_start();
+        self.scrub_and_repair_snapshot(now);
+        let start = self.segment_index.log_start();
         if self
-            .damage
+            .log_damage
             .damaged_ranges
             .first_key_value()
             .is_some_and(|(base, _)| *base < start)
         {
             // Trimmed segments are covered by a snapshot and need no repair.
-            self.damage.damaged_ranges.retain(|base, _| *base >= start);
-            self.report_repair(now);
+            self.log_damage
+                .damaged_ranges
+                .retain(|base, _| *base >= start);
+            self.report_repair_state(now);
         }
         self.scrub(now);
-        let is_due = !self.damage.is_repairing && self.damage.tries.next_at <= now.instant;
+        let is_due = !self.log_damage.is_repairing
+            && self.log_damage.repair_attempts.next_attempt_at <= now.instant;
         let Some((&base, &range)) = self
-            .damage
+            .log_damage
             .damaged_ranges
             .first_key_value()
             .filter(|_| is_due)
         else {
             return;
         };
-        self.damage.tries.begin(now.instant);
+        self.log_damage.repair_attempts.begin_attempt(now.instant);
         // Not the high watermark: a new leader may need this repair to get one.
-        let committed = self.raft.known_committed();
-        let in_part = || self.index.repair_in_place(range.first, committed);
-        if let Some(repair) = self.index.repair(base, committed).or_else(in_part) {
+        let committed = self.raft.known_committed_offset();
+        let in_part = || {
+            self.segment_index
+                .plan_in_place_repair(range.first, committed)
+        };
+        if let Some(repair) = self.segment_index.repair(base, committed).or_else(in_part) {
             let own = self.raft.node_id();
             let others = self.raft.voters().voters().iter();
             let others = others.filter(|voter| voter.key.id != own);
             let others: Vec<Endpoint> = others
-                .filter_map(|voter| self.raft.address_of(voter.key.id).cloned())
+                .filter_map(|voter| self.raft.voter_address(voter.key.id).cloned())
                 .collect();
-            self.damage.is_repairing = true;
-            self.emit(Work::Repair(repair, others));
+            self.log_damage.is_repairing = true;
+            self.emit_work(Work::Repair(repair, others));
         }
     }
 
     /// Reads the next chunk of the log to verify its integrity, if that is due.
     fn scrub(&mut self, now: Now) {
-        let damage = &mut self.damage;
-        if damage.is_scrubbing || damage.scrub_at > now.instant {
+        let damage = &mut self.log_damage;
+        if damage.is_scrubbing || damage.next_scrub_at > now.instant {
             return;
         }
-        damage.scrub_at = now.instant.plus_ms(SCRUB_PAUSE_MS);
-        damage.scrub_next = damage.scrub_next.max(self.index.log_start());
-        let end = self.index.flushed_end();
-        let is_in_pass = damage.scrub_next < *damage.scrub_end.get_or_insert(end);
-        let plan = self.index.plan(damage.scrub_next, SCRUB_BYTES, end);
+        damage.next_scrub_at = now.instant.plus_ms(SCRUB_PAUSE_MS);
+        damage.next_scrub_offset = damage.next_scrub_offset.max(self.segment_index.log_start());
+        let end = self.segment_index.flushed_end();
+        let is_in_pass = damage.next_scrub_offset < *damage.scrub_end_offset.get_or_insert(end);
+        let plan = self
+            .segment_index
+            .plan(damage.next_scrub_offset, SCRUB_CHUNK_BYTES, end);
         match plan.filter(|_| is_in_pass) {
             Some(plan) => {
                 damage.is_scrubbing = true;
-                self.start_read(plan.by(Reader::Scrub), PendingRead::Scrub);
+                self.start_disk_read(
+                    plan.with_requester(ReadRequester::Scrub),
+                    PendingRead::Scrub,
+                );
             }
             None => {
-                (damage.scrub_next, damage.scrub_end) = (Offset(0), None);
-                damage.scrub_at = now.instant.plus_ms(SCRUB_INTERVAL_MS);
+                (damage.next_scrub_offset, damage.scrub_end_offset) = (Offset(0), None);
+                damage.next_scrub_at = now.instant.plus_ms(SCRUB_INTERVAL_MS);
             }
         }
     }
@@ -206,13 +223,13 @@ impl Replica {
     /// Moves the scrub position past the records that were verified or found damaged.
     pub(super) fn on_scrubbed(&mut self, records: Option<&Bytes>, damaged: Option<OffsetRange>) {
         assert!(
-            self.damage.is_scrubbing,
+            self.log_damage.is_scrubbing,
             "a scrub has ended that never began"
         );
-        self.damage.is_scrubbing = false;
-        let end = records.and_then(|bytes| end_of_batches(bytes));
+        self.log_damage.is_scrubbing = false;
+        let end = records.and_then(|bytes| batches_end_offset(bytes));
         let next = end.or(damaged.map(|range| range.end));
-        self.damage.scrub_next = next.unwrap_or(self.damage.scrub_next);
+        self.log_damage.next_scrub_offset = next.unwrap_or(self.log_damage.next_scrub_offset);
     }
 
     /// Handles the result of a segment repair.
@@ -223,10 +240,10 @@ impl Replica {
         result: Result<Repaired, StorageError>,
     ) {
         assert!(
-            self.damage.is_repairing,
+            self.log_damage.is_repairing,
             "a repair has ended that never began"
         );
-        self.damage.is_repairing = false;
+        self.log_damage.is_repairing = false;
         match result {
             Ok(Repaired::Whole { batches }) => {
                 tracing::info!(
@@ -234,12 +251,12 @@ impl Replica {
                     batches,
                     "repaired the log: its damaged records came from another voter"
                 );
-                self.damage.damaged_ranges.remove(&repair.base());
-                self.damage.tries = RepairAttempts::default();
-                self.report_repair(now);
+                self.log_damage.damaged_ranges.remove(&repair.base());
+                self.log_damage.repair_attempts = RepairAttempts::default();
+                self.report_repair_state(now);
             }
             Ok(Repaired::Lacking(offset)) => {
-                if self.damage.tries.fail() {
+                if self.log_damage.repair_attempts.record_failure() {
                     tracing::error!(
                         %offset,
                         "no reachable voter has a copy of the damaged record at this offset. The \
@@ -255,11 +272,11 @@ impl Replica {
         }
     }
 
-    pub(super) fn report_repair(&mut self, now: Now) {
-        let in_log = self.damage.damaged_ranges.values().next().copied();
-        let rest = self.records_of_damaged_snapshot().or(in_log);
+    pub(super) fn report_repair_state(&mut self, now: Now) {
+        let in_log = self.log_damage.damaged_ranges.values().next().copied();
+        let rest = self.damaged_snapshot_offset_range().or(in_log);
         self.raft
-            .on_log_repaired(now.instant, rest, &mut self.outputs);
-        self.process_outputs(now);
+            .on_log_repaired(now.instant, rest, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
     }
 }

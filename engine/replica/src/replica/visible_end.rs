@@ -12,7 +12,7 @@ impl Replica {
     pub(crate) fn latest_offset(&self) -> Option<Offset> {
         let committed = self.raft.high_watermark()?;
         let states = self.derived_state()?;
-        let data_end = self.derived.replay.data_end_before(committed);
+        let data_end = self.derived.replay.committed_data_end(committed);
         let readable_from = self.snapshot().and_then(|info| info.readable_from);
         let least = readable_from.unwrap_or(self.raft.log_start_offset());
         Some(data_end.min(states.data_end).max(least).min(committed))
@@ -20,7 +20,7 @@ impl Replica {
 
     /// Returns the high watermark to show to consumers. It excludes trailing control records,
     /// except while the derived state is being rebuilt.
-    pub(crate) fn visible_end(&self) -> Option<Offset> {
+    pub(crate) fn consumer_high_watermark(&self) -> Option<Offset> {
         self.latest_offset().or(self.raft.high_watermark())
     }
 }

@@ -49,30 +49,32 @@ impl Replica {
     pub fn cluster_id(&self) -> Option<&str> {
         self.derived
             .voters
-            .agreed_cluster_id(self.raft.high_watermark())
+            .committed_cluster_id(self.raft.high_watermark())
     }
 
     /// Remembers the listeners and supported versions of `voters` for the next voter set record.
     pub fn note_voters(&mut self, voters: &[LoggedVoter]) {
-        self.derived.voters.note_voters(voters);
+        self.derived.voters.remember_voters(voters);
     }
 
     /// Notes that a client has requested a reconfiguration. See
-    /// [`Raft::on_change_requested`](quorate_raft::Raft::on_change_requested).
+    /// [`Raft::on_voter_change_requested`](quorate_raft::Raft::on_voter_change_requested).
     #[doc(hidden)]
-    pub fn on_change_requested(&mut self) {
-        self.raft.on_change_requested();
+    pub fn on_reconfiguration_requested(&mut self) {
+        self.raft.on_voter_change_requested();
     }
 
-    /// Announces this leader to an observer. See [`Raft::invite`](quorate_raft::Raft::invite).
+    /// Announces this leader to an observer. See
+    /// [`Raft::announce_leader_to_observer`](quorate_raft::Raft::announce_leader_to_observer).
     #[doc(hidden)]
-    pub fn invite(&mut self, now: Now, observer: quorate_raft::Peer) {
-        self.raft.invite(now.instant, observer, &mut self.outputs);
-        self.process_outputs(now);
+    pub fn announce_leader_to_observer(&mut self, now: Now, observer: quorate_raft::Peer) {
+        self.raft
+            .announce_leader_to_observer(now.instant, observer, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
     }
 
-    pub(crate) fn limit_promotions(&mut self, cleared: Vec<NodeId>) {
-        self.raft.limit_promotions(cleared);
+    pub(crate) fn set_promotable_nodes(&mut self, cleared: Vec<NodeId>) {
+        self.raft.set_promotable_nodes(cleared);
     }
 
     /// Adds, removes or updates one voter. See
@@ -86,8 +88,8 @@ impl Replica {
         change: &VoterChange,
     ) -> Result<Offset, VoterChangeError> {
         let raft = &mut self.raft;
-        let written = raft.change_voters(now.instant, change, &mut self.outputs);
-        self.process_outputs(now);
+        let written = raft.change_voters(now.instant, change, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
         written
     }
 
@@ -102,8 +104,8 @@ impl Replica {
         target: &[ReplicaKey],
     ) -> Result<Offset, VoterChangeError> {
         let raft = &mut self.raft;
-        let written = raft.reassign_voters(now.instant, target, &mut self.outputs);
-        self.process_outputs(now);
+        let written = raft.reassign_voters(now.instant, target, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
         written
     }
 
@@ -115,8 +117,8 @@ impl Replica {
     pub fn cancel_reassignment(&mut self, now: Now) -> Result<Offset, VoterChangeError> {
         let written = self
             .raft
-            .cancel_reassignment(now.instant, &mut self.outputs);
-        self.process_outputs(now);
+            .cancel_reassignment(now.instant, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
         written
     }
 
@@ -126,20 +128,23 @@ impl Replica {
     /// # Errors
     /// Fails without appending anything if the Raft core rejects the change.
     pub fn upgrade_voters(&mut self, now: Now) -> Result<Offset, VoterChangeError> {
-        let written = self.raft.upgrade_voters(now.instant, &mut self.outputs);
-        self.process_outputs(now);
+        let written = self
+            .raft
+            .upgrade_voters(now.instant, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
         written
     }
 
     /// Prepares the quorum for records of log `version`. See
     /// [`Raft::prepare_log_version`](quorate_raft::Raft::prepare_log_version).
-    pub(crate) fn prepare_log_version(
+    pub(crate) fn prepare_log_version_upgrade(
         &mut self,
         now: Now,
         version: u8,
     ) -> Result<(), VoterChangeError> {
-        let prepared = (self.raft).prepare_log_version(now.instant, version, &mut self.outputs);
-        self.process_outputs(now);
+        let prepared =
+            (self.raft).prepare_log_version(now.instant, version, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
         prepared
     }
 
@@ -148,18 +153,22 @@ impl Replica {
     ///
     /// The automatic upgrade needs all voters to be running. This one does not wait for unreachable
     /// voters for which `stays` returns `false`.
-    pub(crate) fn upgrade_for_change(
+    pub(crate) fn ensure_dynamic_voters(
         &mut self,
         now: Now,
         stays: impl Fn(NodeId) -> bool,
     ) -> Result<(), VoterChangeError> {
-        if self.raft.has_voters_in_log() || self.logged_machine().is_none() {
+        if self.raft.has_voters_in_log() || self.state_machine_descriptor().is_none() {
             return Ok(());
         }
         let ids = self.raft.voters().voters().iter().map(|voter| voter.key.id);
         let unwanted: Vec<NodeId> = ids.filter(|id| !stays(*id)).collect();
-        let written = (self.raft).upgrade_voters_without(now.instant, &unwanted, &mut self.outputs);
-        self.process_outputs(now);
+        let written = (self.raft).upgrade_voters_skipping_silent(
+            now.instant,
+            &unwanted,
+            &mut self.raft_outputs,
+        );
+        self.process_raft_outputs(now);
         written.map(drop)
     }
 
@@ -196,7 +205,7 @@ impl Replica {
         self.raft.on_address_hint(now.instant, id, endpoint);
     }
 
-    pub(super) fn append_voters(
+    pub(super) fn append_voters_record(
         &mut self,
         now: Now,
         base_offset: Offset,
@@ -212,12 +221,12 @@ impl Replica {
         let voters = voters.filter_map(|id| record.voters.get(*id));
         let logged = LoggedVoters {
             voters: voters
-                .map(|voter| self.derived.voters.describe(voter))
+                .map(|voter| self.derived.voters.to_logged_voter(voter))
                 .collect(),
             target,
             original,
             cluster_id: self.derived.voters.cluster_id.clone(),
-            policy: policy.or(self.derived.policies.newest()),
+            policy: policy.or(self.derived.cleanup_policies.newest()),
         };
         assert_eq!(logged.voters.len(), record.voters.len(), "{record:?}");
         let begins = base_offset < record.offset;
@@ -231,30 +240,31 @@ impl Replica {
         self.append(now, batch);
         // In a new log, only the leader change record precedes the first voter set.
         if begins && base_offset == Offset(1) {
-            self.append_first_conditions(now);
+            self.append_initial_condition_config(now);
         }
         self.finish_bootstrap(now);
     }
 
-    fn append_first_conditions(&mut self, now: Now) {
-        if let Some(settings) = self.first_conditions {
+    fn append_initial_condition_config(&mut self, now: Now) {
+        if let Some(settings) = self.initial_condition_settings {
             let _ = self.append_condition_settings(now, settings);
         }
     }
 
     /// Returns whether a new log may still lack its initial condition settings. The first leader
     /// can crash after writing the voter set but before writing them.
-    pub(super) fn awaits_first_conditions(&self) -> bool {
-        let is_blank = |log: &DerivedState| log.conditions.is_none() && log.data_end <= Offset(0);
-        self.first_conditions.is_some()
-            && self.raft.is_founder()
+    pub(super) fn awaits_initial_condition_config(&self) -> bool {
+        let is_blank =
+            |log: &DerivedState| log.condition_settings.is_none() && log.data_end <= Offset(0);
+        self.initial_condition_settings.is_some()
+            && self.raft.took_part_in_bootstrap()
             && self.derived_state().is_none_or(is_blank)
     }
 
     pub(super) fn finish_bootstrap(&mut self, now: Now) {
-        let is_due = self.awaits_first_conditions() && self.raft.has_voters_in_log();
+        let is_due = self.awaits_initial_condition_config() && self.raft.has_voters_in_log();
         if is_due && self.derived_state().is_some() {
-            self.append_first_conditions(now);
+            self.append_initial_condition_config(now);
         }
     }
 }

@@ -3,26 +3,26 @@
 use super::Replica;
 use quorate_problems::Problems;
 use quorate_problems::majority::LostMajority;
-use quorate_raft::{Gap, Instant, Role};
+use quorate_raft::{Instant, RestoreGapState, Role};
 
-const EARLIER_RESTORE: &str = "this directory has only a backup, but its quorum exists already: \
-    another node still has a log from an earlier restore of that backup, perhaps with newer \
-    records. The node waits for a leader. To keep those records, see \"If the majority is lost for \
-    good\" in docs/repair.md. To drop them, stop all nodes, move the data of each aside, and \
-    restore again";
+const QUORUM_ALREADY_RESTORED_MESSAGE: &str = "this directory has only a backup, but its quorum \
+    exists already: another node still has a log from an earlier restore of that backup, perhaps \
+    with newer records. The node waits for a leader. To keep those records, see \"If the majority \
+    is lost for good\" in docs/repair.md. To drop them, stop all nodes, move the data of each \
+    aside, and restore again";
 
 impl Replica {
     /// Returns why a node with a new directory has no quorum yet.
     #[doc(hidden)]
     #[must_use]
-    pub fn bootstrap_wait(&self, now: Instant) -> Option<String> {
+    pub fn bootstrap_wait_reason(&self, now: Instant) -> Option<String> {
         let raft = &self.raft;
         let has_leader = raft
             .following()
             .is_some_and(|leader| leader.fetch_deadline > now);
         if raft.awaits_existing_quorum() && !has_leader {
-            if raft.history().origin != 0 && !raft.voters().is_empty() {
-                return Some(EARLIER_RESTORE.to_owned());
+            if raft.history_id().restore_origin_id != 0 && !raft.voters().is_empty() {
+                return Some(QUORUM_ALREADY_RESTORED_MESSAGE.to_owned());
             }
             return Some(if raft.voters().is_empty() {
                 "waiting for the leader of the quorum that this node joins".to_owned()
@@ -34,7 +34,7 @@ impl Replica {
                     .to_owned()
             });
         }
-        if raft.gap() == Gap::Agreed {
+        if raft.restore_gap() == RestoreGapState::Agreed {
             let wait =
                 "the restore waits until this node has copied its backup past the offset gap";
             return Some(match &self.snapshot_failures().reason {
@@ -43,12 +43,12 @@ impl Replica {
             });
         }
         let voters: Vec<String> = raft
-            .awaited_voters(now)
+            .voters_blocking_bootstrap(now)
             .iter()
             .filter_map(|(id, _)| raft.voters().get(*id))
             .map(|voter| format!("{}@{}", voter.key.id, voter.endpoint))
             .collect();
-        let is_restoring = raft.history().origin != 0 && raft.history().id == 0;
+        let is_restoring = raft.history_id().restore_origin_id != 0 && raft.history_id().id == 0;
         if voters.is_empty() && is_restoring && !has_leader && raft.role() != Role::Leader {
             let wait = "the restore waits for its first election. A majority of the voters must \
                         run, with the same backup and with clocks within 10 s of each other";
@@ -61,22 +61,26 @@ impl Replica {
     }
 
     /// Returns the unreachable voters if they leave this node without a majority. A node that has
-    /// no quorum yet has lost nothing, and [`Self::bootstrap_wait`] explains its state.
+    /// no quorum yet has lost nothing, and [`Self::bootstrap_wait_reason`] explains its state.
     #[doc(hidden)]
     #[must_use]
-    pub fn lost_majority(&self, now: Instant, problems: &Problems) -> Option<LostMajority> {
+    pub fn diagnose_lost_majority(
+        &self,
+        now: Instant,
+        problems: &Problems,
+    ) -> Option<LostMajority> {
         LostMajority::detect(now, &self.raft, problems)
-            .filter(|_| self.bootstrap_wait(now).is_none())
+            .filter(|_| self.bootstrap_wait_reason(now).is_none())
     }
 
     /// Returns what keeps this node itself from taking part in an election. Faults of its peers are
     /// in the node's list of problems instead.
     #[doc(hidden)]
     #[must_use]
-    pub fn election_wait(&self, now: Instant) -> Option<String> {
-        if self.election_deadline().is_some() {
+    pub fn election_blocked_reason(&self, now: Instant) -> Option<String> {
+        if self.election_write_retry_at().is_some() {
             return Some("the disk has no space for this node's vote. Free disk space".to_owned());
         }
-        (self.raft.role() != Role::Leader).then(|| self.bootstrap_wait(now))?
+        (self.raft.role() != Role::Leader).then(|| self.bootstrap_wait_reason(now))?
     }
 }

@@ -1,8 +1,8 @@
 //! CPU-heavy jobs for worker threads: validating produced batches, hashing keys and filtering
 //! records.
 
-use super::batch_keys::{BatchKeys, ENTRIES_MAX, KeyHasher};
-use super::prefix_filter::{Filtered, filter};
+use super::batch_keys::{BatchKeys, KEYS_AND_CONDITIONS_MAX, KeyHasher};
+use super::prefix_filter::{FilterResult, filter_by_key_prefix};
 use bytes::Bytes;
 use quorate_format::{
     BatchError, BatchHeader, CheckedRecords, Codec, Decompressor, for_kraft, with_max_timestamp,
@@ -12,43 +12,43 @@ use quorate_wire::produce::ProduceRequest;
 
 /// Decompression budget per request, as a multiple of the per-batch limit. With 2, one oversized
 /// batch does not cause the others to fail.
-const BATCHES_PER_REQUEST: u64 = 2;
+const DECOMPRESSION_BUDGET_BATCHES: u64 = 2;
 
 /// Maximum number of invalid records per batch that a response lists.
-const REPORTED_RECORDS_MAX: usize = 100;
+const RECORD_ERRORS_MAX: usize = 100;
 
 /// Identifies a job that was passed to a worker thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct CheckId(pub(crate) u64);
+pub struct BatchJobId(pub(crate) u64);
 
 /// A predicate that decides whether a state machine accepts a record from a Kafka producer.
-pub type Admits = fn(&quorate_format::Record<'_>) -> bool;
+pub type RecordFilter = fn(&quorate_format::Record<'_>) -> bool;
 
 /// The error message for a record that the state machine does not accept.
-pub(crate) const NOT_ADMITTED: &str = "the log belongs to a state machine that does not admit \
-    this record. Write through the application that runs the nodes";
+pub(crate) const RECORD_REJECTED_MESSAGE: &str = "the log belongs to a state machine that does \
+    not admit this record. Write through the application that runs the nodes";
 
 /// The rules for checking and hashing the keys of a batch.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct KeyRules {
+pub(crate) struct KeyValidationRules {
     /// Whether every record must have a key.
-    pub(crate) needs_keys: bool,
-    pub(crate) admits: Option<Admits>,
-    pub(crate) is_indexed: bool,
+    pub(crate) requires_record_keys: bool,
+    pub(crate) record_filter: Option<RecordFilter>,
+    pub(crate) should_index_keys: bool,
     pub(crate) hasher: KeyHasher,
 }
 
 /// A batch validation, key hashing or filter job for a worker thread.
 #[derive(Debug)]
 pub struct BatchCheck {
-    pub(crate) id: CheckId,
-    pub(crate) task: CheckTask,
+    pub(crate) id: BatchJobId,
+    pub(crate) kind: BatchJobKind,
 }
 
 #[derive(Debug)]
-pub(crate) enum CheckTask {
+pub(crate) enum BatchJobKind {
     /// Validate the batches of a Produce request.
-    Request(ProduceRequest, BatchRules, KeyRules),
+    Request(ProduceRequest, BatchRules, KeyValidationRules),
     /// Hash the keys of a stored batch for the key index.
     Keys(BatchHeader, Bytes, KeyHasher),
     /// Select the records with a key prefix from a slice of the log.
@@ -64,38 +64,42 @@ impl BatchCheck {
     /// of appends.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_for_reader(&self) -> bool {
-        matches!(self.task, CheckTask::Filter { .. })
+    pub fn is_consumer_filter_job(&self) -> bool {
+        matches!(self.kind, BatchJobKind::Filter { .. })
     }
 
     /// Runs the job, which can take a few hundred milliseconds.
     #[must_use]
     pub fn run(self, decompressor: &mut Decompressor) -> BatchChecked {
-        let result = match self.task {
-            CheckTask::Request(mut request, rules, keys) => {
-                let mut left = rules.bytes_max.saturating_mul(BATCHES_PER_REQUEST);
-                let mut validation = ValidationResults::begun();
-                for (place, batch) in rules.batches(&mut request) {
+        let result = match self.kind {
+            BatchJobKind::Request(mut request, rules, keys) => {
+                let mut left = rules.bytes_max.saturating_mul(DECOMPRESSION_BUDGET_BATCHES);
+                let mut validation = ValidationResults::new_for_validation();
+                for (place, batch) in rules.batches_to_validate(&mut request) {
                     let allowed = left.min(rules.bytes_max);
-                    let checked =
-                        validation.check((rules, keys), (place, batch), allowed, decompressor);
+                    let checked = validation.validate_batch(
+                        (rules, keys),
+                        (place, batch),
+                        allowed,
+                        decompressor,
+                    );
                     left = left.saturating_sub(checked.unwrap_or(allowed));
                 }
-                CheckResult::Request(request, validation)
+                BatchJobResult::Request(request, validation)
             }
-            CheckTask::Keys(header, batch, hasher) => {
+            BatchJobKind::Keys(header, batch, hasher) => {
                 let mut keys = BatchKeys::default();
-                let plain = decompressor.plain(&header, &batch, u64::MAX);
-                let read = plain.and_then(|plain| keys.read(hasher, &header, plain, None));
-                CheckResult::Keys(header, read.map(|()| keys))
+                let plain = decompressor.uncompressed_record_bytes(&header, &batch, u64::MAX);
+                let read = plain.and_then(|plain| keys.parse_records(hasher, &header, plain, None));
+                BatchJobResult::Keys(header, read.map(|()| keys))
             }
-            CheckTask::Filter {
+            BatchJobKind::Filter {
                 slice,
                 from,
                 prefix,
-            } => CheckResult::Filter(filter(&slice, from, &prefix, decompressor)),
+            } => BatchJobResult::Filter(filter_by_key_prefix(&slice, from, &prefix, decompressor)),
         };
-        decompressor.shrink();
+        decompressor.shrink_buffers();
         BatchChecked {
             id: self.id,
             result,
@@ -106,86 +110,91 @@ impl BatchCheck {
 /// The result of a [`BatchCheck`].
 #[derive(Debug)]
 pub struct BatchChecked {
-    pub(crate) id: CheckId,
-    pub(crate) result: CheckResult,
+    pub(crate) id: BatchJobId,
+    pub(crate) result: BatchJobResult,
 }
 
 #[derive(Debug)]
-pub(crate) enum CheckResult {
+pub(crate) enum BatchJobResult {
     Request(ProduceRequest, ValidationResults),
     Keys(BatchHeader, Result<BatchKeys, BatchError>),
-    Filter(Filtered),
+    Filter(FilterResult),
 }
 
 /// The validation results for the compressed batches of a Produce request.
 #[derive(Debug, Default)]
 pub(crate) struct ValidationResults {
-    are_known: bool,
+    is_validated: bool,
     /// The validation errors, sorted by the index of their batch in the request.
-    faults: Vec<(usize, BatchError)>,
+    batch_errors: Vec<(usize, BatchError)>,
     /// The hashed keys of batches that have conditions or must be indexed, sorted by batch index.
-    keys: Vec<(usize, BatchKeys)>,
+    keys_per_batch: Vec<(usize, BatchKeys)>,
     key_count: usize,
 }
 
 impl ValidationResults {
-    pub(crate) fn begun() -> Self {
+    pub(crate) fn new_for_validation() -> Self {
         Self {
-            are_known: true,
+            is_validated: true,
             ..Self::default()
         }
     }
 
     /// Validates one batch and records the result. Returns the number of bytes decompressed.
-    pub(crate) fn check(
+    pub(crate) fn validate_batch(
         &mut self,
-        (rules, key_rules): (BatchRules, KeyRules),
+        (rules, key_rules): (BatchRules, KeyValidationRules),
         (place, batch): (usize, &mut Bytes),
         bytes_max: u64,
         decompressor: &mut Decompressor,
     ) -> Result<u64, BatchError> {
         let checked = rules
-            .check(batch, bytes_max, decompressor)
+            .validate_batch(batch, bytes_max, decompressor)
             .and_then(|checked| {
                 let header = BatchHeader::parse(batch)?;
-                if header.codec() != Codec::None && (checked.has_conditions || key_rules.is_indexed)
+                if header.codec() != Codec::None
+                    && (checked.has_condition_headers || key_rules.should_index_keys)
                 {
                     let mut keys = BatchKeys::default();
-                    let limit = ENTRIES_MAX - self.key_count;
-                    let plain = decompressor.plain(&header, batch, bytes_max)?;
-                    keys.read(key_rules.hasher, &header, plain, Some(limit))?;
+                    let limit = KEYS_AND_CONDITIONS_MAX - self.key_count;
+                    let plain =
+                        decompressor.uncompressed_record_bytes(&header, batch, bytes_max)?;
+                    keys.parse_records(key_rules.hasher, &header, plain, Some(limit))?;
                     self.key_count += keys.len();
-                    self.keys.push((place, keys));
+                    self.keys_per_batch.push((place, keys));
                 }
-                Ok(checked.bytes)
+                Ok(checked.uncompressed_bytes)
             });
         match &checked {
-            Err(fault) => self.faults.push((place, fault.clone())),
-            Ok(_) if key_rules.has_any() => {
+            Err(fault) => self.batch_errors.push((place, fault.clone())),
+            Ok(_) if key_rules.has_record_checks() => {
                 let refused = key_rules.record_errors(batch, decompressor);
-                self.faults.extend(refused.map(|fault| (place, fault)));
+                self.batch_errors
+                    .extend(refused.map(|fault| (place, fault)));
             }
             Ok(_) => {}
         }
         checked
     }
 
-    pub(crate) fn keys_of(&self, place: usize) -> Option<&BatchKeys> {
+    pub(crate) fn keys_for_batch(&self, place: usize) -> Option<&BatchKeys> {
         let at = self
-            .keys
+            .keys_per_batch
             .binary_search_by_key(&place, |(place, _)| *place)
             .ok()?;
-        Some(&self.keys[at].1)
+        Some(&self.keys_per_batch[at].1)
     }
 
     /// Returns the validation errors of the batch at index `place` in the request.
     ///
     /// # Panics
     /// Panics if the request was not validated, because the batch would be appended unchecked.
-    pub(crate) fn of(&self, place: usize) -> impl Iterator<Item = BatchError> {
-        assert!(self.are_known, "a compressed batch without a check");
-        let first = self.faults.partition_point(|(faulty, _)| *faulty < place);
-        let own = self.faults[first..]
+    pub(crate) fn errors_for_batch(&self, place: usize) -> impl Iterator<Item = BatchError> {
+        assert!(self.is_validated, "a compressed batch without a check");
+        let first = self
+            .batch_errors
+            .partition_point(|(faulty, _)| *faulty < place);
+        let own = self.batch_errors[first..]
             .iter()
             .take_while(move |(faulty, _)| *faulty == place);
         own.map(|(_, fault)| fault.clone())
@@ -204,7 +213,7 @@ pub struct BatchRules {
 impl BatchRules {
     /// Returns the batches that need decompression or rewriting, with their indexes in the request.
     /// Batches with an invalid header are skipped, because they are rejected later.
-    pub(crate) fn batches(
+    pub(crate) fn batches_to_validate(
         self,
         request: &mut ProduceRequest,
     ) -> impl Iterator<Item = (usize, &mut Bytes)> {
@@ -219,14 +228,14 @@ impl BatchRules {
     }
 
     /// Validates a batch's records, and rewrites the batch if the log needs a different form.
-    fn check(
+    fn validate_batch(
         self,
         batch: &mut Bytes,
         bytes_max: u64,
         decompressor: &mut Decompressor,
     ) -> Result<CheckedRecords, BatchError> {
         if !self.for_kraft {
-            let checked = decompressor.inspect(batch, bytes_max)?;
+            let checked = decompressor.validate_and_summarize(batch, bytes_max)?;
             if lacks_max_timestamp(&BatchHeader::parse(batch)?) {
                 *batch = with_max_timestamp(batch, decompressor)?.into();
             }
@@ -236,8 +245,8 @@ impl BatchRules {
         *batch = readable.into();
         // A converted batch has no record headers, and therefore no conditions.
         Ok(CheckedRecords {
-            bytes: batch.len() as u64,
-            has_conditions: false,
+            uncompressed_bytes: batch.len() as u64,
+            has_condition_headers: false,
         })
     }
 }
@@ -246,12 +255,12 @@ pub(crate) fn lacks_max_timestamp(header: &BatchHeader) -> bool {
     header.max_timestamp < header.base_timestamp
 }
 
-impl KeyRules {
-    pub(crate) fn has_any(&self) -> bool {
-        self.needs_keys || self.admits.is_some()
+impl KeyValidationRules {
+    pub(crate) fn has_record_checks(&self) -> bool {
+        self.requires_record_keys || self.record_filter.is_some()
     }
 
-    /// Returns an error for each record that breaks these rules, up to `REPORTED_RECORDS_MAX`.
+    /// Returns an error for each record that breaks these rules, up to `RECORD_ERRORS_MAX`.
     pub(crate) fn record_errors<'a>(
         self,
         batch: &'a [u8],
@@ -259,16 +268,16 @@ impl KeyRules {
     ) -> impl Iterator<Item = BatchError> {
         let records = decompressor.records(batch).into_iter().flatten().flatten();
         let faults = (0..).zip(records).filter_map(move |(index, record)| {
-            let fault = if self.needs_keys && record.key.is_none() {
+            let fault = if self.requires_record_keys && record.key.is_none() {
                 "it has no key, and the log keeps the latest record of each key \
                  (cleanup.policy=compact)"
             } else {
-                self.admits
+                self.record_filter
                     .is_some_and(|admits| !admits(&record))
-                    .then_some(NOT_ADMITTED)?
+                    .then_some(RECORD_REJECTED_MESSAGE)?
             };
             Some(BatchError::Record { index, fault })
         });
-        faults.take(REPORTED_RECORDS_MAX)
+        faults.take(RECORD_ERRORS_MAX)
     }
 }

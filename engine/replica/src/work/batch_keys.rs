@@ -6,10 +6,10 @@ use std::hash::{BuildHasher, RandomState};
 
 /// Maximum number of keys and conditions per request, which bounds the indexing work on the raft
 /// loop.
-pub(crate) const ENTRIES_MAX: usize = 262_144;
+pub(crate) const KEYS_AND_CONDITIONS_MAX: usize = 262_144;
 
 /// The number of leading bytes of a key by which a list can skip parts of the log.
-const STEM_BYTES_MAX: usize = 512;
+const KEY_PREFIX_BYTES_MAX: usize = 512;
 
 /// A 128-bit hash of a key. Among a billion keys, the chance of a collision is below 10^-20.
 pub(crate) type KeyHash = (u64, u64);
@@ -38,51 +38,57 @@ impl KeyHasher {
 pub(crate) struct KeyChange {
     pub key: KeyHash,
     /// The record's offset relative to the start of its batch.
-    pub record: u32,
+    pub offset_delta: u32,
     pub has_value: bool,
     /// The place of the key's stem in [`BatchKeys::key_prefixes`].
-    stem_start: usize,
-    stem_length: u16,
+    key_prefix_start: usize,
+    key_prefix_length: u16,
 }
 
 /// The key changes and conditions of one batch, both in record order.
 #[derive(Debug, Default)]
 pub(crate) struct BatchKeys {
-    pub changes: Vec<KeyChange>,
+    pub key_changes: Vec<KeyChange>,
     /// The batch's conditions, each with the relative offset of its record.
     pub conditions: Vec<(u32, Condition<KeyHash>)>,
     /// The relative offset of the first record with a header that looks like a misspelt condition.
-    pub misspelt: Option<u32>,
+    pub misspelt_condition_record: Option<u32>,
     /// The leading bytes of each key. A whole key ends with an added zero, so that it does not
     /// stand for all longer keys.
     key_prefixes: Vec<u8>,
     /// The average size of a record, with its share of the batch header.
-    pub record_bytes: u64,
+    pub average_record_bytes: u64,
 }
 
 impl BatchKeys {
     pub(crate) fn len(&self) -> usize {
-        self.changes.len() + self.conditions.len()
+        self.key_changes.len() + self.conditions.len()
     }
 
-    pub(crate) fn stem_of(&self, change: &KeyChange) -> &[u8] {
-        &self.key_prefixes[change.stem_start..][..change.stem_length.into()]
+    pub(crate) fn key_prefix(&self, change: &KeyChange) -> &[u8] {
+        &self.key_prefixes[change.key_prefix_start..][..change.key_prefix_length.into()]
     }
 
-    pub(crate) fn push(&mut self, hasher: KeyHasher, key: &[u8], record: u32, has_value: bool) {
-        let stem_start = self.key_prefixes.len();
-        if let Some(leading) = key.get(..STEM_BYTES_MAX) {
+    pub(crate) fn push(
+        &mut self,
+        hasher: KeyHasher,
+        key: &[u8],
+        offset_delta: u32,
+        has_value: bool,
+    ) {
+        let key_prefix_start = self.key_prefixes.len();
+        if let Some(leading) = key.get(..KEY_PREFIX_BYTES_MAX) {
             self.key_prefixes.extend_from_slice(leading);
         } else {
             self.key_prefixes.extend_from_slice(key);
             self.key_prefixes.push(0);
         }
-        self.changes.push(KeyChange {
+        self.key_changes.push(KeyChange {
             key: hasher.hash(key),
-            record,
+            offset_delta,
             has_value,
-            stem_start,
-            stem_length: (self.key_prefixes.len() - stem_start) as u16,
+            key_prefix_start,
+            key_prefix_length: (self.key_prefixes.len() - key_prefix_start) as u16,
         });
     }
 
@@ -90,19 +96,19 @@ impl BatchKeys {
     ///
     /// Pass a `limit` on their number for a produced batch. Pass `None` for a batch that is already
     /// in the log, whose conditions are then ignored.
-    pub(crate) fn read(
+    pub(crate) fn parse_records(
         &mut self,
         hasher: KeyHasher,
         header: &BatchHeader,
         plain: &[u8],
         limit: Option<usize>,
     ) -> Result<(), BatchError> {
-        self.changes.clear();
+        self.key_changes.clear();
         self.conditions.clear();
-        self.misspelt = None;
+        self.misspelt_condition_record = None;
         self.key_prefixes.clear();
         let count = u64::from(header.count.unsigned_abs().max(1));
-        self.record_bytes = (header.size as u64).div_ceil(count);
+        self.average_record_bytes = (header.size as u64).div_ceil(count);
         for found in keyed_records(header, plain) {
             let found = found?;
             let record = (found.offset.0 - header.base_offset.0) as u32;
@@ -116,7 +122,7 @@ impl BatchKeys {
             };
             let parse = |(name, value)| {
                 if is_misspelt_condition(name) {
-                    self.misspelt.get_or_insert(record);
+                    self.misspelt_condition_record.get_or_insert(record);
                 }
                 Condition::parse(name, value, |key| hasher.hash(key))
             };

@@ -4,7 +4,7 @@ use quorate_raft::{LeaderInfo, Peer};
 use quorate_wire::ApiRequest;
 
 /// Timeout for a forwarded change, which the leader may hold for up to 20 seconds.
-const CHANGE_TIMEOUT_MS: u64 = 25_000;
+const FORWARDED_CHANGE_TIMEOUT_MS: u64 = 25_000;
 
 /// Timeout for a forwarded DescribeQuorum request, including connection setup.
 const DESCRIBE_TIMEOUT_MS: u64 = 1_400;
@@ -43,7 +43,7 @@ impl Forward {
     pub fn timeout_ms(&self) -> u64 {
         match self.request {
             ApiRequest::DescribeQuorum(_) => DESCRIBE_TIMEOUT_MS,
-            _ => CHANGE_TIMEOUT_MS,
+            _ => FORWARDED_CHANGE_TIMEOUT_MS,
         }
     }
 }

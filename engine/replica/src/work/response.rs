@@ -50,12 +50,12 @@ impl Answer {
 
     /// Delivers the reply to its connection.
     pub fn give(self, connections: &mut ConnectionSet) {
-        self.show(connections);
+        self.deliver_by_ref(connections);
     }
 
     /// Delivers the reply without consuming it, so that the caller can reuse its buffers.
     #[doc(hidden)]
-    pub fn show(&self, connections: &mut ConnectionSet) {
+    pub fn deliver_by_ref(&self, connections: &mut ConnectionSet) {
         match &self.reply {
             Reply::Response(response) => connections.respond(self.origin, response),
             Reply::Silence => connections.skip(self.origin),

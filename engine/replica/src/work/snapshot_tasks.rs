@@ -4,8 +4,8 @@ use bytes::Bytes;
 use quorate_raft::{Offset, OffsetAndEpoch};
 use quorate_storage::{
     DerivedState, Disk, Download, DownloadError, Pace, ProducerLimits, ReadError, SnapshotError,
-    SnapshotInfo, SnapshotPlan, TimeIndex, TimeSearch, TimedRecord, copy_over_gap,
-    keep_snapshot_room, remove_older_snapshots, remove_snapshot, snapshot_producers,
+    SnapshotInfo, SnapshotPlan, TimeIndex, TimeSearch, TimedRecord, copy_snapshot_with_new_end,
+    remove_older_snapshots, remove_snapshot, reserve_snapshot_space, snapshot_producers,
 };
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -41,11 +41,11 @@ pub enum SnapshotTask {
 
 /// An opaque operation on a snapshot file.
 #[derive(Debug)]
-pub struct Piece(pub(crate) FileWork);
+pub struct Piece(pub(crate) FileOperation);
 
 #[derive(Debug)]
-pub(crate) enum FileWork {
-    Store(Box<Store>),
+pub(crate) enum FileOperation {
+    Store(Box<ChunkWrite>),
     /// Remove the unfinished download in this directory.
     RemoveDownload(PathBuf),
     /// Remove this damaged or obsolete snapshot.
@@ -69,15 +69,15 @@ pub(crate) enum FileWork {
 
 /// A snapshot chunk to write, together with the download that it belongs to.
 #[derive(Debug)]
-pub(crate) struct Store {
+pub(crate) struct ChunkWrite {
     /// The chunk's sequence number, used to detect stale results.
-    pub(crate) number: u64,
+    pub(crate) chunk_sequence: u64,
     pub(crate) download: Download,
     pub(crate) bytes: Bytes,
     /// The size of the complete snapshot, in bytes.
-    pub(crate) size: u64,
+    pub(crate) snapshot_size_bytes: u64,
     pub(crate) dir: PathBuf,
-    pub(crate) limits: ProducerLimits,
+    pub(crate) producer_limits: ProducerLimits,
 }
 
 /// A complete snapshot on disk, with the derived state stored in it.
@@ -109,7 +109,7 @@ pub enum SnapshotDone {
     Removed,
 }
 
-fn load_whole_snapshot<D: Disk>(
+fn load_snapshot_with_state<D: Disk>(
     disk: &D,
     dir: &Path,
     info: SnapshotInfo,
@@ -134,7 +134,7 @@ impl SnapshotTask {
                     pace(bytes)
                 };
                 let made = plan.run(disk, &mut counted).and_then(|made| match made {
-                    Some(info) => Ok(Some(load_whole_snapshot(disk, &dir, info, limits)?)),
+                    Some(info) => Ok(Some(load_snapshot_with_state(disk, &dir, info, limits)?)),
                     None => Ok(None),
                 });
                 SnapshotDone::Made(made)
@@ -156,19 +156,19 @@ impl SnapshotTask {
     }
 }
 
-impl FileWork {
+impl FileOperation {
     fn run<D: Disk>(self, disk: &D) -> SnapshotDone {
         let done = match self {
-            Self::Store(store) => return store.store(disk),
+            Self::Store(store) => return store.write_to_disk(disk),
             Self::CopyOverGap {
                 dir,
                 from,
                 to,
                 limits,
             } => {
-                let copied = copy_over_gap(disk, &dir, &from, to);
+                let copied = copy_snapshot_with_new_end(disk, &dir, &from, to);
                 let made =
-                    copied.and_then(|info| Ok(load_whole_snapshot(disk, &dir, info, limits)?));
+                    copied.and_then(|info| Ok(load_snapshot_with_state(disk, &dir, info, limits)?));
                 return SnapshotDone::Made(made.map(Some));
             }
             Self::RemoveDownload(dir) => Download::remove_unfinished(disk, &dir),
@@ -178,7 +178,7 @@ impl FileWork {
                 held,
                 wanted,
                 kept,
-            } => keep_snapshot_room(disk, &dir, held, wanted).map(|bytes| {
+            } => reserve_snapshot_space(disk, &dir, held, wanted).map(|bytes| {
                 kept.get_or_init(|| bytes);
             }),
         };
@@ -189,21 +189,21 @@ impl FileWork {
     }
 }
 
-impl Store {
-    fn store<D: Disk>(self, disk: &D) -> SnapshotDone {
+impl ChunkWrite {
+    fn write_to_disk<D: Disk>(self, disk: &D) -> SnapshotDone {
         let mut download = self.download;
-        let stored = download.store(disk, &self.bytes, self.size);
+        let stored = download.store(disk, &self.bytes, self.snapshot_size_bytes);
         let result = stored.and_then(|stored| match stored {
-            Some(info) => Ok(Some(load_whole_snapshot(
+            Some(info) => Ok(Some(load_snapshot_with_state(
                 disk,
                 &self.dir,
                 info,
-                self.limits,
+                self.producer_limits,
             )?)),
             None => Ok(None),
         });
         SnapshotDone::Stored {
-            number: self.number,
+            number: self.chunk_sequence,
             download,
             result,
         }

@@ -18,29 +18,29 @@ use std::time::Duration;
 const WORKERS_MAX: usize = 2;
 
 /// How long dropping the pool waits for running system calls.
-const DROP_WAIT: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A disk operation queued for the pool.
 pub(crate) struct DiskOp {
     pub(crate) op: Op,
-    pub(crate) user: u64,
+    pub(crate) user_data: u64,
     /// Whether the next operation may start only after this one fully succeeds.
-    pub(crate) link: bool,
+    pub(crate) is_linked_to_next: bool,
 }
 
 /// A loop's handle to its disk thread pool.
-pub(crate) struct Disk {
-    shared: Arc<Shared>,
+pub(crate) struct DiskThreadPool {
+    shared: Arc<SharedPoolState>,
     workers: Vec<JoinHandle<()>>,
     /// Number of submitted operations whose results have not been collected.
-    in_flight: usize,
+    in_flight_ops: usize,
     /// A reusable buffer for collecting results.
-    collected: Vec<Completion>,
+    completion_buffer: Vec<Completion>,
 }
 
 /// The state shared by a loop and its disk threads.
-struct Shared {
-    queue: Mutex<Queue>,
+struct SharedPoolState {
+    queue: Mutex<WorkQueue>,
     /// Signalled when work is queued or the pool is stopping.
     work_available: Condvar,
     /// Signalled when a worker exits.
@@ -50,19 +50,19 @@ struct Shared {
 }
 
 #[derive(Default)]
-struct Queue {
+struct WorkQueue {
     /// Queued operations, which always form complete linked chains.
     queued_ops: VecDeque<DiskOp>,
-    idle: usize,
-    running: usize,
-    stop: bool,
+    idle_workers: usize,
+    running_workers: usize,
+    should_stop: bool,
 }
 
-impl Disk {
+impl DiskThreadPool {
     /// Creates an empty pool that wakes the loop through `waker` when results are ready.
-    pub(crate) fn new(waker: Waker) -> Disk {
-        Disk {
-            shared: Arc::new(Shared {
+    pub(crate) fn new(waker: Waker) -> DiskThreadPool {
+        DiskThreadPool {
+            shared: Arc::new(SharedPoolState {
                 queue: Mutex::default(),
                 work_available: Condvar::new(),
                 worker_exited: Condvar::new(),
@@ -70,8 +70,8 @@ impl Disk {
                 waker,
             }),
             workers: Vec::new(),
-            in_flight: 0,
-            collected: Vec::new(),
+            in_flight_ops: 0,
+            completion_buffer: Vec::new(),
         }
     }
 
@@ -81,14 +81,14 @@ impl Disk {
         if steps.is_empty() {
             return;
         }
-        let chains = steps.iter().filter(|step| !step.link).count();
+        let chains = steps.iter().filter(|step| !step.is_linked_to_next).count();
         if let Err(error) = self.ensure_workers(chains) {
             let errno = error.raw_os_error().unwrap_or(libc::EAGAIN);
-            out.extend(steps.drain(..).map(|step| step.end(-errno)));
+            out.extend(steps.drain(..).map(|step| step.into_completion(-errno)));
             return;
         }
-        self.in_flight += steps.len();
-        let mut queue = self.shared.queue();
+        self.in_flight_ops += steps.len();
+        let mut queue = self.shared.lock_queue();
         queue.queued_ops.extend(steps.drain(..));
         drop(queue);
         for _ in 0..chains.min(self.workers.len()) {
@@ -106,20 +106,20 @@ impl Disk {
     ///
     /// Fails only if spawning fails and the pool has no thread at all.
     fn ensure_workers(&mut self, chains: usize) -> io::Result<()> {
-        let idle = self.shared.queue().idle;
+        let idle = self.shared.lock_queue().idle_workers;
         let missing = chains.saturating_sub(idle);
         for _ in 0..missing.min(WORKERS_MAX - self.workers.len()) {
             let shared = Arc::clone(&self.shared);
-            self.shared.queue().running += 1;
-            let unpin = crate::cpu::unpinning();
+            self.shared.lock_queue().running_workers += 1;
+            let unpin = crate::cpu::unpin_thread_callback();
             let spawned = thread::Builder::new().name("disk".into()).spawn(move || {
                 unpin();
-                shared.work();
+                shared.run_worker();
             });
             match spawned {
                 Ok(worker) => self.workers.push(worker),
                 Err(error) => {
-                    self.shared.queue().running -= 1;
+                    self.shared.lock_queue().running_workers -= 1;
                     if self.workers.is_empty() {
                         return Err(error);
                     }
@@ -136,27 +136,30 @@ impl Disk {
     }
 
     /// Appends the finished operations to `out`.
-    pub(crate) fn collect(&mut self, out: &mut Vec<Completion>) {
-        if self.in_flight == 0 {
+    pub(crate) fn collect_completions(&mut self, out: &mut Vec<Completion>) {
+        if self.in_flight_ops == 0 {
             return;
         }
-        std::mem::swap(&mut self.collected, &mut *lock(&self.shared.results));
-        self.in_flight -= self.collected.len();
-        out.append(&mut self.collected);
+        std::mem::swap(
+            &mut self.completion_buffer,
+            &mut *lock(&self.shared.results),
+        );
+        self.in_flight_ops -= self.completion_buffer.len();
+        out.append(&mut self.completion_buffer);
     }
 }
 
-impl Drop for Disk {
+impl Drop for DiskThreadPool {
     fn drop(&mut self) {
-        let mut queue = self.shared.queue();
-        queue.stop = true;
+        let mut queue = self.shared.lock_queue();
+        queue.should_stop = true;
         let given_up = std::mem::take(&mut queue.queued_ops);
         self.shared.work_available.notify_all();
-        let runs = |queue: &mut Queue| queue.running > 0;
+        let runs = |queue: &mut WorkQueue| queue.running_workers > 0;
         let waited = self
             .shared
             .worker_exited
-            .wait_timeout_while(queue, DROP_WAIT, runs);
+            .wait_timeout_while(queue, SHUTDOWN_TIMEOUT, runs);
         let (queue, timeout) = waited.unwrap_or_else(|error| error.into_inner());
         drop((queue, given_up));
         if !timeout.timed_out() {
@@ -167,40 +170,40 @@ impl Drop for Disk {
     }
 }
 
-impl Shared {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
+impl SharedPoolState {
+    fn lock_queue(&self) -> MutexGuard<'_, WorkQueue> {
         lock(&self.queue)
     }
 
     /// Runs a worker's main loop.
-    fn work(&self) {
+    fn run_worker(&self) {
         let mut chain = Vec::new();
         let mut ended = Vec::new();
-        while self.next_chain(&mut chain) {
-            run_chain(&mut chain, &mut ended);
+        while self.wait_for_linked_ops(&mut chain) {
+            run_linked_ops(&mut chain, &mut ended);
             lock(&self.results).append(&mut ended);
             self.waker.wake();
         }
-        self.queue().running -= 1;
+        self.lock_queue().running_workers -= 1;
         self.worker_exited.notify_all();
     }
 
     /// Waits for the next linked chain. Returns `false` if the pool is stopping.
-    fn next_chain(&self, chain: &mut Vec<DiskOp>) -> bool {
-        let mut queue = self.queue();
-        queue.idle += 1;
-        let nothing = |queue: &mut Queue| queue.queued_ops.is_empty() && !queue.stop;
+    fn wait_for_linked_ops(&self, chain: &mut Vec<DiskOp>) -> bool {
+        let mut queue = self.lock_queue();
+        queue.idle_workers += 1;
+        let nothing = |queue: &mut WorkQueue| queue.queued_ops.is_empty() && !queue.should_stop;
         let waited = self.work_available.wait_while(queue, nothing);
         queue = waited.unwrap_or_else(|error| error.into_inner());
-        queue.idle -= 1;
+        queue.idle_workers -= 1;
         while let Some(step) = queue.queued_ops.pop_front() {
-            let link = step.link;
+            let link = step.is_linked_to_next;
             chain.push(step);
             if !link {
                 break;
             }
         }
-        !queue.stop
+        !queue.should_stop
     }
 }
 
@@ -209,21 +212,21 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(|error| error.into_inner())
 }
 
-fn run_chain(chain: &mut Vec<DiskOp>, ended: &mut Vec<Completion>) {
+fn run_linked_ops(chain: &mut Vec<DiskOp>, ended: &mut Vec<Completion>) {
     let mut broken = false;
     for mut step in chain.drain(..) {
         let result = if broken {
             -libc::ECANCELED
         } else {
-            execute(&mut step.op)
+            execute_disk_op(&mut step.op)
         };
-        broken |= !step.op.is_complete(result);
-        ended.push(step.end(result));
+        broken |= !step.op.is_full_success(result);
+        ended.push(step.into_completion(result));
     }
 }
 
 /// Performs the operation's system call, and returns a byte count or negated errno.
-fn execute(op: &mut Op) -> i32 {
+fn execute_disk_op(op: &mut Op) -> i32 {
     let result = match op {
         Op::Write {
             file,
@@ -253,10 +256,10 @@ fn execute(op: &mut Op) -> i32 {
 }
 
 impl DiskOp {
-    fn end(self, result: i32) -> Completion {
-        let kind: Option<CompletionKind> = self.op.finish(result);
+    fn into_completion(self, result: i32) -> Completion {
+        let kind: Option<CompletionKind> = self.op.into_completion(result);
         Completion {
-            user: self.user,
+            user: self.user_data,
             kind: kind.expect("not an internal operation"),
         }
     }

@@ -14,8 +14,8 @@
 //! reference.
 
 use crate::completion::{Completion, CompletionKind};
-use crate::op::{Op, part_to_send};
-use crate::slots::{Key, Slots};
+use crate::op::{Op, next_send_chunk};
+use crate::slots::{OpKey, OpSlab};
 use crate::waker::WakeState;
 use bytes::Bytes;
 use rustix::buffer::spare_capacity;
@@ -32,39 +32,39 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// Maximum number of events per `epoll_wait` call.
-const EVENTS_PER_CALL: usize = 256;
+const EPOLL_EVENTS_MAX: usize = 256;
 
 /// Maximum number of consecutive accepts on one listener before yielding to other work.
 const ACCEPT_BATCH_MAX: usize = 64;
 
 /// The epoll token of the wake-up eventfd. Sockets use their descriptor number.
-const WAKE: u64 = u64::MAX;
+const WAKEUP_EPOLL_TOKEN: u64 = u64::MAX;
 
 /// All sockets with operations, and the epoll instance that watches them.
 pub(super) struct Sockets {
     epoll: OwnedFd,
     /// Per-socket state, indexed by descriptor number.
-    endpoints: Vec<SocketState>,
+    states_by_fd: Vec<SocketState>,
     /// Events from epoll that have not been processed yet.
     events: Vec<Event>,
     /// Listeners that hit the accept limit and may have more pending connections.
-    more: Vec<usize>,
+    listeners_to_resume: Vec<usize>,
 }
 
 /// The epoll registration and waiting operations of one descriptor number.
 #[derive(Default)]
 struct SocketState {
     /// The socket last registered under this descriptor number.
-    registered: Weak<OwnedFd>,
+    registered_socket: Weak<OwnedFd>,
     /// Whether the last receive drained the socket and no read event has arrived since.
-    is_drained: bool,
+    is_receive_buffer_drained: bool,
     /// Whether a hang-up, error or urgent data was reported, so that a short receive no longer
     /// implies a drained socket.
-    has_exceptional_event: bool,
+    has_hangup_error_or_urgent_data: bool,
     /// Receives and accepts, oldest first.
-    incoming: VecDeque<Key>,
+    waiting_read_ops: VecDeque<OpKey>,
     /// Sends and connects, oldest first.
-    outgoing: VecDeque<Key>,
+    waiting_write_ops: VecDeque<OpKey>,
 }
 
 #[derive(Clone, Copy)]
@@ -74,7 +74,7 @@ enum Direction {
 }
 
 impl Direction {
-    fn of(op: &Op) -> Direction {
+    fn from_op(op: &Op) -> Direction {
         match op {
             Op::Recv { .. } | Op::Accept { .. } => Direction::Incoming,
             _ => Direction::Outgoing,
@@ -83,10 +83,10 @@ impl Direction {
 }
 
 impl SocketState {
-    fn queue(&mut self, direction: Direction) -> &mut VecDeque<Key> {
+    fn waiting_ops_mut(&mut self, direction: Direction) -> &mut VecDeque<OpKey> {
         match direction {
-            Direction::Incoming => &mut self.incoming,
-            Direction::Outgoing => &mut self.outgoing,
+            Direction::Incoming => &mut self.waiting_read_ops,
+            Direction::Outgoing => &mut self.waiting_write_ops,
         }
     }
 }
@@ -105,20 +105,20 @@ impl Sockets {
         let epoll = epoll::create(CreateFlags::CLOEXEC)?;
         // Each write triggers a new edge, so the eventfd never needs to be read.
         let flags = EventFlags::IN | EventFlags::ET;
-        epoll::add(&epoll, wake, EventData::new_u64(WAKE), flags)?;
+        epoll::add(&epoll, wake, EventData::new_u64(WAKEUP_EPOLL_TOKEN), flags)?;
         Ok(Sockets {
             epoll,
-            endpoints: Vec::new(),
-            events: Vec::with_capacity(EVENTS_PER_CALL),
-            more: Vec::new(),
+            states_by_fd: Vec::new(),
+            events: Vec::with_capacity(EPOLL_EVENTS_MAX),
+            listeners_to_resume: Vec::new(),
         })
     }
 
     /// Starts a socket operation, which completes immediately or is queued on its socket.
-    pub(super) fn begin(&mut self, key: Key, slots: &mut Slots, out: &mut Vec<Completion>) {
+    pub(super) fn start_op(&mut self, key: OpKey, slots: &mut OpSlab, out: &mut Vec<Completion>) {
         let slot = slots.get_mut(key);
-        slot.submitted = true;
-        let direction = Direction::of(&slot.op);
+        slot.is_submitted = true;
+        let direction = Direction::from_op(&slot.op);
         let socket = slot.op.socket().expect("a socket operation");
         let number = socket.as_raw_fd() as usize;
         if matches!(slot.op, Op::Accept { .. } | Op::Connect { .. }) {
@@ -126,36 +126,37 @@ impl Sockets {
             // attempt.
             let _ = ioctl_fionbio(socket, true);
         }
-        if number >= self.endpoints.len() {
-            self.endpoints.resize_with(number + 1, SocketState::default);
+        if number >= self.states_by_fd.len() {
+            self.states_by_fd
+                .resize_with(number + 1, SocketState::default);
         }
-        let endpoint = &mut self.endpoints[number];
+        let endpoint = &mut self.states_by_fd[number];
         let would_block = matches!(slot.op, Op::Recv { .. })
-            && endpoint.is_drained
-            && Weak::as_ptr(&endpoint.registered) == Arc::as_ptr(socket);
-        let queue = endpoint.queue(direction);
+            && endpoint.is_receive_buffer_drained
+            && Weak::as_ptr(&endpoint.registered_socket) == Arc::as_ptr(socket);
+        let queue = endpoint.waiting_ops_mut(direction);
         queue.push_back(key);
         if queue.len() == 1 && !would_block {
-            self.advance(number, direction, slots, out);
+            self.run_waiting_ops(number, direction, slots, out);
         }
     }
 
     /// Removes a waiting operation from its socket's queue.
-    pub(super) fn remove_waiting_op(&mut self, key: Key, op: &Op) {
+    pub(super) fn remove_waiting_op(&mut self, key: OpKey, op: &Op) {
         let number = op.socket().expect("a socket operation").as_raw_fd() as usize;
-        let queue = self.endpoints[number].queue(Direction::of(op));
+        let queue = self.states_by_fd[number].waiting_ops_mut(Direction::from_op(op));
         queue.retain(|waiting| *waiting != key);
     }
 
     /// Returns whether a listener must be retried without waiting for an event.
-    pub(super) fn needs_retry(&self) -> bool {
-        !self.more.is_empty()
+    pub(super) fn has_listeners_to_resume(&self) -> bool {
+        !self.listeners_to_resume.is_empty()
     }
 
     /// Resumes the listeners that hit the accept limit.
-    pub(super) fn resume_accepts(&mut self, slots: &mut Slots, out: &mut Vec<Completion>) {
-        for number in std::mem::take(&mut self.more) {
-            self.advance(number, Direction::Incoming, slots, out);
+    pub(super) fn resume_accepts(&mut self, slots: &mut OpSlab, out: &mut Vec<Completion>) {
+        for number in std::mem::take(&mut self.listeners_to_resume) {
+            self.run_waiting_ops(number, Direction::Incoming, slots, out);
         }
     }
 
@@ -181,40 +182,40 @@ impl Sockets {
     }
 
     /// Retries the waiting operations of sockets that became ready.
-    pub(super) fn on_events(&mut self, slots: &mut Slots, out: &mut Vec<Completion>) {
+    pub(super) fn on_events(&mut self, slots: &mut OpSlab, out: &mut Vec<Completion>) {
         let broken = EventFlags::HUP | EventFlags::ERR;
         for at in 0..self.events.len() {
             let data = self.events[at].data.u64();
             let flags = self.events[at].flags;
-            if data == WAKE {
+            if data == WAKEUP_EPOLL_TOKEN {
                 continue;
             }
             let number = data as usize;
-            self.endpoints[number].has_exceptional_event |=
+            self.states_by_fd[number].has_hangup_error_or_urgent_data |=
                 flags.intersects(broken | EventFlags::RDHUP | EventFlags::PRI);
             if flags.intersects(EventFlags::IN | broken) {
-                self.endpoints[number].is_drained = false;
-                self.advance(number, Direction::Incoming, slots, out);
+                self.states_by_fd[number].is_receive_buffer_drained = false;
+                self.run_waiting_ops(number, Direction::Incoming, slots, out);
             }
             if flags.intersects(EventFlags::OUT | broken) {
-                self.advance(number, Direction::Outgoing, slots, out);
+                self.run_waiting_ops(number, Direction::Outgoing, slots, out);
             }
         }
         self.events.clear();
     }
 
     /// Tries the operations of one direction in order, until one has to wait.
-    fn advance(
+    fn run_waiting_ops(
         &mut self,
         number: usize,
         direction: Direction,
-        slots: &mut Slots,
+        slots: &mut OpSlab,
         out: &mut Vec<Completion>,
     ) {
-        while let Some(&key) = self.endpoints[number].queue(direction).front() {
+        while let Some(&key) = self.states_by_fd[number].waiting_ops_mut(direction).front() {
             let slot = slots.get_mut(key);
-            let user = slot.user;
-            let kind = match attempt(&mut slot.op, user, out) {
+            let user = slot.user_data;
+            let kind = match attempt_socket_op(&mut slot.op, user, out) {
                 AttemptOutcome::Ended(kind) => kind,
                 AttemptOutcome::Blocked => {
                     let socket = slot.op.socket().expect("a socket operation").clone();
@@ -224,33 +225,36 @@ impl Sockets {
                     }
                 }
                 AttemptOutcome::More => {
-                    if !self.more.contains(&number) {
-                        self.more.push(number);
+                    if !self.listeners_to_resume.contains(&number) {
+                        self.listeners_to_resume.push(number);
                     }
                     return;
                 }
             };
-            let endpoint = &mut self.endpoints[number];
+            let endpoint = &mut self.states_by_fd[number];
             if let CompletionKind::Received { buf, result } = &kind {
-                endpoint.is_drained = matches!(result, Ok(1..))
+                endpoint.is_receive_buffer_drained = matches!(result, Ok(1..))
                     && buf.len() < buf.capacity()
-                    && !endpoint.has_exceptional_event;
+                    && !endpoint.has_hangup_error_or_urgent_data;
             }
-            endpoint.queue(direction).pop_front();
+            endpoint.waiting_ops_mut(direction).pop_front();
             slots.remove(key);
             out.push(Completion { user, kind });
         }
     }
 
     fn ensure_registered(&mut self, number: usize, socket: &Arc<OwnedFd>) -> io::Result<()> {
-        let endpoint = &mut self.endpoints[number];
+        let endpoint = &mut self.states_by_fd[number];
         // The `Weak` keeps the allocation's address from being reused for another socket.
-        if Weak::as_ptr(&endpoint.registered) == Arc::as_ptr(socket) {
+        if Weak::as_ptr(&endpoint.registered_socket) == Arc::as_ptr(socket) {
             return Ok(());
         }
         let flags =
             EventFlags::IN | EventFlags::OUT | EventFlags::RDHUP | EventFlags::PRI | EventFlags::ET;
-        (endpoint.is_drained, endpoint.has_exceptional_event) = (false, false);
+        (
+            endpoint.is_receive_buffer_drained,
+            endpoint.has_hangup_error_or_urgent_data,
+        ) = (false, false);
         let data = EventData::new_u64(number as u64);
         match epoll::add(&self.epoll, socket, data, flags) {
             // The socket is still registered through an earlier `Arc`. Modifying the registration
@@ -258,13 +262,13 @@ impl Sockets {
             Err(Errno::EXIST) => epoll::modify(&self.epoll, socket, data, flags)?,
             added => added?,
         }
-        endpoint.registered = Arc::downgrade(socket);
+        endpoint.registered_socket = Arc::downgrade(socket);
         Ok(())
     }
 }
 
 /// Attempts an operation without blocking. If it finishes, its buffer moves into the completion.
-fn attempt(op: &mut Op, user: u64, out: &mut Vec<Completion>) -> AttemptOutcome {
+fn attempt_socket_op(op: &mut Op, user: u64, out: &mut Vec<Completion>) -> AttemptOutcome {
     match op {
         Op::Accept { listener } => attempt_accept(listener, user, out),
         Op::Connect {
@@ -281,7 +285,7 @@ fn attempt(op: &mut Op, user: u64, out: &mut Vec<Completion>) -> AttemptOutcome 
             sent,
             ..
         } => attempt_send(socket, buf, *from, sent),
-        Op::SendParts { socket, parts } => attempt_send_parts(socket, &parts.bytes),
+        Op::SendParts { socket, parts } => attempt_send_vectored(socket, &parts.buffers),
         _ => unreachable!("not a socket operation"),
     }
 }
@@ -356,7 +360,7 @@ fn attempt_send(
     sent: &mut usize,
 ) -> AttemptOutcome {
     let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
-    let part = part_to_send(buf, from);
+    let part = next_send_chunk(buf, from);
     let result = loop {
         match send(socket, &part[*sent..], flags) {
             Ok(count) => {
@@ -376,7 +380,7 @@ fn attempt_send(
     AttemptOutcome::Ended(CompletionKind::Sent { buf, result })
 }
 
-fn attempt_send_parts(socket: &OwnedFd, parts: &[Bytes]) -> AttemptOutcome {
+fn attempt_send_vectored(socket: &OwnedFd, parts: &[Bytes]) -> AttemptOutcome {
     let parts: Vec<_> = parts.iter().map(|part| io::IoSlice::new(part)).collect();
     let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
     match retry_on_intr(|| sendmsg(socket, &parts, &mut Default::default(), flags)) {
@@ -389,14 +393,14 @@ fn attempt_send_parts(socket: &OwnedFd, parts: &[Bytes]) -> AttemptOutcome {
 }
 
 /// Builds the completion of a cancelled operation. A partial send reports its byte count.
-pub(super) fn cancelled(op: Op) -> CompletionKind {
+pub(super) fn cancelled_completion(op: Op) -> CompletionKind {
     match op {
         Op::Send { buf, sent, .. } if sent > 0 => CompletionKind::Sent {
             buf,
             result: Ok(sent),
         },
         op => {
-            let ended = op.finish(-libc::ECANCELED);
+            let ended = op.into_completion(-libc::ECANCELED);
             ended.expect("not an internal operation")
         }
     }

@@ -1,42 +1,46 @@
 //! Puts one operation into the submission queue.
 
 use super::Uring;
-use super::registered::Registered;
+use super::registered::RegisteredResources;
 use crate::op::Op;
-use crate::slots::Key;
+use crate::slots::OpKey;
 use io_uring::squeue::{self, Flags};
 
 /// Maximum size of a small write. A single commit writes one or two blocks.
-const SHORT_WRITE_BYTES: usize = 8 * 1024;
+const SMALL_WRITE_BYTES_MAX: usize = 8 * 1024;
 
 /// A submission entry and the properties that the ring's bookkeeping needs.
-pub(super) struct Entry {
-    entry: squeue::Entry,
+pub(super) struct SubmissionEntry {
+    sqe: squeue::Entry,
     /// The length of a send whose success the kernel does not report.
-    unreported_send_len: Option<i32>,
-    is_bounded: bool,
-    is_short_write: bool,
-    is_loud_send: bool,
+    skip_success_send_len: Option<i32>,
+    is_disk_io: bool,
+    is_small_write: bool,
+    is_send_needing_wakeup: bool,
 }
 
-impl Entry {
+impl SubmissionEntry {
     #[inline(always)]
-    pub(super) fn of(op: &mut Op, registered: &Registered, writes_in_workers: bool) -> Self {
-        let written = op.written_buffer().map(|buf| buf.len());
-        let (entry, unreported_send_len) = match op.silent_entry() {
+    pub(super) fn from_op(
+        op: &mut Op,
+        registered: &RegisteredResources,
+        writes_in_workers: bool,
+    ) -> Self {
+        let written = op.file_write_buffer().map(|buf| buf.len());
+        let (entry, skip_success_send_len) = match op.skip_success_sqe() {
             Some((entry, len)) => (entry, Some(len)),
-            None => (op.entry(registered.fixed_indexes(op)), None),
+            None => (op.build_sqe(registered.indexes_for_op(op)), None),
         };
         Self {
-            entry: entry.flags(if writes_in_workers && written.is_some() {
+            sqe: entry.flags(if writes_in_workers && written.is_some() {
                 Flags::ASYNC
             } else {
                 Flags::empty()
             }),
-            unreported_send_len,
-            is_bounded: op.is_disk_io(),
-            is_short_write: written.is_some_and(|len| len <= SHORT_WRITE_BYTES),
-            is_loud_send: unreported_send_len.is_none()
+            skip_success_send_len,
+            is_disk_io: op.is_disk_io(),
+            is_small_write: written.is_some_and(|len| len <= SMALL_WRITE_BYTES_MAX),
+            is_send_needing_wakeup: skip_success_send_len.is_none()
                 && matches!(op, Op::Send { .. } | Op::SendParts { .. }),
         }
     }
@@ -46,15 +50,15 @@ impl Uring {
     /// Pushes `entry` onto the submission queue, which must have space. The operation must already
     /// be stored under `key`.
     #[inline(always)]
-    pub(super) fn submit_entry(&mut self, key: Key, entry: Entry, link: bool) {
-        self.in_flight += 1;
-        self.bounded_in_flight += usize::from(entry.is_bounded);
-        self.short_writes += u32::from(entry.is_short_write);
-        self.waking_sends += usize::from(entry.is_loud_send);
-        if let Some(len) = entry.unreported_send_len {
-            self.unreported_sends.push((key, len));
+    pub(super) fn submit_entry(&mut self, key: OpKey, entry: SubmissionEntry, link: bool) {
+        self.in_flight_ops += 1;
+        self.in_flight_disk_ops += usize::from(entry.is_disk_io);
+        self.queued_small_writes += u32::from(entry.is_small_write);
+        self.sends_needing_wakeup += usize::from(entry.is_send_needing_wakeup);
+        if let Some(len) = entry.skip_success_send_len {
+            self.sends_without_success_cqe.push((key, len));
         }
-        let entry = entry.entry.user_data(key.to_user_data()).flags(if link {
+        let entry = entry.sqe.user_data(key.to_user_data()).flags(if link {
             Flags::IO_LINK
         } else {
             Flags::empty()

@@ -17,51 +17,51 @@
 use super::Uring;
 use crate::completion::Completion;
 use crate::op::Op;
-use crate::threads::disk::{Disk, DiskOp};
+use crate::threads::disk::{DiskOp, DiskThreadPool};
 use std::io;
 
 /// The number of chains that go straight to the pool after a rerouted operation. The kernel can
 /// take tens of milliseconds to give up on a worker, which only a few commits should wait for.
-const BYPASSING_CHAINS: u32 = 10_000;
+const POOL_CHAINS_AFTER_REROUTE: u32 = 10_000;
 
 /// A disk thread pool and the operations to submit to it in the next iteration.
-pub(super) struct Offload {
-    disk: Disk,
-    pub(super) steps: Vec<DiskOp>,
+pub(super) struct DiskOffload {
+    disk_pool: DiskThreadPool,
+    pub(super) queued_ops: Vec<DiskOp>,
     /// Whether the caller wants new disk operations to go to the pool.
-    is_on: bool,
-    /// The number of chains that still go to the pool regardless of `is_on`.
-    pub(super) bypass_chains_left: u32,
+    is_enabled: bool,
+    /// The number of chains that still go to the pool regardless of `is_enabled`.
+    pub(super) forced_offloads_left: u32,
 }
 
-impl Offload {
-    pub(super) fn new(disk: Disk, is_on: bool) -> Offload {
-        Offload {
-            disk,
-            steps: Vec::new(),
-            is_on,
-            bypass_chains_left: 0,
+impl DiskOffload {
+    pub(super) fn new(disk_pool: DiskThreadPool, is_enabled: bool) -> DiskOffload {
+        DiskOffload {
+            disk_pool,
+            queued_ops: Vec::new(),
+            is_enabled,
+            forced_offloads_left: 0,
         }
     }
 
     /// Decides whether the next disk operation goes to the pool. A chain is never divided.
     #[inline]
-    pub(super) fn should_offload_next(&mut self, link: bool) -> bool {
-        if self.bypass_chains_left == 0 {
-            return self.is_on;
+    pub(super) fn should_offload_next_op(&mut self, link: bool) -> bool {
+        if self.forced_offloads_left == 0 {
+            return self.is_enabled;
         }
-        self.bypass_chains_left -= u32::from(!link);
+        self.forced_offloads_left -= u32::from(!link);
         true
     }
 
-    pub(super) fn turn(&mut self, out: &mut Vec<Completion>) {
-        self.disk.submit(&mut self.steps, out);
-        self.disk.collect(out);
+    pub(super) fn submit_and_collect(&mut self, out: &mut Vec<Completion>) {
+        self.disk_pool.submit(&mut self.queued_ops, out);
+        self.disk_pool.collect_completions(out);
     }
 }
 
 /// Returns whether `op`, which is not part of a chain, met a limit of the host and may run again.
-pub(super) fn met_host_limit(op: &Op, result: i32) -> bool {
+pub(super) fn hit_host_resource_limit(op: &Op, result: i32) -> bool {
     match -result {
         libc::ECANCELED => op.is_disk_io(),
         libc::ENOMEM => matches!(op, Op::Write { dsync: false, .. } | Op::Read { .. }),
@@ -70,44 +70,49 @@ pub(super) fn met_host_limit(op: &Op, result: i32) -> bool {
 }
 
 impl Uring {
-    /// See [`Ring::reserve_disk_thread`](crate::Ring::reserve_disk_thread).
-    pub(crate) fn reserve_disk_thread(&mut self) -> io::Result<()> {
-        let waker = self.wake.waker();
-        match &mut self.offload {
-            Some(offload) => offload.disk.spawn_first_worker(),
+    /// See [`Ring::prestart_disk_thread`](crate::Ring::prestart_disk_thread).
+    pub(crate) fn prestart_disk_thread(&mut self) -> io::Result<()> {
+        let waker = self.wake_state.waker();
+        match &mut self.disk_offload {
+            Some(offload) => offload.disk_pool.spawn_first_worker(),
             None => self
-                .standby_pool
-                .get_or_insert_with(|| Disk::new(waker))
+                .standby_disk_pool
+                .get_or_insert_with(|| DiskThreadPool::new(waker))
                 .spawn_first_worker(),
         }
     }
 
     /// See [`Ring::use_disk_threads`](crate::Ring::use_disk_threads).
     pub(crate) fn use_disk_threads(&mut self, is_on: bool) {
-        if is_on || self.offload.is_some() {
-            let pool = self.pool();
-            pool.is_on = is_on && pool.disk.spawn_first_worker().is_ok();
+        if is_on || self.disk_offload.is_some() {
+            let pool = self.ensure_disk_offload();
+            pool.is_enabled = is_on && pool.disk_pool.spawn_first_worker().is_ok();
         }
     }
 
     /// Submits to the pool an operation that the kernel could not start.
-    pub(super) fn reroute(&mut self, op: Op, user: u64, out: &mut Vec<Completion>) {
-        self.rerouted += 1;
-        let pool = self.pool();
-        pool.bypass_chains_left = BYPASSING_CHAINS;
-        pool.steps.push(DiskOp {
+    pub(super) fn reroute_to_disk_pool(
+        &mut self,
+        op: Op,
+        user_data: u64,
+        out: &mut Vec<Completion>,
+    ) {
+        self.rerouted_disk_op_count += 1;
+        let pool = self.ensure_disk_offload();
+        pool.forced_offloads_left = POOL_CHAINS_AFTER_REROUTE;
+        pool.queued_ops.push(DiskOp {
             op,
-            user,
-            link: false,
+            user_data,
+            is_linked_to_next: false,
         });
-        pool.turn(out);
+        pool.submit_and_collect(out);
     }
 
-    fn pool(&mut self) -> &mut Offload {
-        self.offload.get_or_insert_with(|| {
-            let standby = self.standby_pool.take();
-            let disk = standby.unwrap_or_else(|| Disk::new(self.wake.waker()));
-            Offload::new(disk, false)
+    fn ensure_disk_offload(&mut self) -> &mut DiskOffload {
+        self.disk_offload.get_or_insert_with(|| {
+            let standby = self.standby_disk_pool.take();
+            let disk = standby.unwrap_or_else(|| DiskThreadPool::new(self.wake_state.waker()));
+            DiskOffload::new(disk, false)
         })
     }
 }

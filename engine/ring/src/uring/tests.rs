@@ -24,16 +24,16 @@ impl Uring {
             buf,
             dsync: false,
         };
-        self.push(op, user, link);
+        self.queue_op(op, user, link);
     }
 
     fn fdatasync(&mut self, file: &Arc<OwnedFd>, user: u64) {
-        self.push(Op::Flush { file: file.clone() }, user, false);
+        self.queue_op(Op::Flush { file: file.clone() }, user, false);
     }
 
     fn recv(&mut self, socket: &Arc<OwnedFd>, buf: Vec<u8>, user: u64) {
         let socket = socket.clone();
-        self.defer(Op::Recv { socket, buf }, user, false);
+        self.defer_submission(Op::Recv { socket, buf }, user, false);
     }
 }
 
@@ -42,7 +42,7 @@ fn scratch_file() -> Arc<OwnedFd> {
     // SAFETY: the name is a NUL-terminated constant.
     let fd = unsafe { libc::memfd_create(c"ring".as_ptr(), libc::MFD_CLOEXEC) };
     assert!(fd >= 0);
-    Arc::new(op::accepted(fd))
+    Arc::new(op::accepted_socket(fd))
 }
 
 fn tiny() -> Uring {
@@ -63,7 +63,7 @@ fn block(fill: u8) -> AlignedBuf {
 fn run(ring: &mut Uring, count: usize) -> Vec<Completion> {
     let mut out = Vec::new();
     while out.len() < count {
-        ring.turn(
+        ring.submit_and_wait(
             Wait::Until {
                 timeout: Some(Duration::from_secs(10)),
             },
@@ -92,10 +92,10 @@ fn failed_enter_keeps_the_operation_and_its_buffer() {
         let file = scratch_file();
         ring.write(&file, 0, block(7), 1, true);
         ring.fdatasync(&file, 2);
-        ring.enter_faults.push_back(errno);
+        ring.injected_enter_errors.push_back(errno);
         let mut out = Vec::new();
         let passing = errno != libc::EBADF;
-        let result = ring.turn(Wait::Until { timeout: None }, &mut out);
+        let result = ring.submit_and_wait(Wait::Until { timeout: None }, &mut out);
         assert_eq!(result.is_ok(), passing, "errno {errno}");
         assert!(out.is_empty());
         assert_eq!(Arc::strong_count(&file), 3, "the operations own the file");
@@ -126,9 +126,10 @@ fn every_operation_ends_once_though_every_third_enter_fails() {
     let mut out = Vec::new();
     for turn in 0.. {
         if turn % 3 == 0 {
-            ring.enter_faults.push_back(faults.next().unwrap());
+            ring.injected_enter_errors.push_back(faults.next().unwrap());
         }
-        ring.turn(Wait::Until { timeout: None }, &mut out).unwrap();
+        ring.submit_and_wait(Wait::Until { timeout: None }, &mut out)
+            .unwrap();
         for done in out.drain(..) {
             assert!(matches!(
                 done.kind,
@@ -166,10 +167,12 @@ fn every_flush_ends_though_its_submission_fails_and_the_queue_is_full() {
         if flushed == 300 {
             break;
         }
-        if turn % 4 == 0 && ring.enter_faults.is_empty() {
-            ring.enter_faults.extend([libc::EBUSY, libc::EAGAIN]);
+        if turn % 4 == 0 && ring.injected_enter_errors.is_empty() {
+            ring.injected_enter_errors
+                .extend([libc::EBUSY, libc::EAGAIN]);
         }
-        ring.turn(Wait::Until { timeout: None }, &mut out).unwrap();
+        ring.submit_and_wait(Wait::Until { timeout: None }, &mut out)
+            .unwrap();
         for done in out.drain(..) {
             match done.kind {
                 CompletionKind::Wrote { result, .. } => {
@@ -184,7 +187,7 @@ fn every_flush_ends_though_its_submission_fails_and_the_queue_is_full() {
             }
         }
     }
-    assert!(ring.backlog.is_empty() && ring.bounded_in_flight == 0);
+    assert!(ring.unsubmitted_ops.is_empty() && ring.in_flight_disk_ops == 0);
 }
 
 fn interrupted_receive_is_retried_with_its_buffer() {
@@ -193,11 +196,11 @@ fn interrupted_receive_is_retried_with_its_buffer() {
     let socket = Arc::new(OwnedFd::from(theirs));
     ring.recv(&socket, Vec::with_capacity(100), 7);
     // Simulate a submitted receive that a signal interrupted.
-    let key = ring.backlog.pop_front().unwrap().key;
-    ring.slots.get_mut(key).submitted = true;
-    ring.in_flight += 1;
+    let key = ring.unsubmitted_ops.pop_front().unwrap().key;
+    ring.op_slab.get_mut(key).is_submitted = true;
+    ring.in_flight_ops += 1;
     let mut out = Vec::new();
-    ring.complete(key, -libc::EINTR, 0, &mut out);
+    ring.handle_completion(key, -libc::EINTR, 0, &mut out);
     assert!(out.is_empty(), "the caller hears nothing of it");
 
     io::Write::write_all(&mut &ours, b"hello").unwrap();
@@ -221,7 +224,7 @@ fn chain_is_never_cut_by_a_full_submission_queue() {
     ring.fdatasync(&file, 12);
     assert!(ring.fill_submission_queue(), "more waits than fits");
     assert_eq!(ring.uring.submission().len(), 7);
-    assert_eq!(ring.backlog.len(), 3);
+    assert_eq!(ring.unsubmitted_ops.len(), 3);
     assert_eq!(run(&mut ring, 10).len(), 10);
 }
 
@@ -256,13 +259,14 @@ fn disk_operations_never_exceed_the_completion_queue() {
     }
     let mut out = Vec::new();
     while out.len() < 400 {
-        ring.turn(Wait::Until { timeout: None }, &mut out).unwrap();
-        assert!(ring.bounded_in_flight <= ring.bounded_max);
-        let waiting = ring.backlog.len() + ring.bounded_in_flight;
+        ring.submit_and_wait(Wait::Until { timeout: None }, &mut out)
+            .unwrap();
+        assert!(ring.in_flight_disk_ops <= ring.in_flight_disk_ops_max);
+        let waiting = ring.unsubmitted_ops.len() + ring.in_flight_disk_ops;
         assert_eq!(waiting + out.len(), 400, "each operation is in one place");
     }
     assert_eq!(ring.counters().overflows, 0);
-    assert_eq!(ring.bounded_in_flight, 0);
+    assert_eq!(ring.in_flight_disk_ops, 0);
 }
 
 fn late_write_of_an_old_wake_up_does_not_swallow_the_next() {
@@ -271,15 +275,15 @@ fn late_write_of_an_old_wake_up_does_not_swallow_the_next() {
     // sleeping.
     let mut ring = tiny();
     let mut out = Vec::new();
-    ring.turn(Wait::No, &mut out).unwrap();
-    ring.wake.signal();
-    ring.enter(0).unwrap();
+    ring.submit_and_wait(Wait::No, &mut out).unwrap();
+    ring.wake_state.signal_eventfd();
+    ring.enter_kernel_and_handle_errors(0).unwrap();
     assert!(
         !ring.uring.completion().is_empty(),
         "the late write ended the read"
     );
 
-    let state = ring.wake.clone();
+    let state = ring.wake_state.clone();
     let waker = ring.waker();
     let other = std::thread::spawn(move || {
         while !state.is_asleep() {
@@ -287,7 +291,7 @@ fn late_write_of_an_old_wake_up_does_not_swallow_the_next() {
         }
         waker.wake();
     });
-    ring.turn(
+    ring.submit_and_wait(
         Wait::Until {
             timeout: Some(Duration::from_secs(5)),
         },
@@ -307,7 +311,7 @@ fn completions_beyond_the_queue_are_fetched_from_the_kernel() {
         ring.recv(&file, Vec::with_capacity(1), user);
     }
     while ring.fill_submission_queue() {
-        ring.enter(0).unwrap();
+        ring.enter_kernel_and_handle_errors(0).unwrap();
     }
     let mut users: Vec<_> = run(&mut ring, 200).iter().map(|done| done.user).collect();
     users.sort_unstable();
@@ -322,7 +326,7 @@ fn incomplete_linked_chain_is_refused() {
     crate::harness::assert_panics("waits for its last operation", || {
         let mut ring = tiny();
         ring.write(&scratch_file(), 0, block(1), 1, true);
-        let _ = ring.turn(Wait::No, &mut Vec::new());
+        let _ = ring.submit_and_wait(Wait::No, &mut Vec::new());
     });
 }
 
@@ -331,7 +335,7 @@ fn cancelling_what_was_not_submitted_gives_the_buffer_back() {
     let file = scratch_file();
     ring.recv(&file, Vec::with_capacity(10), 5);
     ring.write(&file, 0, block(1), 5, false);
-    ring.cancel_all_of(5);
+    ring.cancel_socket_ops(5);
     let done = run(&mut ring, 2);
     match &done[0].kind {
         CompletionKind::Received {
@@ -367,7 +371,8 @@ fn a_sleep_ends_at_the_earliest_deadline_and_timers_serve_many_sleeps() {
     }
     while start.elapsed() < Duration::from_millis(20) {
         let timeout = Some(Duration::from_secs(20));
-        ring.turn(Wait::Until { timeout }, &mut out).unwrap();
+        ring.submit_and_wait(Wait::Until { timeout }, &mut out)
+            .unwrap();
     }
     assert!(
         start.elapsed() < Duration::from_secs(5),
@@ -378,7 +383,8 @@ fn a_sleep_ends_at_the_earliest_deadline_and_timers_serve_many_sleeps() {
     for _ in 0..100 {
         waker.wake();
         let timeout = Some(Duration::from_secs(10));
-        ring.turn(Wait::Until { timeout }, &mut out).unwrap();
+        ring.submit_and_wait(Wait::Until { timeout }, &mut out)
+            .unwrap();
     }
     let timers = ring.counters().submissions - before;
     assert!(
@@ -390,11 +396,11 @@ fn a_sleep_ends_at_the_earliest_deadline_and_timers_serve_many_sleeps() {
 
 /// Ends `op` with `errno` as if the kernel had, and returns the error that the caller sees.
 fn error_after(ring: &mut Uring, op: Op, errno: i32) -> Option<i32> {
-    let key = ring.slots.insert_submitted(op, 1, 0);
-    ring.in_flight += 1;
-    ring.bounded_in_flight += 1;
+    let key = ring.op_slab.insert_submitted(op, 1, 0);
+    ring.in_flight_ops += 1;
+    ring.in_flight_disk_ops += 1;
     let mut out = Vec::new();
-    ring.complete(key, -errno, 0, &mut out);
+    ring.handle_completion(key, -errno, 0, &mut out);
     match out.pop().unwrap_or_else(|| run(ring, 1).remove(0)).kind {
         CompletionKind::Wrote { result, .. } => result.err()?.raw_os_error(),
         CompletionKind::Flushed(result) => result.err()?.raw_os_error(),
@@ -420,7 +426,7 @@ fn only_an_operation_that_cannot_have_flushed_is_rerouted() {
         assert_eq!(error_after(&mut ring, write(false), errno), expected);
         assert_eq!(contents(&file) == [7; 4096], expected.is_none());
     }
-    assert_eq!(ring.rerouted, 4);
+    assert_eq!(ring.rerouted_disk_op_count, 4);
 }
 
 fn a_rerouted_flush_that_fails_reports_its_own_error() {
@@ -433,11 +439,11 @@ fn operations_return_to_the_kernel_between_two_chains() {
     let mut ring = tiny();
     let file = scratch_file();
     error_after(&mut ring, Op::Flush { file: file.clone() }, libc::ECANCELED);
-    ring.offload.as_mut().unwrap().bypass_chains_left = 1;
+    ring.disk_offload.as_mut().unwrap().forced_offloads_left = 1;
     for pooled in [2, 0] {
         ring.write(&file, 0, block(7), 1, true);
         ring.fdatasync(&file, 2);
-        assert_eq!(ring.offload.as_ref().unwrap().steps.len(), pooled);
+        assert_eq!(ring.disk_offload.as_ref().unwrap().queued_ops.len(), pooled);
         run(&mut ring, 2);
     }
 }

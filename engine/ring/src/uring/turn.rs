@@ -7,12 +7,12 @@
 //! Wake-ups are a large part of a commit's cost, so unnecessary ones are avoided. Quiet sends do
 //! not end a wait, and the two small writes of a write group are awaited together.
 
-use super::pool::met_host_limit;
-use super::{Entry, Pending, Uring};
+use super::pool::hit_host_resource_limit;
+use super::{SubmissionEntry, UnsubmittedOp, Uring};
 use crate::clocks::monotonic_ns;
 use crate::completion::{Completion, CompletionKind, Wait};
 use crate::op::{self, Op};
-use crate::slots::{Key, Slot};
+use crate::slots::{OpKey, OpSlot};
 use io_uring::{EnterFlags, cqueue, types};
 use std::time::{Duration, Instant};
 use std::{hint, io, mem};
@@ -21,17 +21,24 @@ use std::{hint, io, mem};
 const SPINS_PER_CLOCK_READ: u32 = 16;
 
 /// How long dropping a ring waits for the kernel to give buffers back before it leaks them.
-const DROP_WAIT: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Uring {
     /// See [`Ring::turn`](crate::Ring::turn).
-    pub(crate) fn turn(&mut self, wait: Wait, out: &mut Vec<Completion>) -> io::Result<()> {
-        assert_eq!(self.open_chain, 0, "a chain waits for its last operation");
+    pub(crate) fn submit_and_wait(
+        &mut self,
+        wait: Wait,
+        out: &mut Vec<Completion>,
+    ) -> io::Result<()> {
+        assert_eq!(
+            self.unfinished_link_chain_len, 0,
+            "a chain waits for its last operation"
+        );
         let before = out.len();
-        if !self.ready.is_empty() {
-            out.append(&mut self.ready);
+        if !self.ready_completions.is_empty() {
+            out.append(&mut self.ready_completions);
         }
-        self.collect_all(out);
+        self.collect_all_completions(out);
         if let Wait::Until { timeout } | Wait::Spin { timeout, .. } = wait
             && out.len() == before
         {
@@ -41,14 +48,14 @@ impl Uring {
         self.submit_all_but_last_batch(out)?;
         // Do not sleep if a timer has just fired, or its deadline would be missed.
         let has_timers = self.timers.len() == timers;
-        if out.len() == before && has_timers && self.no_completions() {
+        if out.len() == before && has_timers && self.is_completion_queue_empty() {
             self.wait_for_events(wait, out)?;
         } else {
-            self.enter_if_useful()?;
-            self.collect_all(out);
+            self.enter_kernel_if_needed()?;
+            self.collect_all_completions(out);
         }
-        if !self.quiet_completions.is_empty() {
-            out.append(&mut self.quiet_completions);
+        if !self.deferred_send_completions.is_empty() {
+            out.append(&mut self.deferred_send_completions);
         }
         // Operations submitted from now on belong to the next iteration.
         self.iterations += 1;
@@ -60,15 +67,16 @@ impl Uring {
         loop {
             let before = (self.counters.wakes, out.len());
             let ended = self.counters.completions;
-            let quiet = self.quiet_completions.len();
+            let quiet = self.deferred_send_completions.len();
             match wait {
-                Wait::No => self.enter_if_useful()?,
+                Wait::No => self.enter_kernel_if_needed()?,
                 Wait::Until { .. } => self.sleep()?,
                 Wait::Spin { for_, .. } => self.spin_then_sleep(for_)?,
             }
-            self.collect_all(out);
+            self.collect_all_completions(out);
             let ended = self.counters.completions - ended;
-            let has_event = ended == 0 || ended > (self.quiet_completions.len() - quiet) as u64;
+            let has_event =
+                ended == 0 || ended > (self.deferred_send_completions.len() - quiet) as u64;
             let is_over = before != (self.counters.wakes, out.len());
             if has_event || is_over || matches!(wait, Wait::No) {
                 return Ok(());
@@ -78,37 +86,41 @@ impl Uring {
 
     /// See [`Ring::submit`](crate::Ring::submit).
     pub(crate) fn submit(&mut self) {
-        assert_eq!(self.open_chain, 0, "a chain waits for its last operation");
-        if let Some(offload) = &mut self.offload {
-            offload.turn(&mut self.ready);
+        assert_eq!(
+            self.unfinished_link_chain_len, 0,
+            "a chain waits for its last operation"
+        );
+        if let Some(offload) = &mut self.disk_offload {
+            offload.submit_and_collect(&mut self.ready_completions);
         }
         self.fill_submission_queue();
         if !self.uring.submission().is_empty() {
             // The next iteration reports any persistent error.
-            let _ = self.enter(0);
+            let _ = self.enter_kernel_and_handle_errors(0);
         }
     }
 
     /// Collects completions from the kernel and the disk pool, and submits the pool's queued work.
     #[inline]
-    fn collect_all(&mut self, out: &mut Vec<Completion>) {
-        if let Some(offload) = &mut self.offload {
-            offload.turn(out);
+    fn collect_all_completions(&mut self, out: &mut Vec<Completion>) {
+        if let Some(offload) = &mut self.disk_offload {
+            offload.submit_and_collect(out);
         }
-        if !self.no_completions() || !self.unreported_sends.is_empty() {
-            self.collect(out);
+        if !self.is_completion_queue_empty() || !self.sends_without_success_cqe.is_empty() {
+            self.drain_completion_queue(out);
         }
     }
 
-    /// Ensures that an eventfd read is pending or queued. Must be called between `collect` and a
-    /// sleep, because `collect` may have consumed the previous read.
-    fn arm_wake(&mut self) {
-        if !mem::replace(&mut self.wake_armed, true) {
+    /// Ensures that an eventfd read is pending or queued. Must be called between
+    /// `drain_completion_queue` and a sleep, because `drain_completion_queue` may have consumed the
+    /// previous read.
+    fn arm_wakeup_read(&mut self) {
+        if !mem::replace(&mut self.is_wakeup_read_armed, true) {
             let op = Op::Wake {
-                state: self.wake.clone(),
+                state: self.wake_state.clone(),
             };
-            let key = self.slots.insert(op, 0);
-            self.urgent.push_back(key);
+            let key = self.op_slab.insert(op, 0);
+            self.queued_internal_ops.push_back(key);
         }
     }
 
@@ -128,10 +140,10 @@ impl Uring {
         if self.timers.iter().any(|(_, armed)| *armed <= end + slack) {
             return;
         }
-        let mut after = self.spare_timers.pop().unwrap_or_default();
+        let mut after = self.timespec_pool.pop().unwrap_or_default();
         *after = timeout.into();
-        let key = self.slots.insert(Op::Timer { after }, 0);
-        self.urgent.push_back(key);
+        let key = self.op_slab.insert(Op::Timer { after }, 0);
+        self.queued_internal_ops.push_back(key);
         self.timers.push((key, end));
     }
 
@@ -139,13 +151,15 @@ impl Uring {
     /// waits.
     fn submit_all_but_last_batch(&mut self, out: &mut Vec<Completion>) -> io::Result<()> {
         loop {
-            self.arm_wake();
+            self.arm_wakeup_read();
             let before = self.counters.submissions;
-            if self.urgent.len() + self.backlog.len() == 0 || !self.fill_submission_queue() {
+            if self.queued_internal_ops.len() + self.unsubmitted_ops.len() == 0
+                || !self.fill_submission_queue()
+            {
                 return Ok(());
             }
-            self.enter(0)?;
-            self.collect(out);
+            self.enter_kernel_and_handle_errors(0)?;
+            self.drain_completion_queue(out);
             if self.counters.submissions == before {
                 return Ok(()); // transient kernel failure: retry in the next iteration
             }
@@ -155,35 +169,35 @@ impl Uring {
     /// Moves as many complete chains as fit into the submission queue. Returns `true` if it stopped
     /// for lack of space there.
     pub(super) fn fill_submission_queue(&mut self) -> bool {
-        while let Some(&key) = self.urgent.front() {
-            if self.free_submission_slots() == 0 {
+        while let Some(&key) = self.queued_internal_ops.front() {
+            if self.free_submission_slot_count() == 0 {
                 return true;
             }
-            self.urgent.pop_front();
+            self.queued_internal_ops.pop_front();
             self.put_in_submission_queue(key, false);
         }
-        while !self.backlog.is_empty() {
-            let (len, bounded) = self.measure_next_chain();
-            if self.bounded_in_flight + bounded > self.bounded_max {
+        while !self.unsubmitted_ops.is_empty() {
+            let (len, bounded) = self.count_ops_in_next_chain();
+            if self.in_flight_disk_ops + bounded > self.in_flight_disk_ops_max {
                 return false;
             }
-            if self.free_submission_slots() < len {
+            if self.free_submission_slot_count() < len {
                 return true;
             }
             for _ in 0..len {
-                let pending = self.backlog.pop_front().expect("measured above");
-                self.put_in_submission_queue(pending.key, pending.link);
+                let pending = self.unsubmitted_ops.pop_front().expect("measured above");
+                self.put_in_submission_queue(pending.key, pending.is_linked_to_next);
             }
         }
         false
     }
 
     /// Returns the length of the first chain in the backlog and its number of disk operations.
-    fn measure_next_chain(&mut self) -> (usize, usize) {
+    fn count_ops_in_next_chain(&mut self) -> (usize, usize) {
         let mut bounded = 0;
-        for (index, pending) in self.backlog.iter().enumerate() {
-            bounded += usize::from(self.slots.get_mut(pending.key).op.is_disk_io());
-            if !pending.link {
+        for (index, pending) in self.unsubmitted_ops.iter().enumerate() {
+            bounded += usize::from(self.op_slab.get_mut(pending.key).op.is_disk_io());
+            if !pending.is_linked_to_next {
                 return (index + 1, bounded);
             }
         }
@@ -191,59 +205,63 @@ impl Uring {
     }
 
     #[inline]
-    pub(super) fn free_submission_slots(&mut self) -> usize {
+    pub(super) fn free_submission_slot_count(&mut self) -> usize {
         let queue = self.uring.submission();
         queue.capacity() - queue.len()
     }
 
-    fn put_in_submission_queue(&mut self, key: Key, link: bool) {
-        let slot = self.slots.get_mut(key);
-        slot.submitted = true;
-        slot.iteration = self.iterations;
-        let entry = Entry::of(&mut slot.op, &self.registered, self.writes_in_workers);
+    fn put_in_submission_queue(&mut self, key: OpKey, link: bool) {
+        let slot = self.op_slab.get_mut(key);
+        slot.is_submitted = true;
+        slot.submitted_in_iteration = self.iterations;
+        let entry = SubmissionEntry::from_op(
+            &mut slot.op,
+            &self.registered_resources,
+            self.offloads_writes_to_workers,
+        );
         self.submit_entry(key, entry, link);
     }
 
     /// Returns whether the completion queue is empty.
-    fn no_completions(&mut self) -> bool {
+    fn is_completion_queue_empty(&mut self) -> bool {
         self.uring.completion().is_empty()
     }
 
     /// Returns whether the kernel has deferred or overflowed completions to deliver.
-    fn kernel_has_more(&mut self) -> bool {
+    fn has_undelivered_completions(&mut self) -> bool {
         let queue = self.uring.submission();
         queue.taskrun() || queue.cq_overflow()
     }
 
-    fn enter_if_useful(&mut self) -> io::Result<()> {
+    fn enter_kernel_if_needed(&mut self) -> io::Result<()> {
         let something_to_submit = !self.uring.submission().is_empty();
-        if something_to_submit || self.kernel_has_more() {
-            self.enter(0)
+        if something_to_submit || self.has_undelivered_completions() {
+            self.enter_kernel_and_handle_errors(0)
         } else {
             Ok(())
         }
     }
 
     fn sleep(&mut self) -> io::Result<()> {
-        let wakeable = self.wake_armed && self.urgent.is_empty();
-        let result = if wakeable && self.wake.prepare_to_sleep() {
+        let wakeable = self.is_wakeup_read_armed && self.queued_internal_ops.is_empty();
+        let result = if wakeable && self.wake_state.prepare_to_sleep() {
             // Two small writes complete within microseconds of each other, and the fsync needs
             // both. If the disk stalls, a second event or any timer ends this wait.
-            let is_pair = self.short_writes == 2 && self.waking_sends == 0;
-            self.enter(1 + u32::from(is_pair))
+            let is_pair = self.queued_small_writes == 2 && self.sends_needing_wakeup == 0;
+            self.enter_kernel_and_handle_errors(1 + u32::from(is_pair))
         } else {
-            self.enter_if_useful()
+            self.enter_kernel_if_needed()
         };
-        self.counters.wakes += u64::from(self.wake.awake());
+        self.counters.wakes += u64::from(self.wake_state.mark_awake());
         result
     }
 
     fn spin_then_sleep(&mut self, for_: Duration) -> io::Result<()> {
-        self.enter_if_useful()?;
+        self.enter_kernel_if_needed()?;
         if self.spin(for_) {
             self.sleep()
         } else {
-            self.enter_if_useful()
+            self.enter_kernel_if_needed()
         }
     }
 
@@ -254,10 +272,10 @@ impl Uring {
         let start = Instant::now();
         loop {
             for _ in 0..SPINS_PER_CLOCK_READ {
-                if !self.no_completions() || self.kernel_has_more() {
+                if !self.is_completion_queue_empty() || self.has_undelivered_completions() {
                     return false;
                 }
-                if self.wake.is_notified() {
+                if self.wake_state.is_notified() {
                     return true;
                 }
                 hint::spin_loop();
@@ -269,14 +287,14 @@ impl Uring {
     }
 
     /// Calls `io_uring_enter` to submit the queue and wait for `want` completions.
-    pub(super) fn enter(&mut self, want: u32) -> io::Result<()> {
+    pub(super) fn enter_kernel_and_handle_errors(&mut self, want: u32) -> io::Result<()> {
         self.counters.enters += 1;
-        (self.short_writes, self.waking_sends) = (0, 0);
+        (self.queued_small_writes, self.sends_needing_wakeup) = (0, 0);
         self.counters.overflows += u64::from(self.uring.submission().cq_overflow());
         match self.enter_kernel(want) {
             Ok(submitted) => {
                 self.counters.submissions += submitted as u64;
-                self.counters.severed += u64::from(self.unsubmitted() > 0);
+                self.counters.severed += u64::from(self.unsubmitted_sqe_count() > 0);
                 Ok(())
             }
             Err(error) => match error.raw_os_error() {
@@ -292,13 +310,13 @@ impl Uring {
 
     fn enter_kernel(&mut self, want: u32) -> io::Result<usize> {
         #[cfg(test)]
-        if let Some(errno) = self.enter_faults.pop_front() {
+        if let Some(errno) = self.injected_enter_errors.pop_front() {
             return Err(io::Error::from_raw_os_error(errno));
         }
         let to_submit = self.uring.submission().len() as u32;
         let mut flags = EnterFlags::GETEVENTS;
         // The kernel counts each wait on a ring as iowait, also one for sockets and timers.
-        if self.bounded_in_flight == 0 && self.uring.params().is_feature_no_iowait() {
+        if self.in_flight_disk_ops == 0 && self.uring.params().is_feature_no_iowait() {
             flags |= EnterFlags::NO_IOWAIT;
         }
         // SAFETY: no argument is passed. What the entries point to is kept by their slots.
@@ -309,28 +327,29 @@ impl Uring {
         }
     }
 
-    fn collect(&mut self, out: &mut Vec<Completion>) {
+    fn drain_completion_queue(&mut self, out: &mut Vec<Completion>) {
         while let Some(entry) = self.next_completion() {
             self.counters.completions += 1;
-            let key = Key::from_user_data(entry.user_data());
-            if !self.unreported_sends.is_empty()
-                && matches!(self.slots.get_mut(key).op, Op::Send { quiet: true, .. })
+            let key = OpKey::from_user_data(entry.user_data());
+            if !self.sends_without_success_cqe.is_empty()
+                && matches!(self.op_slab.get_mut(key).op, Op::Send { quiet: true, .. })
             {
-                self.unreported_sends.retain(|(silent, _)| *silent != key);
+                self.sends_without_success_cqe
+                    .retain(|(silent, _)| *silent != key);
             }
-            self.complete(key, entry.result(), entry.flags(), out);
+            self.handle_completion(key, entry.result(), entry.flags(), out);
         }
         // The kernel has taken all entries and reported all failures, so the others succeeded.
-        if !self.unreported_sends.is_empty()
-            && self.unsubmitted() == 0
+        if !self.sends_without_success_cqe.is_empty()
+            && self.unsubmitted_sqe_count() == 0
             && !self.uring.submission().cq_overflow()
         {
-            for index in 0..self.unreported_sends.len() {
-                let (key, len) = self.unreported_sends[index];
+            for index in 0..self.sends_without_success_cqe.len() {
+                let (key, len) = self.sends_without_success_cqe[index];
                 self.counters.completions += 1;
-                self.complete(key, len, 0, out);
+                self.handle_completion(key, len, 0, out);
             }
-            self.unreported_sends.clear();
+            self.sends_without_success_cqe.clear();
         }
     }
 
@@ -339,32 +358,32 @@ impl Uring {
     }
 
     #[inline(always)]
-    pub(super) fn complete(
+    pub(super) fn handle_completion(
         &mut self,
-        key: Key,
+        key: OpKey,
         result: i32,
         flags: u32,
         out: &mut Vec<Completion>,
     ) {
         let Ok(count) = usize::try_from(result) else {
-            return self.complete_slow_path(key, result, flags, out);
+            return self.handle_completion_slow_path(key, result, flags, out);
         };
-        let slot = self.slots.get_mut(key);
-        if !slot.submitted
+        let slot = self.op_slab.get_mut(key);
+        if !slot.is_submitted
             || !matches!(
                 slot.op,
                 Op::Recv { .. } | Op::Send { .. } | Op::Write { .. } | Op::Flush { .. }
             )
         {
-            return self.complete_slow_path(key, result, flags, out);
+            return self.handle_completion_slow_path(key, result, flags, out);
         }
-        let Slot {
+        let OpSlot {
             op,
-            user,
-            iteration: turn,
+            user_data: user,
+            submitted_in_iteration: turn,
             ..
-        } = self.slots.remove(key);
-        self.in_flight -= 1;
+        } = self.op_slab.remove(key);
+        self.in_flight_ops -= 1;
         let result = Ok(count);
         let mut ended = out;
         let kind = match op {
@@ -372,7 +391,7 @@ impl Uring {
                 mut buf,
                 socket: _socket,
             } => {
-                op::advance(&mut buf, count);
+                op::extend_by_received_bytes(&mut buf, count);
                 CompletionKind::Received { buf, result }
             }
             Op::Send {
@@ -384,18 +403,18 @@ impl Uring {
                 // A send from an earlier iteration must wake the loop, because other output may be
                 // waiting for it.
                 if quiet && turn == self.iterations && count == buf.len() {
-                    ended = &mut self.quiet_completions;
+                    ended = &mut self.deferred_send_completions;
                 }
                 CompletionKind::Sent { buf, result }
             }
             Op::Write {
                 buf, file: _file, ..
             } => {
-                self.bounded_in_flight -= 1;
+                self.in_flight_disk_ops -= 1;
                 CompletionKind::Wrote { buf, result }
             }
             Op::Flush { file: _file } => {
-                self.bounded_in_flight -= 1;
+                self.in_flight_disk_ops -= 1;
                 CompletionKind::Flushed(Ok(()))
             }
             _ => unreachable!("checked above"),
@@ -406,16 +425,22 @@ impl Uring {
     /// Handles the completions that are off the commit path, including all errors.
     #[cold]
     #[inline(never)]
-    fn complete_slow_path(&mut self, key: Key, result: i32, flags: u32, out: &mut Vec<Completion>) {
-        let slot = self.slots.get_mut(key);
-        let user = slot.user;
+    fn handle_completion_slow_path(
+        &mut self,
+        key: OpKey,
+        result: i32,
+        flags: u32,
+        out: &mut Vec<Completion>,
+    ) {
+        let slot = self.op_slab.get_mut(key);
+        let user = slot.user_data;
         assert!(
-            slot.submitted,
+            slot.is_submitted,
             "an operation ended that was never submitted"
         );
         if matches!(slot.op, Op::Accept { .. }) && result >= 0 {
             let kind = CompletionKind::Accepted {
-                socket: op::accepted(result),
+                socket: op::accepted_socket(result),
             };
             out.push(Completion { user, kind });
         }
@@ -423,25 +448,35 @@ impl Uring {
             return;
         }
         if slot.op.needs_resubmit(result) || slot.op.retry_if_buffer_full(result) {
-            slot.submitted = false;
-            self.in_flight -= 1;
-            self.backlog.push_back(Pending { key, link: false });
+            slot.is_submitted = false;
+            self.in_flight_ops -= 1;
+            self.unsubmitted_ops.push_back(UnsubmittedOp {
+                key,
+                is_linked_to_next: false,
+            });
             return;
         }
-        let Slot { op, is_chained, .. } = self.slots.remove(key);
-        self.in_flight -= 1;
-        self.bounded_in_flight -= usize::from(op.is_disk_io());
+        let OpSlot {
+            op,
+            is_in_linked_chain,
+            ..
+        } = self.op_slab.remove(key);
+        self.in_flight_ops -= 1;
+        self.in_flight_disk_ops -= usize::from(op.is_disk_io());
         match op {
-            Op::Wake { .. } => self.wake_armed = false,
+            Op::Wake { .. } => self.is_wakeup_read_armed = false,
             Op::Timer { after } => {
-                self.spare_timers.push(after);
+                self.timespec_pool.push(after);
                 self.timers.retain(|(timer, _)| *timer != key);
             }
-            op if met_host_limit(&op, result) && !is_chained && !self.is_closing => {
-                self.reroute(op, user, out);
+            op if hit_host_resource_limit(&op, result)
+                && !is_in_linked_chain
+                && !self.is_closing =>
+            {
+                self.reroute_to_disk_pool(op, user, out);
             }
             op => {
-                if let Some(kind) = op.finish(result) {
+                if let Some(kind) = op.into_completion(result) {
                     out.push(Completion { user, kind });
                 }
             }
@@ -449,15 +484,15 @@ impl Uring {
     }
 
     /// Returns the number of queued entries that the kernel has not consumed.
-    fn unsubmitted(&mut self) -> usize {
+    fn unsubmitted_sqe_count(&mut self) -> usize {
         self.uring.submission().len()
     }
 
     /// Cancels everything and collects completions until the kernel holds nothing, or time is up.
     #[allow(clippy::disallowed_methods)] // bounds the wait
-    fn wait_for_kernel(&mut self) -> io::Result<()> {
-        let end = Instant::now() + DROP_WAIT;
-        let timeout = types::Timespec::from(DROP_WAIT);
+    fn cancel_all_and_drain(&mut self) -> io::Result<()> {
+        let end = Instant::now() + SHUTDOWN_TIMEOUT;
+        let timeout = types::Timespec::from(SHUTDOWN_TIMEOUT);
         let everything = types::CancelBuilder::any();
         // Fails with ENOENT or ETIME if there is nothing to cancel or it takes too long.
         let _ = self
@@ -465,8 +500,8 @@ impl Uring {
             .submitter()
             .register_sync_cancel(Some(timeout), everything);
         let mut dropped = Vec::new();
-        self.collect(&mut dropped);
-        while self.in_flight > self.unsubmitted() && Instant::now() < end {
+        self.drain_completion_queue(&mut dropped);
+        while self.in_flight_ops > self.unsubmitted_sqe_count() && Instant::now() < end {
             let flags = EnterFlags::GETEVENTS | EnterFlags::EXT_ARG;
             let timeout = types::Timespec::from(end.saturating_duration_since(Instant::now()));
             let args = types::SubmitArgs::new().timespec(&timeout);
@@ -478,7 +513,7 @@ impl Uring {
             };
             match result {
                 Err(error) if error.raw_os_error() != Some(libc::EINTR) => return Err(error),
-                _ => self.collect(&mut dropped),
+                _ => self.drain_completion_queue(&mut dropped),
             }
         }
         Ok(())
@@ -488,10 +523,10 @@ impl Uring {
 impl Drop for Uring {
     fn drop(&mut self) {
         self.is_closing = true;
-        let _ = self.wait_for_kernel();
-        if self.in_flight > self.unsubmitted() {
+        let _ = self.cancel_all_and_drain();
+        if self.in_flight_ops > self.unsubmitted_sqe_count() {
             // The kernel may still write into these buffers, so leak them.
-            mem::forget(mem::take(&mut self.slots));
+            mem::forget(mem::take(&mut self.op_slab));
         }
     }
 }

@@ -20,8 +20,8 @@ pub fn serve_as_child() {
     };
     let file = shared(tempfile::tempfile().unwrap());
     let mut ring = ring(engine, 8);
-    ring.write_in_workers();
-    ring.reserve_disk_thread().unwrap();
+    ring.offload_writes_to_workers();
+    ring.prestart_disk_thread().unwrap();
     // The limit does not apply to root. For any other user, this call fails and changes nothing.
     // SAFETY: takes no pointer.
     unsafe { libc::setuid(65_534) };
@@ -44,7 +44,10 @@ pub fn serve_as_child() {
         }
     }
     let was_cancelled = is_limited && engine == Engine::Uring;
-    assert_eq!(ring.rerouted(), if was_cancelled { 2 } else { 0 });
+    assert_eq!(
+        ring.rerouted_disk_op_count(),
+        if was_cancelled { 2 } else { 0 }
+    );
     // The leak check of AddressSanitizer would need another thread.
     // SAFETY: takes no pointer.
     unsafe { libc::_exit(0) }

@@ -1,7 +1,7 @@
 //! A scenario that restores one backup twice. The voters start at different times, and crash while
 //! they are agreeing on the offset gap that follows the restored records.
 
-use super::site::Site;
+use super::site::BootstrapSim;
 use crate::checkers::Violation;
 use crate::clients::workload::Batches;
 use crate::rng::Rng;
@@ -9,17 +9,19 @@ use crate::scenario::{FirstCommand, Scenario};
 use crate::trace::Trace;
 use crate::world::queue::{MS, S};
 use crate::world::setup::{
-    NodeConfig, empty_disk, first_voters, log_dir, logged_voters, voter_ids,
+    NodeConfig, build_voters_record, empty_disk, initial_voters, log_dir, voter_ids,
 };
 use quorate_format::{BatchHeader, LoggedVoters, stamp};
-use quorate_raft::{Epoch, Gap, Offset, OffsetAndEpoch, Role, ms_until_after};
+use quorate_raft::{
+    Epoch, Offset, OffsetAndEpoch, RestoreGapState, Role, ms_until_clock_passes_epoch,
+};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Backup, DerivedState, Disk, GapRule, NewVoters, ProducerLimits, Restore};
 use std::path::Path;
 
 const DAY_MS: i64 = 86_400_000;
 
-const BACKUP: &str = "/backups/first";
+const BACKUP_PATH: &str = "/backups/first";
 
 /// Runs the scenario and returns the number of restores. The second restore must not reuse offsets
 /// of the first, and must start in a later epoch.
@@ -36,13 +38,13 @@ pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Resu
         first_command,
         ..scenario.clone()
     };
-    let backup = backup(rng);
-    let mut site = Site::new(scenario, rng, trace);
-    let first = restore(&mut site, 0, &backup, rng)?;
+    let backup = random_backup_file(rng);
+    let mut site = BootstrapSim::new(scenario, rng, trace);
+    let first = restore_quorum(&mut site, 0, &backup, rng)?;
     // Wait out the clock skew, which has the same effect as a clock that is set back.
-    site.run_for(if site.has_skew { 2 * S } else { 0 })?;
-    let second = restore(&mut site, 1, &backup, rng)?;
-    let used = site.committed[&0];
+    site.run_for(if site.has_clock_skew { 2 * S } else { 0 })?;
+    let second = restore_quorum(&mut site, 1, &backup, rng)?;
+    let used = site.committed_end_by_quorum[&0];
     if second.offset < used.offset || second.epoch <= first.epoch {
         return Err(Violation::NumbersUsedAgain {
             used: used.offset,
@@ -60,13 +62,14 @@ fn disk_for_backup() -> SimDisk {
 }
 
 /// Returns the contents of a backup file with up to four batches.
-fn backup(rng: &mut Rng) -> Vec<u8> {
+fn random_backup_file(rng: &mut Rng) -> Vec<u8> {
     let disk = disk_for_backup();
-    let path = Path::new(BACKUP);
+    let path = Path::new(BACKUP_PATH);
     let state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
     let voters = LoggedVoters::default();
     let mut end = Offset(0);
-    let begun = Backup::begin_with(&disk, path, end, "simulated", voters, (state, None), 0, 0);
+    let begun =
+        Backup::begin_with_state(&disk, path, end, "simulated", voters, (state, None), 0, 0);
     let mut backup = begun.expect("a new disk works");
     let mut batches = Batches::new(rng.fork());
     for _ in 0..rng.below(5) {
@@ -82,14 +85,14 @@ fn backup(rng: &mut Rng) -> Vec<u8> {
 fn restored_disk(scenario: &Scenario, backup: &[u8]) -> SimDisk {
     let disk = disk_for_backup();
     let ids = voter_ids(scenario);
-    disk.put(Path::new(BACKUP), backup);
+    disk.put(Path::new(BACKUP_PATH), backup);
     let restore = Restore {
-        path: Path::new(BACKUP),
+        path: Path::new(BACKUP_PATH),
         dir: &log_dir(),
         cluster_id: None,
         voters: match scenario.first_command {
             FirstCommand::InitialControllers => {
-                NewVoters::Logged(logged_voters(first_voters(scenario)))
+                NewVoters::Logged(build_voters_record(initial_voters(scenario)))
             }
             _ => NewVoters::Configured(&ids),
         },
@@ -101,8 +104,8 @@ fn restored_disk(scenario: &Scenario, backup: &[u8]) -> SimDisk {
 
 /// Restores a quorum from `backup` and runs it until all voters have committed. Returns the start
 /// offset and epoch of its log.
-fn restore(
-    site: &mut Site<'_>,
+fn restore_quorum(
+    site: &mut BootstrapSim<'_>,
     quorum: usize,
     backup: &[u8],
     rng: &mut Rng,
@@ -112,54 +115,61 @@ fn restore(
     let timeout = scenario.fetch_timeout_ms() * MS;
     for id in voter_ids(&scenario) {
         let disk = restored_disk(&scenario, backup);
-        hosts.push(site.add(quorum, NodeConfig::new(&scenario, id, 0), disk));
-        site.start_within(hosts[hosts.len() - 1], rng.pick(&[MS, MS, S, 5 * timeout]));
+        hosts.push(site.add_host(quorum, NodeConfig::new(&scenario, id, 0), disk));
+        site.start_host_after_random_delay(
+            hosts[hosts.len() - 1],
+            rng.pick(&[MS, MS, S, 5 * timeout]),
+        );
     }
     if hosts.len() > 2 && rng.chance(200) {
         let clocks = &mut site.hosts[rng.pick(&hosts)].node.clocks;
-        clocks.jump_wall(rng.pick(&[-DAY_MS, DAY_MS]));
-        site.has_skew = true;
+        clocks.jump_wall_clock(rng.pick(&[-DAY_MS, DAY_MS]));
+        site.has_clock_skew = true;
     }
     let mut start = None;
     site.crashes_per_mille = rng.pick(&[0, 10, 50]);
     for _ in 0..rng.below(8) {
         // An isolated leader may have decided on a gap that no other voter knows about.
-        let elected = |site: &Site<'_>| {
-            let mut leaders = hosts.iter().filter(|host| is_open_leader(site, **host));
+        let elected = |site: &BootstrapSim<'_>| {
+            let mut leaders = hosts
+                .iter()
+                .filter(|host| is_leader_with_undecided_gap(site, **host));
             leaders.next().copied()
         };
         site.run_until(2 * timeout, |site| {
-            check_start(site, &hosts, &mut start).map(|()| elected(site).is_some())
+            check_restored_log_start(site, &hosts, &mut start).map(|()| elected(site).is_some())
         })?;
         if let Some(leader) = elected(site) {
             site.run_for(rng.below(10 * MS))?;
-            site.hosts[leader].is_cut_off = true;
+            site.hosts[leader].is_isolated = true;
             site.run_until(2 * timeout, |site| {
-                check_start(site, &hosts, &mut start).map(|()| false)
+                check_restored_log_start(site, &hosts, &mut start).map(|()| false)
             })?;
-            site.hosts[leader].is_cut_off = false;
+            site.hosts[leader].is_isolated = false;
         }
     }
     site.stop_faults();
     site.await_commit(&hosts).or_else(|stuck| {
-        check_start(site, &hosts, &mut start)?;
+        check_restored_log_start(site, &hosts, &mut start)?;
         Err(stuck)
     })?;
-    check_start(site, &hosts, &mut start)?;
-    hosts.iter().for_each(|host| site.switch_off(*host));
+    check_restored_log_start(site, &hosts, &mut start)?;
+    hosts.iter().for_each(|host| site.power_off_host(*host));
     Ok(start.expect("a quorum that has committed"))
 }
 
-fn is_open_leader(site: &Site<'_>, host: usize) -> bool {
+fn is_leader_with_undecided_gap(site: &BootstrapSim<'_>, host: usize) -> bool {
     let raft = site.raft(host);
-    raft.is_some_and(|raft| raft.role() == Role::Leader && raft.gap() == Gap::Open)
+    raft.is_some_and(|raft| {
+        raft.role() == Role::Leader && raft.restore_gap() == RestoreGapState::Open
+    })
 }
 
 /// Checks that all restored logs start at the same offset, even after a restart. The start is
 /// derived from the wall clock's current second, so without clock skew no record may be appended
 /// until that second has passed.
-fn check_start(
-    site: &Site<'_>,
+fn check_restored_log_start(
+    site: &BootstrapSim<'_>,
     hosts: &[usize],
     agreed: &mut Option<OffsetAndEpoch>,
 ) -> Result<(), Violation> {
@@ -171,13 +181,15 @@ fn check_start(
         let start = raft.log_start();
         let is_after_gap = start.offset > Offset(u32::MAX.into());
         let wall_ms = site.hosts[*host].node.clocks(site.now).wall_ms;
-        let is_early = !site.has_skew
+        let is_early = !site.has_clock_skew
             && raft.log_end_offset() > start.offset
-            && ms_until_after(start.epoch, wall_ms) > 0;
-        let is_wrong = match raft.gap() {
-            Gap::Settled => *agreed.get_or_insert(start) != start || !is_after_gap || is_early,
-            Gap::Open => is_after_gap,
-            Gap::Agreed => false,
+            && ms_until_clock_passes_epoch(start.epoch, wall_ms) > 0;
+        let is_wrong = match raft.restore_gap() {
+            RestoreGapState::Settled => {
+                *agreed.get_or_insert(start) != start || !is_after_gap || is_early
+            }
+            RestoreGapState::Open => is_after_gap,
+            RestoreGapState::Agreed => false,
         };
         if is_wrong {
             let start = start.offset;

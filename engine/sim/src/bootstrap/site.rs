@@ -7,13 +7,14 @@ use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::trace::Trace;
 use crate::world::clocks::Clocks;
-use crate::world::disk::{arm_crash, cut_power, disarm};
+use crate::world::disk::{cancel_disk_faults, cut_power, schedule_power_failure};
 use crate::world::node::{Node, StartError};
-use crate::world::queue::{MS, Nanos, Queue, S};
+use crate::world::queue::{EventQueue, MS, Nanos, S};
 use crate::world::setup::NodeConfig;
 use bytes::Bytes;
 use quorate_raft::{
-    Introduction, NodeId, OffsetAndEpoch, Raft, Request, RequestFailure, RequestId, Response, Stamp,
+    Introduction, NodeId, OffsetAndEpoch, Raft, Request, RequestFailure, RequestId, Response,
+    SenderMetadata,
 };
 use quorate_storage::sim_disk::SimDisk;
 use std::collections::BTreeMap;
@@ -27,18 +28,18 @@ const WALL_CLOCK_OFFSET_MS: i64 = 100_000_000_000;
 pub(super) struct Host {
     pub(super) node: Node,
     /// The index of the quorum that the node is meant to belong to.
-    pub(super) quorum: usize,
+    pub(super) quorum_index: usize,
     /// Whether the node is restarted after a crash.
     pub(super) should_run: bool,
     /// Whether all messages to and from the node are dropped.
-    pub(super) is_cut_off: bool,
+    pub(super) is_isolated: bool,
     /// Whether the node has marked its directory as a clone, and so does not start again.
     pub(super) is_clone: bool,
     pub(super) is_disk_busy: bool,
     /// The time of the node's next timer-driven iteration.
-    pub(super) wakes_at: Nanos,
+    pub(super) next_wakeup_at: Nanos,
     /// The time at which the node appends its next batch, if it is the leader.
-    pub(super) append_at: Nanos,
+    pub(super) next_append_at: Nanos,
 }
 
 /// The return address of a request: the sending process and its request id.
@@ -46,26 +47,26 @@ pub(super) struct Host {
 pub(super) struct Requester {
     pub(super) host: usize,
     pub(super) incarnation: u64,
-    pub(super) addressed: NodeId,
-    pub(super) id: RequestId,
+    pub(super) destination_id: NodeId,
+    pub(super) request_id: RequestId,
 }
 
 /// The identity of a message's sender: the introduction sent on its connection, and the stamp
 /// attached to the message.
-pub(super) type Sender = (Arc<Introduction>, Option<Stamp>);
+pub(super) type SenderIdentity = (Arc<Introduction>, Option<SenderMetadata>);
 
 /// An event that is delivered to a host.
-pub(super) enum Step {
+pub(super) enum HostEvent {
     Start,
     Timer,
     /// The disk completes its next operation.
     Disk,
-    Request(Requester, Sender, Box<Request>),
-    Response(Requester, Sender, Box<Response>, Bytes),
+    Request(Requester, SenderIdentity, Box<Request>),
+    Response(Requester, SenderIdentity, Box<Response>, Bytes),
     Failed(Requester, RequestFailure),
 }
 
-pub(super) struct Site<'a> {
+pub(super) struct BootstrapSim<'a> {
     pub(super) scenario: Scenario,
     pub(super) now: Nanos,
     pub(super) rng: Rng,
@@ -73,36 +74,36 @@ pub(super) struct Site<'a> {
     pub(super) hosts: Vec<Host>,
     /// Scheduled events as `(host, incarnation, event)`. An event with an incarnation number is
     /// dropped if the host has restarted since.
-    pub(super) queue: Queue<(usize, Option<u64>, Step)>,
+    pub(super) event_queue: EventQueue<(usize, Option<u64>, HostEvent)>,
     /// The senders of received requests that still await a response, by request token.
-    pub(super) pending_senders: BTreeMap<u64, Requester>,
-    pub(super) tokens: u64,
-    pub(super) batches: Batches,
+    pub(super) pending_requesters: BTreeMap<u64, Requester>,
+    pub(super) request_token_counter: u64,
+    pub(super) batch_generator: Batches,
     /// The end of the committed log of each quorum.
-    pub(super) committed: BTreeMap<usize, OffsetAndEpoch>,
+    pub(super) committed_end_by_quorum: BTreeMap<usize, OffsetAndEpoch>,
     /// The probability, per mille, that an event arms a crash in one of the node's next disk
     /// operations.
     pub(super) crashes_per_mille: u64,
     /// Whether the hosts' wall clocks are skewed, normally by up to 2 s.
-    pub(super) has_skew: bool,
+    pub(super) has_clock_skew: bool,
     /// Whether to inject the bug that a clone keeps running, and starts again.
     pub(super) ignores_clone_markers: bool,
 }
 
-impl<'a> Site<'a> {
+impl<'a> BootstrapSim<'a> {
     pub(super) fn new(scenario: Scenario, rng: &mut Rng, trace: &'a mut Trace) -> Self {
         Self {
             scenario,
             now: 0,
             trace,
             hosts: Vec::new(),
-            queue: Queue::new(),
-            pending_senders: BTreeMap::new(),
-            tokens: 0,
-            batches: Batches::new(rng.fork()),
-            committed: BTreeMap::new(),
+            event_queue: EventQueue::new(),
+            pending_requesters: BTreeMap::new(),
+            request_token_counter: 0,
+            batch_generator: Batches::new(rng.fork()),
+            committed_end_by_quorum: BTreeMap::new(),
             crashes_per_mille: 0,
-            has_skew: rng.chance(500),
+            has_clock_skew: rng.chance(500),
             ignores_clone_markers: false,
             rng: rng.fork(),
         }
@@ -110,57 +111,64 @@ impl<'a> Site<'a> {
 
     /// Adds a stopped host and returns its index. The host takes over its address from any earlier
     /// host.
-    pub(super) fn add(&mut self, quorum: usize, node_config: NodeConfig, disk: SimDisk) -> usize {
+    pub(super) fn add_host(
+        &mut self,
+        quorum_index: usize,
+        node_config: NodeConfig,
+        disk: SimDisk,
+    ) -> usize {
         let mut clocks = Clocks::new(&mut self.rng, 0);
-        if !self.has_skew {
-            clocks.set_wall();
+        if !self.has_clock_skew {
+            clocks.reset_wall_clock();
         }
-        clocks.jump_wall(WALL_CLOCK_OFFSET_MS);
+        clocks.jump_wall_clock(WALL_CLOCK_OFFSET_MS);
         self.hosts.push(Host {
             node: Node::new(node_config, disk, clocks),
-            quorum,
+            quorum_index,
             should_run: false,
-            is_cut_off: false,
+            is_isolated: false,
             is_clone: false,
             is_disk_busy: false,
-            wakes_at: 0,
-            append_at: 0,
+            next_wakeup_at: 0,
+            next_append_at: 0,
         });
         self.hosts.len() - 1
     }
 
     /// Schedules a node to start after a random delay of less than `time`.
-    pub(super) fn start_within(&mut self, host: usize, time: Nanos) {
+    pub(super) fn start_host_after_random_delay(&mut self, host: usize, time: Nanos) {
         self.hosts[host].should_run = true;
         let at = self.now + self.rng.below(time);
-        self.queue.push(at, (host, None, Step::Start));
+        self.event_queue.push(at, (host, None, HostEvent::Start));
     }
 
     /// Cuts a node's power and does not restart it.
-    pub(super) fn switch_off(&mut self, host: usize) {
+    pub(super) fn power_off_host(&mut self, host: usize) {
         self.hosts[host].should_run = false;
         self.crash(host);
     }
 
     pub(super) fn crash(&mut self, host: usize) {
-        self.trace.note(self.now, host, "crashes", 0, 0);
+        self.trace.record_event(self.now, host, "crashes", 0, 0);
         let Host { node, .. } = &mut self.hosts[host];
-        node.running = None;
+        node.running_state = None;
         cut_power(&node.disk, &mut self.rng);
-        disarm(&node.disk);
+        cancel_disk_faults(&node.disk);
         if self.hosts[host].should_run {
-            self.start_within(host, S);
+            self.start_host_after_random_delay(host, S);
         }
     }
 
     /// Stops injecting crashes and message loss.
     pub(super) fn stop_faults(&mut self) {
         self.crashes_per_mille = 0;
-        self.hosts.iter().for_each(|host| disarm(&host.node.disk));
+        self.hosts
+            .iter()
+            .for_each(|host| cancel_disk_faults(&host.node.disk));
     }
 
     pub(super) fn raft(&self, host: usize) -> Option<&Raft> {
-        let running = self.hosts[host].node.running.as_ref()?;
+        let running = self.hosts[host].node.running_state.as_ref()?;
         Some(running.member.replica.raft())
     }
 
@@ -176,13 +184,13 @@ impl<'a> Site<'a> {
         mut is_done: impl FnMut(&Self) -> Result<bool, Violation>,
     ) -> Result<bool, Violation> {
         let end = self.now + time;
-        while let Some(at) = self.queue.next_at().filter(|at| *at <= end) {
+        while let Some(at) = self.event_queue.next_event_time().filter(|at| *at <= end) {
             self.now = at;
-            let (host, incarnation, step) = self.queue.pop().expect("a step is due");
+            let (host, incarnation, step) = self.event_queue.pop().expect("a step is due");
             if incarnation
                 .is_none_or(|incarnation| incarnation == self.hosts[host].node.incarnation)
             {
-                self.take_step(host, step)?;
+                self.handle_host_event(host, step)?;
             }
             if is_done(self)? {
                 return Ok(true);
@@ -195,8 +203,11 @@ impl<'a> Site<'a> {
     /// Runs until the high watermark of each of `hosts` exceeds everything that their quorum had
     /// committed before the call.
     pub(super) fn await_commit(&mut self, hosts: &[usize]) -> Result<(), Violation> {
-        let quorum = self.hosts[hosts[0]].quorum;
-        let before = self.committed.get(&quorum).map(|end| end.offset);
+        let quorum = self.hosts[hosts[0]].quorum_index;
+        let before = self
+            .committed_end_by_quorum
+            .get(&quorum)
+            .map(|end| end.offset);
         let progress_timeout = 20 * self.scenario.fetch_timeout_ms() * MS + 15 * S;
         let has_committed = |site: &Self| {
             let known = |host: &usize| site.raft(*host).and_then(Raft::high_watermark);
@@ -212,39 +223,39 @@ impl<'a> Site<'a> {
         }
     }
 
-    fn take_step(&mut self, host: usize, step: Step) -> Result<(), Violation> {
-        let is_running = self.hosts[host].node.running.is_some();
+    fn handle_host_event(&mut self, host: usize, step: HostEvent) -> Result<(), Violation> {
+        let is_running = self.hosts[host].node.running_state.is_some();
         match step {
-            Step::Start if is_running || !self.hosts[host].should_run => Ok(()),
-            Step::Start if self.hosts[host].is_clone && !self.ignores_clone_markers => Ok(()),
-            Step::Start => self.start(host),
-            Step::Request(requester, ..) if !is_running => {
-                self.send_back(
+            HostEvent::Start if is_running || !self.hosts[host].should_run => Ok(()),
+            HostEvent::Start if self.hosts[host].is_clone && !self.ignores_clone_markers => Ok(()),
+            HostEvent::Start => self.start_host(host),
+            HostEvent::Request(requester, ..) if !is_running => {
+                self.send_to_requester(
                     host,
                     requester,
-                    Step::Failed(requester, RequestFailure::Refused),
+                    HostEvent::Failed(requester, RequestFailure::Refused),
                 );
                 Ok(())
             }
             _ if !is_running => Ok(()),
             step => {
                 if self.rng.chance(self.crashes_per_mille) {
-                    arm_crash(&self.hosts[host].node.disk, self.rng.between(1, 20));
+                    schedule_power_failure(&self.hosts[host].node.disk, self.rng.between(1, 20));
                 }
                 self.run_iteration(host, step)
             }
         }
     }
 
-    fn start(&mut self, host: usize) -> Result<(), Violation> {
+    fn start_host(&mut self, host: usize) -> Result<(), Violation> {
         let seed = self.rng.next_u64();
         let own = &mut self.hosts[host];
-        (own.is_disk_busy, own.wakes_at) = (false, 0);
+        (own.is_disk_busy, own.next_wakeup_at) = (false, 0);
         match own
             .node
-            .start_without_read_back(self.now, &self.scenario, seed)
+            .start_without_reading_log(self.now, &self.scenario, seed)
         {
-            Ok(()) => self.run_iteration(host, Step::Timer),
+            Ok(()) => self.run_iteration(host, HostEvent::Timer),
             Err(StartError::Crashed) => {
                 self.crash(host);
                 Ok(())
@@ -258,16 +269,16 @@ impl<'a> Site<'a> {
         &mut self,
         from: usize,
         (to, incarnation): (usize, Option<u64>),
-        step: Step,
+        step: HostEvent,
     ) {
         let is_lost = self.crashes_per_mille > 0 && self.rng.chance(20);
-        if !is_lost && !self.hosts[from].is_cut_off && !self.hosts[to].is_cut_off {
+        if !is_lost && !self.hosts[from].is_isolated && !self.hosts[to].is_isolated {
             let at = self.now + self.scenario.network.healthy().next(&mut self.rng);
-            self.queue.push(at, (to, incarnation, step));
+            self.event_queue.push(at, (to, incarnation, step));
         }
     }
 
-    pub(super) fn send_back(&mut self, from: usize, requester: Requester, step: Step) {
+    pub(super) fn send_to_requester(&mut self, from: usize, requester: Requester, step: HostEvent) {
         self.send(from, (requester.host, Some(requester.incarnation)), step);
     }
 }

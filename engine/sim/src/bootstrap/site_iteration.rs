@@ -1,9 +1,9 @@
 //! One iteration of a node's event loop in a bootstrap scenario, and the safety checks that all
 //! these scenarios share.
 
-use super::site::{Requester, Site, Step};
+use super::site::{BootstrapSim, HostEvent, Requester};
 use crate::checkers::Violation;
-use crate::world::node::{Running, Task};
+use crate::world::node::{BackgroundTask, RunningNode};
 use crate::world::queue::{MS, Nanos};
 use crate::world::setup::{NodeConfig, log_dir};
 use bytes::Bytes;
@@ -19,18 +19,18 @@ use quorate_storage::{
 use std::sync::Arc;
 
 /// The time between two appends.
-const APPEND_EVERY: Nanos = 300 * MS;
+const APPEND_INTERVAL: Nanos = 300 * MS;
 
-impl Site<'_> {
-    pub(super) fn run_iteration(&mut self, host: usize, step: Step) -> Result<(), Violation> {
-        if matches!(step, Step::Timer) && self.hosts[host].wakes_at > self.now {
+impl BootstrapSim<'_> {
+    pub(super) fn run_iteration(&mut self, host: usize, step: HostEvent) -> Result<(), Violation> {
+        if matches!(step, HostEvent::Timer) && self.hosts[host].next_wakeup_at > self.now {
             return Ok(());
         }
         let node = &mut self.hosts[host].node;
         let now = node.clocks(self.now);
         let incarnation = node.incarnation;
-        let mut running = node.running.take().expect("it runs");
-        self.take_input(host, &mut running, now, step);
+        let mut running = node.running_state.take().expect("it runs");
+        self.handle_input(host, &mut running, now, step);
         let is_clone = running.member.replica.raft().is_clone();
         self.hosts[host].is_clone |= is_clone;
         if self.hosts[host].node.disk.is_crashed() || is_clone && !self.ignores_clone_markers {
@@ -42,53 +42,74 @@ impl Site<'_> {
             self.execute_work(host, &mut running, work)?;
         }
         running.member.replica.raft().check_invariants();
-        let write = running.member.replica.next_history_write(now);
-        let tasks = &mut running.background.tasks;
-        tasks.extend(write.map(Task::WriteHistory));
-        self.plan_disk(host, &mut running);
+        let write = running.member.replica.next_history_file_write(now);
+        let tasks = &mut running.background_thread.tasks;
+        tasks.extend(write.map(BackgroundTask::WriteHistory));
+        self.schedule_disk_io(host, &mut running);
         let own = &mut self.hosts[host];
         let due = running.member.next_deadline();
-        let due = due.map_or(Nanos::MAX, |at| own.node.time_of(at).max(self.now + 1));
-        let due = due.min(self.now + APPEND_EVERY);
-        if due < own.wakes_at || own.wakes_at <= self.now {
-            own.wakes_at = due;
-            self.queue.push(due, (host, Some(incarnation), Step::Timer));
+        let due = due.map_or(Nanos::MAX, |at| {
+            own.node.instant_to_sim_time(at).max(self.now + 1)
+        });
+        let due = due.min(self.now + APPEND_INTERVAL);
+        if due < own.next_wakeup_at || own.next_wakeup_at <= self.now {
+            own.next_wakeup_at = due;
+            self.event_queue
+                .push(due, (host, Some(incarnation), HostEvent::Timer));
         }
-        own.node.running = Some(running);
+        own.node.running_state = Some(running);
         Ok(())
     }
 
-    fn take_input(&mut self, host: usize, running: &mut Running, now: Now, step: Step) {
+    fn handle_input(&mut self, host: usize, running: &mut RunningNode, now: Now, step: HostEvent) {
         let own = &mut self.hosts[host];
         let replica = &mut running.member.replica;
         match step {
-            Step::Start => unreachable!("it runs"),
+            HostEvent::Start => unreachable!("it runs"),
             // Also propose to a leader that has no high watermark yet. It must either reject the
             // record or keep it.
-            Step::Timer if replica.raft().role() == Role::Leader && own.append_at <= self.now => {
-                own.append_at = self.now + APPEND_EVERY;
-                let produced = self.batches.next(0, now.wall_ms);
+            HostEvent::Timer
+                if replica.raft().role() == Role::Leader && own.next_append_at <= self.now =>
+            {
+                own.next_append_at = self.now + APPEND_INTERVAL;
+                let produced = self.batch_generator.next(0, now.wall_ms);
                 let _refused = replica.append_proposal(now, &produced.batch, produced.records);
             }
-            Step::Timer => {}
-            Step::Disk => self.work_on_disk(host, running, now),
-            Step::Request(requester, (process, stamp), request) => {
-                self.tokens += 1;
-                self.pending_senders.insert(self.tokens, requester);
-                let token = RequestToken(self.tokens);
+            HostEvent::Timer => {}
+            HostEvent::Disk => self.run_next_disk_operation(host, running, now),
+            HostEvent::Request(requester, (process, stamp), request) => {
+                self.request_token_counter += 1;
+                self.pending_requesters
+                    .insert(self.request_token_counter, requester);
+                let token = RequestToken(self.request_token_counter);
                 replica.on_stamped_request(now, token, Some(&process), stamp, &request);
             }
-            Step::Response(
-                Requester { addressed, id, .. },
+            HostEvent::Response(
+                Requester {
+                    destination_id,
+                    request_id,
+                    ..
+                },
                 (process, stamp),
                 response,
                 records,
             ) => {
-                replica.on_introduced(now, addressed, &process);
-                replica.on_stamped_response(now, (addressed, id), stamp, &response, &records);
+                replica.on_introduced(now, destination_id, &process);
+                replica.on_stamped_response(
+                    now,
+                    (destination_id, request_id),
+                    stamp,
+                    &response,
+                    &records,
+                );
             }
-            Step::Failed(requester, failure) => {
-                replica.on_request_failed(now, requester.addressed, requester.id, failure);
+            HostEvent::Failed(requester, failure) => {
+                replica.on_request_failed(
+                    now,
+                    requester.destination_id,
+                    requester.request_id,
+                    failure,
+                );
             }
         }
     }
@@ -96,35 +117,39 @@ impl Site<'_> {
     fn execute_work(
         &mut self,
         host: usize,
-        running: &mut Running,
+        running: &mut RunningNode,
         work: Work,
     ) -> Result<(), Violation> {
         let raft = running.member.replica.raft();
-        let background = &mut running.background;
+        let background = &mut running.background_thread;
         match work {
             Work::Send(to, id, request) => self.send_request(host, raft, &to, id, request),
             Work::Respond(token, response, records) => {
                 return self.respond(host, raft, token, response, records.concat().into());
             }
-            Work::Log(command) => running.writer.on_command(command),
+            Work::Log(command) => running.log_writer.on_command(command),
             Work::PersistElection(seq, election) => {
                 background.persist_election(seq, election, raft.has_voters_in_log());
             }
             Work::StoreHolders(version, _, holders) => {
-                let task = Task::StoreHolders { version, holders };
+                let task = BackgroundTask::StoreHolders { version, holders };
                 background.tasks.push_back(task);
             }
-            Work::Read(id, plan) => background.tasks.push_back(Task::Read { id, plan }),
+            Work::Read(id, plan) => background
+                .tasks
+                .push_back(BackgroundTask::Read { id, plan }),
             Work::ReadSnapshot(id, read) => {
-                background.tasks.push_back(Task::ReadSnapshot { id, read });
+                background
+                    .tasks
+                    .push_back(BackgroundTask::ReadSnapshot { id, read });
             }
-            Work::Snapshot(task) => background.tasks.push_back(Task::Snapshot(task)),
+            Work::Snapshot(task) => background.tasks.push_back(BackgroundTask::Snapshot(task)),
             Work::Committed(end) => return self.on_commit(host, raft, end),
             Work::Became(role, epoch, _, reason) => {
                 let text = format_args!("becomes {role:?} in epoch {epoch}: {reason}");
                 self.trace.print_line(self.now, host, text);
                 let epoch = epoch.0.unsigned_abs().into();
-                (self.trace).note(self.now, host, "is in epoch {a}", epoch, role as u64);
+                (self.trace).record_event(self.now, host, "is in epoch {a}", epoch, role as u64);
             }
             Work::Conflict(what, _) => {
                 self.trace
@@ -143,27 +168,27 @@ impl Site<'_> {
         host: usize,
         raft: &Raft,
         to: &Peer,
-        id: RequestId,
+        request_id: RequestId,
         request: Request,
     ) {
         let own = &self.hosts[host].node;
         let requester = Requester {
             host,
             incarnation: own.incarnation,
-            addressed: to.id,
-            id,
+            destination_id: to.id,
+            request_id,
         };
-        let sender = (Arc::clone(&own.process), raft.stamp());
+        let sender = (Arc::clone(&own.process_identity), raft.sender_metadata());
         let mut ports = self.hosts.iter().map(|host| host.node.address.port);
         match ports.rposition(|port| port == to.endpoint.port) {
             Some(to) => {
-                let step = Step::Request(requester, sender, Box::new(request));
+                let step = HostEvent::Request(requester, sender, Box::new(request));
                 self.send(host, (to, None), step);
             }
-            None => self.send_back(
+            None => self.send_to_requester(
                 host,
                 requester,
-                Step::Failed(requester, RequestFailure::Refused),
+                HostEvent::Failed(requester, RequestFailure::Refused),
             ),
         }
     }
@@ -178,13 +203,13 @@ impl Site<'_> {
         mut response: Response,
         records: Bytes,
     ) -> Result<(), Violation> {
-        let Some(requester) = self.pending_senders.remove(&token.0) else {
+        let Some(requester) = self.pending_requesters.remove(&token.0) else {
             return Ok(());
         };
         let own = &self.hosts[host];
         let other = &self.hosts[requester.host];
         let is_granted = matches!(&response, Response::Vote(vote) if vote.granted);
-        if own.quorum != other.quorum && (is_granted || !records.is_empty()) {
+        if own.quorum_index != other.quorum_index && (is_granted || !records.is_empty()) {
             let text = format_args!("responds to host {}: {response:?}", requester.host + 1);
             self.trace.print_line(self.now, host, text);
             let node = own.node.id;
@@ -194,9 +219,12 @@ impl Site<'_> {
         if let Response::FetchSnapshot(answer) = &mut response {
             answer.bytes = records.len() as u64;
         }
-        let sender = (Arc::clone(&own.node.process), raft.stamp());
-        let step = Step::Response(requester, sender, Box::new(response), records);
-        self.send_back(host, requester, step);
+        let sender = (
+            Arc::clone(&own.node.process_identity),
+            raft.sender_metadata(),
+        );
+        let step = HostEvent::Response(requester, sender, Box::new(response), records);
+        self.send_to_requester(host, requester, step);
         Ok(())
     }
 
@@ -204,7 +232,10 @@ impl Site<'_> {
     fn on_commit(&mut self, host: usize, raft: &Raft, end: Offset) -> Result<(), Violation> {
         let last = raft.epochs().iter().rfind(|one| one.start_offset < end);
         let own = OffsetAndEpoch::new(end, last.map_or(raft.log_start().epoch, |one| one.epoch));
-        let known = self.committed.entry(self.hosts[host].quorum).or_insert(own);
+        let known = self
+            .committed_end_by_quorum
+            .entry(self.hosts[host].quorum_index)
+            .or_insert(own);
         if (own.epoch, own.offset) < (known.epoch, known.offset) {
             return Ok(());
         }
@@ -219,39 +250,44 @@ impl Site<'_> {
     }
 
     /// Collects pending I/O from the log writer, and schedules a disk event if the disk is idle.
-    fn plan_disk(&mut self, host: usize, running: &mut Running) {
+    fn schedule_disk_io(&mut self, host: usize, running: &mut RunningNode) {
         let own = &mut self.hosts[host];
-        while running.group.is_none()
-            && let Some(io) = running.writer.poll()
+        while running.group_being_written.is_none()
+            && let Some(io) = running.log_writer.poll()
         {
             match io {
-                Io::Group(io) => running.group = Some(Box::new(io.into())),
-                Io::Job(job) => running.background.tasks.push_back(Task::Storage(job)),
+                Io::Group(io) => running.group_being_written = Some(Box::new(io.into())),
+                Io::Job(job) => running
+                    .background_thread
+                    .tasks
+                    .push_back(BackgroundTask::Storage(job)),
             }
         }
-        let has_work = running.group.is_some() || !running.background.tasks.is_empty();
+        let has_work =
+            running.group_being_written.is_some() || !running.background_thread.tasks.is_empty();
         if has_work && !std::mem::replace(&mut own.is_disk_busy, true) {
             let at = self.now + self.scenario.disk.next(&mut self.rng);
-            self.queue
-                .push(at, (host, Some(own.node.incarnation), Step::Disk));
+            self.event_queue
+                .push(at, (host, Some(own.node.incarnation), HostEvent::Disk));
         }
     }
 
     /// Performs one pending disk operation. History writes may be reordered, because a real node
     /// runs them on a separate thread.
-    fn work_on_disk(&mut self, host: usize, running: &mut Running, now: Now) {
+    fn run_next_disk_operation(&mut self, host: usize, running: &mut RunningNode, now: Now) {
         self.hosts[host].is_disk_busy = false;
-        let tasks = &mut running.background.tasks;
-        let outcome = if let Some(group) = running.group.take() {
+        let tasks = &mut running.background_thread.tasks;
+        let outcome = if let Some(group) = running.group_being_written.take() {
             let result = group.io.run_blocking();
-            running.writer.on_group_done(group.io, result)
+            running.log_writer.on_group_done(group.io, result)
         } else {
-            let is_history = |task: &Task| matches!(task, Task::WriteHistory(_));
+            let is_history =
+                |task: &BackgroundTask| matches!(task, BackgroundTask::WriteHistory(_));
             if tasks.front().is_some_and(is_history) && self.rng.chance(700) {
                 tasks.rotate_left(1);
             }
             match tasks.pop_front().expect("work was planned") {
-                Task::Storage(job) => running.writer.on_job_done(job.run()),
+                BackgroundTask::Storage(job) => running.log_writer.on_job_done(job.run()),
                 task => {
                     let node = &self.hosts[host].node;
                     return run_task(task, &node.disk, &node.node_config, running, now);
@@ -266,23 +302,29 @@ impl Site<'_> {
 
 /// Runs a background task and passes its result to the member. Errors are ignored because they only
 /// arise from a simulated power failure.
-fn run_task(task: Task, disk: &SimDisk, node_config: &NodeConfig, running: &mut Running, now: Now) {
+fn run_task(
+    task: BackgroundTask,
+    disk: &SimDisk,
+    node_config: &NodeConfig,
+    running: &mut RunningNode,
+    now: Now,
+) {
     let member = &mut running.member;
     let dir = &log_dir();
     match task {
-        Task::Read { id, plan } => member.replica.on_read(id, plan.run(disk)),
-        Task::ReadSnapshot { id, read } => member.replica.on_read(id, read.run(disk)),
-        Task::Snapshot(task) => {
+        BackgroundTask::Read { id, plan } => member.replica.on_read(id, plan.run(disk)),
+        BackgroundTask::ReadSnapshot { id, read } => member.replica.on_read(id, read.run(disk)),
+        BackgroundTask::Snapshot(task) => {
             (member.replica).on_snapshot_done(now, task.run(disk, &mut |_| true))
         }
-        Task::WriteHistory(write) => {
-            _ = member.on_history_written(now, write_history(disk, dir, &write));
+        BackgroundTask::WriteHistory(write) => {
+            _ = member.on_history_file_written(now, write_history(disk, dir, &write));
         }
-        Task::StoreHolders { version, holders } => {
+        BackgroundTask::StoreHolders { version, holders } => {
             let result = write_voter_holders(disk, dir, node_config.replica.directory_id, &holders);
             _ = member.on_holders_stored(now, version, result);
         }
-        Task::PersistElection {
+        BackgroundTask::PersistElection {
             seq,
             election,
             are_voters_logged,
@@ -294,6 +336,8 @@ fn run_task(task: Task, disk: &SimDisk, node_config: &NodeConfig, running: &mut 
             };
             _ = member.on_election_persisted(now, seq, result);
         }
-        Task::Storage(_) | Task::Repair(_) => unreachable!("it is no task of the replica"),
+        BackgroundTask::Storage(_) | BackgroundTask::Repair(_) => {
+            unreachable!("it is no task of the replica")
+        }
     }
 }

@@ -4,12 +4,12 @@
 //! batch may appear twice. The batches of an idempotent producer must appear in the order of their
 //! creation, however often they were retried.
 
-use super::{LogCopy, SameMap, Violation};
+use super::{DeterministicHashMap, LogCopy, Violation};
 use crate::checkers::OpId;
 use quorate_raft::Offset;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
+enum BatchOutcome {
     /// The client received no response, or one that leaves the outcome undetermined.
     Unknown,
     Refused,
@@ -20,9 +20,9 @@ enum Outcome {
 #[derive(Debug, Default)]
 pub struct Acknowledged {
     /// The id and outcome of each batch, by content hash.
-    ops: SameMap<u64, (OpId, Outcome)>,
+    outcomes_by_content_hash: DeterministicHashMap<u64, (OpId, BatchOutcome)>,
     /// The producer of each idempotent batch, by content hash.
-    idempotent_producers: SameMap<u64, usize>,
+    idempotent_producer_by_batch: DeterministicHashMap<u64, usize>,
 }
 
 impl Acknowledged {
@@ -31,7 +31,9 @@ impl Acknowledged {
     /// # Panics
     /// Panics if the hash was already recorded, because clients only generate unique batches.
     pub fn on_sent(&mut self, op: OpId, content: u64) {
-        let before = self.ops.insert(content, (op, Outcome::Unknown));
+        let before = self
+            .outcomes_by_content_hash
+            .insert(content, (op, BatchOutcome::Unknown));
         assert!(before.is_none(), "two batches with the same content");
     }
 
@@ -39,22 +41,23 @@ impl Acknowledged {
     /// acknowledged.
     pub fn on_sent_in_order(&mut self, op: OpId, content: u64, producer: usize) {
         self.on_sent(op, content);
-        self.idempotent_producers.insert(content, producer);
+        self.idempotent_producer_by_batch.insert(content, producer);
     }
 
     /// Records that a batch was rejected. Has no effect for idempotent producers, because they
     /// retry.
     pub fn on_refused(&mut self, op: OpId, content: u64) {
-        if !self.idempotent_producers.contains_key(&content) {
-            self.ops.insert(content, (op, Outcome::Refused));
+        if !self.idempotent_producer_by_batch.contains_key(&content) {
+            self.outcomes_by_content_hash
+                .insert(content, (op, BatchOutcome::Refused));
         }
     }
 
     /// Records that a batch was acknowledged at `offset`, and defers the check until the final log
     /// is known.
     pub fn on_told(&mut self, op: OpId, content: u64, offset: Offset) {
-        self.ops
-            .insert(content, (op, Outcome::Acknowledged(offset)));
+        self.outcomes_by_content_hash
+            .insert(content, (op, BatchOutcome::Acknowledged(offset)));
     }
 
     /// Records that a batch was acknowledged at `offset`, and checks this against the committed
@@ -82,20 +85,20 @@ impl Acknowledged {
     /// Fails if an acknowledged batch is missing, or if the log contains a rejected, unknown,
     /// duplicated or reordered batch.
     pub fn on_final(&self, log: &LogCopy) -> Result<(), Violation> {
-        let mut places = SameMap::default();
-        let mut newest = SameMap::default();
+        let mut places = DeterministicHashMap::default();
+        let mut newest = DeterministicHashMap::default();
         for &batch in log.entries().iter().filter(|batch| !batch.is_control) {
-            let sent = self.ops.get(&batch.content);
+            let sent = self.outcomes_by_content_hash.get(&batch.content);
             let is_first = places.insert(batch.content, batch.base).is_none();
             match sent {
-                Some((op, Outcome::Refused)) => {
+                Some((op, BatchOutcome::Refused)) => {
                     return Err(Violation::RefusedAppeared {
                         op: *op,
                         offset: batch.base,
                     });
                 }
                 Some((op, _)) if is_first => {
-                    if let Some(producer) = self.idempotent_producers.get(&batch.content)
+                    if let Some(producer) = self.idempotent_producer_by_batch.get(&batch.content)
                         && newest
                             .insert(producer, *op)
                             .is_some_and(|before| before > *op)
@@ -109,8 +112,8 @@ impl Acknowledged {
                 _ => return Err(Violation::NotFromClients { batch }),
             }
         }
-        for (content, (op, outcome)) in &self.ops {
-            if let Outcome::Acknowledged(offset) = *outcome
+        for (content, (op, outcome)) in &self.outcomes_by_content_hash {
+            if let BatchOutcome::Acknowledged(offset) = *outcome
                 && places.get(content) != Some(&offset)
             {
                 return Err(Violation::AcknowledgedLost { op: *op, offset });
@@ -125,16 +128,18 @@ mod tests {
     use super::super::log_copy::tests::{entry, log};
     use super::*;
 
-    fn sent(outcome: Outcome) -> Acknowledged {
+    fn sent(outcome: BatchOutcome) -> Acknowledged {
         let mut acknowledged = Acknowledged::default();
         acknowledged.on_sent(OpId(4), 7);
-        acknowledged.ops.insert(7, (OpId(4), outcome));
+        acknowledged
+            .outcomes_by_content_hash
+            .insert(7, (OpId(4), outcome));
         acknowledged
     }
 
     #[test]
     fn acknowledgement_of_an_uncommitted_batch_is_detected() {
-        let mut acknowledged = sent(Outcome::Unknown);
+        let mut acknowledged = sent(BatchOutcome::Unknown);
         let committed = log(&[entry(0, 2, 1, 7)]);
         assert!(
             acknowledged
@@ -154,10 +159,10 @@ mod tests {
 
     #[test]
     fn lost_moved_and_duplicated_batches_are_detected() {
-        let acknowledged = sent(Outcome::Acknowledged(Offset(0)));
+        let acknowledged = sent(BatchOutcome::Acknowledged(Offset(0)));
         assert_eq!(acknowledged.on_final(&log(&[entry(0, 2, 1, 7)])), Ok(()));
         assert!(acknowledged.on_final(&log(&[])).is_err());
-        let moved = sent(Outcome::Acknowledged(Offset(3)));
+        let moved = sent(BatchOutcome::Acknowledged(Offset(3)));
         assert!(moved.on_final(&log(&[entry(0, 2, 1, 7)])).is_err());
         let doubled = log(&[entry(0, 2, 1, 7), entry(2, 4, 1, 7)]);
         assert!(acknowledged.on_final(&doubled).is_err());
@@ -178,7 +183,7 @@ mod tests {
 
     #[test]
     fn refused_or_never_sent_batches_in_the_log_are_detected() {
-        let refused = sent(Outcome::Refused);
+        let refused = sent(BatchOutcome::Refused);
         assert!(refused.on_final(&log(&[entry(0, 2, 1, 7)])).is_err());
         assert!(refused.on_final(&log(&[entry(0, 2, 1, 6)])).is_err());
         assert_eq!(refused.on_final(&log(&[])), Ok(()));

@@ -73,13 +73,13 @@ impl Committed {
                     });
                 }
                 Some(_) => {}
-                None => self.extend(node, batch, voters.clone())?,
+                None => self.append_committed_batch(node, batch, voters.clone())?,
             }
         }
         Ok(())
     }
 
-    fn extend<'a>(
+    fn append_committed_batch<'a>(
         &mut self,
         node: NodeId,
         batch: Entry,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub struct Contents {
     /// The batches of each epoch, sorted by offset and non-overlapping.
-    seen: BTreeMap<Epoch, Vec<Entry>>,
+    batches_by_epoch: BTreeMap<Epoch, Vec<Entry>>,
 }
 
 impl Contents {
@@ -17,7 +17,7 @@ impl Contents {
     /// # Errors
     /// Fails if the batch overlaps a different batch of the same epoch.
     pub fn on_batch(&mut self, node: NodeId, batch: Entry) -> Result<(), Violation> {
-        let seen = self.seen.entry(batch.epoch).or_default();
+        let seen = self.batches_by_epoch.entry(batch.epoch).or_default();
         let place = seen.partition_point(|other| other.base < batch.end);
         // If any known batch overlaps the new one, the last one that starts before its end does.
         let last = seen[..place].last().copied();

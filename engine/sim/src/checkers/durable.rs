@@ -124,7 +124,7 @@ impl DurableLog {
         let Some((_, first)) = self.pending.front() else {
             return Ok(());
         };
-        let Some(mut at) = position_of(first, data, self.ends_at) else {
+        let Some(mut at) = find_subslice(first, data, self.ends_at) else {
             return Ok(());
         };
         while let Some((batch, bytes)) = self.pending.front()
@@ -190,7 +190,7 @@ impl DurableLog {
 }
 
 /// Returns the position of `needle` in `hay`, trying the position `guess` first.
-fn position_of(needle: &[u8], hay: &[u8], guess: usize) -> Option<usize> {
+fn find_subslice(needle: &[u8], hay: &[u8], guess: usize) -> Option<usize> {
     let last = hay.len().checked_sub(needle.len())?;
     let is_there = |at: &usize| hay[*at..].starts_with(needle);
     let mut places = [guess.min(last), 0].into_iter().chain(0..=last);

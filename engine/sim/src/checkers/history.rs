@@ -6,7 +6,7 @@
 //! order. A history is linearizable if and only if no client saw a batch as committed before a
 //! batch at a lower offset was first sent.
 
-use super::{LogCopy, SameMap, Violation};
+use super::{DeterministicHashMap, LogCopy, Violation};
 use crate::world::queue::Nanos;
 use quorate_raft::Offset;
 
@@ -14,21 +14,21 @@ use quorate_raft::Offset;
 #[derive(Debug, Default)]
 pub struct History {
     /// The time at which each batch was first sent, by content hash.
-    sent: SameMap<u64, Nanos>,
+    batch_send_times: DeterministicHashMap<u64, Nanos>,
     /// The time at which a client first saw each committed batch, by base offset.
-    first_seen_at: SameMap<Offset, Nanos>,
+    commit_observed_times: DeterministicHashMap<Offset, Nanos>,
 }
 
 impl History {
     /// Records that a client starts to append the batch with the content hash `content`.
     pub fn on_sent(&mut self, now: Nanos, content: u64) {
-        self.sent.entry(content).or_insert(now);
+        self.batch_send_times.entry(content).or_insert(now);
     }
 
     /// Records that a client has seen the committed batch at `base`, through an acknowledgement or
     /// a read.
     pub fn on_known(&mut self, now: Nanos, base: Offset) {
-        self.first_seen_at.entry(base).or_insert(now);
+        self.commit_observed_times.entry(base).or_insert(now);
     }
 
     /// Checks the recorded history against the final committed log.
@@ -38,11 +38,11 @@ impl History {
     pub fn on_final(&self, log: &LogCopy) -> Result<(), Violation> {
         let mut newest = (0, Offset(0));
         for batch in log.entries() {
-            if let Some(&sent) = self.sent.get(&batch.content) {
+            if let Some(&sent) = self.batch_send_times.get(&batch.content) {
                 newest = newest.max((sent, batch.base));
             }
             if self
-                .first_seen_at
+                .commit_observed_times
                 .get(&batch.base)
                 .is_some_and(|at| *at < newest.0)
             {

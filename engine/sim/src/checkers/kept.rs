@@ -4,16 +4,16 @@
 //! allowed to be deleted or compacted while it was in force. A node may remove that much at any
 //! later time, but no more.
 
-use super::{LogCopy, SameMap, Violation};
+use super::{DeterministicHashMap, LogCopy, Violation};
 use quorate_format::{Cleanup, CleanupPolicy};
 use quorate_raft::{NodeId, Offset};
 
 /// The properties of a batch that cleanup policies depend on.
 #[derive(Clone, Copy, Debug)]
-struct Batch {
+struct BatchRetentionInfo {
     bytes: u64,
     /// The time from which the batch's age is measured, in ms since the Unix epoch.
-    time_ms: i64,
+    timestamp_ms: i64,
     policy: Option<CleanupPolicy>,
 }
 
@@ -21,16 +21,17 @@ struct Batch {
 #[derive(Debug, Default)]
 pub struct Kept {
     /// All appended batches, by content hash.
-    batches: SameMap<u64, Batch>,
+    batches: DeterministicHashMap<u64, BatchRetentionInfo>,
     policy: CleanupPolicy,
     /// The end offset of the committed batches processed so far.
-    processed_end: Offset,
+    processed_end_offset: Offset,
     /// Records before this offset may be removed by age or size.
-    removable: Offset,
-    /// The size of the batches between the offsets `removable` and `processed_end`.
-    bytes: u64,
+    removable_end_offset: Offset,
+    /// The size of the batches between the offsets `removable_end_offset` and
+    /// `processed_end_offset`.
+    retained_bytes: u64,
     /// Records before this offset may be compacted.
-    compactable: Offset,
+    compactable_end_offset: Offset,
 }
 
 impl Kept {
@@ -42,9 +43,9 @@ impl Kept {
         time_ms: i64,
         policy: Option<CleanupPolicy>,
     ) {
-        self.batches.entry(content).or_insert(Batch {
+        self.batches.entry(content).or_insert(BatchRetentionInfo {
             bytes,
-            time_ms,
+            timestamp_ms: time_ms,
             policy,
         });
     }
@@ -58,13 +59,13 @@ impl Kept {
     /// Returns whether any part of the log was committed under the `compact` policy.
     #[must_use]
     pub fn is_compacted(&self) -> bool {
-        self.compactable > Offset(0)
+        self.compactable_end_offset > Offset(0)
     }
 
     /// Returns the offset below which records may be removed by age or size.
     #[must_use]
     pub fn removable(&self) -> Offset {
-        self.removable
+        self.removable_end_offset
     }
 
     /// Processes the batches committed since the last call.
@@ -72,40 +73,40 @@ impl Kept {
     /// `now_ms` is the wall-clock time according to a majority of the voters. `appended` is one
     /// node's log, whose uncommitted batches also count towards the size limit.
     pub fn follow(&mut self, committed: &LogCopy, appended: &LogCopy, now_ms: i64) {
-        self.expire(committed, appended, now_ms);
-        for entry in committed.from(self.processed_end) {
+        self.advance_removable_offset(committed, appended, now_ms);
+        for entry in committed.from(self.processed_end_offset) {
             let batch = self.batches[&entry.content];
-            self.bytes += batch.bytes;
-            self.processed_end = entry.end;
+            self.retained_bytes += batch.bytes;
+            self.processed_end_offset = entry.end;
             self.policy = batch.policy.unwrap_or(self.policy);
             if self.policy.cleanup == Cleanup::Compact {
-                self.compactable = entry.end;
+                self.compactable_end_offset = entry.end;
             }
-            self.expire(committed, appended, now_ms);
+            self.advance_removable_offset(committed, appended, now_ms);
         }
     }
 
-    fn expire(&mut self, committed: &LogCopy, appended: &LogCopy, now_ms: i64) {
+    fn advance_removable_offset(&mut self, committed: &LogCopy, appended: &LogCopy, now_ms: i64) {
         if self.policy.cleanup != Cleanup::Delete {
             return;
         }
-        let later = appended.from(self.processed_end).iter();
+        let later = appended.from(self.processed_end_offset).iter();
         let later = later.filter_map(|entry| self.batches.get(&entry.content));
         let later: u64 = later.map(|batch| batch.bytes).sum();
         let bytes_max = u64::try_from(self.policy.retention_bytes).unwrap_or(u64::MAX);
         let age_max = Some(self.policy.retention_ms).filter(|ms| *ms >= 0);
-        for entry in committed.from(self.removable) {
+        for entry in committed.from(self.removable_end_offset) {
             let batch = self.batches[&entry.content];
-            if entry.end > self.processed_end {
+            if entry.end > self.processed_end_offset {
                 return;
             }
-            let is_surplus = self.bytes + later - batch.bytes >= bytes_max;
-            let is_old = age_max.is_some_and(|ms| now_ms - batch.time_ms >= ms);
+            let is_surplus = self.retained_bytes + later - batch.bytes >= bytes_max;
+            let is_old = age_max.is_some_and(|ms| now_ms - batch.timestamp_ms >= ms);
             if !is_surplus && !is_old {
                 return;
             }
-            self.bytes -= batch.bytes;
-            self.removable = entry.end;
+            self.retained_bytes -= batch.bytes;
+            self.removable_end_offset = entry.end;
         }
     }
 
@@ -115,12 +116,15 @@ impl Kept {
     /// # Errors
     /// Fails if no policy allowed the removal or the compaction.
     pub fn on_snapshot(&self, node: NodeId, first: Offset, end: Offset) -> Result<(), Violation> {
-        let (to, allowed) = if first > self.removable || first >= end {
-            (first, self.removable)
+        let (to, allowed) = if first > self.removable_end_offset || first >= end {
+            (first, self.removable_end_offset)
         } else {
             // To build a snapshot for a damaged replica, a leader compacts the range that the
             // replica has removed.
-            (end, self.compactable.max(self.removable))
+            (
+                end,
+                self.compactable_end_offset.max(self.removable_end_offset),
+            )
         };
         if to <= allowed {
             Ok(())

@@ -4,7 +4,7 @@
 //! read, and the actual offset reported for a failed condition, must have been true at some
 //! committed offset between the request and the response.
 
-use super::{LogCopy, SameMap, States, Violation};
+use super::{DeterministicHashMap, LogCopy, States, Violation};
 use quorate_raft::Offset;
 use std::ops::RangeInclusive;
 
@@ -13,7 +13,7 @@ pub type KeyAt = ([u8; 8], Option<Offset>);
 
 /// The condition of each conditional write, by the content hash of its batch.
 #[derive(Debug, Default)]
-pub struct Keys(SameMap<u64, KeyAt>);
+pub struct Keys(DeterministicHashMap<u64, KeyAt>);
 
 impl Keys {
     /// Records a conditional write and the key state that it expects.

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 /// Tracks the leader of each epoch.
 #[derive(Debug, Default)]
 pub struct Leaders {
-    by_epoch: BTreeMap<Epoch, NodeId>,
+    leader_by_epoch: BTreeMap<Epoch, NodeId>,
 }
 
 impl Leaders {
@@ -18,7 +18,7 @@ impl Leaders {
     /// # Errors
     /// Fails if another node has led the epoch.
     pub fn on_leader(&mut self, node: NodeId, epoch: Epoch) -> Result<bool, Violation> {
-        match self.by_epoch.insert(epoch, node) {
+        match self.leader_by_epoch.insert(epoch, node) {
             Some(first) if first != node => Err(Violation::TwoLeaders {
                 epoch,
                 first,

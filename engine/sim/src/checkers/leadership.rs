@@ -10,28 +10,28 @@ use std::collections::BTreeMap;
 /// Tracks when each leader last received a Fetch from each voter, by the leader's own clock.
 #[derive(Debug, Default)]
 pub struct Leaderships {
-    by_leader: BTreeMap<NodeId, Leadership>,
+    tenure_by_leader: BTreeMap<NodeId, LeaderTenure>,
 }
 
 #[derive(Debug)]
-struct Leadership {
+struct LeaderTenure {
     epoch: Epoch,
-    since: Instant,
-    fetched: BTreeMap<NodeId, Instant>,
+    started_at: Instant,
+    last_fetch_by_voter: BTreeMap<NodeId, Instant>,
 }
 
 impl Leaderships {
     /// Records that `voter` has fetched from `leader`.
     pub fn on_fetch(&mut self, now: Instant, leader: NodeId, voter: NodeId) {
-        if let Some(leadership) = self.by_leader.get_mut(&leader) {
-            leadership.fetched.insert(voter, now);
+        if let Some(leadership) = self.tenure_by_leader.get_mut(&leader) {
+            leadership.last_fetch_by_voter.insert(voter, now);
         }
     }
 
     /// Forgets the leadership of a stopped node. A node that stopped before it began its epoch may
     /// win the same epoch again.
     pub fn on_stopped(&mut self, node: NodeId) {
-        self.by_leader.remove(&node);
+        self.tenure_by_leader.remove(&node);
     }
 
     /// Checks a node that still leads `epoch` after an iteration. `others_needed` is the number of
@@ -47,25 +47,28 @@ impl Leaderships {
         others_needed: usize,
         patience_ms: u64,
     ) -> Result<(), Violation> {
-        let leadership = self.by_leader.entry(leader).or_insert_with(|| Leadership {
-            epoch,
-            since: now,
-            fetched: BTreeMap::new(),
-        });
+        let leadership = self
+            .tenure_by_leader
+            .entry(leader)
+            .or_insert_with(|| LeaderTenure {
+                epoch,
+                started_at: now,
+                last_fetch_by_voter: BTreeMap::new(),
+            });
         if leadership.epoch != epoch {
             leadership.epoch = epoch;
-            leadership.since = now;
-            leadership.fetched.clear();
+            leadership.started_at = now;
+            leadership.last_fetch_by_voter.clear();
         }
         let is_recent = |at: Instant| now.ms_since(at) <= 2 * patience_ms + 1;
         let followers = || {
             leadership
-                .fetched
+                .last_fetch_by_voter
                 .values()
                 .filter(|at| is_recent(**at))
                 .count()
         };
-        if is_recent(leadership.since) || followers() >= others_needed {
+        if is_recent(leadership.started_at) || followers() >= others_needed {
             return Ok(());
         }
         Err(Violation::LeadsAlone { leader, epoch })

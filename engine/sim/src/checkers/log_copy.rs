@@ -45,19 +45,20 @@ impl LogCopy {
     #[must_use]
     pub fn up_to(&self, end: Offset) -> Self {
         Self {
-            entries: self.entries[..self.count_ending_by(end)].to_vec(),
+            entries: self.entries[..self.count_batches_before_offset(end)].to_vec(),
         }
     }
 
     /// Truncates the log to `end` and returns the removed batches. A batch that straddles `end` is
     /// removed entirely.
     pub fn cut(&mut self, end: Offset) -> Vec<Entry> {
-        self.entries.split_off(self.count_ending_by(end))
+        self.entries
+            .split_off(self.count_batches_before_offset(end))
     }
 
     /// Returns how many batches end at or before `end`. Most lookups concern the newest batches, so
     /// those are searched first.
-    fn count_ending_by(&self, end: Offset) -> usize {
+    fn count_batches_before_offset(&self, end: Offset) -> usize {
         const NEWEST: usize = 16;
         let newest = self.entries.len().saturating_sub(NEWEST);
         let is_new = newest > 0 && self.entries[newest - 1].end <= end;
@@ -69,7 +70,7 @@ impl LogCopy {
     #[must_use]
     pub fn at(&self, offset: Offset) -> Option<Entry> {
         self.entries
-            .get(self.count_ending_by(offset))
+            .get(self.count_batches_before_offset(offset))
             .copied()
             .filter(|entry| entry.base <= offset)
     }
@@ -85,7 +86,7 @@ impl LogCopy {
     /// Returns the batch that contains the offset `from` and all later batches.
     #[must_use]
     pub fn from(&self, from: Offset) -> &[Entry] {
-        &self.entries[self.count_ending_by(from)..]
+        &self.entries[self.count_batches_before_offset(from)..]
     }
 
     /// Returns whether this log is a prefix of `other`.

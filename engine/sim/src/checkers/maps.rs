@@ -4,7 +4,7 @@
 //! The reader may miss a tombstone only if it read the deleted value at least `delete.retention.ms`
 //! ago.
 
-use super::states::records_of;
+use super::states::decode_records;
 use super::{States, Violation};
 use crate::world::queue::{MS, Nanos};
 use quorate_raft::Offset;
@@ -14,29 +14,29 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub struct ReaderMap {
     /// The offset at which the reader began.
-    start: Offset,
+    start_offset: Offset,
     /// The offset of each key's value, and the time at which the reader requested it.
-    values: BTreeMap<Vec<u8>, (Offset, Nanos)>,
+    value_offsets_by_key: BTreeMap<Vec<u8>, (Offset, Nanos)>,
 }
 
 impl ReaderMap {
-    /// Creates an empty map for a reader that starts at offset `start`.
+    /// Creates an empty map for a reader that starts at offset `start_offset`.
     #[must_use]
-    pub fn new(start: Offset) -> Self {
+    pub fn new(start_offset: Offset) -> Self {
         Self {
-            start,
-            values: BTreeMap::new(),
+            start_offset,
+            value_offsets_by_key: BTreeMap::new(),
         }
     }
 
     /// Applies the records of a data batch, skipping those below `from`. `asked_at` is the time at
     /// which the reader sent its request.
     pub fn on_batch(&mut self, asked_at: Nanos, from: Offset, batch: &[u8]) {
-        let records = records_of(batch).into_iter();
+        let records = decode_records(batch).into_iter();
         for (offset, (key, value)) in records.filter(|(offset, _)| *offset >= from) {
             match value {
-                Some(_) => self.values.insert(key, (offset, asked_at)),
-                None => self.values.remove(&key),
+                Some(_) => self.value_offsets_by_key.insert(key, (offset, asked_at)),
+                None => self.value_offsets_by_key.remove(&key),
             };
         }
     }
@@ -53,8 +53,8 @@ impl ReaderMap {
         states: &States,
         promised: Nanos,
     ) -> Result<(), Violation> {
-        for (key, (latest, value)) in states.state_between(self.start, end) {
-            match (self.values.get(&key).copied(), value) {
+        for (key, (latest, value)) in states.state_between(self.start_offset, end) {
+            match (self.value_offsets_by_key.get(&key).copied(), value) {
                 (None, None) => {}
                 (Some((found, _)), Some(_)) if found == latest => {}
                 (Some((_, read_at)), None) if now - read_at >= promised => {}

@@ -6,39 +6,39 @@ use quorate_state::Error;
 use std::collections::BTreeMap;
 
 #[derive(Debug)]
-struct Proposed {
+struct TrackedProposal {
     node: usize,
-    only_in_epoch: Option<u32>,
+    required_epoch: Option<u32>,
     offset: Option<u64>,
     is_refused: bool,
 }
 
 /// Tracks every proposal and its outcome.
 #[derive(Debug, Default)]
-pub(crate) struct Proposals {
-    all: BTreeMap<i64, Proposed>,
+pub(crate) struct ProposalChecker {
+    proposals_by_timestamp: BTreeMap<i64, TrackedProposal>,
     /// The timestamp of each node's last committed proposal.
-    newest: BTreeMap<usize, i64>,
+    last_committed_by_node: BTreeMap<usize, i64>,
 }
 
-impl Proposals {
+impl ProposalChecker {
     /// Registers a proposal and returns the unique timestamp that identifies it, which is at least
     /// `now_ms`.
     pub(crate) fn on_proposed(
         &mut self,
         node: usize,
-        only_in_epoch: Option<u32>,
+        required_epoch: Option<u32>,
         now_ms: i64,
     ) -> i64 {
         let time = self
-            .all
+            .proposals_by_timestamp
             .last_key_value()
             .map_or(now_ms, |(last, _)| now_ms.max(last + 1));
-        self.all.insert(
+        self.proposals_by_timestamp.insert(
             time,
-            Proposed {
+            TrackedProposal {
                 node,
-                only_in_epoch,
+                required_epoch,
                 offset: None,
                 is_refused: false,
             },
@@ -53,16 +53,16 @@ impl Proposals {
         epoch: u32,
     ) -> Result<(), String> {
         let fault = |text| Err(format!("the proposal at offset {offset} {text}"));
-        let Some(proposed) = self.all.get_mut(&time) else {
+        let Some(proposed) = self.proposals_by_timestamp.get_mut(&time) else {
             return fault("was never made");
         };
         if proposed.offset.replace(offset).is_some() {
             fault("is committed twice")
         } else if proposed.is_refused {
             fault("was reported as not committed")
-        } else if proposed.only_in_epoch.is_some_and(|only| only != epoch) {
+        } else if proposed.required_epoch.is_some_and(|only| only != epoch) {
             fault("is committed in another epoch than it has named")
-        } else if self.newest.insert(proposed.node, time) > Some(time) {
+        } else if self.last_committed_by_node.insert(proposed.node, time) > Some(time) {
             fault("follows a later one of its node")
         } else {
             Ok(())
@@ -74,7 +74,10 @@ impl Proposals {
         time: i64,
         result: &Result<u64, Error>,
     ) -> Result<(), String> {
-        let proposed = self.all.get_mut(&time).expect("it was made");
+        let proposed = self
+            .proposals_by_timestamp
+            .get_mut(&time)
+            .expect("it was made");
         if matches!(result, Err(Error::Unknown(_))) {
             return Ok(());
         }
@@ -96,7 +99,7 @@ mod tests {
 
     #[test]
     fn each_violated_proposal_guarantee_is_detected() {
-        let mut all = Proposals::default();
+        let mut all = ProposalChecker::default();
         let [early, good, refused, fenced] =
             [None, None, None, Some(7)].map(|only| all.on_proposed(1, only, 0));
         assert!(all.on_result(good, &Ok(5)).is_err());

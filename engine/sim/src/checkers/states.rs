@@ -3,14 +3,14 @@
 //! A log represents a state: the latest record of each key. A snapshot of a compacted log must
 //! represent the same state as all the records before its end offset.
 
-use super::{LogCopy, SameMap, Violation};
+use super::{DeterministicHashMap, LogCopy, Violation};
 use quorate_format::{BatchHeader, CommittedOffset, Decompressor, batches, group_offset_in};
 use quorate_raft::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
 use quorate_storage::{DerivedState, GroupOffsets, ProducerBatch, SequenceCheck};
 use std::collections::BTreeMap;
 
 /// A record's key and the hash of its value, or `None` for a tombstone.
-pub(super) type Record = (Vec<u8>, Option<u64>);
+pub(super) type KeyAndValueHash = (Vec<u8>, Option<u64>);
 
 /// The offset and value hash of the latest record of each key.
 pub type State = BTreeMap<Vec<u8>, (Offset, Option<u64>)>;
@@ -19,43 +19,43 @@ pub type State = BTreeMap<Vec<u8>, (Offset, Option<u64>)>;
 #[derive(Debug, Default)]
 pub struct States {
     /// The records of each client batch, by content hash.
-    sent: SameMap<u64, Vec<Record>>,
+    sent_records_by_batch: DeterministicHashMap<u64, Vec<KeyAndValueHash>>,
     /// The producer id, epoch and sequence numbers of each idempotent batch, by content hash.
-    numbers: SameMap<u64, ProducerBatch>,
+    producer_sequences_by_batch: DeterministicHashMap<u64, ProducerBatch>,
     /// The committed idempotent batches, with their end offsets.
     idempotent_batches: Vec<(Offset, ProducerBatch)>,
     /// The committed records, indexed by offset. Control records are `None`.
-    committed: Vec<Option<Record>>,
+    committed_records: Vec<Option<KeyAndValueHash>>,
     /// The offset of the next record with the same key, for each committed record.
-    replaced_at: Vec<Option<Offset>>,
+    superseding_offsets: Vec<Option<Offset>>,
     /// The offsets of each key's committed records.
-    by_key: BTreeMap<Vec<u8>, Vec<Offset>>,
+    offsets_by_key: BTreeMap<Vec<u8>, Vec<Offset>>,
     /// The end offset of each snapshot and its true creation time in ms.
     snapshot_times: Vec<(Offset, i64)>,
     /// The hash of each snapshot file, by node and snapshot id.
-    files: BTreeMap<(NodeId, Offset, Epoch), u64>,
+    snapshot_file_hashes: BTreeMap<(NodeId, Offset, Epoch), u64>,
     /// The consumer group offsets that any node has appended, by the content hash of their batch.
     group_offsets: BTreeMap<u64, (String, Option<CommittedOffset>)>,
 }
 
-fn sum(bytes: &[u8]) -> u64 {
+fn hash_bytes(bytes: &[u8]) -> u64 {
     let mix = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, mix)
 }
 
-fn place_of(offset: Offset) -> usize {
+fn offset_to_index(offset: Offset) -> usize {
     usize::try_from(offset.0).expect("an offset of a committed record")
 }
 
 /// Returns the records of a batch with their offsets.
-pub(super) fn records_of(batch: &[u8]) -> Vec<(Offset, Record)> {
+pub(super) fn decode_records(batch: &[u8]) -> Vec<(Offset, KeyAndValueHash)> {
     let mut decompressor = Decompressor::new();
     let records = decompressor.records(batch).expect("checked batches");
     records
         .map(|record| {
             let record = record.expect("checked records");
             let key = record.key.unwrap_or_default().to_vec();
-            (record.offset, (key, record.value.map(sum)))
+            (record.offset, (key, record.value.map(hash_bytes)))
         })
         .collect()
 }
@@ -65,10 +65,10 @@ impl States {
     pub fn on_sent(&mut self, content: u64, batch: &[u8]) {
         let header = BatchHeader::parse(batch).expect("a checked batch");
         if let Some(numbers) = ProducerBatch::of(&header) {
-            self.numbers.insert(content, numbers);
+            self.producer_sequences_by_batch.insert(content, numbers);
         }
-        let records = records_of(batch).into_iter();
-        self.sent
+        let records = decode_records(batch).into_iter();
+        self.sent_records_by_batch
             .insert(content, records.map(|(_, record)| record).collect());
     }
 
@@ -92,45 +92,48 @@ impl States {
 
     /// Processes the batches committed since the last call.
     pub fn follow(&mut self, log: &LogCopy) {
-        let known = Offset(i64::try_from(self.committed.len()).expect("small logs"));
+        let known = Offset(i64::try_from(self.committed_records.len()).expect("small logs"));
         for entry in log.from(known) {
-            let sent = self.sent.get(&entry.content).filter(|_| !entry.is_control);
-            if let Some(numbers) = self.numbers.get(&entry.content) {
+            let sent = self
+                .sent_records_by_batch
+                .get(&entry.content)
+                .filter(|_| !entry.is_control);
+            if let Some(numbers) = self.producer_sequences_by_batch.get(&entry.content) {
                 self.idempotent_batches.push((entry.end, *numbers));
             }
             for (index, offset) in (entry.base.0..entry.end.0).enumerate() {
                 let record = sent.map(|records| records[index].clone());
                 if let Some((key, _)) = &record {
-                    let offsets = self.by_key.entry(key.clone()).or_default();
+                    let offsets = self.offsets_by_key.entry(key.clone()).or_default();
                     if let Some(before) = offsets.last() {
-                        self.replaced_at[place_of(*before)] = Some(Offset(offset));
+                        self.superseding_offsets[offset_to_index(*before)] = Some(Offset(offset));
                     }
                     offsets.push(Offset(offset));
                 }
-                self.replaced_at.push(None);
-                self.committed.push(record);
+                self.superseding_offsets.push(None);
+                self.committed_records.push(record);
             }
         }
     }
 
-    fn at(&self, offset: Offset) -> Option<&Record> {
+    fn record_at_offset(&self, offset: Offset) -> Option<&KeyAndValueHash> {
         let index = usize::try_from(offset.0).ok()?;
-        self.committed.get(index)?.as_ref()
+        self.committed_records.get(index)?.as_ref()
     }
 
     /// Returns the offset of the value that `key` has as of log end offset `end`, or `None` if the
     /// key is absent or deleted.
     #[must_use]
     pub fn value_before(&self, key: &[u8], end: Offset) -> Option<Offset> {
-        let offsets = self.by_key.get(key)?;
+        let offsets = self.offsets_by_key.get(key)?;
         let last = *offsets[..offsets.partition_point(|offset| *offset < end)].last()?;
-        self.at(last)?.1.map(|_| last)
+        self.record_at_offset(last)?.1.map(|_| last)
     }
 
     /// Returns whether the record at `offset` has the given value.
     #[must_use]
     pub fn has_value(&self, offset: Offset, value: Option<&[u8]>) -> bool {
-        self.at(offset).and_then(|record| record.1) == value.map(sum)
+        self.record_at_offset(offset).and_then(|record| record.1) == value.map(hash_bytes)
     }
 
     /// Returns the latest committed record of each key in the offset range `start..end`.
@@ -138,8 +141,8 @@ impl States {
     pub fn state_between(&self, start: Offset, end: Offset) -> State {
         let mut state = State::new();
         for offset in (start.0..end.0).map(Offset) {
-            if let Some((key, value)) = self.at(offset)
-                && self.replaced_at[place_of(offset)].is_none_or(|next| next >= end)
+            if let Some((key, value)) = self.record_at_offset(offset)
+                && self.superseding_offsets[offset_to_index(offset)].is_none_or(|next| next >= end)
             {
                 state.insert(key.clone(), (offset, *value));
             }
@@ -155,7 +158,7 @@ impl States {
             if header.is_control() {
                 continue;
             }
-            for (offset, (key, value)) in records_of(&bytes[range]) {
+            for (offset, (key, value)) in decode_records(&bytes[range]) {
                 state.insert(key, (offset, value));
             }
         }
@@ -174,8 +177,11 @@ impl States {
         bytes: &[u8],
     ) -> Result<(), Violation> {
         self.snapshot_times.push((id.offset, now_ms));
-        match self.files.insert((node, id.offset, id.epoch), sum(bytes)) {
-            Some(before) if before != sum(bytes) => Err(Violation::SnapshotChanged {
+        match self
+            .snapshot_file_hashes
+            .insert((node, id.offset, id.epoch), hash_bytes(bytes))
+        {
+            Some(before) if before != hash_bytes(bytes) => Err(Violation::SnapshotChanged {
                 node,
                 end: id.offset,
             }),
@@ -185,7 +191,8 @@ impl States {
 
     /// Forgets the snapshot files of a node that has lost its disk or is loading another snapshot.
     pub fn forget_files(&mut self, node: NodeId) {
-        self.files.retain(|(other, ..), _| *other != node);
+        self.snapshot_file_hashes
+            .retain(|(other, ..), _| *other != node);
     }
 
     /// Checks the state `found` in a snapshot that `node` created at `now_ms` for the offsets
@@ -269,8 +276,8 @@ impl States {
     ) -> Result<Offset, Violation> {
         let mut next = from;
         let wrong = |offset| Violation::WronglyCompacted { node, offset };
-        for (offset, record) in records_of(batch) {
-            if self.at(offset) != Some(&record) {
+        for (offset, record) in decode_records(batch) {
+            if self.record_at_offset(offset) != Some(&record) {
                 return Err(wrong(offset));
             }
             self.check_gap(node, next, offset)?;
@@ -285,8 +292,8 @@ impl States {
     /// # Errors
     /// Fails if the range contains the latest value of a key.
     pub fn check_gap(&self, node: NodeId, from: Offset, to: Offset) -> Result<(), Violation> {
-        let is_live = |offset: &Offset| match self.at(*offset) {
-            Some((_, Some(_))) => self.replaced_at[place_of(*offset)].is_none(),
+        let is_live = |offset: &Offset| match self.record_at_offset(*offset) {
+            Some((_, Some(_))) => self.superseding_offsets[offset_to_index(*offset)].is_none(),
             _ => false,
         };
         match (from.0..to.0).map(Offset).find(is_live) {

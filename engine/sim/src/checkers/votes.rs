@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub struct Votes {
     cast_votes: BTreeMap<(NodeId, Epoch), NodeId>,
-    durable: BTreeMap<NodeId, ElectionState>,
+    persisted_election_states: BTreeMap<NodeId, ElectionState>,
     /// The first epoch in which votes are still checked, for each voter whose disk was replaced.
     first_checked_epoch: BTreeMap<NodeId, Epoch>,
     /// The last epoch in which each voter may have voted before it lost its disk.
-    lost_until: BTreeMap<NodeId, Epoch>,
+    last_epoch_before_disk_loss: BTreeMap<NodeId, Epoch>,
     /// The highest epoch that any node has persisted or campaigned in.
     highest_epoch: Epoch,
 }
@@ -27,7 +27,11 @@ impl Votes {
     /// # Errors
     /// Fails if the epoch decreased, if no candidate started it, or if the node voted twice in it.
     pub fn on_persisted(&mut self, node: NodeId, election: ElectionState) -> Result<(), Violation> {
-        let before = self.durable.get(&node).copied().unwrap_or_default();
+        let before = self
+            .persisted_election_states
+            .get(&node)
+            .copied()
+            .unwrap_or_default();
         if election.epoch > self.highest_epoch {
             self.highest_epoch = election.epoch;
             let stands = election.leader_id == Some(node)
@@ -61,7 +65,10 @@ impl Votes {
     /// # Errors
     /// Fails if the epoch decreased or the node voted twice in it.
     pub fn on_seen(&mut self, node: NodeId, election: ElectionState) -> Result<(), Violation> {
-        let before = self.durable.insert(node, election).unwrap_or_default();
+        let before = self
+            .persisted_election_states
+            .insert(node, election)
+            .unwrap_or_default();
         if before.epoch > election.epoch {
             let from = before.epoch;
             let to = election.epoch;
@@ -69,8 +76,8 @@ impl Votes {
         }
         let itself = election.leader_id.filter(|leader| *leader == node);
         match (itself, election.voted) {
-            (Some(leader), _) => self.give(node, election.epoch, leader),
-            (None, Some(voted)) => self.vote(node, election.epoch, voted.id),
+            (Some(leader), _) => self.insert_unique_vote(node, election.epoch, leader),
+            (None, Some(voted)) => self.record_vote(node, election.epoch, voted.id),
             (None, None) => Ok(()),
         }
     }
@@ -85,7 +92,11 @@ impl Votes {
         epoch: Epoch,
         candidate: NodeId,
     ) -> Result<(), Violation> {
-        let durable = self.durable.get(&voter).copied().unwrap_or_default();
+        let durable = self
+            .persisted_election_states
+            .get(&voter)
+            .copied()
+            .unwrap_or_default();
         let holds = durable.epoch > epoch
             || durable.epoch == epoch && durable.voted.is_some_and(|voted| voted.id == candidate)
             // A leader has voted for itself. A follower has stored either its vote or its leader.
@@ -97,23 +108,28 @@ impl Votes {
                 candidate,
             });
         }
-        self.vote(voter, epoch, candidate)
+        self.record_vote(voter, epoch, candidate)
     }
 
     /// Records a vote, ignoring a node's vote for itself in an epoch from before it lost its disk.
     ///
     /// Such a node has forgotten its votes, so it may campaign in those epochs. The other voters
     /// must reject it, so its own vote counts only if it becomes leader.
-    fn vote(&mut self, voter: NodeId, epoch: Epoch, candidate: NodeId) -> Result<(), Violation> {
+    fn record_vote(
+        &mut self,
+        voter: NodeId,
+        epoch: Epoch,
+        candidate: NodeId,
+    ) -> Result<(), Violation> {
         if voter == candidate
             && self
-                .lost_until
+                .last_epoch_before_disk_loss
                 .get(&voter)
                 .is_some_and(|last| epoch <= *last)
         {
             Ok(())
         } else {
-            self.give(voter, epoch, candidate)
+            self.insert_unique_vote(voter, epoch, candidate)
         }
     }
 
@@ -122,8 +138,14 @@ impl Votes {
     /// # Errors
     /// Fails if the node has lost a persisted epoch or vote.
     pub fn on_recovered(&self, node: NodeId, election: ElectionState) -> Result<(), Violation> {
-        let durable = self.durable.get(&node).copied().unwrap_or_default();
-        if stored(durable) == stored(election) || election.epoch > durable.epoch {
+        let durable = self
+            .persisted_election_states
+            .get(&node)
+            .copied()
+            .unwrap_or_default();
+        if persisted_election_fields(durable) == persisted_election_fields(election)
+            || election.epoch > durable.epoch
+        {
             return Ok(());
         }
         // A write may have reached the disk without its completion being reported.
@@ -140,14 +162,18 @@ impl Votes {
     /// still count, except in epochs that all other `voters` have left, where no election can
     /// succeed any more.
     pub fn on_disk_lost(&mut self, node: NodeId, voters: impl Iterator<Item = NodeId>) {
-        self.durable.remove(&node);
+        self.persisted_election_states.remove(&node);
         let others = voters.filter(|voter| *voter != node);
-        let epochs = others.map(|id| self.durable.get(&id).map_or(Epoch(0), |seen| seen.epoch));
+        let epochs = others.map(|id| {
+            self.persisted_election_states
+                .get(&id)
+                .map_or(Epoch(0), |seen| seen.epoch)
+        });
         let epochs: Vec<Epoch> = epochs.collect();
         let reached = epochs.iter().copied().max().unwrap_or_default();
         // A candidacy that no other voter has persisted is lost with the disk.
         (self.cast_votes).retain(|(voter, epoch), _| *voter != node || *epoch <= reached);
-        self.lost_until.insert(node, reached);
+        self.last_epoch_before_disk_loss.insert(node, reached);
         self.first_checked_epoch
             .insert(node, epochs.into_iter().min().unwrap_or_default());
     }
@@ -160,7 +186,12 @@ impl Votes {
         self.cast_votes.retain(|(voter, _), _| *voter != node);
     }
 
-    fn give(&mut self, voter: NodeId, epoch: Epoch, to: NodeId) -> Result<(), Violation> {
+    fn insert_unique_vote(
+        &mut self,
+        voter: NodeId,
+        epoch: Epoch,
+        to: NodeId,
+    ) -> Result<(), Violation> {
         if self
             .first_checked_epoch
             .get(&voter)
@@ -181,7 +212,7 @@ impl Votes {
 }
 
 /// Returns the parts of an election state that the file stores (version 0 has no directory ids).
-fn stored(election: ElectionState) -> (Epoch, Option<NodeId>, Option<NodeId>) {
+fn persisted_election_fields(election: ElectionState) -> (Epoch, Option<NodeId>, Option<NodeId>) {
     (
         election.epoch,
         election.leader_id,

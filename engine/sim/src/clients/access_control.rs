@@ -6,31 +6,31 @@ use quorate_net::connection_set::Origin;
 use quorate_raft::NodeId;
 use quorate_replica::client_service::Lane;
 use quorate_security::{
-    Access, ConnectionSecurity, Guard, ListenerSettings, NodeSettings, Protocol, Verdict,
+    ConnectionAccess, ConnectionSecurity, Guard, ListenerSettings, NodeSettings, Protocol, Verdict,
 };
 use quorate_wire::{ApiRequest, ListenerKind};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 /// The client loop that serves the access-controlled clients and their administrator.
-pub(crate) const ACL_CLIENTS: Lane = Lane::Loop(3);
+pub(crate) const ACL_CLIENT_LOOP: Lane = Lane::Loop(3);
 
-pub(crate) const CLIENTS: usize = 3;
+pub(crate) const ACL_CLIENT_COUNT: usize = 3;
 
-pub(crate) fn host_of(client: usize) -> IpAddr {
+pub(crate) fn client_ip_address(client: usize) -> IpAddr {
     [10, 0, 0, client as u8].into()
 }
 
 /// The access control state of a running node and its client connections.
 pub(crate) struct AccessControl {
-    pub(crate) guard: Arc<Guard>,
-    connections: [Option<ConnectionSecurity>; CLIENTS],
+    pub(crate) authorizer: Arc<Guard>,
+    connections: [Option<ConnectionSecurity>; ACL_CLIENT_COUNT],
     /// Authorized requests with their delivery times. Models the queue of a client loop.
-    pub(crate) queued: Vec<(Nanos, Origin, ApiRequest)>,
+    pub(crate) queued_requests: Vec<(Nanos, Origin, ApiRequest)>,
     /// The time of the node's last full iteration.
     pub(crate) last_iteration_at: Nanos,
     /// The time at which the node's last pause ended.
-    pub(crate) resumed_at: Nanos,
+    pub(crate) last_pause_ended_at: Nanos,
 }
 
 impl AccessControl {
@@ -62,26 +62,27 @@ impl AccessControl {
             takes_plain_peers: false,
         };
         Self {
-            guard: Guard::load(settings, Default::default(), None).expect("the settings are right"),
+            authorizer: Guard::load(settings, Default::default(), None)
+                .expect("the settings are right"),
             connections: Default::default(),
-            queued: Vec::new(),
+            queued_requests: Vec::new(),
             last_iteration_at: 0,
-            resumed_at: 0,
+            last_pause_ended_at: 0,
         }
     }
 
     /// Authorizes a request and returns the client's permissions. A denial is `Err(true)` if it
     /// closed the connection, and `Err(false)` otherwise.
-    pub(crate) fn check(
+    pub(crate) fn authorize_request(
         &mut self,
         client: usize,
         origin: Origin,
         request: &ApiRequest,
-    ) -> Result<Access, bool> {
+    ) -> Result<ConnectionAccess, bool> {
         let place = &mut self.connections[client];
         let connection = place.get_or_insert_with(|| {
-            let gate = &self.guard.gates(ListenerKind::Client)[0];
-            let entered = ConnectionSecurity::enter(gate, host_of(client));
+            let gate = &self.authorizer.gates(ListenerKind::Client)[0];
+            let entered = ConnectionSecurity::enter(gate, client_ip_address(client));
             entered.expect("no file is missing").0
         });
         match connection.authorize(origin.received, None, request, origin.version) {

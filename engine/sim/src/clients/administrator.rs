@@ -1,6 +1,6 @@
 //! Tracks the ACL changes that the simulated administrator has sent and seen acknowledged.
 
-use crate::clients::access_control::CLIENTS;
+use crate::clients::access_control::ACL_CLIENT_COUNT;
 use crate::world::queue::Nanos;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,19 +16,19 @@ pub(crate) enum AclRequest {
 /// The administrator's view of each client's permissions.
 #[derive(Default)]
 pub(crate) struct Permissions {
-    pub(crate) is_switched: bool,
+    pub(crate) is_access_control_enabled: bool,
     /// The content hashes of all batches that change ACL rules.
-    pub(crate) records: BTreeSet<u64>,
-    pub(crate) grants: [u64; CLIENTS],
+    pub(crate) acl_batch_hashes: BTreeSet<u64>,
+    pub(crate) grant_counts: [u64; ACL_CLIENT_COUNT],
     /// The time at which each client's revocation was acknowledged. Sending a new grant clears it.
-    pub(crate) removed_at: [Option<Nanos>; CLIENTS],
+    pub(crate) revoked_at: [Option<Nanos>; ACL_CLIENT_COUNT],
     /// The content hashes of the batches that each client has sent since its permission was
     /// revoked.
-    pub(crate) forbidden: [Vec<u64>; CLIENTS],
+    pub(crate) unauthorized_batch_hashes: [Vec<u64>; ACL_CLIENT_COUNT],
     /// The offset up to which the committed log has no forbidden batch.
-    pub(crate) checked_end: quorate_raft::Offset,
+    pub(crate) checked_end_offset: quorate_raft::Offset,
     /// The end time of the run's long network partition, if one has begun. One client's permission
     /// stays revoked until then.
-    pub(crate) long_partition_ends: Option<Nanos>,
+    pub(crate) long_partition_ends_at: Option<Nanos>,
     pub(crate) pending_requests: BTreeMap<u64, AclRequest>,
 }

@@ -6,19 +6,21 @@
 //! checked against a reference state machine that applies the committed log without faults.
 
 use crate::checkers::Violation;
-use crate::clients::program::{AgentInput, Embedded, Open, Program};
+use crate::clients::program::{
+    PendingCall, SimulatedApplication, StateMachineAgentInput, StateMachineRuntime,
+};
 use crate::faults::addresses::ConnectOutcome;
 use crate::faults::plan::Phase;
-use crate::world::disk::disarm;
-use crate::world::network::Delivery;
-use crate::world::node::{Input, Running};
+use crate::world::disk::cancel_disk_faults;
+use crate::world::network::DeliveryOutcome;
+use crate::world::node::{Input, RunningNode};
 use crate::world::queue::{MS, Nanos, S};
-use crate::world::setup::{id_of, origin};
+use crate::world::setup::{client_request_origin, node_index_to_id};
 use crate::world::{Event, World};
 use quorate_format::BatchHeader;
 use quorate_replica::client_service::{Forward, Lane, Reply};
 use quorate_replica::member::Stage;
-use quorate_state::driver::{Agent, Limits, Report};
+use quorate_state::driver::{Agent, ApplierReport, Limits};
 use quorate_state::{Error, Pending};
 use quorate_wire::ApiRequest;
 use std::pin::Pin;
@@ -26,122 +28,141 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 /// The agent's size limits, kept small so that requests are split and leaders apply backpressure.
-const LIMITS: Limits = Limits {
+const AGENT_SIZE_LIMITS: Limits = Limits {
     frame_bytes_max: 2048,
     unflushed_bytes_max: 8 * 1024,
 };
 /// The probability, per mille, that a state machine stalls before it handles new work.
-const STALLS_PER_MILLE: u64 = 1;
+const APPLY_STALLS_PER_MILLE: u64 = 1;
 /// The probability, per mille, that a stall may last long enough to cause a leadership transfer.
-const HANGS_PER_MILLE: u64 = 50;
+const LONG_STALLS_PER_MILLE: u64 = 50;
 /// The delay after which later requests use a new connection, and can therefore overtake a request
 /// that is still in flight.
 const CONNECTION_TIMEOUT: Nanos = S;
 
-fn result_of<T>(pending: &mut Pending<T>) -> Option<Result<T, Error>> {
+fn poll_result<T>(pending: &mut Pending<T>) -> Option<Result<T, Error>> {
     match Pin::new(pending).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(result) => Some(result),
         Poll::Pending => None,
     }
 }
 
-fn at_node(node: usize) -> impl Fn(String) -> Violation {
-    move |text| Violation::State(format!("node {}: {text}", id_of(node)))
+fn error_to_node_violation(node: usize) -> impl Fn(String) -> Violation {
+    move |text| Violation::State(format!("node {}: {text}", node_index_to_id(node)))
 }
 
 impl World {
-    fn program(&mut self) -> &mut Program {
-        self.program.as_mut().expect("the run has a state machine")
+    fn application_mut(&mut self) -> &mut SimulatedApplication {
+        self.application
+            .as_mut()
+            .expect("the run has a state machine")
     }
 
     /// Creates the state machine and the agent for a node that has just started.
     pub(crate) fn start_state_machine(&mut self, node: usize) {
-        if self.program.is_some() {
-            self.choose_program(node);
+        if self.application.is_some() {
+            self.choose_application_version(node);
         }
-        let (Some(program), Some(running)) = (&mut self.program, &mut self.nodes[node].running)
+        let (Some(program), Some(running)) =
+            (&mut self.application, &mut self.nodes[node].running_state)
         else {
             return;
         };
-        let spec = program.subject.spec(node);
-        let progress = program.subject.start(node);
+        let spec = program.state_machine_under_test.spec(node);
+        let apply_progress = program.state_machine_under_test.start(node);
         // Applying takes no simulated time. Report a slow apply to shrink the admission window, so
         // that proposals have to wait for it.
-        progress.note_apply_time(Duration::from_millis(30));
+        apply_progress.record_apply_time(Duration::from_millis(30));
         let agent = Agent::new(
             &mut running.member.replica,
             spec,
-            LIMITS,
-            progress.clone(),
+            AGENT_SIZE_LIMITS,
+            apply_progress.clone(),
             self.rng.next_u64(),
         );
-        running.embedded = Some(Embedded {
+        running.state_machine_runtime = Some(StateMachineRuntime {
             agent,
-            progress,
-            orders: Default::default(),
-            senders: Default::default(),
-            stalls_until: 0,
+            apply_progress,
+            apply_queue: Default::default(),
+            return_addresses: Default::default(),
+            stalled_until: 0,
         });
     }
 
     /// Issues a few application calls on a random node, and checks the results of completed calls.
-    pub(crate) fn call(&mut self) -> Result<(), Violation> {
+    pub(crate) fn issue_application_calls(&mut self) -> Result<(), Violation> {
         let node = self.rng.index(self.scenario.nodes());
         let pause = self.rng.below(50 * MS);
-        self.queue.push(self.now + pause, Event::Call);
-        if matches!(self.phase, Phase::Settling { .. }) || self.nodes[node].running.is_none() {
-            return self.take_results();
+        self.event_queue.push(self.now + pause, Event::Call);
+        if matches!(self.phase, Phase::Settling { .. }) || self.nodes[node].running_state.is_none()
+        {
+            return self.check_completed_calls();
         }
         (0..self.rng.between(1, 3)).for_each(|_| self.propose(node));
-        self.maybe_raise_version(node);
-        self.maybe_administer(node);
+        self.maybe_request_version_bump(node);
+        self.maybe_issue_admin_call(node);
         let kind = self.rng.below(4);
-        let program = self.program();
-        let known = program.subject.newest_applied();
+        let program = self.application_mut();
+        let known = program.state_machine_under_test.highest_applied_offset();
         let made = match kind {
             0 => program
-                .calls
-                .ask(&[])
-                .map(|(call, open)| (call, Open::Request(known, open))),
+                .call_factory
+                .ask_leader(&[])
+                .map(|(call, open)| (call, PendingCall::Request(known, open))),
             1 => program
-                .subject
-                .read(node, &program.calls)
-                .map(|(call, open)| (call, Open::Read(known, open))),
-            _ => return self.take_results(),
+                .state_machine_under_test
+                .read(node, &program.call_factory)
+                .map(|(call, open)| (call, PendingCall::Read(known, open))),
+            _ => return self.check_completed_calls(),
         };
         let (call, open) = made.expect("there is no limit");
-        program.open.push(open);
-        self.deliver(node, Input::Agent(Box::new(AgentInput::Call(call))));
-        self.take_results()
+        program.pending_calls.push(open);
+        self.deliver_input(
+            node,
+            Input::Agent(Box::new(StateMachineAgentInput::Call(call))),
+        );
+        self.check_completed_calls()
     }
 
     /// Occasionally requests a snapshot or the list of peers. The results are ignored, because the
     /// snapshot checks and the agent's assertions cover these calls.
-    fn maybe_administer(&mut self, node: usize) {
+    fn maybe_issue_admin_call(&mut self, node: usize) {
         let kind = self.rng.below(400);
-        let program = self.program();
+        let program = self.application_mut();
         let call = match kind {
             0 => program
-                .subject
-                .snapshot_now(&program.calls)
+                .state_machine_under_test
+                .snapshot_now(&program.call_factory)
                 .ok()
                 .map(|made| made.0),
-            1 => program.calls.peers().ok().map(|made| made.0),
+            1 => program
+                .call_factory
+                .describe_peers()
+                .ok()
+                .map(|made| made.0),
             _ => None,
         };
         if let Some(call) = call {
-            self.deliver(node, Input::Agent(Box::new(AgentInput::Call(call))));
+            self.deliver_input(
+                node,
+                Input::Agent(Box::new(StateMachineAgentInput::Call(call))),
+            );
         }
     }
 
     pub(crate) fn propose(&mut self, node: usize) {
-        let Some(running) = &self.nodes[node].running else {
+        let Some(running) = &self.nodes[node].running_state else {
             return;
         };
         let epoch = running.member.replica.raft().epoch();
         let now_ms = self.wall_ms();
-        let program = self.program.as_mut().expect("the run has a state machine");
-        let mut proposal = program.subject.command(self.rng.next_u64());
+        let program = self
+            .application
+            .as_mut()
+            .expect("the run has a state machine");
+        let mut proposal = program
+            .state_machine_under_test
+            .random_proposal(self.rng.next_u64());
         proposal.only_in_epoch = self.rng.chance(100).then_some(epoch.0.cast_unsigned());
         // Without faults, a proposal must complete without its timeout, or the run does not settle.
         proposal.timeout = Duration::from_millis(match self.phase {
@@ -149,40 +170,49 @@ impl World {
             _ => 3_600_000,
         });
         let time = program
-            .proposals
+            .proposal_checker
             .on_proposed(node, proposal.only_in_epoch, now_ms);
-        let made = program
-            .subject
-            .propose(node, &program.calls, &proposal, time);
+        let made =
+            program
+                .state_machine_under_test
+                .propose(node, &program.call_factory, &proposal, time);
         let (call, open) = made.unwrap_or_else(|error| panic!("a command is invalid: {error}"));
-        program.open.push(Open::Proposal(time, open));
-        self.deliver(node, Input::Agent(Box::new(AgentInput::Call(call))));
+        program
+            .pending_calls
+            .push(PendingCall::Proposal(time, open));
+        self.deliver_input(
+            node,
+            Input::Agent(Box::new(StateMachineAgentInput::Call(call))),
+        );
     }
 
-    fn take_results(&mut self) -> Result<(), Violation> {
-        self.follow_reference()?;
-        for mut open in std::mem::take(&mut self.program().open) {
+    fn check_completed_calls(&mut self) -> Result<(), Violation> {
+        self.advance_reference_state_machine()?;
+        for mut open in std::mem::take(&mut self.application_mut().pending_calls) {
             let done = match &mut open {
-                Open::Proposal(time, open) => result_of(open)
-                    .map(|result| self.on_outcome(*time, &result.map(|applied| applied.offset))),
-                Open::Read(known, open) => {
-                    result_of(open).map(|end| self.on_read(*known, end.ok()))
-                }
-                Open::Request(known, open) => result_of(open).map(|bytes| {
-                    let end = bytes.map(|bytes| bytes.try_into().expect("an offset"));
-                    self.on_read(*known, end.ok().map(u64::from_be_bytes))
+                PendingCall::Proposal(time, open) => poll_result(open).map(|result| {
+                    self.on_proposal_result(*time, &result.map(|applied| applied.offset))
                 }),
-                Open::Raise(open) => result_of(open).map(|result| self.on_raised(&result)),
+                PendingCall::Read(known, open) => {
+                    poll_result(open).map(|end| self.check_read_result(*known, end.ok()))
+                }
+                PendingCall::Request(known, open) => poll_result(open).map(|bytes| {
+                    let end = bytes.map(|bytes| bytes.try_into().expect("an offset"));
+                    self.check_read_result(*known, end.ok().map(u64::from_be_bytes))
+                }),
+                PendingCall::Raise(open) => {
+                    poll_result(open).map(|result| self.on_version_bump_result(&result))
+                }
             };
             match done {
                 Some(checked) => checked.map_err(Violation::State)?,
-                None => self.program().open.push(open),
+                None => self.application_mut().pending_calls.push(open),
             }
         }
         Ok(())
     }
 
-    fn on_outcome(&mut self, time: i64, result: &Result<u64, Error>) -> Result<(), String> {
+    fn on_proposal_result(&mut self, time: i64, result: &Result<u64, Error>) -> Result<(), String> {
         *match result {
             Ok(_) => &mut self.stats.proposals,
             Err(Error::Unknown(_)) => &mut self.stats.unknown_proposals,
@@ -192,12 +222,14 @@ impl World {
         if let (Ok(_), Phase::Quiet { since, first }) = (result, self.phase)
             && time > crate::world::clocks::true_wall_ms(since)
         {
-            self.newest_acknowledged = Some(first);
+            self.newest_acknowledged_batch = Some(first);
         }
-        self.program().proposals.on_result(time, result)
+        self.application_mut()
+            .proposal_checker
+            .on_result(time, result)
     }
 
-    fn on_read(&mut self, known: u64, end: Option<u64>) -> Result<(), String> {
+    fn check_read_result(&mut self, known: u64, end: Option<u64>) -> Result<(), String> {
         self.stats.state_reads += u64::from(end.is_some());
         match end.filter(|end| *end < known) {
             Some(end) => Err(format!(
@@ -207,127 +239,154 @@ impl World {
         }
     }
 
-    fn follow_reference(&mut self) -> Result<(), Violation> {
-        let Program {
-            subject,
-            proposals,
-            batches,
-            reference_offset,
+    fn advance_reference_state_machine(&mut self) -> Result<(), Violation> {
+        let SimulatedApplication {
+            state_machine_under_test,
+            proposal_checker,
+            appended_batches,
+            reference_applied_offset,
             ..
-        } = self.program.as_mut().expect("the run has a state machine");
-        for entry in self.checkers.committed.log().from(*reference_offset) {
-            let batch = &batches[&(entry.epoch, entry.base)];
+        } = self
+            .application
+            .as_mut()
+            .expect("the run has a state machine");
+        for entry in self
+            .checkers
+            .committed_log
+            .log()
+            .from(*reference_applied_offset)
+        {
+            let batch = &appended_batches[&(entry.epoch, entry.base)];
             let header = BatchHeader::parse(batch).expect("it was appended");
             if !entry.is_control {
                 let offset = entry.base.0.cast_unsigned();
                 let epoch = entry.epoch.0.cast_unsigned();
-                proposals
+                proposal_checker
                     .on_committed(header.max_timestamp, offset, epoch)
                     .map_err(Violation::State)?;
             }
-            subject.follow(&header, batch).map_err(Violation::State)?;
-            *reference_offset = entry.end;
+            state_machine_under_test
+                .apply_to_reference(&header, batch)
+                .map_err(Violation::State)?;
+            *reference_applied_offset = entry.end;
         }
         Ok(())
     }
 
-    pub(crate) fn take_agent_input(
+    pub(crate) fn handle_agent_input(
         &mut self,
         node: usize,
-        running: &mut Running,
-        input: AgentInput,
+        running: &mut RunningNode,
+        input: StateMachineAgentInput,
     ) {
         // A stray process has no agent.
-        let Some(Embedded { agent, senders, .. }) = &mut running.embedded else {
+        let Some(StateMachineRuntime {
+            agent,
+            return_addresses,
+            ..
+        }) = &mut running.state_machine_runtime
+        else {
             return;
         };
-        if matches!(input, AgentInput::Request(_, ApiRequest::Propose(_))) {
+        if matches!(
+            input,
+            StateMachineAgentInput::Request(_, ApiRequest::Propose(_))
+        ) {
             running.member.on_forwarded_proposal();
         }
         let now = self.nodes[node].clocks(self.now);
         let replica = &mut running.member.replica;
         match input {
-            AgentInput::Call(call) => agent.on_call(now, replica, call),
-            AgentInput::Request(sender, request) => {
+            StateMachineAgentInput::Call(call) => agent.on_application_call(now, replica, call),
+            StateMachineAgentInput::Request(sender, request) => {
                 self.last_request_id += 1;
-                senders.insert(self.last_request_id, sender);
-                let origin = origin(self.last_request_id, request.api(), 0, now);
+                return_addresses.insert(self.last_request_id, sender);
+                let origin = client_request_origin(self.last_request_id, request.api(), 0, now);
                 agent.on_request(now, replica, (Lane::Controllers, origin), request, true);
             }
-            AgentInput::Response(id, response) => agent.on_response(now, replica, id, response),
-            AgentInput::Reports(all) => all
+            StateMachineAgentInput::Response(id, response) => {
+                agent.on_response(now, replica, id, response)
+            }
+            StateMachineAgentInput::Reports(all) => all
                 .into_iter()
-                .for_each(|one| agent.on_report(now, replica, one)),
+                .for_each(|one| agent.on_applier_report(now, replica, one)),
         }
     }
 
     /// Runs one iteration of a node's state machine agent and dispatches its output.
-    pub(crate) fn run_agent(
+    pub(crate) fn run_state_machine_agent(
         &mut self,
         node: usize,
-        running: &mut Running,
+        running: &mut RunningNode,
     ) -> Result<(), Violation> {
-        let Some(Embedded {
+        let Some(StateMachineRuntime {
             agent,
-            orders,
-            senders,
-            stalls_until,
+            apply_queue,
+            return_addresses,
+            stalled_until,
             ..
-        }) = &mut running.embedded
+        }) = &mut running.state_machine_runtime
         else {
             return Ok(());
         };
         let is_leaving = running.member.stage() != Stage::Running;
-        agent.turn(
+        agent.run_iteration(
             self.nodes[node].clocks(self.now),
             &mut running.member.replica,
             is_leaving,
         );
         agent.check_invariants();
-        if let Some(reason) = agent.closed() {
-            self.on_agent_closed(node, reason)?;
+        if let Some(reason) = agent.stop_reason() {
+            self.on_state_machine_stopped(node, reason)?;
         }
-        if orders.is_empty() && !agent.out.orders.is_empty() {
-            if self.phase == Phase::Faults && self.rng.chance(STALLS_PER_MILLE) {
-                let hangs = self.rng.chance(HANGS_PER_MILLE);
-                *stalls_until = self.now + self.rng.below(if hangs { 16 * S } else { 2 * S });
+        if apply_queue.is_empty() && !agent.outbox.applier_tasks.is_empty() {
+            if self.phase == Phase::Faults && self.rng.chance(APPLY_STALLS_PER_MILLE) {
+                let hangs = self.rng.chance(LONG_STALLS_PER_MILLE);
+                *stalled_until = self.now + self.rng.below(if hangs { 16 * S } else { 2 * S });
             }
             let delay = self.scenario.turn.next(&mut self.rng);
-            self.queue.push(
+            self.event_queue.push(
                 self.now + delay,
                 Event::Apply(node, self.nodes[node].incarnation),
             );
         }
-        orders.extend(agent.out.orders.drain(..));
+        apply_queue.extend(agent.outbox.applier_tasks.drain(..));
         agent
-            .out
-            .forwards
+            .outbox
+            .requests_to_leader
             .drain(..)
-            .for_each(|(forward, _)| self.forward(node, forward));
-        for answer in agent.out.answers.drain(..) {
-            let (to, incarnation, id) = senders
+            .for_each(|(forward, _)| self.forward_call_to_peer(node, forward));
+        for answer in agent.outbox.responses.drain(..) {
+            let (to, incarnation, id) = return_addresses
                 .remove(&answer.origin.connection.number())
                 .expect("a request has one response");
             let Reply::Response(response) = answer.reply else {
                 unreachable!("an agent responds")
             };
-            match self.network.transmit_back(self.now, node, to) {
-                Delivery::Arrives(at) => self.arrive(
+            match self.network.transmit_response(self.now, node, to) {
+                DeliveryOutcome::Arrives(at) => self.schedule_agent_input(
                     at,
                     (to, incarnation),
-                    AgentInput::Response(id, Some(response)),
+                    StateMachineAgentInput::Response(id, Some(response)),
                 ),
-                Delivery::Breaks(at) => {
-                    self.arrive(at, (to, incarnation), AgentInput::Response(id, None))
-                }
-                Delivery::Vanishes => {}
+                DeliveryOutcome::Breaks(at) => self.schedule_agent_input(
+                    at,
+                    (to, incarnation),
+                    StateMachineAgentInput::Response(id, None),
+                ),
+                DeliveryOutcome::Vanishes => {}
             }
         }
         Ok(())
     }
 
-    fn arrive(&mut self, at: Nanos, (node, incarnation): (usize, u64), input: AgentInput) {
-        self.queue.push(
+    fn schedule_agent_input(
+        &mut self,
+        at: Nanos,
+        (node, incarnation): (usize, u64),
+        input: StateMachineAgentInput,
+    ) {
+        self.event_queue.push(
             at,
             Event::Arrives {
                 node,
@@ -337,103 +396,129 @@ impl World {
         );
     }
 
-    fn forward(&mut self, node: usize, forward: Forward) {
-        let to = self.index_of_endpoint(&forward.leader.endpoint);
+    fn forward_call_to_peer(&mut self, node: usize, forward: Forward) {
+        let to = self.node_index_by_endpoint(&forward.leader.endpoint);
         let incarnation = self.nodes[node].incarnation;
         let id = forward.id;
         let is_there = self.connect_outcome(to, &forward.leader.endpoint) == ConnectOutcome::Node
-            && self.nodes[to].running.is_some()
-            && self.nodes[to].refuses_until <= self.now;
-        match self.network.transmit(self.now, node, to) {
-            Delivery::Arrives(at) if is_there => {
+            && self.nodes[to].running_state.is_some()
+            && self.nodes[to].refuses_connections_until <= self.now;
+        match self.network.transmit_request(self.now, node, to) {
+            DeliveryOutcome::Arrives(at) if is_there => {
                 let given_up_at = self.now + CONNECTION_TIMEOUT;
-                let last = self.program().arrivals.entry((node, to)).or_default();
+                let last = self
+                    .application_mut()
+                    .last_arrival_by_link
+                    .entry((node, to))
+                    .or_default();
                 let in_order = at.max(*last + 1);
                 *last = in_order.min(given_up_at);
                 // A duplicate models a request on a connection that the sender has abandoned.
-                for at in [Some(in_order), self.network.copy_of_session(at)]
-                    .into_iter()
-                    .flatten()
+                for at in [
+                    Some(in_order),
+                    self.network.maybe_duplicate_with_long_delay(at),
+                ]
+                .into_iter()
+                .flatten()
                 {
-                    self.arrive(
+                    self.schedule_agent_input(
                         at,
                         (to, self.nodes[to].incarnation),
-                        AgentInput::Request((node, incarnation, id), forward.request.clone()),
+                        StateMachineAgentInput::Request(
+                            (node, incarnation, id),
+                            forward.request.clone(),
+                        ),
                     );
                 }
             }
-            Delivery::Arrives(at) | Delivery::Breaks(at) => {
-                self.arrive(at, (node, incarnation), AgentInput::Response(id, None))
-            }
-            Delivery::Vanishes => {}
+            DeliveryOutcome::Arrives(at) | DeliveryOutcome::Breaks(at) => self
+                .schedule_agent_input(
+                    at,
+                    (node, incarnation),
+                    StateMachineAgentInput::Response(id, None),
+                ),
+            DeliveryOutcome::Vanishes => {}
         }
     }
 
     /// Executes the work that is queued for a node's state machine, unless it is stalled.
-    pub(crate) fn run_state(&mut self, node: usize, incarnation: u64) -> Result<(), Violation> {
-        self.follow_reference()?;
+    pub(crate) fn run_state_machine(
+        &mut self,
+        node: usize,
+        incarnation: u64,
+    ) -> Result<(), Violation> {
+        self.advance_reference_state_machine()?;
         let place = &mut self.nodes[node];
         let running = place
-            .running
+            .running_state
             .as_mut()
             .filter(|_| place.incarnation == incarnation);
-        let Some(embedded) = running.and_then(|running| running.embedded.as_mut()) else {
+        let Some(embedded) = running.and_then(|running| running.state_machine_runtime.as_mut())
+        else {
             return Ok(());
         };
-        if self.now < embedded.stalls_until && self.phase == Phase::Faults {
-            self.queue
+        if self.now < embedded.stalled_until && self.phase == Phase::Faults {
+            self.event_queue
                 .push(self.now + 50 * MS, Event::Apply(node, incarnation));
             return Ok(());
         }
-        let subject = &mut self.program.as_mut().expect("it has a state").subject;
+        let subject = &mut self
+            .application
+            .as_mut()
+            .expect("it has a state")
+            .state_machine_under_test;
         let mut reports = Vec::new();
-        for order in embedded.orders.drain(..) {
+        for order in embedded.apply_queue.drain(..) {
             // Restore from a fault-free copy of the disk, because a disk failure would look like a
             // bug in the state machine.
-            let image = order.is_load().then(|| place.disk.duplicate());
+            let image = order.is_snapshot_load().then(|| place.disk.duplicate());
             image.iter().for_each(|image| {
                 image.revive();
-                disarm(image);
+                cancel_disk_faults(image);
             });
             let report = subject
-                .carry_out(node, order, image.as_ref().unwrap_or(&place.disk))
-                .map_err(at_node(node))?;
-            self.stats.state_restores += u64::from(matches!(report, Some(Report::Loaded(_))));
+                .execute_task(node, order, image.as_ref().unwrap_or(&place.disk))
+                .map_err(error_to_node_violation(node))?;
+            self.stats.state_restores +=
+                u64::from(matches!(report, Some(ApplierReport::Loaded(_))));
             reports.extend(report);
         }
         if !reports.is_empty() {
-            self.deliver(node, Input::Agent(Box::new(AgentInput::Reports(reports))));
+            self.deliver_input(
+                node,
+                Input::Agent(Box::new(StateMachineAgentInput::Reports(reports))),
+            );
         }
         Ok(())
     }
 
     /// Returns whether all proposals have completed and all running state machines have applied the
     /// whole committed log.
-    pub(crate) fn are_states_settled(&self) -> bool {
-        let Some(program) = &self.program else {
+    pub(crate) fn are_state_machines_caught_up(&self) -> bool {
+        let Some(program) = &self.application else {
             return true;
         };
-        let end = self.checkers.committed.log().end().0.cast_unsigned();
+        let end = self.checkers.committed_log.log().end().0.cast_unsigned();
         let mut all = self
-            .legitimate_nodes()
+            .nodes_without_stray_process()
             .iter()
-            .flat_map(|node| &node.running)
-            .flat_map(|running| &running.embedded);
+            .flat_map(|node| &node.running_state)
+            .flat_map(|running| &running.state_machine_runtime);
         !program
-            .open
+            .pending_calls
             .iter()
-            .any(|open| matches!(open, Open::Proposal(..)))
-            && all.all(|one| one.progress.status().applied == end)
+            .any(|open| matches!(open, PendingCall::Proposal(..)))
+            && all.all(|one| one.apply_progress.status().applied == end)
     }
 
-    pub(crate) fn check_final_states(&mut self) -> Result<(), Violation> {
-        self.take_results()?;
-        let end = self.checkers.committed.log().end();
+    pub(crate) fn check_final_state_machines(&mut self) -> Result<(), Violation> {
+        self.check_completed_calls()?;
+        let end = self.checkers.committed_log.log().end();
         (0..self.scenario.nodes()).try_for_each(|node| {
-            self.program()
-                .subject
+            self.application_mut()
+                .state_machine_under_test
                 .check_final(node, end)
-                .map_err(at_node(node))
+                .map_err(error_to_node_violation(node))
         })
     }
 }

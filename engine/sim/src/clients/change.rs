@@ -16,11 +16,11 @@ use quorate_wire::update_features::{FeatureUpdate, UpdateFeaturesRequest};
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, KRAFT_VERSION_FEATURE};
 
 /// The timeout in the operator's requests.
-const TIMEOUT_MS: i32 = 2_000;
+const REQUEST_TIMEOUT_MS: i32 = 2_000;
 
 /// A change to the voter set or the topic configuration that the operator can request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum OperatorChange {
     /// Upgrades `kraft.version`, so that the voter set is stored in the log.
     Upgrade,
     Add(ReplicaKey),
@@ -34,12 +34,12 @@ pub(crate) enum Change {
     },
 }
 
-impl Change {
+impl OperatorChange {
     pub(crate) fn changes_voters(&self) -> bool {
         !matches!(self, Self::Policy(_) | Self::Conditions { .. })
     }
 
-    pub(crate) fn request(&self) -> (ApiKey, ApiRequest) {
+    pub(crate) fn to_request(&self) -> (ApiKey, ApiRequest) {
         match self {
             Self::Upgrade => {
                 let update = FeatureUpdate {
@@ -48,7 +48,7 @@ impl Change {
                     ..Default::default()
                 };
                 let request = UpdateFeaturesRequest {
-                    timeout_ms: TIMEOUT_MS,
+                    timeout_ms: REQUEST_TIMEOUT_MS,
                     feature_updates: vec![update],
                     ..Default::default()
                 };
@@ -56,7 +56,7 @@ impl Change {
             }
             Self::Add(key) => {
                 let request = AddRaftVoterRequest {
-                    timeout_ms: TIMEOUT_MS,
+                    timeout_ms: REQUEST_TIMEOUT_MS,
                     voter_id: key.id,
                     voter_directory_id: key.directory_id,
                     ..Default::default()
@@ -71,22 +71,24 @@ impl Change {
                 };
                 (ApiKey::RemoveRaftVoter, request.into())
             }
-            Self::Reassign(target) => reassignment(Some(target.clone())),
-            Self::Cancel => reassignment(None),
+            Self::Reassign(target) => reassignment_request(Some(target.clone())),
+            Self::Cancel => reassignment_request(None),
             Self::Policy(policy) => {
                 let off =
                     (policy.cleanup == Cleanup::Delete).then(|| ("conditions", "off".to_owned()));
-                settings(policy.settings().into_iter().chain(off))
+                alter_configs_request(policy.settings().into_iter().chain(off))
             }
             Self::Conditions { compacts } => {
                 let policy = compacts.then(|| ("cleanup.policy", "compact".to_owned()));
-                settings([("conditions", "on".to_owned())].into_iter().chain(policy))
+                alter_configs_request([("conditions", "on".to_owned())].into_iter().chain(policy))
             }
         }
     }
 }
 
-fn settings(all: impl Iterator<Item = (&'static str, String)>) -> (ApiKey, ApiRequest) {
+fn alter_configs_request(
+    all: impl Iterator<Item = (&'static str, String)>,
+) -> (ApiKey, ApiRequest) {
     let config = |(name, value): (&str, String)| AlteredConfig {
         name: name.to_owned(),
         value: Some(value),
@@ -105,7 +107,7 @@ fn settings(all: impl Iterator<Item = (&'static str, String)>) -> (ApiKey, ApiRe
     (ApiKey::IncrementalAlterConfigs, request.into())
 }
 
-fn reassignment(replicas: Option<Vec<NodeId>>) -> (ApiKey, ApiRequest) {
+fn reassignment_request(replicas: Option<Vec<NodeId>>) -> (ApiKey, ApiRequest) {
     let partition = ReassignedPartition {
         partition_index: 0,
         replicas,
@@ -115,7 +117,7 @@ fn reassignment(replicas: Option<Vec<NodeId>>) -> (ApiKey, ApiRequest) {
         partitions: vec![partition],
     };
     let request = AlterPartitionReassignmentsRequest {
-        timeout_ms: TIMEOUT_MS,
+        timeout_ms: REQUEST_TIMEOUT_MS,
         topics: vec![topic],
         ..Default::default()
     };
@@ -123,7 +125,7 @@ fn reassignment(replicas: Option<Vec<NodeId>>) -> (ApiKey, ApiRequest) {
 }
 
 /// Returns the error message of a rejected change, or `None` if the change succeeded.
-pub(crate) fn refusal_in(response: &ApiResponse) -> Option<&str> {
+pub(crate) fn rejection_message(response: &ApiResponse) -> Option<&str> {
     let (error, message) = match response {
         ApiResponse::UpdateFeatures(all) => (all.error_code, &all.error_message),
         ApiResponse::AddRaftVoter(all) => (all.error_code, &all.error_message),

@@ -6,23 +6,23 @@ use crate::clients::workload::Produced;
 use quorate_raft::Offset;
 use std::collections::BTreeMap;
 
-pub(crate) const WRITERS: usize = 3;
+pub(crate) const KEY_WRITER_COUNT: usize = 3;
 
 /// A conditional write. Each write uses a new producer epoch.
 #[derive(Clone, Debug)]
-pub(crate) struct KeyWrite {
-    pub(crate) produced: Produced,
-    pub(crate) expected: KeyAt,
+pub(crate) struct ConditionalWrite {
+    pub(crate) batch: Produced,
+    pub(crate) expected_version: KeyAt,
     /// The end of the committed log when the write was first sent.
-    pub(crate) committed_at_send: Offset,
+    pub(crate) committed_end_when_sent: Offset,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct KeyWriter {
-    pub(crate) epoch: i16,
+    pub(crate) producer_epoch: i16,
     /// The pending write, which is retried until it has a result.
-    pub(crate) open: Option<KeyWrite>,
-    pub(crate) finished: Option<KeyWrite>,
+    pub(crate) pending_write: Option<ConditionalWrite>,
+    pub(crate) last_finished_write: Option<ConditionalWrite>,
 }
 
 #[derive(Debug)]
@@ -35,10 +35,10 @@ pub(crate) enum KeyRequest {
 
 #[derive(Debug, Default)]
 pub(crate) struct KeyClients {
-    pub(crate) writers: [KeyWriter; WRITERS],
+    pub(crate) writers: [KeyWriter; KEY_WRITER_COUNT],
     /// The key state most recently seen by any client. All writers use it as their condition, so
     /// they conflict.
-    pub(crate) last_seen_state: Option<KeyAt>,
+    pub(crate) last_seen_key_version: Option<KeyAt>,
     /// The pending requests by request number, excluding those whose responses will be dropped.
-    pub(crate) requests: BTreeMap<u64, KeyRequest>,
+    pub(crate) pending_requests: BTreeMap<u64, KeyRequest>,
 }

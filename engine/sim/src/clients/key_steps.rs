@@ -1,14 +1,14 @@
 //! Sends the requests of the clients in `key_clients.rs` and checks the responses.
 
 use crate::checkers::{KeyAt, Keys, Violation};
-use crate::clients::change::Change;
-use crate::clients::key_clients::{KeyRequest, KeyWrite, WRITERS};
+use crate::clients::change::OperatorChange;
+use crate::clients::key_clients::{ConditionalWrite, KEY_WRITER_COUNT, KeyRequest};
 use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
 use crate::mutant::Mutant;
 use crate::world::World;
-use crate::world::node::Running;
+use crate::world::node::RunningNode;
 use crate::world::queue::S;
-use crate::world::setup::{TOPIC, id_of, origin};
+use crate::world::setup::{TOPIC, client_request_origin, node_index_to_id};
 use bytes::Bytes;
 use quorate_format::{Cleanup, FailedCondition};
 use quorate_raft::{ErrorCode, Offset};
@@ -18,7 +18,7 @@ use quorate_wire::produce::ProducePartitionResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
 
 /// The client loop that serves key reads and conditional writes, with one connection per request.
-pub(crate) const KEY_CLIENTS: Lane = Lane::Loop(2);
+pub(crate) const KEY_CLIENT_LOOP: Lane = Lane::Loop(2);
 
 /// The first producer id of the conditional writers. All other producers have lower ids.
 const FIRST_PRODUCER_ID: i64 = 1 << 30;
@@ -26,34 +26,37 @@ const FIRST_PRODUCER_ID: i64 = 1 << 30;
 impl World {
     /// Occasionally asks the leader to enable conditional writes if they are off, as they are after
     /// the `delete` policy. Depending on the seed, the first request is delayed by up to 40 s.
-    pub(crate) fn ask_for_conditions(&mut self) {
+    pub(crate) fn maybe_enable_conditional_writes(&mut self) {
         let Some(leader) = self.leader().map(|leader| &self.nodes[leader]) else {
             return;
         };
-        let running = leader.running.as_ref().expect("it leads");
+        let running = leader.running_state.as_ref().expect("it leads");
         let replica = &running.member.replica;
         let deletes = replica.cleanup_policy().cleanup == Cleanup::Delete;
-        let is_due = self.now >= self.scenario.seed % 5 * 10 * S && replica.key_report().is_none();
-        let may_ask = leader.older_release.is_none()
-            && running.changes.is_empty()
+        let is_due =
+            self.now >= self.scenario.seed % 5 * 10 * S && replica.key_index_stats().is_none();
+        let may_ask = leader.emulated_log_version.is_none()
+            && running.pending_operator_changes.is_empty()
             && !self.are_clients_done();
         if is_due && may_ask && self.rng.chance(if deletes { 8 } else { 200 }) {
-            self.request_change(Change::Conditions { compacts: deletes });
+            self.send_operator_request(OperatorChange::Conditions { compacts: deletes });
         }
     }
 
     pub(crate) fn are_clients_done(&self) -> bool {
-        self.clients.iter().all(|client| client.is_done)
+        self.non_idempotent_producers
+            .iter()
+            .all(|client| client.is_done)
     }
 
     /// Sends a key read or a conditional write to `node`.
-    pub(crate) fn step_keys(&mut self, node: usize, running: &mut Running) {
-        if self.are_clients_done() || running.member.replica.key_report().is_none() {
+    pub(crate) fn send_key_request(&mut self, node: usize, running: &mut RunningNode) {
+        if self.are_clients_done() || running.member.replica.key_index_stats().is_none() {
             return;
         }
         let (request, version, awaited): (ApiRequest, _, _) = match self
             .key_clients
-            .last_seen_state
+            .last_seen_key_version
             .filter(|_| self.rng.chance(600))
         {
             Some(seen) => {
@@ -61,7 +64,7 @@ impl World {
                 (produce_request(batch), PRODUCE_VERSION, awaited)
             }
             None => {
-                let key = self.batches.some_key();
+                let key = self.batch_generator.random_key();
                 let request = GetKeyRequest {
                     topic: TOPIC.to_owned(),
                     key: Some(key.to_vec().into()),
@@ -69,60 +72,69 @@ impl World {
                 (
                     request.into(),
                     0,
-                    Some(KeyRequest::Get(key, self.checkers.committed.log().end())),
+                    Some(KeyRequest::Get(
+                        key,
+                        self.checkers.committed_log.log().end(),
+                    )),
                 )
             }
         };
         self.last_request_id += 1;
         self.key_clients
-            .requests
+            .pending_requests
             .extend(awaited.map(|awaited| (self.last_request_id, awaited)));
         let now = self.nodes[node].clocks(self.now);
-        let origin = origin(self.last_request_id, request.api(), version, now);
+        let origin = client_request_origin(self.last_request_id, request.api(), version, now);
         running
             .member
-            .on_client_request(now, KEY_CLIENTS, origin, request);
+            .on_client_request(now, KEY_CLIENT_LOOP, origin, request);
     }
 
-    fn next_key_write(&mut self, expected: KeyAt) -> (Bytes, Option<KeyRequest>) {
-        let number = self.rng.index(WRITERS);
+    fn next_key_write(&mut self, expected_version: KeyAt) -> (Bytes, Option<KeyRequest>) {
+        let number = self.rng.index(KEY_WRITER_COUNT);
         let writer = &mut self.key_clients.writers[number];
-        if let Some(late) = writer.finished.as_ref().filter(|_| self.rng.chance(250)) {
-            return (late.produced.batch.clone(), None);
+        if let Some(late) = writer
+            .last_finished_write
+            .as_ref()
+            .filter(|_| self.rng.chance(250))
+        {
+            return (late.batch.batch.clone(), None);
         }
-        if writer.open.is_none() {
-            writer.epoch += 1;
-            let producer = (FIRST_PRODUCER_ID + number as i64, writer.epoch);
+        if writer.pending_write.is_none() {
+            writer.producer_epoch += 1;
+            let producer = (FIRST_PRODUCER_ID + number as i64, writer.producer_epoch);
             let is_checked = self.scenario.mutant != Some(Mutant::ConditionsIgnored);
-            let produced = self.batches.next_conditional(
-                self.placeholder_client(),
+            let produced = self.batch_generator.next_conditional(
+                self.placeholder_client_index(),
                 self.wall_ms(),
                 producer,
-                expected,
+                expected_version,
                 is_checked,
             );
-            self.on_sent(&produced);
-            self.checkers.keys.on_sent(produced.content, expected);
-            let committed_at_send = self.checkers.committed.log().end();
-            self.key_clients.writers[number].open = Some(KeyWrite {
-                produced,
-                expected,
-                committed_at_send,
+            self.record_sent_batch(&produced);
+            self.checkers
+                .conditional_writes
+                .on_sent(produced.content, expected_version);
+            let committed_end_when_sent = self.checkers.committed_log.log().end();
+            self.key_clients.writers[number].pending_write = Some(ConditionalWrite {
+                batch: produced,
+                expected_version,
+                committed_end_when_sent,
             });
         }
         let writer = &self.key_clients.writers[number];
         let batch = writer
-            .open
+            .pending_write
             .as_ref()
             .expect("it was made")
-            .produced
+            .batch
             .batch
             .clone();
         (
             batch,
             self.rng
                 .chance(700)
-                .then_some(KeyRequest::Write(number, writer.epoch)),
+                .then_some(KeyRequest::Write(number, writer.producer_epoch)),
         )
     }
 
@@ -132,15 +144,17 @@ impl World {
         number: u64,
         response: ApiResponse,
     ) -> Result<(), Violation> {
-        self.checkers.states.follow(self.checkers.committed.log());
-        match (self.key_clients.requests.remove(&number), response) {
+        self.checkers
+            .key_values
+            .follow(self.checkers.committed_log.log());
+        match (self.key_clients.pending_requests.remove(&number), response) {
             (Some(KeyRequest::Get(key, since)), ApiResponse::GetKey(found))
                 if found.error_code.is_none() =>
             {
                 self.on_key_read(key, since, &found)
             }
             (Some(KeyRequest::Write(writer, epoch)), ApiResponse::Produce(response))
-                if self.key_clients.writers[writer].epoch == epoch =>
+                if self.key_clients.writers[writer].producer_epoch == epoch =>
             {
                 self.on_key_written(node, writer, &response.responses[0].partition_responses[0])
             }
@@ -159,15 +173,15 @@ impl World {
         // The range is empty unless `response.end` was the committed end at some point during the
         // request.
         let from = since.max(response.end);
-        let to = response.end.min(self.checkers.committed.log().end());
+        let to = response.end.min(self.checkers.committed_log.log().end());
         if !self
             .checkers
-            .states
+            .key_values
             .has_value(response.offset, response.value.as_deref())
         {
             return Err(Violation::WrongKey { found, from, to });
         }
-        self.see_key((key, found), from, to)
+        self.observe_key_version((key, found), from, to)
     }
 
     fn on_key_written(
@@ -176,16 +190,16 @@ impl World {
         number: usize,
         response: &ProducePartitionResponse,
     ) -> Result<(), Violation> {
-        let Some(KeyWrite {
-            produced,
-            expected,
-            committed_at_send,
-        }) = self.key_clients.writers[number].open.clone()
+        let Some(ConditionalWrite {
+            batch,
+            expected_version,
+            committed_end_when_sent,
+        }) = self.key_clients.writers[number].pending_write.clone()
         else {
             return Ok(());
         };
-        let committed = self.checkers.committed.log();
-        let acknowledged = &mut self.checkers.acknowledged;
+        let committed = self.checkers.committed_log.log();
+        let acknowledged = &mut self.checkers.acknowledgements;
         let failed = response
             .error_message
             .as_deref()
@@ -194,18 +208,20 @@ impl World {
             (ErrorCode::NONE, _) => {
                 self.stats.conditions_met += 1;
                 acknowledged.on_acknowledged(
-                    produced.op,
-                    produced.content,
+                    batch.op,
+                    batch.content,
                     response.base_offset,
                     committed,
                 )?;
             }
-            (ErrorCode::OFFSET_OUT_OF_RANGE, Some(failed)) if failed.actual != expected.1 => {
+            (ErrorCode::OFFSET_OUT_OF_RANGE, Some(failed))
+                if failed.actual != expected_version.1 =>
+            {
                 self.stats.conditions_failed += 1;
-                acknowledged.on_refused(produced.op, produced.content);
-                self.see_key(
-                    (expected.0, failed.actual),
-                    committed_at_send,
+                acknowledged.on_refused(batch.op, batch.content);
+                self.observe_key_version(
+                    (expected_version.0, failed.actual),
+                    committed_end_when_sent,
                     committed.end(),
                 )?;
             }
@@ -220,22 +236,27 @@ impl World {
             ) => return Ok(()),
             (error, _) => {
                 return Err(Violation::WronglyRefused {
-                    node: id_of(node),
+                    node: node_index_to_id(node),
                     error,
                 });
             }
         }
         let writer = &mut self.key_clients.writers[number];
-        writer.finished = writer.open.take();
+        writer.last_finished_write = writer.pending_write.take();
         Ok(())
     }
 
-    fn see_key(&mut self, state: KeyAt, from: Offset, to: Offset) -> Result<(), Violation> {
-        self.key_clients.last_seen_state = Some(state);
+    fn observe_key_version(
+        &mut self,
+        state: KeyAt,
+        from: Offset,
+        to: Offset,
+    ) -> Result<(), Violation> {
+        self.key_clients.last_seen_key_version = Some(state);
         Keys::check(
             state,
             from..=to,
-            &self.checkers.states,
+            &self.checkers.key_values,
             self.checkers.retention_checker.removable(),
         )
     }

@@ -3,9 +3,9 @@
 
 use crate::checkers::Violation;
 use crate::world::World;
-use crate::world::node::{Input, Running};
-use crate::world::service::CONSUMERS;
-use crate::world::setup::{TOPIC, id_of, origin};
+use crate::world::node::{Input, RunningNode};
+use crate::world::service::CONSUMER_CONNECTION_LANE;
+use crate::world::setup::{TOPIC, client_request_origin, node_index_to_id};
 use quorate_raft::{ErrorCode, Role};
 use quorate_wire::list_offsets::{
     LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse,
@@ -24,7 +24,7 @@ impl World {
     pub(crate) fn ask_for_latest(&mut self) {
         let newest = self.leader();
         for node in 0..self.scenario.nodes() {
-            let Some(running) = &mut self.nodes[node].running else {
+            let Some(running) = &mut self.nodes[node].running_state else {
                 continue;
             };
             let per_mille = match running.member.replica.raft().role() {
@@ -35,15 +35,15 @@ impl World {
             if self.rng.chance(per_mille) {
                 self.last_request_id += 1;
                 let request_id = self.last_request_id;
-                let known = self.checkers.reads.known();
+                let known = self.checkers.stale_reads.known();
                 running.pending_list_offsets.insert(request_id, known);
-                self.deliver(node, Input::Latest(request_id));
+                self.deliver_input(node, Input::Latest(request_id));
             }
         }
     }
 
     /// Delivers a ListOffsets request for the latest offset to a node.
-    pub(crate) fn list_latest(&mut self, node: usize, running: &mut Running, request_id: u64) {
+    pub(crate) fn list_latest(&mut self, node: usize, running: &mut RunningNode, request_id: u64) {
         let partition = ListOffsetsPartition {
             timestamp: LATEST_TIMESTAMP,
             ..Default::default()
@@ -58,22 +58,23 @@ impl World {
             ..Default::default()
         };
         let now = self.nodes[node].clocks(self.now);
-        let origin = origin(request_id, quorate_wire::ApiKey::ListOffsets, VERSION, now);
+        let origin =
+            client_request_origin(request_id, quorate_wire::ApiKey::ListOffsets, VERSION, now);
         let member = &mut running.member;
-        member.on_client_request(now, CONSUMERS, origin, request.into());
+        member.on_client_request(now, CONSUMER_CONNECTION_LANE, origin, request.into());
     }
 
     pub(crate) fn on_latest_response(
         &mut self,
         node: usize,
-        running: &mut Running,
+        running: &mut RunningNode,
         request_id: u64,
         response: &ListOffsetsResponse,
     ) -> Result<(), Violation> {
         let known = running.pending_list_offsets.remove(&request_id);
         let known = known.expect("a request has one response");
         let listed = &response.topics[0].partitions[0];
-        let id = id_of(node);
+        let id = node_index_to_id(node);
         match listed.error_code {
             ErrorCode::NONE => {}
             ErrorCode::NOT_LEADER_OR_FOLLOWER
@@ -84,9 +85,11 @@ impl World {
         let what = "reports the latest offset {a}";
         let end = listed.offset;
         self.trace
-            .note(self.now, node, what, end.0.unsigned_abs(), 0);
+            .record_event(self.now, node, what, end.0.unsigned_abs(), 0);
         self.stats.latest_offsets += 1;
-        let committed = self.checkers.committed.log();
-        self.checkers.reads.on_latest(id, known, end, committed)
+        let committed = self.checkers.committed_log.log();
+        self.checkers
+            .stale_reads
+            .on_latest(id, known, end, committed)
     }
 }

@@ -15,41 +15,41 @@ use quorate_wire::offset_commit::{OffsetCommitPartition, OffsetCommitRequest, Of
 use quorate_wire::sync_group::{MemberAssignment, SyncGroupRequest};
 
 /// The session timeout, which is so long that only a large clock jump can expire a session.
-const SESSION_MS: i32 = 1_800_000;
+const SESSION_TIMEOUT_MS: i32 = 1_800_000;
 
 /// The number of requests after which the consumer leaves its group and starts over.
-const REQUESTS_PER_JOIN: u64 = 48;
+const REQUESTS_BEFORE_REJOIN: u64 = 48;
 
 /// A simulated member of a consumer group.
 #[derive(Debug, Default)]
 pub(crate) struct GroupMember {
     /// The number of requests sent. Only the response to the latest request is processed.
-    pub(crate) requests: u64,
-    group: String,
+    pub(crate) requests_sent: u64,
+    group_id: String,
     /// The member id and generation, once the consumer has joined.
-    pub(crate) joined: Option<(String, i32)>,
+    pub(crate) member_id_and_generation: Option<(String, i32)>,
     /// The epoch of the leader that sent the consumer its assignment.
-    pub(crate) assigned_in: Option<Epoch>,
+    pub(crate) assignment_leader_epoch: Option<Epoch>,
 }
 
 impl GroupMember {
     /// Abandons the membership if a forward clock jump of `ms` might expire the session.
     pub(crate) fn on_clock_jump(&mut self, ms: i64) {
-        if ms > i64::from(SESSION_MS) / 100 {
-            self.requests += 1;
-            (self.joined, self.assigned_in) = (None, None);
+        if ms > i64::from(SESSION_TIMEOUT_MS) / 100 {
+            self.requests_sent += 1;
+            (self.member_id_and_generation, self.assignment_leader_epoch) = (None, None);
         }
     }
 
     pub(crate) fn next_request(&mut self, position: Offset) -> ApiRequest {
-        self.requests += 1;
-        let Some((member_id, generation_id)) = self.joined.clone() else {
-            self.group = format!("member-{}", self.requests);
-            return self.join();
+        self.requests_sent += 1;
+        let Some((member_id, generation_id)) = self.member_id_and_generation.clone() else {
+            self.group_id = format!("member-{}", self.requests_sent);
+            return self.join_group_request();
         };
-        let group_id = self.group.clone();
-        if self.requests.is_multiple_of(REQUESTS_PER_JOIN) {
-            (self.joined, self.assigned_in) = (None, None);
+        let group_id = self.group_id.clone();
+        if self.requests_sent.is_multiple_of(REQUESTS_BEFORE_REJOIN) {
+            (self.member_id_and_generation, self.assignment_leader_epoch) = (None, None);
             return LeaveGroupRequest {
                 group_id,
                 member_id,
@@ -57,7 +57,7 @@ impl GroupMember {
             }
             .into();
         }
-        if self.assigned_in.is_none() {
+        if self.assignment_leader_epoch.is_none() {
             let assignments = vec![MemberAssignment {
                 member_id: member_id.clone(),
                 assignment: Some(Bytes::from_static(b"all")),
@@ -71,7 +71,7 @@ impl GroupMember {
             }
             .into();
         }
-        match self.requests % 3 {
+        match self.requests_sent % 3 {
             0 => HeartbeatRequest {
                 group_id,
                 generation_id,
@@ -83,15 +83,15 @@ impl GroupMember {
                 groups_names: vec![group_id],
             }
             .into(),
-            _ => commit(group_id, (member_id, generation_id), position),
+            _ => offset_commit_request(group_id, (member_id, generation_id), position),
         }
     }
 
-    fn join(&self) -> ApiRequest {
+    fn join_group_request(&self) -> ApiRequest {
         JoinGroupRequest {
-            group_id: self.group.clone(),
-            session_timeout_ms: SESSION_MS,
-            rebalance_timeout_ms: SESSION_MS,
+            group_id: self.group_id.clone(),
+            session_timeout_ms: SESSION_TIMEOUT_MS,
+            rebalance_timeout_ms: SESSION_TIMEOUT_MS,
             protocol_type: "consumer".to_owned(),
             protocols: vec![JoinGroupProtocol {
                 name: "range".to_owned(),
@@ -103,7 +103,11 @@ impl GroupMember {
     }
 }
 
-fn commit(group_id: String, (member_id, generation): (String, i32), offset: Offset) -> ApiRequest {
+fn offset_commit_request(
+    group_id: String,
+    (member_id, generation): (String, i32),
+    offset: Offset,
+) -> ApiRequest {
     let partition = OffsetCommitPartition {
         committed_offset: offset,
         ..Default::default()

@@ -1,47 +1,47 @@
 //! The state of the simulated application in runs with a state machine. `calls.rs` drives it.
 
-use crate::checkers::proposals::Proposals;
-use crate::subject::Subject;
+use crate::checkers::proposals::ProposalChecker;
+use crate::subject::StateMachineUnderTest;
 use crate::world::queue::Nanos;
 use bytes::Bytes;
 use quorate_raft::{Epoch, Offset};
-use quorate_state::driver::{Agent, Call, Calls, Order, Progress, Report};
+use quorate_state::driver::{Agent, ApplierReport, ApplierTask, Call, CallFactory, Progress};
 use quorate_state::{Applied, Pending};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// The state of the simulated application, shared by all nodes.
-pub(crate) struct Program {
-    pub(crate) subject: Box<dyn Subject>,
-    pub(crate) calls: Calls,
-    pub(crate) proposals: Proposals,
-    pub(crate) open: Vec<Open>,
+pub(crate) struct SimulatedApplication {
+    pub(crate) state_machine_under_test: Box<dyn StateMachineUnderTest>,
+    pub(crate) call_factory: CallFactory,
+    pub(crate) proposal_checker: ProposalChecker,
+    pub(crate) pending_calls: Vec<PendingCall>,
     /// Every batch that any node has appended, by epoch and base offset.
-    pub(crate) batches: BTreeMap<(Epoch, Offset), Bytes>,
+    pub(crate) appended_batches: BTreeMap<(Epoch, Offset), Bytes>,
     /// The offset up to which the reference state machine has applied the committed log.
-    pub(crate) reference_offset: Offset,
+    pub(crate) reference_applied_offset: Offset,
     /// The arrival time of the latest request for each `(sender, receiver)` pair, used to keep
     /// requests in order.
-    pub(crate) arrivals: BTreeMap<(usize, usize), Nanos>,
+    pub(crate) last_arrival_by_link: BTreeMap<(usize, usize), Nanos>,
 }
 
-impl Program {
-    pub(crate) fn new(subject: Box<dyn Subject>) -> Self {
+impl SimulatedApplication {
+    pub(crate) fn new(state_machine_under_test: Box<dyn StateMachineUnderTest>) -> Self {
         Self {
-            subject,
-            calls: Calls::new(usize::MAX / 2, usize::MAX),
-            proposals: Proposals::default(),
-            open: Vec::new(),
-            batches: BTreeMap::new(),
-            reference_offset: Offset(0),
-            arrivals: BTreeMap::new(),
+            state_machine_under_test,
+            call_factory: CallFactory::new(usize::MAX / 2, usize::MAX),
+            proposal_checker: ProposalChecker::default(),
+            pending_calls: Vec::new(),
+            appended_batches: BTreeMap::new(),
+            reference_applied_offset: Offset(0),
+            last_arrival_by_link: BTreeMap::new(),
         }
     }
 }
 
 /// An application call that has not completed yet.
-pub(crate) enum Open {
+pub(crate) enum PendingCall {
     /// A proposal, with the timestamp that identifies it.
     Proposal(i64, Pending<Applied<()>>),
     /// A read, with the minimum applied offset that it must observe.
@@ -51,24 +51,24 @@ pub(crate) enum Open {
 }
 
 /// The state machine agent of a running node, and its queues.
-pub(crate) struct Embedded {
+pub(crate) struct StateMachineRuntime {
     pub(crate) agent: Agent,
-    pub(crate) progress: Arc<Progress>,
-    pub(crate) orders: VecDeque<Order>,
+    pub(crate) apply_progress: Arc<Progress>,
+    pub(crate) apply_queue: VecDeque<ApplierTask>,
     /// The time until which the state machine is stalled. Applies only while faults are being
     /// injected.
-    pub(crate) stalls_until: Nanos,
+    pub(crate) stalled_until: Nanos,
     /// The senders of unanswered requests, by request number.
-    pub(crate) senders: BTreeMap<u64, Sender>,
+    pub(crate) return_addresses: BTreeMap<u64, ReturnAddress>,
 }
 
 /// The return address of a forwarded request: node index, incarnation number and request id.
-pub(crate) type Sender = (usize, u64, u64);
+pub(crate) type ReturnAddress = (usize, u64, u64);
 
-pub(crate) enum AgentInput {
+pub(crate) enum StateMachineAgentInput {
     Call(Call),
-    Request(Sender, ApiRequest),
+    Request(ReturnAddress, ApiRequest),
     Response(u64, Option<ApiResponse>),
     /// The results of work that the state machine has completed.
-    Reports(Vec<Report>),
+    Reports(Vec<ApplierReport>),
 }

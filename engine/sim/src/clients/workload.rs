@@ -52,9 +52,9 @@ pub(crate) enum FetchOutcome {
 
 /// An idempotent producer.
 #[derive(Debug)]
-pub(crate) struct Idempotent {
+pub(crate) struct IdempotentProducer {
     /// The index of the node that the producer believes to be the leader.
-    pub(crate) target: usize,
+    pub(crate) target_node: usize,
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,
     pub(crate) next_sequence: i32,
@@ -64,11 +64,11 @@ pub(crate) struct Idempotent {
     pub(crate) sent_at: Nanos,
     /// Whether the producer's next send is already scheduled.
     pub(crate) is_send_scheduled: bool,
-    pub(crate) pace: Pace,
+    pub(crate) send_schedule: SendSchedule,
     pub(crate) is_done: bool,
 }
 
-impl Idempotent {
+impl IdempotentProducer {
     /// Returns whether all of the producer's batches are acknowledged.
     pub(crate) fn is_idle(&self) -> bool {
         self.in_flight.is_empty()
@@ -82,44 +82,49 @@ impl Idempotent {
 
 /// A non-idempotent producer with at most one batch in flight.
 #[derive(Debug)]
-pub(crate) struct Client {
+pub(crate) struct NonIdempotentProducer {
     /// The index of the node that the producer believes to be the leader.
-    pub(crate) target: usize,
+    pub(crate) target_node: usize,
     /// The batch in flight, if any.
     pub(crate) in_flight: Option<OpId>,
     /// The time at which the latest batch was sent.
     pub(crate) sent_at: Nanos,
-    pub(crate) pace: Pace,
+    pub(crate) send_schedule: SendSchedule,
     /// Whether the producer has stopped creating batches.
     pub(crate) is_done: bool,
 }
 
 /// A producer's send schedule.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Pace {
+pub(crate) struct SendSchedule {
     interval: Nanos,
     /// The time at which the next batch is due.
-    due: Nanos,
+    next_send_at: Nanos,
 }
 
-impl Pace {
-    /// Creates a schedule with one batch per `interval` on average, starting at `due`.
-    pub(crate) fn new(interval: Nanos, due: Nanos) -> Self {
-        Self { interval, due }
+impl SendSchedule {
+    /// Creates a schedule with one batch per `interval` on average, starting at `next_send_at`.
+    pub(crate) fn new(interval: Nanos, next_send_at: Nanos) -> Self {
+        Self {
+            interval,
+            next_send_at,
+        }
     }
 
     /// Advances the schedule and returns the delay until the next batch, which is at most 1 ms if
     /// the producer is behind.
-    pub(crate) fn next(&mut self, now: Nanos, rng: &mut Rng) -> Nanos {
-        self.due += rng.between(0, 2 * self.interval);
-        self.due.saturating_sub(now).max(rng.between(US, MS))
+    pub(crate) fn next_delay(&mut self, now: Nanos, rng: &mut Rng) -> Nanos {
+        self.next_send_at += rng.between(0, 2 * self.interval);
+        self.next_send_at
+            .saturating_sub(now)
+            .max(rng.between(US, MS))
     }
 }
 
 /// A consumer.
 #[derive(Debug)]
 pub(crate) struct Reader {
-    pub(crate) target: usize,
+    pub(crate) target_node: usize,
     /// The next offset to fetch.
     pub(crate) position: Offset,
     /// The number of the latest request. Responses to earlier requests are ignored.
@@ -130,20 +135,20 @@ pub(crate) struct Reader {
 
 /// One pass of the slow reader through the log.
 #[derive(Debug, Default)]
-pub(crate) struct Pass {
-    pub(crate) map: ReaderMap,
+pub(crate) struct SlowReaderScan {
+    pub(crate) key_value_view: ReaderMap,
     /// The number of non-empty responses left until the reader stalls.
     pub(crate) responses_until_stall: u64,
     /// The offset that the reader must reach before its map is checked, because records that
     /// compaction removed may have their replacements anywhere below it.
-    pub(crate) must_reach: Offset,
+    pub(crate) required_end_offset: Offset,
 }
 
 /// The number of keys that are overwritten repeatedly.
-const KEYS: u64 = 60;
+const HOT_KEY_COUNT: u64 = 60;
 /// The maximum number of live short-lived keys. Such a key is written once and later deleted for
 /// good.
-const SHORT_LIVED_KEYS: usize = 16;
+const SHORT_LIVED_KEYS_MAX: usize = 16;
 
 /// A generator of batches with unique contents.
 #[derive(Debug)]
@@ -151,7 +156,7 @@ pub struct Batches {
     rng: Rng,
     generated_count: u64,
     /// The short-lived keys that have been written but not yet deleted.
-    short_lived: Vec<u64>,
+    short_lived_keys: Vec<u64>,
 }
 
 impl Batches {
@@ -161,28 +166,31 @@ impl Batches {
         Self {
             rng,
             generated_count: 0,
-            short_lived: Vec::new(),
+            short_lived_keys: Vec::new(),
         }
     }
 
     /// Returns the id that the next batch will get.
-    pub(crate) fn next_op(&self) -> OpId {
+    pub(crate) fn next_batch_id(&self) -> OpId {
         OpId(self.generated_count)
     }
 
     /// Chooses the key for record `index` of a batch, and whether the record is a tombstone.
-    fn key(&mut self, op: OpId, index: u64) -> (u64, bool) {
+    fn choose_record_key(&mut self, op: OpId, index: u64) -> (u64, bool) {
         // The first record always has a value, because the value makes the batch unique.
         if index != 1 || !self.rng.chance(250) {
-            return (self.rng.below(KEYS), index > 0 && self.rng.chance(200));
+            return (
+                self.rng.below(HOT_KEY_COUNT),
+                index > 0 && self.rng.chance(200),
+            );
         }
-        if self.short_lived.len() < SHORT_LIVED_KEYS {
-            self.short_lived.push(KEYS + op.0);
-            return (KEYS + op.0, false);
+        if self.short_lived_keys.len() < SHORT_LIVED_KEYS_MAX {
+            self.short_lived_keys.push(HOT_KEY_COUNT + op.0);
+            return (HOT_KEY_COUNT + op.0, false);
         }
         (
-            self.short_lived
-                .swap_remove(self.rng.index(SHORT_LIVED_KEYS)),
+            self.short_lived_keys
+                .swap_remove(self.rng.index(SHORT_LIVED_KEYS_MAX)),
             true,
         )
     }
@@ -191,12 +199,12 @@ impl Batches {
     pub fn next(&mut self, client: usize, timestamp: i64) -> Produced {
         // Occasionally make the batch span several disk blocks.
         let padding_max = if self.rng.chance(10) { 4_000 } else { 60 };
-        self.fill(client, timestamp, padding_max, BatchBuilder::produced())
+        self.fill_with_random_records(client, timestamp, padding_max, BatchBuilder::produced())
     }
 
     /// Generates a batch that is typically several KiB in size.
     pub(crate) fn next_large(&mut self, client: usize, timestamp: i64) -> Produced {
-        self.fill(client, timestamp, 4_000, BatchBuilder::produced())
+        self.fill_with_random_records(client, timestamp, 4_000, BatchBuilder::produced())
     }
 
     /// Generates an idempotent batch with the given producer id, epoch and base sequence number.
@@ -207,14 +215,16 @@ impl Batches {
         (id, epoch, sequence): (i64, i16, i32),
     ) -> Produced {
         let builder = BatchBuilder::produced().idempotent(id, epoch, sequence);
-        self.fill(client, timestamp, 60, builder)
+        self.fill_with_random_records(client, timestamp, 60, builder)
     }
 
     /// Picks a key to read: a frequently written key, a short-lived key, or a key that only
     /// conditional writes use.
-    pub(crate) fn some_key(&mut self) -> [u8; 8] {
-        let short_lived = self.short_lived.get(self.rng.index(4 * SHORT_LIVED_KEYS));
-        let others = [self.rng.below(KEYS), u64::MAX - self.rng.below(2)];
+    pub(crate) fn random_key(&mut self) -> [u8; 8] {
+        let short_lived = self
+            .short_lived_keys
+            .get(self.rng.index(4 * SHORT_LIVED_KEYS_MAX));
+        let others = [self.rng.below(HOT_KEY_COUNT), u64::MAX - self.rng.below(2)];
         short_lived
             .copied()
             .unwrap_or(self.rng.pick(&others))
@@ -232,7 +242,7 @@ impl Batches {
         has_header: bool,
     ) -> Produced {
         let condition = expected.map_or(Condition::<&[u8]>::Absent, Condition::Offset);
-        let op = self.next_op();
+        let op = self.next_batch_id();
         let text = condition.value();
         self.generated_count += 1;
         let mut builder = BatchBuilder::produced().idempotent(id, epoch, 0);
@@ -244,10 +254,10 @@ impl Batches {
                 .then_some((condition.name(), Some(&*text)))
                 .as_slice(),
         });
-        Self::finish(client, op, builder)
+        Self::finish_batch(client, op, builder)
     }
 
-    fn fill(
+    fn fill_with_random_records(
         &mut self,
         client: usize,
         timestamp: i64,
@@ -261,7 +271,7 @@ impl Batches {
         for index in 0..records {
             let padding = usize::try_from(self.rng.below(padding_max)).expect("small");
             value.resize(8 + padding, b'x');
-            let (key, deletes) = self.key(op, index);
+            let (key, deletes) = self.choose_record_key(op, index);
             let key = key.to_be_bytes();
             builder.push(NewRecord {
                 key: Some(&key),
@@ -269,10 +279,10 @@ impl Batches {
                 ..NewRecord::value(timestamp, &value)
             });
         }
-        Self::finish(client, op, builder)
+        Self::finish_batch(client, op, builder)
     }
 
-    fn finish(client: usize, op: OpId, builder: BatchBuilder) -> Produced {
+    fn finish_batch(client: usize, op: OpId, builder: BatchBuilder) -> Produced {
         let batch = Bytes::from(builder.build());
         let header = BatchHeader::parse(&batch).expect("a batch was made");
         let content = content_of(&header);

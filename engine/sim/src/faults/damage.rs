@@ -4,8 +4,8 @@ use crate::checkers::{Violation, entries_in};
 use crate::mutant::Mutant;
 use crate::rng::Rng;
 use crate::world::World;
-use crate::world::node::{BitFlip, Input, Loss, Node};
-use crate::world::setup::{id_of, log_dir};
+use crate::world::node::{BitFlip, DiskLossState, Input, Node};
+use crate::world::setup::{log_dir, node_index_to_id};
 use bytes::Bytes;
 use quorate_format::{BatchHeader, batches, crc32c, stamp};
 use quorate_raft::Offset;
@@ -13,15 +13,17 @@ use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Disk, SegmentRepair, open_snapshot};
 use std::path::PathBuf;
 
-const MASK: u8 = 0x10;
+const BIT_FLIP_MASK: u8 = 0x10;
 
 impl World {
     /// Flips a bit in an old segment of `node`. Only one node is corrupted at a time, so that the
     /// others can supply the records.
-    pub(crate) fn damage(&mut self, node: usize, rng: &mut Rng) {
-        let is_out = |other: &Node| other.outage.is_some() || other.loss != Loss::Nothing;
+    pub(crate) fn corrupt_old_segment(&mut self, node: usize, rng: &mut Rng) {
+        let is_out = |other: &Node| {
+            other.outage.is_some() || other.disk_loss_state != DiskLossState::Nothing
+        };
         if self
-            .legitimate_nodes()
+            .nodes_without_stray_process()
             .iter()
             .any(|other| other.is_damaged() || is_out(other))
         {
@@ -36,33 +38,36 @@ impl World {
         let Some(name) = (!segments.is_empty()).then(|| segments[rng.index(segments.len())]) else {
             return;
         };
-        self.stats.damaged += u64::from(self.flip(node, log_dir().join(name), rng));
+        self.stats.damaged += u64::from(self.flip_random_bit(node, log_dir().join(name), rng));
     }
 
     /// Flips a bit in the newest snapshot of `node`, if a majority is healthy without that node.
     /// Returns whether it did so.
-    pub(crate) fn damage_snapshot(&mut self, node: usize, rng: &mut Rng) -> bool {
+    pub(crate) fn corrupt_snapshot(&mut self, node: usize, rng: &mut Rng) -> bool {
         let Some(path) = self.nodes[node].snapshot_path() else {
             return false;
         };
-        let is_damaged = !self.legitimate_nodes().iter().any(Node::is_damaged)
-            && self.are_voters_settled()
-            && self.has_majority_without(node)
-            && self.flip(node, path, rng);
+        let is_damaged = !self
+            .nodes_without_stray_process()
+            .iter()
+            .any(Node::is_damaged)
+            && self.is_voter_set_stable()
+            && self.has_majority_without_node(node)
+            && self.flip_random_bit(node, path, rng);
         self.stats.damaged_snapshots += u64::from(is_damaged);
         is_damaged
     }
 
     /// Flips one bit at a random position of a file. Returns false if the file is empty or the node
     /// is down.
-    fn flip(&mut self, node: usize, path: PathBuf, rng: &mut Rng) -> bool {
+    fn flip_random_bit(&mut self, node: usize, path: PathBuf, rng: &mut Rng) -> bool {
         let disk = self.nodes[node].disk.clone();
         let bytes = disk.content(&path).map_or(0, |content| content.len());
-        if bytes == 0 || self.nodes[node].running.is_none() {
+        if bytes == 0 || self.nodes[node].running_state.is_none() {
             return false;
         }
         let position = rng.index(bytes);
-        disk.flip(&path, position, MASK);
+        disk.flip(&path, position, BIT_FLIP_MASK);
         let checksum = crc32c(&disk.content(&path).unwrap_or_default());
         self.trace.print_line(
             self.now,
@@ -87,22 +92,22 @@ impl World {
             !flipped.is_in_snapshot() || open_snapshot(&image, &flipped.path).is_err()
         };
         if let Some(flipped) = place.injected_corruption.take_if(is_found) {
-            flipped.undo_on(&place.disk);
+            flipped.revert(&place.disk);
         }
     }
 
-    pub(crate) fn carry_out_repair(
+    pub(crate) fn run_segment_repair(
         &mut self,
         node: usize,
         repair: SegmentRepair,
     ) -> Result<Input, Violation> {
         const READ_BYTES: usize = 16 * 1024;
         let fetch_from = |other: usize, from: Offset| {
-            let running = self.nodes[other].running.as_ref()?;
+            let running = self.nodes[other].running_state.as_ref()?;
             let plan = running.member.replica.plan_repair_read(from, READ_BYTES)?;
             let records = plan.run(&self.nodes[other].disk).ok()?;
             if self.scenario.mutant == Some(Mutant::RepairedUncommitted) {
-                self.repair_from_uncommitted(other, &records)
+                self.forge_uncommitted_repair_batch(other, &records)
                     .or(Some(records))
             } else {
                 Some(records)
@@ -125,7 +130,9 @@ impl World {
                 .content(&path)
                 .filter(|_| *batches > 0);
             for entry in entries_in(&content.unwrap_or_default()).map_while(Result::ok) {
-                self.checkers.contents.on_batch(id_of(node), entry)?;
+                self.checkers
+                    .log_matching
+                    .on_batch(node_index_to_id(node), entry)?;
             }
         }
         Ok(Input::Repaired(Box::new((repair, result))))
@@ -133,7 +140,7 @@ impl World {
 
     /// Implements [`Mutant::RepairedUncommitted`]. Returns a batch of the same size from the newest
     /// segment of `node`, stamped with the offset and epoch of the first batch in `records`.
-    fn repair_from_uncommitted(&self, node: usize, records: &Bytes) -> Option<Bytes> {
+    fn forge_uncommitted_repair_batch(&self, node: usize, records: &Bytes) -> Option<Bytes> {
         let (wanted, _) = batches(records).next()?.ok()?;
         let disk = &self.nodes[node].disk;
         let names = disk.list(&log_dir()).ok()?;
@@ -154,7 +161,7 @@ impl World {
 
 impl Node {
     fn snapshot_path(&self) -> Option<PathBuf> {
-        let newest = self.running.as_ref()?.member.replica.snapshot()?;
+        let newest = self.running_state.as_ref()?.member.replica.snapshot()?;
         Some(newest.path(&log_dir()))
     }
 
@@ -164,7 +171,7 @@ impl Node {
             let is_replaced = self
                 .snapshot_path()
                 .is_some_and(|path| path != flipped.path);
-            !(flipped.is_in_snapshot() && is_replaced) && flipped.is_on(&self.disk)
+            !(flipped.is_in_snapshot() && is_replaced) && flipped.is_still_on_disk(&self.disk)
         })
     }
 
@@ -183,15 +190,15 @@ impl BitFlip {
 
     /// Returns whether the corruption is still on `disk`. Compares the whole file, because a
     /// snapshot from another node may have replaced it under the same name.
-    fn is_on(&self, disk: &SimDisk) -> bool {
+    fn is_still_on_disk(&self, disk: &SimDisk) -> bool {
         let found = disk.content(&self.path);
         found.is_some_and(|content| crc32c(&content) == self.checksum)
     }
 
     /// Reverts the bit flip on `disk`, unless the file has been repaired or replaced.
-    pub(crate) fn undo_on(&self, disk: &SimDisk) {
-        if self.is_on(disk) {
-            disk.flip(&self.path, self.position, MASK);
+    pub(crate) fn revert(&self, disk: &SimDisk) {
+        if self.is_still_on_disk(disk) {
+            disk.flip(&self.path, self.position, BIT_FLIP_MASK);
         }
     }
 }

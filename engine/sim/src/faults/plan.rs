@@ -119,7 +119,7 @@ pub enum Fault {
 
 /// The faults that are postponed until their preconditions hold. Repeated entries are picked more
 /// often.
-const POSTPONABLE: [Fault; 18] = [
+const POSTPONABLE_FAULTS: [Fault; 18] = [
     Fault::Hang,
     Fault::HangLeader,
     Fault::HangAtChange,
@@ -140,11 +140,11 @@ const POSTPONABLE: [Fault; 18] = [
     Fault::OlderRelease,
 ];
 
-/// The plan contains one fault from [`POSTPONABLE`] per interval of this length.
-pub(crate) const WAITING_INTERVAL: Nanos = 4 * S;
+/// The plan contains one fault from [`POSTPONABLE_FAULTS`] per interval of this length.
+pub(crate) const POSTPONABLE_FAULT_INTERVAL: Nanos = 4 * S;
 
 /// The faults that can hit any node. Repeated entries are picked more often.
-const ANY: [Fault; 39] = [
+const ANY_NODE_FAULTS: [Fault; 39] = [
     Fault::Damage,
     Fault::Damage,
     Fault::Crash,
@@ -187,7 +187,7 @@ const ANY: [Fault; 39] = [
 ];
 
 /// The faults that target the leader and usually cause a leader change.
-const OF_LEADER: [Fault; 10] = [
+const LEADER_FAULTS: [Fault; 10] = [
     Fault::CrashLeader,
     Fault::CrashLeader,
     Fault::CrashLeader,
@@ -201,7 +201,7 @@ const OF_LEADER: [Fault; 10] = [
 ];
 
 /// One in this many planned faults targets the leader.
-const LEADER_FAULT_PERIOD: usize = 3;
+const FAULTS_PER_LEADER_FAULT: usize = 3;
 
 /// A scheduled fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -218,13 +218,13 @@ pub struct Planned {
 
 /// Generates the faults of a simulated run, sorted by time.
 #[must_use]
-pub fn plan(rng: &mut Rng, until: Nanos) -> Vec<Planned> {
-    let mut all = plan_of(&ANY, &OF_LEADER, rng, until);
-    for index in 0..(until - S) / WAITING_INTERVAL {
+pub fn generate_fault_plan(rng: &mut Rng, until: Nanos) -> Vec<Planned> {
+    let mut all = plan_of(&ANY_NODE_FAULTS, &LEADER_FAULTS, rng, until);
+    for index in 0..(until - S) / POSTPONABLE_FAULT_INTERVAL {
         all.push(Planned {
             number: 0,
-            at: S + index * WAITING_INTERVAL + rng.below(WAITING_INTERVAL),
-            fault: rng.pick(&POSTPONABLE),
+            at: S + index * POSTPONABLE_FAULT_INTERVAL + rng.below(POSTPONABLE_FAULT_INTERVAL),
+            fault: rng.pick(&POSTPONABLE_FAULTS),
             seed: rng.next_u64(),
         });
     }
@@ -248,7 +248,7 @@ pub fn plan_of(any: &[Fault], of_leader: &[Fault], rng: &mut Rng, until: Nanos) 
     let planned = |number: usize| Planned {
         number,
         at: first + interval * number as u64 + rng.below(interval),
-        fault: if number % LEADER_FAULT_PERIOD == LEADER_FAULT_PERIOD - 1 {
+        fault: if number % FAULTS_PER_LEADER_FAULT == FAULTS_PER_LEADER_FAULT - 1 {
             rng.pick(of_leader)
         } else {
             rng.pick(any)
@@ -267,15 +267,15 @@ mod tests {
     fn plans_have_faults_of_every_kind_and_enough_of_them() {
         let mut kinds = BTreeSet::new();
         for seed in 0..100 {
-            let plan = plan(&mut Rng::new(seed), 50 * S);
+            let plan = generate_fault_plan(&mut Rng::new(seed), 50 * S);
             assert!(plan.len() >= 10, "{} faults", plan.len());
             assert!(plan.is_sorted_by_key(|planned| planned.at));
             kinds.extend(plan.iter().map(|planned| planned.fault));
         }
-        let all: BTreeSet<Fault> = ANY
+        let all: BTreeSet<Fault> = ANY_NODE_FAULTS
             .into_iter()
-            .chain(OF_LEADER)
-            .chain(POSTPONABLE)
+            .chain(LEADER_FAULTS)
+            .chain(POSTPONABLE_FAULTS)
             .collect();
         assert_eq!(kinds, all);
     }

@@ -2,28 +2,28 @@
 //! misses, and wall clocks that run ahead.
 
 use crate::checkers::Entry;
-use crate::clients::change::Change;
-use crate::faults::voters::index_of_id;
+use crate::clients::change::OperatorChange;
+use crate::faults::voters::node_id_to_index;
 use crate::rng::Rng;
 use crate::world::clocks::true_wall_ms;
 use crate::world::queue::{MS, S};
-use crate::world::{FollowUp, World};
+use crate::world::{FaultFollowUp, World};
 use quorate_format::{BatchHeader, Cleanup, CleanupPolicy};
 
 /// How far a leader's clock may be ahead of the majority's and still be used to expire records.
 const CLOCK_TOLERANCE_MS: i64 = 2_000;
 
 impl World {
-    pub(crate) fn some_policy(&mut self) -> CleanupPolicy {
+    pub(crate) fn random_cleanup_policy(&mut self) -> CleanupPolicy {
         use Cleanup::{Compact, Delete, Keep};
-        let cleanup = match &self.program {
-            Some(program) if program.subject.is_compacted() => Compact,
+        let cleanup = match &self.application {
+            Some(program) if program.state_machine_under_test.is_compacted() => Compact,
             _ => self.rng.pick(&[Compact, Compact, Compact, Delete, Keep]),
         };
-        self.policy(cleanup)
+        self.build_cleanup_policy(cleanup)
     }
 
-    fn policy(&mut self, cleanup: Cleanup) -> CleanupPolicy {
+    fn build_cleanup_policy(&mut self, cleanup: Cleanup) -> CleanupPolicy {
         let limits = [
             (-1, 2_000),
             (-1, 10_000),
@@ -41,18 +41,18 @@ impl World {
 
     /// Requests the `delete` policy, and schedules its replacement for a time when `node` is down.
     /// Returns false if the fault must be postponed.
-    pub(crate) fn change_policy_twice(&mut self, node: usize, rng: &mut Rng) -> bool {
-        if !self.voters.are_logged || self.leader().is_none_or(|leader| leader == node) {
+    pub(crate) fn change_cleanup_policy_twice(&mut self, node: usize, rng: &mut Rng) -> bool {
+        if !self.voter_sets.has_voters_in_log || self.leader().is_none_or(|leader| leader == node) {
             return false;
         }
-        let policy = self.policy(Cleanup::Delete);
-        self.request_change(Change::Policy(policy));
-        self.schedule_follow_up(rng.between(100 * MS, S), FollowUp::MissPolicy(node));
+        let policy = self.build_cleanup_policy(Cleanup::Delete);
+        self.send_operator_request(OperatorChange::Policy(policy));
+        self.schedule_fault_follow_up(rng.between(100 * MS, S), FaultFollowUp::MissPolicy(node));
         true
     }
 
     /// Crashes `node` and replaces the `delete` policy while the node is down.
-    pub(crate) fn miss_policy(&mut self, node: usize, rng: &mut Rng) {
+    pub(crate) fn crash_node_and_change_policy(&mut self, node: usize, rng: &mut Rng) {
         if self.checkers.retention_checker.policy().cleanup != Cleanup::Delete
             || !self.nodes[node].is_up()
         {
@@ -60,46 +60,46 @@ impl World {
         }
         self.stats.missed_policies += 1;
         self.crash(node);
-        self.start_later(node, 2 * S, 6 * S);
-        let policy = self.policy(rng.pick(&[Cleanup::Keep, Cleanup::Compact]));
-        self.schedule_follow_up(
+        self.schedule_node_start(node, 2 * S, 6 * S);
+        let policy = self.build_cleanup_policy(rng.pick(&[Cleanup::Keep, Cleanup::Compact]));
+        self.schedule_fault_follow_up(
             rng.below(500 * MS),
-            FollowUp::Change(Change::Policy(policy)),
+            FaultFollowUp::Change(OperatorChange::Policy(policy)),
         );
     }
 
     /// Sets a node's wall clock far ahead for a few seconds, and half of the time also enables
     /// time-based retention. Returns false if the fault must be postponed.
-    pub(crate) fn wall_clock_ahead(&mut self, node: usize, rng: &mut Rng) -> bool {
-        if !self.voters.are_logged {
+    pub(crate) fn set_wall_clock_ahead(&mut self, node: usize, rng: &mut Rng) -> bool {
+        if !self.voter_sets.has_voters_in_log {
             return false;
         }
         if rng.chance(500) {
             let policy = CleanupPolicy {
                 retention_bytes: -1,
                 retention_ms: 20_000,
-                ..self.policy(Cleanup::Delete)
+                ..self.build_cleanup_policy(Cleanup::Delete)
             };
-            self.request_change(Change::Policy(policy));
+            self.send_operator_request(OperatorChange::Policy(policy));
         }
         let ms = rng.pick(&[30_000, 3_600_000, 30 * 24 * 3_600_000]);
         self.stats.clock_jumps += 1;
         self.trace
-            .note(self.now, node, "has a clock {a} ms ahead", ms, 0);
-        self.nodes[node].clocks.jump_wall(ms.cast_signed());
-        self.schedule_follow_up(rng.between(S, 12 * S), FollowUp::SetClock(node));
+            .record_event(self.now, node, "has a clock {a} ms ahead", ms, 0);
+        self.nodes[node].clocks.jump_wall_clock(ms.cast_signed());
+        self.schedule_fault_follow_up(rng.between(S, 12 * S), FaultFollowUp::SetClock(node));
         true
     }
 
-    pub(crate) fn set_clock(&mut self, node: usize) {
+    pub(crate) fn reset_wall_clock(&mut self, node: usize) {
         self.advance_retention_checker(node);
         self.trace
-            .note(self.now, node, "has its wall clock corrected", 0, 0);
-        self.nodes[node].clocks.set_wall();
+            .record_event(self.now, node, "has its wall clock corrected", 0, 0);
+        self.nodes[node].clocks.reset_wall_clock();
     }
 
     /// Reports an appended batch, and any cleanup policy in it, to the retention checker.
-    pub(crate) fn note_for_policy(
+    pub(crate) fn report_to_retention_checker(
         &mut self,
         entry: Entry,
         header: &BatchHeader,
@@ -117,21 +117,25 @@ impl World {
     /// `node`.
     pub(crate) fn advance_retention_checker(&mut self, node: usize) {
         let now_ms = match self.checkers.retention_checker.policy().cleanup {
-            Cleanup::Delete => self.time_of_majority(node),
+            Cleanup::Delete => self.majority_wall_clock_ms(node),
             Cleanup::Keep | Cleanup::Compact => true_wall_ms(self.now),
         };
         let checkers = &mut self.checkers;
-        let committed = checkers.committed.log();
-        let own = checkers.logs[node].appended();
+        let committed = checkers.committed_log.log();
+        let own = checkers.durability_by_node[node].appended();
         let now_ms = now_ms + CLOCK_TOLERANCE_MS;
         checkers.retention_checker.follow(committed, own, now_ms);
     }
 
     /// Returns the latest wall-clock time that a majority of the voters have reached, or the true
     /// time if that is later.
-    fn time_of_majority(&self, node: usize) -> i64 {
-        let voters = self.voters.of(node).iter();
-        let clocks = voters.map(|key| self.nodes[index_of_id(key.id)].clocks(self.now).wall_ms);
+    fn majority_wall_clock_ms(&self, node: usize) -> i64 {
+        let voters = self.voter_sets.latest_voters(node).iter();
+        let clocks = voters.map(|key| {
+            self.nodes[node_id_to_index(key.id)]
+                .clocks(self.now)
+                .wall_ms
+        });
         let mut clocks: Vec<i64> = clocks.collect();
         clocks.sort_unstable();
         clocks[(clocks.len() - 1) / 2].max(true_wall_ms(self.now))

@@ -13,58 +13,62 @@
 use crate::checkers::{OpId, Violation};
 use crate::faults::plan::Phase;
 use crate::trace::EventSource;
-use crate::world::disk::disarm;
+use crate::world::disk::cancel_disk_faults;
 use crate::world::queue::{MS, Nanos, S};
-use crate::world::{Event, FollowUp, World};
+use crate::world::{Event, FaultFollowUp, World};
 
 /// The interval between the probe batches that test whether the leader can commit.
 const PROBE_INTERVAL: Nanos = 100 * MS;
 /// The maximum duration of a graceful shutdown and the following restart.
-const RESTART_MAX: Nanos = 7 * S;
-/// The number of election timeouts, in addition to [`RESTART_MAX`], within which a leader must
-/// commit.
-const ELECTION_TIMEOUTS_MAX: u64 = 20;
+const RESTART_DURATION_MAX: Nanos = 7 * S;
+/// The number of election timeouts, in addition to [`RESTART_DURATION_MAX`], within which a leader
+/// must commit.
+const ELECTION_TIMEOUTS_TO_COMMIT_MAX: u64 = 20;
 /// The probability, per mille, that a quiet period starts by crashing the leader to force an
 /// election.
-const ELECTION_PER_MILLE: u64 = 300;
+const FORCED_ELECTION_PER_MILLE: u64 = 300;
 
 impl World {
     /// Starts a quiet period, unless one is in progress or fault injection is over.
-    pub(crate) fn begin_quiet_period(&mut self) {
+    pub(crate) fn begin_fault_free_period(&mut self) {
         if self.phase != Phase::Faults {
             return;
         }
         let has_faults = !self.scenario.faults.is_empty();
-        if self.rng.chance(ELECTION_PER_MILLE)
+        if self.rng.chance(FORCED_ELECTION_PER_MILLE)
             && let Some(leader) = self.leader().filter(|_| has_faults)
         {
             let rng = &mut self.rng.fork();
             self.crash_and_restart(leader, rng);
         }
         self.trace
-            .note(self.now, EventSource::World, "a lull begins", 0, 0);
+            .record_event(self.now, EventSource::World, "a lull begins", 0, 0);
         self.end_transient_faults();
-        self.newest_acknowledged = None;
+        self.newest_acknowledged_batch = None;
         self.phase = Phase::Quiet {
             since: self.now,
-            first: self.batches.next_op(),
+            first: self.batch_generator.next_batch_id(),
         };
-        self.schedule_follow_up(PROBE_INTERVAL, FollowUp::Probe);
+        self.schedule_fault_follow_up(PROBE_INTERVAL, FaultFollowUp::Probe);
     }
 
     /// Ends all transient faults and schedules the restart of crashed nodes.
     pub(crate) fn end_transient_faults(&mut self) {
         self.network.heal();
-        if !self.is_stray_lasting() {
-            self.stop_stray();
+        if !self.is_stray_process_long_lived() {
+            self.stop_stray_process();
         }
         for node in 0..self.scenario.nodes() {
             let place = &mut self.nodes[node];
-            disarm(&place.disk);
-            (place.paused_until, place.slow_until, place.refuses_until) = (0, 0, 0);
-            self.wake(node, self.now);
+            cancel_disk_faults(&place.disk);
+            (
+                place.paused_until,
+                place.slow_disk_until,
+                place.refuses_connections_until,
+            ) = (0, 0, 0);
+            self.schedule_node_wakeup(node, self.now);
             let at = self.now + self.rng.between(MS, 100 * MS);
-            self.queue.push(at, Event::Start(node));
+            self.event_queue.push(at, Event::Start(node));
         }
     }
 
@@ -73,18 +77,18 @@ impl World {
     ///
     /// A missed deadline is excused if all voters that knew about the quorum's first commit are
     /// down. The period then ends without an error.
-    pub(crate) fn probe(&mut self) -> Result<(), Violation> {
+    pub(crate) fn probe_commit_progress(&mut self) -> Result<(), Violation> {
         let Phase::Quiet { since, first } = self.phase else {
             unreachable!("only a lull is probed");
         };
-        if self.newest_acknowledged >= Some::<OpId>(first) {
-            self.end_quiet_period();
+        if self.newest_acknowledged_batch >= Some::<OpId>(first) {
+            self.end_fault_free_period();
             return Ok(());
         }
         let timeout = self.scenario.election_timeout_ms * MS;
-        if self.now > since + RESTART_MAX + ELECTION_TIMEOUTS_MAX * timeout {
-            if self.is_first_commit_unknown() {
-                self.end_quiet_period();
+        if self.now > since + RESTART_DURATION_MAX + ELECTION_TIMEOUTS_TO_COMMIT_MAX * timeout {
+            if self.are_first_commit_witnesses_down() {
+                self.end_fault_free_period();
                 return Ok(());
             }
             return Err(Violation::NoCommit {
@@ -95,20 +99,20 @@ impl World {
         if let Some(leader) = self.leader() {
             self.send_one_batch(leader);
         }
-        self.schedule_follow_up(PROBE_INTERVAL, FollowUp::Probe);
+        self.schedule_fault_follow_up(PROBE_INTERVAL, FaultFollowUp::Probe);
         Ok(())
     }
 
-    fn end_quiet_period(&mut self) {
+    fn end_fault_free_period(&mut self) {
         self.trace
-            .note(self.now, EventSource::World, "the lull ends", 0, 0);
+            .record_event(self.now, EventSource::World, "the lull ends", 0, 0);
         self.stats.lulls += 1;
         self.phase = Phase::Faults;
         self.end_outages();
-        self.end_second_history();
-        self.correct_addresses();
-        if self.is_last_quiet_period {
-            self.heal();
+        self.stop_split_brain_quorum();
+        self.fix_advertised_addresses();
+        if self.is_last_fault_free_period {
+            self.heal_all_faults();
         } else {
             self.network.enable_random_faults();
         }

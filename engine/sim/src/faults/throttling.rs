@@ -5,22 +5,28 @@
 //! behind each other.
 
 use crate::rng::Rng;
-use crate::scenario::RATE_MIN;
+use crate::scenario::TRANSFER_BYTES_PER_S_MIN;
 use crate::world::network::ExchangeId;
 use crate::world::node::Input;
 use crate::world::queue::{MS, Nanos, S};
 use crate::world::{Event, World};
 
-/// The possible rates of a throttled link in bytes per second, both below and above [`RATE_MIN`].
-const RATES: [u64; 4] = [RATE_MIN / 4, 2 * RATE_MIN, 4 * RATE_MIN, 16 * RATE_MIN];
+/// The possible rates of a throttled link in bytes per second, both below and above
+/// [`TRANSFER_BYTES_PER_S_MIN`].
+const THROTTLE_RATES_BYTES_PER_S: [u64; 4] = [
+    TRANSFER_BYTES_PER_S_MIN / 4,
+    2 * TRANSFER_BYTES_PER_S_MIN,
+    4 * TRANSFER_BYTES_PER_S_MIN,
+    16 * TRANSFER_BYTES_PER_S_MIN,
+];
 
 /// The interval between packets on a throttled link.
-const PACKET_EVERY: Nanos = 10 * MS;
+const PACKET_INTERVAL: Nanos = 10 * MS;
 
 impl World {
     /// Throttles either the incoming or the outgoing links of a node.
     pub(crate) fn throttle_links(&mut self, node: usize, rng: &mut Rng, until: Nanos) {
-        let rate = rng.pick(&RATES);
+        let rate = rng.pick(&THROTTLE_RATES_BYTES_PER_S);
         let is_inbound = rng.chance(500);
         self.stats.pauses += 1;
         for other in 0..self.nodes.len() {
@@ -34,26 +40,26 @@ impl World {
     }
 
     /// Delivers the next packet of a throttled response that has `left` bytes outstanding.
-    pub(crate) fn on_packet(&mut self, token: ExchangeId, left: u64) {
-        let Some(exchange) = self.network.get_mut(token) else {
+    pub(crate) fn deliver_throttled_packet(&mut self, token: ExchangeId, left: u64) {
+        let Some(exchange) = self.network.exchange_mut(token) else {
             return;
         };
         let from = exchange.from;
         let to = exchange.to;
         let from_incarnation = exchange.from_incarnation;
         let to_incarnation = exchange.to_incarnation;
-        let asked = exchange.addressed;
+        let asked = exchange.destination_id;
         let connection = exchange.connection;
-        let rate = self.network.rate(self.now, to, from);
-        let packet = rate.map_or(left, |rate| left.min(rate * PACKET_EVERY / S));
+        let rate = self.network.throttled_bytes_per_s(self.now, to, from);
+        let packet = rate.map_or(left, |rate| left.min(rate * PACKET_INTERVAL / S));
         if packet == left {
-            self.on_answer_arrives(token);
+            self.on_response_arrives(token);
             return;
         }
         let bytes = usize::try_from(packet).unwrap_or(usize::MAX);
         if from_incarnation == self.nodes[from].incarnation {
             let input = Input::Arriving { from: asked, bytes };
-            self.deliver(from, input);
+            self.deliver_input(from, input);
         }
         if to_incarnation == Some(self.nodes[to].incarnation) {
             let input = Input::Leaving {
@@ -61,9 +67,9 @@ impl World {
                 connection,
                 bytes,
             };
-            self.deliver(to, input);
+            self.deliver_input(to, input);
         }
         let event = Event::Packet(token, left - packet);
-        self.queue.push(self.now + PACKET_EVERY, event);
+        self.event_queue.push(self.now + PACKET_INTERVAL, event);
     }
 }

@@ -22,85 +22,85 @@ use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The request timeout of a client.
-const TIMEOUT: Duration = Duration::from_millis(800);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
 /// The upper bound of the random delay between a producer's batches.
-const PACE_MS: u64 = 8;
+const SEND_INTERVAL_MS_MAX: u64 = 8;
 /// The backoff after a failed request.
 const RETRY_BACKOFF: Duration = Duration::from_millis(10);
 /// The `max_wait_ms` of a reader's Fetch requests.
-const READ_WAIT_MS: i32 = 50;
-const READ_BYTES: i32 = 256 * 1024;
+const FETCH_WAIT_MS: i32 = 50;
+const FETCH_BYTES_MAX: i32 = 256 * 1024;
 /// The probability, per mille, that a reader seeks to a random offset before a read.
-const JUMPS_PER_MILLE: u64 = 5;
+const RANDOM_SEEKS_PER_MILLE: u64 = 5;
 
 /// The number of non-idempotent producers.
-const PLAIN_PRODUCERS: usize = 6;
+const NON_IDEMPOTENT_PRODUCER_COUNT: usize = 6;
 /// The number of idempotent producers.
-const IDEMPOTENT_PRODUCERS: usize = 2;
+const IDEMPOTENT_PRODUCER_COUNT: usize = 2;
 
 /// Kafka's id of the metadata topic.
 const TOPIC_ID: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
 /// A voter's id and the port of its client listener.
-pub(super) type Server = (NodeId, u16);
+pub(super) type NodeIdAndPort = (NodeId, u16);
 
 /// Handles to the running producer and consumer threads.
 pub(super) struct Clients {
-    stop: Arc<AtomicBool>,
+    should_stop_producers: Arc<AtomicBool>,
     producers: Vec<JoinHandle<()>>,
     readers: Vec<JoinHandle<()>>,
-    stop_reading: Arc<AtomicBool>,
+    should_stop_readers: Arc<AtomicBool>,
 }
 
 impl Clients {
     /// Starts the producers and one consumer per voter.
     pub(super) fn start(
-        servers: &[Server],
+        servers: &[NodeIdAndPort],
         verifier: &Arc<Verifier>,
         batches: &Arc<Mutex<Batches>>,
         rng: &mut Rng,
     ) -> Self {
-        let stop = Arc::<AtomicBool>::default();
-        let stop_reading = Arc::<AtomicBool>::default();
-        let producer = |number: usize| {
+        let should_stop_producers = Arc::<AtomicBool>::default();
+        let should_stop_readers = Arc::<AtomicBool>::default();
+        let producer = |client_index: usize| {
             let producer = Producer {
-                number,
+                client_index,
                 servers: servers.to_vec(),
-                target: rng.index(servers.len()),
+                target_server_index: rng.index(servers.len()),
                 connection: None,
                 verifier: Arc::clone(verifier),
-                batches: Arc::clone(batches),
+                batch_generator: Arc::clone(batches),
                 rng: rng.fork(),
-                stop: Arc::clone(&stop),
+                should_stop: Arc::clone(&should_stop_producers),
             };
             thread::spawn(move || producer.run())
         };
-        let producers = (0..PLAIN_PRODUCERS + IDEMPOTENT_PRODUCERS)
+        let producers = (0..NON_IDEMPOTENT_PRODUCER_COUNT + IDEMPOTENT_PRODUCER_COUNT)
             .map(producer)
             .collect();
-        let reader = |&server: &Server| {
+        let reader = |&server: &NodeIdAndPort| {
             let reader = Reader {
                 server,
                 connection: None,
                 position: Offset(0),
                 verifier: Arc::clone(verifier),
                 rng: rng.fork(),
-                stop: Arc::clone(&stop_reading),
+                should_stop: Arc::clone(&should_stop_readers),
             };
             thread::spawn(move || reader.run())
         };
         let readers = servers.iter().map(reader).collect();
         Self {
-            stop,
+            should_stop_producers,
             producers,
             readers,
-            stop_reading,
+            should_stop_readers,
         }
     }
 
     /// Stops the producers and waits for their in-flight requests to finish.
     pub(super) fn stop_producing(&mut self) {
-        self.stop.store(true, Ordering::Release);
+        self.should_stop_producers.store(true, Ordering::Release);
         for producer in self.producers.drain(..) {
             producer.join().expect("producers do not panic");
         }
@@ -109,7 +109,7 @@ impl Clients {
     /// Stops all producers and consumers.
     pub(super) fn stop(mut self) {
         self.stop_producing();
-        self.stop_reading.store(true, Ordering::Release);
+        self.should_stop_readers.store(true, Ordering::Release);
         for reader in self.readers.drain(..) {
             reader.join().expect("readers do not panic");
         }
@@ -127,36 +127,38 @@ enum ProduceOutcome {
 }
 
 struct Producer {
-    number: usize,
-    servers: Vec<Server>,
+    client_index: usize,
+    servers: Vec<NodeIdAndPort>,
     /// The index of the server that the producer believes to be the leader.
-    target: usize,
+    target_server_index: usize,
     connection: Option<BlockingClient>,
     verifier: Arc<Verifier>,
-    batches: Arc<Mutex<Batches>>,
+    batch_generator: Arc<Mutex<Batches>>,
     rng: Rng,
-    stop: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
 }
 
 impl Producer {
     fn run(mut self) {
-        if self.number < PLAIN_PRODUCERS {
-            self.produce_plainly();
+        if self.client_index < NON_IDEMPOTENT_PRODUCER_COUNT {
+            self.produce_without_idempotence();
         } else {
             self.produce_idempotently();
         }
     }
 
-    fn is_over(&self) -> bool {
-        self.stop.load(Ordering::Acquire)
+    fn is_stop_requested(&self) -> bool {
+        self.should_stop.load(Ordering::Acquire)
     }
 
-    fn produce_plainly(&mut self) {
-        while !self.is_over() {
-            let produced = self.batches().next(self.number, wall_ms());
-            self.verifier.on_sent(&produced, false);
+    fn produce_without_idempotence(&mut self) {
+        while !self.is_stop_requested() {
+            let produced = self
+                .lock_batch_generator()
+                .next(self.client_index, wall_ms());
+            self.verifier.on_batch_sent(&produced, false);
             self.send(&produced);
-            sleep(Duration::from_millis(self.rng.below(PACE_MS)));
+            sleep(Duration::from_millis(self.rng.below(SEND_INTERVAL_MS_MAX)));
         }
     }
 
@@ -166,26 +168,28 @@ impl Producer {
             return;
         };
         let mut sequence = 0;
-        while !self.is_over() {
+        while !self.is_stop_requested() {
             let numbers = (id, epoch, sequence);
-            let produced = self
-                .batches()
-                .next_numbered(self.number, wall_ms(), numbers);
+            let produced =
+                self.lock_batch_generator()
+                    .next_numbered(self.client_index, wall_ms(), numbers);
             sequence = sequence_after(sequence, i32::try_from(produced.records).expect("few"));
-            self.verifier.on_sent(&produced, true);
-            while !self.send(&produced) && !self.is_over() {}
-            sleep(Duration::from_millis(self.rng.below(PACE_MS)));
+            self.verifier.on_batch_sent(&produced, true);
+            while !self.send(&produced) && !self.is_stop_requested() {}
+            sleep(Duration::from_millis(self.rng.below(SEND_INTERVAL_MS_MAX)));
         }
     }
 
-    fn batches(&self) -> std::sync::MutexGuard<'_, Batches> {
-        self.batches.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_batch_generator(&self) -> std::sync::MutexGuard<'_, Batches> {
+        self.batch_generator
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn producer_id(&mut self) -> Option<(i64, i16)> {
         let request = InitProducerIdRequest::default().into();
-        while !self.is_over() {
-            match self.ask(&request) {
+        while !self.is_stop_requested() {
+            match self.send_request(&request) {
                 Ok(ApiResponse::InitProducerId(response)) if response.error_code.is_none() => {
                     return Some((response.producer_id, response.producer_epoch));
                 }
@@ -205,7 +209,7 @@ impl Producer {
             ProduceOutcome::Unknown => self.switch_server(),
             ProduceOutcome::Refused(error) => {
                 let op = produced.op;
-                let node = self.servers[self.target].0;
+                let node = self.servers[self.target_server_index].0;
                 self.verifier
                     .report_violation(Violation::Refused { op, node, error });
                 self.switch_server();
@@ -230,7 +234,7 @@ impl Producer {
             .into(),
             ..ProduceRequest::default()
         };
-        let Ok(ApiResponse::Produce(response)) = self.ask(&request.into()) else {
+        let Ok(ApiResponse::Produce(response)) = self.send_request(&request.into()) else {
             return ProduceOutcome::Unknown;
         };
         let partitions = response
@@ -252,31 +256,35 @@ impl Producer {
         }
     }
 
-    fn ask(&mut self, request: &quorate_wire::ApiRequest) -> io::Result<ApiResponse> {
-        ask(&mut self.connection, self.servers[self.target].1, request)
+    fn send_request(&mut self, request: &quorate_wire::ApiRequest) -> io::Result<ApiResponse> {
+        send_request(
+            &mut self.connection,
+            self.servers[self.target_server_index].1,
+            request,
+        )
     }
 
     fn switch_server(&mut self) {
-        self.target = self.rng.index(self.servers.len());
+        self.target_server_index = self.rng.index(self.servers.len());
         self.connection = None;
         sleep(RETRY_BACKOFF);
     }
 }
 
 struct Reader {
-    server: Server,
+    server: NodeIdAndPort,
     connection: Option<BlockingClient>,
     position: Offset,
     verifier: Arc<Verifier>,
     rng: Rng,
-    stop: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
 }
 
 impl Reader {
     fn run(mut self) {
-        while !self.stop.load(Ordering::Acquire) {
+        while !self.should_stop.load(Ordering::Acquire) {
             let known = self.verifier.observed_commit_end();
-            if self.rng.chance(JUMPS_PER_MILLE) {
+            if self.rng.chance(RANDOM_SEEKS_PER_MILLE) {
                 let below = self.rng.below(known.0.unsigned_abs());
                 self.position = Offset(below.cast_signed());
             }
@@ -295,21 +303,21 @@ impl Reader {
     /// than `OFFSET_OUT_OF_RANGE`.
     fn read(&mut self) -> Option<FetchPartitionResponse> {
         let request = FetchRequest {
-            max_wait_ms: READ_WAIT_MS,
+            max_wait_ms: FETCH_WAIT_MS,
             min_bytes: 1,
-            max_bytes: READ_BYTES,
+            max_bytes: FETCH_BYTES_MAX,
             topics: vec![FetchTopic {
                 topic: TOPIC.to_owned(),
                 topic_id: TOPIC_ID,
                 partitions: vec![FetchPartition {
                     fetch_offset: self.position,
-                    partition_max_bytes: READ_BYTES,
+                    partition_max_bytes: FETCH_BYTES_MAX,
                     ..FetchPartition::default()
                 }],
             }],
             ..FetchRequest::default()
         };
-        let response = ask(&mut self.connection, self.server.1, &request.into());
+        let response = send_request(&mut self.connection, self.server.1, &request.into());
         let Ok(ApiResponse::Fetch(response)) = response else {
             return None;
         };
@@ -325,7 +333,7 @@ impl Reader {
 }
 
 /// Sends a request, connecting first if necessary. The connection is dropped on failure.
-fn ask(
+fn send_request(
     connection: &mut Option<BlockingClient>,
     port: u16,
     request: &quorate_wire::ApiRequest,
@@ -336,7 +344,7 @@ fn ask(
             "127.0.0.1",
             port,
             "quorate-sim",
-            TIMEOUT,
+            REQUEST_TIMEOUT,
             &Default::default(),
         )?,
     };

@@ -17,7 +17,7 @@ const NON_LOG_FILES: [&str; 2] = ["quorum-state", "segment.spare"];
 /// contiguous.
 pub(super) fn read_log(node: NodeId, dir: &Path) -> io::Result<Result<LogCopy, Violation>> {
     let mut log = LogCopy::default();
-    for segment in segments(dir)? {
+    for segment in list_segments(dir)? {
         let bytes = fs::read(segment)?;
         // The last batch is followed by zeros or by an incomplete write group.
         for entry in entries_in(&bytes).map_while(Result::ok) {
@@ -29,7 +29,7 @@ pub(super) fn read_log(node: NodeId, dir: &Path) -> io::Result<Result<LogCopy, V
     Ok(Ok(log))
 }
 
-fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
+fn list_segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let is_segment = |path: &PathBuf| {
         let name = path
             .file_name()
@@ -38,7 +38,7 @@ fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
             .into_owned();
         name.len() == 24 && name.ends_with(".log")
     };
-    let mut found = files(dir)?;
+    let mut found = list_log_files(dir)?;
     found.retain(is_segment);
     found.sort();
     Ok(found)
@@ -47,14 +47,14 @@ fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
 /// Copies the log files from one directory to another.
 pub(super) fn copy_log(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
-    for file in files(from)? {
+    for file in list_log_files(from)? {
         fs::copy(&file, to.join(file.file_name().unwrap_or_default()))?;
     }
     Ok(())
 }
 
 /// Lists the files in `dir` that belong to the log.
-fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
+fn list_log_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = fs::read_dir(dir)?.collect::<io::Result<Vec<_>>>()?;
     let is_of_log = |entry: &&fs::DirEntry| {
         let name = entry.file_name();
@@ -69,7 +69,7 @@ fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// Replaces a log with an older copy, as if the disk had lost flushed data.
 pub(super) fn roll_back_log(dir: &Path, copy: &Path) -> io::Result<()> {
-    for file in files(dir)? {
+    for file in list_log_files(dir)? {
         fs::remove_file(file)?;
     }
     copy_log(copy, dir)

@@ -20,62 +20,62 @@ const FAULT_DURATIONS_MS: [(u64, u64); 4] =
 /// How long a process may take to exit after it is signalled.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The polling interval while waiting for a process to exit.
-const PAUSE: Duration = Duration::from_millis(2);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// An action that reverts a fault.
 #[derive(Clone, Debug)]
-enum Repair {
+enum FaultUndo {
     Start(NodeId),
     Continue(NodeId),
     Free(Vec<(NodeId, NodeId)>),
 }
 
 /// Controls the voter processes and their links in order to inject and revert faults.
-pub(super) struct Operator {
+pub(super) struct FaultInjector {
     voters: Voters,
     verifier: Arc<Verifier>,
-    repairs: Vec<(Instant, Repair)>,
+    scheduled_undos: Vec<(Instant, FaultUndo)>,
     /// The voters that have been signalled to exit.
-    signalled: BTreeSet<NodeId>,
+    exiting_voters: BTreeSet<NodeId>,
     /// The voters whose log has been checked since they exited.
-    examined: BTreeSet<NodeId>,
-    orders: Vec<Child>,
+    voters_with_checked_log: BTreeSet<NodeId>,
+    leader_transfer_commands: Vec<Child>,
     /// Whether the logs have been copied for `--forgetful-disks`.
-    is_copied: bool,
+    has_copied_logs: bool,
 }
 
-impl Operator {
+impl FaultInjector {
     pub(super) fn new(voters: Voters, verifier: Arc<Verifier>) -> Self {
         Self {
             voters,
             verifier,
-            repairs: Vec::new(),
-            signalled: BTreeSet::new(),
-            examined: BTreeSet::new(),
-            orders: Vec::new(),
-            is_copied: false,
+            scheduled_undos: Vec::new(),
+            exiting_voters: BTreeSet::new(),
+            voters_with_checked_log: BTreeSet::new(),
+            leader_transfer_commands: Vec::new(),
+            has_copied_logs: false,
         }
     }
 
-    pub(super) fn ids(&self) -> Vec<NodeId> {
+    pub(super) fn voter_ids(&self) -> Vec<NodeId> {
         self.voters.ids().collect()
     }
 
     pub(super) fn start_all(&mut self) -> Result<(), Box<dyn Error>> {
-        for id in self.ids() {
+        for id in self.voter_ids() {
             self.start(id)?;
         }
         Ok(())
     }
 
     fn start(&mut self, id: NodeId) -> Result<(), Box<dyn Error>> {
-        self.signalled.remove(&id);
-        self.examined.remove(&id);
+        self.exiting_voters.remove(&id);
+        self.voters_with_checked_log.remove(&id);
         Ok(self.voters.start(id)?)
     }
 
     /// Injects a fault and returns a description of it.
-    pub(super) fn fault(
+    pub(super) fn inject_fault(
         &mut self,
         planned: Planned,
         leader: Option<NodeId>,
@@ -83,7 +83,7 @@ impl Operator {
         let rng = &mut Rng::new(planned.seed);
         let (low, high) = rng.pick(&FAULT_DURATIONS_MS);
         let length = Duration::from_millis(rng.between(low, high));
-        let ids = self.ids();
+        let ids = self.voter_ids();
         let anybody = rng.pick(&ids);
         let other = *ids.iter().find(|id| **id != anybody).unwrap_or(&anybody);
         let leader = leader.unwrap_or(anybody);
@@ -95,7 +95,7 @@ impl Operator {
             Fault::ShutdownLeader => self.terminate(leader, length)?,
             Fault::Pause => self.pause(anybody, length)?,
             Fault::PauseLeader => self.pause(leader, length)?,
-            Fault::Transfer => self.transfer(rng.pick(&ids))?,
+            Fault::Transfer => self.transfer_leadership(rng.pick(&ids))?,
             Fault::BreakConnections => {
                 self.voters.network().break_connections(anybody);
                 return Ok(format!("all connections of voter {anybody} break"));
@@ -126,23 +126,23 @@ impl Operator {
 
     fn kill(&mut self, ids: &[NodeId], length: Duration) -> Result<String, Box<dyn Error>> {
         for &id in ids {
-            self.end(id, Signal::KILL)?;
-            self.repair_in(length, Repair::Start(id));
+            self.send_exit_signal(id, Signal::KILL)?;
+            self.schedule_undo(length, FaultUndo::Start(id));
         }
         let ids: Vec<String> = ids.iter().map(NodeId::to_string).collect();
         Ok(format!("killed: voter {}", ids.join(", ")))
     }
 
     fn terminate(&mut self, id: NodeId, length: Duration) -> Result<String, Box<dyn Error>> {
-        self.end(id, Signal::TERM)?;
-        self.repair_in(length, Repair::Start(id));
+        self.send_exit_signal(id, Signal::TERM)?;
+        self.schedule_undo(length, FaultUndo::Start(id));
         Ok(format!("voter {id} gets SIGTERM"))
     }
 
     /// Sends a terminating signal to a voter, unless it has already exited.
-    fn end(&mut self, id: NodeId, signal: Signal) -> Result<(), Box<dyn Error>> {
+    fn send_exit_signal(&mut self, id: NodeId, signal: Signal) -> Result<(), Box<dyn Error>> {
         if self.voters.is_running(id)? {
-            self.signalled.insert(id);
+            self.exiting_voters.insert(id);
             self.voters.signal(id, signal)?;
         }
         Ok(())
@@ -151,13 +151,13 @@ impl Operator {
     fn pause(&mut self, id: NodeId, length: Duration) -> Result<String, Box<dyn Error>> {
         if self.voters.is_running(id)? {
             self.voters.signal(id, Signal::STOP)?;
-            self.repair_in(length, Repair::Continue(id));
+            self.schedule_undo(length, FaultUndo::Continue(id));
         }
         Ok(format!("voter {id} is suspended"))
     }
 
-    fn transfer(&mut self, to: NodeId) -> Result<String, Box<dyn Error>> {
-        self.orders.push(
+    fn transfer_leadership(&mut self, to: NodeId) -> Result<String, Box<dyn Error>> {
+        self.leader_transfer_commands.push(
             self.voters
                 .transfer(to)
                 .stderr(std::process::Stdio::null())
@@ -175,47 +175,47 @@ impl Operator {
             .map(|(from, to)| format!("{from} to {to}"))
             .collect();
         let what = format!("from voter {}: {way}", ends.join(", "));
-        self.repair_in(length, Repair::Free(ways));
+        self.schedule_undo(length, FaultUndo::Free(ways));
         what
     }
 
-    fn repair_in(&mut self, length: Duration, repair: Repair) {
-        self.repairs.push((Instant::now() + length, repair));
+    fn schedule_undo(&mut self, length: Duration, repair: FaultUndo) {
+        self.scheduled_undos.push((Instant::now() + length, repair));
     }
 
     /// Checks for unexpected exits and reverts expired faults. Must be called every few
     /// milliseconds.
     pub(super) fn poll(&mut self) -> Result<(), Box<dyn Error>> {
-        for id in self.ids() {
-            self.check_exit(id)?;
+        for id in self.voter_ids() {
+            self.check_unexpected_exit(id)?;
         }
-        self.orders
+        self.leader_transfer_commands
             .retain_mut(|order| matches!(order.try_wait(), Ok(None)));
         let now = Instant::now();
-        let due = self.repairs.extract_if(.., |(at, _)| *at <= now);
+        let due = self.scheduled_undos.extract_if(.., |(at, _)| *at <= now);
         for (_, repair) in due.collect::<Vec<_>>() {
-            self.repair(repair)?;
+            self.undo_fault(repair)?;
         }
         Ok(())
     }
 
-    fn repair(&mut self, repair: Repair) -> Result<(), Box<dyn Error>> {
+    fn undo_fault(&mut self, repair: FaultUndo) -> Result<(), Box<dyn Error>> {
         match repair {
-            Repair::Start(id) if self.voters.is_running(id)? => {
-                if self.signalled.contains(&id) {
+            FaultUndo::Start(id) if self.voters.is_running(id)? => {
+                if self.exiting_voters.contains(&id) {
                     // The process has not exited yet.
-                    self.repair_in(PAUSE, Repair::Start(id));
+                    self.schedule_undo(EXIT_POLL_INTERVAL, FaultUndo::Start(id));
                 }
             }
-            Repair::Start(id) => {
-                self.examine(id)?;
+            FaultUndo::Start(id) => {
+                self.check_stopped_voter_log(id)?;
                 self.start(id)?;
             }
-            Repair::Continue(id) if self.voters.is_running(id)? => {
+            FaultUndo::Continue(id) if self.voters.is_running(id)? => {
                 self.voters.signal(id, Signal::CONT)?;
             }
-            Repair::Continue(_) => {}
-            Repair::Free(ways) => {
+            FaultUndo::Continue(_) => {}
+            FaultUndo::Free(ways) => {
                 for (from, to) in ways {
                     self.voters.network().set_way(from, to, Way::default());
                 }
@@ -225,11 +225,11 @@ impl Operator {
     }
 
     /// Reports a violation if a voter has exited without being signalled.
-    fn check_exit(&mut self, id: NodeId) -> Result<(), Box<dyn Error>> {
+    fn check_unexpected_exit(&mut self, id: NodeId) -> Result<(), Box<dyn Error>> {
         let Some(status) = self.voters.ended(id)? else {
             return Ok(());
         };
-        if !self.signalled.contains(&id) {
+        if !self.exiting_voters.contains(&id) {
             let messages = std::fs::read_to_string(self.voters.messages(id))?;
             let last = messages.lines().last().unwrap_or("it left no message");
             let what = format!("voter {id} stopped unexpectedly ({status}): {last}");
@@ -239,11 +239,11 @@ impl Operator {
     }
 
     /// Reads the log of a stopped voter and passes it to the checkers.
-    fn examine(&mut self, id: NodeId) -> Result<LogCopy, Box<dyn Error>> {
+    fn check_stopped_voter_log(&mut self, id: NodeId) -> Result<LogCopy, Box<dyn Error>> {
         match read_log(id, &self.voters.log_dir(id))? {
             Ok(log) => {
-                if self.examined.insert(id) {
-                    self.verifier.on_stopped(id, &log);
+                if self.voters_with_checked_log.insert(id) {
+                    self.verifier.check_stopped_voter(id, &log);
                 }
                 Ok(log)
             }
@@ -257,54 +257,57 @@ impl Operator {
     /// Reverts all active faults.
     pub(super) fn heal(&mut self) -> Result<(), Box<dyn Error>> {
         self.voters.network().heal();
-        for (_, repair) in std::mem::take(&mut self.repairs) {
-            self.repair(repair)?;
+        for (_, repair) in std::mem::take(&mut self.scheduled_undos) {
+            self.undo_fault(repair)?;
         }
         Ok(())
     }
 
     /// Returns whether all faults are reverted and all signalled voters have been restarted.
     pub(super) fn is_healed(&self) -> bool {
-        self.repairs.is_empty() && self.signalled.is_empty()
+        self.scheduled_undos.is_empty() && self.exiting_voters.is_empty()
     }
 
     /// Stops all voters with `signal` and returns their logs.
-    pub(super) fn end_all(
+    pub(super) fn stop_all_and_read_logs(
         &mut self,
         signal: Signal,
     ) -> Result<BTreeMap<NodeId, LogCopy>, Box<dyn Error>> {
-        self.repairs.clear();
-        for id in self.ids() {
-            self.end(id, signal)?;
+        self.scheduled_undos.clear();
+        for id in self.voter_ids() {
+            self.send_exit_signal(id, signal)?;
         }
         let deadline = Instant::now() + EXIT_TIMEOUT;
-        for id in self.ids() {
+        for id in self.voter_ids() {
             while self.voters.is_running(id)? {
                 if Instant::now() > deadline {
                     return Err(format!("voter {id} does not stop within {EXIT_TIMEOUT:?}").into());
                 }
-                sleep(PAUSE);
+                sleep(EXIT_POLL_INTERVAL);
             }
         }
-        let logs = self.ids().into_iter().map(|id| Ok((id, self.examine(id)?)));
+        let logs = self
+            .voter_ids()
+            .into_iter()
+            .map(|id| Ok((id, self.check_stopped_voter_log(id)?)));
         logs.collect()
     }
 
     /// Kills and restarts all voters. The first call copies their logs, and later calls roll the
     /// logs back to those copies. No quorum survives this loss of flushed data, so the checkers
     /// must report it.
-    pub(super) fn forget(&mut self) -> Result<(), Box<dyn Error>> {
-        self.end_all(Signal::KILL)?;
-        for id in self.ids() {
+    pub(super) fn inject_flushed_data_loss(&mut self) -> Result<(), Box<dyn Error>> {
+        self.stop_all_and_read_logs(Signal::KILL)?;
+        for id in self.voter_ids() {
             let dir = self.voters.log_dir(id);
             let copies = dir.with_extension("copy");
-            if self.is_copied {
+            if self.has_copied_logs {
                 roll_back_log(&dir, &copies)?;
             } else {
                 copy_log(&dir, &copies)?;
             }
         }
-        self.is_copied = true;
+        self.has_copied_logs = true;
         self.start_all()
     }
 }

@@ -24,37 +24,37 @@ const CHECK_QUORUM_TIMEOUT_MS: u64 = 3_000;
 
 /// Counts of checked observations, which show that a run has exercised the checkers.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct ObservationCounts {
     /// The number of acknowledged batches.
-    pub(super) acknowledged: u64,
+    pub(super) acknowledged_batches: u64,
     /// The number of batches returned to readers.
-    pub(super) shown: u64,
+    pub(super) batches_read: u64,
     /// The number of Fetch responses whose high watermark was checked.
-    pub(super) ends: u64,
+    pub(super) high_watermarks_checked: u64,
     /// The number of votes observed.
     pub(super) votes: u64,
     /// The number of epochs that had a leader.
-    pub(super) leaders: u64,
+    pub(super) epochs_with_leader: u64,
     /// The number of logs read from the disks of stopped voters.
-    pub(super) logs: u64,
+    pub(super) logs_checked: u64,
 }
 
 /// The state of all checkers, and the first violation found.
 #[derive(Default)]
 struct CheckerState {
     first_violation: Option<Violation>,
-    seen: Seen,
-    leaders: Leaders,
+    observation_counts: ObservationCounts,
+    election_safety: Leaders,
     votes: Votes,
-    contents: Contents,
-    committed: Committed,
-    acknowledged: Acknowledged,
-    history: History,
-    leaderships: Leaderships,
+    log_matching: Contents,
+    committed_log: Committed,
+    acknowledgements: Acknowledged,
+    linearizability: History,
+    leader_step_down: Leaderships,
     /// The fetch offset and last fetched epoch from each voter's latest Fetch.
-    fetched: BTreeMap<NodeId, (Offset, Epoch)>,
+    last_fetch_positions: BTreeMap<NodeId, (Offset, Epoch)>,
     /// The batches returned to readers since the logs were last compared.
-    shown: Vec<(NodeId, Entry)>,
+    batches_served_to_readers: Vec<(NodeId, Entry)>,
     /// The ids and content hashes of batches that were acknowledged without an offset.
     acknowledged_without_offset: Vec<(OpId, u64)>,
     /// The highest end offset that any client has seen committed.
@@ -63,38 +63,38 @@ struct CheckerState {
 
 /// A thread-safe wrapper around the checkers.
 pub(super) struct Verifier {
-    start: time::Instant,
-    voters: usize,
+    started_at: time::Instant,
+    voter_count: usize,
     state: Mutex<CheckerState>,
     /// Directories of the voters' logs.
-    dirs: OnceLock<BTreeMap<NodeId, PathBuf>>,
+    log_dirs: OnceLock<BTreeMap<NodeId, PathBuf>>,
 }
 
 impl Verifier {
-    pub(super) fn new(voters: usize) -> Self {
+    pub(super) fn new(voter_count: usize) -> Self {
         Self {
-            start: time::Instant::now(),
-            voters,
+            started_at: time::Instant::now(),
+            voter_count,
             state: Mutex::default(),
-            dirs: OnceLock::new(),
+            log_dirs: OnceLock::new(),
         }
     }
 
     /// Sets the voters' log directories. Must be called once, before any voter starts.
     pub(super) fn set_log_dirs(&self, dirs: BTreeMap<NodeId, PathBuf>) {
-        self.dirs.set(dirs).expect("said once");
+        self.log_dirs.set(dirs).expect("said once");
     }
 
     /// Returns the time since the run started.
     pub(super) fn now(&self) -> Nanos {
-        u64::try_from(self.start.elapsed().as_nanos()).expect("a run of less than centuries")
+        u64::try_from(self.started_at.elapsed().as_nanos()).expect("a run of less than centuries")
     }
 
     fn state(&self) -> MutexGuard<'_, CheckerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn check(&self, look: impl FnOnce(&mut CheckerState) -> Result<(), Violation>) {
+    fn run_check(&self, look: impl FnOnce(&mut CheckerState) -> Result<(), Violation>) {
         let mut state = self.state();
         if let Err(violation) = look(&mut state) {
             state.first_violation.get_or_insert(violation);
@@ -106,29 +106,29 @@ impl Verifier {
         self.state().first_violation.clone().map_or(Ok(()), Err)
     }
 
-    pub(super) fn seen(&self) -> Seen {
-        self.state().seen
+    pub(super) fn observation_counts(&self) -> ObservationCounts {
+        self.state().observation_counts
     }
 
     /// Records a violation that the caller has detected itself.
     pub(super) fn report_violation(&self, violation: Violation) {
-        self.check(|_| Err(violation));
+        self.run_check(|_| Err(violation));
     }
 
     /// Records the first attempt to send a batch. Must not be called for retries.
-    pub(super) fn on_sent(&self, produced: &Produced, is_idempotent: bool) {
+    pub(super) fn on_batch_sent(&self, produced: &Produced, is_idempotent: bool) {
         let now = self.now();
-        self.check(|state| {
+        self.run_check(|state| {
             let op = produced.op;
             let content = produced.content;
             if is_idempotent {
                 state
-                    .acknowledged
+                    .acknowledgements
                     .on_sent_in_order(op, content, produced.client);
             } else {
-                state.acknowledged.on_sent(op, content);
+                state.acknowledgements.on_sent(op, content);
             }
-            state.history.on_sent(now, content);
+            state.linearizability.on_sent(now, content);
             Ok(())
         });
     }
@@ -136,8 +136,8 @@ impl Verifier {
     /// Records that a batch was acknowledged, with its offset if one was reported.
     pub(super) fn on_acknowledged(&self, produced: &Produced, offset: Option<Offset>) {
         let now = self.now();
-        self.check(|state| {
-            state.seen.acknowledged += 1;
+        self.run_check(|state| {
+            state.observation_counts.acknowledged_batches += 1;
             let Some(offset) = offset else {
                 state
                     .acknowledged_without_offset
@@ -145,9 +145,9 @@ impl Verifier {
                 return Ok(());
             };
             state
-                .acknowledged
+                .acknowledgements
                 .on_told(produced.op, produced.content, offset);
-            state.history.on_known(now, offset);
+            state.linearizability.on_known(now, offset);
             state.observed_commit_end = state
                 .observed_commit_end
                 .max(Offset(offset.0 + i64::from(produced.records)));
@@ -173,11 +173,11 @@ impl Verifier {
         let now = self.now();
         let records: Bytes = response.records.concat().into();
         let mut end = from;
-        self.check(|state| {
+        self.run_check(|state| {
             if response.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
                 return Err(Violation::ReaderThrownOut { node, offset: from });
             }
-            state.seen.ends += 1;
+            state.observation_counts.high_watermarks_checked += 1;
             if response.high_watermark < known {
                 let end = response.high_watermark;
                 return Err(Violation::StaleEnd { node, end, known });
@@ -191,9 +191,9 @@ impl Verifier {
                     });
                 }
                 end = entry.end;
-                state.shown.push((node, entry));
-                state.seen.shown += 1;
-                state.history.on_known(now, entry.base);
+                state.batches_served_to_readers.push((node, entry));
+                state.observation_counts.batches_read += 1;
+                state.linearizability.on_known(now, entry.base);
             }
             state.observed_commit_end = state.observed_commit_end.max(end);
             Ok(())
@@ -202,13 +202,13 @@ impl Verifier {
     }
 
     /// Records that `node` claimed to lead `epoch` in response to a request sent at time `asked`.
-    pub(super) fn on_leads(&self, node: NodeId, epoch: Epoch, asked: Nanos) {
-        let others_needed = self.voters / 2;
-        self.check(|state| {
-            let is_new = state.leaders.on_leader(node, epoch)?;
-            state.seen.leaders += u64::from(is_new);
-            state.leaderships.on_leads(
-                instant(asked),
+    pub(super) fn on_leadership_claimed(&self, node: NodeId, epoch: Epoch, asked: Nanos) {
+        let others_needed = self.voter_count / 2;
+        self.run_check(|state| {
+            let is_new = state.election_safety.on_leader(node, epoch)?;
+            state.observation_counts.epochs_with_leader += u64::from(is_new);
+            state.leader_step_down.on_leads(
+                nanos_to_instant(asked),
                 node,
                 epoch,
                 others_needed,
@@ -218,15 +218,15 @@ impl Verifier {
     }
 
     /// Checks the log and the election state on the disk of a stopped voter.
-    pub(super) fn on_stopped(&self, node: NodeId, log: &LogCopy) {
-        self.check_election(node);
-        self.check(|state| {
-            state.seen.logs += 1;
-            state.leaderships.on_stopped(node);
+    pub(super) fn check_stopped_voter(&self, node: NodeId, log: &LogCopy) {
+        self.check_stored_election_state(node);
+        self.run_check(|state| {
+            state.observation_counts.logs_checked += 1;
+            state.leader_step_down.on_stopped(node);
             for batch in log.entries() {
-                state.contents.on_batch(node, *batch)?;
+                state.log_matching.on_batch(node, *batch)?;
             }
-            match state.fetched.remove(&node) {
+            match state.last_fetch_positions.remove(&node) {
                 Some((end, epoch)) => {
                     DurableLog::found(node, log.clone()).on_acknowledge(end, epoch)
                 }
@@ -237,7 +237,7 @@ impl Verifier {
 
     /// Runs the final checks on the voters' logs, after all voters have caught up and stopped.
     pub(super) fn check_final_logs(&self, logs: &BTreeMap<NodeId, LogCopy>) {
-        self.check(|state| {
+        self.run_check(|state| {
             let disks = logs
                 .iter()
                 .map(|(node, log)| DurableLog::found(*node, log.clone()));
@@ -245,32 +245,32 @@ impl Verifier {
             for (&node, log) in logs {
                 let epoch = log.entries().last().map_or(Epoch(0), |batch| batch.epoch);
                 state
-                    .committed
+                    .committed_log
                     .on_commit(node, epoch, log.end(), log, disks.iter())?;
-                state.committed.on_stopped(node);
+                state.committed_log.on_stopped(node);
             }
             for (&node, log) in logs {
-                state.committed.on_final(node, log)?;
+                state.committed_log.on_final(node, log)?;
             }
-            let committed = state.committed.log();
+            let committed = state.committed_log.log();
             for (op, content) in state.acknowledged_without_offset.drain(..) {
                 let offset = committed.offset_of(content);
                 let offset = offset.ok_or(Violation::AcknowledgedNowhere { op })?;
-                state.acknowledged.on_told(op, content, offset);
+                state.acknowledgements.on_told(op, content, offset);
             }
-            for (node, entry) in state.shown.drain(..) {
-                state.committed.on_shown(node, entry)?;
+            for (node, entry) in state.batches_served_to_readers.drain(..) {
+                state.committed_log.on_shown(node, entry)?;
             }
-            state.acknowledged.on_final(committed)?;
-            state.history.on_final(committed)
+            state.acknowledgements.on_final(committed)?;
+            state.linearizability.on_final(committed)
         });
     }
 
     /// Reads and checks the election state on the disk of a running or stopped voter.
-    fn check_election(&self, node: NodeId) {
-        let dir = self.dirs.get().and_then(|dirs| dirs.get(&node));
+    fn check_stored_election_state(&self, node: NodeId) {
+        let dir = self.log_dirs.get().and_then(|dirs| dirs.get(&node));
         let dir = dir.expect("a voter with a directory");
-        self.check(|state| {
+        self.run_check(|state| {
             // Read under the lock, so that the checker sees the states in chronological order.
             match read_quorum_state(&FileDisk, dir) {
                 Ok(Some(election)) => state.votes.on_seen(node, election),
@@ -285,9 +285,9 @@ impl Verifier {
 
     /// Checks a vote that `voter` has announced for `candidate`.
     fn on_vote(&self, voter: NodeId, candidate: NodeId, epoch: Epoch) {
-        self.check_election(voter);
-        self.check(|state| {
-            state.seen.votes += 1;
+        self.check_stored_election_state(voter);
+        self.run_check(|state| {
+            state.observation_counts.votes += 1;
             state.votes.on_told(voter, epoch, candidate)
         });
     }
@@ -307,21 +307,21 @@ impl Witness for Verifier {
                 for partition in partitions {
                     let leader = partition.leader_id;
                     let epoch = partition.leader_epoch;
-                    self.check(|state| {
-                        let is_new = state.leaders.on_leader(leader, epoch)?;
-                        state.seen.leaders += u64::from(is_new);
+                    self.run_check(|state| {
+                        let is_new = state.election_safety.on_leader(leader, epoch)?;
+                        state.observation_counts.epochs_with_leader += u64::from(is_new);
                         Ok(())
                     });
                 }
             }
             ApiRequest::Fetch(request) => {
-                let now = instant(self.now());
+                let now = nanos_to_instant(self.now());
                 let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
                 for partition in partitions {
                     let position = (partition.fetch_offset, partition.last_fetched_epoch);
                     let mut state = self.state();
-                    state.fetched.insert(from, position);
-                    state.leaderships.on_fetch(now, to, from);
+                    state.last_fetch_positions.insert(from, position);
+                    state.leader_step_down.on_fetch(now, to, from);
                 }
             }
             _ => {}
@@ -345,7 +345,7 @@ impl Witness for Verifier {
                 if partitions.any(|partition| partition.diverging_epoch.epoch >= Epoch(0)) {
                     // The follower will truncate its log, so its acknowledged position no longer
                     // applies.
-                    self.state().fetched.remove(&to);
+                    self.state().last_fetch_positions.remove(&to);
                 }
             }
             _ => {}
@@ -367,6 +367,6 @@ fn vote_request_epoch(request: &ApiRequest) -> Option<Epoch> {
     (!partition.pre_vote).then_some(partition.replica_epoch)
 }
 
-fn instant(at: Nanos) -> Instant {
+fn nanos_to_instant(at: Nanos) -> Instant {
     Instant::default().plus_ms(at / MS)
 }

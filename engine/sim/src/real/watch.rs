@@ -1,6 +1,6 @@
 //! Polls every voter with DescribeQuorum to track leadership and replication progress.
 
-use super::clients::Server;
+use super::clients::NodeIdAndPort;
 use super::verifier::Verifier;
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{NodeId, Offset};
@@ -16,33 +16,33 @@ use std::time::{Duration, Instant};
 /// The interval between polls of a voter.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The request timeout of a poll.
-const TIMEOUT: Duration = Duration::from_millis(300);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(300);
 /// The age after which a response is considered stale.
-const STALE_AFTER: Duration = Duration::from_millis(500);
+const RESPONSE_AGE_MAX: Duration = Duration::from_millis(500);
 
 /// The latest response from each voter that claims to lead, with its arrival time.
-type Claims = Mutex<BTreeMap<NodeId, (Instant, DescribeQuorumPartitionResponse)>>;
+type LeadershipClaims = Mutex<BTreeMap<NodeId, (Instant, DescribeQuorumPartitionResponse)>>;
 
 /// A handle to the polling threads, which stop when it is dropped.
-pub(super) struct Watch {
-    claims: Arc<Claims>,
-    stop: Arc<AtomicBool>,
+pub(super) struct LeaderMonitor {
+    leadership_claims: Arc<LeadershipClaims>,
+    should_stop: Arc<AtomicBool>,
 }
 
-impl Watch {
-    pub(super) fn start(servers: &[Server], verifier: &Arc<Verifier>) -> Self {
+impl LeaderMonitor {
+    pub(super) fn start(servers: &[NodeIdAndPort], verifier: &Arc<Verifier>) -> Self {
         let watch = Self {
-            claims: Arc::default(),
-            stop: Arc::default(),
+            leadership_claims: Arc::default(),
+            should_stop: Arc::default(),
         };
         for &(id, port) in servers {
-            let claims = Arc::clone(&watch.claims);
-            let stop = Arc::clone(&watch.stop);
+            let claims = Arc::clone(&watch.leadership_claims);
+            let stop = Arc::clone(&watch.should_stop);
             let verifier = Arc::clone(verifier);
             spawn(move || {
                 while !stop.load(Ordering::Acquire) {
                     // Errors are expected, because the voter may be dead or suspended.
-                    let _ = ask_on(id, port, &verifier, &claims, &stop);
+                    let _ = poll_describe_quorum(id, port, &verifier, &claims, &stop);
                     sleep(POLL_INTERVAL);
                 }
             });
@@ -52,8 +52,13 @@ impl Watch {
 
     /// Returns the response from the leader with the highest epoch, ignoring stale responses.
     pub(super) fn leader(&self) -> Option<DescribeQuorumPartitionResponse> {
-        let claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
-        let fresh = claims.values().filter(|(at, _)| at.elapsed() < STALE_AFTER);
+        let claims = self
+            .leadership_claims
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let fresh = claims
+            .values()
+            .filter(|(at, _)| at.elapsed() < RESPONSE_AGE_MAX);
         let newest = fresh.max_by_key(|(_, claim)| claim.leader_epoch);
         newest.map(|(_, claim)| claim.clone())
     }
@@ -69,21 +74,26 @@ impl Watch {
     }
 }
 
-impl Drop for Watch {
+impl Drop for LeaderMonitor {
     fn drop(&mut self) {
-        self.stop.store(true, Ordering::Release);
+        self.should_stop.store(true, Ordering::Release);
     }
 }
 
-fn ask_on(
+fn poll_describe_quorum(
     id: NodeId,
     port: u16,
     verifier: &Verifier,
-    claims: &Claims,
+    claims: &LeadershipClaims,
     stop: &AtomicBool,
 ) -> io::Result<()> {
-    let mut client =
-        BlockingClient::connect("127.0.0.1", port, "watch", TIMEOUT, &Default::default())?;
+    let mut client = BlockingClient::connect(
+        "127.0.0.1",
+        port,
+        "watch",
+        REQUEST_TIMEOUT,
+        &Default::default(),
+    )?;
     while !stop.load(Ordering::Acquire) {
         let asked = verifier.now();
         let claim = client
@@ -92,7 +102,7 @@ fn ask_on(
         let mut claims = claims.lock().unwrap_or_else(PoisonError::into_inner);
         match claim {
             Some(claim) => {
-                verifier.on_leads(id, claim.leader_epoch, asked);
+                verifier.on_leadership_claimed(id, claim.leader_epoch, asked);
                 claims.insert(id, (Instant::now(), claim));
             }
             None => {

@@ -10,12 +10,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// Schedules a power failure that lets exactly `operations - 1` more disk operations complete.
-pub(crate) fn arm_crash(disk: &SimDisk, operations: u64) {
+pub(crate) fn schedule_power_failure(disk: &SimDisk, operations: u64) {
     disk.crash_after(disk.operations() + operations - 1);
 }
 
 /// Schedules an I/O error for the n-th write or the n-th flush from now, where n is `operations`.
-pub(crate) fn arm_failure(disk: &SimDisk, operations: u64, rng: &mut Rng) {
+pub(crate) fn schedule_io_error(disk: &SimDisk, operations: u64, rng: &mut Rng) {
     if rng.chance(500) {
         disk.fail_flush(operations);
     } else {
@@ -24,7 +24,7 @@ pub(crate) fn arm_failure(disk: &SimDisk, operations: u64, rng: &mut Rng) {
 }
 
 /// Cancels all scheduled disk faults and removes the space limit.
-pub(crate) fn disarm(disk: &SimDisk) {
+pub(crate) fn cancel_disk_faults(disk: &SimDisk) {
     const NEVER: u64 = u64::MAX / 2;
     if !disk.is_crashed() {
         disk.crash_after(NEVER);
@@ -41,7 +41,7 @@ pub(crate) fn cut_power(disk: &SimDisk, rng: &mut Rng) {
 }
 
 /// The magic bytes of the log writer's marks, which occupy the last blocks of a segment.
-const MARK: &[u8] = b"QRTMARK";
+const SEGMENT_MARK_MAGIC: &[u8] = b"QRTMARK";
 
 /// Returns the base offset and path of the newest segment.
 pub(crate) fn newest_segment(disk: &SimDisk) -> Option<(Offset, PathBuf)> {
@@ -59,18 +59,18 @@ pub(crate) fn has_space_for_votes(disk: &SimDisk) -> bool {
 }
 
 /// Returns whether a segment contains only zeros and the log writer's marks.
-pub(crate) fn is_blank(content: &[u8]) -> bool {
+pub(crate) fn is_segment_blank(content: &[u8]) -> bool {
     let mut blocks = content.chunks(BLOCK_BYTES);
-    blocks.all(|block| block.starts_with(MARK) || block.iter().all(|byte| *byte == 0))
+    blocks.all(|block| block.starts_with(SEGMENT_MARK_MAGIC) || block.iter().all(|byte| *byte == 0))
 }
 
 /// Fills `segment` with the data of the segment `before`, as if the file had been reused without
 /// zero-filling.
-pub(crate) fn recycle(disk: &SimDisk, before: &Path, segment: &Path) {
+pub(crate) fn fill_segment_with_stale_data(disk: &SimDisk, before: &Path, segment: &Path) {
     let old = disk.content(before).unwrap_or_default();
     disk.edit(segment, |content| {
         let blocks = content.chunks_mut(BLOCK_BYTES).zip(old.chunks(BLOCK_BYTES));
-        for (block, old) in blocks.filter(|(block, _)| !block.starts_with(MARK)) {
+        for (block, old) in blocks.filter(|(block, _)| !block.starts_with(SEGMENT_MARK_MAGIC)) {
             let bytes = block.len().min(old.len());
             block[..bytes].copy_from_slice(&old[..bytes]);
         }
@@ -88,7 +88,7 @@ mod tests {
         let dir = Path::new("/d");
         disk.create_dir_all(dir).unwrap();
         let file = disk.open(&dir.join("f"), OpenMode::Create).unwrap();
-        arm_crash(&disk, 2);
+        schedule_power_failure(&disk, 2);
         assert!(file.write_at(b"a", 0).is_ok());
         assert!(file.write_at(b"b", 1).is_err());
         assert!(disk.is_crashed());
@@ -102,9 +102,9 @@ mod tests {
         let dir = Path::new("/d");
         disk.create_dir_all(dir).unwrap();
         let file = disk.open(&dir.join("f"), OpenMode::Create).unwrap();
-        arm_crash(&disk, 1);
-        arm_failure(&disk, 1, &mut Rng::new(1));
-        disarm(&disk);
+        schedule_power_failure(&disk, 1);
+        schedule_io_error(&disk, 1, &mut Rng::new(1));
+        cancel_disk_faults(&disk);
         assert!(file.write_at(b"a", 0).is_ok());
         assert!(file.sync_data().is_ok());
     }

@@ -9,16 +9,20 @@
 use crate::checkers::Violation;
 use crate::faults::plan::Phase;
 use crate::mutant::Mutant;
-use crate::world::disk::{has_space_for_votes, is_blank, newest_segment, recycle};
-use crate::world::node::GroupStep;
-use crate::world::node::{GroupInFlight, Input, ROLL, Running, Task};
+use crate::world::disk::{
+    fill_segment_with_stale_data, has_space_for_votes, is_segment_blank, newest_segment,
+};
+use crate::world::node::WriteGroupStep;
+use crate::world::node::{
+    BackgroundTask, Input, RunningNode, SEGMENT_ROLL_JOB_NAME, WriteGroupInFlight,
+};
 use crate::world::queue::{MS, Nanos};
-use crate::world::setup::{id_of, log_dir};
+use crate::world::setup::{log_dir, node_index_to_id};
 use crate::world::{Event, World};
 use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    DiskFile, GroupIo, Io, ZeroFill, is_no_room, write_history, write_quorum_state,
+    DiskFile, GroupIo, Io, ZeroFillPolicy, is_no_room, write_history, write_quorum_state,
     write_quorum_state_without_voters, write_voter_holders,
 };
 use std::io;
@@ -26,29 +30,34 @@ use std::path::Path;
 
 /// The probability, per mille, that a group's writes and flush are separate events, so that faults
 /// can occur between them. Full and overlapping groups always run this way; the rest are atomic.
-const STEPWISE_PER_MILLE: u64 = 150;
+const SPLIT_IO_STEPS_PER_MILLE: u64 = 150;
 /// The number of steps of a write group: two writes, the flush and the completion.
-const GROUP_STEPS: u64 = 4;
+const STEPS_PER_WRITE_GROUP: u64 = 4;
 /// The latency multiplier of a slow disk.
-const SLOW_FACTOR: u64 = 20;
+const SLOW_DISK_LATENCY_FACTOR: u64 = 20;
 /// The delay between two steps of preallocating a segment.
-const PREPARE_PAUSE: Nanos = 2 * MS;
+const PREALLOCATION_STEP_DELAY: Nanos = 2 * MS;
 /// The zero-filling modes that the simulator cycles through. A real node chooses a mode from its
 /// measurements.
-const ZERO_FILL_MODES: [ZeroFill; 4] = [
-    ZeroFill::Write,
-    ZeroFill::Write,
-    ZeroFill::Yield,
-    ZeroFill::Skip,
+const ZERO_FILL_MODES: [ZeroFillPolicy; 4] = [
+    ZeroFillPolicy::Write,
+    ZeroFillPolicy::Write,
+    ZeroFillPolicy::Yield,
+    ZeroFillPolicy::Skip,
 ];
-const ZERO_FILL_PERIOD: Nanos = 700 * MS;
+const ZERO_FILL_MODE_DURATION: Nanos = 700 * MS;
 
-impl Running {
+impl RunningNode {
     /// Returns the slot of the in-flight write group that `step` applies to.
-    fn group_at(&mut self, step: GroupStep) -> &mut Option<Box<GroupInFlight>> {
+    fn write_group_for_step(
+        &mut self,
+        step: WriteGroupStep,
+    ) -> &mut Option<Box<WriteGroupInFlight>> {
         match step {
-            GroupStep::Flush | GroupStep::Report => &mut self.flushing,
-            GroupStep::All | GroupStep::FirstWrite | GroupStep::SecondWrite => &mut self.group,
+            WriteGroupStep::Flush | WriteGroupStep::Report => &mut self.group_being_flushed,
+            WriteGroupStep::All | WriteGroupStep::FirstWrite | WriteGroupStep::SecondWrite => {
+                &mut self.group_being_written
+            }
         }
     }
 }
@@ -60,50 +69,55 @@ impl World {
             _ => self.scenario.disk.healthy().next(&mut self.rng),
         };
         let disk = &mut self.nodes[node];
-        if disk.slow_until <= self.now {
+        if disk.slow_disk_until <= self.now {
             return delay;
         }
-        let delay = delay * SLOW_FACTOR;
-        disk.slow_io_ends_at = disk.slow_io_ends_at.max(self.now + GROUP_STEPS / 2 * delay);
+        let delay = delay * SLOW_DISK_LATENCY_FACTOR;
+        disk.slow_io_ends_at = disk
+            .slow_io_ends_at
+            .max(self.now + STEPS_PER_WRITE_GROUP / 2 * delay);
         delay
     }
 
     /// Starts all I/O that the log writer has ready, unless the member holds its group.
-    pub(crate) fn start_io(&mut self, node: usize, running: &mut Running) {
-        if running.member.held_until().is_some() {
-            return self.start_background(node, running);
+    pub(crate) fn start_io(&mut self, node: usize, running: &mut RunningNode) {
+        if running.member.write_hold_deadline().is_some() {
+            return self.start_background_task(node, running);
         }
         self.wait_for_space(running);
         // The seeds that detect the mutants were chosen with zero-filling always on.
         if self.scenario.mutant.is_none() {
-            let choice = (self.now / ZERO_FILL_PERIOD) as usize + node;
+            let choice = (self.now / ZERO_FILL_MODE_DURATION) as usize + node;
             running
-                .writer
-                .set_zero_fill(ZERO_FILL_MODES[choice % ZERO_FILL_MODES.len()]);
+                .log_writer
+                .set_zero_fill_policy(ZERO_FILL_MODES[choice % ZERO_FILL_MODES.len()]);
         }
         let incarnation = self.nodes[node].incarnation;
-        while let Some(io) = running.writer.poll() {
+        while let Some(io) = running.log_writer.poll() {
             match io {
                 Io::Group(io) => {
-                    assert!(running.group.is_none(), "one group is written at a time");
+                    assert!(
+                        running.group_being_written.is_none(),
+                        "one group is written at a time"
+                    );
                     // A write can overlap the previous flush only if it runs in separate steps.
-                    let overlaps = running.flushing.is_some();
+                    let overlaps = running.group_being_flushed.is_some();
                     self.stats.overlaps += u64::from(overlaps);
                     let is_full = io.data.len() >= self.scenario.group_bytes_max;
-                    running.group = Some(Box::new(GroupInFlight {
+                    running.group_being_written = Some(Box::new(WriteGroupInFlight {
                         io,
                         started_at: self.now,
-                        mark_first: self.rng.chance(500),
+                        writes_mark_before_data: self.rng.chance(500),
                         is_written: false,
                     }));
-                    let is_stepwise = self.rng.chance(STEPWISE_PER_MILLE);
+                    let is_stepwise = self.rng.chance(SPLIT_IO_STEPS_PER_MILLE);
                     let (step, steps) = if is_stepwise || overlaps || is_full {
-                        (GroupStep::FirstWrite, 1)
+                        (WriteGroupStep::FirstWrite, 1)
                     } else {
-                        (GroupStep::All, GROUP_STEPS)
+                        (WriteGroupStep::All, STEPS_PER_WRITE_GROUP)
                     };
                     let at = self.now + self.disk_delay(node) * steps / 2;
-                    self.queue.push(
+                    self.event_queue.push(
                         at,
                         Event::Group {
                             node,
@@ -112,43 +126,52 @@ impl World {
                         },
                     );
                 }
-                Io::Job(job) if job.is_prepare() => running.background.prepare.push_back(job),
-                Io::Job(job) => running.background.tasks.push_back(Task::Storage(job)),
+                Io::Job(job) if job.is_prepare() => {
+                    running.background_thread.preallocation_jobs.push_back(job)
+                }
+                Io::Job(job) => running
+                    .background_thread
+                    .tasks
+                    .push_back(BackgroundTask::Storage(job)),
             }
         }
         // A real loop is sometimes too busy to fill the next group in advance.
         if self.rng.chance(700) {
-            running.writer.fill_next_group();
+            running.log_writer.fill_next_group();
         }
-        self.start_background(node, running);
+        self.start_background_task(node, running);
     }
 
-    fn wait_for_space(&mut self, running: &mut Running) {
-        if !running.writer.waits_for_room() {
+    fn wait_for_space(&mut self, running: &mut RunningNode) {
+        if !running.log_writer.waits_for_room() {
             running.full_disk_retry_at = None;
         } else if running.full_disk_retry_at.is_some_and(|at| at <= self.now) {
             running.full_disk_retry_at = None;
-            running.writer.try_again();
+            running.log_writer.try_again();
         } else if running.full_disk_retry_at.is_none() {
             running.full_disk_retry_at = Some(self.now + FULL_DISK_RETRY_MS * MS);
         }
     }
 
     /// Starts the next background task, if there is one and the thread is idle.
-    fn start_background(&mut self, node: usize, running: &mut Running) {
-        if running.background.is_busy() {
+    fn start_background_task(&mut self, node: usize, running: &mut RunningNode) {
+        if running.background_thread.is_busy() {
             return;
         }
         let mut at = self.now + self.disk_delay(node);
-        let mut next = running.background.tasks.pop_front();
+        let mut next = running.background_thread.tasks.pop_front();
         if next.is_none() {
-            next = running.background.prepare.pop_front().map(Task::Storage);
-            at += PREPARE_PAUSE;
+            next = running
+                .background_thread
+                .preallocation_jobs
+                .pop_front()
+                .map(BackgroundTask::Storage);
+            at += PREALLOCATION_STEP_DELAY;
         }
         // This mutant is detectable only if persisting a vote is slow.
         let has_slow_votes =
             self.scenario.has_slow_votes || self.scenario.mutant == Some(Mutant::SlowVotesIgnored);
-        if matches!(next, Some(Task::PersistElection { .. })) && has_slow_votes {
+        if matches!(next, Some(BackgroundTask::PersistElection { .. })) && has_slow_votes {
             // In some runs, the three writes of an election always outlast the election timeout.
             let (least, most) = if self.scenario.seed.is_multiple_of(5) {
                 (4, 7)
@@ -159,9 +182,9 @@ impl World {
             at += self.rng.between(least * tenth, most * tenth);
         }
         if next.is_some() {
-            running.background.current = next;
+            running.background_thread.current_task = next;
             let incarnation = self.nodes[node].incarnation;
-            self.queue.push(
+            self.event_queue.push(
                 at,
                 Event::Background {
                     node,
@@ -172,59 +195,61 @@ impl World {
         }
     }
 
-    pub(crate) fn on_group_step(
+    pub(crate) fn on_write_group_step(
         &mut self,
         node: usize,
         incarnation: u64,
-        step: GroupStep,
+        step: WriteGroupStep,
     ) -> Result<(), Violation> {
         if self.nodes[node].incarnation != incarnation {
             return Ok(());
         }
-        let Some(running) = &mut self.nodes[node].running else {
+        let Some(running) = &mut self.nodes[node].running_state else {
             return Ok(());
         };
         // A disk error has discarded the in-flight groups.
-        let Some(mut group) = running.group_at(step).take() else {
+        let Some(mut group) = running.write_group_for_step(step).take() else {
             return Ok(());
         };
-        let mark_first = group.mark_first;
+        let mark_first = group.writes_mark_before_data;
         let done = match step {
-            GroupStep::All => {
-                let written = write(&group.io, false).and_then(|()| write(&group.io, true));
+            WriteGroupStep::All => {
+                let written = write_group_data_or_mark(&group.io, false)
+                    .and_then(|()| write_group_data_or_mark(&group.io, true));
                 match written {
                     Ok(()) => self.flush(node, &group.io)?.map(|()| None),
                     Err(error) => Err(error),
                 }
             }
-            GroupStep::FirstWrite => {
-                write(&group.io, mark_first).map(|()| Some(GroupStep::SecondWrite))
-            }
-            GroupStep::SecondWrite => {
-                write(&group.io, !mark_first).map(|()| Some(GroupStep::Flush))
-            }
-            GroupStep::Flush => self
+            WriteGroupStep::FirstWrite => write_group_data_or_mark(&group.io, mark_first)
+                .map(|()| Some(WriteGroupStep::SecondWrite)),
+            WriteGroupStep::SecondWrite => write_group_data_or_mark(&group.io, !mark_first)
+                .map(|()| Some(WriteGroupStep::Flush)),
+            WriteGroupStep::Flush => self
                 .flush(node, &group.io)?
-                .map(|()| Some(GroupStep::Report)),
-            GroupStep::Report => Ok(None),
+                .map(|()| Some(WriteGroupStep::Report)),
+            WriteGroupStep::Report => Ok(None),
         };
-        let running = self.nodes[node].running.as_mut().expect("it still runs");
+        let running = self.nodes[node]
+            .running_state
+            .as_mut()
+            .expect("it still runs");
         match done {
-            Ok(Some(GroupStep::Flush)) => {
+            Ok(Some(WriteGroupStep::Flush)) => {
                 group.is_written = true;
-                running.group = Some(group);
-                self.flush_next(node);
+                running.group_being_written = Some(group);
+                self.begin_flush_and_next_io(node);
             }
             Ok(Some(step)) => {
-                *running.group_at(step) = Some(group);
-                self.next_step(node, step);
+                *running.write_group_for_step(step) = Some(group);
+                self.schedule_write_group_step(node, step);
             }
             Ok(None) => {
                 let result = Ok(());
-                self.deliver(node, Input::GroupDone { group, result });
+                self.deliver_input(node, Input::GroupDone { group, result });
             }
             Err(error) => {
-                (running.group, running.flushing) = (None, None);
+                (running.group_being_written, running.group_being_flushed) = (None, None);
                 let result = Err(error);
                 self.on_disk_error(node, Input::GroupDone { group, result });
             }
@@ -232,10 +257,10 @@ impl World {
         Ok(())
     }
 
-    fn next_step(&mut self, node: usize, step: GroupStep) {
+    fn schedule_write_group_step(&mut self, node: usize, step: WriteGroupStep) {
         let incarnation = self.nodes[node].incarnation;
         let at = self.now + self.disk_delay(node) / 2;
-        self.queue.push(
+        self.event_queue.push(
             at,
             Event::Group {
                 node,
@@ -247,28 +272,30 @@ impl World {
 
     /// Starts flushing the written group unless the previous flush is still running, and then
     /// starts the writer's next I/O.
-    fn flush_next(&mut self, node: usize) {
-        let Some(mut running) = self.nodes[node].running.take() else {
+    fn begin_flush_and_next_io(&mut self, node: usize) {
+        let Some(mut running) = self.nodes[node].running_state.take() else {
             return;
         };
-        if self.begin_flush(node, &mut running) && running.keeps_running() {
+        if self.begin_flush(node, &mut running) && running.is_alive() {
             self.start_io(node, &mut running);
         }
-        self.nodes[node].running = Some(running);
+        self.nodes[node].running_state = Some(running);
     }
 
     /// Starts flushing the written group unless the previous flush is still running. Returns
     /// whether the next group can be written, which is left to the caller.
-    pub(crate) fn begin_flush(&mut self, node: usize, running: &mut Running) -> bool {
-        if running.flushing.is_none()
-            && let Some(group) = running.group.take_if(|group| group.is_written)
+    pub(crate) fn begin_flush(&mut self, node: usize, running: &mut RunningNode) -> bool {
+        if running.group_being_flushed.is_none()
+            && let Some(group) = running
+                .group_being_written
+                .take_if(|group| group.is_written)
         {
-            running.flushing = Some(group);
-            self.next_step(node, GroupStep::Flush);
+            running.group_being_flushed = Some(group);
+            self.schedule_write_group_step(node, WriteGroupStep::Flush);
         }
-        let is_written = running.group.is_none();
+        let is_written = running.group_being_written.is_none();
         if is_written {
-            running.writer.on_group_written();
+            running.log_writer.on_group_written();
         }
         is_written
     }
@@ -281,14 +308,16 @@ impl World {
             io.file.sync_data()
         };
         if result.is_ok() {
-            let running = self.nodes[node].running.as_mut();
-            let background = running.map(|running| &mut running.background);
+            let running = self.nodes[node].running_state.as_mut();
+            let background = running.map(|running| &mut running.background_thread);
             match background.filter(|background| background.is_rename_pending()) {
-                Some(background) => background.awaiting_segment_rename = Some(io.data.to_vec()),
-                None => self.checkers.logs[node].on_flush(&io.data)?,
+                Some(background) => {
+                    background.data_awaiting_segment_rename = Some(io.data.to_vec())
+                }
+                None => self.checkers.durability_by_node[node].on_flush(&io.data)?,
             }
         }
-        self.trace.note(
+        self.trace.record_event(
             self.now,
             node,
             "has flushed its segment from byte {a} on",
@@ -298,7 +327,7 @@ impl World {
         Ok(result)
     }
 
-    pub(crate) fn on_background(
+    pub(crate) fn on_background_task_event(
         &mut self,
         node: usize,
         incarnation: u64,
@@ -307,35 +336,47 @@ impl World {
         if self.nodes[node].incarnation != incarnation {
             return Ok(());
         }
-        let Some(mut running) = self.nodes[node].running.take() else {
+        let Some(mut running) = self.nodes[node].running_state.take() else {
             return Ok(());
         };
         if is_done {
-            let result = running.background.result.take().expect("a task is done");
-            self.start_background(node, &mut running);
-            self.nodes[node].running = Some(running);
-            self.deliver(node, result);
+            let result = running
+                .background_thread
+                .undelivered_result
+                .take()
+                .expect("a task is done");
+            self.start_background_task(node, &mut running);
+            self.nodes[node].running_state = Some(running);
+            self.deliver_input(node, result);
             return Ok(());
         }
-        let task = running.background.current.take().expect("a task is begun");
-        let is_roll = matches!(&task, Task::Storage(job) if job.name() == ROLL);
-        let result = self.carry_out_task(node, task)?;
+        let task = running
+            .background_thread
+            .current_task
+            .take()
+            .expect("a task is begun");
+        let is_roll =
+            matches!(&task, BackgroundTask::Storage(job) if job.name() == SEGMENT_ROLL_JOB_NAME);
+        let result = self.run_background_task(node, task)?;
         let is_done = matches!(&result, Input::JobDone(done) if done.is_ok());
-        running.background.has_roll_failed |= is_roll && !is_done;
+        running.background_thread.has_segment_roll_failed |= is_roll && !is_done;
         if is_roll
             && is_done
-            && let Some(data) = running.background.awaiting_segment_rename.take()
+            && let Some(data) = running
+                .background_thread
+                .data_awaiting_segment_rename
+                .take()
         {
-            self.checkers.logs[node].on_flush(&data)?;
+            self.checkers.durability_by_node[node].on_flush(&data)?;
         }
-        running.background.result = Some(result);
-        self.nodes[node].running = Some(running);
+        running.background_thread.undelivered_result = Some(result);
+        self.nodes[node].running_state = Some(running);
         if self.nodes[node].disk.is_crashed() {
-            self.crash_of_disk(node);
+            self.crash_on_power_failure(node);
             return Ok(());
         }
         let at = self.now + self.disk_delay(node) / 4;
-        self.queue.push(
+        self.event_queue.push(
             at,
             Event::Background {
                 node,
@@ -346,10 +387,14 @@ impl World {
         Ok(())
     }
 
-    fn carry_out_task(&mut self, node: usize, task: Task) -> Result<Input, Violation> {
+    fn run_background_task(
+        &mut self,
+        node: usize,
+        task: BackgroundTask,
+    ) -> Result<Input, Violation> {
         let disk = &self.nodes[node].disk;
         Ok(match task {
-            Task::Storage(job) => {
+            BackgroundTask::Storage(job) => {
                 self.trace
                     .print_line(self.now, node, format_args!("disk: {}", job.name()));
                 let is_cut = job.name() == "truncate";
@@ -360,30 +405,30 @@ impl World {
                 }
                 Input::JobDone(Box::new(done))
             }
-            Task::Read { id, plan } => {
+            BackgroundTask::Read { id, plan } => {
                 self.stats.disk_reads += 1;
                 Input::ReadDone {
                     id,
                     result: plan.run(disk),
                 }
             }
-            Task::ReadSnapshot { id, read } => Input::ReadDone {
+            BackgroundTask::ReadSnapshot { id, read } => Input::ReadDone {
                 id,
                 result: read.run(disk),
             },
-            Task::Snapshot(task) => self.carry_out_snapshot(node, task)?,
-            Task::Repair(repair) => self.carry_out_repair(node, repair)?,
-            Task::WriteHistory(write) => {
+            BackgroundTask::Snapshot(task) => self.run_snapshot_task(node, task)?,
+            BackgroundTask::Repair(repair) => self.run_segment_repair(node, repair)?,
+            BackgroundTask::WriteHistory(write) => {
                 Input::HistoryWritten(write_history(disk, &log_dir(), &write))
             }
-            Task::StoreHolders { version, holders } => {
+            BackgroundTask::StoreHolders { version, holders } => {
                 let own = self.nodes[node].node_config.replica.directory_id;
                 Input::HoldersStored {
                     version,
                     result: write_voter_holders(disk, &log_dir(), own, &holders),
                 }
             }
-            Task::PersistElection {
+            BackgroundTask::PersistElection {
                 seq,
                 election,
                 are_voters_logged,
@@ -401,22 +446,25 @@ impl World {
                     )
                 };
                 if result.as_ref().is_err_and(is_no_room) && has_space_for_votes(disk) {
-                    return Err(self.stuck(self.now, "a full disk has kept a node from voting"));
+                    return Err(self
+                        .liveness_violation(self.now, "a full disk has kept a node from voting"));
                 }
                 let is_ok = u64::from(result.is_ok());
                 let epoch = u64::from(election.epoch.0.unsigned_abs());
-                self.trace.note(
+                self.trace.record_event(
                     self.now,
                     node,
                     "persists its election of epoch {a}",
                     epoch,
                     is_ok,
                 );
-                if self.is_stray(node) && self.voters.are_logged {
+                if self.is_stray_process(node) && self.voter_sets.has_voters_in_log {
                     self.checkers.votes.on_candidate(election.epoch);
                 }
-                if result.is_ok() && !self.is_stray(node) {
-                    self.checkers.votes.on_persisted(id_of(node), election)?;
+                if result.is_ok() && !self.is_stray_process(node) {
+                    self.checkers
+                        .votes
+                        .on_persisted(node_index_to_id(node), election)?;
                 }
                 Input::Persisted { seq, result }
             }
@@ -429,20 +477,20 @@ impl World {
         let Some((base, path)) = newest_segment(disk) else {
             return Ok(());
         };
-        let end = self.checkers.logs[node].flushed().end();
+        let end = self.checkers.durability_by_node[node].flushed().end();
         if base != end {
             return Ok(());
         }
         if self.scenario.mutant == Some(Mutant::CutWithoutZeroing) {
-            recycle(disk, before, &path);
+            fill_segment_with_stale_data(disk, before, &path);
         }
         if disk
             .content(&path)
-            .is_some_and(|content| is_blank(&content))
+            .is_some_and(|content| is_segment_blank(&content))
         {
             return Ok(());
         }
-        let node = id_of(node);
+        let node = node_index_to_id(node);
         Err(Violation::NotZeroed { node, end })
     }
 
@@ -450,14 +498,14 @@ impl World {
     /// delivers the error to it.
     fn on_disk_error(&mut self, node: usize, input: Input) {
         if self.nodes[node].disk.is_crashed() {
-            self.crash_of_disk(node);
+            self.crash_on_power_failure(node);
         } else {
-            self.deliver(node, input);
+            self.deliver_input(node, input);
         }
     }
 }
 
-fn write(io: &GroupIo<SimDisk>, is_mark: bool) -> io::Result<()> {
+fn write_group_data_or_mark(io: &GroupIo<SimDisk>, is_mark: bool) -> io::Result<()> {
     let (buf, position) = if is_mark {
         (&io.mark, io.mark_position)
     } else {

@@ -5,13 +5,13 @@
 //! removes its repetitions, so a failing run can still be minimized.
 
 use crate::faults::plan::{Fault, Phase, Planned};
-use crate::holds::Holding;
-use crate::world::node::Running;
+use crate::holds::WriteGroupHoldMode;
+use crate::world::node::RunningNode;
 use crate::world::{Event, World};
 use quorate_raft::Instant;
 
 /// The faults that a hold may repeat. Each of them affects the leader at once.
-const FAULTS: [Fault; 5] = [
+const LEADER_FAULTS_DURING_HOLD: [Fault; 5] = [
     Fault::CrashLeader,
     Fault::ShutdownLeader,
     Fault::CutOffLeader,
@@ -19,60 +19,71 @@ const FAULTS: [Fault; 5] = [
     Fault::Transfer,
 ];
 /// The probability, per mille, that a hold repeats a fault.
-const FAULT_PER_MILLE: u64 = 50;
+const FAULT_DURING_HOLD_PER_MILLE: u64 = 50;
 /// The number of faults during holds after which a run repeats no more.
-const FAULTS_MAX: u64 = 2;
+const FAULTS_DURING_HOLDS_MAX: u64 = 2;
 
 impl World {
-    /// Applies the run's [`Holding`] to a node that has just started.
-    pub(crate) fn configure_hold(&mut self, node: usize) {
-        let running = self.nodes[node].running.as_mut().expect("it has started");
-        if self.holding != Holding::Off {
-            running.member.enable_group_hold();
+    /// Applies the run's [`WriteGroupHoldMode`] to a node that has just started.
+    pub(crate) fn configure_write_group_hold(&mut self, node: usize) {
+        let running = self.nodes[node]
+            .running_state
+            .as_mut()
+            .expect("it has started");
+        if self.group_hold_mode != WriteGroupHoldMode::Off {
+            running.member.enable_write_group_hold();
         }
-        if self.holding == Holding::NeverEnds {
-            running.member.never_end_holds();
+        if self.group_hold_mode == WriteGroupHoldMode::NeverEnds {
+            running.member.inject_endless_hold_bug();
         }
     }
 
-    pub(crate) fn is_holding(&self, node: usize) -> bool {
-        let running = self.nodes[node].running.as_ref();
-        running.is_some_and(|running| running.member.held_until().is_some())
+    pub(crate) fn is_holding_write_group(&self, node: usize) -> bool {
+        let running = self.nodes[node].running_state.as_ref();
+        running.is_some_and(|running| running.member.write_hold_deadline().is_some())
     }
 
     /// Records whether an iteration has begun or ended a hold. `before` is the deadline of the hold
     /// that was in progress at its start.
-    pub(crate) fn observe_hold(&mut self, node: usize, running: &Running, before: Option<Instant>) {
-        match (before, running.member.held_until()) {
+    pub(crate) fn update_group_hold_stats(
+        &mut self,
+        node: usize,
+        running: &RunningNode,
+        before: Option<Instant>,
+    ) {
+        match (before, running.member.write_hold_deadline()) {
             (None, Some(_)) => {
-                self.trace.note(self.now, node, "holds its group", 0, 0);
-                self.holds.begun += 1;
-                self.maybe_repeat_fault();
+                self.trace
+                    .record_event(self.now, node, "holds its group", 0, 0);
+                self.group_hold_stats.holds_started += 1;
+                self.maybe_inject_fault_during_hold();
             }
             (Some(deadline), None) => {
-                self.trace.note(self.now, node, "ends its hold", 0, 0);
-                self.holds.expired += u64::from(self.nodes[node].time_of(deadline) <= self.now);
+                self.trace
+                    .record_event(self.now, node, "ends its hold", 0, 0);
+                self.group_hold_stats.holds_timed_out +=
+                    u64::from(self.nodes[node].instant_to_sim_time(deadline) <= self.now);
             }
             _ => {}
         }
     }
 
-    fn maybe_repeat_fault(&mut self) {
+    fn maybe_inject_fault_during_hold(&mut self) {
         if self.phase != Phase::Faults
-            || self.holds.faults >= FAULTS_MAX
-            || !self.rng.chance(FAULT_PER_MILLE)
+            || self.group_hold_stats.faults_during_hold >= FAULTS_DURING_HOLDS_MAX
+            || !self.rng.chance(FAULT_DURING_HOLD_PER_MILLE)
         {
             return;
         }
         let mut candidates = self.scenario.faults.clone();
-        candidates.retain(|planned| FAULTS.contains(&planned.fault));
+        candidates.retain(|planned| LEADER_FAULTS_DURING_HOLD.contains(&planned.fault));
         if !candidates.is_empty() {
             let repeated = Planned {
                 at: self.now,
                 seed: self.rng.next_u64(),
                 ..self.rng.pick(&candidates)
             };
-            self.queue.push(self.now, Event::Fault(repeated));
+            self.event_queue.push(self.now, Event::Fault(repeated));
         }
     }
 }

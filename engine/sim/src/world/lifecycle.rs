@@ -2,15 +2,15 @@
 //! replaces lost disks by following the documented procedure.
 
 use crate::checkers::{DurableLog, Violation};
-use crate::clients::program::AgentInput;
+use crate::clients::program::StateMachineAgentInput;
 use crate::faults::plan::Phase;
 use crate::rng::Rng;
 use crate::scenario::FirstCommand;
-use crate::world::disk::{arm_crash, cut_power};
-use crate::world::network::Delivery;
-use crate::world::node::{Input, Loss, Node, StartError};
+use crate::world::disk::{cut_power, schedule_power_failure};
+use crate::world::network::DeliveryOutcome;
+use crate::world::node::{DiskLossState, Input, Node, StartError};
 use crate::world::queue::{MS, Nanos, S};
-use crate::world::setup::{NodeConfig, empty_disk, id_of};
+use crate::world::setup::{NodeConfig, empty_disk, node_index_to_id};
 use crate::world::{Event, World};
 use quorate_raft::{ReplicaDescription, ReplicaKey, RequestFailure};
 use quorate_state::Error;
@@ -19,24 +19,25 @@ use quorate_storage::sim_disk::SimDisk;
 use std::sync::Arc;
 
 /// The interval at which the operator checks whether a lost disk can be replaced.
-const OPERATOR_INTERVAL: Nanos = 200 * MS;
+const DISK_REPLACEMENT_POLL_INTERVAL: Nanos = 200 * MS;
 
 impl World {
     /// Schedules a node to start after a random delay in `low..=high`, unless a start is already
     /// scheduled.
-    pub(crate) fn start_later(&mut self, node: usize, low: Nanos, high: Nanos) {
-        if !std::mem::replace(&mut self.nodes[node].is_starting, true) {
+    pub(crate) fn schedule_node_start(&mut self, node: usize, low: Nanos, high: Nanos) {
+        if !std::mem::replace(&mut self.nodes[node].is_start_scheduled, true) {
             let at = self.now + self.rng.between(low, high);
-            self.queue.push(at, Event::Start(node));
+            self.event_queue.push(at, Event::Start(node));
         }
     }
 
-    pub(crate) fn start(&mut self, node: usize) -> Result<(), Violation> {
-        self.nodes[node].is_starting = false;
+    pub(crate) fn start_node(&mut self, node: usize) -> Result<(), Violation> {
+        self.nodes[node].is_start_scheduled = false;
         let place = &self.nodes[node];
-        let is_replaced = self.scenario.lone_voter() == Some(node) && self.is_stray_lasting();
-        if place.running.is_some()
-            || place.loss == Loss::Disk
+        let is_replaced = self.scenario.misconfigured_sole_voter() == Some(node)
+            && self.is_stray_process_long_lived();
+        if place.running_state.is_some()
+            || place.disk_loss_state == DiskLossState::Disk
             || place.outage.is_some()
             || is_replaced
         {
@@ -45,20 +46,21 @@ impl World {
         self.undo_damage(node);
         self.maybe_fail_while_starting(node);
         // Once the voter set is in the log, an operator may remove it from the configuration.
-        if self.voters.are_logged && self.has_voters_in_log(node) && self.rng.chance(300) {
+        if self.voter_sets.has_voters_in_log && self.has_voters_in_log(node) && self.rng.chance(300)
+        {
             self.nodes[node].node_config.voters.clear();
         }
-        self.read_addresses(node);
-        self.check_release(node);
+        self.refresh_configured_addresses(node);
+        self.cancel_incompatible_downgrade(node);
         let seed = self.rng.next_u64();
-        let id = id_of(node);
-        let known = self.checkers.logs[node].read_back();
+        let id = node_index_to_id(node);
+        let known = self.checkers.durability_by_node[node].read_back();
         let known_end = known.end();
-        let committed = self.checkers.committed.log();
+        let committed = self.checkers.committed_log.log();
         match self.nodes[node].start(self.now, &self.scenario, seed, known, committed) {
             Ok(found) => {
                 let (end, epoch) = (found.log.end(), found.election.epoch);
-                self.trace.note(
+                self.trace.record_event(
                     self.now,
                     node,
                     "starts with a log to {a}, in epoch {b}",
@@ -66,33 +68,33 @@ impl World {
                     epoch.0 as u64,
                 );
                 self.stats.starts += 1;
-                self.configure_hold(node);
+                self.configure_write_group_hold(node);
                 self.start_state_machine(node);
-                if node < self.scenario.voters || self.voters.are_logged {
+                if node < self.scenario.voters || self.voter_sets.has_voters_in_log {
                     self.suspend_lease_checks();
                 }
                 self.checkers.votes.on_recovered(id, found.election)?;
                 self.checkers.votes.on_persisted(id, found.election)?;
                 for batch in found.log.from(known_end) {
-                    self.checkers.contents.on_batch(id, *batch)?;
+                    self.checkers.log_matching.on_batch(id, *batch)?;
                 }
-                self.voters.on_log_recovered(node, found.log.entries());
-                self.checkers.logs[node].on_recovered(found.log)?;
-                self.wake(node, self.now);
+                self.voter_sets.on_log_recovered(node, found.log.entries());
+                self.checkers.durability_by_node[node].on_recovered(found.log)?;
+                self.schedule_node_wakeup(node, self.now);
                 Ok(())
             }
             Err(StartError::Crashed) => {
                 self.trace
-                    .note(self.now, node, "crashes while it starts", 0, 0);
+                    .record_event(self.now, node, "crashes while it starts", 0, 0);
                 self.stats.crashes += 1;
                 cut_power(&self.nodes[node].disk, &mut self.rng);
-                self.start_later(node, 10 * MS, 500 * MS);
+                self.schedule_node_start(node, 10 * MS, 500 * MS);
                 Ok(())
             }
             Err(StartError::DiskFailed(error)) if self.phase == Phase::Faults => {
                 self.trace
                     .print_line(self.now, node, format_args!("does not start: {error}"));
-                self.start_later(node, 10 * MS, 500 * MS);
+                self.schedule_node_start(node, 10 * MS, 500 * MS);
                 Ok(())
             }
             Err(error) => Err(error.into_violation(id)),
@@ -103,13 +105,13 @@ impl World {
     fn maybe_fail_while_starting(&mut self, node: usize) {
         if self.phase == Phase::Faults && self.rng.chance(150) {
             let operations = self.rng.between(1, 80);
-            arm_crash(&self.nodes[node].disk, operations);
+            schedule_power_failure(&self.nodes[node].disk, operations);
         }
     }
 
     /// Crashes a running node, usually with a power loss, and schedules its restart.
     pub(crate) fn crash_and_restart(&mut self, node: usize, rng: &mut Rng) {
-        if self.nodes[node].running.is_none() {
+        if self.nodes[node].running_state.is_none() {
             return;
         }
         self.crash(node);
@@ -117,51 +119,57 @@ impl World {
             cut_power(&self.nodes[node].disk, rng);
         }
         let high = rng.pick(&[100 * MS, 3 * S]);
-        self.start_later(node, 20 * MS, high);
+        self.schedule_node_start(node, 20 * MS, high);
     }
 
     /// Handles a power failure during a disk operation by crashing the node and scheduling its
     /// restart.
-    pub(crate) fn crash_of_disk(&mut self, node: usize) {
+    pub(crate) fn crash_on_power_failure(&mut self, node: usize) {
         self.crash(node);
         cut_power(&self.nodes[node].disk, &mut self.rng);
-        self.start_later(node, 20 * MS, S);
+        self.schedule_node_start(node, 20 * MS, S);
     }
 
     /// Kills a node's process and counts the crash. The disk is unaffected.
     pub(crate) fn crash(&mut self, node: usize) {
-        if self.nodes[node].running.is_some() {
+        if self.nodes[node].running_state.is_some() {
             self.stats.crashes += 1;
-            self.trace.note(self.now, node, "crashes", 0, 0);
+            self.trace.record_event(self.now, node, "crashes", 0, 0);
         }
-        self.stop(node);
+        self.stop_node(node);
     }
 
     /// Discards a node's in-memory state and closes its connections, after a crash or a clean
     /// shutdown.
-    pub(crate) fn stop(&mut self, node: usize) {
-        let Some(running) = self.nodes[node].running.take() else {
+    pub(crate) fn stop_node(&mut self, node: usize) {
+        let Some(running) = self.nodes[node].running_state.take() else {
             return;
         };
         self.undo_damage(node);
-        self.stats.rolls += running.writer.stats().rolls;
+        self.stats.rolls += running.log_writer.stats().rolls;
         for input in running.inbox {
             if let Input::Agent(input) = input
-                && let AgentInput::Call(call) = *input
+                && let StateMachineAgentInput::Call(call) = *input
             {
-                call.refuse(Error::Stopped("its process has ended".to_owned()));
+                call.fail_with_error(Error::Stopped("its process has ended".to_owned()));
             }
         }
-        self.checkers.committed.on_stopped(id_of(node));
-        self.checkers.leaderships.on_stopped(id_of(node));
+        self.checkers
+            .committed_log
+            .on_stopped(node_index_to_id(node));
+        self.checkers
+            .leader_step_down
+            .on_stopped(node_index_to_id(node));
         self.break_connections(node);
-        self.network.forget_connections(node);
-        if !self.is_stray(node) && self.nodes[node].node_config.replica == self.stray_replica() {
-            self.end_copy();
+        self.network.clear_half_open_connections(node);
+        if !self.is_stray_process(node)
+            && self.nodes[node].node_config.replica == self.stray_process_replica_key()
+        {
+            self.stop_process_on_cloned_disk();
         }
-        let process = Arc::clone(&self.nodes[node].process);
+        let process = Arc::clone(&self.nodes[node].process_identity);
         for other in (0..self.nodes.len()).filter(|other| *other != node) {
-            let at = self.now + self.network.delay();
+            let at = self.now + self.network.sample_latency();
             let input = Input::Left(Arc::clone(&process));
             let incarnation = Some(self.nodes[other].incarnation);
             let event = Event::Arrives {
@@ -169,33 +177,33 @@ impl World {
                 incarnation,
                 input,
             };
-            self.queue.push(at, event);
+            self.event_queue.push(at, event);
         }
     }
 
     /// Breaks all connections between `node` and its peers, failing the requests in flight.
     pub(crate) fn break_connections(&mut self, node: usize) {
-        for (token, exchange) in self.network.take_sent_by(node) {
-            self.notify_abandoned(exchange.to, exchange.to_incarnation, token);
-            if self.nodes[node].running.is_some() {
-                let from = exchange.addressed;
-                let id = exchange.id;
+        for (token, exchange) in self.network.take_requests_from_node(node) {
+            self.notify_request_abandoned(exchange.to, exchange.to_incarnation, token);
+            if self.nodes[node].running_state.is_some() {
+                let from = exchange.destination_id;
+                let id = exchange.request_id;
                 let failure = RequestFailure::Disconnected;
-                self.deliver(node, Input::Failed { from, id, failure });
+                self.deliver_input(node, Input::Failed { from, id, failure });
             }
         }
-        for token in self.network.unanswered_by(node) {
-            let Some(exchange) = self.network.get_mut(token) else {
+        for token in self.network.unanswered_request_ids(node) {
+            let Some(exchange) = self.network.exchange_mut(token) else {
                 continue;
             };
             let from = exchange.from;
             let to_incarnation = exchange.to_incarnation;
-            self.notify_abandoned(node, to_incarnation, token);
-            if let Delivery::Arrives(at) | Delivery::Breaks(at) =
-                self.network.transmit_back(self.now, node, from)
+            self.notify_request_abandoned(node, to_incarnation, token);
+            if let DeliveryOutcome::Arrives(at) | DeliveryOutcome::Breaks(at) =
+                self.network.transmit_response(self.now, node, from)
             {
                 let event = Event::Broken(token, RequestFailure::Disconnected);
-                self.queue.push(at, event);
+                self.event_queue.push(at, event);
             }
         }
     }
@@ -203,28 +211,31 @@ impl World {
     /// Crashes a node and destroys its disk, if a majority remains without it. Only one voter loses
     /// its disk at a time.
     pub(crate) fn lose_disk(&mut self, node: usize) {
-        let is_whole = |node: &Node| node.loss == Loss::Nothing;
+        let is_whole = |node: &Node| node.disk_loss_state == DiskLossState::Nothing;
         let is_needed = node < self.scenario.voters || self.has_dynamic_voters();
         let can_lose = if is_needed {
-            self.scenario.lone_voter().is_none()
-                && self.legitimate_nodes().iter().all(is_whole)
-                && self.has_majority_without(node)
+            self.scenario.misconfigured_sole_voter().is_none()
+                && self.nodes_without_stray_process().iter().all(is_whole)
+                && self.has_majority_without_node(node)
         } else {
-            is_whole(&self.nodes[node]) && !self.has_second_history
+            is_whole(&self.nodes[node]) && !self.has_split_brain_quorum
         };
         if can_lose {
-            self.take_disk(node);
+            self.destroy_disk(node);
         }
     }
 
-    pub(crate) fn take_disk(&mut self, node: usize) {
+    pub(crate) fn destroy_disk(&mut self, node: usize) {
         self.crash(node);
-        self.trace.note(self.now, node, "loses its disk", 0, 0);
+        self.trace
+            .record_event(self.now, node, "loses its disk", 0, 0);
         self.stats.lost_disks += 1;
-        self.nodes[node].loss = Loss::Disk;
-        self.nodes[node].older_release = None;
-        self.queue
-            .push(self.now + OPERATOR_INTERVAL, Event::Operator(node));
+        self.nodes[node].disk_loss_state = DiskLossState::Disk;
+        self.nodes[node].emulated_log_version = None;
+        self.event_queue.push(
+            self.now + DISK_REPLACEMENT_POLL_INTERVAL,
+            Event::Operator(node),
+        );
     }
 
     /// Takes the operator's next step for a node that lost its disk, until the node has caught up.
@@ -232,30 +243,36 @@ impl World {
     /// With a static voter set, a new disk is formatted only when all other voters are up and in
     /// sync (docs/existing-installations.md), so that they have everything that the lost disk
     /// acknowledged.
-    pub(crate) fn operate(&mut self, node: usize) -> Result<(), Violation> {
+    pub(crate) fn advance_disk_loss_recovery(&mut self, node: usize) -> Result<(), Violation> {
         let is_voter = node < self.scenario.voters;
-        if matches!(self.phase, Phase::Quiet { .. }) || self.has_second_history {
-            self.queue
-                .push(self.now + OPERATOR_INTERVAL, Event::Operator(node));
+        if matches!(self.phase, Phase::Quiet { .. }) || self.has_split_brain_quorum {
+            self.event_queue.push(
+                self.now + DISK_REPLACEMENT_POLL_INTERVAL,
+                Event::Operator(node),
+            );
             return Ok(());
         }
         if self.has_dynamic_voters() {
             return self.advance_disk_replacement(node);
         }
-        match self.nodes[node].loss {
-            Loss::Nothing => return Ok(()),
-            Loss::Disk if !is_voter || self.are_in_sync(|other| other != node) => {
+        match self.nodes[node].disk_loss_state {
+            DiskLossState::Nothing => return Ok(()),
+            DiskLossState::Disk if !is_voter || self.are_voters_in_sync(|other| other != node) => {
                 self.replace_disk(node)?;
             }
             // The other voters vote for the new directory only after they have persisted its id.
-            Loss::Refilling if self.are_in_sync(|_| true) && self.is_known_to_all_voters(node) => {
-                self.nodes[node].loss = Loss::Nothing;
+            DiskLossState::Refilling
+                if self.are_voters_in_sync(|_| true) && self.is_known_to_all_voters(node) =>
+            {
+                self.nodes[node].disk_loss_state = DiskLossState::Nothing;
                 return Ok(());
             }
-            Loss::Disk | Loss::Refilling => {}
+            DiskLossState::Disk | DiskLossState::Refilling => {}
         }
-        self.queue
-            .push(self.now + OPERATOR_INTERVAL, Event::Operator(node));
+        self.event_queue.push(
+            self.now + DISK_REPLACEMENT_POLL_INTERVAL,
+            Event::Operator(node),
+        );
         Ok(())
     }
 
@@ -263,51 +280,56 @@ impl World {
     /// directory is a distinct replica, so the disk can be formatted immediately. A reassignment
     /// then swaps it in for the old one.
     fn advance_disk_replacement(&mut self, node: usize) -> Result<(), Violation> {
-        let loss = self.nodes[node].loss;
+        let loss = self.nodes[node].disk_loss_state;
         let key = self.nodes[node].node_config.replica;
         let old = ReplicaKey {
-            directory_id: self.nodes[node].lost_directory,
+            directory_id: self.nodes[node].lost_directory_id,
             ..key
         };
         match loss {
-            Loss::Nothing => return Ok(()),
-            Loss::Disk => self.replace_disk(node)?,
-            Loss::Refilling if old != key && self.is_some_voter(old) => self.ask_to_replace(),
+            DiskLossState::Nothing => return Ok(()),
+            DiskLossState::Disk => self.replace_disk(node)?,
+            DiskLossState::Refilling if old != key && self.is_in_any_voter_set(old) => {
+                self.request_lost_voter_replacement()
+            }
             // Wait, because two empty logs could form a majority of the initial voters.
-            Loss::Refilling if !self.has_caught_up(node) => {}
+            DiskLossState::Refilling if !self.has_caught_up(node) => {}
             // Reformatting reused the old directory id. The node counts once all voters know it.
-            Loss::Refilling if old == key && !self.is_known_to_all_voters(node) => {}
-            Loss::Refilling => {
-                self.nodes[node].loss = Loss::Nothing;
+            DiskLossState::Refilling if old == key && !self.is_known_to_all_voters(node) => {}
+            DiskLossState::Refilling => {
+                self.nodes[node].disk_loss_state = DiskLossState::Nothing;
                 return Ok(());
             }
         }
-        self.queue
-            .push(self.now + OPERATOR_INTERVAL, Event::Operator(node));
+        self.event_queue.push(
+            self.now + DISK_REPLACEMENT_POLL_INTERVAL,
+            Event::Operator(node),
+        );
         Ok(())
     }
 
     fn has_caught_up(&self, node: usize) -> bool {
-        self.checkers.logs[node].flushed().end() >= self.checkers.committed.log().end()
+        self.checkers.durability_by_node[node].flushed().end()
+            >= self.checkers.committed_log.log().end()
     }
 
     pub(crate) fn replace_disk(&mut self, node: usize) -> Result<(), Violation> {
         let is_named = !self.scenario.ignores_process_ids();
-        let disks = self.nodes[node].disks + u8::from(is_named);
-        let mut node_config = NodeConfig::new(&self.scenario, id_of(node), disks);
+        let disks = self.nodes[node].replacement_disk_count + u8::from(is_named);
+        let mut node_config = NodeConfig::new(&self.scenario, node_index_to_id(node), disks);
         // With `quorate start` the voter list stays the same. The operator removes a list of one
         // voter, though, because the empty node would bootstrap a new quorum.
-        let keeps_list =
-            self.scenario.first_command() == FirstCommand::Start && self.scenario.voters > 1;
-        if self.voters.are_logged && !keeps_list {
+        let keeps_list = self.scenario.effective_format_mode() == FirstCommand::Start
+            && self.scenario.voters > 1;
+        if self.voter_sets.has_voters_in_log && !keeps_list {
             node_config.voters.clear();
         }
-        self.insert_disk(node, node_config, empty_disk())
+        self.install_disk_and_start(node, node_config, empty_disk())
     }
 
     /// Advances a new disk's id generator. Every simulated disk counts from 1, and a replacement
     /// must not repeat the ids of a lost disk.
-    pub(crate) fn make_unique(&self, disk: &SimDisk) {
+    pub(crate) fn make_disk_ids_unique(&self, disk: &SimDisk) {
         const IDS_PER_DISK: u64 = 100;
         for _ in 0..self.stats.lost_disks * IDS_PER_DISK {
             disk.unique_id().expect("a new disk works");
@@ -315,36 +337,42 @@ impl World {
     }
 
     /// Installs a replacement disk and configuration in a node, and starts it.
-    pub(crate) fn insert_disk(
+    pub(crate) fn install_disk_and_start(
         &mut self,
         node: usize,
         node_config: NodeConfig,
         disk: SimDisk,
     ) -> Result<(), Violation> {
-        let id = id_of(node);
-        self.make_unique(&disk);
+        let id = node_index_to_id(node);
+        self.make_disk_ids_unique(&disk);
         let place = &mut self.nodes[node];
-        place.disks = place.disks.max(node_config.replica.directory_id.0[15]);
-        place.lost_directory = place.node_config.replica.directory_id;
+        place.replacement_disk_count = place
+            .replacement_disk_count
+            .max(node_config.replica.directory_id.0[15]);
+        place.lost_directory_id = place.node_config.replica.directory_id;
         place.node_config = node_config;
         place.disk = disk;
         place.injected_corruption = None;
-        self.voters.on_log_recovered(node, &[]);
-        self.nodes[node].loss = Loss::Refilling;
-        self.trace.note(self.now, node, "gets a new disk", 0, 0);
-        let voters = (0..self.scenario.voters).map(id_of);
+        self.voter_sets.on_log_recovered(node, &[]);
+        self.nodes[node].disk_loss_state = DiskLossState::Refilling;
+        self.trace
+            .record_event(self.now, node, "gets a new disk", 0, 0);
+        let voters = (0..self.scenario.voters).map(node_index_to_id);
         self.checkers.votes.on_disk_lost(id, voters);
-        if self.nodes[node].lost_directory == self.nodes[node].node_config.replica.directory_id {
+        if self.nodes[node].lost_directory_id == self.nodes[node].node_config.replica.directory_id {
             self.checkers.votes.on_directory_reused(id);
         }
         let old = ReplicaKey {
             id,
-            directory_id: self.nodes[node].lost_directory,
+            directory_id: self.nodes[node].lost_directory_id,
         };
-        self.checkers.states.forget_files(id);
-        let lost = std::mem::replace(&mut self.checkers.logs[node], DurableLog::new(id));
-        self.checkers.lost.insert(old, lost);
-        self.start(node)
+        self.checkers.key_values.forget_files(id);
+        let lost = std::mem::replace(
+            &mut self.checkers.durability_by_node[node],
+            DurableLog::new(id),
+        );
+        self.checkers.lost_disk_logs.insert(old, lost);
+        self.start_node(node)
     }
 
     /// Returns whether the leader (`quorum describe`) reports all voters selected by `asked` as
@@ -353,7 +381,7 @@ impl World {
     /// They must have everything committed, and everything that the unselected voters have
     /// acknowledged, because the leader may still commit based on a lost disk's acknowledgements.
     /// The leader's view is used because a log of equal length may have diverged.
-    fn are_in_sync(&self, asked: impl Fn(usize) -> bool) -> bool {
+    fn are_voters_in_sync(&self, asked: impl Fn(usize) -> bool) -> bool {
         let Some(leader) = self.leader() else {
             return false;
         };
@@ -361,7 +389,7 @@ impl World {
         // A paused leader would not respond, and a responding one has handled all earlier input.
         let place = &self.nodes[leader];
         let is_paused = place.paused_until > self.now || place.outage.is_some();
-        let running = self.nodes[leader].running.as_ref();
+        let running = self.nodes[leader].running_state.as_ref();
         let running = running.filter(|running| !is_paused && running.inbox.is_empty());
         let Some(quorum) = running.and_then(|running| running.member.replica.raft().describe(now))
         else {

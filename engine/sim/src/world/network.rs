@@ -12,7 +12,7 @@ use crate::rng::Rng;
 use crate::scenario::{Delays, Scenario};
 use crate::world::queue::{Nanos, S};
 use bytes::Bytes;
-use quorate_raft::{Epoch, Introduction, NodeId, Request, RequestId, Response, Stamp};
+use quorate_raft::{Epoch, Introduction, NodeId, Request, RequestId, Response, SenderMetadata};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -33,24 +33,24 @@ pub(crate) struct Exchange {
     /// The receiver's incarnation number, once the request has been delivered.
     pub(crate) to_incarnation: Option<u64>,
     /// The node id that the request was addressed to. Negative for a bootstrap server.
-    pub(crate) addressed: NodeId,
-    pub(crate) id: RequestId,
+    pub(crate) destination_id: NodeId,
+    pub(crate) request_id: RequestId,
     /// The identity of the requesting process.
-    pub(crate) sender: Option<Arc<Introduction>>,
+    pub(crate) sender_identity: Option<Arc<Introduction>>,
     /// The identity of the responding process.
-    pub(crate) responder: Option<Arc<Introduction>>,
+    pub(crate) responder_identity: Option<Arc<Introduction>>,
     /// The stamp attached to the request, later replaced by the response's stamp.
-    pub(crate) stamp: Option<Stamp>,
+    pub(crate) sender_metadata: Option<SenderMetadata>,
     /// The request, while it is in flight.
     pub(crate) request: Option<Request>,
     /// The response and its records, once the receiver has sent them.
-    pub(crate) answer: Option<(Response, Bytes)>,
+    pub(crate) response: Option<(Response, Bytes)>,
     /// Whether the request is a duplicate, as if from an abandoned connection.
     pub(crate) is_duplicate: bool,
     /// Whether the request continues a pipelined Fetch session on the same connection.
-    pub(crate) continues_session: bool,
+    pub(crate) continues_fetch_session: bool,
     /// The epoch and the candidate of a vote request. `None` for pre-votes and other requests.
-    pub(crate) vote: Option<(Epoch, NodeId)>,
+    pub(crate) vote_epoch_and_candidate: Option<(Epoch, NodeId)>,
     /// The connection id that the receiver sees.
     pub(crate) connection: u64,
 }
@@ -59,15 +59,15 @@ pub(crate) struct Exchange {
 #[derive(Clone, Copy, Debug, Default)]
 struct Link {
     /// The time until which all messages are dropped.
-    cut_until: Nanos,
-    /// The time until which latency is multiplied by [`SLOW_FACTOR`].
+    partitioned_until: Nanos,
+    /// The time until which latency is multiplied by [`SLOW_LINK_LATENCY_FACTOR`].
     slow_until: Nanos,
     /// The end time of a bandwidth limit, and the limit in bytes per second.
-    throttled: (Nanos, u64),
+    bandwidth_limit: (Nanos, u64),
 }
 
 /// The latency multiplier of a slow link.
-const SLOW_FACTOR: u64 = 100;
+const SLOW_LINK_LATENCY_FACTOR: u64 = 100;
 
 /// The maximum extra delay of a duplicated session message.
 const DUPLICATE_DELAY_MAX: Nanos = 5 * S;
@@ -76,11 +76,11 @@ const DUPLICATE_DELAY_MAX: Nanos = 5 * S;
 #[derive(Debug)]
 pub(crate) struct Network {
     rng: Rng,
-    delays: Delays,
-    breaks_per_mille: u64,
-    copies_per_mille: u64,
+    latency_distribution: Delays,
+    disconnects_per_mille: u64,
+    duplicates_per_mille: u64,
     /// Whether random latency spikes, connection breaks and duplicates are disabled.
-    is_calm: bool,
+    are_random_faults_disabled: bool,
     /// The state of each link, indexed by sender and then receiver.
     links: Vec<Vec<Link>>,
     /// Whether each connection silently drops messages in both directions until it is
@@ -90,19 +90,19 @@ pub(crate) struct Network {
     reconnect_counts: Vec<Vec<u64>>,
     /// The arrival times of the latest session request and response on each connection, indexed by
     /// requester and then receiver.
-    last_in_order: Vec<Vec<[Nanos; 2]>>,
-    exchanges: BTreeMap<ExchangeId, Box<Exchange>>,
-    next: ExchangeId,
+    last_ordered_arrival_times: Vec<Vec<[Nanos; 2]>>,
+    in_flight_exchanges: BTreeMap<ExchangeId, Box<Exchange>>,
+    next_exchange_id: ExchangeId,
 }
 
-fn next_arrival_after(last: &mut Nanos, at: Nanos) -> Nanos {
+fn next_in_order_arrival_time(last: &mut Nanos, at: Nanos) -> Nanos {
     *last = at.max(*last + 1);
     *last
 }
 
 /// The outcome of sending a message over a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Delivery {
+pub(crate) enum DeliveryOutcome {
     /// The message arrives at this time.
     Arrives(Nanos),
     /// The connection breaks; both ends notice at this time.
@@ -117,54 +117,70 @@ impl Network {
         let nodes = scenario.nodes() + 1;
         Self {
             rng,
-            delays: scenario.network,
-            breaks_per_mille: scenario.breaks_per_mille,
-            copies_per_mille: match scenario.mutant {
+            latency_distribution: scenario.network,
+            disconnects_per_mille: scenario.breaks_per_mille,
+            duplicates_per_mille: match scenario.mutant {
                 // This mutant is detectable only if a late duplicate arrives after a disk
                 // replacement.
                 Some(Mutant::EndedSessionCounts) => 200,
                 _ => scenario.copies_per_mille,
             },
-            is_calm: false,
+            are_random_faults_disabled: false,
             links: vec![vec![Link::default(); nodes]; nodes],
             is_half_open: vec![vec![false; nodes]; nodes],
             reconnect_counts: vec![vec![0; nodes]; nodes],
-            last_in_order: vec![vec![[0; 2]; nodes]; nodes],
-            exchanges: BTreeMap::new(),
-            next: NO_EXCHANGE + 1,
+            last_ordered_arrival_times: vec![vec![[0; 2]; nodes]; nodes],
+            in_flight_exchanges: BTreeMap::new(),
+            next_exchange_id: NO_EXCHANGE + 1,
         }
     }
 
     /// Samples a one-way network latency.
-    pub(crate) fn delay(&mut self) -> Nanos {
-        if self.is_calm {
-            self.delays.healthy().next(&mut self.rng)
+    pub(crate) fn sample_latency(&mut self) -> Nanos {
+        if self.are_random_faults_disabled {
+            self.latency_distribution.healthy().next(&mut self.rng)
         } else {
-            self.delays.next(&mut self.rng)
+            self.latency_distribution.next(&mut self.rng)
         }
     }
 
     /// Decides whether and when a request from `requester` reaches `asked`.
-    pub(crate) fn transmit(&mut self, now: Nanos, requester: usize, asked: usize) -> Delivery {
-        self.transmit_on(now, self.is_half_open[requester][asked], requester, asked)
+    pub(crate) fn transmit_request(
+        &mut self,
+        now: Nanos,
+        requester: usize,
+        asked: usize,
+    ) -> DeliveryOutcome {
+        self.transmit_over_link(now, self.is_half_open[requester][asked], requester, asked)
     }
 
     /// Decides whether and when a response or a connection error reaches `requester`.
-    pub(crate) fn transmit_back(&mut self, now: Nanos, asked: usize, requester: usize) -> Delivery {
-        self.transmit_on(now, self.is_half_open[requester][asked], asked, requester)
+    pub(crate) fn transmit_response(
+        &mut self,
+        now: Nanos,
+        asked: usize,
+        requester: usize,
+    ) -> DeliveryOutcome {
+        self.transmit_over_link(now, self.is_half_open[requester][asked], asked, requester)
     }
 
-    fn transmit_on(&mut self, now: Nanos, is_half_open: bool, from: usize, to: usize) -> Delivery {
+    fn transmit_over_link(
+        &mut self,
+        now: Nanos,
+        is_half_open: bool,
+        from: usize,
+        to: usize,
+    ) -> DeliveryOutcome {
         let link = self.links[from][to];
-        if link.cut_until > now || is_half_open {
-            return Delivery::Vanishes;
+        if link.partitioned_until > now || is_half_open {
+            return DeliveryOutcome::Vanishes;
         }
         let is_slow = link.slow_until > now;
-        let at = now + self.delay() * if is_slow { SLOW_FACTOR } else { 1 };
-        if !self.is_calm && self.rng.chance(self.breaks_per_mille) {
-            return Delivery::Breaks(at);
+        let at = now + self.sample_latency() * if is_slow { SLOW_LINK_LATENCY_FACTOR } else { 1 };
+        if !self.are_random_faults_disabled && self.rng.chance(self.disconnects_per_mille) {
+            return DeliveryOutcome::Breaks(at);
         }
-        Delivery::Arrives(at)
+        DeliveryOutcome::Arrives(at)
     }
 
     /// Returns the arrival time of a session request: `at`, or later if it would overtake an
@@ -175,7 +191,10 @@ impl Network {
         asked: usize,
         at: Nanos,
     ) -> Nanos {
-        next_arrival_after(&mut self.last_in_order[requester][asked][0], at)
+        next_in_order_arrival_time(
+            &mut self.last_ordered_arrival_times[requester][asked][0],
+            at,
+        )
     }
 
     /// Returns the arrival time of a session response: `at`, or later if it would overtake an
@@ -186,19 +205,23 @@ impl Network {
         requester: usize,
         at: Nanos,
     ) -> Nanos {
-        next_arrival_after(&mut self.last_in_order[requester][asked][1], at)
+        next_in_order_arrival_time(
+            &mut self.last_ordered_arrival_times[requester][asked][1],
+            at,
+        )
     }
 
     /// Randomly decides to duplicate a message that arrives at `at`, and returns the duplicate's
     /// arrival time.
     pub(crate) fn maybe_duplicate(&mut self, at: Nanos) -> Option<Nanos> {
-        let is_copied = !self.is_calm && self.rng.chance(self.copies_per_mille);
-        is_copied.then(|| at + self.delay() * self.rng.below(SLOW_FACTOR))
+        let is_copied =
+            !self.are_random_faults_disabled && self.rng.chance(self.duplicates_per_mille);
+        is_copied.then(|| at + self.sample_latency() * self.rng.below(SLOW_LINK_LATENCY_FACTOR))
     }
 
     /// Like [`Self::maybe_duplicate`], but the duplicate may be seconds late. By then the sender
     /// may have a new disk, and the message from its ended session must have no effect.
-    pub(crate) fn copy_of_session(&mut self, at: Nanos) -> Option<Nanos> {
+    pub(crate) fn maybe_duplicate_with_long_delay(&mut self, at: Nanos) -> Option<Nanos> {
         let again = self.maybe_duplicate(at)?;
         let is_very_late = self.rng.chance(500);
         Some(
@@ -212,9 +235,9 @@ impl Network {
     }
 
     /// Cuts one direction of a link.
-    pub(crate) fn cut(&mut self, from: usize, to: usize, until: Nanos) {
+    pub(crate) fn cut_link(&mut self, from: usize, to: usize, until: Nanos) {
         let link = &mut self.links[from][to];
-        link.cut_until = link.cut_until.max(until);
+        link.partitioned_until = link.partitioned_until.max(until);
     }
 
     /// Makes one direction of a link slow.
@@ -225,22 +248,22 @@ impl Network {
 
     /// Limits the bandwidth of one direction of a link.
     pub(crate) fn throttle(&mut self, from: usize, to: usize, until: Nanos, bytes_per_s: u64) {
-        self.links[from][to].throttled = (until, bytes_per_s);
+        self.links[from][to].bandwidth_limit = (until, bytes_per_s);
     }
 
     /// Returns the bandwidth of a link in bytes per second, if it is throttled.
-    pub(crate) fn rate(&self, now: Nanos, from: usize, to: usize) -> Option<u64> {
-        let (until, bytes_per_s) = self.links[from][to].throttled;
+    pub(crate) fn throttled_bytes_per_s(&self, now: Nanos, from: usize, to: usize) -> Option<u64> {
+        let (until, bytes_per_s) = self.links[from][to].bandwidth_limit;
         (until > now).then_some(bytes_per_s)
     }
 
     /// Makes all incoming and outgoing connections of a node half-open.
-    pub(crate) fn half_open(&mut self, node: usize) {
+    pub(crate) fn make_connections_half_open(&mut self, node: usize) {
         self.set_half_open(node, true);
     }
 
     /// Clears the half-open connections of a stopped node, because its next process reconnects.
-    pub(crate) fn forget_connections(&mut self, node: usize) {
+    pub(crate) fn clear_half_open_connections(&mut self, node: usize) {
         self.set_half_open(node, false);
     }
 
@@ -257,17 +280,17 @@ impl Network {
         for links in &mut self.links {
             links.fill(Link::default());
         }
-        self.is_calm = true;
+        self.are_random_faults_disabled = true;
     }
 
     /// Re-enables random latency spikes, connection breaks and duplicates.
     pub(crate) fn enable_random_faults(&mut self) {
-        self.is_calm = false;
+        self.are_random_faults_disabled = false;
     }
 
     /// Returns the id of the current connection from `requester` to `asked`. The id changes
     /// whenever a request fails or is abandoned.
-    pub(crate) fn connection(&self, requester: usize, asked: usize, addressed: NodeId) -> u64 {
+    pub(crate) fn connection_id(&self, requester: usize, asked: usize, addressed: NodeId) -> u64 {
         self.reconnect_counts[requester][asked] * 2 + u64::from(addressed < 0)
     }
 
@@ -277,25 +300,27 @@ impl Network {
     }
 
     /// Registers an in-flight exchange and returns its id.
-    pub(crate) fn open(&mut self, exchange: Exchange) -> ExchangeId {
-        let id = self.next;
-        self.next += 1;
-        self.exchanges.insert(id, Box::new(exchange));
+    pub(crate) fn register_exchange(&mut self, exchange: Exchange) -> ExchangeId {
+        let id = self.next_exchange_id;
+        self.next_exchange_id += 1;
+        self.in_flight_exchanges.insert(id, Box::new(exchange));
         id
     }
 
-    pub(crate) fn get_mut(&mut self, id: ExchangeId) -> Option<&mut Exchange> {
-        self.exchanges.get_mut(&id).map(|exchange| &mut **exchange)
+    pub(crate) fn exchange_mut(&mut self, id: ExchangeId) -> Option<&mut Exchange> {
+        self.in_flight_exchanges
+            .get_mut(&id)
+            .map(|exchange| &mut **exchange)
     }
 
-    pub(crate) fn close(&mut self, id: ExchangeId) -> Option<Box<Exchange>> {
-        self.exchanges.remove(&id)
+    pub(crate) fn remove_exchange(&mut self, id: ExchangeId) -> Option<Box<Exchange>> {
+        self.in_flight_exchanges.remove(&id)
     }
 
     /// Abandons the pending requests from `requester` to a peer, and their connection, because a
     /// new request supersedes them. Removes and returns a random half of them. The rest may still
     /// get a late response.
-    pub(crate) fn drop_obsolete(
+    pub(crate) fn abandon_superseded_requests(
         &mut self,
         requester: usize,
         asked: usize,
@@ -303,51 +328,58 @@ impl Network {
     ) -> Vec<(ExchangeId, Box<Exchange>)> {
         // Bootstrap servers and probes have connections of their own, without sessions.
         if addressed >= 0 {
-            self.last_in_order[requester][asked] = [0; 2];
+            self.last_ordered_arrival_times[requester][asked] = [0; 2];
         }
-        let ids =
-            self.ids_where(|e| e.from == requester && e.addressed == addressed && !e.is_duplicate);
+        let ids = self.matching_exchange_ids(|e| {
+            e.from == requester && e.destination_id == addressed && !e.is_duplicate
+        });
         if ids.is_empty() {
             return Vec::new();
         }
         self.is_half_open[requester][asked] = false;
         self.reconnect(requester, asked);
         let dropped: Vec<_> = ids.into_iter().filter(|_| self.rng.chance(500)).collect();
-        self.take(dropped)
+        self.take_exchanges(dropped)
     }
 
     /// Removes and returns the pending requests that `node` has sent, and renews its outgoing
     /// connections.
-    pub(crate) fn take_sent_by(&mut self, node: usize) -> Vec<(ExchangeId, Box<Exchange>)> {
+    pub(crate) fn take_requests_from_node(
+        &mut self,
+        node: usize,
+    ) -> Vec<(ExchangeId, Box<Exchange>)> {
         self.reconnect_counts[node]
             .iter_mut()
             .for_each(|made| *made += 1);
-        let ids = self.ids_where(|exchange| exchange.from == node && !exchange.is_duplicate);
-        self.take(ids)
+        let ids =
+            self.matching_exchange_ids(|exchange| exchange.from == node && !exchange.is_duplicate);
+        self.take_exchanges(ids)
     }
 
     /// Returns the requests that `node` has received but not yet answered.
-    pub(crate) fn unanswered_by(&self, node: usize) -> Vec<ExchangeId> {
-        self.ids_where(|e| e.to == node && e.to_incarnation.is_some() && e.answer.is_none())
+    pub(crate) fn unanswered_request_ids(&self, node: usize) -> Vec<ExchangeId> {
+        self.matching_exchange_ids(|e| {
+            e.to == node && e.to_incarnation.is_some() && e.response.is_none()
+        })
     }
 
     /// Returns whether `to` has received a request from `from` that is still pending.
     pub(crate) fn has_pending_request(&self, from: usize, to: usize) -> bool {
         let is_it = |e: &Exchange| (e.from, e.to) == (from, to) && e.to_incarnation.is_some();
-        !self.ids_where(is_it).is_empty()
+        !self.matching_exchange_ids(is_it).is_empty()
     }
 
-    fn ids_where(&self, is_it: impl Fn(&Exchange) -> bool) -> Vec<ExchangeId> {
-        self.exchanges
+    fn matching_exchange_ids(&self, is_it: impl Fn(&Exchange) -> bool) -> Vec<ExchangeId> {
+        self.in_flight_exchanges
             .iter()
             .filter(|(_, e)| is_it(e))
             .map(|(id, _)| *id)
             .collect()
     }
 
-    fn take(&mut self, ids: Vec<ExchangeId>) -> Vec<(ExchangeId, Box<Exchange>)> {
+    fn take_exchanges(&mut self, ids: Vec<ExchangeId>) -> Vec<(ExchangeId, Box<Exchange>)> {
         ids.into_iter()
-            .filter_map(|id| Some((id, self.close(id)?)))
+            .filter_map(|id| Some((id, self.remove_exchange(id)?)))
             .collect()
     }
 }
@@ -372,21 +404,21 @@ mod tests {
     }
 
     fn ask(network: &mut Network, requester: usize, asked: usize) {
-        network.open(Exchange {
+        network.register_exchange(Exchange {
             from: requester,
             from_incarnation: 0,
             to: asked,
             to_incarnation: None,
-            addressed: 2,
-            id: RequestId(1),
-            sender: None,
-            stamp: None,
-            responder: None,
+            destination_id: 2,
+            request_id: RequestId(1),
+            sender_identity: None,
+            sender_metadata: None,
+            responder_identity: None,
             request: None,
-            answer: None,
+            response: None,
             is_duplicate: false,
-            continues_session: false,
-            vote: None,
+            continues_fetch_session: false,
+            vote_epoch_and_candidate: None,
             connection: 0,
         });
     }
@@ -394,39 +426,60 @@ mod tests {
     #[test]
     fn link_cut_affects_one_direction_and_heals() {
         let mut network = network();
-        network.cut(0, 1, 100);
-        assert_eq!(network.transmit(99, 0, 1), Delivery::Vanishes);
-        assert!(matches!(network.transmit(99, 1, 0), Delivery::Arrives(_)));
-        assert!(matches!(network.transmit(100, 0, 1), Delivery::Arrives(at) if at > 100));
-        network.cut(0, 1, 1000);
+        network.cut_link(0, 1, 100);
+        assert_eq!(
+            network.transmit_request(99, 0, 1),
+            DeliveryOutcome::Vanishes
+        );
+        assert!(matches!(
+            network.transmit_request(99, 1, 0),
+            DeliveryOutcome::Arrives(_)
+        ));
+        assert!(
+            matches!(network.transmit_request(100, 0, 1), DeliveryOutcome::Arrives(at) if at > 100)
+        );
+        network.cut_link(0, 1, 1000);
         network.heal();
-        assert!(matches!(network.transmit(200, 0, 1), Delivery::Arrives(_)));
+        assert!(matches!(
+            network.transmit_request(200, 0, 1),
+            DeliveryOutcome::Arrives(_)
+        ));
     }
 
     #[test]
     fn slow_link_affects_one_direction() {
         let mut network = network();
         network.slow_down(0, 1, 100);
-        assert!(matches!(network.transmit(0, 0, 1), Delivery::Arrives(at) if at >= 500));
-        assert!(matches!(network.transmit(0, 1, 0), Delivery::Arrives(at) if at <= 50));
+        assert!(
+            matches!(network.transmit_request(0, 0, 1), DeliveryOutcome::Arrives(at) if at >= 500)
+        );
+        assert!(
+            matches!(network.transmit_request(0, 1, 0), DeliveryOutcome::Arrives(at) if at <= 50)
+        );
     }
 
     #[test]
     fn half_open_connection_drops_both_directions_until_reconnect() {
         let mut network = network();
-        network.half_open(1);
+        network.make_connections_half_open(1);
         assert!(
-            network.drop_obsolete(0, 1, 2).is_empty(),
+            network.abandon_superseded_requests(0, 1, 2).is_empty(),
             "nothing was asked"
         );
-        assert_eq!(network.transmit(0, 0, 1), Delivery::Vanishes);
-        assert_eq!(network.transmit_back(0, 1, 0), Delivery::Vanishes);
+        assert_eq!(network.transmit_request(0, 0, 1), DeliveryOutcome::Vanishes);
+        assert_eq!(
+            network.transmit_response(0, 1, 0),
+            DeliveryOutcome::Vanishes
+        );
         ask(&mut network, 0, 1);
-        network.drop_obsolete(0, 1, 2);
-        assert!(matches!(network.transmit(0, 0, 1), Delivery::Arrives(_)));
+        network.abandon_superseded_requests(0, 1, 2);
         assert!(matches!(
-            network.transmit_back(0, 1, 0),
-            Delivery::Arrives(_)
+            network.transmit_request(0, 0, 1),
+            DeliveryOutcome::Arrives(_)
+        ));
+        assert!(matches!(
+            network.transmit_response(0, 1, 0),
+            DeliveryOutcome::Arrives(_)
         ));
     }
 
@@ -439,10 +492,10 @@ mod tests {
             network.rng = Rng::new(dropped + 100 * left);
             ask(&mut network, 0, 1);
             assert!(
-                network.drop_obsolete(1, 0, 2).is_empty(),
+                network.abandon_superseded_requests(1, 0, 2).is_empty(),
                 "of somebody else"
             );
-            match network.drop_obsolete(0, 1, 2).len() {
+            match network.abandon_superseded_requests(0, 1, 2).len() {
                 0 => left += 1,
                 _ => dropped += 1,
             }

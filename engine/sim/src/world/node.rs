@@ -5,20 +5,22 @@
 
 use crate::checkers::{LogCopy, OpId, Violation, entries_in_checked};
 use crate::clients::access_control::AccessControl;
-use crate::clients::change::Change;
-use crate::clients::program::{AgentInput, Embedded};
+use crate::clients::change::OperatorChange;
+use crate::clients::program::{StateMachineAgentInput, StateMachineRuntime};
 use crate::clients::workload::Produced;
 use crate::mutant::Mutant;
 use crate::scenario::Scenario;
 use crate::world::clocks::Clocks;
 use crate::world::network::{Exchange, ExchangeId};
 use crate::world::queue::Nanos;
-use crate::world::setup::{LISTENER, NodeConfig, client_service, log_config, log_dir, raft_config};
+use crate::world::setup::{
+    CONTROLLER_LISTENER_NAME, NodeConfig, client_service, log_config, log_dir, raft_config,
+};
 use bytes::Bytes;
 use quorate_raft::{
     DirectoryId, ElectionSeq, ElectionState, Endpoint, HistoryWrite, Holder, Instant, Introduction,
-    LogState, NodeId, Offset, Outputs, Raft, Request, RequestFailure, RequestId, Stamp,
-    StoredState, VotersRecord, start_id,
+    LogState, NodeId, Offset, Outputs, Raft, Request, RequestFailure, RequestId, SenderMetadata,
+    StoredState, VotersRecord, new_process_start_id,
 };
 use quorate_replica::Now;
 use quorate_replica::client_service::Lane;
@@ -31,7 +33,7 @@ use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
     GroupIo, Job, JobDone, LogWriter, OpenedLog, ReadError, ReadPlan, RecoveryError, Repaired,
     SegmentRepair, SnapshotRead, StateFileError, StorageError, open_log, open_quorum_state,
-    read_disk_id, read_history, read_log_version, read_voter_holders, snapshot_producers,
+    read_history, read_log_identity_hash, read_log_version, read_voter_holders, snapshot_producers,
     write_history,
 };
 use std::collections::{BTreeMap, VecDeque};
@@ -41,7 +43,7 @@ use std::sync::Arc;
 
 /// The next I/O step of a write group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum GroupStep {
+pub(crate) enum WriteGroupStep {
     /// Both writes, the flush and the completion as one atomic step.
     All,
     FirstWrite,
@@ -53,9 +55,9 @@ pub(crate) enum GroupStep {
 /// A Produce request that a node has not yet answered.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PendingProduce {
-    pub(crate) client: usize,
-    pub(crate) content: u64,
-    pub(crate) records: u32,
+    pub(crate) producer_index: usize,
+    pub(crate) content_hash: u64,
+    pub(crate) record_count: u32,
     /// Whether the node has appended the batch since receiving the request.
     pub(crate) is_appended: bool,
 }
@@ -63,8 +65,8 @@ pub(crate) struct PendingProduce {
 /// A consumer's pending Fetch request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PendingFetch {
-    pub(crate) reader: usize,
-    pub(crate) from: Offset,
+    pub(crate) reader_index: usize,
+    pub(crate) fetch_offset: Offset,
     /// The end offset that clients had seen committed when the request arrived.
     pub(crate) observed_commit_end: Offset,
 }
@@ -75,34 +77,34 @@ pub(crate) struct Node {
     /// The node's configured identity, voters and addresses.
     pub(crate) node_config: NodeConfig,
     /// The identity that the node's process presents to its peers.
-    pub(crate) process: Arc<Introduction>,
+    pub(crate) process_identity: Arc<Introduction>,
     pub(crate) disk: SimDisk,
     /// The incarnation number, incremented at each start. Events for earlier incarnations are
     /// dropped.
     pub(crate) incarnation: u64,
-    pub(crate) running: Option<Box<Running>>,
+    pub(crate) running_state: Option<Box<RunningNode>>,
     /// Whether a restart is already scheduled.
-    pub(crate) is_starting: bool,
+    pub(crate) is_start_scheduled: bool,
     /// The node's progress in recovering from a disk loss.
-    pub(crate) loss: Loss,
+    pub(crate) disk_loss_state: DiskLossState,
     /// The directory id of the node's previous disk.
-    pub(crate) lost_directory: DirectoryId,
+    pub(crate) lost_directory_id: DirectoryId,
     /// The number of replacement disks with a new directory id that the node has received.
-    pub(crate) disks: u8,
+    pub(crate) replacement_disk_count: u8,
     /// The highest log version that the node can read, if it runs an older release.
-    pub(crate) older_release: Option<u8>,
+    pub(crate) emulated_log_version: Option<u8>,
     /// The address that the node listens on.
     pub(crate) address: Endpoint,
     /// Whether the node is configured to advertise an unreachable address.
-    pub(crate) advertises_wrongly: bool,
+    pub(crate) advertises_wrong_address: bool,
     /// The hang or crash that disables the node until the next quiet period ends, if any.
     pub(crate) outage: Option<Outage>,
     /// The time until which the node refuses connections from its peers.
-    pub(crate) refuses_until: Nanos,
+    pub(crate) refuses_connections_until: Nanos,
     /// The time until which the node's process is suspended.
     pub(crate) paused_until: Nanos,
     /// The time until which the node's disk is slow.
-    pub(crate) slow_until: Nanos,
+    pub(crate) slow_disk_until: Nanos,
     /// The time by which the I/O started during a disk slowdown completes.
     pub(crate) slow_io_ends_at: Nanos,
     /// The corruption injected into the node's disk, if any.
@@ -121,7 +123,7 @@ pub(crate) enum Outage {
 
 /// A node's progress in recovering from a disk loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Loss {
+pub(crate) enum DiskLossState {
     Nothing,
     /// The disk is lost. The node stays down until the operator can safely format a new one.
     Disk,
@@ -130,78 +132,81 @@ pub(crate) enum Loss {
 }
 
 /// The in-memory state of a running node.
-pub(crate) struct Running {
+pub(crate) struct RunningNode {
     pub(crate) member: Member,
-    pub(crate) embedded: Option<Embedded>,
+    pub(crate) state_machine_runtime: Option<StateMachineRuntime>,
     pub(crate) access_control: Option<AccessControl>,
-    pub(crate) writer: LogWriter<SimDisk>,
+    pub(crate) log_writer: LogWriter<SimDisk>,
     pub(crate) inbox: VecDeque<Input>,
     /// The time of the node's next timer, if one is known.
-    pub(crate) deadline: Option<Nanos>,
+    pub(crate) next_timer_at: Option<Nanos>,
     /// The write group that is being written or is waiting for its flush.
-    pub(crate) group: Option<Box<GroupInFlight>>,
+    pub(crate) group_being_written: Option<Box<WriteGroupInFlight>>,
     /// The write group that is being flushed.
-    pub(crate) flushing: Option<Box<GroupInFlight>>,
-    pub(crate) background: Background,
+    pub(crate) group_being_flushed: Option<Box<WriteGroupInFlight>>,
+    pub(crate) background_thread: BackgroundThread,
     /// The unanswered Produce requests, by batch id.
     pub(crate) pending_produces: BTreeMap<OpId, PendingProduce>,
     /// The unanswered consumer Fetches, by request number.
-    pub(crate) reads: BTreeMap<u64, PendingFetch>,
+    pub(crate) pending_fetches: BTreeMap<u64, PendingFetch>,
     /// The unanswered ListOffsets requests, each with the end offset that clients had seen when it
     /// was sent.
     pub(crate) pending_list_offsets: BTreeMap<u64, Offset>,
     /// The unanswered operator requests, by request number.
-    pub(crate) changes: BTreeMap<u64, Change>,
+    pub(crate) pending_operator_changes: BTreeMap<u64, OperatorChange>,
     /// The time at which to retry I/O that failed because the disk was full.
     pub(crate) full_disk_retry_at: Option<Nanos>,
 }
 
 /// A write group whose I/O is in progress.
-pub(crate) struct GroupInFlight {
+pub(crate) struct WriteGroupInFlight {
     pub(crate) io: GroupIo<SimDisk>,
     pub(crate) started_at: Nanos,
-    pub(crate) mark_first: bool,
+    pub(crate) writes_mark_before_data: bool,
     /// Whether both the data and the mark have been written.
     pub(crate) is_written: bool,
 }
 
-impl From<GroupIo<SimDisk>> for GroupInFlight {
+impl From<GroupIo<SimDisk>> for WriteGroupInFlight {
     fn from(io: GroupIo<SimDisk>) -> Self {
         Self {
             io,
             started_at: 0,
-            mark_first: false,
+            writes_mark_before_data: false,
             is_written: false,
         }
     }
 }
 
 /// The name of the storage job that gives a new segment its final file name.
-pub(crate) const ROLL: &str = "roll";
+pub(crate) const SEGMENT_ROLL_JOB_NAME: &str = "roll";
 
 /// A simulated background thread. It runs tasks one at a time in order, and preallocates segments
 /// only when no other task is queued.
 #[derive(Default)]
-pub(crate) struct Background {
-    pub(crate) tasks: VecDeque<Task>,
-    pub(crate) prepare: VecDeque<Job<SimDisk>>,
+pub(crate) struct BackgroundThread {
+    pub(crate) tasks: VecDeque<BackgroundTask>,
+    pub(crate) preallocation_jobs: VecDeque<Job<SimDisk>>,
     /// The task in progress.
-    pub(crate) current: Option<Task>,
+    pub(crate) current_task: Option<BackgroundTask>,
     /// The result of the finished task, until it is delivered to the node.
-    pub(crate) result: Option<Input>,
+    pub(crate) undelivered_result: Option<Input>,
     /// Data flushed to a segment whose file name is not yet durable, so that a crash can still lose
     /// it.
-    pub(crate) awaiting_segment_rename: Option<Vec<u8>>,
+    pub(crate) data_awaiting_segment_rename: Option<Vec<u8>>,
     /// Whether a segment roll has failed, so that the new segment's name will never be durable.
-    pub(crate) has_roll_failed: bool,
+    pub(crate) has_segment_roll_failed: bool,
 }
 
-impl Background {
+impl BackgroundThread {
     /// Returns whether the file name of the newest segment is not yet durable.
     pub(crate) fn is_rename_pending(&self) -> bool {
-        let mut tasks = self.current.iter().chain(&self.tasks);
-        self.has_roll_failed
-            || tasks.any(|task| matches!(task, Task::Storage(job) if job.name() == ROLL))
+        let mut tasks = self.current_task.iter().chain(&self.tasks);
+        self.has_segment_roll_failed
+            || tasks.any(|task| {
+                matches!(task, BackgroundTask::Storage(job)
+                if job.name() == SEGMENT_ROLL_JOB_NAME)
+            })
     }
 
     /// Queues a write of the election state ahead of all other tasks, because a real node uses a
@@ -212,9 +217,10 @@ impl Background {
         election: ElectionState,
         are_voters_logged: bool,
     ) {
-        let is_vote = |task: &mut Task| matches!(task, Task::PersistElection { .. });
+        let is_vote =
+            |task: &mut BackgroundTask| matches!(task, BackgroundTask::PersistElection { .. });
         let _older = self.tasks.pop_front_if(is_vote);
-        self.tasks.push_front(Task::PersistElection {
+        self.tasks.push_front(BackgroundTask::PersistElection {
             seq,
             election,
             are_voters_logged,
@@ -222,11 +228,11 @@ impl Background {
     }
 
     pub(crate) fn is_busy(&self) -> bool {
-        self.current.is_some() || self.result.is_some()
+        self.current_task.is_some() || self.undelivered_result.is_some()
     }
 }
 
-pub(crate) enum Task {
+pub(crate) enum BackgroundTask {
     Storage(Job<SimDisk>),
     PersistElection {
         seq: ElectionSeq,
@@ -256,7 +262,7 @@ pub(crate) enum Input {
     Request {
         token: ExchangeId,
         sender: Option<Arc<Introduction>>,
-        stamp: Option<Stamp>,
+        stamp: Option<SenderMetadata>,
         request: Request,
     },
     /// A peer process has exited, and its connections have closed.
@@ -282,7 +288,7 @@ pub(crate) enum Input {
         failure: RequestFailure,
     },
     GroupDone {
-        group: Box<GroupInFlight>,
+        group: Box<WriteGroupInFlight>,
         result: io::Result<()>,
     },
     JobDone(Box<JobDone<SimDisk>>),
@@ -319,7 +325,7 @@ pub(crate) enum Input {
         number: u64,
     },
     Shutdown,
-    Agent(Box<AgentInput>),
+    Agent(Box<StateMachineAgentInput>),
 }
 
 /// Why a node did not start.
@@ -360,22 +366,22 @@ impl Node {
     pub(crate) fn new(node_config: NodeConfig, disk: SimDisk, clocks: Clocks) -> Self {
         Self {
             id: node_config.replica.id,
-            process: Arc::new(node_config.process_identity(0)),
+            process_identity: Arc::new(node_config.process_identity(0)),
             address: node_config.endpoint.clone(),
-            advertises_wrongly: false,
+            advertises_wrong_address: false,
             outage: None,
-            older_release: None,
-            refuses_until: 0,
-            disks: 0,
+            emulated_log_version: None,
+            refuses_connections_until: 0,
+            replacement_disk_count: 0,
             node_config,
             disk,
             incarnation: 0,
-            running: None,
-            is_starting: false,
-            loss: Loss::Nothing,
-            lost_directory: DirectoryId::UNDEFINED,
+            running_state: None,
+            is_start_scheduled: false,
+            disk_loss_state: DiskLossState::Nothing,
+            lost_directory_id: DirectoryId::UNDEFINED,
             paused_until: 0,
-            slow_until: 0,
+            slow_disk_until: 0,
             slow_io_ends_at: 0,
             injected_corruption: None,
             clocks,
@@ -384,7 +390,7 @@ impl Node {
 
     /// Returns whether the node is running and not shutting down.
     pub(crate) fn is_up(&self) -> bool {
-        self.running
+        self.running_state
             .as_ref()
             .is_some_and(|running| running.member.stage() == Stage::Running)
     }
@@ -395,8 +401,8 @@ impl Node {
     }
 
     /// Returns the simulated time at which the node's monotonic clock reaches `instant`.
-    pub(crate) fn time_of(&self, instant: Instant) -> Nanos {
-        self.clocks.time_of(instant)
+    pub(crate) fn instant_to_sim_time(&self, instant: Instant) -> Nanos {
+        self.clocks.instant_to_sim_time(instant)
     }
 
     /// Starts the node from its disk and returns what it recovered. The incarnation number
@@ -412,25 +418,25 @@ impl Node {
         known: LogCopy,
         committed: &LogCopy,
     ) -> Result<RecoveredState, StartError> {
-        let opened = self.open(scenario)?;
+        let opened = self.open_storage(scenario)?;
         let log = self.read_log(&opened.0, known, committed)?;
         let election = opened.1;
-        self.run(now, scenario, seed, opened)?;
+        self.start_from_opened_log(now, scenario, seed, opened)?;
         Ok(RecoveredState { election, log })
     }
 
     /// Starts the node from its disk without reading its log back for the checkers.
-    pub(crate) fn start_without_read_back(
+    pub(crate) fn start_without_reading_log(
         &mut self,
         now: Nanos,
         scenario: &Scenario,
         seed: u64,
     ) -> Result<(), StartError> {
-        let opened = self.open(scenario)?;
-        self.run(now, scenario, seed, opened)
+        let opened = self.open_storage(scenario)?;
+        self.start_from_opened_log(now, scenario, seed, opened)
     }
 
-    fn run(
+    fn start_from_opened_log(
         &mut self,
         now: Nanos,
         scenario: &Scenario,
@@ -473,7 +479,8 @@ impl Node {
         } else {
             election
         };
-        let record = |set| voters_record(LISTENER, set).expect("voters with addresses");
+        let record =
+            |set| voters_record(CONTROLLER_LISTENER_NAME, set).expect("voters with addresses");
         let records: Vec<VotersRecord> = voters.iter().map(record).collect();
         let mut node_config = self.node_config.clone();
         if !records.is_empty() {
@@ -488,11 +495,14 @@ impl Node {
         let snapshot = match snapshot.map(whole).transpose() {
             Ok(snapshot) => snapshot,
             Err(error) if !self.disk.is_crashed() => return Err(StartError::DiskFailed(error)),
-            Err(error) => return Err(self.refused(&error)),
+            Err(error) => return Err(self.classify_start_error(&error)),
         };
         let read_state = |disk, dir| {
             let holders = read_voter_holders(disk, dir, own.directory_id)?;
-            let format = (read_log_version(disk, dir)?, read_disk_id(disk, dir)?);
+            let format = (
+                read_log_version(disk, dir)?,
+                read_log_identity_hash(disk, dir)?,
+            );
             Ok((holders, read_history(disk, dir)?, format))
         };
         let (holders, history, (log_version, disk_id)) = match read_state(&self.disk, &log_dir()) {
@@ -500,23 +510,23 @@ impl Node {
             Err(StateFileError::Storage(error)) if !self.disk.is_crashed() => {
                 return Err(StartError::DiskFailed(error));
             }
-            Err(error) => return Err(self.refused(&error)),
+            Err(error) => return Err(self.classify_start_error(&error)),
         };
-        let mut process = node_config.process_identity(start_id(disk_id, seed));
+        let mut process = node_config.process_identity(new_process_start_id(disk_id, seed));
         let mut state = StoredState {
-            start_epoch: Some(start_epoch),
+            log_start_epoch: Some(start_epoch),
             voters: records,
-            older_release: self.older_release,
+            emulated_log_version: self.emulated_log_version,
             ..StoredState::plain(known, log_state)
         };
-        match self.older_release {
+        match self.emulated_log_version {
             None => {
-                state.history = Some((history, log_version, seed));
-                state.founding = scenario.bootstrap_rule();
-                state.name = self.node_config.name;
-                state.notices_silence = scenario.notices_silence();
-                let first = quorate_storage::read_first_batch(&self.disk, &index);
-                state.first_batch = first.map(|first| (first.epoch, first.crc));
+                state.log_identity = Some((history, log_version, seed));
+                state.bootstrap_policy = scenario.bootstrap_policy();
+                state.quorum_name_hash = self.node_config.quorum_name_hash;
+                state.has_fast_failure_detection = scenario.has_fast_failure_detection();
+                let first = quorate_storage::read_first_batch_header(&self.disk, &index);
+                state.first_batch_fingerprint = first.map(|first| (first.epoch, first.crc));
             }
             Some(version) => {
                 // One start id in 65,536 matches a disk id by chance, a limit that docs/repair.md
@@ -525,50 +535,56 @@ impl Node {
                 (process.kraft_version, process.loads_snapshots) = (version.into(), version > 0);
             }
         }
-        self.process = Arc::new(process.clone());
-        state.process = (!scenario.ignores_process_ids()).then_some((process, holders));
+        self.process_identity = Arc::new(process.clone());
+        state.process_identities = (!scenario.ignores_process_ids()).then_some((process, holders));
         let store = |write: &_| write_history(&self.disk, &log_dir(), write).is_ok();
         let mut raft = Raft::open(config, state, store, now.instant, &mut outputs);
         if is_mistaken {
             raft.stand_again(now.instant, &mut outputs);
         }
-        if let Some(mutant) = scenario.mutant.and_then(Mutant::in_core) {
+        if let Some(mutant) = scenario.mutant.and_then(Mutant::as_raft_mutant) {
             raft.mutate(mutant);
         }
         let stored = StoredLog {
             index,
-            producers,
-            earlier_producers,
+            derived_state: producers,
+            earlier_state_checkpoint: earlier_producers,
             voters,
             snapshot,
         };
         let options = ReplicaOptions {
             tail_bytes_max: scenario.tail_bytes,
-            listener: LISTENER.to_owned(),
+            listener: CONTROLLER_LISTENER_NAME.to_owned(),
             producer_limits: limits,
             snapshot_interval_bytes: scenario.snapshot_interval,
             ..ReplicaOptions::default()
         };
         let mut replica = Replica::start(raft, outputs, stored, options, now);
-        if let Some(mutant) = scenario.mutant.and_then(Mutant::in_cleanup) {
-            replica.make_cleanup_mistake(mutant);
+        if let Some(mutant) = scenario.mutant.and_then(Mutant::as_cleanup_mutant) {
+            replica.inject_cleanup_bug(mutant);
         }
-        let access_control = scenario.has_rules().then(|| AccessControl::new(self.id));
+        let access_control = scenario
+            .uses_access_control()
+            .then(|| AccessControl::new(self.id));
         let guard = access_control
             .as_ref()
-            .map(|access_control| Arc::clone(&access_control.guard));
+            .map(|access_control| Arc::clone(&access_control.authorizer));
         let mut service = client_service(scenario, self.id, seed, guard);
-        service.follow_access(now, &mut replica);
+        service.sync_access_control(now, &mut replica);
         let member = Member::new(replica, service);
-        self.running = Some(Box::new(Running::new(member, writer, access_control)));
+        self.running_state = Some(Box::new(RunningNode::new(member, writer, access_control)));
         Ok(())
     }
 
-    fn open(
+    fn open_storage(
         &mut self,
         scenario: &Scenario,
     ) -> Result<(OpenedLog<SimDisk>, ElectionState), StartError> {
-        assert!(self.running.is_none(), "node {} runs already", self.id);
+        assert!(
+            self.running_state.is_none(),
+            "node {} runs already",
+            self.id
+        );
         self.incarnation += 1;
         let dir = log_dir();
         let voters = &self.node_config.voters;
@@ -577,7 +593,7 @@ impl Node {
             StateFileError::Storage(error) if !self.disk.is_crashed() => {
                 StartError::DiskFailed(error)
             }
-            error => self.refused(&error),
+            error => self.classify_start_error(&error),
         })?;
         let config = log_config(scenario);
         let log = open_log(self.disk.clone(), config, election.epoch);
@@ -587,12 +603,12 @@ impl Node {
             {
                 StartError::DiskFailed(error)
             }
-            error => self.refused(&error),
+            error => self.classify_start_error(&error),
         })?;
         Ok((log, election))
     }
 
-    fn refused(&self, error: &dyn std::error::Error) -> StartError {
+    fn classify_start_error(&self, error: &dyn std::error::Error) -> StartError {
         if self.disk.is_crashed() {
             return StartError::Crashed;
         }
@@ -619,10 +635,13 @@ impl Node {
         }
         while let Some(plan) = opened.index.plan(log.end(), READ_BYTES, end) {
             let bytes = plan.run(&self.disk);
-            let bytes = bytes.map_err(|error| self.refused(&error))?;
+            let bytes = bytes.map_err(|error| self.classify_start_error(&error))?;
             let before = log.end();
             for entry in entries_in_checked(&bytes) {
-                log.push(self.id, entry.map_err(|error| self.refused(&error))?)?;
+                log.push(
+                    self.id,
+                    entry.map_err(|error| self.classify_start_error(&error))?,
+                )?;
             }
             if log.end() == before {
                 break;
@@ -641,32 +660,32 @@ impl Node {
     }
 }
 
-impl Running {
+impl RunningNode {
     fn new(
         member: Member,
-        writer: LogWriter<SimDisk>,
+        log_writer: LogWriter<SimDisk>,
         access_control: Option<AccessControl>,
     ) -> Self {
         Self {
             member,
-            writer,
+            log_writer,
             access_control,
-            embedded: None,
+            state_machine_runtime: None,
             inbox: VecDeque::new(),
-            deadline: None,
-            group: None,
-            flushing: None,
-            background: Background::default(),
+            next_timer_at: None,
+            group_being_written: None,
+            group_being_flushed: None,
+            background_thread: BackgroundThread::default(),
             pending_produces: BTreeMap::new(),
-            reads: BTreeMap::new(),
+            pending_fetches: BTreeMap::new(),
             pending_list_offsets: BTreeMap::new(),
-            changes: BTreeMap::new(),
+            pending_operator_changes: BTreeMap::new(),
             full_disk_retry_at: None,
         }
     }
 
     /// Returns whether the node has neither failed nor finished shutting down.
-    pub(crate) fn keeps_running(&self) -> bool {
+    pub(crate) fn is_alive(&self) -> bool {
         !matches!(self.member.stage(), Stage::Failed | Stage::Done)
     }
 }

@@ -2,17 +2,17 @@
 //! checks and dispatches the responses.
 
 use crate::checkers::{OpId, Violation};
-use crate::clients::access_control::ACL_CLIENTS;
-use crate::clients::key_steps::KEY_CLIENTS;
-use crate::clients::member_steps::MEMBERS;
+use crate::clients::access_control::ACL_CLIENT_LOOP;
+use crate::clients::key_steps::KEY_CLIENT_LOOP;
+use crate::clients::member_steps::GROUP_CLIENT_LOOP;
 use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
-use crate::clients::slow_reader::SLOW_READER;
+use crate::clients::slow_reader::SLOW_READER_INDEX;
 use crate::clients::workload::{FetchOutcome, ProduceOutcome, Produced};
 use crate::mutant::Mutant;
 use crate::trace::EventSource;
 use crate::world::World;
-use crate::world::node::{PendingFetch, PendingProduce, Running};
-use crate::world::setup::{TOPIC_ID, id_of, origin};
+use crate::world::node::{PendingFetch, PendingProduce, RunningNode};
+use crate::world::setup::{TOPIC_ID, client_request_origin, node_index_to_id};
 use quorate_format::CommittedOffset;
 use quorate_net::connection_set::{AnswerRoom, ConnectionId};
 use quorate_raft::{ErrorCode, NodeId, Offset, Role};
@@ -26,11 +26,11 @@ use quorate_wire::produce::ProduceResponse;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, Uuid};
 
 /// The lane for producer connections. Each batch uses its own connection, numbered by the batch id.
-pub(crate) const PRODUCERS: Lane = Lane::Clients;
+pub(crate) const PRODUCER_CONNECTION_LANE: Lane = Lane::Clients;
 /// The lane for consumer connections, with one connection per request.
-pub(crate) const CONSUMERS: Lane = Lane::Loop(0);
+pub(crate) const CONSUMER_CONNECTION_LANE: Lane = Lane::Loop(0);
 /// The lane for the operator's connections, with one connection per request.
-pub(crate) const OPERATOR: Lane = Lane::Controllers;
+pub(crate) const OPERATOR_CONNECTION_LANE: Lane = Lane::Controllers;
 
 /// The Fetch API version that consumers use, the first whose error responses identify the leader.
 pub(crate) const FETCH_VERSION: i16 = 16;
@@ -79,10 +79,10 @@ fn commit_group_offset(replica: &mut Replica, now: Now, op: OpId) {
 
 impl World {
     /// Delivers a producer's batch to a node's client service.
-    pub(crate) fn produce(
+    pub(crate) fn deliver_produce_request(
         &mut self,
         node: usize,
-        running: &mut Running,
+        running: &mut RunningNode,
         produced: Produced,
     ) -> Result<(), Violation> {
         let Produced {
@@ -93,95 +93,112 @@ impl World {
             content,
         } = produced;
         let asked = PendingProduce {
-            client,
-            content,
-            records,
+            producer_index: client,
+            content_hash: content,
+            record_count: records,
             is_appended: false,
         };
         // A real node would apply backpressure by leaving the request unread.
         if running.member.replica.unflushed_bytes() > UNFLUSHED_BYTES_MAX {
             self.stats.overloaded += 1;
-            self.refuse(op, asked, ProduceOutcome::Again);
+            self.report_batch_rejected(op, asked, ProduceOutcome::Again);
             return Ok(());
         }
         running.pending_produces.insert(op, asked);
         if op.0 % 8 == 4 {
-            self.step_keys(node, running);
+            self.send_key_request(node, running);
         }
         if op.0 % 16 == 8 {
-            self.step_member(node, running);
+            self.send_group_member_request(node, running);
         }
         let now = self.nodes[node].clocks(self.now);
         let member = &mut running.member;
         commit_group_offset(&mut member.replica, now, op);
         let end = member.replica.raft().log_end_offset();
         let waiting = member.service.waiting_appends();
-        let origin = origin(op.0, ApiKey::Produce, PRODUCE_VERSION, now);
-        member.on_client_request(now, PRODUCERS, origin, produce_request(batch));
+        let origin = client_request_origin(op.0, ApiKey::Produce, PRODUCE_VERSION, now);
+        member.on_client_request(
+            now,
+            PRODUCER_CONNECTION_LANE,
+            origin,
+            produce_request(batch),
+        );
         if member.service.waiting_appends() > waiting {
-            return self.acknowledge_too_early(node, running, op, end);
+            return self.inject_premature_ack(node, running, op, end);
         }
         Ok(())
     }
 
     /// Implements the mutants that acknowledge a batch before it is committed. `end` is the log end
     /// offset before the request.
-    fn acknowledge_too_early(
+    fn inject_premature_ack(
         &mut self,
         node: usize,
-        running: &mut Running,
+        running: &mut RunningNode,
         op: OpId,
         end: Offset,
     ) -> Result<(), Violation> {
         let is_appended = running.member.replica.raft().log_end_offset() > end;
-        let log = self.checkers.logs[node].appended();
+        let log = self.checkers.durability_by_node[node].appended();
         let Some(asked) = running.pending_produces.get(&op).copied() else {
             return Ok(());
         };
         let base = match self.scenario.mutant {
             Some(Mutant::AcknowledgedTooEarly) if is_appended => Some(end),
-            Some(Mutant::DuplicateBeforeCommit) if !is_appended => log.offset_of(asked.content),
+            Some(Mutant::DuplicateBeforeCommit) if !is_appended => {
+                log.offset_of(asked.content_hash)
+            }
             _ => None,
         };
         if base.is_none() {
             return Ok(());
         }
         running.pending_produces.remove(&op);
-        self.acknowledge(op, asked, base)
+        self.report_batch_acknowledged(op, asked, base)
     }
 
-    /// Delivers a consumer's Fetch at offset `from` to a node's client service.
-    pub(crate) fn consume(
+    /// Delivers a consumer's Fetch at offset `fetch_offset` to a node's client service.
+    pub(crate) fn deliver_consumer_fetch(
         &mut self,
         node: usize,
-        running: &mut Running,
-        (reader, request_id): (usize, u64),
-        from: Offset,
+        running: &mut RunningNode,
+        (reader_index, request_id): (usize, u64),
+        fetch_offset: Offset,
     ) -> Result<(), Violation> {
         if self.scenario.mutant == Some(Mutant::UncommittedShown)
             && running.member.replica.raft().role() == Role::Leader
-            && let Some(last) = self.checkers.logs[node].appended().entries().last()
+            && let Some(last) = self.checkers.durability_by_node[node]
+                .appended()
+                .entries()
+                .last()
         {
-            self.checkers.committed.on_shown(id_of(node), *last)?;
+            self.checkers
+                .committed_log
+                .on_shown(node_index_to_id(node), *last)?;
         }
         let reading = PendingFetch {
-            reader,
-            from,
-            observed_commit_end: self.checkers.reads.known(),
+            reader_index,
+            fetch_offset,
+            observed_commit_end: self.checkers.stale_reads.known(),
         };
-        running.reads.insert(request_id, reading);
+        running.pending_fetches.insert(request_id, reading);
         let now = self.nodes[node].clocks(self.now);
-        let origin = origin(request_id, ApiKey::Fetch, FETCH_VERSION, now);
-        let bytes = self.catch_up_bytes(reader).unwrap_or(FETCH_BYTES);
-        running
-            .member
-            .on_client_request(now, CONSUMERS, origin, fetch_request(from, bytes));
+        let origin = client_request_origin(request_id, ApiKey::Fetch, FETCH_VERSION, now);
+        let bytes = self
+            .catch_up_fetch_bytes(reader_index)
+            .unwrap_or(FETCH_BYTES);
+        running.member.on_client_request(
+            now,
+            CONSUMER_CONNECTION_LANE,
+            origin,
+            fetch_request(fetch_offset, bytes),
+        );
         Ok(())
     }
 
     /// Returns the memory budget for read responses in one iteration. It is occasionally zero, as
     /// if other clients had left their responses unread.
-    pub(crate) fn random_response_budget(&mut self) -> AnswerRoom {
+    pub(crate) fn random_response_memory_budget(&mut self) -> AnswerRoom {
         let bytes = if self.rng.chance(2) { 0 } else { usize::MAX };
         AnswerRoom {
             plenty: bytes,
@@ -190,32 +207,32 @@ impl World {
     }
 
     /// Drops the pending request of a client that has disconnected.
-    pub(crate) fn hang_up(running: &mut Running, lane: Lane, number: u64) {
+    pub(crate) fn disconnect_client(running: &mut RunningNode, lane: Lane, number: u64) {
         match lane {
-            PRODUCERS => drop(running.pending_produces.remove(&OpId(number))),
-            OPERATOR => drop(running.changes.remove(&number)),
-            _ => drop(running.reads.remove(&number)),
+            PRODUCER_CONNECTION_LANE => drop(running.pending_produces.remove(&OpId(number))),
+            OPERATOR_CONNECTION_LANE => drop(running.pending_operator_changes.remove(&number)),
+            _ => drop(running.pending_fetches.remove(&number)),
         }
         let gone = [ConnectionId::of_number(number)];
         running.member.service.forget(lane, &gone);
     }
 
     /// Dispatches a node's response to the client that sent the request.
-    pub(crate) fn on_answer(
+    pub(crate) fn dispatch_client_response(
         &mut self,
         node: usize,
-        running: &mut Running,
+        running: &mut RunningNode,
         answer: Answer,
     ) -> Result<(), Violation> {
         let number = answer.origin.connection.number();
-        if answer.lane == ACL_CLIENTS {
+        if answer.lane == ACL_CLIENT_LOOP {
             return self.on_acl_response(node, number, answer.response());
         }
         match answer.reply {
-            Reply::Response(response) if answer.lane == MEMBERS => {
-                self.on_member_response(node, running, (number, response))
+            Reply::Response(response) if answer.lane == GROUP_CLIENT_LOOP => {
+                self.on_group_member_response(node, running, (number, response))
             }
-            Reply::Response(response) if answer.lane == KEY_CLIENTS => {
+            Reply::Response(response) if answer.lane == KEY_CLIENT_LOOP => {
                 self.on_key_response(node, number, response)
             }
             Reply::Response(ApiResponse::Produce(response)) => {
@@ -228,7 +245,7 @@ impl World {
                 self.on_latest_response(node, running, number, &response)
             }
             Reply::Response(response) => {
-                self.on_change_response(node, running, number, &response);
+                self.on_operator_response(node, running, number, &response);
                 Ok(())
             }
             reply => unreachable!("never asked for: {reply:?}"),
@@ -238,7 +255,7 @@ impl World {
     fn on_produce_response(
         &mut self,
         node: usize,
-        running: &mut Running,
+        running: &mut RunningNode,
         op: OpId,
         response: &ProduceResponse,
     ) -> Result<(), Violation> {
@@ -250,17 +267,17 @@ impl World {
             ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => {
                 self.stats.duplicates += u64::from(!asked.is_appended);
                 let base = Some(answer.base_offset).filter(|base| *base >= Offset(0));
-                return self.acknowledge(op, asked, base);
+                return self.report_batch_acknowledged(op, asked, base);
             }
             // The batch was appended, so it may still be committed.
             ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::REQUEST_TIMED_OUT
                 if asked.is_appended =>
             {
-                self.notify_client(asked.client, op, ProduceOutcome::Unknown);
+                self.deliver_produce_outcome(asked.producer_index, op, ProduceOutcome::Unknown);
                 return Ok(());
             }
             ErrorCode::NOT_LEADER_OR_FOLLOWER => {
-                ProduceOutcome::NotLeader(known_id(answer.current_leader.leader_id))
+                ProduceOutcome::NotLeader(node_id_if_valid(answer.current_leader.leader_id))
             }
             ErrorCode::KAFKA_STORAGE_ERROR => {
                 self.stats.disk_full += 1;
@@ -271,86 +288,101 @@ impl World {
                 ProduceOutcome::Again
             }
             // These errors are expected only for producers that retry.
-            ErrorCode::REQUEST_TIMED_OUT if asked.client >= self.clients.len() => {
+            ErrorCode::REQUEST_TIMED_OUT
+                if asked.producer_index >= self.non_idempotent_producers.len() =>
+            {
                 ProduceOutcome::Again
             }
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::INVALID_PRODUCER_EPOCH
-                if asked.client >= self.clients.len() =>
+                if asked.producer_index >= self.non_idempotent_producers.len() =>
             {
                 self.stats.out_of_order += 1;
                 ProduceOutcome::Again
             }
             error => {
-                let node = id_of(node);
+                let node = node_index_to_id(node);
                 return Err(Violation::WronglyRefused { node, error });
             }
         };
-        self.refuse(op, asked, outcome);
+        self.report_batch_rejected(op, asked, outcome);
         Ok(())
     }
 
     /// Reports a rejected batch to the checker and to its producer.
-    pub(crate) fn refuse(&mut self, op: OpId, asked: PendingProduce, outcome: ProduceOutcome) {
-        let acknowledged = &mut self.checkers.acknowledged;
-        acknowledged.on_refused(op, asked.content);
-        self.notify_client(asked.client, op, outcome);
+    pub(crate) fn report_batch_rejected(
+        &mut self,
+        op: OpId,
+        asked: PendingProduce,
+        outcome: ProduceOutcome,
+    ) {
+        let acknowledged = &mut self.checkers.acknowledgements;
+        acknowledged.on_refused(op, asked.content_hash);
+        self.deliver_produce_outcome(asked.producer_index, op, outcome);
     }
 
     /// Checks an acknowledgement and delivers it to the producer. `base` is the reported offset, if
     /// any.
-    fn acknowledge(
+    fn report_batch_acknowledged(
         &mut self,
         op: OpId,
         asked: PendingProduce,
         base: Option<Offset>,
     ) -> Result<(), Violation> {
         self.stats.acknowledged += 1;
-        self.newest_acknowledged = self.newest_acknowledged.max(Some(op));
-        let committed = self.checkers.committed.log();
-        let offset = base.or_else(|| committed.offset_of(asked.content));
+        self.newest_acknowledged_batch = self.newest_acknowledged_batch.max(Some(op));
+        let committed = self.checkers.committed_log.log();
+        let offset = base.or_else(|| committed.offset_of(asked.content_hash));
         let offset = offset.ok_or(Violation::AcknowledgedNowhere { op })?;
         let what = "learns that its batch is committed at {a}";
-        let who = EventSource::Client(asked.client);
+        let who = EventSource::Client(asked.producer_index);
         let number = offset.0.unsigned_abs();
-        self.trace.note(self.now, who, what, number, op.0);
-        self.checkers
-            .acknowledged
-            .on_acknowledged(op, asked.content, offset, committed)?;
-        self.on_commit_observed(offset, Offset(offset.0 + i64::from(asked.records)));
-        self.notify_client(asked.client, op, ProduceOutcome::Committed);
+        self.trace.record_event(self.now, who, what, number, op.0);
+        self.checkers.acknowledgements.on_acknowledged(
+            op,
+            asked.content_hash,
+            offset,
+            committed,
+        )?;
+        self.on_commit_observed(offset, Offset(offset.0 + i64::from(asked.record_count)));
+        self.deliver_produce_outcome(asked.producer_index, op, ProduceOutcome::Committed);
         Ok(())
     }
 
     /// Records that a client has seen the committed batch at `base..end`.
     pub(crate) fn on_commit_observed(&mut self, base: Offset, end: Offset) {
-        self.checkers.history.on_known(self.now, base);
-        self.checkers.reads.on_known(end);
+        self.checkers.linearizability.on_known(self.now, base);
+        self.checkers.stale_reads.on_known(end);
     }
 
     fn on_fetch_response(
         &mut self,
         node: usize,
-        running: &mut Running,
+        running: &mut RunningNode,
         request_id: u64,
         mut response: FetchResponse,
     ) -> Result<(), Violation> {
-        let Some(reading) = running.reads.remove(&request_id) else {
+        let Some(reading) = running.pending_fetches.remove(&request_id) else {
             return Ok(());
         };
-        let PendingFetch { reader, from, .. } = reading;
+        let PendingFetch {
+            reader_index,
+            fetch_offset,
+            ..
+        } = reading;
         let answer = response.responses[0].partitions.swap_remove(0);
         let outcome = match answer.error_code {
             ErrorCode::NONE => {
-                self.check_end(node, reading, &answer)?;
-                let is_slow = reader == SLOW_READER && self.is_waiting(reader, request_id);
+                self.check_high_watermark_not_stale(node, reading, &answer)?;
+                let is_slow = reader_index == SLOW_READER_INDEX
+                    && self.is_reader_awaiting_response(reader_index, request_id);
                 let records = answer.records.concat().into();
                 if answer.records.is_empty() {
-                    self.notify_reader(reader, request_id, FetchOutcome::Nothing);
+                    self.deliver_fetch_outcome(reader_index, request_id, FetchOutcome::Nothing);
                 } else {
-                    self.deliver_records(node, (reader, request_id), from, &records)?;
+                    self.deliver_records(node, (reader_index, request_id), fetch_offset, &records)?;
                 }
                 return if is_slow {
-                    self.maybe_finish_pass(answer.high_watermark)
+                    self.maybe_finish_slow_reader_scan(answer.high_watermark)
                 } else {
                     Ok(())
                 };
@@ -358,13 +390,13 @@ impl World {
             ErrorCode::OFFSET_OUT_OF_RANGE => {
                 return self.on_offset_out_of_range(
                     node,
-                    (reader, request_id),
-                    from,
+                    (reader_index, request_id),
+                    fetch_offset,
                     answer.log_start_offset,
                 );
             }
             ErrorCode::NOT_LEADER_OR_FOLLOWER => {
-                FetchOutcome::NotLeader(known_id(answer.current_leader.leader_id))
+                FetchOutcome::NotLeader(node_id_if_valid(answer.current_leader.leader_id))
             }
             ErrorCode::OFFSET_NOT_AVAILABLE
             | ErrorCode::KAFKA_STORAGE_ERROR
@@ -373,35 +405,35 @@ impl World {
                 FetchOutcome::Nothing
             }
             error => {
-                let node = id_of(node);
+                let node = node_index_to_id(node);
                 return Err(Violation::WronglyRefused { node, error });
             }
         };
-        self.notify_reader(reader, request_id, outcome);
+        self.deliver_fetch_outcome(reader_index, request_id, outcome);
         Ok(())
     }
 
     /// Checks that a Fetch response's high watermark covers everything that clients had seen before
     /// the request. Skipped while leases are unreliable, because a leader cannot then know that it
     /// was deposed (see `leads_for_sure`).
-    fn check_end(
+    fn check_high_watermark_not_stale(
         &self,
         node: usize,
         reading: PendingFetch,
         response: &FetchPartitionResponse,
     ) -> Result<(), Violation> {
         let end = response.high_watermark;
-        if end >= reading.observed_commit_end || !self.do_leases_hold() {
+        if end >= reading.observed_commit_end || !self.are_leases_reliable() {
             return Ok(());
         }
         Err(Violation::StaleEnd {
-            node: id_of(node),
+            node: node_index_to_id(node),
             end,
             known: reading.observed_commit_end,
         })
     }
 }
 
-fn known_id(id: NodeId) -> Option<NodeId> {
+fn node_id_if_valid(id: NodeId) -> Option<NodeId> {
     (id >= 0).then_some(id)
 }

@@ -1,6 +1,6 @@
 //! Builds the disks, identities and configurations of simulated nodes from a scenario.
 
-use crate::scenario::{FirstCommand, RATE_MIN, Scenario};
+use crate::scenario::{FirstCommand, Scenario, TRANSFER_BYTES_PER_S_MIN};
 use quorate_format::{
     BatchHeader, LoggedVoter, LoggedVoters, VoterListener, snapshot_footer_batch,
     snapshot_header_batch, stamp, voters_batch,
@@ -24,20 +24,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The producer expiration time: one year, which exceeds the sum of all clock jumps in a run.
-const NO_EXPIRATION_MS: u64 = 365 * 24 * 3600 * 1000;
+const PRODUCER_EXPIRATION_MS: u64 = 365 * 24 * 3600 * 1000;
 
 /// The name of the listener for traffic between voters.
-pub(crate) const LISTENER: &str = "CONTROLLER";
+pub(crate) const CONTROLLER_LISTENER_NAME: &str = "CONTROLLER";
 
 /// The topic of the log.
 pub(crate) const TOPIC: &str = "__cluster_metadata";
 pub(crate) const TOPIC_ID: [u8; 16] = [7; 16];
 
 /// A host name that resolves to any node's current address. The port selects the node by id.
-pub(crate) const NAMES_HOST: &str = "name";
+pub(crate) const STABLE_DNS_HOST_NAME: &str = "name";
 
 /// The file name of the empty bootstrap snapshot that holds the initial voter set.
-const FIRST_SNAPSHOT: &str = "00000000000000000000-0000000000.checkpoint";
+const BOOTSTRAP_SNAPSHOT_FILE: &str = "00000000000000000000-0000000000.checkpoint";
 
 /// Returns the log directory, which is the same on every simulated disk.
 pub(crate) fn log_dir() -> PathBuf {
@@ -58,14 +58,14 @@ pub(crate) fn empty_disk() -> SimDisk {
 /// Creates a node's disk as the scenario's format command would leave it.
 pub(crate) fn formatted_disk(scenario: &Scenario, node_config: &NodeConfig) -> SimDisk {
     let disk = empty_disk();
-    let first = first_voters(scenario);
-    let keys = match scenario.first_command() {
+    let first = initial_voters(scenario);
+    let keys = match scenario.effective_format_mode() {
         _ if first.iter().all(|key| key.id != node_config.replica.id) => return disk,
         FirstCommand::FixedVoters | FirstCommand::Start => return disk,
         FirstCommand::Standalone => vec![node_config.replica],
         FirstCommand::InitialControllers => first,
     };
-    let voters = logged_voters(keys);
+    let voters = build_voters_record(keys);
     let mut content = Vec::new();
     let mut next = Offset(0);
     let named = voters_batch(next, Epoch(0), 0, true, &voters);
@@ -74,16 +74,16 @@ pub(crate) fn formatted_disk(scenario: &Scenario, node_config: &NodeConfig) -> S
         next = BatchHeader::parse(&batch).expect("a batch").end_offset();
         content.extend(batch);
     }
-    disk.put(&log_dir().join(FIRST_SNAPSHOT), &content);
+    disk.put(&log_dir().join(BOOTSTRAP_SNAPSHOT_FILE), &content);
     disk
 }
 
 /// Builds a voter set record for `keys` with their initial addresses.
-pub(crate) fn logged_voters(keys: Vec<ReplicaKey>) -> LoggedVoters {
+pub(crate) fn build_voters_record(keys: Vec<ReplicaKey>) -> LoggedVoters {
     let logged = |key: ReplicaKey| LoggedVoter {
         key,
         listeners: vec![VoterListener {
-            name: LISTENER.to_owned(),
+            name: CONTROLLER_LISTENER_NAME.to_owned(),
             endpoint: endpoint(key.id),
         }],
         versions: (0, 1),
@@ -98,7 +98,7 @@ pub(crate) fn logged_voters(keys: Vec<ReplicaKey>) -> LoggedVoters {
 ///
 /// # Errors
 /// Fails if the log cannot be opened.
-pub(crate) fn log_end_on(disk: SimDisk, scenario: &Scenario) -> Result<Offset, String> {
+pub(crate) fn recover_log_end_offset(disk: SimDisk, scenario: &Scenario) -> Result<Offset, String> {
     let election = read_quorum_state(&disk, &log_dir()).map_err(|error| error.to_string())?;
     let epoch = election.unwrap_or_default().epoch;
     let opened = open_log(disk, log_config(scenario), epoch);
@@ -114,7 +114,7 @@ pub(crate) fn log_config(scenario: &Scenario) -> LogConfig {
         // Clock jumps of up to a day must not make one replica expire a producer that the others
         // still track.
         producers: ProducerLimits {
-            expiration_ms: NO_EXPIRATION_MS,
+            expiration_ms: PRODUCER_EXPIRATION_MS,
             ..ProducerLimits::default()
         },
         ..LogConfig::new(log_dir(), [7; 16])
@@ -139,7 +139,7 @@ pub(crate) fn voter_ids(scenario: &Scenario) -> Vec<NodeId> {
 /// Kafka.
 fn bootstrap_servers(count: usize) -> Vec<Peer> {
     (0..count)
-        .map(id_of)
+        .map(node_index_to_id)
         .map(|id| Peer {
             id: -1 - id,
             endpoint: endpoint(id),
@@ -147,20 +147,20 @@ fn bootstrap_servers(count: usize) -> Vec<Peer> {
         .collect()
 }
 
-fn names_of_others(scenario: &Scenario, own: NodeId) -> Vec<Peer> {
+fn peers_by_dns_name(scenario: &Scenario, own: NodeId) -> Vec<Peer> {
     let mut servers = bootstrap_servers(scenario.nodes());
     servers.retain(|server| server.id != -1 - own);
     for server in &mut servers {
-        server.endpoint.host = NAMES_HOST.into();
+        server.endpoint.host = STABLE_DNS_HOST_NAME.into();
     }
     servers
 }
 
 /// Returns the initial voter set.
-pub(crate) fn first_voters(scenario: &Scenario) -> Vec<ReplicaKey> {
+pub(crate) fn initial_voters(scenario: &Scenario) -> Vec<ReplicaKey> {
     let first_key = |id| NodeConfig::new(scenario, id, 0).replica;
     let ids = voter_ids(scenario).into_iter();
-    match scenario.first_command() {
+    match scenario.effective_format_mode() {
         FirstCommand::FixedVoters | FirstCommand::Start => ids.map(ReplicaKey::of).collect(),
         FirstCommand::Standalone => vec![first_key(1)],
         FirstCommand::InitialControllers => ids.map(first_key).collect(),
@@ -178,9 +178,9 @@ pub(crate) struct NodeConfig {
     /// The addresses of all nodes at the time this node read its configuration.
     pub(crate) addresses: Vec<Endpoint>,
     /// Whether the node uses the stable host names of all other nodes as bootstrap servers.
-    pub(crate) has_names: bool,
+    pub(crate) uses_dns_bootstrap_servers: bool,
     /// The hash of the quorum name, if one is configured.
-    pub(crate) name: Option<u64>,
+    pub(crate) quorum_name_hash: Option<u64>,
 }
 
 impl NodeConfig {
@@ -193,14 +193,14 @@ impl NodeConfig {
                 id,
                 directory_id: DirectoryId(directory_id),
             },
-            voters: match scenario.first_command() {
+            voters: match scenario.effective_format_mode() {
                 FirstCommand::FixedVoters | FirstCommand::Start => voter_ids(scenario),
                 FirstCommand::Standalone | FirstCommand::InitialControllers => Vec::new(),
             },
             endpoint: endpoint(id),
             addresses: Vec::new(),
-            has_names: false,
-            name: None,
+            uses_dns_bootstrap_servers: false,
+            quorum_name_hash: None,
         }
     }
 
@@ -219,7 +219,7 @@ impl NodeConfig {
 }
 
 /// Returns the scenario's voters as a static voter set with their initial addresses.
-pub(crate) fn voters(scenario: &Scenario) -> VoterSet {
+pub(crate) fn static_voter_set(scenario: &Scenario) -> VoterSet {
     voter_set(&voter_ids(scenario), &[])
 }
 
@@ -236,8 +236,8 @@ pub(crate) fn raft_config(scenario: &Scenario, node_config: &NodeConfig, seed: u
     Config {
         local: node_config.replica,
         voters: voter_set(&node_config.voters, &node_config.addresses),
-        bootstrap: if node_config.has_names {
-            names_of_others(scenario, node_config.replica.id)
+        bootstrap: if node_config.uses_dns_bootstrap_servers {
+            peers_by_dns_name(scenario, node_config.replica.id)
         } else if scenario.bootstrap {
             bootstrap_servers(scenario.voters)
         } else {
@@ -258,7 +258,7 @@ pub(crate) fn raft_config(scenario: &Scenario, node_config: &NodeConfig, seed: u
             _ => scenario.fetch_pipeline_depth,
         },
         fetch_hw_linger_ms: scenario.fetch_hw_linger_ms,
-        response_rate_min: RATE_MIN,
+        response_rate_min: TRANSFER_BYTES_PER_S_MIN,
         election_early_jitter_ms: 10,
         hand_over: scenario.hand_over.clone(),
         seed,
@@ -266,7 +266,7 @@ pub(crate) fn raft_config(scenario: &Scenario, node_config: &NodeConfig, seed: u
 }
 
 /// Converts a zero-based node index to its node id.
-pub(crate) fn id_of(node: usize) -> NodeId {
+pub(crate) fn node_index_to_id(node: usize) -> NodeId {
     NodeId::try_from(node).expect("few nodes") + 1
 }
 
@@ -275,7 +275,7 @@ pub(crate) fn client_service(
     scenario: &Scenario,
     id: NodeId,
     seed: u64,
-    guard: Option<Arc<Guard>>,
+    access_control: Option<Arc<Guard>>,
 ) -> ClientService {
     let identity = Identity {
         node_id: id,
@@ -284,11 +284,11 @@ pub(crate) fn client_service(
         cluster_id_strict: false,
         topic_name: TOPIC.to_owned(),
         topic_id: TOPIC_ID,
-        listener_name: LISTENER.to_owned(),
-        voters: voters(scenario),
+        listener_name: CONTROLLER_LISTENER_NAME.to_owned(),
+        voters: static_voter_set(scenario),
     };
     let mut directory = Directory::new(id, Some(endpoint(id)));
-    for other in (0..scenario.nodes()).map(id_of) {
+    for other in (0..scenario.nodes()).map(node_index_to_id) {
         directory.learn(other, vec![(other, endpoint(other))]);
     }
     let rules = BatchRules {
@@ -300,14 +300,14 @@ pub(crate) fn client_service(
         directory,
         ProducerIds::new(seed),
         ServiceOptions {
-            guard,
+            access_control,
             ..ServiceOptions::with_rules(rules)
         },
     )
 }
 
 /// Creates the origin of a simulated client request on connection `number`.
-pub(crate) fn origin(number: u64, api: ApiKey, version: i16, now: Now) -> Origin {
+pub(crate) fn client_request_origin(number: u64, api: ApiKey, version: i16, now: Now) -> Origin {
     Origin {
         connection: ConnectionId::of_number(number),
         slot: Slot::nowhere(api, version),

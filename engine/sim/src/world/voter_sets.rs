@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// A voter set that was appended to a log.
 #[derive(Clone, Debug)]
-pub(crate) struct Set {
+pub(crate) struct AppendedVoterSet {
     pub(crate) voters: Vec<ReplicaKey>,
 }
 
@@ -15,27 +15,28 @@ pub(crate) struct Set {
 #[derive(Debug, Default)]
 pub(crate) struct VoterSets {
     /// Every appended voter set, by the content hash of its batch.
-    pub(crate) by_content: BTreeMap<u64, Set>,
+    pub(crate) sets_by_content_hash: BTreeMap<u64, AppendedVoterSet>,
     /// The offsets and content hashes of the voter sets in each node's log, in offset order.
-    by_log: BTreeMap<usize, Vec<(Offset, u64)>>,
+    set_offsets_by_node: BTreeMap<usize, Vec<(Offset, u64)>>,
     /// The initial voters, which apply until the log contains a voter set.
-    pub(crate) first: Vec<ReplicaKey>,
+    pub(crate) initial_voters: Vec<ReplicaKey>,
     /// Whether a voter set has been committed to the log or was written at format time.
-    pub(crate) are_logged: bool,
+    pub(crate) has_voters_in_log: bool,
 }
 
 impl VoterSets {
     /// Records that a node has appended a voter set.
     pub(crate) fn on_append(&mut self, node: usize, entry: Entry, set: &LoggedVoters) {
-        let sets = self.by_log.entry(node).or_default();
+        let sets = self.set_offsets_by_node.entry(node).or_default();
         sets.push((entry.base, entry.content));
         let voters = set.voters.iter().map(|voter| voter.key).collect();
-        self.by_content.insert(entry.content, Set { voters });
+        self.sets_by_content_hash
+            .insert(entry.content, AppendedVoterSet { voters });
     }
 
     /// Forgets the voter sets that a node has truncated from its log.
     pub(crate) fn on_truncated(&mut self, node: usize, end: Offset) {
-        if let Some(sets) = self.by_log.get_mut(&node) {
+        if let Some(sets) = self.set_offsets_by_node.get_mut(&node) {
             sets.retain(|(base, _)| *base < end);
         }
     }
@@ -43,22 +44,34 @@ impl VoterSets {
     /// Rebuilds a node's list of voter sets from its recovered or replaced log.
     pub(crate) fn on_log_recovered(&mut self, node: usize, entries: &[Entry]) {
         let control = entries.iter().filter(|entry| entry.is_control);
-        let named = control.filter(|entry| self.by_content.contains_key(&entry.content));
+        let named = control.filter(|entry| self.sets_by_content_hash.contains_key(&entry.content));
         let sets = named.map(|entry| (entry.base, entry.content)).collect();
-        self.by_log.insert(node, sets);
+        self.set_offsets_by_node.insert(node, sets);
     }
 
     /// Returns the last voter set below `committed` in a node's log and all later ones.
-    pub(crate) fn newest_of(&self, node: usize, committed: Offset) -> impl Iterator<Item = &Set> {
-        let sets = self.by_log.get(&node).map_or(&[][..], |sets| sets);
+    pub(crate) fn possibly_effective_sets(
+        &self,
+        node: usize,
+        committed: Offset,
+    ) -> impl Iterator<Item = &AppendedVoterSet> {
+        let sets = self
+            .set_offsets_by_node
+            .get(&node)
+            .map_or(&[][..], |sets| sets);
         let older = sets.partition_point(|(base, _)| *base < committed);
         let newest = sets[older.saturating_sub(1)..].iter();
-        newest.map(|(_, content)| &self.by_content[content])
+        newest.map(|(_, content)| &self.sets_by_content_hash[content])
     }
 
     /// Returns the latest voter set that a node has appended, or the initial voters.
-    pub(crate) fn of(&self, node: usize) -> &[ReplicaKey] {
-        let newest = self.by_log.get(&node).and_then(|sets| sets.last());
-        newest.map_or(&self.first, |(_, content)| &self.by_content[content].voters)
+    pub(crate) fn latest_voters(&self, node: usize) -> &[ReplicaKey] {
+        let newest = self
+            .set_offsets_by_node
+            .get(&node)
+            .and_then(|sets| sets.last());
+        newest.map_or(&self.initial_voters, |(_, content)| {
+            &self.sets_by_content_hash[content].voters
+        })
     }
 }

@@ -1,11 +1,13 @@
 //! The builder that configures, formats and starts a test quorum. See [`Voters::of`].
 
-use crate::machine::{MachineLock, PEER_PORT_DISTANCE, THIRD_PORT_DISTANCE, needs_any_file_system};
+use crate::machine::{
+    ADMIN_OR_RELAY_PORT_OFFSET, MachineLock, PEER_PORT_OFFSET, needs_file_system_override,
+};
 use crate::network::Network;
 use crate::program::own_quorate;
 use crate::settings::Settings;
 use crate::timeouts::FailureDetection;
-use crate::voters::{MakeCommand, Node, Prepare, Servers, Setup, Voters};
+use crate::voters::{CommandFactory, CommandHook, Node, ServerSetup, StartupMode, Voters};
 use quorate_raft::NodeId;
 use std::error::Error;
 use std::fs;
@@ -42,9 +44,9 @@ impl Voters {
     #[must_use]
     pub fn servers(voters: u16) -> VotersBuilder {
         let mut builder = Self::of(voters).among_few();
-        builder.setup = Setup::Start;
+        builder.startup_mode = StartupMode::Start;
         if voters > 1 {
-            builder.detection = FailureDetection::Off;
+            builder.failure_detection = FailureDetection::Off;
         }
         builder
     }
@@ -56,17 +58,17 @@ impl Voters {
         VotersBuilder {
             voters,
             observers: 0,
-            setup: Setup::AnyRelease,
-            detection: FailureDetection::Default,
-            program: None,
+            startup_mode: StartupMode::AnyRelease,
+            failure_detection: FailureDetection::Default,
+            binary_path: None,
             directory: None,
             cluster_id: CLUSTER_ID.to_owned(),
             flush_method: "parallel".to_owned(),
             network: None,
             settings: Vec::new(),
-            prepare: None,
-            others: Vec::new(),
-            lock: None,
+            command_hook: None,
+            custom_node_commands: Vec::new(),
+            acquire_machine_lock: None,
         }
     }
 
@@ -95,34 +97,34 @@ impl Voters {
 pub struct VotersBuilder {
     voters: u16,
     observers: u16,
-    setup: Setup,
-    detection: FailureDetection,
-    program: Option<PathBuf>,
+    startup_mode: StartupMode,
+    failure_detection: FailureDetection,
+    binary_path: Option<PathBuf>,
     directory: Option<PathBuf>,
     cluster_id: String,
     flush_method: String,
     network: Option<Network>,
     /// Additional settings, each with the node it applies to. `None` means all nodes.
     settings: Vec<(Option<NodeId>, String)>,
-    prepare: Option<Prepare>,
-    others: Vec<(NodeId, MakeCommand)>,
-    lock: Option<fn() -> io::Result<MachineLock>>,
+    command_hook: Option<CommandHook>,
+    custom_node_commands: Vec<(NodeId, CommandFactory)>,
+    acquire_machine_lock: Option<fn() -> io::Result<MachineLock>>,
 }
 
 impl VotersBuilder {
     /// Uses `quorate format`, `quorate server` and fixed voters instead of `quorate start`.
     #[doc(hidden)]
     #[must_use]
-    pub fn formatted(mut self) -> Self {
-        self.setup = Setup::Formatted;
+    pub fn preformatted_static_voters(mut self) -> Self {
+        self.startup_mode = StartupMode::Formatted;
         self
     }
 
     /// Chooses how the nodes detect failures. An explicit [`Self::setting`] takes precedence.
     #[doc(hidden)]
     #[must_use]
-    pub fn detection(mut self, detection: FailureDetection) -> Self {
-        self.detection = detection;
+    pub fn failure_detection(mut self, detection: FailureDetection) -> Self {
+        self.failure_detection = detection;
         self
     }
 
@@ -136,7 +138,7 @@ impl VotersBuilder {
     /// Sets the binary that the nodes run. Defaults to [`own_quorate`].
     #[must_use]
     pub fn program(mut self, path: impl Into<PathBuf>) -> Self {
-        self.program = Some(path.into());
+        self.binary_path = Some(path.into());
         self
     }
 
@@ -195,7 +197,7 @@ impl VotersBuilder {
     /// the user, set resource limits or block system calls.
     #[must_use]
     pub fn prepare(mut self, prepare: impl Fn(&mut Command) + Send + Sync + 'static) -> Self {
-        self.prepare = Some(Box::new(prepare));
+        self.command_hook = Some(Box::new(prepare));
         self
     }
 
@@ -207,21 +209,21 @@ impl VotersBuilder {
         id: NodeId,
         command: impl Fn(&Path) -> Command + Send + Sync + 'static,
     ) -> Self {
-        self.others.push((id, Arc::new(command)));
+        self.custom_node_commands.push((id, Arc::new(command)));
         self
     }
 
     /// Makes the quorum wait for a share of the machine. See [`MachineLock::acquire`].
     #[must_use]
     pub fn among_few(mut self) -> Self {
-        self.lock = Some(MachineLock::acquire);
+        self.acquire_machine_lock = Some(MachineLock::acquire);
         self
     }
 
     /// Makes the quorum wait for exclusive use of the machine. See [`MachineLock::acquire_alone`].
     #[must_use]
     pub fn alone(mut self) -> Self {
-        self.lock = Some(MachineLock::acquire_alone);
+        self.acquire_machine_lock = Some(MachineLock::acquire_alone);
         self
     }
 
@@ -230,46 +232,53 @@ impl VotersBuilder {
     /// # Errors
     /// Returns an error if the binary is missing, no ports are free, or a file cannot be written.
     pub fn configure(self) -> Result<Voters, Box<dyn Error>> {
-        let machine = self.lock.map(|lock| lock()).transpose()?;
-        let program = match &self.program {
+        let machine = self.acquire_machine_lock.map(|lock| lock()).transpose()?;
+        let binary_path = match &self.binary_path {
             Some(program) => program.clone(),
             None => own_quorate()?,
         };
         let mut cluster = match &self.directory {
             Some(directory) => Voters::in_directory(directory, "voter-", machine)?,
             None => {
-                let parent = program.parent().ok_or("the program is in no directory")?;
+                let parent = binary_path
+                    .parent()
+                    .ok_or("the program is in no directory")?;
                 Voters::temporary(parent, "voter-", machine)?
             }
         };
         let ids = 1..=NodeId::from(self.voters + self.observers);
-        let node = |id| self.node(id, cluster.directory(), cluster.base_port());
-        cluster.kind = Servers {
-            program,
-            setup: self.setup,
+        let node = |id| self.configure_node(id, cluster.directory(), cluster.base_port());
+        cluster.node_setup = ServerSetup {
+            binary_path,
+            startup_mode: self.startup_mode,
             nodes: ids.map(node).collect::<Result<_, _>>()?,
-            voters: usize::from(self.voters),
-            prepare: self.prepare,
+            voter_count: usize::from(self.voters),
+            command_hook: self.command_hook,
         };
         cluster.network = self.network;
         Ok(cluster)
     }
 
     /// Writes the configuration of a node, and puts a relay in front of it if there is a network.
-    fn node(&self, id: NodeId, directory: &Path, base: u16) -> Result<Node, Box<dyn Error>> {
+    fn configure_node(
+        &self,
+        id: NodeId,
+        directory: &Path,
+        base: u16,
+    ) -> Result<Node, Box<dyn Error>> {
         let port = |id: NodeId| base + id as u16 - 1;
-        let (client, peer) = (port(id), port(id) + PEER_PORT_DISTANCE);
+        let (client, peer) = (port(id), port(id) + PEER_PORT_OFFSET);
         let (distance, admin, advertised) = match &self.network {
             None => {
-                let admin = format!("127.0.0.1:{}", client + THIRD_PORT_DISTANCE);
-                (PEER_PORT_DISTANCE, admin, String::new())
+                let admin = format!("127.0.0.1:{}", client + ADMIN_OR_RELAY_PORT_OFFSET);
+                (PEER_PORT_OFFSET, admin, String::new())
             }
             Some(network) => {
-                let relay = client + THIRD_PORT_DISTANCE;
+                let relay = client + ADMIN_OR_RELAY_PORT_OFFSET;
                 network.relay(relay, id, peer)?;
                 let advertised =
                     format!("CLIENT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{relay}");
-                (THIRD_PORT_DISTANCE, "none".to_owned(), advertised)
+                (ADMIN_OR_RELAY_PORT_OFFSET, "none".to_owned(), advertised)
             }
         };
         let address = |id| format!("127.0.0.1:{}", port(id) + distance);
@@ -284,34 +293,34 @@ impl VotersBuilder {
             voters.join(","),
             directory.join(format!("voter-{id}")).display(),
         ))?;
-        if self.setup == Setup::Start && id > NodeId::from(self.voters) {
+        if self.startup_mode == StartupMode::Start && id > NodeId::from(self.voters) {
             // This is what `quorate start --join` configures.
             let servers = Vec::from_iter((1..=NodeId::from(self.voters)).map(address)).join(",");
             settings.set("controller.quorum.voters=")?;
             settings.set(&format!("controller.quorum.bootstrap.servers={servers}"))?;
         }
-        for (key, value) in self.detection.settings() {
+        for (key, value) in self.failure_detection.settings() {
             settings.set(&format!("{key}={value}"))?;
         }
-        if needs_any_file_system(directory) {
+        if needs_file_system_override(directory) {
             settings.set("log.dirs.any.file.system=true")?;
         }
         let more = self.settings.iter();
         for (_, more) in more.filter(|(of, _)| of.is_none_or(|of| of == id)) {
             settings.set(more)?;
         }
-        let config = directory.join(format!("voter-{id}.properties"));
-        fs::write(&config, settings.to_string())?;
-        let other = self.others.iter().find(|(of, _)| *of == id);
+        let config_path = directory.join(format!("voter-{id}.properties"));
+        fs::write(&config_path, settings.to_string())?;
+        let other = self.custom_node_commands.iter().find(|(of, _)| *of == id);
         if let (Some(_), Some(data)) = (other, settings.get("log.dirs")) {
             fs::create_dir_all(data)?;
         }
         Ok(Node {
             id,
             settings,
-            config,
+            config_path,
             custom_command: other.map(|(_, make)| Arc::clone(make)),
-            started_ms: 0,
+            last_start_unix_ms: 0,
         })
     }
 
@@ -321,7 +330,7 @@ impl VotersBuilder {
     /// Returns an error if [`Self::configure`] or formatting fails, or if the nodes are set up to
     /// run `quorate start`, which needs no formatting.
     pub fn format(self) -> Result<Voters, Box<dyn Error>> {
-        if self.setup == Setup::Start {
+        if self.startup_mode == StartupMode::Start {
             return Err("`quorate start` needs no formatting. Call configure() instead".into());
         }
         let (cluster_id, method) = (self.cluster_id.clone(), self.flush_method.clone());
@@ -335,9 +344,9 @@ impl VotersBuilder {
     /// # Errors
     /// See [`Self::format`] and [`Voters::start_all`].
     pub fn start(self) -> Result<Voters, Box<dyn Error>> {
-        let mut voters = match self.setup {
-            Setup::Start => self.configure()?,
-            Setup::Formatted | Setup::AnyRelease => self.format()?,
+        let mut voters = match self.startup_mode {
+            StartupMode::Start => self.configure()?,
+            StartupMode::Formatted | StartupMode::AnyRelease => self.format()?,
         };
         voters.start_all()?;
         Ok(voters)

@@ -18,9 +18,9 @@ pub(crate) mod barrier;
 pub(crate) mod logs;
 pub(crate) mod process;
 
-use crate::machine::{MachineLock, PortBlock, SPARE_PORT_DISTANCE};
+use crate::machine::{MachineLock, PortBlock, SPARE_PORT_OFFSET};
 use crate::network::Network;
-use crate::wait::{WAIT_LIMIT, poll_until, timed_out};
+use crate::wait::{WAIT_TIMEOUT, poll_until, timeout_message};
 use process::{Process, open_log};
 use quorate_raft::NodeId;
 use rustix::process::Signal;
@@ -38,21 +38,21 @@ use tempfile::TempDir;
 /// prints the tail of every log, and `QUORATE_TEST_KEEP=1` keeps its temporary directory.
 #[non_exhaustive]
 pub struct Cluster<K = ()> {
-    pub(crate) kind: K,
+    pub(crate) node_setup: K,
     /// The relays between the nodes. A node's relay refuses connections while the node is down.
     pub(crate) network: Option<Network>,
     /// The processes that have not been reaped yet.
     processes: BTreeMap<NodeId, Process>,
     /// The size of each node's log file at the node's most recent start.
-    log_starts: BTreeMap<NodeId, usize>,
+    log_sizes_at_last_start: BTreeMap<NodeId, usize>,
     /// The start of each log file's name, which the node id follows.
-    log_prefix: &'static str,
+    log_file_prefix: &'static str,
     /// Whether an error has already included the tails of the logs.
-    has_reported_logs: AtomicBool,
+    has_reported_log_tails: AtomicBool,
     directory: PathBuf,
-    temporary: Option<TempDir>,
+    temp_dir: Option<TempDir>,
     ports: PortBlock,
-    _machine: Option<MachineLock>,
+    _machine_lock: Option<MachineLock>,
 }
 
 impl<K: Default> Cluster<K> {
@@ -78,29 +78,29 @@ impl<K: Default> Cluster<K> {
     ) -> Result<Self, Box<dyn Error>> {
         let temporary = TempDir::with_prefix_in("quorate-", parent)?;
         let mut cluster = Self::in_directory(temporary.path(), log_prefix, machine)?;
-        cluster.temporary = Some(temporary);
+        cluster.temp_dir = Some(temporary);
         Ok(cluster)
     }
 
     /// Creates a cluster in a directory that outlives it.
     pub(crate) fn in_directory(
         directory: &Path,
-        log_prefix: &'static str,
+        log_file_prefix: &'static str,
         machine: Option<MachineLock>,
     ) -> Result<Self, Box<dyn Error>> {
         fs::create_dir_all(directory)
             .map_err(|error| format!("{}: {error}", directory.display()))?;
         Ok(Self {
-            kind: K::default(),
+            node_setup: K::default(),
             network: None,
             processes: BTreeMap::new(),
-            log_starts: BTreeMap::new(),
-            log_prefix,
-            has_reported_logs: AtomicBool::new(false),
+            log_sizes_at_last_start: BTreeMap::new(),
+            log_file_prefix,
+            has_reported_log_tails: AtomicBool::new(false),
             directory: directory.canonicalize()?,
-            temporary: None,
+            temp_dir: None,
             ports: PortBlock::acquire()?,
-            _machine: machine,
+            _machine_lock: machine,
         })
     }
 }
@@ -124,7 +124,7 @@ impl<K> Cluster<K> {
     #[must_use]
     pub fn free_port(&self, number: u16) -> u16 {
         assert!(number < 10, "a cluster has only ten spare ports");
-        self.base_port() + SPARE_PORT_DISTANCE + number
+        self.base_port() + SPARE_PORT_OFFSET + number
     }
 
     /// Runs `command` as node `id`, and does not wait until it serves. Its standard error goes to
@@ -135,9 +135,10 @@ impl<K> Cluster<K> {
     /// Returns an error if the log cannot be opened or the command cannot be started.
     #[doc(hidden)]
     pub fn spawn(&mut self, id: NodeId, command: &mut Command) -> io::Result<()> {
-        self.discard(id);
+        self.kill_if_running(id);
         let log = open_log(&self.messages(id))?;
-        self.log_starts.insert(id, log.metadata()?.len() as usize);
+        self.log_sizes_at_last_start
+            .insert(id, log.metadata()?.len() as usize);
         let process = Process::spawn(command.stderr(log))?;
         self.processes.insert(id, process);
         if let Some(network) = &self.network {
@@ -152,7 +153,7 @@ impl<K> Cluster<K> {
     /// # Errors
     /// Returns an error if the log cannot be opened or the command cannot be started.
     #[doc(hidden)]
-    pub fn spawn_tool(&self, name: &str, command: &mut Command) -> io::Result<Process> {
+    pub fn spawn_helper_process(&self, name: &str, command: &mut Command) -> io::Result<Process> {
         let log = open_log(&self.directory.join(format!("{name}.log")))?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?);
         Process::spawn(command.stderr(log))
@@ -162,7 +163,7 @@ impl<K> Cluster<K> {
     #[doc(hidden)]
     #[must_use]
     pub fn was_started(&self, id: NodeId) -> bool {
-        self.log_starts.contains_key(&id)
+        self.log_sizes_at_last_start.contains_key(&id)
     }
 
     /// Returns the ids of the nodes that have a process, in ascending order.
@@ -187,10 +188,10 @@ impl<K> Cluster<K> {
     /// Waits until a node has written the state files and the log lines that it has queued. Returns
     /// at once if the node is down or paused.
     #[doc(hidden)]
-    pub fn barrier(&self, id: NodeId) {
+    pub fn wait_for_queued_writes(&self, id: NodeId) {
         if let Some(pid) = self.process(id) {
-            barrier::flush_state(pid);
-            barrier::flush_log(pid);
+            barrier::wait_for_state_file_writes(pid);
+            barrier::wait_for_queued_log_lines(pid);
         }
     }
 
@@ -210,7 +211,7 @@ impl<K> Cluster<K> {
     /// Returns an error if the node is not running.
     pub fn pause(&self, id: NodeId) -> Result<(), Box<dyn Error>> {
         self.signal(id, Signal::STOP)?;
-        self.wait_despite_exits(&format!("node {id} is suspended"), || {
+        self.wait_allowing_node_exits(&format!("node {id} is suspended"), || {
             barrier::is_suspended(self.process(id)?).then_some(())
         })
     }
@@ -248,7 +249,7 @@ impl<K> Cluster<K> {
 
     /// Kills and reaps the process of a node. Unlike [`Self::kill`], it accepts a stopped node.
     #[doc(hidden)]
-    pub fn discard(&mut self, id: NodeId) {
+    pub fn kill_if_running(&mut self, id: NodeId) {
         if self.processes.remove(&id).is_some()
             && let Some(network) = &self.network
         {
@@ -261,7 +262,7 @@ impl<K> Cluster<K> {
     /// # Errors
     /// Returns an error with the tail of every log if the node exits with a failure.
     pub fn stop(&mut self, id: NodeId) -> Result<(), Box<dyn Error>> {
-        self.stop_each(&[id])
+        self.stop_nodes(&[id])
     }
 
     /// Stops all nodes gracefully at the same moment, and waits until they have exited.
@@ -269,12 +270,12 @@ impl<K> Cluster<K> {
     /// # Errors
     /// See [`Self::stop`].
     pub fn stop_all(&mut self) -> Result<(), Box<dyn Error>> {
-        self.stop_each(&self.running())
+        self.stop_nodes(&self.running())
     }
 
-    fn stop_each(&mut self, ids: &[NodeId]) -> Result<(), Box<dyn Error>> {
+    fn stop_nodes(&mut self, ids: &[NodeId]) -> Result<(), Box<dyn Error>> {
         for id in ids {
-            self.barrier(*id);
+            self.wait_for_queued_writes(*id);
         }
         for id in ids {
             self.signal(*id, Signal::TERM)?;
@@ -310,7 +311,7 @@ impl<K> Cluster<K> {
         };
         let status = process.try_wait()?;
         if status.is_some() {
-            self.discard(id);
+            self.kill_if_running(id);
         }
         Ok(status)
     }
@@ -320,7 +321,7 @@ impl<K> Cluster<K> {
     /// # Errors
     /// Returns an error with the tail of every log if the node has no process or does not exit.
     pub fn wait_for_end(&mut self, id: NodeId) -> Result<ExitStatus, Box<dyn Error>> {
-        self.wait_despite_exits(&format!("node {id} exits"), || {
+        self.wait_allowing_node_exits(&format!("node {id} exits"), || {
             self.has_exited(id).then_some(())
         })?;
         match self.ended(id)? {
@@ -339,7 +340,7 @@ impl<K> Cluster<K> {
         what: &str,
         mut poll: impl FnMut() -> Option<T>,
     ) -> Result<T, Box<dyn Error>> {
-        let outcome = self.wait_despite_exits(what, || {
+        let outcome = self.wait_allowing_node_exits(what, || {
             let exited = self.processes.keys().find(|id| self.has_exited(**id));
             poll().map(Ok).or(exited.map(Err))
         })?;
@@ -347,22 +348,22 @@ impl<K> Cluster<K> {
     }
 
     /// Waits like [`Self::wait_for`], in a situation where the test may expect a node to exit.
-    pub(crate) fn wait_despite_exits<T>(
+    pub(crate) fn wait_allowing_node_exits<T>(
         &self,
         what: &str,
         poll: impl FnMut() -> Option<T>,
     ) -> Result<T, Box<dyn Error>> {
-        poll_until(WAIT_LIMIT, poll).map_or_else(|| self.fail(&timed_out(what)), Ok)
+        poll_until(WAIT_TIMEOUT, poll).map_or_else(|| self.fail(&timeout_message(what)), Ok)
     }
 }
 
 impl<K> Drop for Cluster<K> {
     fn drop(&mut self) {
         if thread::panicking() {
-            if !self.has_reported_logs.load(Ordering::Relaxed) {
+            if !self.has_reported_log_tails.load(Ordering::Relaxed) {
                 eprintln!("{}", self.log_tails());
             }
-            if let Some(temporary) = &mut self.temporary {
+            if let Some(temporary) = &mut self.temp_dir {
                 temporary.disable_cleanup(env::var_os("QUORATE_TEST_KEEP").is_some());
             }
         }
@@ -371,7 +372,7 @@ impl<K> Drop for Cluster<K> {
             let _ = process.kill();
         }
         for id in self.running() {
-            self.discard(id);
+            self.kill_if_running(id);
         }
     }
 }

@@ -22,39 +22,39 @@ pub trait Witness: Send + Sync {
     fn on_nonsense(&self, from: NodeId, to: NodeId, error: DecodeError);
 }
 
-/// The decoding state shared by both directions of a connection from `requester` to `asked`.
-pub(crate) struct Conversation {
+/// The decoding state shared by both directions of a connection from `requester` to `responder`.
+pub(crate) struct ConnectionTap {
     requester: NodeId,
-    asked: NodeId,
-    witness: Arc<dyn Witness>,
+    responder: NodeId,
+    traffic_observer: Arc<dyn Witness>,
     /// Requests that await a response, with their API versions, keyed by correlation id.
-    open: Mutex<HashMap<i32, (i16, ApiRequest)>>,
+    pending_requests: Mutex<HashMap<i32, (i16, ApiRequest)>>,
 }
 
 /// The frame decoder for one direction of a connection.
 pub(crate) struct FrameDecoder {
-    conversation: Arc<Conversation>,
-    hears_responses: bool,
-    frames: FrameReader,
+    connection_tap: Arc<ConnectionTap>,
+    is_response_direction: bool,
+    frame_reader: FrameReader,
 }
 
-impl Conversation {
+impl ConnectionTap {
     /// Creates the request decoder and the response decoder of a connection, in that order.
-    pub(crate) fn between(
+    pub(crate) fn new_decoder_pair(
         requester: NodeId,
-        asked: NodeId,
-        witness: Arc<dyn Witness>,
+        responder: NodeId,
+        traffic_observer: Arc<dyn Witness>,
     ) -> [FrameDecoder; 2] {
         let conversation = Arc::new(Self {
             requester,
-            asked,
-            witness,
-            open: Mutex::default(),
+            responder,
+            traffic_observer,
+            pending_requests: Mutex::default(),
         });
-        [false, true].map(|hears_responses| FrameDecoder {
-            conversation: Arc::clone(&conversation),
-            hears_responses,
-            frames: FrameReader::new(FRAME_BYTES_MAX),
+        [false, true].map(|is_response_direction| FrameDecoder {
+            connection_tap: Arc::clone(&conversation),
+            is_response_direction,
+            frame_reader: FrameReader::new(FRAME_BYTES_MAX),
         })
     }
 
@@ -66,18 +66,24 @@ impl Conversation {
         };
         header.decode_rest(api, &mut reader)?;
         let request = ApiRequest::decode(api, header.api_version, &mut reader)?;
-        self.witness
-            .on_request(self.requester, self.asked, &request);
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        self.traffic_observer
+            .on_request(self.requester, self.responder, &request);
+        let mut open = self
+            .pending_requests
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         open.insert(header.correlation_id, (header.api_version, request));
         Ok(())
     }
 
-    fn on_answer(&self, frame: &Bytes) -> Result<(), DecodeError> {
+    fn on_response(&self, frame: &Bytes) -> Result<(), DecodeError> {
         // In every version the header begins with the correlation id.
         let correlation_id = frame.first_chunk().copied().map(i32::from_be_bytes);
         let asked = {
-            let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut open = self
+                .pending_requests
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
             correlation_id.and_then(|id| open.remove(&id))
         };
         let Some((version, request)) = asked else {
@@ -87,8 +93,8 @@ impl Conversation {
         let mut reader = Reader::new(frame);
         ResponseHeader::decode(api, version, &mut reader)?;
         let response = ApiResponse::decode(api, version, &mut reader)?;
-        self.witness
-            .on_answer(self.asked, self.requester, &request, &response);
+        self.traffic_observer
+            .on_answer(self.responder, self.requester, &request, &response);
         Ok(())
     }
 }
@@ -96,19 +102,19 @@ impl Conversation {
 impl FrameDecoder {
     /// Buffers `bytes` and reports every complete message to the witness.
     pub(crate) fn decode(&mut self, bytes: &[u8]) {
-        self.frames.received(bytes);
-        let conversation = &self.conversation;
-        let (from, to) = match self.hears_responses {
-            true => (conversation.asked, conversation.requester),
-            false => (conversation.requester, conversation.asked),
+        self.frame_reader.received(bytes);
+        let conversation = &self.connection_tap;
+        let (from, to) = match self.is_response_direction {
+            true => (conversation.responder, conversation.requester),
+            false => (conversation.requester, conversation.responder),
         };
-        while let Ok(Some(frame)) = self.frames.next_frame() {
-            let heard = match self.hears_responses {
-                true => conversation.on_answer(&frame),
+        while let Ok(Some(frame)) = self.frame_reader.next_frame() {
+            let heard = match self.is_response_direction {
+                true => conversation.on_response(&frame),
                 false => conversation.on_request(&frame),
             };
             if let Err(error) = heard {
-                conversation.witness.on_nonsense(from, to, error);
+                conversation.traffic_observer.on_nonsense(from, to, error);
             }
         }
     }

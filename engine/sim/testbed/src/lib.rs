@@ -30,18 +30,18 @@ pub use builder::{CLUSTER_ID, Layout, VotersBuilder};
 pub use cluster::Cluster;
 #[doc(hidden)]
 pub use cluster::{
-    barrier::{flush_log, has_finished_bootstrap},
+    barrier::{has_finished_bootstrap, wait_for_queued_log_lines},
     logs::capture_embedded_logs,
     process::Process,
 };
 pub use conversation::Witness;
-pub use machine::{MachineLock, PortBlock, free_base_port, needs_any_file_system};
+pub use machine::{MachineLock, PortBlock, free_base_port, needs_file_system_override};
 #[doc(hidden)]
-pub use model_disk::{DiskCounts, DiskModel, DiskSpeed, FileSystem, ModelDisk};
+pub use model_disk::{DiskIoCounts, DiskModel, DiskSpeed, FileSystem, ModelDisk};
 pub use network::{Network, Way};
 pub use program::own_quorate;
 #[doc(hidden)]
 pub use timeouts::{FailureDetection, SKIP_BOOTSTRAP_WAIT};
-pub use voters::{Servers, TOPIC, Voters};
+pub use voters::{ServerSetup, TOPIC, Voters};
 #[doc(hidden)]
-pub use wait::{WAIT_LIMIT, poll_until, wait_for};
+pub use wait::{WAIT_TIMEOUT, poll_until, wait_for};

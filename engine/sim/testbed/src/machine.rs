@@ -17,20 +17,20 @@ use std::thread::{available_parallelism, sleep};
 use std::time::Duration;
 
 /// The offset from a node's client port to its controller port.
-pub(crate) const PEER_PORT_DISTANCE: u16 = 100;
+pub(crate) const PEER_PORT_OFFSET: u16 = 100;
 
 /// The offset from a node's client port to its admin port, or to its relay's port if it has one.
-pub(crate) const THIRD_PORT_DISTANCE: u16 = 150;
+pub(crate) const ADMIN_OR_RELAY_PORT_OFFSET: u16 = 150;
 
 /// The offset of the spare ports at the end of a block, which tests use for additional listeners. A
 /// relay on such a port may outlive its test.
-pub(crate) const SPARE_PORT_DISTANCE: u16 = 190;
+pub(crate) const SPARE_PORT_OFFSET: u16 = 190;
 
 /// The start of the first port block. All blocks lie below 32768, where Linux's ephemeral ports
 /// begin.
 const FIRST_PORT: u16 = 20_000;
-const BLOCK_PORTS: u16 = 200;
-const BLOCKS: u16 = 60;
+const PORTS_PER_BLOCK: u16 = 200;
+const PORT_BLOCK_COUNT: u16 = 60;
 const NODES_MAX: u16 = 20;
 
 /// The polling interval while waiting for a free share of the machine.
@@ -46,7 +46,7 @@ thread_local! {
 
 /// A share of the machine, which limits how many tests run clusters at the same time.
 pub struct MachineLock {
-    _files: Arc<Vec<File>>,
+    _lock_files: Arc<Vec<File>>,
 }
 
 impl MachineLock {
@@ -59,9 +59,9 @@ impl MachineLock {
     /// Returns an error if the lock files cannot be created in the temporary directory.
     pub fn acquire() -> io::Result<Self> {
         if let Some(files) = HELD.with_borrow(Weak::upgrade) {
-            return Ok(Self { _files: files });
+            return Ok(Self { _lock_files: files });
         }
-        let _next = Self::take_queue_lock()?;
+        let _next = Self::take_fairness_lock()?;
         let machine = lock_file("machine")?;
         machine.lock_shared()?;
         let shares = CLUSTERS_PER_CPU * available_parallelism().map_or(1, NonZero::get);
@@ -69,7 +69,7 @@ impl MachineLock {
             for share in 0..shares {
                 let file = lock_file(&format!("machine-{share}"))?;
                 if file.try_lock().is_ok() {
-                    return Ok(Self::hold(vec![machine, file]));
+                    return Ok(Self::from_lock_files(vec![machine, file]));
                 }
             }
             sleep(POLL_INTERVAL);
@@ -81,21 +81,21 @@ impl MachineLock {
     /// # Errors
     /// Returns an error if the lock files cannot be created in the temporary directory.
     pub fn acquire_alone() -> io::Result<Self> {
-        let _next = Self::take_queue_lock()?;
+        let _next = Self::take_fairness_lock()?;
         let machine = lock_file("machine")?;
         machine.lock()?;
-        Ok(Self::hold(vec![machine]))
+        Ok(Self::from_lock_files(vec![machine]))
     }
 
-    fn hold(files: Vec<File>) -> Self {
+    fn from_lock_files(files: Vec<File>) -> Self {
         let files = Arc::new(files);
         HELD.set(Arc::downgrade(&files));
-        Self { _files: files }
+        Self { _lock_files: files }
     }
 
     /// Takes the lock that blocks later callers while this one waits. Without it, shared locks
     /// could starve a test that needs the machine exclusively.
-    fn take_queue_lock() -> io::Result<File> {
+    fn take_fairness_lock() -> io::Result<File> {
         let next = lock_file("machine-next")?;
         next.lock()?;
         Ok(next)
@@ -108,7 +108,7 @@ impl MachineLock {
 /// offset 100, and admin ports at offset 150.
 pub struct PortBlock {
     base: u16,
-    _file: File,
+    _lock_file: File,
 }
 
 impl PortBlock {
@@ -120,7 +120,8 @@ impl PortBlock {
     pub fn acquire() -> Result<Self, Box<dyn Error>> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let start = std::process::id() + NEXT.fetch_add(1, Ordering::Relaxed);
-        let numbers = (0..u32::from(BLOCKS)).map(|n| ((start + n) % u32::from(BLOCKS)) as u16);
+        let numbers = (0..u32::from(PORT_BLOCK_COUNT))
+            .map(|n| ((start + n) % u32::from(PORT_BLOCK_COUNT)) as u16);
         let free = numbers.filter_map(|number| Self::try_acquire(number).transpose());
         let mut free = free.take(1);
         Ok(free
@@ -134,14 +135,18 @@ impl PortBlock {
         if file.try_lock().is_err() {
             return Ok(None);
         }
-        let base = FIRST_PORT + number * BLOCK_PORTS;
-        let starts = [0, PEER_PORT_DISTANCE, THIRD_PORT_DISTANCE].map(|distance| base + distance);
+        let base = FIRST_PORT + number * PORTS_PER_BLOCK;
+        let starts =
+            [0, PEER_PORT_OFFSET, ADMIN_OR_RELAY_PORT_OFFSET].map(|distance| base + distance);
         let mut ports = starts
             .into_iter()
             .flat_map(|start| start..start + NODES_MAX)
-            .chain(base + SPARE_PORT_DISTANCE..base + BLOCK_PORTS);
+            .chain(base + SPARE_PORT_OFFSET..base + PORTS_PER_BLOCK);
         let is_free = ports.all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
-        Ok(is_free.then_some(Self { base, _file: file }))
+        Ok(is_free.then_some(Self {
+            base,
+            _lock_file: file,
+        }))
     }
 
     /// Returns the first port of the block, suitable for `quorate dev --base-port`.
@@ -168,9 +173,9 @@ pub fn free_base_port(voters: u16) -> Result<u16, Box<dyn Error>> {
 /// needed, because older releases reject it.
 #[doc(hidden)]
 #[must_use]
-pub fn needs_any_file_system(dir: &Path) -> bool {
+pub fn needs_file_system_override(dir: &Path) -> bool {
     !matches!(
-        FsKind::of_dir(dir),
+        FsKind::detect_for_dir(dir),
         Ok(FsKind::Ext4 | FsKind::Xfs | FsKind::F2fs)
     )
 }

@@ -16,10 +16,10 @@ mod image_file;
 mod medium;
 mod speed;
 
-pub use medium::DiskCounts;
+pub use medium::DiskIoCounts;
 pub use speed::DiskSpeed;
 
-use crate::loop_device::{self, run, unmount};
+use crate::loop_device::{self, run_command, unmount};
 use device::Device;
 use fuser::BackgroundSession;
 use image_file::{IMAGE_NAME, ImageFile};
@@ -31,7 +31,7 @@ use tempfile::TempDir;
 
 /// How long to retry unmounting. The kernel closes an io_uring's files some time after its process
 /// exits, and the file system is busy until then.
-const UNMOUNT_LIMIT: Duration = Duration::from_secs(60);
+const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The journaling file system to create on a modelled disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,12 +43,14 @@ pub enum FileSystem {
 }
 
 impl FileSystem {
-    fn make(self, device: &str) -> io::Result<String> {
+    fn run_mkfs(self, device: &str) -> io::Result<String> {
         // Disable lazy initialization, whose background writes would distort the I/O counters.
         let at_once = "nodiscard,lazy_itable_init=0,lazy_journal_init=0";
         match self {
-            Self::Ext4 => run(Command::new("mkfs.ext4").args(["-qb4096", "-E", at_once, device])),
-            Self::Xfs => run(Command::new("mkfs.xfs").args(["-qK", device])),
+            Self::Ext4 => {
+                run_command(Command::new("mkfs.ext4").args(["-qb4096", "-E", at_once, device]))
+            }
+            Self::Xfs => run_command(Command::new("mkfs.xfs").args(["-qK", device])),
         }
     }
 }
@@ -74,8 +76,8 @@ pub struct ModelDisk {
     device: Device,
     /// The path of the attached loop device, such as `/dev/loop3`.
     loop_device: Option<String>,
-    _session: BackgroundSession,
-    folder: TempDir,
+    _fuse_session: BackgroundSession,
+    temp_dir: TempDir,
 }
 
 impl ModelDisk {
@@ -89,7 +91,7 @@ impl ModelDisk {
             opened.map_err(|error| format!("needs root and {device}: {error}"))?;
         }
         for tool in ["losetup", "mkfs.ext4", "mkfs.xfs"] {
-            run(Command::new(tool).arg("-V")).map_err(|_| format!("needs {tool}"))?;
+            run_command(Command::new(tool).arg("-V")).map_err(|_| format!("needs {tool}"))?;
         }
         Ok(())
     }
@@ -99,8 +101,8 @@ impl ModelDisk {
     /// # Errors
     /// Returns an error if any setup step fails. See [`Self::check_machine`] for the prerequisites.
     pub fn new(parent: &Path, model: DiskModel) -> io::Result<Self> {
-        let folder = tempfile::tempdir_in(parent)?;
-        let served = folder.path().join("fuse");
+        let temp_dir = tempfile::tempdir_in(parent)?;
+        let served = temp_dir.path().join("fuse");
         fs::create_dir(&served)?;
         let device = Device::start(model.bytes, model.has_write_cache)?;
         let file = ImageFile::new(device.clone(), model.bytes);
@@ -108,12 +110,12 @@ impl ModelDisk {
             model,
             device,
             loop_device: None,
-            _session: fuser::spawn_mount(file, served, &fuser::Config::default())?,
-            folder,
+            _fuse_session: fuser::spawn_mount(file, served, &fuser::Config::default())?,
+            temp_dir,
         };
         fs::create_dir(disk.path())?;
-        let loop_device = disk.attach()?;
-        model.file_system.make(&loop_device)?;
+        let loop_device = disk.attach_loop_device()?;
+        model.file_system.run_mkfs(&loop_device)?;
         disk.mount(&loop_device)?;
         Ok(disk)
     }
@@ -121,13 +123,13 @@ impl ModelDisk {
     /// Returns the mount point of the disk's file system.
     #[must_use]
     pub fn path(&self) -> PathBuf {
-        self.folder.path().join("mounted")
+        self.temp_dir.path().join("mounted")
     }
 
     /// Returns the counters of the I/O requests completed so far.
     #[must_use]
-    pub fn counts(&self) -> DiskCounts {
-        self.device.medium().counts
+    pub fn io_counts(&self) -> DiskIoCounts {
+        self.device.lock_contents().io_counts
     }
 
     /// Changes the disk's speed until the next power cut.
@@ -137,14 +139,14 @@ impl ModelDisk {
 
     /// Makes the disk acknowledge flushes without persisting any data, until the next power cut.
     pub fn ignore_flushes(&self) {
-        self.device.medium().ignores_flushes = true;
+        self.device.lock_contents().ignores_flushes = true;
     }
 
     /// Cuts the power, so that all requests fail until [`Self::power_on`]. `is_lost` decides
     /// whether an unflushed sector write is discarded. Returns the number of discarded sector
     /// writes.
     pub fn cut_power(&self, is_lost: impl FnMut() -> bool) -> u64 {
-        self.device.medium().cut_power(is_lost)
+        self.device.lock_contents().cut_power(is_lost)
     }
 
     /// Remounts the file system after a power cut. Like a reboot, this discards its page cache.
@@ -152,21 +154,21 @@ impl ModelDisk {
     /// # Errors
     /// Returns an error if a process still uses the disk or the file system cannot recover.
     pub fn power_on(&mut self) -> io::Result<()> {
-        let end = Instant::now() + UNMOUNT_LIMIT;
+        let end = Instant::now() + UNMOUNT_TIMEOUT;
         self.device.set_speed(DiskSpeed::UNLIMITED);
-        while let Err(error) = run(Command::new("umount").arg(self.path())) {
+        while let Err(error) = run_command(Command::new("umount").arg(self.path())) {
             if Instant::now() > end {
                 return Err(error);
             }
             thread::sleep(Duration::from_millis(20));
         }
-        self.detach()?;
-        let loop_device = self.attach()?;
+        self.unmount_and_detach()?;
+        let loop_device = self.attach_loop_device()?;
         self.mount(&loop_device)
     }
 
-    fn attach(&mut self) -> io::Result<String> {
-        let image = self.folder.path().join("fuse").join(IMAGE_NAME);
+    fn attach_loop_device(&mut self) -> io::Result<String> {
+        let image = self.temp_dir.path().join("fuse").join(IMAGE_NAME);
         let loop_device = loop_device::attach(&image, &["--direct-io=on"])?;
         self.loop_device = Some(loop_device.clone());
         set_write_cache(&loop_device, self.model.has_write_cache)?;
@@ -179,12 +181,12 @@ impl ModelDisk {
             // Another mount namespace may still hold the dead mount from before a cut.
             mount.args(["-o", "nouuid"]);
         }
-        run(mount.arg(loop_device).arg(self.path()))?;
+        run_command(mount.arg(loop_device).arg(self.path()))?;
         self.device.set_speed(self.model.speed);
         Ok(())
     }
 
-    fn detach(&mut self) -> io::Result<()> {
+    fn unmount_and_detach(&mut self) -> io::Result<()> {
         let Some(loop_device) = self.loop_device.take() else {
             return Ok(());
         };
@@ -198,8 +200,8 @@ impl Drop for ModelDisk {
     fn drop(&mut self) {
         self.device.set_speed(DiskSpeed::UNLIMITED);
         let _ = unmount(&self.path());
-        let _ = self.detach();
-        let _ = unmount(&self.folder.path().join("fuse"));
+        let _ = self.unmount_and_detach();
+        let _ = unmount(&self.temp_dir.path().join("fuse"));
     }
 }
 

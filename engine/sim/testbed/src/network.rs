@@ -8,7 +8,7 @@
 //! the data is held back until the link heals. A lost packet appears as a retransmission delay.
 //! Bytes on one connection always arrive in order.
 
-use crate::conversation::{Conversation, FrameDecoder, Witness};
+use crate::conversation::{ConnectionTap, FrameDecoder, Witness};
 use quorate_raft::NodeId;
 use rustix::net::sockopt::set_socket_recv_buffer_size;
 use rustix::net::{listen, shutdown};
@@ -26,16 +26,16 @@ use std::time::{Duration, Instant};
 
 /// The byte offset of the client id in a request, after the length, API key, version and
 /// correlation id.
-const CLIENT_ID_AT: usize = 12;
+const CLIENT_ID_POSITION: usize = 12;
 
 /// The prefix of a voter's client id, which is followed by its node id.
 const CLIENT_ID_PREFIX: &str = "raft-client-";
 
 /// The placeholder node id for an endpoint that is not a voter.
-const NOT_A_VOTER: NodeId = -1;
+const NON_VOTER_NODE_ID: NodeId = -1;
 
 /// The length of the accept queue of a reopened port.
-const BACKLOG: i32 = 128;
+const LISTEN_BACKLOG: i32 = 128;
 
 /// The number of chunks forwarded per second on a bandwidth-limited link.
 const THROTTLED_CHUNKS_PER_S: usize = 100;
@@ -63,7 +63,7 @@ pub struct Way {
 impl Way {
     /// Returns how many bytes to read at once, up to `most`. A bandwidth-limited link uses small
     /// reads so that data arrives steadily.
-    fn read_size(&self, most: usize) -> usize {
+    fn read_chunk_bytes(&self, most: usize) -> usize {
         match self.bytes_per_s {
             0 => most,
             rate => (rate as usize / THROTTLED_CHUNKS_PER_S).clamp(1, most),
@@ -92,23 +92,23 @@ impl fmt::Display for Way {
 /// A set of TCP relays that inject network faults between voters. The listener threads run until
 /// the process exits.
 #[derive(Clone, Default)]
-pub struct Network(Arc<Shared>);
+pub struct Network(Arc<SharedRelayState>);
 
 #[derive(Default)]
-struct Shared {
-    witness: Option<Arc<dyn Witness>>,
-    state: Mutex<State>,
+struct SharedRelayState {
+    traffic_observer: Option<Arc<dyn Witness>>,
+    state: Mutex<RelayState>,
     /// Wakes the threads that wait for a link to heal or for a port to reopen.
-    changed: Condvar,
-    packets: AtomicU32,
+    state_changed: Condvar,
+    packet_count: AtomicU32,
 }
 
 #[derive(Default)]
-struct State {
+struct RelayState {
     /// Link faults, keyed by sender and receiver. Links without an entry are healthy.
     link_faults: HashMap<(NodeId, NodeId), Way>,
     /// Voters whose ports refuse connections.
-    closed: Vec<NodeId>,
+    voters_refusing_connections: Vec<NodeId>,
     /// The listening socket of each relay, with the voter that it forwards to.
     listeners: Vec<(NodeId, Arc<TcpListener>)>,
     /// The node ids and the two sockets of each relayed connection, keyed by connection number.
@@ -117,22 +117,23 @@ struct State {
     connection_count: u64,
 }
 
-impl State {
-    fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+impl RelayState {
+    fn is_link_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.link_faults
             .get(&(from, to))
             .is_some_and(|way| way.is_cut)
     }
 
-    /// Starts or stops listening on the ports of `voter`, according to `closed`. Shutting down a
-    /// listening socket interrupts `accept` and refuses connections, but keeps the port bound.
+    /// Starts or stops listening on the ports of `voter`, according to
+    /// `voters_refusing_connections`. Shutting down a listening socket interrupts `accept` and
+    /// refuses connections, but keeps the port bound.
     fn update_listeners(&self, voter: NodeId) {
         for (_, listener) in self.listeners.iter().filter(|(id, _)| *id == voter) {
-            if self.closed.contains(&voter) {
+            if self.voters_refusing_connections.contains(&voter) {
                 // This fails if the socket has been shut down already.
                 let _ = shutdown(listener, rustix::net::Shutdown::Read);
             } else {
-                listen(listener, BACKLOG).expect("the relay still owns its port");
+                listen(listener, LISTEN_BACKLOG).expect("the relay still owns its port");
             }
         }
     }
@@ -142,9 +143,9 @@ impl Network {
     /// Creates a network without faults that reports the traffic between voters to `witness`.
     #[must_use]
     pub fn overheard_by(witness: Arc<dyn Witness>) -> Self {
-        Self(Arc::new(Shared {
-            witness: Some(witness),
-            ..Shared::default()
+        Self(Arc::new(SharedRelayState {
+            traffic_observer: Some(witness),
+            ..SharedRelayState::default()
         }))
     }
 
@@ -161,7 +162,7 @@ impl Network {
         let shared = Arc::clone(&self.0);
         thread::spawn(move || {
             loop {
-                shared.wait_while(|state| state.closed.contains(&voter));
+                shared.wait_while(|state| state.voters_refusing_connections.contains(&voter));
                 shared.accept(&listener, voter, target);
             }
         });
@@ -177,8 +178,8 @@ impl Network {
     pub fn delayed_port(target: u16, delay: Duration) -> io::Result<u16> {
         let network = Self::default();
         network.set_way(
-            NOT_A_VOTER,
-            NOT_A_VOTER,
+            NON_VOTER_NODE_ID,
+            NON_VOTER_NODE_ID,
             Way {
                 delay,
                 ..Way::default()
@@ -189,7 +190,7 @@ impl Network {
             for (from, to) in [(near.try_clone()?, far.try_clone()?), (far, near)] {
                 to.set_nodelay(true)?;
                 let shared = Arc::clone(&network.0);
-                thread::spawn(move || shared.forward(from, to, [NOT_A_VOTER; 2], None));
+                thread::spawn(move || shared.forward(from, to, [NON_VOTER_NODE_ID; 2], None));
             }
             io::Result::Ok(())
         };
@@ -239,7 +240,7 @@ impl Network {
     /// process exits.
     pub fn close(&self, voter: NodeId) {
         self.0.update(|state| {
-            state.closed.push(voter);
+            state.voters_refusing_connections.push(voter);
             state.update_listeners(voter);
         });
     }
@@ -247,25 +248,27 @@ impl Network {
     /// Makes the relay of `voter` accept connections again after [`Self::close`].
     pub fn open(&self, voter: NodeId) {
         self.0.update(|state| {
-            state.closed.retain(|closed| *closed != voter);
+            state
+                .voters_refusing_connections
+                .retain(|closed| *closed != voter);
             state.update_listeners(voter);
         });
     }
 }
 
-impl Shared {
-    fn state(&self) -> MutexGuard<'_, State> {
+impl SharedRelayState {
+    fn state(&self) -> MutexGuard<'_, RelayState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Changes the state and wakes the threads in [`Self::wait_while`].
-    fn update(&self, change: impl FnOnce(&mut State)) {
+    fn update(&self, change: impl FnOnce(&mut RelayState)) {
         change(&mut self.state());
-        self.changed.notify_all();
+        self.state_changed.notify_all();
     }
 
-    fn wait_while(&self, condition: impl FnMut(&mut State) -> bool) {
-        drop(self.changed.wait_while(self.state(), condition));
+    fn wait_while(&self, condition: impl FnMut(&mut RelayState) -> bool) {
+        drop(self.state_changed.wait_while(self.state(), condition));
     }
 
     /// Waits for a connection and relays it on a new thread. Returns early if the port is closed.
@@ -275,10 +278,10 @@ impl Shared {
         };
         let shared = Arc::clone(self);
         // An error closes the connection and needs no further handling.
-        thread::spawn(move || shared.connect(stream, voter, target));
+        thread::spawn(move || shared.relay_connection(stream, voter, target));
     }
 
-    fn connect(
+    fn relay_connection(
         self: &Arc<Self>,
         mut requester: TcpStream,
         voter: NodeId,
@@ -287,16 +290,21 @@ impl Shared {
         let mut first = vec![0; 4096];
         let count = requester.read(&mut first)?;
         first.truncate(count);
-        let peer = peer_of(&first).unwrap_or(NOT_A_VOTER);
-        let ears = self.witness.clone().filter(|_| peer != NOT_A_VOTER);
-        let ears = ears.map(|witness| Conversation::between(peer, voter, witness));
+        let peer = parse_sender_node_id(&first).unwrap_or(NON_VOTER_NODE_ID);
+        let ears = self
+            .traffic_observer
+            .clone()
+            .filter(|_| peer != NON_VOTER_NODE_ID);
+        let ears = ears.map(|witness| ConnectionTap::new_decoder_pair(peer, voter, witness));
         let [mut to_requests, to_answers] = ears.map_or([None, None], |ears| ears.map(Some));
         if let Some(ear) = &mut to_requests {
             ear.decode(&first);
         }
         // A connection that is not forwarded yet ends when its port closes, as in a real backlog.
-        self.wait_while(|state| state.is_cut(peer, voter) && !state.closed.contains(&voter));
-        if self.state().closed.contains(&voter) {
+        self.wait_while(|state| {
+            state.is_link_cut(peer, voter) && !state.voters_refusing_connections.contains(&voter)
+        });
+        if self.state().voters_refusing_connections.contains(&voter) {
             return Ok(());
         }
         let mut listener = TcpStream::connect(("127.0.0.1", target))?;
@@ -304,7 +312,8 @@ impl Shared {
         requester.set_nodelay(true)?;
         listener.write_all(&first)?;
         let ends = [peer, voter];
-        let number = self.remember(ends, [requester.try_clone()?, listener.try_clone()?]);
+        let number =
+            self.register_connection(ends, [requester.try_clone()?, listener.try_clone()?]);
         let (back, responses) = (listener.try_clone()?, requester.try_clone()?);
         let shared = Arc::clone(self);
         let answering =
@@ -315,7 +324,7 @@ impl Shared {
         Ok(())
     }
 
-    fn remember(&self, ends: [NodeId; 2], streams: [TcpStream; 2]) -> u64 {
+    fn register_connection(&self, ends: [NodeId; 2], streams: [TcpStream; 2]) -> u64 {
         let mut state = self.state();
         state.connection_count += 1;
         let number = state.connection_count;
@@ -323,7 +332,7 @@ impl Shared {
         number
     }
 
-    fn way(&self, from: NodeId, to: NodeId) -> Way {
+    fn link_faults(&self, from: NodeId, to: NodeId) -> Way {
         self.state()
             .link_faults
             .get(&(from, to))
@@ -331,14 +340,20 @@ impl Shared {
             .unwrap_or_default()
     }
 
-    fn wait_while_cut(&self, from: NodeId, to: NodeId) {
-        self.wait_while(|state| state.is_cut(from, to));
+    fn wait_until_link_heals(&self, from: NodeId, to: NodeId) {
+        self.wait_while(|state| state.is_link_cut(from, to));
     }
 
     /// Sleeps for the time that `count` bytes take under the link's bandwidth limit, if any. The
     /// receive buffer is kept small so that the sender sees backpressure, as on a real link.
-    fn take_time(&self, from: NodeId, to: NodeId, count: usize, stream: &TcpStream) {
-        let way = self.way(from, to);
+    fn sleep_for_bandwidth_limit(
+        &self,
+        from: NodeId,
+        to: NodeId,
+        count: usize,
+        stream: &TcpStream,
+    ) {
+        let way = self.link_faults(from, to);
         if way.bytes_per_s > 0 {
             // If this fails, the link only accepts a larger initial burst.
             let _ = set_socket_recv_buffer_size(stream, THROTTLED_BUFFER_BYTES);
@@ -347,9 +362,9 @@ impl Shared {
     }
 
     /// Returns the delay for the next packet, including the retransmission timeout if it is lost.
-    fn delay(&self, from: NodeId, to: NodeId) -> Duration {
-        let way = self.way(from, to);
-        let number = self.packets.fetch_add(1, Ordering::Relaxed);
+    fn next_packet_delay(&self, from: NodeId, to: NodeId) -> Duration {
+        let way = self.link_faults(from, to);
+        let number = self.packet_count.fetch_add(1, Ordering::Relaxed);
         match way.loses_one_of > 0 && number.is_multiple_of(way.loses_one_of) {
             true => way.delay + RETRANSMIT_TIMEOUT,
             false => way.delay,
@@ -368,22 +383,24 @@ impl Shared {
         let mut late: Option<DelayQueue> = None;
         let mut bytes = vec![0; 64 * 1024];
         loop {
-            let room = self.way(sender, receiver).read_size(bytes.len());
+            let room = self
+                .link_faults(sender, receiver)
+                .read_chunk_bytes(bytes.len());
             let Ok(count @ 1..) = from.read(&mut bytes[..room]) else {
                 break;
             };
-            self.take_time(sender, receiver, count, &from);
+            self.sleep_for_bandwidth_limit(sender, receiver, count, &from);
             if let Some(ear) = &mut ear {
                 ear.decode(&bytes[..count]);
             }
-            let delay = self.delay(sender, receiver);
+            let delay = self.next_packet_delay(sender, receiver);
             if late.is_none() && !delay.is_zero() {
                 late = DelayQueue::start(self, &to, [sender, receiver]).ok();
             }
             let is_passed = match &late {
                 Some(late) => late.enqueue(&bytes[..count], delay),
                 None => {
-                    self.wait_while_cut(sender, receiver);
+                    self.wait_until_link_heals(sender, receiver);
                     to.write_all(&bytes[..count]).is_ok()
                 }
             };
@@ -394,7 +411,7 @@ impl Shared {
         if let Some(late) = late {
             late.finish();
         }
-        self.wait_while_cut(sender, receiver);
+        self.wait_until_link_heals(sender, receiver);
         // The sockets may already be closed.
         let _ = to.shutdown(Shutdown::Both);
         let _ = from.shutdown(Shutdown::Both);
@@ -405,24 +422,31 @@ impl Shared {
 /// their delays do not add up.
 struct DelayQueue {
     packets: Sender<(Instant, Vec<u8>)>,
-    deliverer: JoinHandle<io::Result<()>>,
+    delivery_thread: JoinHandle<io::Result<()>>,
 }
 
 impl DelayQueue {
-    fn start(shared: &Arc<Shared>, to: &TcpStream, ends: [NodeId; 2]) -> io::Result<Self> {
+    fn start(
+        shared: &Arc<SharedRelayState>,
+        to: &TcpStream,
+        ends: [NodeId; 2],
+    ) -> io::Result<Self> {
         let (packets, received) = channel::<(Instant, Vec<u8>)>();
         let (shared, mut to) = (Arc::clone(shared), to.try_clone()?);
-        let deliverer = thread::spawn(move || {
+        let delivery_thread = thread::spawn(move || {
             // The default timer slack of 50 us would distort short delays.
             set_current_timer_slack(NonZeroU64::new(1))?;
             for (due, bytes) in received {
                 thread::sleep(due.saturating_duration_since(Instant::now()));
-                shared.wait_while_cut(ends[0], ends[1]);
+                shared.wait_until_link_heals(ends[0], ends[1]);
                 to.write_all(&bytes)?;
             }
             Ok(())
         });
-        Ok(Self { packets, deliverer })
+        Ok(Self {
+            packets,
+            delivery_thread,
+        })
     }
 
     /// Queues `bytes` for delivery after `delay`. Returns `false` if the receiver has closed.
@@ -435,15 +459,15 @@ impl DelayQueue {
     fn finish(self) {
         drop(self.packets);
         // The caller closes the connection next, so a delivery error does not matter.
-        let _ = self.deliverer.join();
+        let _ = self.delivery_thread.join();
     }
 }
 
 /// Parses the sender's node id from a request's client id. Returns `None` for other clients.
-fn peer_of(request: &[u8]) -> Option<NodeId> {
-    let length = request.get(CLIENT_ID_AT..CLIENT_ID_AT + 2)?;
+fn parse_sender_node_id(request: &[u8]) -> Option<NodeId> {
+    let length = request.get(CLIENT_ID_POSITION..CLIENT_ID_POSITION + 2)?;
     let length = usize::from(u16::from_be_bytes([length[0], length[1]]));
-    let name = request.get(CLIENT_ID_AT + 2..CLIENT_ID_AT + 2 + length)?;
+    let name = request.get(CLIENT_ID_POSITION + 2..CLIENT_ID_POSITION + 2 + length)?;
     let name = std::str::from_utf8(name).ok()?;
     name.strip_prefix(CLIENT_ID_PREFIX)?.parse().ok()
 }
@@ -468,7 +492,7 @@ mod tests {
     }
 
     fn first_request(name: &str) -> Vec<u8> {
-        let mut bytes = vec![0; CLIENT_ID_AT];
+        let mut bytes = vec![0; CLIENT_ID_POSITION];
         bytes.extend((name.len() as u16).to_be_bytes());
         bytes.extend(name.as_bytes());
         bytes
@@ -476,9 +500,15 @@ mod tests {
 
     #[test]
     fn relay_identifies_a_voter_by_its_first_request() {
-        assert_eq!(peer_of(&first_request("raft-client-3")), Some(3));
-        assert_eq!(peer_of(&first_request("rdkafka")), None);
-        assert_eq!(peer_of(&first_request("raft-client-3")[..20]), None);
+        assert_eq!(
+            parse_sender_node_id(&first_request("raft-client-3")),
+            Some(3)
+        );
+        assert_eq!(parse_sender_node_id(&first_request("rdkafka")), None);
+        assert_eq!(
+            parse_sender_node_id(&first_request("raft-client-3")[..20]),
+            None
+        );
     }
 
     #[test]
@@ -528,8 +558,11 @@ mod tests {
     fn delay_of_a_packet_begins_when_it_is_sent_and_not_when_the_one_before_arrives() {
         let delay = Duration::from_secs(3600);
         let (packets, received) = channel();
-        let deliverer = thread::spawn(|| Ok(()));
-        let late = DelayQueue { packets, deliverer };
+        let delivery_thread = thread::spawn(|| Ok(()));
+        let late = DelayQueue {
+            packets,
+            delivery_thread,
+        };
         for byte in 1..=3 {
             let before = Instant::now();
             assert!(late.enqueue(&[byte], delay));

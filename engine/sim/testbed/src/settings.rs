@@ -32,7 +32,7 @@ impl Settings {
     }
 
     /// Returns the `HOST:PORT` at which the listener `name` is reachable from this machine.
-    pub(crate) fn listener(&self, name: &str) -> Option<String> {
+    pub(crate) fn listener_address(&self, name: &str) -> Option<String> {
         let listeners = self.get("listeners")?.split(',');
         let mut addresses =
             listeners.filter_map(|listener| listener.strip_prefix(name)?.strip_prefix("://"));
@@ -72,8 +72,11 @@ mod tests {
     fn listener_on_all_interfaces_is_reached_by_loopback() {
         let mut settings = Settings::default();
         settings.set("listeners=A://:1,B://[::1]:2").unwrap();
-        assert_eq!(settings.listener("A").as_deref(), Some("127.0.0.1:1"));
-        assert_eq!(settings.listener("B").as_deref(), Some("[::1]:2"));
-        assert_eq!(settings.listener("C"), None);
+        assert_eq!(
+            settings.listener_address("A").as_deref(),
+            Some("127.0.0.1:1")
+        );
+        assert_eq!(settings.listener_address("B").as_deref(), Some("[::1]:2"));
+        assert_eq!(settings.listener_address("C"), None);
     }
 }

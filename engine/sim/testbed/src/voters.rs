@@ -23,24 +23,24 @@ pub const TOPIC: &str = "__cluster_metadata";
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A callback that adjusts each `quorate` command before it runs.
-pub(crate) type Prepare = Box<dyn Fn(&mut Command) + Send + Sync>;
+pub(crate) type CommandHook = Box<dyn Fn(&mut Command) + Send + Sync>;
 
 /// A callback that builds a node's command line from the path of its configuration file.
-pub(crate) type MakeCommand = Arc<dyn Fn(&Path) -> Command + Send + Sync>;
+pub(crate) type CommandFactory = Arc<dyn Fn(&Path) -> Command + Send + Sync>;
 
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) settings: Settings,
-    pub(crate) config: PathBuf,
+    pub(crate) config_path: PathBuf,
     /// The command to run instead of the binary under test, if any.
-    pub(crate) custom_command: Option<MakeCommand>,
+    pub(crate) custom_command: Option<CommandFactory>,
     /// The time of the node's latest start, in milliseconds since the Unix epoch.
-    pub(crate) started_ms: i64,
+    pub(crate) last_start_unix_ms: i64,
 }
 
 /// How the nodes are set up and started.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Setup {
+pub(crate) enum StartupMode {
     /// `quorate start`, which keeps the voter set in the log.
     #[default]
     Start,
@@ -53,29 +53,29 @@ pub(crate) enum Setup {
 /// The configuration of the `quorate` processes in a [`Cluster`].
 #[derive(Default)]
 #[non_exhaustive]
-pub struct Servers {
-    pub(crate) program: PathBuf,
-    pub(crate) setup: Setup,
+pub struct ServerSetup {
+    pub(crate) binary_path: PathBuf,
+    pub(crate) startup_mode: StartupMode,
     /// The voters, followed by the observers.
     pub(crate) nodes: Vec<Node>,
-    pub(crate) voters: usize,
-    pub(crate) prepare: Option<Prepare>,
+    pub(crate) voter_count: usize,
+    pub(crate) command_hook: Option<CommandHook>,
 }
 
 /// A [`Cluster`] of `quorate` processes.
-pub type Voters = Cluster<Servers>;
+pub type Voters = Cluster<ServerSetup>;
 
 impl Voters {
     /// Formats the directories of all nodes at the same time.
     pub(crate) fn format_nodes(&self, cluster: &str, method: &str) -> Result<(), Box<dyn Error>> {
         let format = |node: &Node| {
-            let mut command = self.command(&["format", "--cluster-id", cluster]);
+            let mut command = self.quorate_command(&["format", "--cluster-id", cluster]);
             command.args(["--flush-method", method, "--config"]);
-            command.arg(&node.config).stdout(Stdio::null());
+            command.arg(&node.config_path).stdout(Stdio::null());
             command.stderr(Stdio::piped()).spawn()
         };
         let ours = self
-            .kind
+            .node_setup
             .nodes
             .iter()
             .filter(|node| node.custom_command.is_none());
@@ -88,7 +88,7 @@ impl Voters {
 
     /// Returns the ids of all voters and observers in ascending order.
     pub fn ids(&self) -> impl Iterator<Item = NodeId> + Clone + '_ {
-        self.kind.nodes.iter().map(|node| node.id)
+        self.node_setup.nodes.iter().map(|node| node.id)
     }
 
     /// Returns the ids of all nodes except `id`.
@@ -98,12 +98,12 @@ impl Voters {
     }
 
     fn node(&self, id: NodeId) -> &Node {
-        let found = self.kind.nodes.iter().find(|node| node.id == id);
+        let found = self.node_setup.nodes.iter().find(|node| node.id == id);
         found.expect("the id of a voter")
     }
 
     fn node_mut(&mut self, id: NodeId) -> &mut Node {
-        let found = self.kind.nodes.iter_mut().find(|node| node.id == id);
+        let found = self.node_setup.nodes.iter_mut().find(|node| node.id == id);
         found.expect("the id of a voter")
     }
 
@@ -113,7 +113,7 @@ impl Voters {
     /// Panics if the node has no such listener.
     #[must_use]
     pub fn listener(&self, id: NodeId, name: &str) -> String {
-        let found = self.node(id).settings.listener(name);
+        let found = self.node(id).settings.listener_address(name);
         found.unwrap_or_else(|| panic!("voter {id} has no listener {name}"))
     }
 
@@ -139,9 +139,13 @@ impl Voters {
     /// Returns the voters' client addresses as a comma-separated list of bootstrap servers.
     #[must_use]
     pub fn bootstrap(&self) -> String {
-        let voters = self.kind.nodes.iter().take(self.kind.voters);
+        let voters = self
+            .node_setup
+            .nodes
+            .iter()
+            .take(self.node_setup.voter_count);
         let addresses: Vec<_> = voters
-            .filter_map(|node| node.settings.listener("CLIENT"))
+            .filter_map(|node| node.settings.listener_address("CLIENT"))
             .collect();
         addresses.join(",")
     }
@@ -149,19 +153,19 @@ impl Voters {
     /// Returns the port of a node's client listener.
     #[must_use]
     pub fn port(&self, id: NodeId) -> u16 {
-        port_of(&self.address(id))
+        parse_port(&self.address(id))
     }
 
     /// Returns the port of a node's admin listener. Nodes behind a [`Network`] have none.
     #[must_use]
     pub fn admin_port(&self, id: NodeId) -> u16 {
-        port_of(&self.admin_address(id))
+        parse_port(&self.admin_address(id))
     }
 
     /// Returns the path of a node's configuration file.
     #[must_use]
     pub fn config(&self, id: NodeId) -> &Path {
-        &self.node(id).config
+        &self.node(id).config_path
     }
 
     /// Updates a node's configuration file with `KEY=VALUE` settings, one per line. They take
@@ -172,13 +176,13 @@ impl Voters {
     pub fn set(&mut self, id: NodeId, settings: &str) -> Result<(), Box<dyn Error>> {
         let node = self.node_mut(id);
         node.settings.set(settings)?;
-        Ok(fs::write(&node.config, node.settings.to_string())?)
+        Ok(fs::write(&node.config_path, node.settings.to_string())?)
     }
 
     /// Returns the data directory of a node, after the node has written its queued state files.
     #[must_use]
     pub fn data_dir(&self, id: NodeId) -> PathBuf {
-        self.barrier(id);
+        self.wait_for_queued_writes(id);
         let settings = &self.node(id).settings;
         let dir = settings
             .get("metadata.log.dir")
@@ -211,7 +215,7 @@ impl Voters {
         let mut command = self.node_command(id);
         command.stdin(Stdio::null()).stdout(Stdio::null());
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        self.node_mut(id).started_ms = now.map_or(0, |now| now.as_millis() as i64);
+        self.node_mut(id).last_start_unix_ms = now.map_or(0, |now| now.as_millis() as i64);
         self.spawn(id, &mut command)
     }
 
@@ -224,14 +228,14 @@ impl Voters {
             return make(config);
         }
         let config = config.to_string_lossy();
-        if self.kind.setup != Setup::Start {
-            return self.command(&["server", "--config", &config]);
+        if self.node_setup.startup_mode != StartupMode::Start {
+            return self.quorate_command(&["server", "--config", &config]);
         }
         if self.was_started(id) {
-            return self.command(&["start", "--config", &config]);
+            return self.quorate_command(&["start", "--config", &config]);
         }
         let (key, value) = SKIP_BOOTSTRAP_WAIT;
-        self.command(&[
+        self.quorate_command(&[
             "start",
             "--config",
             &config,
@@ -254,7 +258,7 @@ impl Voters {
     }
 
     /// Sets the binary that a node runs from its next start, for example to test another release.
-    pub fn set_program(&mut self, id: NodeId, program: &Path) {
+    pub fn set_node_binary(&mut self, id: NodeId, program: &Path) {
         let program = program.to_owned();
         self.node_mut(id).custom_command = Some(Arc::new(move |config| {
             let mut command = Command::new(&program);
@@ -271,7 +275,8 @@ impl Voters {
     pub fn start_all(&mut self) -> Result<(), Box<dyn Error>> {
         let ids: Vec<_> = self.ids().collect();
         let is_new = |node: &Node| node.custom_command.is_none() && !self.was_started(node.id);
-        let bootstraps = self.kind.setup != Setup::AnyRelease && self.kind.nodes.iter().all(is_new);
+        let bootstraps = self.node_setup.startup_mode != StartupMode::AnyRelease
+            && self.node_setup.nodes.iter().all(is_new);
         // The lowest id may request votes immediately, so it starts last.
         for id in ids.iter().rev() {
             self.start(*id)?;
@@ -294,7 +299,7 @@ impl Voters {
             self.wait_for(&format!("node {id} finishes bootstrap"), || {
                 has_finished_bootstrap(&log_dir).then_some(())
             })?;
-            self.barrier(id);
+            self.wait_for_queued_writes(id);
         }
         Ok(())
     }
@@ -309,10 +314,10 @@ impl Voters {
     }
 
     /// Builds a `quorate` command and applies the `VotersBuilder::prepare` callback to it.
-    fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(&self.kind.program);
+    fn quorate_command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(&self.node_setup.binary_path);
         command.args(arguments);
-        if let Some(prepare) = &self.kind.prepare {
+        if let Some(prepare) = &self.node_setup.command_hook {
             prepare(&mut command);
         }
         command
@@ -321,7 +326,7 @@ impl Voters {
     /// Builds a client command, such as `quorate append`, with the voters as bootstrap servers.
     #[must_use]
     pub fn client(&self, arguments: &[&str]) -> Command {
-        let mut command = self.command(arguments);
+        let mut command = self.quorate_command(arguments);
         command.args(["--bootstrap-server", &self.bootstrap()]);
         command
     }
@@ -329,9 +334,9 @@ impl Voters {
     /// Builds a command that transfers leadership to voter `to`.
     #[must_use]
     pub fn transfer(&self, to: NodeId) -> Command {
-        let voters = self.ids().take(self.kind.voters);
+        let voters = self.ids().take(self.node_setup.voter_count);
         let controllers: Vec<_> = voters.map(|id| self.peer_address(id)).collect();
-        let mut command = self.command(&["quorum", "transfer", "--to", &to.to_string()]);
+        let mut command = self.quorate_command(&["quorum", "transfer", "--to", &to.to_string()]);
         command.args(["--bootstrap-controller", &controllers.join(",")]);
         command.stdin(Stdio::null()).stdout(Stdio::null());
         command
@@ -357,7 +362,7 @@ impl Voters {
     /// time.
     #[must_use]
     pub fn describe(&self, id: NodeId) -> Option<DescribeQuorumPartitionResponse> {
-        let address = self.node(id).settings.listener("CLIENT")?;
+        let address = self.node(id).settings.listener_address("CLIENT")?;
         let (host, port) = address.rsplit_once(':')?;
         let (host, port) = (host.trim_matches(['[', ']']), port.parse().ok()?);
         let client =
@@ -394,7 +399,7 @@ impl Voters {
         &self,
         epoch: Epoch,
     ) -> Result<DescribeQuorumPartitionResponse, Box<dyn Error>> {
-        self.wait_despite_exits(&format!("a leader after epoch {epoch}"), || {
+        self.wait_allowing_node_exits(&format!("a leader after epoch {epoch}"), || {
             self.try_leader()
                 .filter(|leader| leader.leader_epoch > epoch)
         })
@@ -406,12 +411,12 @@ impl Voters {
     /// Returns an error with the tail of every log if the wait times out.
     pub fn wait_until_caught_up(&self, id: NodeId) -> Result<(), Box<dyn Error>> {
         let target = self.leader()?.high_watermark;
-        self.wait_despite_exits(&format!("voter {id} has offset {target}"), || {
+        self.wait_allowing_node_exits(&format!("voter {id} has offset {target}"), || {
             let leader = self.try_leader()?;
             let mut replicas = leader.current_voters.iter().chain(&leader.observers);
             let has_it = replicas.any(|replica| {
                 // Ignore an offset that the leader recorded before the node was restarted.
-                let is_new = replica.last_fetch_timestamp >= self.node(id).started_ms;
+                let is_new = replica.last_fetch_timestamp >= self.node(id).last_start_unix_ms;
                 replica.replica_id == id && is_new && replica.log_end_offset >= target
             });
             has_it.then_some(())
@@ -419,7 +424,7 @@ impl Voters {
     }
 }
 
-fn port_of(address: &str) -> u16 {
+fn parse_port(address: &str) -> u16 {
     let port = address
         .rsplit_once(':')
         .and_then(|(_, port)| port.parse().ok());

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 /// How long the harness waits for an event before it reports a hang.
 ///
 /// A passing test never waits this long, so the value is generous enough for an overloaded machine.
-pub const WAIT_LIMIT: Duration = Duration::from_secs(120);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The interval between polls starts here, so that a quick event is noticed quickly.
-const INTERVAL_MIN: Duration = Duration::from_millis(1);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 /// The interval grows to this value, so that a long wait leaves the CPUs to the nodes.
-const INTERVAL_MAX: Duration = Duration::from_millis(25);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(25);
 
 /// Calls `poll` until it returns a value. Returns `None` if `limit` passes first.
 pub fn poll_until<T>(limit: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
@@ -26,23 +26,23 @@ pub fn poll_until<T>(limit: Duration, mut poll: impl FnMut() -> Option<T>) -> Op
         if elapsed >= limit {
             return None;
         }
-        thread::sleep((elapsed / 20).clamp(INTERVAL_MIN, INTERVAL_MAX));
+        thread::sleep((elapsed / 20).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX));
     }
 }
 
 /// Calls `poll` until it returns a value.
 ///
 /// # Panics
-/// Panics with the description `what` after [`WAIT_LIMIT`].
+/// Panics with the description `what` after [`WAIT_TIMEOUT`].
 #[track_caller]
 pub fn wait_for<T>(what: &str, poll: impl FnMut() -> Option<T>) -> T {
-    match poll_until(WAIT_LIMIT, poll) {
+    match poll_until(WAIT_TIMEOUT, poll) {
         Some(found) => found,
-        None => panic!("{}", timed_out(what)),
+        None => panic!("{}", timeout_message(what)),
     }
 }
 
-/// Returns the message for a wait that has reached [`WAIT_LIMIT`].
-pub(crate) fn timed_out(what: &str) -> String {
-    format!("timed out after {WAIT_LIMIT:?} while waiting for: {what}")
+/// Returns the message for a wait that has reached [`WAIT_TIMEOUT`].
+pub(crate) fn timeout_message(what: &str) -> String {
+    format!("timed out after {WAIT_TIMEOUT:?} while waiting for: {what}")
 }

@@ -6,8 +6,8 @@ mod users;
 
 use quorate_sim::checkers::Violation;
 use quorate_sim::{
-    COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, HoldStats, Holding, LEADER_CHANGES_MIN, Mutant, S,
-    Scenario, Stats, run, run_holding, shrink,
+    COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, LEADER_CHANGES_MIN, Mutant, S, Scenario, Stats,
+    WriteGroupHoldMode, WriteGroupHoldStats, run, run_with_group_hold_mode, shrink,
 };
 
 /// The minimum number of seeds, kept small to bound the test time. To run more, use
@@ -20,12 +20,13 @@ const SEEDS_MAX: u64 = 80;
 #[test]
 fn seeds_reach_their_coverage_goals_without_violations() {
     let mut totals = Stats::default();
-    let mut all_holds = HoldStats::default();
+    let mut all_holds = WriteGroupHoldStats::default();
     for seed in 0..SEEDS_MAX {
-        if seed >= SEEDS && all_holds.faults > 0 && zero_counters(&totals).is_empty() {
+        if seed >= SEEDS && all_holds.faults_during_hold > 0 && zero_counters(&totals).is_empty() {
             break;
         }
-        let (outcome, holds) = run_holding(Scenario::of(seed), Holding::On, false);
+        let (outcome, holds) =
+            run_with_group_hold_mode(Scenario::of(seed), WriteGroupHoldMode::On, false);
         if let Some(violation) = outcome.violation {
             panic!("cargo run --release -p quorate-sim -- --seed {seed} --trace: {violation}");
         }
@@ -51,10 +52,10 @@ fn seeds_reach_their_coverage_goals_without_violations() {
     }
     println!("{totals}, {all_holds}");
     assert!(
-        (1..all_holds.begun).contains(&all_holds.expired),
+        (1..all_holds.holds_started).contains(&all_holds.holds_timed_out),
         "{all_holds}"
     );
-    assert!(all_holds.faults > 0, "{all_holds}");
+    assert!(all_holds.faults_during_hold > 0, "{all_holds}");
     assert_eq!(zero_counters(&totals), [""; 0], "{totals}");
 }
 
@@ -291,11 +292,16 @@ fn very_slow_vote_writes_stall_only_voters_without_adaptive_timeouts() {
 
 #[test]
 fn endless_group_hold_is_detected_because_commits_stop() {
-    let violation = |seed, holding| run_holding(Scenario::of(seed), holding, false).0.violation;
-    let found = (0..50).find_map(|seed| Some((seed, violation(seed, Holding::NeverEnds)?)));
+    let violation = |seed, holding| {
+        run_with_group_hold_mode(Scenario::of(seed), holding, false)
+            .0
+            .violation
+    };
+    let found =
+        (0..50).find_map(|seed| Some((seed, violation(seed, WriteGroupHoldMode::NeverEnds)?)));
     let (seed, found) = found.expect("the mutant was not found");
     assert!(found.is_liveness(), "seed {seed}: {found}");
-    assert_eq!(violation(seed, Holding::On), None, "seed {seed}");
+    assert_eq!(violation(seed, WriteGroupHoldMode::On), None, "seed {seed}");
 }
 
 #[test]
@@ -329,7 +335,8 @@ fn documented_operator_procedures_resolve_rare_scenarios() {
         400_007_478,
         400_009_341,
     ] {
-        let (outcome, _) = run_holding(Scenario::of(seed), Holding::Off, false);
+        let (outcome, _) =
+            run_with_group_hold_mode(Scenario::of(seed), WriteGroupHoldMode::Off, false);
         assert_eq!(outcome.violation, None, "seed {seed}");
     }
 }

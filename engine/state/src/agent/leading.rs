@@ -6,11 +6,14 @@
 //! committed and, for reads, until leadership is confirmed. All sessions are discarded when the
 //! epoch ends.
 
-use super::context::{Context, HOLD_MS, NO_MAJORITY, NOT_LEADER, Outbox, Requester, number_of};
-use super::pace::{Pace, STALL_MS};
-use super::roster::Roster;
-use quorate_format::inspect_proposed;
-use quorate_raft::{ErrorCode, Instant, NodeId, Offset, Round};
+use super::context::{
+    Context, MAJORITY_WAIT_TIMEOUT_MS, NO_MAJORITY_MESSAGE, NOT_LEADER_MESSAGE, Outbox, Requester,
+    expand_sequence_number,
+};
+use super::pace::{APPLY_STALL_THRESHOLD_MS, NodeApplyProgress};
+use super::roster::PeerReports;
+use quorate_format::validate_proposed_batch;
+use quorate_raft::{ConfirmationRound, ErrorCode, Instant, NodeId, Offset};
 use quorate_replica::replica::ProduceError;
 use quorate_wire::ApiKey;
 use quorate_wire::propose::{NodeState, Numbers, ProposeRequest, ProposeResponse};
@@ -19,39 +22,39 @@ use std::sync::atomic::Ordering;
 
 /// Maximum number of rejected sequence number ranges that the leader remembers per proposing
 /// process. A range is forgotten once that process acknowledges the rejection.
-const REFUSED_RANGES_MAX: usize = 256;
+const REJECTED_SEQUENCE_RANGES_MAX: usize = 256;
 /// How far a newly elected leader's state machine may lag before the node transfers leadership. A
 /// lagging node can win because elections compare only logs, not applied offsets.
-const NEW_LEADER_LAG_MS: u64 = 2_000;
+const NEW_LEADER_APPLY_LAG_MAX_MS: u64 = 2_000;
 /// Delay before an unsuccessful leadership transfer is retried.
 const TRANSFER_RETRY_MS: u64 = 3_000;
 
 /// The leader's deduplication state for the proposals of one process.
 #[derive(Default)]
-struct Session {
-    handled: i64,
+struct ProposerSession {
+    last_handled_sequence: i64,
     /// The end offset of the last proposal that was appended for this sender.
-    end: Offset,
-    refused: Vec<Numbers>,
+    last_proposal_end_offset: Offset,
+    rejected_sequence_ranges: Vec<Numbers>,
 }
 
-struct Waiting {
-    to: Requester,
+struct PendingProposeResponse {
+    requester: Requester,
     response: ProposeResponse,
-    round: Option<Round>,
-    end: Offset,
+    confirmation_round: Option<ConfirmationRound>,
+    awaited_high_watermark: Offset,
     deadline: Instant,
 }
 
 #[derive(Default)]
-pub(super) struct Leading {
-    sessions: BTreeMap<(NodeId, i64), Session>,
-    waiting: VecDeque<Waiting>,
-    pub roster: Roster,
-    transfer_at: Instant,
+pub(super) struct LeaderState {
+    proposer_sessions: BTreeMap<(NodeId, i64), ProposerSession>,
+    pending_responses: VecDeque<PendingProposeResponse>,
+    pub peer_reports: PeerReports,
+    next_transfer_attempt_at: Instant,
 }
 
-impl Leading {
+impl LeaderState {
     /// Handles a Propose request from another node.
     ///
     /// If the request reports the sender's version and state hashes, `own` must hold the same data
@@ -59,78 +62,98 @@ impl Leading {
     pub(super) fn handle_propose(
         &mut self,
         cx: &mut Context,
-        to: Requester,
+        requester: Requester,
         mut request: ProposeRequest,
         own: Option<NodeState>,
     ) {
-        let sender = match cx.sender(request.epoch, request.node_id, request.start) {
+        let sender = match cx.identify_sender(request.epoch, request.node_id, request.start) {
             Ok(sender) => sender,
-            Err(text) => return cx.out.redirect(to, ApiKey::Propose, text),
+            Err(text) => {
+                return cx
+                    .outbox
+                    .respond_not_leader(requester, ApiKey::Propose, text);
+            }
         };
         let is_voter = cx.raft().voters().contains(sender);
-        self.roster
+        self.peer_reports
             .record_report(cx.now.instant, &mut request, is_voter);
-        let states = own.map_or(Vec::new(), |own| self.roster.states_of_voters(cx, own));
+        let states = own.map_or(Vec::new(), |own| self.peer_reports.voter_states(cx, own));
         // Start the round before appending, so that the acknowledgements of the appends also
         // confirm it.
-        let round = request
+        let confirmation_round = request
             .has_reads
-            .then(|| cx.replica.begin_round(cx.now))
+            .then(|| cx.replica.begin_confirmation_round(cx.now))
             .flatten();
-        let session = self.sessions.entry((sender.id, request.start)).or_default();
-        let last_error = session.append(cx, &request).err();
+        let session = self
+            .proposer_sessions
+            .entry((sender.id, request.start))
+            .or_default();
+        let last_error = session.append_proposals(cx, &request).err();
         let mut response = ProposeResponse {
-            handled: session.handled,
-            refused: session.refused.clone(),
+            handled: session.last_handled_sequence,
+            refused: session.rejected_sequence_ranges.clone(),
             states,
             ..Default::default()
         };
         if last_error.is_some() {
             (response.error_code, response.error_message) =
                 (ErrorCode::NOT_ENOUGH_REPLICAS, last_error);
-            return cx.out.respond(to, response);
+            return cx.outbox.respond(requester, response);
         }
-        self.waiting.push_back(Waiting {
-            to,
+        self.pending_responses.push_back(PendingProposeResponse {
+            requester,
             response,
-            round,
+            confirmation_round,
             // A read does not wait for the proposals of earlier requests, which may never commit.
-            end: if request
+            awaited_high_watermark: if request
                 .batches
                 .as_ref()
                 .is_some_and(|batches| !batches.is_empty())
             {
-                session.end
+                session.last_proposal_end_offset
             } else {
                 Offset(0)
             },
-            deadline: cx.now.instant.plus_ms(HOLD_MS),
+            deadline: cx.now.instant.plus_ms(MAJORITY_WAIT_TIMEOUT_MS),
         });
     }
 
     /// Transfers leadership to the voter that has applied the most, if the local state machine lags
     /// too far.
-    pub(super) fn maybe_transfer_leadership(&mut self, cx: &mut Context, own: Pace) {
+    pub(super) fn maybe_transfer_leadership(&mut self, cx: &mut Context, own: NodeApplyProgress) {
         let now = cx.now.instant;
         let has_served = cx
-            .progress
+            .shared_progress
             .was_notified_of_leadership(cx.raft().epoch().0.cast_unsigned());
         let lag_max_ms = if has_served {
-            STALL_MS
+            APPLY_STALL_THRESHOLD_MS
         } else {
-            NEW_LEADER_LAG_MS
+            NEW_LEADER_APPLY_LAG_MAX_MS
         };
-        if own.lag_ms < lag_max_ms || now < self.transfer_at {
+        if own.lag_ms < lag_max_ms || now < self.next_transfer_attempt_at {
             return;
         }
-        let best = self.roster.successors(now).max().map(|(_, id)| id);
-        let successor = if cx.progress.is_in_request.load(Ordering::Acquire) && has_served {
+        let best = self
+            .peer_reports
+            .leader_transfer_candidates(now)
+            .max()
+            .map(|(_, id)| id);
+        let successor = if cx
+            .shared_progress
+            .is_handling_request
+            .load(Ordering::Acquire)
+            && has_served
+        {
             // A request that blocks this state machine may block the next leader's too. Transfer
             // only while a majority is unaffected.
-            best.filter(|_| self.roster.successors(now).count() >= cx.raft().voters().majority())
+            best.filter(|_| {
+                self.peer_reports.leader_transfer_candidates(now).count()
+                    >= cx.raft().voters().majority()
+            })
         } else {
             best.or_else(|| {
-                (own.lag_ms >= STALL_MS).then(|| self.roster.voter_without_apply_progress(now))?
+                (own.lag_ms >= APPLY_STALL_THRESHOLD_MS)
+                    .then(|| self.peer_reports.voter_without_apply_progress(now))?
             })
         };
         if let Some(successor) = successor {
@@ -140,19 +163,28 @@ impl Leading {
                 "the state machine of this leader does not keep up with the log, so the node \
                  transfers leadership"
             );
-            self.transfer_at = now.plus_ms(TRANSFER_RETRY_MS);
-            cx.replica.hand_over_for_state(cx.now, successor);
+            self.next_transfer_attempt_at = now.plus_ms(TRANSFER_RETRY_MS);
+            cx.replica.transfer_leadership_on_lag(cx.now, successor);
         }
     }
 
     /// Answers each waiting Propose request whose proposals have committed. A request with reads
     /// also waits until a majority has confirmed this node's leadership. Requests past their
     /// deadline get a timeout error.
-    pub(super) fn respond(&mut self, cx: &mut Context, majority_applied: Option<Offset>) {
-        let committed = cx.committed_as_leader();
-        self.waiting.retain_mut(|one| {
-            let is_confirmed = || one.round.is_none_or(|round| cx.raft().is_confirmed(round));
-            match committed.filter(|committed| *committed >= one.end && is_confirmed()) {
+    pub(super) fn send_ready_responses(
+        &mut self,
+        cx: &mut Context,
+        majority_applied: Option<Offset>,
+    ) {
+        let committed = cx.high_watermark_if_leader();
+        self.pending_responses.retain_mut(|one| {
+            let is_confirmed = || {
+                one.confirmation_round
+                    .is_none_or(|round| cx.raft().is_leadership_confirmed(round))
+            };
+            match committed
+                .filter(|committed| *committed >= one.awaited_high_watermark && is_confirmed())
+            {
                 Some(committed) => {
                     one.response.committed = committed;
                     one.response.applied = majority_applied.unwrap_or(Offset(-1));
@@ -160,40 +192,50 @@ impl Leading {
                 None if one.deadline > cx.now.instant => return true,
                 None => {
                     one.response.error_code = ErrorCode::REQUEST_TIMED_OUT;
-                    one.response.error_message = Some(NO_MAJORITY.to_owned());
+                    one.response.error_message = Some(NO_MAJORITY_MESSAGE.to_owned());
                 }
             }
-            cx.out.respond(one.to, std::mem::take(&mut one.response));
+            cx.outbox
+                .respond(one.requester, std::mem::take(&mut one.response));
             false
         });
     }
 
-    pub(super) fn end(&mut self, out: &mut Outbox) {
-        for one in std::mem::take(self).waiting {
-            out.redirect(one.to, ApiKey::Propose, NOT_LEADER);
+    pub(super) fn on_leadership_lost(&mut self, out: &mut Outbox) {
+        for one in std::mem::take(self).pending_responses {
+            out.respond_not_leader(one.requester, ApiKey::Propose, NOT_LEADER_MESSAGE);
         }
     }
 
     /// Checks that only a leader holds deduplication state or waiting requests, and that the ranges
     /// of rejected sequence numbers are well-formed.
     pub(super) fn check_invariants(&self, leads: bool) {
-        assert!(leads || self.sessions.is_empty() && self.waiting.is_empty());
-        for session in self.sessions.values() {
-            assert!(session.refused.len() <= REFUSED_RANGES_MAX);
-            assert!(session.refused.is_sorted_by(|a, b| a.last < b.first));
-            for range in &session.refused {
-                assert!(range.first <= range.last && range.last <= session.handled);
+        assert!(leads || self.proposer_sessions.is_empty() && self.pending_responses.is_empty());
+        for session in self.proposer_sessions.values() {
+            assert!(session.rejected_sequence_ranges.len() <= REJECTED_SEQUENCE_RANGES_MAX);
+            assert!(
+                session
+                    .rejected_sequence_ranges
+                    .is_sorted_by(|a, b| a.last < b.first)
+            );
+            for range in &session.rejected_sequence_ranges {
+                assert!(range.first <= range.last && range.last <= session.last_handled_sequence);
             }
         }
     }
 }
 
-impl Session {
+impl ProposerSession {
     /// Appends the proposals in `request` to the log, skipping duplicates. On error, the sender
     /// must resend the remaining proposals, and the message says why.
-    fn append(&mut self, cx: &mut Context, request: &ProposeRequest) -> Result<(), String> {
-        self.refused.retain(|row| row.last > request.known);
-        if request.after > self.handled {
+    fn append_proposals(
+        &mut self,
+        cx: &mut Context,
+        request: &ProposeRequest,
+    ) -> Result<(), String> {
+        self.rejected_sequence_ranges
+            .retain(|row| row.last > request.known);
+        if request.after > self.last_handled_sequence {
             return Err("an earlier request has not reached the leader".to_owned());
         }
         let mut rest = request.batches.as_deref().unwrap_or_default();
@@ -201,27 +243,27 @@ impl Session {
             return Err("the leader's disk is not keeping up with appends".to_owned());
         }
         while !rest.is_empty() {
-            let header = inspect_proposed(rest).map_err(|error| error.to_string())?;
+            let header = validate_proposed_batch(rest).map_err(|error| error.to_string())?;
             let batch = rest.split_off(..header.size).expect("it is whole");
-            let number = number_of(header.base_sequence, request.last);
-            if number <= self.handled {
+            let number = expand_sequence_number(header.base_sequence, request.last);
+            if number <= self.last_handled_sequence {
                 continue;
             }
             match cx
                 .replica
                 .append_proposal(cx.now, batch, header.count.unsigned_abs())
             {
-                Ok(()) => self.end = cx.raft().log_end_offset(),
+                Ok(()) => self.last_proposal_end_offset = cx.raft().log_end_offset(),
                 Err(ProduceError::QuotaUsedUp { .. })
-                    if self.refused.len() < REFUSED_RANGES_MAX =>
+                    if self.rejected_sequence_ranges.len() < REJECTED_SEQUENCE_RANGES_MAX =>
                 {
                     match self
-                        .refused
+                        .rejected_sequence_ranges
                         .last_mut()
-                        .filter(|row| row.last == self.handled)
+                        .filter(|row| row.last == self.last_handled_sequence)
                     {
                         Some(row) => row.last = number,
-                        None => self.refused.push(Numbers {
+                        None => self.rejected_sequence_ranges.push(Numbers {
                             first: number,
                             last: number,
                         }),
@@ -229,12 +271,12 @@ impl Session {
                 }
                 Err(error) => return Err(format!("the leader reports: {error}")),
             }
-            self.handled = number;
+            self.last_handled_sequence = number;
         }
         assert!(
-            self.refused
+            self.rejected_sequence_ranges
                 .last()
-                .is_none_or(|row| row.last <= self.handled)
+                .is_none_or(|row| row.last <= self.last_handled_sequence)
         );
         Ok(())
     }

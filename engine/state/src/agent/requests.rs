@@ -4,121 +4,131 @@
 //! and the state has reached the high watermark. The caller retries until its deadline, also across
 //! leader changes.
 
-use super::context::{Context, Leadership, NOT_LEADER, Outbox, RETRY_MS, Requester};
+use super::context::{Context, Leadership, NOT_LEADER_MESSAGE, Outbox, RETRY_DELAY_MS, Requester};
 use crate::error::Error;
-use crate::order::Step;
+use crate::order::ApplierTaskKind;
 use crate::pending::Promise;
 use bytes::Bytes;
-use quorate_raft::{ErrorCode, Instant, Offset, Round};
+use quorate_raft::{ConfirmationRound, ErrorCode, Instant, Offset};
 use quorate_wire::ApiKey;
-use quorate_wire::ask_state::{AskStateRequest, AskStateResponse, NO_NODE};
+use quorate_wire::ask_state::{AskStateRequest, AskStateResponse, NO_NODE_ID};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 /// The error code for a request that must not be retried. Nodes of all releases retry after any
 /// other code.
-const FATAL_ERROR_CODE: ErrorCode = ErrorCode::MESSAGE_TOO_LARGE;
+const NON_RETRIABLE_ERROR_CODE: ErrorCode = ErrorCode::MESSAGE_TOO_LARGE;
 /// Maximum number of `ask_leader` requests that a node has in flight.
 const IN_FLIGHT_MAX: usize = 256;
-const SERVED_MAX: usize = 4096;
+const ACCEPTED_REQUESTS_MAX: usize = 4096;
 
 pub(super) struct LocalRequest {
     pub request: Bytes,
     pub deadline: Instant,
-    pub caller: Arc<Promise<Vec<u8>>>,
+    pub result_promise: Arc<Promise<Vec<u8>>>,
 }
 
 struct AcceptedRequest {
     id: u64,
     request: Bytes,
-    round: Round,
+    confirmation_round: ConfirmationRound,
     /// The high watermark at the time leadership was confirmed for this request.
-    end: Option<Offset>,
+    read_index: Option<Offset>,
 }
 
 #[derive(Default)]
-pub(super) struct Requests {
-    unsent: VecDeque<LocalRequest>,
-    sent: BTreeMap<u64, LocalRequest>,
+pub(super) struct AskLeaderRequests {
+    unsent_requests: VecDeque<LocalRequest>,
+    in_flight_requests: BTreeMap<u64, LocalRequest>,
     pub retry_at: Option<Instant>,
     /// The `ask_leader` requests that this leader has accepted but not yet passed to its state
     /// machine.
-    accepted: VecDeque<AcceptedRequest>,
+    accepted_requests: VecDeque<AcceptedRequest>,
     /// The remote requesters that are waiting for a response, by request id.
-    senders: BTreeMap<u64, Requester>,
+    remote_requesters: BTreeMap<u64, Requester>,
 }
 
-impl Requests {
-    pub(super) fn take_own(&mut self, own: LocalRequest) {
-        self.unsent.push_back(own);
+impl AskLeaderRequests {
+    pub(super) fn enqueue_local_request(&mut self, own: LocalRequest) {
+        self.unsent_requests.push_back(own);
     }
 
     /// Returns whether no local `ask_leader` call is pending.
     pub(super) fn is_empty(&self) -> bool {
-        self.unsent.is_empty() && self.sent.is_empty()
+        self.unsent_requests.is_empty() && self.in_flight_requests.is_empty()
     }
 
-    pub(super) fn take(&mut self, cx: &mut Context, to: Requester, request: AskStateRequest) {
+    pub(super) fn accept_remote_request(
+        &mut self,
+        cx: &mut Context,
+        to: Requester,
+        request: AskStateRequest,
+    ) {
         let admitted = match request.node_id {
-            NO_NODE => cx.check_leads(request.epoch),
-            id => cx.sender(request.epoch, id, request.start).map(drop),
+            NO_NODE_ID => cx.check_is_leader(request.epoch),
+            id => cx
+                .identify_sender(request.epoch, id, request.start)
+                .map(drop),
         };
         match admitted {
-            Ok(()) if self.accepted.len() < SERVED_MAX => {
-                let id = cx.out.next_id();
-                self.senders.insert(id, to);
+            Ok(()) if self.accepted_requests.len() < ACCEPTED_REQUESTS_MAX => {
+                let id = cx.outbox.next_request_id();
+                self.remote_requesters.insert(id, to);
                 // Copy the request, so that it does not keep the receive buffer alive.
-                self.hold(
+                self.await_leadership_confirmation(
                     cx,
                     id,
                     Bytes::copy_from_slice(&request.request.unwrap_or_default()),
                 );
             }
-            Ok(()) => cx.out.redirect(
+            Ok(()) => cx.outbox.respond_not_leader(
                 to,
                 ApiKey::AskState,
                 "the leader's state machine is behind the committed log",
             ),
-            Err(text) => cx.out.redirect(to, ApiKey::AskState, text),
+            Err(text) => cx.outbox.respond_not_leader(to, ApiKey::AskState, text),
         }
     }
 
-    fn hold(&mut self, cx: &mut Context, id: u64, request: Bytes) {
+    fn await_leadership_confirmation(&mut self, cx: &mut Context, id: u64, request: Bytes) {
         assert!(
-            self.accepted.len() < SERVED_MAX,
+            self.accepted_requests.len() < ACCEPTED_REQUESTS_MAX,
             "the caller checks the queue limit"
         );
-        let round = cx.replica.begin_round(cx.now).expect("this node leads");
-        self.accepted.push_back(AcceptedRequest {
+        let confirmation_round = cx
+            .replica
+            .begin_confirmation_round(cx.now)
+            .expect("this node leads");
+        self.accepted_requests.push_back(AcceptedRequest {
             id,
             request,
-            round,
-            end: None,
+            confirmation_round,
+            read_index: None,
         });
     }
 
-    pub(super) fn send(&mut self, cx: &mut Context, view: Leadership) {
+    pub(super) fn send_to_leader(&mut self, cx: &mut Context, view: Leadership) {
         self.retry_at.take_if(|at| *at <= cx.now.instant);
         let may_send = view.leader.is_some() && self.retry_at.is_none();
         while may_send
-            && self.sent.len() < IN_FLIGHT_MAX
-            && self.accepted.len() < SERVED_MAX
-            && let Some(own) = self.unsent.pop_front()
+            && self.in_flight_requests.len() < IN_FLIGHT_MAX
+            && self.accepted_requests.len() < ACCEPTED_REQUESTS_MAX
+            && let Some(own) = self.unsent_requests.pop_front()
         {
-            let id = cx.out.next_id();
-            if view.leads {
-                self.hold(cx, id, own.request.clone());
+            let id = cx.outbox.next_request_id();
+            if view.is_leader {
+                self.await_leadership_confirmation(cx, id, own.request.clone());
             } else {
                 let request = AskStateRequest {
                     epoch: view.epoch,
                     node_id: cx.raft().node_id(),
-                    start: cx.setup.start.cast_signed(),
+                    start: cx.config.incarnation_id.cast_signed(),
                     request: Some(own.request.clone()),
                 };
-                cx.send(id, request, own.deadline);
+                cx.send_to_leader(id, request, own.deadline);
             }
-            self.sent.insert(id, own);
+            self.in_flight_requests.insert(id, own);
         }
     }
 
@@ -127,27 +137,35 @@ impl Requests {
     /// A request first waits for a majority to confirm this node's leadership. It then waits until
     /// `fed`, the end of the batches queued for the state machine, reaches the high watermark of
     /// that moment.
-    pub(super) fn serve(&mut self, cx: &mut Context, fed: Offset) {
-        let confirmed = self.accepted.partition_point(|one| one.end.is_some());
+    pub(super) fn dispatch_to_state_machine(&mut self, cx: &mut Context, fed: Offset) {
+        let confirmed = self
+            .accepted_requests
+            .partition_point(|one| one.read_index.is_some());
         for one in self
-            .accepted
+            .accepted_requests
             .range_mut(confirmed..)
-            .take_while(|one| cx.raft().is_confirmed(one.round))
+            .take_while(|one| cx.raft().is_leadership_confirmed(one.confirmation_round))
         {
-            one.end = cx.committed_as_leader();
+            one.read_index = cx.high_watermark_if_leader();
         }
         // Allow twice the usual queue size, so that batches cannot starve requests.
-        while cx.backlog() < 2 * crate::order::WINDOW_BYTES
+        while cx.apply_backlog_bytes() < 2 * crate::order::APPLY_QUEUE_BYTES_MAX
             && let Some(one) = self
-                .accepted
-                .pop_front_if(|one| one.end.is_some_and(|end| end <= fed))
+                .accepted_requests
+                .pop_front_if(|one| one.read_index.is_some_and(|end| end <= fed))
         {
-            cx.out.order(Step::Request(one.id, one.request));
+            cx.outbox
+                .queue_applier_task(ApplierTaskKind::Request(one.id, one.request));
         }
     }
 
     /// Delivers the result of the local state machine's `on_request` to the requester.
-    pub(super) fn on_served(&mut self, cx: &mut Context, id: u64, served: Result<Vec<u8>, String>) {
+    pub(super) fn on_state_machine_response(
+        &mut self,
+        cx: &mut Context,
+        id: u64,
+        served: Result<Vec<u8>, String>,
+    ) {
         let served = served.and_then(|bytes| match bytes.len() {
             ..=RESPONSE_BYTES_MAX => Ok(bytes),
             count => Err(format!(
@@ -158,17 +176,18 @@ impl Requests {
         match served {
             Ok(bytes) => response.response = Some(bytes.into()),
             Err(text) => {
-                (response.error_code, response.error_message) = (FATAL_ERROR_CODE, Some(text))
+                (response.error_code, response.error_message) =
+                    (NON_RETRIABLE_ERROR_CODE, Some(text))
             }
         }
-        match self.senders.remove(&id) {
-            Some(to) => cx.out.respond(to, response),
+        match self.remote_requesters.remove(&id) {
+            Some(to) => cx.outbox.respond(to, response),
             None => self.on_response(cx.now.instant, id, Some(response)),
         }
     }
 
-    pub(super) fn awaits(&self, id: u64) -> bool {
-        self.sent.contains_key(&id)
+    pub(super) fn awaits_response(&self, id: u64) -> bool {
+        self.in_flight_requests.contains_key(&id)
     }
 
     pub(super) fn on_response(
@@ -177,64 +196,73 @@ impl Requests {
         id: u64,
         response: Option<AskStateResponse>,
     ) {
-        let Some(own) = self.sent.remove(&id) else {
+        let Some(own) = self.in_flight_requests.remove(&id) else {
             return;
         };
         match response.map(|response| (response.error_code, response)) {
             Some((ErrorCode::NONE, done)) => own
-                .caller
+                .result_promise
                 .finish(Ok(done.response.unwrap_or_default().into())),
-            Some((FATAL_ERROR_CODE, failed)) => {
-                own.caller.finish(Err(Error::Invalid(
+            Some((NON_RETRIABLE_ERROR_CODE, failed)) => {
+                own.result_promise.finish(Err(Error::Invalid(
                     failed.error_message.unwrap_or_default(),
                 )));
             }
             _ => {
-                self.unsent.push_back(own);
-                self.retry_at = Some(now.plus_ms(2 * RETRY_MS));
+                self.unsent_requests.push_back(own);
+                self.retry_at = Some(now.plus_ms(2 * RETRY_DELAY_MS));
             }
         }
     }
 
     /// Handles a leader change by redirecting remote requests and requeuing local ones.
     pub(super) fn on_leader_change(&mut self, out: &mut Outbox) {
-        self.accepted.clear();
-        for to in std::mem::take(&mut self.senders).into_values() {
-            out.redirect(to, ApiKey::AskState, NOT_LEADER);
+        self.accepted_requests.clear();
+        for to in std::mem::take(&mut self.remote_requesters).into_values() {
+            out.respond_not_leader(to, ApiKey::AskState, NOT_LEADER_MESSAGE);
         }
-        self.unsent
-            .extend(std::mem::take(&mut self.sent).into_values());
+        self.unsent_requests
+            .extend(std::mem::take(&mut self.in_flight_requests).into_values());
     }
 
     /// Fails the calls that have timed out, and returns the next deadline.
-    pub(super) fn expire(&mut self, now: Instant, error: &Error) -> Option<Instant> {
+    pub(super) fn fail_timed_out_requests(
+        &mut self,
+        now: Instant,
+        error: &Error,
+    ) -> Option<Instant> {
         let stays = |own: &LocalRequest| {
             if own.deadline <= now {
-                own.caller.finish(Err(error.clone()));
+                own.result_promise.finish(Err(error.clone()));
             }
             own.deadline > now
         };
-        self.unsent.retain(stays);
-        self.sent.retain(|_, own| stays(own));
-        self.unsent
+        self.unsent_requests.retain(stays);
+        self.in_flight_requests.retain(|_, own| stays(own));
+        self.unsent_requests
             .iter()
-            .chain(self.sent.values())
+            .chain(self.in_flight_requests.values())
             .map(|own| own.deadline)
             .min()
     }
 
     /// Checks the queue limits and order, and that only a leader serves requests.
     pub(super) fn check_invariants(&self, leads: bool) {
-        assert!(self.sent.len() <= IN_FLIGHT_MAX && self.accepted.len() <= SERVED_MAX);
-        assert!(leads || self.accepted.is_empty() && self.senders.is_empty());
         assert!(
-            self.accepted
+            self.in_flight_requests.len() <= IN_FLIGHT_MAX
+                && self.accepted_requests.len() <= ACCEPTED_REQUESTS_MAX
+        );
+        assert!(leads || self.accepted_requests.is_empty() && self.remote_requesters.is_empty());
+        assert!(
+            self.accepted_requests
                 .iter()
-                .is_sorted_by_key(|one| one.end.is_none()),
+                .is_sorted_by_key(|one| one.read_index.is_none()),
             "confirmed requests precede unconfirmed ones"
         );
         assert!(
-            self.sent.keys().all(|id| !self.senders.contains_key(id)),
+            self.in_flight_requests
+                .keys()
+                .all(|id| !self.remote_requesters.contains_key(id)),
             "a request is either local or remote"
         );
     }

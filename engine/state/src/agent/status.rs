@@ -3,59 +3,59 @@
 use super::context::{Context, Leadership};
 use super::pace::LagMonitor;
 use crate::machine::Status;
-use crate::order::Step;
+use crate::order::ApplierTaskKind;
 use quorate_raft::Epoch;
-use quorate_replica::replica::{Fault, Health, Vitals};
+use quorate_replica::replica::{Fault, Health, HealthMonitor};
 
 /// A summary of the part of the log that has been queued for the state machine.
-pub(super) struct QueuedLogSummary {
+pub(super) struct ApplyQueueSummary {
     pub epoch: Epoch,
     /// The active state machine version, or 0 if it is not known yet.
-    pub version: u16,
+    pub active_version: u16,
     /// Whether everything that was committed when this node started has been queued for the state
     /// machine.
     pub has_caught_up: bool,
 }
 
 #[derive(Default)]
-pub(super) struct OwnStatus {
-    vitals: Vitals,
+pub(super) struct StatusPublisher {
+    health_monitor: HealthMonitor,
     pub health: Health,
     /// The status most recently published to the application and the state machine.
-    pub published: Status,
+    pub published_status: Status,
 }
 
-impl OwnStatus {
+impl StatusPublisher {
     /// Samples the replica's progress and updates the node's health.
     ///
     /// Health is normally recomputed only if `is_due` is set. While the node is not up to date, it
     /// is recomputed on every call.
     pub(super) fn update_health(&mut self, cx: &Context, is_due: bool, lag_monitor: &LagMonitor) {
         let now = cx.now.instant;
-        self.vitals.watch(now, cx.replica);
+        self.health_monitor.sample_progress(now, cx.replica);
         // A node that has just become ready must be reported as healthy without delay.
         if is_due || !self.health.is_current {
-            self.health = self.vitals.health(now, cx.replica);
-            if let Some(fault) = lag_monitor.fault(cx) {
-                self.health.note_outdated_state(fault);
+            self.health = self.health_monitor.health(now, cx.replica);
+            if let Some(fault) = lag_monitor.stall_or_lag_fault(cx) {
+                self.health.mark_out_of_date(fault);
             }
         }
     }
 
     /// Publishes the status to the application and the state machine if it has changed.
-    pub(super) fn publish(&mut self, cx: &mut Context, view: Leadership, fed: QueuedLogSummary) {
-        let version = fed.version;
+    pub(super) fn publish(&mut self, cx: &mut Context, view: Leadership, fed: ApplyQueueSummary) {
+        let version = fed.active_version;
         let mut health = self.health;
         if health.is_current && !fed.has_caught_up {
-            health.note_outdated_state(Fault::Behind);
+            health.mark_out_of_date(Fault::Behind);
         }
         let raft = cx.replica.raft();
-        let published = &mut self.published;
+        let published = &mut self.published_status;
         // Without a majority, a follower keeps returning to its dead leader, which must not be
         // reported.
         let is_heard = raft.following().is_none_or(|own| own.has_fetched);
         let leader = view.leader.filter(|_| is_heard);
-        let leads = view.leads && fed.epoch == view.epoch && version > 0;
+        let leads = view.is_leader && fed.epoch == view.epoch && version > 0;
         let epoch = view.epoch.0.cast_unsigned();
         let voters = raft.voters().voters().iter().map(|voter| voter.key.id);
         if (leader, leads, epoch) == (published.leader, published.leads, published.epoch)
@@ -75,7 +75,9 @@ impl OwnStatus {
             health,
             ..Status::default()
         };
-        cx.progress.publish(|status| status.clone_from(published));
-        cx.out.order(Step::Status(Box::new(published.clone())));
+        cx.shared_progress
+            .publish_status(|status| status.clone_from(published));
+        cx.outbox
+            .queue_applier_task(ApplierTaskKind::Status(Box::new(published.clone())));
     }
 }

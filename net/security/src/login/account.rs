@@ -30,7 +30,7 @@ fn cached_salted_password(password: &str, way: HashParams) -> Option<Vec<u8>> {
         let password = password.to_owned();
         hashing::run_on_hashing_thread(move || {
             if find(&password, &way).is_none() {
-                let salted = way.of(&password);
+                let salted = way.salted_password(&password);
                 let mut known = known();
                 known.truncate(CACHED_PASSWORDS_MAX - 1);
                 known.insert(0, (password, way, salted));
@@ -65,7 +65,7 @@ impl Account {
         }
     }
 
-    pub(crate) fn has_password_of(&self, hash: Hash, credential: &Credential) -> bool {
+    pub(crate) fn matches_credential(&self, hash: Hash, credential: &Credential) -> bool {
         credential.fits(hash, &self.password)
     }
 
@@ -120,10 +120,10 @@ fn jaas_option(jaas: &str, name: &str) -> Option<String> {
 pub struct ClientLogin {
     account: Arc<Account>,
     scram: Option<ClientExchange>,
-    has_answered: bool,
+    has_sent_client_final: bool,
     /// Whether the exchange runs on an event loop, which must not block to hash a password.
-    is_on_loop: bool,
-    lacks_hash: bool,
+    is_on_event_loop: bool,
+    is_password_hash_pending: bool,
 }
 
 impl fmt::Debug for ClientLogin {
@@ -141,9 +141,9 @@ impl ClientLogin {
         Self {
             account,
             scram,
-            has_answered: false,
-            is_on_loop: false,
-            lacks_hash: false,
+            has_sent_client_final: false,
+            is_on_event_loop: false,
+            is_password_hash_pending: false,
         }
     }
 
@@ -151,15 +151,15 @@ impl ClientLogin {
     /// the hash is cached, so the caller must retry.
     #[cfg(feature = "node")]
     #[doc(hidden)]
-    pub fn on_loop(mut self) -> Self {
-        self.is_on_loop = true;
+    pub fn with_background_hashing(mut self) -> Self {
+        self.is_on_event_loop = true;
         self
     }
 
     /// Returns whether the login failed only because the password hash was not cached yet.
     #[doc(hidden)]
-    pub fn lacks_hash(&self) -> bool {
-        self.lacks_hash
+    pub fn is_password_hash_pending(&self) -> bool {
+        self.is_password_hash_pending
     }
 
     /// Returns the SASL name of the mechanism.
@@ -172,7 +172,7 @@ impl ClientLogin {
     #[must_use]
     pub fn first(&self) -> Vec<u8> {
         match &self.scram {
-            Some(exchange) => exchange.first(),
+            Some(exchange) => exchange.client_first_message(),
             None => format!("\0{}\0{}", self.account.user, self.account.password).into_bytes(),
         }
     }
@@ -185,16 +185,16 @@ impl ClientLogin {
         let Some(exchange) = &mut self.scram else {
             return Ok(None);
         };
-        if std::mem::replace(&mut self.has_answered, true) {
-            return exchange.check(message).map(|()| None);
+        if std::mem::replace(&mut self.has_sent_client_final, true) {
+            return exchange.verify_server_signature(message).map(|()| None);
         }
         let password = &self.account.password;
         let salted = |way: HashParams| {
-            if !self.is_on_loop {
-                return Ok(way.of(password));
+            if !self.is_on_event_loop {
+                return Ok(way.salted_password(password));
             }
             let salted = cached_salted_password(password, way);
-            self.lacks_hash = salted.is_none();
+            self.is_password_hash_pending = salted.is_none();
             salted.ok_or_else(|| SecurityError::new("the password is not hashed yet"))
         };
         exchange.client_final_message(message, salted).map(Some)
@@ -213,11 +213,11 @@ mod tests {
         let credential = Credential::of_password(hash, "secret");
         let try_login = || {
             let account = Account::new(Mechanism::Scram(hash), "a", "secret");
-            let mut login = ClientLogin::new(Arc::new(account)).on_loop();
+            let mut login = ClientLogin::new(Arc::new(account)).with_background_hashing();
             let begun = ServerExchange::begin(hash, &login.first(), |_| credential.clone());
             let (server, first) = begun.unwrap();
             let last = login.on_message(&first).ok().flatten();
-            assert_eq!(login.lacks_hash(), last.is_none());
+            assert_eq!(login.is_password_hash_pending(), last.is_none());
             server.finish(&last?).unwrap()
         };
         assert_eq!(try_login(), None);

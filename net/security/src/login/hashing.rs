@@ -3,7 +3,7 @@
 use crate::worker::Worker;
 use std::sync::mpsc::{Receiver, sync_channel};
 
-pub(crate) static WORKER: Worker = Worker::named("passwords");
+pub(crate) static HASHING_WORKER: Worker = Worker::new("passwords");
 
 /// Runs `work` on the hashing thread. If the queue is full, the receiver disconnects without a
 /// result.
@@ -11,6 +11,6 @@ pub(crate) fn run_on_hashing_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Receiver<T> {
     let (sender, result) = sync_channel(1);
-    WORKER.queue(move || drop(sender.send(work())));
+    HASHING_WORKER.enqueue(move || drop(sender.send(work())));
     result
 }

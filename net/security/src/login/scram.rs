@@ -21,7 +21,7 @@ use std::num::NonZeroU32;
 pub const ITERATIONS: u32 = 4096;
 
 /// The maximum PBKDF2 iteration count. Higher counts would keep a client hashing for seconds.
-const ITERATIONS_MAX: u32 = 1_000_000;
+const PBKDF2_ITERATIONS_MAX: u32 = 1_000_000;
 
 const SALT_BYTES: usize = 20;
 const NONCE_BYTES: usize = 24;
@@ -153,7 +153,7 @@ impl Credential {
 
     /// Creates a decoy credential for an unknown user, to prevent user enumeration. It has the salt
     /// length and iteration count of `model`, and is identical on all nodes that share `secret`.
-    pub(crate) fn for_unknown_user(secret: &[u8], name: &str, model: Option<&Self>) -> Self {
+    pub(crate) fn decoy_for_unknown_user(secret: &[u8], name: &str, model: Option<&Self>) -> Self {
         let (model_salt, iterations) = match model {
             Some(model) => (&model.salt[..], model.iterations),
             None => (&[0; SALT_BYTES][..], ITERATIONS),
@@ -170,7 +170,7 @@ impl Credential {
 
     /// Creates a credential for a random password, with the same salt length and iteration count as
     /// `self`.
-    pub(crate) fn decoy(&self, hash: Hash) -> Self {
+    pub(crate) fn random_decoy(&self, hash: Hash) -> Self {
         let salt = random::<64>();
         let salt = &salt[..self.salt.len().min(salt.len())];
         Self::of_salted(hash, &random::<32>(), salt, self.iterations)
@@ -178,7 +178,7 @@ impl Credential {
 
     /// Derives a secret and a pseudorandom number for `name`. All nodes with this credential get
     /// the same result.
-    pub(crate) fn secret_for(&self, name: &str) -> (Vec<u8>, usize) {
+    pub(crate) fn derive_decoy_seed(&self, name: &str) -> (Vec<u8>, usize) {
         let secret = Hash::Sha256.hmac(&self.stored_key, name.as_bytes());
         let number = u32::from_be_bytes(*secret.first_chunk().expect("it has 32 bytes"));
         (secret, number as usize)
@@ -199,7 +199,7 @@ impl Credential {
             server_key: bytes("server_key")?,
             iterations,
         })
-        .filter(|one| (1..=ITERATIONS_MAX).contains(&one.iterations))
+        .filter(|one| (1..=PBKDF2_ITERATIONS_MAX).contains(&one.iterations))
     }
 
     /// Returns the salt, which is random and therefore also identifies the credential.
@@ -218,32 +218,34 @@ impl Credential {
     pub fn fits(&self, hash: Hash, password: &str) -> bool {
         let salted = hash.salted(password, &self.salt, self.iterations);
         let own = Self::of_salted(hash, &salted, &self.salt, self.iterations);
-        are_equal(&own.stored_key, &self.stored_key)
+        constant_time_eq(&own.stored_key, &self.stored_key)
     }
 }
 
-fn are_equal(a: &[u8], b: &[u8]) -> bool {
+fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     constant_time::verify_slices_are_equal(a, b).is_ok()
 }
 
-fn broken() -> SecurityError {
+fn malformed_message_error() -> SecurityError {
     SecurityError::new("a SASL message is not valid")
 }
 
 /// Returns the value of the attribute `name` in a SCRAM message.
-fn field(message: &str, name: char) -> Result<&str, SecurityError> {
+fn attribute_value(message: &str, name: char) -> Result<&str, SecurityError> {
     let mut fields = message.split(',');
     let found = fields.find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
-    found.ok_or_else(broken)
+    found.ok_or_else(malformed_message_error)
 }
 
-fn bytes_of(message: &str, name: char) -> Result<Vec<u8>, SecurityError> {
-    STANDARD.decode(field(message, name)?).map_err(|_| broken())
+fn decode_base64_attribute(message: &str, name: char) -> Result<Vec<u8>, SecurityError> {
+    STANDARD
+        .decode(attribute_value(message, name)?)
+        .map_err(|_| malformed_message_error())
 }
 
 /// Decodes a SCRAM message. The reserved attribute `m` must fail the login (RFC 5802, section 5.1).
-fn text(message: &[u8]) -> Result<&str, SecurityError> {
-    let text = std::str::from_utf8(message).map_err(|_| broken())?;
+fn decode_message(message: &[u8]) -> Result<&str, SecurityError> {
+    let text = std::str::from_utf8(message).map_err(|_| malformed_message_error())?;
     if text.split(',').any(|field| field.starts_with("m=")) {
         return Err(SecurityError::new(
             "the other side requires a SCRAM extension (m=), and none is supported",
@@ -252,7 +254,7 @@ fn text(message: &[u8]) -> Result<&str, SecurityError> {
     Ok(text)
 }
 
-fn nonce() -> String {
+fn random_nonce() -> String {
     STANDARD.encode(random::<NONCE_BYTES>())
 }
 
@@ -268,7 +270,7 @@ pub(crate) struct ServerExchange {
     client_nonce: String,
     nonce: String,
     /// The base64-encoded GS2 header, such as `n,,`.
-    binding: String,
+    gs2_header_base64: String,
     /// The client-first-bare and server-first messages, which start the signed `AuthMessage`.
     auth_message_prefix: String,
 }
@@ -280,32 +282,35 @@ impl ServerExchange {
         first: &[u8],
         find: impl FnOnce(&str) -> Credential,
     ) -> Result<(Self, Vec<u8>), SecurityError> {
-        let first = text(first)?;
+        let first = decode_message(first)?;
         let mut parts = first.splitn(3, ',');
         let flag = parts.next();
         let authzid = parts.next();
         let bare = parts.next();
         let (Some("n" | "y"), Some(authzid), Some(bare)) = (flag, authzid, bare) else {
-            return Err(broken());
+            return Err(malformed_message_error());
         };
-        let user = unescaped(field(bare, 'n')?)?;
-        let other = authzid.strip_prefix("a=").map(unescaped).transpose()?;
+        let user = unescape_user_name(attribute_value(bare, 'n')?)?;
+        let other = authzid
+            .strip_prefix("a=")
+            .map(unescape_user_name)
+            .transpose()?;
         if other.is_some_and(|other| other != user) {
             return Err(SecurityError::new("a user cannot log in as another user"));
         }
-        let client_nonce = field(bare, 'r')?.to_owned();
-        let nonce = format!("{client_nonce}{}", nonce());
+        let client_nonce = attribute_value(bare, 'r')?.to_owned();
+        let nonce = format!("{client_nonce}{}", random_nonce());
         let credential = find(&user);
         let salt = STANDARD.encode(&credential.salt);
         let response = format!("r={nonce},s={salt},i={}", credential.iterations);
-        let binding = STANDARD.encode(&first[..first.len() - bare.len()]);
+        let gs2_header_base64 = STANDARD.encode(&first[..first.len() - bare.len()]);
         let exchange = Self {
             hash,
             user,
             credential,
             client_nonce,
             nonce,
-            binding,
+            gs2_header_base64,
             auth_message_prefix: format!("{bare},{response}"),
         };
         Ok((exchange, response.into_bytes()))
@@ -314,22 +319,24 @@ impl ServerExchange {
     /// Verifies the client-final message. Returns the server-final message, or `None` for a wrong
     /// password.
     pub(crate) fn finish(&self, last: &[u8]) -> Result<Option<Vec<u8>>, SecurityError> {
-        let last = text(last)?;
-        let (bare, _) = last.rsplit_once(",p=").ok_or_else(broken)?;
+        let last = decode_message(last)?;
+        let (bare, _) = last
+            .rsplit_once(",p=")
+            .ok_or_else(malformed_message_error)?;
         // librdkafka before 2.6.1 sends its own nonce once more. The proof covers ours either way.
-        let before_nonce = field(last, 'r')?.strip_suffix(&self.nonce);
+        let before_nonce = attribute_value(last, 'r')?.strip_suffix(&self.nonce);
         let has_nonce =
             before_nonce.is_some_and(|text| text.is_empty() || text == self.client_nonce);
-        if !has_nonce || field(last, 'c')? != self.binding {
-            return Err(broken());
+        if !has_nonce || attribute_value(last, 'c')? != self.gs2_header_base64 {
+            return Err(malformed_message_error());
         }
-        let proof = bytes_of(last, 'p')?;
+        let proof = decode_base64_attribute(last, 'p')?;
         let message = format!("{},{bare}", self.auth_message_prefix);
         let signature = self
             .hash
             .hmac(&self.credential.stored_key, message.as_bytes());
         let client_key = xor(&proof, &signature);
-        let fits = are_equal(&self.hash.digest(&client_key), &self.credential.stored_key);
+        let fits = constant_time_eq(&self.hash.digest(&client_key), &self.credential.stored_key);
         let signed = self
             .hash
             .hmac(&self.credential.server_key, message.as_bytes());
@@ -347,7 +354,7 @@ pub(crate) struct HashParams {
 }
 
 impl HashParams {
-    pub(crate) fn of(&self, password: &str) -> Vec<u8> {
+    pub(crate) fn salted_password(&self, password: &str) -> Vec<u8> {
         self.hash.salted(password, &self.salt, self.iterations)
     }
 }
@@ -355,26 +362,26 @@ impl HashParams {
 /// The client's state in a SCRAM exchange.
 pub(crate) struct ClientExchange {
     hash: Hash,
-    bare: String,
+    client_first_bare: String,
     nonce: String,
     /// The expected server signature.
-    expected: Vec<u8>,
+    expected_server_signature: Vec<u8>,
 }
 
 impl ClientExchange {
     pub(crate) fn new(hash: Hash, user: &str) -> Self {
-        let nonce = nonce();
+        let nonce = random_nonce();
         let user = user.replace('=', "=3D").replace(',', "=2C");
         Self {
             hash,
-            bare: format!("n={user},r={nonce}"),
+            client_first_bare: format!("n={user},r={nonce}"),
             nonce,
-            expected: Vec::new(),
+            expected_server_signature: Vec::new(),
         }
     }
 
-    pub(crate) fn first(&self) -> Vec<u8> {
-        format!("n,,{}", self.bare).into_bytes()
+    pub(crate) fn client_first_message(&self) -> Vec<u8> {
+        format!("n,,{}", self.client_first_bare).into_bytes()
     }
 
     /// Builds the client-final message from the server-first message. `salted` hashes the password.
@@ -383,11 +390,13 @@ impl ClientExchange {
         first: &[u8],
         salted: impl FnOnce(HashParams) -> Result<Vec<u8>, SecurityError>,
     ) -> Result<Vec<u8>, SecurityError> {
-        let first = text(first)?;
-        let iterations: u32 = field(first, 'i')?.parse().map_err(|_| broken())?;
-        let nonce = field(first, 'r')?;
-        if !nonce.starts_with(&self.nonce) || iterations > ITERATIONS_MAX {
-            return Err(broken());
+        let first = decode_message(first)?;
+        let iterations: u32 = attribute_value(first, 'i')?
+            .parse()
+            .map_err(|_| malformed_message_error())?;
+        let nonce = attribute_value(first, 'r')?;
+        if !nonce.starts_with(&self.nonce) || iterations > PBKDF2_ITERATIONS_MAX {
+            return Err(malformed_message_error());
         }
         if iterations < ITERATIONS {
             return Err(SecurityError::new(format!(
@@ -397,23 +406,26 @@ impl ClientExchange {
         }
         let salted = salted(HashParams {
             hash: self.hash,
-            salt: bytes_of(first, 's')?,
+            salt: decode_base64_attribute(first, 's')?,
             iterations,
         })?;
         let bare = format!("c=biws,r={nonce}");
-        let message = format!("{},{first},{bare}", self.bare);
+        let message = format!("{},{first},{bare}", self.client_first_bare);
         let client_key = self.hash.hmac(&salted, b"Client Key");
         let stored_key = self.hash.digest(&client_key);
         let signature = self.hash.hmac(&stored_key, message.as_bytes());
         let server_key = self.hash.hmac(&salted, b"Server Key");
-        self.expected = self.hash.hmac(&server_key, message.as_bytes());
+        self.expected_server_signature = self.hash.hmac(&server_key, message.as_bytes());
         let proof = STANDARD.encode(xor(&client_key, &signature));
         Ok(format!("{bare},p={proof}").into_bytes())
     }
 
     /// Verifies the server signature in the server-final message.
-    pub(crate) fn check(&self, last: &[u8]) -> Result<(), SecurityError> {
-        if are_equal(&bytes_of(text(last)?, 'v')?, &self.expected) {
+    pub(crate) fn verify_server_signature(&self, last: &[u8]) -> Result<(), SecurityError> {
+        if constant_time_eq(
+            &decode_base64_attribute(decode_message(last)?, 'v')?,
+            &self.expected_server_signature,
+        ) {
             Ok(())
         } else {
             Err(SecurityError::new("the server does not know the password"))
@@ -422,10 +434,10 @@ impl ClientExchange {
 }
 
 /// Decodes the SCRAM escapes `=2C` and `=3D` in a user name.
-fn unescaped(name: &str) -> Result<String, SecurityError> {
+fn unescape_user_name(name: &str) -> Result<String, SecurityError> {
     let parts: Vec<String> = name.split("=3D").map(|it| it.replace("=2C", ",")).collect();
     if parts.iter().any(|part| part.contains('=')) {
-        Err(broken())
+        Err(malformed_message_error())
     } else {
         Ok(parts.join("="))
     }
@@ -437,9 +449,9 @@ mod tests {
 
     #[test]
     fn equals_sign_in_a_user_name_must_be_escaped() {
-        assert_eq!(unescaped("a=3D2C=2Cb").as_deref(), Ok("a=2C,b"));
-        assert_eq!(unescaped("a\0b").as_deref(), Ok("a\0b"));
-        assert!(unescaped("a=b").is_err());
+        assert_eq!(unescape_user_name("a=3D2C=2Cb").as_deref(), Ok("a=2C,b"));
+        assert_eq!(unescape_user_name("a\0b").as_deref(), Ok("a\0b"));
+        assert!(unescape_user_name("a=b").is_err());
     }
 
     /// Checks the test vector from RFC 7677.
@@ -447,17 +459,17 @@ mod tests {
     fn exchange_matches_the_rfc_test_vector() {
         let mut client = ClientExchange::new(Hash::Sha256, "user");
         client.nonce = "rOprNGfwEbeRWgbNEkqO".to_owned();
-        client.bare = format!("n=user,r={}", client.nonce);
+        client.client_first_bare = format!("n=user,r={}", client.nonce);
         let first = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                      s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
         let last = client
-            .client_final_message(first.as_bytes(), |way| Ok(way.of("pencil")))
+            .client_final_message(first.as_bytes(), |way| Ok(way.salted_password("pencil")))
             .unwrap();
         let expected = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                         p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
         assert_eq!(String::from_utf8(last).unwrap(), expected);
         client
-            .check(b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
+            .verify_server_signature(b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
             .unwrap();
     }
 
@@ -466,13 +478,16 @@ mod tests {
         let mut client = ClientExchange::new(hash, user);
         let find = |name: &str| match name {
             "a=b,c" => known,
-            _ => Credential::for_unknown_user(b"key", name, Some(&known)),
+            _ => Credential::decoy_for_unknown_user(b"key", name, Some(&known)),
         };
-        let (server, first) = ServerExchange::begin(hash, &client.first(), find)?;
+        let (server, first) = ServerExchange::begin(hash, &client.client_first_message(), find)?;
         assert_eq!(server.user, user);
-        let last =
-            server.finish(&client.client_final_message(&first, |way| Ok(way.of(password)))?)?;
-        last.map_or(Ok(false), |last| client.check(&last).map(|()| true))
+        let last = server.finish(
+            &client.client_final_message(&first, |way| Ok(way.salted_password(password)))?,
+        )?;
+        last.map_or(Ok(false), |last| {
+            client.verify_server_signature(&last).map(|()| true)
+        })
     }
 
     #[test]
@@ -488,9 +503,10 @@ mod tests {
     fn final_nonce_may_be_prefixed_only_with_the_clients_own_nonce() {
         for (before, is_taken) in [("own", true), ("other", false)] {
             let mut client = ClientExchange::new(Hash::Sha256, "a");
-            (client.nonce, client.bare) = ("own".to_owned(), "n=a,r=own".to_owned());
+            (client.nonce, client.client_first_bare) = ("own".to_owned(), "n=a,r=own".to_owned());
             let find = |_: &str| Credential::of_password(Hash::Sha256, "secret");
-            let (server, _) = ServerExchange::begin(Hash::Sha256, &client.first(), find).unwrap();
+            let (server, _) =
+                ServerExchange::begin(Hash::Sha256, &client.client_first_message(), find).unwrap();
             let last = format!("c=biws,r={before}{},p=AA==", server.nonce);
             assert_eq!(server.finish(last.as_bytes()).is_ok(), is_taken);
         }

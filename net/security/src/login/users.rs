@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum number of real users whose salt length and iteration count are imitated when a fake
 /// credential is made for an unknown user.
-const DECOY_TEMPLATES_MAX: usize = 64;
+const DECOY_SAMPLE_USERS_MAX: usize = 64;
 
 /// The users and SCRAM credentials parsed from a users file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Users {
     credentials: BTreeMap<String, BTreeMap<Hash, Credential>>,
     /// The Unix time in milliseconds at which the CLI set each user's password in this file.
-    set_at: BTreeMap<String, i64>,
+    password_set_at_ms: BTreeMap<String, i64>,
 }
 
 /// A change to one credential of a user.
@@ -29,12 +29,12 @@ pub enum UserChange {
 }
 
 impl UserChange {
-    pub(crate) fn hash(&self) -> Hash {
+    pub(crate) fn scram_hash(&self) -> Hash {
         let (Self::Set(_, hash, _) | Self::Remove(_, hash)) = self;
         *hash
     }
 
-    fn is_about(&self, user: &str, mechanism: Hash) -> bool {
+    fn affects_credential(&self, user: &str, mechanism: Hash) -> bool {
         let (Self::Set(name, hash, _) | Self::Remove(name, hash)) = self;
         name == user && *hash == mechanism
     }
@@ -56,7 +56,7 @@ pub fn user_name(name: &str) -> Result<String, SecurityError> {
     }
 }
 
-fn line(text: &str) -> Option<(Hash, Credential, &str)> {
+fn parse_credential_line(text: &str) -> Option<(Hash, Credential, &str)> {
     let (mechanism, rest) = text.split_once(char::is_whitespace)?;
     let (credential, name) = rest.trim_start().split_once(char::is_whitespace)?;
     let known = |hash: &Hash| hash.mechanism().eq_ignore_ascii_case(mechanism);
@@ -69,18 +69,20 @@ fn is_comment(text: &str) -> bool {
 }
 
 /// The prefix of the timestamp comment `# set at MS: NAME`.
-const SET_AT: &str = "# set at ";
+const TIMESTAMP_COMMENT_PREFIX: &str = "# set at ";
 
-fn time_line(text: &str) -> Option<(&str, i64)> {
-    let (time, name) = text.strip_prefix(SET_AT)?.split_once(": ")?;
+fn parse_timestamp_comment(text: &str) -> Option<(&str, i64)> {
+    let (time, name) = text
+        .strip_prefix(TIMESTAMP_COMMENT_PREFIX)?
+        .split_once(": ")?;
     Some((name, time.parse().ok()?))
 }
 
 /// Returns the `# set at` comment lines for the users file, one for each user that gets a new
 /// password in `changes`.
-pub(crate) fn timestamp_comments(changes: &[UserChange], now_ms: i64) -> String {
+pub(crate) fn format_timestamp_comments(changes: &[UserChange], now_ms: i64) -> String {
     let line = |change: &UserChange| match change {
-        UserChange::Set(name, ..) => Some(format!("{SET_AT}{now_ms}: {name}\n")),
+        UserChange::Set(name, ..) => Some(format!("{TIMESTAMP_COMMENT_PREFIX}{now_ms}: {name}\n")),
         UserChange::Remove(..) => None,
     };
     String::from_iter(BTreeSet::from_iter(changes.iter().filter_map(line)))
@@ -96,11 +98,12 @@ impl Users {
         for (number, text) in (1..).zip(text.lines()) {
             let text = text.trim();
             if is_comment(text) {
-                let time = time_line(text).map(|(name, time)| (name.to_owned(), time));
-                users.set_at.extend(time);
+                let time =
+                    parse_timestamp_comment(text).map(|(name, time)| (name.to_owned(), time));
+                users.password_set_at_ms.extend(time);
                 continue;
             }
-            let Some((hash, credential, name)) = line(text) else {
+            let Some((hash, credential, name)) = parse_credential_line(text) else {
                 return Err(SecurityError::new(format!(
                     "line {number} is not MECHANISM CREDENTIAL NAME. `quorate user add` writes \
                      such lines"
@@ -125,20 +128,20 @@ impl Users {
     }
 
     /// Returns all credentials of a user.
-    pub(crate) fn of_user(&self, name: &str) -> Option<&BTreeMap<Hash, Credential>> {
+    pub(crate) fn user_credentials(&self, name: &str) -> Option<&BTreeMap<Hash, Credential>> {
         self.credentials.get(name)
     }
 
     /// Returns the Unix time in milliseconds at which the user's password was set, or 0 if unknown.
-    pub(crate) fn set_at(&self, name: &str) -> i64 {
-        self.set_at.get(name).copied().unwrap_or(0)
+    pub(crate) fn password_set_at_ms(&self, name: &str) -> i64 {
+        self.password_set_at_ms.get(name).copied().unwrap_or(0)
     }
 
     /// Returns whether the user exists and the password matches. Unknown users take equally long to
     /// check.
     #[must_use]
     pub fn fits(&self, name: &str, password: &str) -> bool {
-        self.has_password(name, password)
+        self.verify_password(name, password)
     }
 
     /// Iterates over all users and their credentials.
@@ -150,58 +153,65 @@ impl Users {
 }
 
 /// A snapshot of the credentials that logins are checked against.
-pub(crate) trait Passwords: Send + Sync {
-    fn find(&self, name: &str, hash: Hash) -> Option<Credential>;
+pub(crate) trait CredentialStore: Send + Sync {
+    fn find_credential(&self, name: &str, hash: Hash) -> Option<Credential>;
 
     /// Returns a realistic credential that matches no password.
-    fn decoy(&self, name: &str, hash: Hash) -> Credential;
+    fn decoy_credential(&self, name: &str, hash: Hash) -> Credential;
 
     /// Returns the log offset at which the user was created, which distinguishes it from a deleted
     /// user with the same name.
-    fn since(&self, _name: &str) -> i64 {
+    fn user_created_offset(&self, _name: &str) -> i64 {
         0
     }
 
     /// Returns whether the snapshot may be stale, so that a valid login could fail.
-    fn is_unsure(&self) -> bool {
+    fn may_be_stale(&self) -> bool {
         false
     }
 
     /// Returns the user's credential, or a decoy for an unknown user. Both cases take equally long.
-    fn credential(&self, name: &str, hash: Hash) -> Credential {
-        let decoy = self.decoy(name, hash);
-        self.find(name, hash).unwrap_or(decoy)
+    fn credential_or_decoy(&self, name: &str, hash: Hash) -> Credential {
+        let decoy = self.decoy_credential(name, hash);
+        self.find_credential(name, hash).unwrap_or(decoy)
     }
 
-    fn has_password(&self, name: &str, password: &str) -> bool {
-        let has = |hash: &Hash| self.find(name, *hash).is_some();
+    fn verify_password(&self, name: &str, password: &str) -> bool {
+        let has = |hash: &Hash| self.find_credential(name, *hash).is_some();
         let hash = Hash::ALL.into_iter().find(has).unwrap_or(Hash::Sha256);
-        self.credential(name, hash).fits(hash, password)
+        self.credential_or_decoy(name, hash).fits(hash, password)
     }
 }
 
-impl Passwords for Users {
-    fn find(&self, name: &str, hash: Hash) -> Option<Credential> {
+impl CredentialStore for Users {
+    fn find_credential(&self, name: &str, hash: Hash) -> Option<Credential> {
         self.get(name, hash).cloned()
     }
 
-    fn decoy(&self, name: &str, hash: Hash) -> Credential {
+    fn decoy_credential(&self, name: &str, hash: Hash) -> Credential {
         let any = self.credentials.values().flat_map(BTreeMap::values).next();
-        let (secret, number) = any.map(|any| any.secret_for(name)).unwrap_or_default();
-        let mut models = self.credentials.values().take(DECOY_TEMPLATES_MAX);
-        let model = models.nth(number % self.credentials.len().clamp(1, DECOY_TEMPLATES_MAX));
+        let (secret, number) = any
+            .map(|any| any.derive_decoy_seed(name))
+            .unwrap_or_default();
+        let mut models = self.credentials.values().take(DECOY_SAMPLE_USERS_MAX);
+        let model = models.nth(number % self.credentials.len().clamp(1, DECOY_SAMPLE_USERS_MAX));
         let model = model.and_then(|of_user| of_user.get(&hash));
-        Credential::for_unknown_user(&secret, name, model)
+        Credential::decoy_for_unknown_user(&secret, name, model)
     }
 }
 
 /// Applies `changes` to the text of a users file, preserving unrelated lines.
 #[must_use]
-pub fn changed_users(text: &str, changes: &[UserChange]) -> String {
-    let is_kept = |text: &&str| match line(text.trim()) {
-        Some((hash, _, name)) => !changes.iter().any(|change| change.is_about(name, hash)),
-        None => time_line(text.trim())
-            .is_none_or(|(name, _)| !changes.iter().any(|it| it.is_about(name, it.hash()))),
+pub fn apply_user_changes(text: &str, changes: &[UserChange]) -> String {
+    let is_kept = |text: &&str| match parse_credential_line(text.trim()) {
+        Some((hash, _, name)) => !changes
+            .iter()
+            .any(|change| change.affects_credential(name, hash)),
+        None => parse_timestamp_comment(text.trim()).is_none_or(|(name, _)| {
+            !changes
+                .iter()
+                .any(|it| it.affects_credential(name, it.scram_hash()))
+        }),
     };
     let mut lines: Vec<String> = text.lines().filter(is_kept).map(str::to_owned).collect();
     for change in changes {
@@ -220,11 +230,11 @@ mod tests {
     fn editing_a_user_preserves_all_other_lines() {
         let credential = Credential::of_password(Hash::Sha256, "secret");
         let set = |name: &str| UserChange::Set(name.to_owned(), Hash::Sha256, credential.clone());
-        let text = changed_users("# our users\r\n\n", &[set("alice"), set("Bob the builder")]);
+        let text = apply_user_changes("# our users\r\n\n", &[set("alice"), set("Bob the builder")]);
         let users = Users::parse(&text).unwrap();
         assert!(users.fits("Bob the builder", "secret") && !users.fits("bob", "secret"));
         assert!(!users.fits("alice", ""));
-        let text = changed_users(
+        let text = apply_user_changes(
             &text,
             &[UserChange::Remove("alice".to_owned(), Hash::Sha256)],
         );
@@ -242,7 +252,7 @@ mod tests {
     fn unknown_user_is_indistinguishable_from_an_existing_one() {
         let credential = Credential::of_salted(Hash::Sha256, b"x", b"salt", 5000);
         let users = Users::parse(&format!("SCRAM-SHA-256 {credential} alice")).unwrap();
-        let of = |name| users.credential(name, Hash::Sha256);
+        let of = |name| users.credential_or_decoy(name, Hash::Sha256);
         assert_eq!(of("bob").iterations(), 5000);
         assert_eq!(of("bob"), of("bob"));
         assert_ne!(of("bob"), of("eve"));

@@ -30,7 +30,7 @@ fn required_permission(kind: ListenerKind, request: &ApiRequest, own: NodeId) ->
         ApiRequest::CreateAcls(_)
         | ApiRequest::DeleteAcls(_)
         | ApiRequest::AlterUserScramCredentials(_)
-            if kind == ListenerKind::Controller && !request.sender().is_empty() =>
+            if kind == ListenerKind::Controller && !request.original_sender().is_empty() =>
         {
             cluster(Operation::ClusterAction)
         }
@@ -48,7 +48,7 @@ fn required_permission(kind: ListenerKind, request: &ApiRequest, own: NodeId) ->
 
 /// APIs that nodes may call with CLUSTER_ACTION alone. If a request is forwarded for a client, that
 /// client is authorized too.
-const FROM_NODES: [ApiKey; 5] = [
+const APIS_ALLOWED_FOR_NODES: [ApiKey; 5] = [
     ApiKey::AddRaftVoter,
     ApiKey::RemoveRaftVoter,
     ApiKey::IncrementalAlterConfigs,
@@ -63,7 +63,7 @@ pub(super) fn missing_permission(
     own: NodeId,
     rights: Rights,
 ) -> Option<Right> {
-    let is_missing = |need: &Right| !is_enough(kind, request.api(), rights, *need);
+    let is_missing = |need: &Right| !has_required_permission(kind, request.api(), rights, *need);
     match request {
         // The configuration of a node belongs to the cluster.
         ApiRequest::DescribeConfigs(request) if !request.resources.is_empty() => {
@@ -78,9 +78,9 @@ pub(super) fn missing_permission(
     }
 }
 
-fn is_enough(kind: ListenerKind, api: ApiKey, rights: Rights, need: Right) -> bool {
+fn has_required_permission(kind: ListenerKind, api: ApiKey, rights: Rights, need: Right) -> bool {
     let is_node = kind == ListenerKind::Controller
-        && FROM_NODES.contains(&api)
+        && APIS_ALLOWED_FOR_NODES.contains(&api)
         && rights.has(Resource::Cluster, Operation::ClusterAction);
     is_node || rights.has(need.0, need.1)
 }

@@ -1,6 +1,6 @@
 //! Converts admin requests into changes to users and ACL rules.
 
-use super::unswitched::missing::FileSet;
+use super::unswitched::missing::SecurityFileSet;
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash, ITERATIONS};
 use crate::login::users::{UserChange, user_name};
@@ -14,23 +14,23 @@ use quorate_wire::create_acls::AclCreation;
 use quorate_wire::right::Operation;
 
 /// Kafka's ACL resource type for the cluster.
-pub const CLUSTER: i8 = 4;
+pub const RESOURCE_TYPE_CLUSTER: i8 = 4;
 /// Kafka's ACL resource type for a topic.
-pub const TOPIC: i8 = 2;
+pub const RESOURCE_TYPE_TOPIC: i8 = 2;
 /// Kafka's ACL pattern type for an exact name.
-pub const LITERAL: i8 = 3;
+pub const PATTERN_TYPE_LITERAL: i8 = 3;
 /// Kafka's ACL pattern type for a name prefix.
-pub const PREFIXED: i8 = 4;
+pub const PATTERN_TYPE_PREFIXED: i8 = 4;
 /// Kafka's ACL permission type for a deny rule.
-pub const DENY: i8 = 2;
+pub const PERMISSION_TYPE_DENY: i8 = 2;
 /// Kafka's ACL permission type for an allow rule.
-pub const ALLOW: i8 = 3;
+pub const PERMISSION_TYPE_ALLOW: i8 = 3;
 /// Kafka's fixed name for the cluster resource.
-pub const CLUSTER_NAME: &str = "kafka-cluster";
+pub const CLUSTER_RESOURCE_NAME: &str = "kafka-cluster";
 
 /// The maximum PBKDF2 iteration count of a new credential, as in Kafka. It bounds the cost of a
 /// PLAIN login.
-const ITERATIONS_MAX: u32 = 16_384;
+const SCRAM_ITERATIONS_MAX: u32 = 16_384;
 
 /// A change to a node's users file or ACL file.
 #[derive(Clone, Debug)]
@@ -43,10 +43,10 @@ pub enum Change {
 
 impl Change {
     /// Returns whether the change affects one of `files`.
-    pub(super) fn is_in(&self, files: FileSet) -> bool {
+    pub(super) fn affects_files(&self, files: SecurityFileSet) -> bool {
         match self {
-            Self::Users(_) => files.users,
-            Self::Rules(..) => files.rules,
+            Self::Users(_) => files.has_users_file,
+            Self::Rules(..) => files.has_acl_file,
         }
     }
 }
@@ -65,15 +65,15 @@ impl Rule {
         };
         let rule = Self {
             is_deny: match wire.permission_type {
-                DENY => true,
-                ALLOW => false,
+                PERMISSION_TYPE_DENY => true,
+                PERMISSION_TYPE_ALLOW => false,
                 _ => return Err(fault("permission type")),
             },
             operation: Operation::of_code(wire.operation).ok_or_else(|| fault("operation"))?,
             pattern: match (wire.resource_type, wire.resource_pattern_type) {
-                (CLUSTER, _) => Pattern::Cluster,
-                (TOPIC, LITERAL) => Pattern::Topic(name),
-                (TOPIC, PREFIXED) => Pattern::Prefix(name),
+                (RESOURCE_TYPE_CLUSTER, _) => Pattern::Cluster,
+                (RESOURCE_TYPE_TOPIC, PATTERN_TYPE_LITERAL) => Pattern::Topic(name),
+                (RESOURCE_TYPE_TOPIC, PATTERN_TYPE_PREFIXED) => Pattern::Prefix(name),
                 _ => return Err(fault("resource")),
             },
             host,
@@ -92,9 +92,15 @@ impl Rule {
     #[must_use]
     pub fn to_wire(&self) -> AclCreation {
         let (resource_type, name, pattern_type) = match &self.pattern {
-            Pattern::Cluster => (CLUSTER, CLUSTER_NAME, LITERAL),
-            Pattern::Topic(name) => (TOPIC, name.as_str(), LITERAL),
-            Pattern::Prefix(prefix) => (TOPIC, prefix.as_str(), PREFIXED),
+            Pattern::Cluster => (
+                RESOURCE_TYPE_CLUSTER,
+                CLUSTER_RESOURCE_NAME,
+                PATTERN_TYPE_LITERAL,
+            ),
+            Pattern::Topic(name) => (RESOURCE_TYPE_TOPIC, name.as_str(), PATTERN_TYPE_LITERAL),
+            Pattern::Prefix(prefix) => {
+                (RESOURCE_TYPE_TOPIC, prefix.as_str(), PATTERN_TYPE_PREFIXED)
+            }
         };
         AclCreation {
             resource_type,
@@ -103,7 +109,11 @@ impl Rule {
             principal: self.principal.clone(),
             host: self.host.map_or("*".to_owned(), |host| host.to_string()),
             operation: self.operation as i8,
-            permission_type: if self.is_deny { DENY } else { ALLOW },
+            permission_type: if self.is_deny {
+                PERMISSION_TYPE_DENY
+            } else {
+                PERMISSION_TYPE_ALLOW
+            },
         }
     }
 }
@@ -112,37 +122,38 @@ impl Rule {
 ///
 /// # Errors
 /// Fails on an unknown mechanism, or an invalid name or credential.
-pub fn user_changes(
+pub fn user_changes_from_request(
     request: &AlterUserScramCredentialsRequest,
 ) -> Result<Vec<UserChange>, SecurityError> {
-    let removals = request.deletions.iter().map(password_removal);
-    let all = removals.chain(request.upsertions.iter().map(password_update));
+    let removals = request.deletions.iter().map(parse_scram_deletion);
+    let all = removals.chain(request.upsertions.iter().map(parse_scram_upsertion));
     all.map(|one| one.map_err(|(_, error)| error)).collect()
 }
 
 /// The Kafka error code and reason for rejecting a credential change.
 type CredentialError = (ErrorCode, SecurityError);
 
-fn hash_of(code: i8) -> Result<Hash, CredentialError> {
+fn hash_from_mechanism_code(code: i8) -> Result<Hash, CredentialError> {
     let known = Hash::ALL.into_iter().find(|hash| hash.code() == code);
     let fault = || SecurityError::new("the SCRAM mechanism is unknown");
     known.ok_or_else(|| (ErrorCode::UNSUPPORTED_SASL_MECHANISM, fault()))
 }
 
-pub(super) fn password_removal(one: &ScramDeletion) -> Result<UserChange, CredentialError> {
+pub(super) fn parse_scram_deletion(one: &ScramDeletion) -> Result<UserChange, CredentialError> {
     Ok(UserChange::Remove(
         one.name.clone(),
-        hash_of(one.mechanism)?,
+        hash_from_mechanism_code(one.mechanism)?,
     ))
 }
 
-pub(super) fn password_update(one: &ScramUpsertion) -> Result<UserChange, CredentialError> {
-    let hash = hash_of(one.mechanism)?;
+pub(super) fn parse_scram_upsertion(one: &ScramUpsertion) -> Result<UserChange, CredentialError> {
+    let hash = hash_from_mechanism_code(one.mechanism)?;
     let unacceptable = |error| (ErrorCode::UNACCEPTABLE_CREDENTIAL, error);
     let iterations = u32::try_from(one.iterations).unwrap_or_default();
-    if !(ITERATIONS..=ITERATIONS_MAX).contains(&iterations) {
+    if !(ITERATIONS..=SCRAM_ITERATIONS_MAX).contains(&iterations) {
         return Err(unacceptable(SecurityError::new(format!(
-            "the SCRAM iteration count must be {ITERATIONS} to {ITERATIONS_MAX}, not {iterations}"
+            "the SCRAM iteration count must be {ITERATIONS} to {SCRAM_ITERATIONS_MAX}, not \
+             {iterations}"
         ))));
     }
     let salt = one.salt.as_deref();
@@ -161,8 +172,8 @@ pub(super) fn password_update(one: &ScramUpsertion) -> Result<UserChange, Creden
 
 /// Returns whether the request was sent by the `quorate user` or `quorate acl` command. Older
 /// releases of these commands are recognized too.
-pub(super) fn is_from_command(request: &ApiRequest) -> bool {
-    is_for_this_node(request)
+pub(super) fn is_from_cli(request: &ApiRequest) -> bool {
+    targets_only_local_files(request)
         || match request {
             ApiRequest::CreateAcls(request) => request.from_command,
             ApiRequest::DeleteAcls(request) => request.from_command,
@@ -174,7 +185,7 @@ pub(super) fn is_from_command(request: &ApiRequest) -> bool {
 /// Returns whether the request targets only this node's files, as sent by `quorate user` and
 /// `quorate acl`. Other tools expect a request to change the whole cluster.
 #[must_use]
-pub fn is_for_this_node(request: &ApiRequest) -> bool {
+pub fn targets_only_local_files(request: &ApiRequest) -> bool {
     match request {
         ApiRequest::CreateAcls(request) => request.for_this_node,
         ApiRequest::DeleteAcls(request) => request.for_this_node,
@@ -193,7 +204,7 @@ mod tests {
         for permission_type in i8::MIN..=i8::MAX {
             wire.permission_type = permission_type;
             let stored = Rule::from_wire(&wire).map(|rule| rule.to_wire());
-            let is_known = [ALLOW, DENY].contains(&permission_type);
+            let is_known = [PERMISSION_TYPE_ALLOW, PERMISSION_TYPE_DENY].contains(&permission_type);
             assert_eq!(stored.ok(), is_known.then(|| wire.clone()));
         }
     }

@@ -11,13 +11,13 @@
 
 use super::authorizer::missing_permission;
 use super::guard::Gate;
-use super::logged::lists::Listed;
-use super::reloader::Written;
+use super::logged::lists::PendingListResponse;
+use super::reloader::PendingFileWrite;
 use crate::login::Login;
 use crate::node::principal::Principal;
 use crate::node::rules::Rights;
 use crate::tls::channel::Channel;
-use crate::{Access, SecurityError};
+use crate::{ConnectionAccess, SecurityError};
 use quorate_raft::{ErrorCode, Instant, NodeId};
 use quorate_wire::apis::refusals;
 use quorate_wire::list_groups::ListGroupsResponse;
@@ -38,12 +38,12 @@ pub enum Verdict {
 
 /// A background job that must finish before a [`Verdict::Answer`] is sent.
 #[doc(hidden)]
-pub enum Pending {
+pub enum PendingJob {
     /// A file update. The prepared response is sent only if the write succeeds.
-    Change(Written),
+    Change(PendingFileWrite),
     /// A job that lists users or ACL rules. If the job is dropped, the client gets the "busy" error
     /// response that was prepared in advance.
-    List(Listed),
+    List(PendingListResponse),
 }
 
 /// The security state of one connection. The default is plaintext with all requests allowed.
@@ -51,27 +51,27 @@ pub enum Pending {
 pub struct ConnectionSecurity {
     /// The plaintext or TLS transport.
     pub channel: Channel,
-    known: Option<Box<Session>>,
+    session: Option<Box<Session>>,
 }
 
 /// The identity and cached permissions of a connection to a secured listener.
 struct Session {
-    gate: Gate,
-    host: IpAddr,
+    listener_security: Gate,
+    peer_ip: IpAddr,
     principal: Option<Principal>,
-    rights: Rights,
-    /// The version number of the node's security state at the time `rights` was computed.
-    generation: u64,
+    permissions: Rights,
+    /// The version number of the node's security state at the time `permissions` was computed.
+    security_generation: u64,
     /// The peer's node ID, if it has identified itself as a node.
-    node: Option<NodeId>,
+    peer_node_id: Option<NodeId>,
     /// The deadline for reauthentication.
     reauthenticate_at: Option<Instant>,
-    logins: u32,
+    login_count: u32,
     /// The log offset at which the authenticated user was created. It is used to detect that the
     /// user has been deleted and recreated.
     user_created_offset: Option<i64>,
     /// The background job that the latest response is waiting for.
-    pending: Option<Pending>,
+    pending_job: Option<PendingJob>,
 }
 
 impl ConnectionSecurity {
@@ -81,21 +81,21 @@ impl ConnectionSecurity {
     /// # Errors
     /// Fails if TLS cannot be set up, or if the node is refusing clients.
     pub fn enter(gate: &Gate, host: IpAddr) -> Result<(Self, Option<Login>), SecurityError> {
-        let (channel, login) = gate.open()?;
+        let (channel, login) = gate.new_channel_and_login()?;
         let known = Session {
-            gate: gate.clone(),
-            host,
+            listener_security: gate.clone(),
+            peer_ip: host,
             principal: None,
-            rights: Rights::default(),
-            generation: 0,
-            node: None,
+            permissions: Rights::default(),
+            security_generation: 0,
+            peer_node_id: None,
             reauthenticate_at: None,
-            logins: 0,
+            login_count: 0,
             user_created_offset: None,
-            pending: None,
+            pending_job: None,
         };
-        let known = Some(Box::new(known));
-        Ok((Self { channel, known }, login))
+        let session = Some(Box::new(known));
+        Ok((Self { channel, session }, login))
     }
 
     /// Decides whether to serve a request, respond to it directly, or close the connection.
@@ -107,7 +107,7 @@ impl ConnectionSecurity {
         request: &ApiRequest,
         version: i16,
     ) -> Verdict {
-        match &mut self.known {
+        match &mut self.session {
             None => Verdict::Pass,
             Some(known) => known
                 .authorize(now, &mut self.channel, login, request, version)
@@ -120,8 +120,8 @@ impl ConnectionSecurity {
     /// # Errors
     /// Fails if the connection must be closed.
     #[doc(hidden)]
-    pub fn review(&mut self, login: Option<&Login>) -> Result<(), SecurityError> {
-        match &mut self.known {
+    pub fn revalidate(&mut self, login: Option<&Login>) -> Result<(), SecurityError> {
+        match &mut self.session {
             Some(known) if self.channel.is_open() => {
                 known.refresh_permissions(&mut self.channel, login)
             }
@@ -129,29 +129,31 @@ impl ConnectionSecurity {
         }
     }
 
-    /// Returns whether the node's security state has changed since the last [`Self::review`].
+    /// Returns whether the node's security state has changed since the last [`Self::revalidate`].
     ///
     /// Always returns `false` during a TLS handshake, because a handshake keeps the trust store
     /// that it started with.
     #[doc(hidden)]
     #[must_use]
-    pub fn needs_review(&self) -> bool {
-        let is_behind = |known: &Session| known.generation != known.gate.guard.generation();
-        self.known.as_deref().is_some_and(is_behind) && self.channel.is_open()
+    pub fn needs_revalidation(&self) -> bool {
+        let is_behind = |known: &Session| {
+            known.security_generation != known.listener_security.guard.security_generation()
+        };
+        self.session.as_deref().is_some_and(is_behind) && self.channel.is_open()
     }
 
     /// Returns the connection's listener and permissions as of the last check.
     #[doc(hidden)]
     #[must_use]
-    pub fn access(&self) -> Access {
-        self.known
+    pub fn access(&self) -> ConnectionAccess {
+        self.session
             .as_ref()
-            .map_or_else(Access::default, |known| Access {
-                further_listener: known.gate.extra_listener_index(),
+            .map_or_else(ConnectionAccess::default, |known| ConnectionAccess {
+                further_listener: known.listener_security.extra_listener_index(),
                 hides_topics: known.is_client()
-                    && !known.rights.has(Resource::Topic, Operation::Describe),
-                is_node: known.node.is_some() && known.speaks_for_node(),
-                generation: u32::try_from(known.generation).unwrap_or(u32::MAX),
+                    && !known.permissions.has(Resource::Topic, Operation::Describe),
+                is_node: known.peer_node_id.is_some() && known.may_act_as_node(),
+                security_generation: u32::try_from(known.security_generation).unwrap_or(u32::MAX),
             })
     }
 
@@ -159,19 +161,19 @@ impl ConnectionSecurity {
     #[doc(hidden)]
     #[must_use]
     pub fn speaks_for_node(&self) -> bool {
-        self.known.as_deref().is_none_or(Session::speaks_for_node)
+        self.session.as_deref().is_none_or(Session::may_act_as_node)
     }
 
     /// Returns the client identity to attach to a request that is forwarded to the leader.
     #[doc(hidden)]
     #[must_use]
-    pub fn sender(&self) -> Option<RequestSender> {
-        let known = self.known.as_ref().filter(|known| known.is_client())?;
-        let Principal { name, former } = known.principal.clone()?;
+    pub fn forwarded_identity(&self) -> Option<RequestSender> {
+        let known = self.session.as_ref().filter(|known| known.is_client())?;
+        let Principal { name, legacy_name } = known.principal.clone()?;
         Some(RequestSender {
             principal: name,
-            former_principal: former,
-            host: known.host.to_string(),
+            former_principal: legacy_name,
+            host: known.peer_ip.to_string(),
             user_since: known.user_created_offset.unwrap_or(-1),
         })
     }
@@ -181,13 +183,13 @@ impl ConnectionSecurity {
     #[doc(hidden)]
     #[must_use]
     pub fn has_lost_read(&self) -> bool {
-        self.known.as_ref().is_some_and(|known| {
-            let guard = &known.gate.guard;
+        self.session.as_ref().is_some_and(|known| {
+            let guard = &known.listener_security.guard;
             let rights = match &known.principal {
-                Some(principal) if known.generation != guard.generation() => {
-                    guard.rights_of_sender((principal, known.host), known.user_created_offset)
+                Some(principal) if known.security_generation != guard.security_generation() => {
+                    guard.sender_permissions((principal, known.peer_ip), known.user_created_offset)
                 }
-                _ => known.rights,
+                _ => known.permissions,
             };
             known.is_client() && !rights.has(Resource::Topic, Operation::Read)
         })
@@ -198,11 +200,11 @@ impl ConnectionSecurity {
     #[must_use]
     pub fn visible_groups(&self, list: &ListGroupsResponse) -> ApiResponse {
         let mut list = list.clone();
-        if let Some(known) = &self.known
+        if let Some(known) = &self.session
             && let Some(principal) = &known.principal
         {
-            let guard = &known.gate.guard;
-            let user = (principal, known.host);
+            let guard = &known.listener_security.guard;
+            let user = (principal, known.peer_ip);
             (list.groups).retain(|it| guard.allows_group(user, &it.group_id, Operation::Describe));
         }
         list.into()
@@ -217,16 +219,16 @@ impl ConnectionSecurity {
         request: &mut ApiRequest,
         version: i16,
     ) -> Option<ApiResponse> {
-        let known = self.known.as_ref()?;
-        let guard = &known.gate.guard;
-        let kind = known.gate.listener().kind;
-        if missing_permission(kind, request, guard.settings.node_id, known.rights).is_some() {
+        let known = self.session.as_ref()?;
+        let guard = &known.listener_security.guard;
+        let kind = known.listener_security.listener().kind;
+        if missing_permission(kind, request, guard.settings.node_id, known.permissions).is_some() {
             return None;
         }
         let (allowed, denied) =
-            guard.split_by_group((known.principal.as_ref()?, known.host), request)?;
-        let refusal = refusals::denied(kind, &denied, version)?;
-        known.is_allowed(now, &allowed).then(|| {
+            guard.split_by_group_permission((known.principal.as_ref()?, known.peer_ip), request)?;
+        let refusal = refusals::authorization_error_response(kind, &denied, version)?;
+        known.is_request_allowed(now, &allowed).then(|| {
             *request = allowed;
             refusal
         })
@@ -238,42 +240,47 @@ impl ConnectionSecurity {
     /// if the log does not store them.
     #[doc(hidden)]
     #[must_use]
-    pub fn refuse_backup(&self, now: Instant, request: &ApiRequest) -> Option<ApiResponse> {
-        let known = (self.known.as_ref()).filter(|known| known.gate.guard.is_switched())?;
+    pub fn reject_legacy_backup(&self, now: Instant, request: &ApiRequest) -> Option<ApiResponse> {
+        let known = (self.session.as_ref())
+            .filter(|known| known.listener_security.guard.is_migrated_to_log())?;
         let text = "this quorum keeps users and ACLs in its log, and a backup by a release before \
                     0.4.0 would lose them. Save it with a newer `quorate` command";
-        known.gate.guard.on_backup_refused(now, known.host, text);
+        known
+            .listener_security
+            .guard
+            .on_backup_refused(now, known.peer_ip, text);
         refusals::with_error(request, 0, ErrorCode::POLICY_VIOLATION, text)
     }
 
-    /// Returns [`Guard::client_notice`](super::guard::Guard::client_notice) of the node.
+    /// Returns [`Guard::client_rejection_notice`](super::guard::Guard::client_rejection_notice) of
+    /// the node.
     #[doc(hidden)]
     #[must_use]
-    pub fn client_notice(&self) -> Option<&'static str> {
-        self.gate()?.guard.client_notice()
+    pub fn client_rejection_notice(&self) -> Option<&'static str> {
+        self.gate()?.guard.client_rejection_notice()
     }
 
     pub(crate) fn gate(&self) -> Option<&Gate> {
-        Some(&self.known.as_ref()?.gate)
+        Some(&self.session.as_ref()?.listener_security)
     }
 
     /// Takes the background job that the last [`Verdict::Answer`] must wait for.
     #[doc(hidden)]
-    pub fn take_pending(&mut self) -> Option<Pending> {
-        self.known.as_mut()?.pending.take()
+    pub fn take_pending_job(&mut self) -> Option<PendingJob> {
+        self.session.as_mut()?.pending_job.take()
     }
 
     #[doc(hidden)]
     pub fn on_login_failed(&self) {
-        if let Some(known) = &self.known {
-            known.gate.guard.on_login_failed();
+        if let Some(known) = &self.session {
+            known.listener_security.guard.on_login_failed();
         }
     }
 
     /// Restarts the session lifetime if the client has authenticated since the last call.
     pub fn note_login(&mut self, now: Instant, login: Option<&Login>) {
-        if let Some(known) = &mut self.known {
-            known.note_login(now, login);
+        if let Some(known) = &mut self.session {
+            known.renew_session_after_login(now, login);
         }
     }
 
@@ -281,8 +288,8 @@ impl ConnectionSecurity {
     /// TLS.
     #[must_use]
     pub fn is_excused(&self) -> bool {
-        let known = self.known.as_ref();
-        known.is_some_and(|known| known.gate.accepts_plaintext())
+        let known = self.session.as_ref();
+        known.is_some_and(|known| known.listener_security.accepts_plaintext())
             && self.channel.is_open()
             && !self.channel.is_encrypted()
     }
@@ -291,17 +298,20 @@ impl ConnectionSecurity {
 fn principal_of_sender(sender: &RequestSender) -> Principal {
     Principal {
         name: sender.principal.clone(),
-        former: sender.former_principal.clone(),
+        legacy_name: sender.former_principal.clone(),
     }
 }
 
 impl Session {
     fn is_client(&self) -> bool {
-        self.gate.listener().kind == ListenerKind::Client
+        self.listener_security.listener().kind == ListenerKind::Client
     }
 
-    fn speaks_for_node(&self) -> bool {
-        !self.is_client() && self.rights.has(Resource::Cluster, Operation::ClusterAction)
+    fn may_act_as_node(&self) -> bool {
+        !self.is_client()
+            && self
+                .permissions
+                .has(Resource::Cluster, Operation::ClusterAction)
     }
 
     fn authorize(
@@ -312,15 +322,18 @@ impl Session {
         request: &ApiRequest,
         version: i16,
     ) -> Result<Verdict, SecurityError> {
-        self.note_login(now, login);
+        self.renew_session_after_login(now, login);
         self.refresh_permissions(channel, login)
             .inspect_err(|error| {
                 if let ApiRequest::ApiVersions(request) = request
                     && let Some(process) = request.process.first().filter(|_| !self.is_client())
                 {
-                    self.gate
-                        .guard
-                        .on_node_refused(now, process.node_id, self.host, error);
+                    self.listener_security.guard.on_peer_connection_refused(
+                        now,
+                        process.node_id,
+                        self.peer_ip,
+                        error,
+                    );
                 }
             })?;
         if self.reauthenticate_at.is_some_and(|until| now >= until) {
@@ -328,48 +341,51 @@ impl Session {
                 "its login has expired (connections.max.reauth.ms), and it did not log in again",
             ));
         }
-        let is_allowed = self.is_allowed(now, request);
-        let guard = &self.gate.guard;
-        let kind = self.gate.listener().kind;
+        let is_allowed = self.is_request_allowed(now, request);
+        let guard = &self.listener_security.guard;
+        let kind = self.listener_security.listener().kind;
         match request {
             ApiRequest::ApiVersions(request) => {
                 if let (Some(process), Some(principal)) = (request.process.first(), &self.principal)
-                    && self.speaks_for_node()
+                    && self.may_act_as_node()
                 {
-                    self.node = Some(process.node_id);
-                    guard.note_node(process.node_id, principal, self.host);
-                    guard.on_files_reported(now, process.node_id, process.security_files);
+                    self.peer_node_id = Some(process.node_id);
+                    guard.record_peer_identity(process.node_id, principal, self.peer_ip);
+                    guard.on_peer_security_flags(now, process.node_id, process.security_files);
                 }
             }
             // Clients need the addresses to see the error.
             ApiRequest::Metadata(_) => {}
             _ if !is_allowed => {
-                let refusal = refusals::denied(kind, request, version);
+                let refusal = refusals::authorization_error_response(kind, request, version);
                 return Ok(match refusal {
                     Some(response) => Verdict::Answer(Box::new(response)),
                     None => Verdict::HangUp(None),
                 });
             }
             ApiRequest::DescribeCluster(request) => {
-                if let Some(node) = self.node.filter(|_| request.security_checksum != 0) {
+                if let Some(node) = self.peer_node_id.filter(|_| request.security_checksum != 0) {
                     let said = (request.security_checksum, request.authorizer_checksum);
-                    guard.compare_both(now, node, &self.host.to_string(), said);
+                    guard.compare_both(now, node, &self.peer_ip.to_string(), said);
                 }
-                if let Some(node) = self.node {
+                if let Some(node) = self.peer_node_id {
                     let said = (request.security_files, request.security_checksum);
-                    guard.on_checksum_reported(now, node, said);
+                    guard.on_peer_files_checksum(now, node, said);
                 }
             }
             request => {
-                guard.check_may_list(request)?;
+                guard.check_listing_is_current(request)?;
                 // A forwarded request acts on behalf of the original client.
-                let passed = request.sender().last().filter(|_| !self.is_client());
+                let passed = request
+                    .original_sender()
+                    .last()
+                    .filter(|_| !self.is_client());
                 let passed = passed.map(principal_of_sender);
                 if let Some(sender) = passed.as_ref().or(self.principal.as_ref())
                     && let Some((response, pending)) =
-                        guard.respond((request, version), sender, channel)
+                        guard.respond_to_access_request((request, version), sender, channel)
                 {
-                    self.pending = pending;
+                    self.pending_job = pending;
                     return Ok(Verdict::Answer(Box::new(response)));
                 }
             }
@@ -379,9 +395,9 @@ impl Session {
 
     /// Returns whether this connection's principal may send the request. For a forwarded request,
     /// the original client must have the permission too.
-    fn is_allowed(&self, now: Instant, request: &ApiRequest) -> bool {
-        let guard = &self.gate.guard;
-        let kind = self.gate.listener().kind;
+    fn is_request_allowed(&self, now: Instant, request: &ApiRequest) -> bool {
+        let guard = &self.listener_security.guard;
+        let kind = self.listener_security.listener().kind;
         let Some(principal) = &self.principal else {
             return matches!(request, ApiRequest::ApiVersions(_));
         };
@@ -398,29 +414,33 @@ impl Session {
             let is_probe = matches!(request, ApiRequest::Metadata(asked)
                 if asked.topics.as_ref().is_none_or(Vec::is_empty));
             if let Some(need) = missing.filter(|_| !is_probe) {
-                guard.on_denied(now, sender, request.api(), need);
+                guard.on_request_denied(now, sender, request.api(), need);
             }
             missing.is_none()
         };
-        if !check(request, kind, (principal, self.host), self.rights) {
+        if !check(request, kind, (principal, self.peer_ip), self.permissions) {
             return false;
         }
-        let Some(sender) = request.sender().last().filter(|_| !self.is_client()) else {
+        let Some(sender) = request
+            .original_sender()
+            .last()
+            .filter(|_| !self.is_client())
+        else {
             return true;
         };
         let principal = principal_of_sender(sender);
         sender.host.parse().is_ok_and(|host| {
             let since = Some(sender.user_since).filter(|since| *since >= 0);
-            let rights = guard.rights_of_sender((&principal, host), since);
+            let rights = guard.sender_permissions((&principal, host), since);
             check(request, ListenerKind::Client, (&principal, host), rights)
         })
     }
 
-    fn note_login(&mut self, now: Instant, login: Option<&Login>) {
+    fn renew_session_after_login(&mut self, now: Instant, login: Option<&Login>) {
         if let Some(login) = login
-            && login.count() != self.logins
+            && login.count() != self.login_count
         {
-            self.logins = login.count();
+            self.login_count = login.count();
             let lifetime_ms = login.lifetime_ms();
             self.reauthenticate_at = (lifetime_ms > 0).then(|| now.plus_ms(lifetime_ms));
         }
@@ -434,42 +454,46 @@ impl Session {
     ) -> Result<(), SecurityError> {
         if self.principal.is_none() {
             self.principal = match login {
-                Some(login) => login.user().map(Principal::user),
-                None => Some(self.principal_of(channel)?),
+                Some(login) => login.user().map(Principal::from_user_name),
+                None => Some(self.resolve_principal(channel)?),
             };
             self.user_created_offset = login.and_then(Login::user_created_offset);
         }
-        match self.gate.guard.generation() {
-            generation if generation == self.generation => Ok(()),
-            generation => self.check_again(channel, generation),
+        match self.listener_security.guard.security_generation() {
+            generation if generation == self.security_generation => Ok(()),
+            generation => self.revalidate(channel, generation),
         }
     }
 
     #[cold]
-    fn check_again(&mut self, channel: &mut Channel, generation: u64) -> Result<(), SecurityError> {
-        let guard = &self.gate.guard;
-        if let Some(side) = &guard.state.load().listeners.gates[self.gate.index].tls {
+    fn revalidate(&mut self, channel: &mut Channel, generation: u64) -> Result<(), SecurityError> {
+        let guard = &self.listener_security.guard;
+        if let Some(side) = &guard.loaded_config.load().listeners.listener_states
+            [self.listener_security.listener_index]
+            .tls
+        {
             channel.revalidate_client(side)?;
         }
         if let Some(principal) = &self.principal {
-            self.rights = guard.admit(
-                self.gate.listener(),
-                (principal, self.host),
+            self.permissions = guard.authorize_connection(
+                self.listener_security.listener(),
+                (principal, self.peer_ip),
                 self.user_created_offset,
             )?;
-            self.generation = generation;
+            self.security_generation = generation;
         }
         Ok(())
     }
 
-    fn principal_of(&self, channel: &Channel) -> Result<Principal, SecurityError> {
-        let Some(certificate) = channel.certificate() else {
+    fn resolve_principal(&self, channel: &Channel) -> Result<Principal, SecurityError> {
+        let Some(certificate) = channel.peer_certificate() else {
             return Ok(Principal::anonymous());
         };
-        let details = crate::tls::certificate::Details::read(certificate)?;
-        let state = self.gate.guard.state();
-        let names = &state.listeners.gates[self.gate.index].names;
-        names.principal(&details).ok_or_else(|| {
+        let details = crate::tls::certificate::CertificateInfo::from_der(certificate)?;
+        let state = self.listener_security.guard.loaded_config();
+        let names = &state.listeners.listener_states[self.listener_security.listener_index]
+            .principal_mapping_rules;
+        names.certificate_principal(&details).ok_or_else(|| {
             let subject = &details.subject;
             let text = format!("no rule of ssl.principal.mapping.rules matches {subject:?}");
             SecurityError::new(text)

@@ -1,11 +1,12 @@
-//! The checks of a node's [`Protection`] against its log, at startup and while it replicates.
+//! The checks of a node's [`AccessControlLevel`] against its log, at startup and while it
+//! replicates.
 
 use super::guard::Guard;
-use super::logged::marker::MARKER_NAME;
-use super::logged::tables::{IN_USE, Tables};
-use super::protection::{ENFORCED_NAME, Protection};
+use super::logged::marker::MIGRATION_MARKER_FILE_NAME;
+use super::logged::tables::{AccessTablesView, IMPORT_COMPLETE_FLAG};
+use super::protection::{AccessControlLevel, ENFORCED_ACCESS_FILE_NAME};
 use crate::SecurityError;
-use crate::settings::DOWNGRADE_KEY;
+use crate::settings::ALLOW_DOWNGRADE_CONFIG_KEY;
 use quorate_storage::AccessTables;
 use std::path::Path;
 use std::{fs, io};
@@ -14,8 +15,10 @@ impl Guard {
     /// Returns flags for the kinds of access control that this node enforces, for a backup.
     #[doc(hidden)]
     #[must_use]
-    pub fn protection_flags(&self) -> i8 {
-        Protection::configured(&self.settings).flags().cast_signed()
+    pub fn access_control_flags(&self) -> i8 {
+        AccessControlLevel::from_settings(&self.settings)
+            .to_flags()
+            .cast_signed()
     }
 
     /// Checks that this node can enforce the users and ACL rules of its log, and records its
@@ -28,35 +31,40 @@ impl Guard {
     /// # Errors
     /// Fails if the node lacks logins or an authorizer that the log needs.
     #[doc(hidden)]
-    pub fn begin_enforcing(
+    pub fn begin_enforcing_access_control(
         &self,
         tables: Option<&AccessTables>,
         has_records: bool,
     ) -> Result<(), SecurityError> {
-        self.observations().is_established = has_records;
-        let has_run_without_rules =
-            has_records && self.observations().missing.has_run_without_rules;
-        self.observations().missing.has_run_without_rules = has_run_without_rules;
-        self.check_log(tables, has_run_without_rules)?;
-        self.check_replicated(tables)?;
+        self.peer_and_file_status().had_records_at_startup = has_records;
+        let has_run_without_rules = has_records
+            && self
+                .peer_and_file_status()
+                .lockout_tracker
+                .has_run_without_authorizer;
+        self.peer_and_file_status()
+            .lockout_tracker
+            .has_run_without_authorizer = has_run_without_rules;
+        self.check_settings_against_log(tables, has_run_without_rules)?;
+        self.check_can_enforce_tables(tables)?;
         if self.settings.allows_downgrade() {
             tracing::warn!(
-                "{DOWNGRADE_KEY} is set, so this node starts even if it cannot enforce its users \
-                 and ACLs. Remove the key when the change is done"
+                "{ALLOW_DOWNGRADE_CONFIG_KEY} is set, so this node starts even if it cannot \
+                 enforce its users and ACLs. Remove the key when the change is done"
             );
         }
         // A full disk must not keep the node from starting.
         if let Some(dir) = &self.data_dir
-            && let Err(error) = Protection::record(&self.settings, dir)
+            && let Err(error) = AccessControlLevel::persist_from_settings(&self.settings, dir)
         {
-            tracing::warn!(%error, "cannot write {ENFORCED_NAME}. The write will be retried at the \
-                                    next start");
+            tracing::warn!(%error, "cannot write {ENFORCED_ACCESS_FILE_NAME}. The write will be \
+                retried at the next start");
             // The old record must not vouch for a later start without the authorizer. Its copy in
             // the log's folder keeps the other protections.
             if self.settings.rules_file.is_some()
-                && Protection::has_run_without_rules(&self.settings, dir)
+                && AccessControlLevel::has_run_without_authorizer(&self.settings, dir)
             {
-                let _ = fs::remove_file(dir.join(ENFORCED_NAME));
+                let _ = fs::remove_file(dir.join(ENFORCED_ACCESS_FILE_NAME));
             }
         }
         Ok(())
@@ -64,20 +72,20 @@ impl Guard {
 
     /// Checks the settings against the log. ACL rules that have arrived while this node ran without
     /// an authorizer have never protected anything here, so a restart opens nothing.
-    fn check_log(
+    fn check_settings_against_log(
         &self,
         tables: Option<&AccessTables>,
         has_run_without_rules: bool,
     ) -> Result<(), SecurityError> {
-        let mut needed = Protection::of_log(tables);
+        let mut needed = AccessControlLevel::required_by_log(tables);
         needed.has_authorizer &= !has_run_without_rules;
-        needed.check(&self.settings, "the log has")
+        needed.check_enforceable(&self.settings, "the log has")
     }
 
     /// Checks the settings against the records of access control in the data directory.
-    pub(super) fn check_directory(&self, dir: &Path) -> Result<(), SecurityError> {
-        let marker = dir.join(MARKER_NAME);
-        if self.has_users_or_rules()
+    pub(super) fn check_settings_against_data_dir(&self, dir: &Path) -> Result<(), SecurityError> {
+        let marker = dir.join(MIGRATION_MARKER_FILE_NAME);
+        if self.has_sasl_or_authorizer()
             && let Err(error) = fs::File::open(&marker)
             && error.kind() != io::ErrorKind::NotFound
         {
@@ -86,7 +94,7 @@ impl Guard {
                 "cannot read {path}: {error}. Check its owner"
             )));
         }
-        Protection::check_recorded(&self.settings, dir)
+        AccessControlLevel::check_not_downgraded(&self.settings, dir)
     }
 
     /// Repeats the checks of a start against the current log and directory, with blocking I/O.
@@ -94,27 +102,33 @@ impl Guard {
     /// # Errors
     /// Returns the error with which a start with unchanged settings would fail.
     #[doc(hidden)]
-    pub fn check_next_start(&self) -> Result<(), SecurityError> {
+    pub fn check_restart_would_succeed(&self) -> Result<(), SecurityError> {
         let Some(dir) = &self.data_dir else {
             return Ok(());
         };
-        self.check_directory(dir)?;
-        let has_run_without_rules = Protection::has_run_without_rules(&self.settings, dir);
-        self.check_log(self.view.load_full().tables(), has_run_without_rules)
+        self.check_settings_against_data_dir(dir)?;
+        let has_run_without_rules =
+            AccessControlLevel::has_run_without_authorizer(&self.settings, dir);
+        self.check_settings_against_log(
+            self.log_access_view.load_full().tables(),
+            has_run_without_rules,
+        )
     }
 
     /// Describes the ACL rules of the quorum that this node ignores for lack of an authorizer.
-    pub(super) fn unenforced_rules(&self) -> Option<String> {
+    pub(super) fn describe_unenforced_acls(&self) -> Option<String> {
         if self.settings.rules_file.is_some() || self.settings.allows_downgrade() {
             return None;
         }
-        let cause = if Protection::of_log(self.view.load().tables()).has_authorizer {
+        let cause = if AccessControlLevel::required_by_log(self.log_access_view.load().tables())
+            .has_authorizer
+        {
             "the log has ACLs".to_owned()
         } else {
-            let seen = self.observations();
+            let seen = self.peer_and_file_status();
             format!(
                 "node {} has ACLs",
-                seen.missing.voter_with_authorizer(&seen.voters)?
+                seen.lockout_tracker.voter_with_authorizer(&seen.voters)?
             )
         };
         let deadline = if self.settings.has_login() {
@@ -137,16 +151,20 @@ impl Guard {
     /// Fails if the log has access control, and this node has none. Also fails if a voter requires
     /// more authentication.
     #[doc(hidden)]
-    pub fn check_replicated(&self, tables: Option<&AccessTables>) -> Result<(), SecurityError> {
-        if self.is_locked() {
+    pub fn check_can_enforce_tables(
+        &self,
+        tables: Option<&AccessTables>,
+    ) -> Result<(), SecurityError> {
+        if self.is_locked_out() {
             self.check_required_authentication()?;
         }
-        let Some(tables) = tables.filter(|_| !self.has_users_or_rules()) else {
+        let Some(tables) = tables.filter(|_| !self.has_sasl_or_authorizer()) else {
             return Ok(());
         };
-        let mut needed = Protection::of_log(Some(tables));
+        let mut needed = AccessControlLevel::required_by_log(Some(tables));
         // A quorum without any user can only have imported its files for an authorizer.
-        needed.has_authorizer |= !needed.users && Tables(tables).has(IN_USE);
-        needed.check(&self.settings, "the log has")
+        needed.has_authorizer |=
+            !needed.identifies_users && AccessTablesView(tables).has_flag(IMPORT_COMPLETE_FLAG);
+        needed.check_enforceable(&self.settings, "the log has")
     }
 }

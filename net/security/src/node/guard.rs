@@ -1,10 +1,10 @@
 //! The security state of a node: listener configuration, access control and peer credentials.
 //!
 //! All event loops share one [`Guard`]. It holds two immutable snapshots that are swapped
-//! atomically: a `State` loaded from files by `reloader.rs`, and a `View` of the users and ACL
-//! rules in the log. Each swap increments a generation counter, which makes connections revalidate
-//! themselves. So new rules apply to open connections, and a connection is closed when its
-//! certificate is no longer trusted.
+//! atomically: a `LoadedSecurityConfig` loaded from files by `reloader.rs`, and a `LogAccessView`
+//! of the users and ACL rules in the log. Each swap increments a generation counter, which makes
+//! connections revalidate themselves. So new rules apply to open connections, and a connection is
+//! closed when its certificate is no longer trusted.
 //!
 //! The guard also records the listeners, principals and checksums that peers report. It uses them
 //! to detect configuration drift and to reject changes that would lock out a voter.
@@ -18,13 +18,15 @@ mod denials;
 
 use super::change::Change;
 use super::logged::lists;
-use super::logged::marker::rules_at_import;
-use super::logged::view::View;
-use super::protection::Protection;
+use super::logged::marker::read_node_acls_at_migration;
+use super::logged::view::LogAccessView;
+use super::protection::AccessControlLevel;
 use super::restored::finish_restore;
 use super::rules::Rule;
-use super::state::{KnownVoter, State, Voters, authorizer_checksum};
-use super::unswitched::missing::{FileSet, LockoutStatus, Missing};
+use super::state::{
+    LoadedSecurityConfig, VoterIdentity, VoterPermissionInputs, authorizer_checksum,
+};
+use super::unswitched::missing::{LockoutStatus, LockoutTracker, SecurityFileSet};
 use crate::SecurityError;
 use crate::client::ClientSecurity;
 use crate::login::users::UserChange;
@@ -47,34 +49,34 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// How long the security settings of two nodes may differ before a problem is reported. Brief
 /// differences are normal, because the nodes' files are not updated simultaneously.
-const DIFFERENCE_MS: u64 = 60_000;
+const CONFIG_MISMATCH_GRACE_MS: u64 = 60_000;
 
 /// Mutable state about peers and about the health of this node's security files.
 #[derive(Default)]
-pub(super) struct Observations {
+pub(super) struct PeerAndFileStatus {
     /// The client listeners of the other nodes.
-    addresses: BTreeMap<NodeId, Vec<LeaderEndpoint>>,
+    peer_client_listeners: BTreeMap<NodeId, Vec<LeaderEndpoint>>,
     /// The principal and source address of each node that has connected.
-    nodes: BTreeMap<NodeId, (Principal, IpAddr)>,
+    peer_identities: BTreeMap<NodeId, (Principal, IpAddr)>,
     pub(super) voters: Vec<NodeId>,
     /// When each node was first seen with different users or ACL rules.
-    differs_since: BTreeMap<NodeId, Instant>,
+    config_mismatch_since: BTreeMap<NodeId, Instant>,
     /// The checksums of the files and of the authorizer settings that each voter last reported.
-    checksums: BTreeMap<NodeId, (i64, i64)>,
-    pub(super) missing: Missing,
+    peer_config_checksums: BTreeMap<NodeId, (i64, i64)>,
+    pub(super) lockout_tracker: LockoutTracker,
     pub(super) lockout_status: LockoutStatus,
     /// The authentication of other nodes that this node's settings fall short of.
-    pub(super) unmet_authentication: Protection,
+    pub(super) unmet_auth_requirements: AccessControlLevel,
     /// Whether the log already had records when this node started.
-    pub(super) is_established: bool,
+    pub(super) had_records_at_startup: bool,
     /// The first error from the last reload.
     reload_error: Option<String>,
     /// A description of how the security files differ from the log.
-    drift_notice: Option<String>,
+    file_drift_warning: Option<String>,
 }
 
 /// A queued file change, with the channel that receives the result once the change is in effect.
-pub(super) type QueuedChange = (Change, SyncSender<Result<(), SecurityError>>);
+pub(super) type QueuedFileChange = (Change, SyncSender<Result<(), SecurityError>>);
 
 /// A node's TLS, authentication and authorization state, shared by all event loops.
 pub struct Guard {
@@ -83,24 +85,24 @@ pub struct Guard {
     pub authorizer_checksum: i64,
     /// Whether a previous run of this node recorded that users and ACL rules are stored in the log.
     #[doc(hidden)]
-    pub knew_of_switch: bool,
-    pub(super) state: ArcSwap<State>,
+    pub was_migrated_at_startup: bool,
+    pub(super) loaded_config: ArcSwap<LoadedSecurityConfig>,
     /// The settings for connecting to peers. A reload updates the certificates of all clones.
-    peers: ClientSecurity,
-    pub(super) view: ArcSwap<View>,
-    pub(super) rules_at_switch: ArcSwap<BTreeSet<Rule>>,
+    peer_client_security: ClientSecurity,
+    pub(super) log_access_view: ArcSwap<LogAccessView>,
+    pub(super) node_acls_at_migration: ArcSwap<BTreeSet<Rule>>,
     /// The version number of the security state. It increases when the files are reloaded, when the
     /// log's users or ACL rules change, and when the node starts or stops refusing clients.
-    generation: AtomicU64,
-    observations: Mutex<Observations>,
-    pub(super) changes: Mutex<Option<SyncSender<QueuedChange>>>,
+    security_generation: AtomicU64,
+    peer_and_file_status: Mutex<PeerAndFileStatus>,
+    pub(super) file_change_sender: Mutex<Option<SyncSender<QueuedFileChange>>>,
     /// The directory in which the node records which security files it has loaded.
     pub(super) data_dir: Option<PathBuf>,
-    pub(super) is_locked: AtomicBool,
+    pub(super) is_locked_out: AtomicBool,
     /// Whether the users and ACL rules come from a backup that the voters have not agreed on.
-    has_tentative_users: AtomicBool,
-    denials: denials::Denials,
-    pub(super) problems: Problems,
+    has_unconfirmed_restore: AtomicBool,
+    denial_stats: denials::DenialStats,
+    pub(super) problem_registry: Problems,
 }
 
 impl Guard {
@@ -111,55 +113,67 @@ impl Guard {
     #[doc(hidden)]
     pub fn load(
         settings: NodeSettings,
-        problems: Problems,
+        problem_registry: Problems,
         data_dir: Option<PathBuf>,
     ) -> Result<Arc<Self>, SecurityError> {
-        let rules_at_switch = data_dir.as_deref().and_then(rules_at_import);
-        let state = State::load(&settings, rules_at_switch.is_some())?;
+        let rules_at_switch = data_dir.as_deref().and_then(read_node_acls_at_migration);
+        let state = LoadedSecurityConfig::load(&settings, rules_at_switch.is_some())?;
         let guard = Self {
-            peers: state.listeners.peers.clone(),
-            state: ArcSwap::from_pointee(state),
-            knew_of_switch: rules_at_switch.is_some(),
-            view: ArcSwap::default(),
-            rules_at_switch: ArcSwap::from_pointee(rules_at_switch.unwrap_or_default()),
+            peer_client_security: state.listeners.peer_client_security.clone(),
+            loaded_config: ArcSwap::from_pointee(state),
+            was_migrated_at_startup: rules_at_switch.is_some(),
+            log_access_view: ArcSwap::default(),
+            node_acls_at_migration: ArcSwap::from_pointee(rules_at_switch.unwrap_or_default()),
             authorizer_checksum: authorizer_checksum(&settings),
             settings,
-            generation: AtomicU64::new(1),
-            observations: Mutex::default(),
-            changes: Mutex::default(),
+            security_generation: AtomicU64::new(1),
+            peer_and_file_status: Mutex::default(),
+            file_change_sender: Mutex::default(),
             data_dir,
-            is_locked: AtomicBool::new(false),
-            has_tentative_users: AtomicBool::new(false),
-            denials: denials::Denials::default(),
-            problems,
+            is_locked_out: AtomicBool::new(false),
+            has_unconfirmed_restore: AtomicBool::new(false),
+            denial_stats: denials::DenialStats::default(),
+            problem_registry,
         };
 
-        guard.observations().missing.lacks_authorizer = guard.settings.rules_file.is_none();
-        guard.observations().missing.allows_downgrade = guard.settings.allows_downgrade();
+        guard
+            .peer_and_file_status()
+            .lockout_tracker
+            .lacks_authorizer = guard.settings.rules_file.is_none();
+        guard
+            .peer_and_file_status()
+            .lockout_tracker
+            .allows_downgrade = guard.settings.allows_downgrade();
         if let Some(dir) = &guard.data_dir {
-            guard.observations().missing.has_run_without_rules =
-                Protection::has_run_without_rules(&guard.settings, dir);
+            guard
+                .peer_and_file_status()
+                .lockout_tracker
+                .has_run_without_authorizer =
+                AccessControlLevel::has_run_without_authorizer(&guard.settings, dir);
             finish_restore(&guard.settings, dir)?;
-            guard.check_directory(dir)?;
-            guard.observations().missing.loaded = FileSet::loaded_in(dir);
+            guard.check_settings_against_data_dir(dir)?;
+            guard
+                .peer_and_file_status()
+                .lockout_tracker
+                .ever_loaded_files = SecurityFileSet::read_from_data_dir(dir);
         } else {
             // No raft loop will name a leader.
             let id = guard.settings.node_id;
             guard
-                .observations()
-                .missing
+                .peer_and_file_status()
+                .lockout_tracker
                 .on_tick(Instant(0), id, Some(id));
         }
-        guard.note_files();
-        if let Some(doubt) = &guard.state().listeners.certificate_warning {
+        guard.persist_required_files();
+        if let Some(doubt) = &guard.loaded_config().listeners.certificate_warning {
             tracing::warn!("{doubt}");
         }
-        guard.state().warn_of_open_cluster();
+        guard.loaded_config().warn_if_cluster_unprotected();
         if guard.settings.has_login() {
-            hashing::WORKER.start();
+            hashing::HASHING_WORKER.start();
         }
         if guard.settings.has_login() || guard.settings.rules_file.is_some() {
-            lists::WORKER.start();
+            lists::LISTING_WORKER.start();
         }
         Ok(Arc::new(guard))
     }
@@ -167,13 +181,13 @@ impl Guard {
     /// Sets whether the node has only the users and ACL rules of a tentative restore. It accepts no
     /// client connection meanwhile, because a living quorum may have revoked them long ago.
     #[doc(hidden)]
-    pub fn set_tentative_users(&self, are_tentative: bool) {
-        self.has_tentative_users
+    pub fn set_unconfirmed_restore(&self, are_tentative: bool) {
+        self.has_unconfirmed_restore
             .store(are_tentative, Ordering::Release);
     }
 
-    fn check_restore_is_final(&self) -> Result<(), SecurityError> {
-        if self.has_tentative_users.load(Ordering::Acquire) {
+    fn check_restore_is_confirmed(&self) -> Result<(), SecurityError> {
+        if self.has_unconfirmed_restore.load(Ordering::Acquire) {
             Err(SecurityError::new(
                 "this node accepts no clients until all voters have restored the same backup",
             ))
@@ -186,61 +200,66 @@ impl Guard {
     #[must_use]
     pub fn gates(self: &Arc<Self>, kind: ListenerKind) -> Vec<Gate> {
         let listeners = self.settings.listeners.iter().enumerate();
-        let gates = listeners
-            .filter(|(_, listener)| listener.kind == kind)
-            .map(|(index, _)| Gate {
-                guard: Arc::clone(self),
-                index,
-            });
+        let gates =
+            listeners
+                .filter(|(_, listener)| listener.kind == kind)
+                .map(|(listener_index, _)| Gate {
+                    guard: Arc::clone(self),
+                    listener_index,
+                });
         gates.collect()
     }
 
     #[doc(hidden)]
-    pub fn state(&self) -> Arc<State> {
-        self.state.load_full()
+    pub fn loaded_config(&self) -> Arc<LoadedSecurityConfig> {
+        self.loaded_config.load_full()
     }
 
     /// Returns a counter that increases whenever the security state changes.
-    pub(super) fn generation(&self) -> u64 {
-        self.generation.load(Ordering::Acquire)
+    pub(super) fn security_generation(&self) -> u64 {
+        self.security_generation.load(Ordering::Acquire)
     }
 
     /// Reloads the certificates, users and ACL rules from their files, and returns any errors. If
     /// one of the three fails to load, its previous version stays in use.
     #[doc(hidden)]
     pub fn reload(&self) -> Vec<SecurityError> {
-        let known = &self.known_voters();
-        let view = self.view.load_full();
-        let logged_access = view.tables();
-        let voters = Voters {
-            known,
-            logged_access,
+        let voter_identities = &self.voter_identities();
+        let view = self.log_access_view.load_full();
+        let log_access_tables = view.tables();
+        let voters = VoterPermissionInputs {
+            voter_identities,
+            log_access_tables,
         };
-        let (state, faults) = self.state().reloaded(&self.settings, voters);
-        self.peers.renew(&state.listeners.peers);
-        self.state.store(Arc::new(state));
-        self.observations().reload_error = faults.first().map(ToString::to_string);
-        self.note_files();
-        self.raise_generation();
+        let (state, faults) = self.loaded_config().reload(&self.settings, voters);
+        self.peer_client_security
+            .replace_certificates(&state.listeners.peer_client_security);
+        self.loaded_config.store(Arc::new(state));
+        self.peer_and_file_status().reload_error = faults.first().map(ToString::to_string);
+        self.persist_required_files();
+        self.bump_security_generation();
         faults
     }
 
     /// Increments the version number of the security state and returns the new value. This forces
     /// all connections to be revalidated.
-    pub(super) fn raise_generation(&self) -> u64 {
-        self.generation.fetch_add(1, Ordering::AcqRel) + 1
+    pub(super) fn bump_security_generation(&self) -> u64 {
+        self.security_generation.fetch_add(1, Ordering::AcqRel) + 1
     }
 
     /// Returns why a security file is not in effect: it is invalid, or it disagrees with the log.
     #[doc(hidden)]
     #[must_use]
-    pub fn load_fault(&self) -> Option<String> {
+    pub fn security_file_error(&self) -> Option<String> {
         self.reload_error()
-            .or_else(|| self.observations().drift_notice.clone())
+            .or_else(|| self.peer_and_file_status().file_drift_warning.clone())
     }
 
-    pub(super) fn set_notice(&self, notice: Option<String>) {
-        let before = std::mem::replace(&mut self.observations().drift_notice, notice.clone());
+    pub(super) fn set_file_drift_warning(&self, notice: Option<String>) {
+        let before = std::mem::replace(
+            &mut self.peer_and_file_status().file_drift_warning,
+            notice.clone(),
+        );
         if let Some(notice) = notice.filter(|notice| before.as_ref() != Some(notice)) {
             tracing::error!("{notice}");
         }
@@ -248,7 +267,7 @@ impl Guard {
 
     /// Returns the reload error that keeps an older version of a file in use, if any.
     pub(super) fn reload_error(&self) -> Option<String> {
-        let fault = self.observations().reload_error.clone()?;
+        let fault = self.peer_and_file_status().reload_error.clone()?;
         Some(format!(
             "a changed file could not be loaded, so its previous contents remain in effect, and \
              the next start may fail: {fault}"
@@ -258,10 +277,10 @@ impl Guard {
     /// Returns an error message if a listener's certificate has expired.
     #[doc(hidden)]
     #[must_use]
-    pub fn expiry_fault(&self) -> Option<String> {
-        let state = self.state();
-        let mut expiries = state.listeners.expiries.iter();
-        let (listener, _) = expiries.find(|(_, expiry)| expiry.own_expiry_s < now_s())?;
+    pub fn expired_certificate_error(&self) -> Option<String> {
+        let state = self.loaded_config();
+        let mut expiries = state.listeners.certificate_expiries.iter();
+        let (listener, _) = expiries.find(|(_, expiry)| expiry.key_store_expiry_s < now_s())?;
         Some(format!(
             "the certificate of listener {listener} has expired. Replace the file, or the next \
              start fails"
@@ -269,27 +288,31 @@ impl Guard {
     }
 
     /// Validates `text` as the new contents of the ACL file.
-    pub(super) fn check_rules(&self, text: &str) -> Result<(), SecurityError> {
-        let known = &self.known_voters();
-        let logged_access = None;
-        (self.state()).check_rules(
+    pub(super) fn validate_acl_file(&self, text: &str) -> Result<(), SecurityError> {
+        let voter_identities = &self.voter_identities();
+        let log_access_tables = None;
+        (self.loaded_config()).validate_acl_file(
             &self.settings,
             text,
-            Voters {
-                known,
-                logged_access,
+            VoterPermissionInputs {
+                voter_identities,
+                log_access_tables,
             },
         )
     }
 
     /// Rejects a credential change that would prevent nodes from authenticating to each other.
     #[doc(hidden)]
-    pub fn check_user_change(&self, change: &UserChange) -> Result<(), SecurityError> {
-        (self.state()).check_user_change(&self.settings, change, &self.known_voters())
+    pub fn check_change_keeps_peer_logins(&self, change: &UserChange) -> Result<(), SecurityError> {
+        (self.loaded_config()).check_change_keeps_peer_logins(
+            &self.settings,
+            change,
+            &self.voter_identities(),
+        )
     }
 
-    pub(super) fn observations(&self) -> MutexGuard<'_, Observations> {
-        self.observations
+    pub(super) fn peer_and_file_status(&self) -> MutexGuard<'_, PeerAndFileStatus> {
+        self.peer_and_file_status
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
@@ -298,7 +321,7 @@ impl Guard {
     /// automatically.
     #[must_use]
     pub fn peers(&self) -> ClientSecurity {
-        self.peers.clone()
+        self.peer_client_security.clone()
     }
 
     /// Returns each TLS listener's name and the days until its certificate, or a CA that it relies
@@ -306,12 +329,12 @@ impl Guard {
     #[must_use]
     pub fn days_left(&self, now_ms: i64) -> Vec<(String, i64)> {
         let days = |at_s: &i64| (at_s - now_ms / 1000).div_euclid(86_400);
-        let state = self.state();
+        let state = self.loaded_config();
         state
             .listeners
-            .expiries
+            .certificate_expiries
             .iter()
-            .map(|(name, expiry)| (name.clone(), days(&expiry.relied_s)))
+            .map(|(name, expiry)| (name.clone(), days(&expiry.effective_expiry_s)))
             .collect()
     }
 
@@ -321,39 +344,39 @@ impl Guard {
     /// they are stored in the log.
     #[must_use]
     pub fn checksum(&self) -> i64 {
-        if self.is_switched() {
+        if self.is_migrated_to_log() {
             1
         } else {
-            self.state().checksum
+            self.loaded_config().users_and_rules_checksum
         }
     }
 
     /// Records the current voters, so that changes that would lock them out can be rejected.
     pub fn know_voters(&self, voters: impl Iterator<Item = NodeId>) {
-        let mut seen = self.observations();
+        let mut seen = self.peer_and_file_status();
         seen.voters = voters.collect();
-        self.review(&mut seen);
+        self.update_lockout_status(&mut seen);
     }
 
     #[doc(hidden)]
-    pub fn note_node(&self, node: NodeId, principal: &Principal, host: IpAddr) {
-        self.observations()
-            .nodes
+    pub fn record_peer_identity(&self, node: NodeId, principal: &Principal, host: IpAddr) {
+        self.peer_and_file_status()
+            .peer_identities
             .insert(node, (principal.clone(), host));
     }
 
     /// Reports that a connection from `host` was refused, if it claimed to be from the voter
     /// `node`.
-    pub(super) fn on_node_refused(
+    pub(super) fn on_peer_connection_refused(
         &self,
         now: Instant,
         node: NodeId,
         host: IpAddr,
         error: &SecurityError,
     ) {
-        if node != self.settings.node_id && self.observations().voters.contains(&node) {
+        if node != self.settings.node_id && self.peer_and_file_status().voters.contains(&node) {
             let text = format!("its connection was refused: {error}");
-            self.problems.report(
+            self.problem_registry.report(
                 now,
                 Problem::new(ProblemKind::DifferentRights, node, host, text),
             );
@@ -362,7 +385,12 @@ impl Guard {
 
     /// Records the checksums and listeners from a peer's DescribeCluster response.
     #[doc(hidden)]
-    pub fn on_described(&self, now: Instant, peer: &Peer, response: &DescribeClusterResponse) {
+    pub fn on_describe_cluster_response(
+        &self,
+        now: Instant,
+        peer: &Peer,
+        response: &DescribeClusterResponse,
+    ) {
         let address = peer.endpoint.to_string();
         let checksum = response.security_checksum;
         self.compare_both(
@@ -372,11 +400,11 @@ impl Guard {
             (checksum, response.authorizer_checksum),
         );
         if response.error_code.is_none() {
-            self.on_checksum_reported(now, peer.id, (response.security_files, checksum));
+            self.on_peer_files_checksum(now, peer.id, (response.security_files, checksum));
         }
         for node in &response.brokers {
             if node.broker_id == peer.id {
-                self.replace_listeners(peer.id, &node.listeners);
+                self.replace_client_listeners(peer.id, &node.listeners);
             } else {
                 // All nodes introduce themselves to the leader.
                 self.learn(
@@ -389,23 +417,30 @@ impl Guard {
     }
 
     /// Returns another voter whose principal is unknown because it has not connected yet.
-    pub(super) fn unknown_voter(&self) -> Option<NodeId> {
-        let seen = self.observations();
-        let is_unknown = |id: &NodeId| *id != self.settings.node_id && !seen.nodes.contains_key(id);
+    pub(super) fn voter_with_unknown_principal(&self) -> Option<NodeId> {
+        let seen = self.peer_and_file_status();
+        let is_unknown =
+            |id: &NodeId| *id != self.settings.node_id && !seen.peer_identities.contains_key(id);
         seen.voters.iter().copied().find(is_unknown)
     }
 
     /// Returns the principal and the address with which `node` last connected.
-    pub(super) fn identity_of(&self, node: NodeId) -> Option<(Principal, IpAddr)> {
-        self.observations().nodes.get(&node).cloned()
+    pub(super) fn peer_identity(&self, node: NodeId) -> Option<(Principal, IpAddr)> {
+        self.peer_and_file_status()
+            .peer_identities
+            .get(&node)
+            .cloned()
     }
 
     /// Returns whether `voter` last reported the same security files and authorizer settings as
     /// this node has now, or `None` if it has reported none.
     #[doc(hidden)]
     #[must_use]
-    pub fn has_same_settings(&self, voter: NodeId) -> Option<bool> {
-        let (files, authorizer) = *self.observations().checksums.get(&voter)?;
+    pub fn voter_has_same_settings(&self, voter: NodeId) -> Option<bool> {
+        let (files, authorizer) = *self
+            .peer_and_file_status()
+            .peer_config_checksums
+            .get(&voter)?;
         // Older releases send 0 for a checksum that they lack.
         Some(
             [0, self.checksum()].contains(&files)
@@ -414,9 +449,9 @@ impl Guard {
     }
 
     /// Returns the voters that have connected, with their principals and addresses.
-    pub(super) fn known_voters(&self) -> Vec<KnownVoter> {
-        let seen = self.observations();
-        let nodes = seen.nodes.iter();
+    pub(super) fn voter_identities(&self) -> Vec<VoterIdentity> {
+        let seen = self.peer_and_file_status();
+        let nodes = seen.peer_identities.iter();
         nodes
             .filter(|(node, _)| seen.voters.contains(node))
             .map(|(node, (principal, host))| (*node, principal.clone(), *host))
@@ -436,18 +471,19 @@ impl Guard {
     ) {
         let differs = |own: i64, other: i64| own != 0 && other != 0 && own != other;
         let has_other_files = differs(self.checksum(), files);
-        let mut seen = self.observations();
+        let mut seen = self.peer_and_file_status();
         if seen.voters.contains(&node) {
-            seen.checksums.insert(node, (files, authorizer));
+            seen.peer_config_checksums.insert(node, (files, authorizer));
         }
         if !has_other_files && !differs(self.authorizer_checksum, authorizer) {
-            if seen.differs_since.remove(&node).is_some() {
-                self.problems.resolve(ProblemKind::DifferentRights, node);
+            if seen.config_mismatch_since.remove(&node).is_some() {
+                self.problem_registry
+                    .resolve(ProblemKind::DifferentRights, node);
             }
             return;
         }
-        let since = *seen.differs_since.entry(node).or_insert(now);
-        if now.ms_since(since) >= DIFFERENCE_MS {
+        let since = *seen.config_mismatch_since.entry(node).or_insert(now);
+        if now.ms_since(since) >= CONFIG_MISMATCH_GRACE_MS {
             let text = if has_other_files {
                 "its users or ACLs differ from those of this node. Compare `quorate user list \
                      --file` and `quorate acl list --file` on both nodes, and \
@@ -456,7 +492,7 @@ impl Guard {
                 "its super.users or allow.everyone.if.no.acl.found differs from that of this \
                      node. Give all nodes the same values"
             };
-            self.problems.report(
+            self.problem_registry.report(
                 now,
                 Problem::new(ProblemKind::DifferentRights, node, address, text),
             );
@@ -469,14 +505,14 @@ impl Guard {
 pub struct Gate {
     #[doc(hidden)]
     pub guard: Arc<Guard>,
-    pub(super) index: usize,
+    pub(super) listener_index: usize,
 }
 
 impl Gate {
     /// Returns the settings of the listener.
     #[must_use]
     pub fn listener(&self) -> &ListenerSettings {
-        &self.guard.settings.listeners[self.index]
+        &self.guard.settings.listeners[self.listener_index]
     }
 
     /// Returns whether this listener still accepts plaintext connections from peers.
@@ -487,32 +523,37 @@ impl Gate {
 
     /// Returns this listener's index if it is a client listener other than the first.
     pub(super) fn extra_listener_index(&self) -> Option<u16> {
-        let mut before = self.guard.settings.listeners[..self.index].iter();
+        let mut before = self.guard.settings.listeners[..self.listener_index].iter();
         let is_client = |one: &ListenerSettings| one.kind == ListenerKind::Client;
-        (is_client(self.listener()) && before.any(is_client))
-            .then(|| self.index.try_into().expect("each listener has a port"))
+        (is_client(self.listener()) && before.any(is_client)).then(|| {
+            self.listener_index
+                .try_into()
+                .expect("each listener has a port")
+        })
     }
 
     /// Creates the transport for a new connection, and the SASL state if the listener requires a
     /// login.
-    pub(super) fn open(&self) -> Result<(Channel, Option<Login>), SecurityError> {
+    pub(super) fn new_channel_and_login(&self) -> Result<(Channel, Option<Login>), SecurityError> {
         if self.listener().kind == ListenerKind::Client {
-            self.guard.check_restore_is_final()?;
+            self.guard.check_restore_is_confirmed()?;
             self.guard
-                .check_serving(self.listener().protocol.has_login())?;
+                .check_may_serve_clients(self.listener().protocol.has_login())?;
         }
-        let state = self.guard.state();
-        let gate = &state.listeners.gates[self.index];
+        let state = self.guard.loaded_config();
+        let gate = &state.listeners.listener_states[self.listener_index];
         let channel = match &gate.tls {
-            Some(config) if self.accepts_plaintext() => Channel::either(config),
-            Some(config) => Channel::listener(config)?,
+            Some(config) if self.accepts_plaintext() => {
+                Channel::new_tls_or_plaintext_server(config)
+            }
+            Some(config) => Channel::new_tls_server(config)?,
             None => Channel::default(),
         };
         let login = gate.mechanisms.as_ref().map(|mechanisms| {
             let guard = Arc::clone(&self.guard);
             let kind = self.listener().kind;
-            let users = Box::new(move || guard.passwords(kind));
-            Login::of(Arc::clone(mechanisms), users, gate.relogin_ms)
+            let users = Box::new(move || guard.credential_store(kind));
+            Login::with_credential_store(Arc::clone(mechanisms), users, gate.session_lifetime_ms)
         });
         Ok((channel, login))
     }

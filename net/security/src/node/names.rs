@@ -2,15 +2,15 @@
 
 use crate::SecurityError;
 use crate::node::principal::Principal;
-use crate::tls::certificate::Details;
+use crate::tls::certificate::CertificateInfo;
 use regex::Regex;
 
 /// An ordered list of principal mapping rules. The first match wins.
 #[derive(Clone, Debug)]
-pub(super) struct NameRules(Vec<NameRule>);
+pub(super) struct PrincipalMappingRules(Vec<PrincipalMappingRule>);
 
 #[derive(Clone, Debug)]
-enum NameRule {
+enum PrincipalMappingRule {
     /// Keeps the subject unchanged.
     Default,
     Replace {
@@ -20,14 +20,14 @@ enum NameRule {
     },
 }
 
-impl NameRules {
+impl PrincipalMappingRules {
     /// Reads `RULE:PATTERN/REPLACEMENT/[LU]` and `DEFAULT`, separated by commas.
     pub(super) fn parse(text: &str) -> Result<Self, SecurityError> {
         let mut rules = Vec::new();
         let mut rest = text.trim();
         while !rest.is_empty() {
             rest = if let Some(after) = rest.strip_prefix("DEFAULT") {
-                rules.push(NameRule::Default);
+                rules.push(PrincipalMappingRule::Default);
                 after
             } else {
                 let fault = || SecurityError::new(format!("{rest:?} is not RULE:PATTERN/NAME/"));
@@ -43,9 +43,9 @@ impl NameRules {
                 let pattern = whole.map_err(|_| {
                     SecurityError::new(format!("{pattern:?} is not a valid regular expression"))
                 })?;
-                rules.push(NameRule::Replace {
+                rules.push(PrincipalMappingRule::Replace {
                     pattern,
-                    by: brace_capture_groups(by),
+                    by: add_braces_to_capture_refs(by),
                     case,
                 });
                 after
@@ -53,26 +53,26 @@ impl NameRules {
             rest = rest.trim_start_matches([',', ' ', '\t', '\n', '\r']);
         }
         if rules.is_empty() {
-            rules.push(NameRule::Default);
+            rules.push(PrincipalMappingRule::Default);
         }
         Ok(Self(rules))
     }
 
     /// Returns the principal for a certificate, if a rule matches.
-    pub(super) fn principal(&self, details: &Details) -> Option<Principal> {
+    pub(super) fn certificate_principal(&self, details: &CertificateInfo) -> Option<Principal> {
         let user = |subject| self.map_subject(subject).map(|name| format!("User:{name}"));
         let name = user(&details.subject);
-        let former = user(&details.former_subject);
+        let former = user(&details.legacy_subject);
         let name = name.or_else(|| former.clone())?;
-        let former = former.filter(|former| *former != name);
-        Some(Principal { name, former })
+        let legacy_name = former.filter(|former| *former != name);
+        Some(Principal { name, legacy_name })
     }
 
     /// Maps a subject to a user name, if a rule matches.
     pub(super) fn map_subject(&self, name: &str) -> Option<String> {
         self.0.iter().find_map(|rule| match rule {
-            NameRule::Default => Some(name.to_owned()),
-            NameRule::Replace { pattern, by, case } => {
+            PrincipalMappingRule::Default => Some(name.to_owned()),
+            PrincipalMappingRule::Replace { pattern, by, case } => {
                 let short = pattern.is_match(name).then(|| pattern.replace(name, by))?;
                 Some(case(&short))
             }
@@ -94,7 +94,7 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
 
 /// Rewrites `$1` as `${1}`, so that following letters are not parsed as part of the capture group's
 /// name.
-fn brace_capture_groups(by: &str) -> String {
+fn add_braces_to_capture_refs(by: &str) -> String {
     let mut text = String::new();
     let mut rest = by;
     while let Some(at) = rest.find('$') {
@@ -122,7 +122,7 @@ mod tests {
         let rules = "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, \
                      RULE:^CN=(.*?),OU=(.*?),O=(.*?)$/$1@$2x/L,RULE:^.*[Cc][Nn]=([a-z.]*).*$/$1/U, \
                      DEFAULT";
-        let rules = NameRules::parse(rules).unwrap();
+        let rules = PrincipalMappingRules::parse(rules).unwrap();
         for (name, short) in [
             ("CN=kafka1,OU=ServiceUsers,O=Example", "kafka1"),
             ("CN=Admin,OU=Ops,O=Example", "admin@opsx"),
@@ -135,16 +135,16 @@ mod tests {
 
     #[test]
     fn subject_without_a_matching_rule_maps_to_no_user() {
-        let rules = NameRules::parse("RULE:^CN=(.*)$/$1/").unwrap();
+        let rules = PrincipalMappingRules::parse("RULE:^CN=(.*)$/$1/").unwrap();
         assert_eq!(rules.map_subject("O=x"), None);
-        let all = NameRules::parse("").unwrap();
+        let all = PrincipalMappingRules::parse("").unwrap();
         assert_eq!(all.map_subject("O=x").as_deref(), Some("O=x"));
     }
 
     #[test]
     fn invalid_mapping_rule_is_named_in_the_error() {
         for text in ["RULE:^CN=(.*)$", "RULE:(/x/", "cn"] {
-            assert!(NameRules::parse(text).is_err(), "{text}");
+            assert!(PrincipalMappingRules::parse(text).is_err(), "{text}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Principals and their syntax in ACL rules, including the detection of likely typos.
 
-use crate::tls::certificate::is_keyword;
+use crate::tls::certificate::is_rfc2253_keyword;
 
 /// The principal of a client with neither a certificate nor a SASL login.
 pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
@@ -11,32 +11,33 @@ pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
 pub struct Principal {
     pub name: String,
     /// The name that release 0.2.0 gave to the same certificate, if it differs. Rules may use both.
-    pub former: Option<String>,
+    pub legacy_name: Option<String>,
 }
 
 impl Principal {
     /// Creates a principal from a user name without the `User:` prefix.
     #[doc(hidden)]
-    pub fn user(name: &str) -> Self {
+    pub fn from_user_name(name: &str) -> Self {
         Self {
             name: format!("User:{name}"),
-            former: None,
+            legacy_name: None,
         }
     }
 
     pub(crate) fn anonymous() -> Self {
         Self {
             name: ANONYMOUS.to_owned(),
-            former: None,
+            legacy_name: None,
         }
     }
 
-    pub(crate) fn is(&self, name: &str) -> bool {
-        self.name == name || self.former.as_deref() == Some(name)
+    pub(crate) fn matches_name(&self, name: &str) -> bool {
+        self.name == name || self.legacy_name.as_deref() == Some(name)
     }
 }
 
-const QUOTES: [(char, char); 5] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’'), ('„', '“')];
+const QUOTE_PAIRS: [(char, char); 5] =
+    [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’'), ('„', '“')];
 
 /// Strips the `User:` prefix, ignoring case.
 fn strip_user_prefix(text: &str) -> Option<&str> {
@@ -46,24 +47,24 @@ fn strip_user_prefix(text: &str) -> Option<&str> {
 }
 
 /// Returns the contents of a quoted string that is followed by at most a comment.
-fn quoted(text: &str) -> Option<&str> {
+fn strip_quotes(text: &str) -> Option<&str> {
     let (inner, close) =
-        (QUOTES.iter()).find_map(|(open, close)| Some((text.strip_prefix(*open)?, *close)))?;
-    let ends_line = |at: &usize| without_comment(&inner[at + close.len_utf8()..]).is_empty();
+        (QUOTE_PAIRS.iter()).find_map(|(open, close)| Some((text.strip_prefix(*open)?, *close)))?;
+    let ends_line = |at: &usize| strip_comment(&inner[at + close.len_utf8()..]).is_empty();
     let mut ends = inner.match_indices(close).map(|(at, _)| at);
     ends.find(ends_line).map(|at| &inner[..at])
 }
 
 /// Strips a trailing comment, which starts at a `#` after whitespace. In certificate subjects, `#`
 /// only follows `=` or `\`.
-fn without_comment(text: &str) -> &str {
+fn strip_comment(text: &str) -> &str {
     let mut marks = text.match_indices('#').map(|(at, _)| at);
     let start = marks.find(|at| text[..*at].ends_with(char::is_whitespace));
     text[..start.unwrap_or(text.len())].trim()
 }
 
 /// Returns whether `name` is a subject with extra spaces, such as `CN = a, O = b` for `CN=a,O=b`.
-fn is_spaced_subject(name: &str) -> bool {
+fn is_subject_with_extra_spaces(name: &str) -> bool {
     let has_key = |part: &str| {
         let key = part.split_once('=').map_or("", |(key, _)| key.trim());
         !key.is_empty() && key.chars().all(|c| c.is_ascii_uppercase())
@@ -75,7 +76,7 @@ fn is_spaced_subject(name: &str) -> bool {
 
 /// Returns whether `name` appears to have stray words. `John Smith` and `CN=a,O=b c` are plausible
 /// names, but `eve bob` is not.
-fn has_more_words(name: &str) -> bool {
+fn has_stray_words(name: &str) -> bool {
     let is_capitalised = |word: &str| word.starts_with(char::is_uppercase);
     let is_name = if name.contains('=') {
         !name.ends_with([')', ']'])
@@ -86,20 +87,20 @@ fn has_more_words(name: &str) -> bool {
 }
 
 /// Returns whether `name` spells `ANONYMOUS` or `CN=` in the wrong case.
-fn has_wrong_case(name: &str) -> bool {
+fn has_miscased_keyword(name: &str) -> bool {
     let is_anonymous = name.eq_ignore_ascii_case("anonymous") && name != "ANONYMOUS";
     is_anonymous || name.split(',').any(|part| part.starts_with("cn="))
 }
 
 /// Returns whether `name` looks like a certificate subject but is not in Java's format.
-fn is_non_java_subject(name: &str) -> bool {
+fn is_noncanonical_subject(name: &str) -> bool {
     let name = name.replace("\\\\", "_");
     let name = name.replace("\\,", "_").replace("\\+", "_");
     let is_attribute = |part: &str| {
         part.split_once('=').is_some_and(|(key, value)| {
             let is_number =
                 key.contains('.') && key.chars().all(|c| c == '.' || c.is_ascii_digit());
-            (is_number || is_keyword(key)) && !value.starts_with('"')
+            (is_number || is_rfc2253_keyword(key)) && !value.starts_with('"')
         })
     };
     name.contains("CN=") && !name.split([',', '+']).all(is_attribute)
@@ -107,7 +108,7 @@ fn is_non_java_subject(name: &str) -> bool {
 
 /// Describes the likely typo in an unquoted name, if any. Deny rules are checked more strictly,
 /// because a typo there leaves access open.
-fn likely_typo(name: &str, is_denied: bool) -> Option<&'static str> {
+fn describe_likely_typo(name: &str, is_denied: bool) -> Option<&'static str> {
     let is_invisible = |c| {
         matches!(
             c,
@@ -115,7 +116,7 @@ fn likely_typo(name: &str, is_denied: bool) -> Option<&'static str> {
         )
     };
     let is_quote = |c| {
-        QUOTES
+        QUOTE_PAIRS
             .iter()
             .any(|(open, close)| [*open, *close].contains(&c))
     };
@@ -139,15 +140,15 @@ fn likely_typo(name: &str, is_denied: bool) -> Option<&'static str> {
         "has extra text after the name. A comment begins with a space and #"
     } else if name.starts_with('/') && is_subject {
         "is a subject in OpenSSL's format. Write /O=b/CN=a as CN=a,O=b"
-    } else if is_spaced_subject(name) {
+    } else if is_subject_with_extra_spaces(name) {
         "has spaces that a certificate's subject name would not have. Write it as CN=a,O=b"
-    } else if is_denied && has_more_words(name) {
+    } else if is_denied && has_stray_words(name) {
         "has several words. Write one ACL for each user, and begin a comment with a space and #"
     } else if is_denied && name.ends_with(['\'', '’']) {
         "has an unmatched quote"
-    } else if is_denied && has_wrong_case(name) {
+    } else if is_denied && has_miscased_keyword(name) {
         "has the wrong case. Write CN=a,O=b, or ANONYMOUS"
-    } else if is_denied && is_non_java_subject(name) {
+    } else if is_denied && is_noncanonical_subject(name) {
         "is not a subject in Java's format. Leave out subject=, and write a comma in a value as \
          \\, and emailAddress as 1.2.840.113549.1.9.1=#HEX. The node logs the name of each denied \
          user"
@@ -162,11 +163,11 @@ fn likely_typo(name: &str, is_denied: bool) -> Option<&'static str> {
 /// Fails if the text is malformed or probably a typo.
 pub(crate) fn parse_principal(text: &str, is_denied: bool) -> Result<String, String> {
     let named = strip_user_prefix(text);
-    let name = match (named.and_then(quoted), quoted(text)) {
+    let name = match (named.and_then(strip_quotes), strip_quotes(text)) {
         (Some(name), _) => name,
         (None, Some(whole)) => strip_user_prefix(whole).unwrap_or(whole),
         (None, None) => {
-            let whole = without_comment(text);
+            let whole = strip_comment(text);
             let name = strip_user_prefix(whole).unwrap_or(whole);
             let kind = whole.split_once(':').filter(|_| named.is_none());
             if kind.is_some_and(|(kind, _)| kind.chars().all(char::is_alphabetic)) {
@@ -174,7 +175,7 @@ pub(crate) fn parse_principal(text: &str, is_denied: bool) -> Result<String, Str
                     "{whole:?} is not User:NAME. User is the only supported principal type"
                 ));
             }
-            if let Some(slip) = likely_typo(name, is_denied) {
+            if let Some(slip) = describe_likely_typo(name, is_denied) {
                 return Err(format!(
                     "{whole:?} {slip}. If the name is correct, write it as User:\"NAME\""
                 ));

@@ -5,12 +5,12 @@
 //! through a bounded queue and are acknowledged after they are written and loaded.
 
 use super::change::Change;
-use super::guard::{Guard, QueuedChange};
+use super::guard::{Guard, QueuedFileChange};
 use super::logged::drift::DriftDetector;
-use super::rewrite::{apply_change, rewrite};
-use super::state::State;
+use super::rewrite::{apply_change, rewrite_file};
+use super::state::LoadedSecurityConfig;
 use crate::SecurityError;
-use crate::tls::reload::{ReloadSchedule, WARN_DAYS};
+use crate::tls::reload::{EXPIRY_WARNING_DAYS, ReloadSchedule};
 use crate::tls::stores::now_s;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,19 +18,19 @@ use std::time::Duration;
 
 /// The longest time that the reloader thread waits per iteration. This bounds how late it handles
 /// SIGHUP or records that a required security file is missing.
-const ITERATION_WAIT: Duration = Duration::from_millis(200);
+const ITERATION_WAIT_MAX: Duration = Duration::from_millis(200);
 
 /// The number of idle iterations between polls of the files.
-const POLL_ITERATIONS: u32 = 10;
+const ITERATIONS_PER_FILE_POLL: u32 = 10;
 
 /// The capacity of the change queue.
-const CHANGES_MAX: usize = 64;
+const QUEUED_CHANGES_MAX: usize = 64;
 
 /// A handle that receives the result of a file change once it is written and in effect.
 #[doc(hidden)]
-pub struct Written(Mutex<Receiver<Result<(), SecurityError>>>);
+pub struct PendingFileWrite(Mutex<Receiver<Result<(), SecurityError>>>);
 
-impl Written {
+impl PendingFileWrite {
     pub(super) fn new(result: Receiver<Result<(), SecurityError>>) -> Self {
         Self(result.into())
     }
@@ -49,27 +49,30 @@ impl Written {
 
 /// Reloads modified security files and writes requested changes to them.
 pub struct Reloader {
-    guard: Arc<Guard>,
-    changes: Receiver<QueuedChange>,
+    node_security: Arc<Guard>,
+    file_change_receiver: Receiver<QueuedFileChange>,
     schedule: ReloadSchedule,
     /// The errors of the previous load, kept to avoid logging them repeatedly.
     previous_errors: Vec<String>,
-    drift: DriftDetector,
+    drift_detector: DriftDetector,
     idle_iterations: u32,
 }
 
 impl Reloader {
-    /// Creates a reloader and registers its change queue with `guard`.
+    /// Creates a reloader and registers its change queue with `node_security`.
     #[must_use]
-    pub fn new(guard: Arc<Guard>) -> Self {
-        let (sender, changes) = sync_channel(CHANGES_MAX);
-        *guard.changes.lock().unwrap_or_else(PoisonError::into_inner) = Some(sender);
+    pub fn new(node_security: Arc<Guard>) -> Self {
+        let (sender, file_change_receiver) = sync_channel(QUEUED_CHANGES_MAX);
+        *node_security
+            .file_change_sender
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = Some(sender);
         Self {
-            guard,
-            changes,
+            node_security,
+            file_change_receiver,
             schedule: ReloadSchedule::default(),
             previous_errors: Vec::new(),
-            drift: DriftDetector::default(),
+            drift_detector: DriftDetector::default(),
             idle_iterations: 0,
         }
     }
@@ -77,47 +80,51 @@ impl Reloader {
     /// Runs one iteration: waits briefly for a requested change, and polls the files when due.
     /// `must_load` returns `true` to force a reload.
     pub fn turn(&mut self, must_load: impl Fn() -> bool) {
-        match self.changes.recv_timeout(ITERATION_WAIT) {
+        match self.file_change_receiver.recv_timeout(ITERATION_WAIT_MAX) {
             Ok((change, written)) => {
-                let result = self.write(&change);
+                let result = self.write_file_change(&change);
                 if let Err(error) = &result {
                     tracing::error!(%error, "cannot write a change to users or ACLs");
                 }
-                self.load(true);
+                self.reload_files(true);
                 let _ = written.send(result);
             }
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {
                 let must_load = must_load();
                 self.idle_iterations += 1;
                 if must_load
-                    || self.idle_iterations == POLL_ITERATIONS
-                    || self.drift.is_due(&self.guard)
+                    || self.idle_iterations == ITERATIONS_PER_FILE_POLL
+                    || self.drift_detector.needs_marker_write(&self.node_security)
                 {
                     self.idle_iterations = 0;
-                    self.poll(must_load);
+                    self.poll_files(must_load);
                 }
             }
         }
-        if self.guard.is_locked() {
-            self.guard.note_files();
+        if self.node_security.is_locked_out() {
+            self.node_security.persist_required_files();
         }
-        self.warn_of_expiry();
+        self.warn_of_certificate_expiry();
     }
 
     /// Polls the files, and reloads changed ones once they are stable, since a write may be in
     /// progress.
-    fn poll(&mut self, must_load: bool) {
-        let has_changed = self.schedule.has_changed(&self.guard.state().files) || must_load;
+    fn poll_files(&mut self, must_load: bool) {
+        let has_changed = self
+            .schedule
+            .poll_for_file_changes(&self.node_security.loaded_config().file_snapshot)
+            || must_load;
         if has_changed || self.schedule.is_retry_due() {
-            self.load(has_changed);
+            self.reload_files(has_changed);
         }
-        self.guard.set_notice(self.drift.poll(&self.guard));
+        self.node_security
+            .set_file_drift_warning(self.drift_detector.poll(&self.node_security));
     }
 
-    fn load(&mut self, has_changed: bool) {
-        let faults = self.guard.reload();
+    fn reload_files(&mut self, has_changed: bool) {
+        let faults = self.node_security.reload();
         let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
-        self.schedule.on_loaded(faults.is_empty());
+        self.schedule.record_reload_result(faults.is_empty());
         if !has_changed && faults == self.previous_errors {
             return;
         }
@@ -128,48 +135,53 @@ impl Reloader {
                  effect"
             );
         }
-        if let Some(reason) = self.guard.lock_reason() {
+        if let Some(reason) = self.node_security.lockout_reason() {
             tracing::error!("{reason}");
         }
-        let state = self.guard.state();
-        let is_switched = self.guard.is_switched();
+        let state = self.node_security.loaded_config();
+        let is_switched = self.node_security.is_migrated_to_log();
         if !is_switched {
-            state.warn_of_open_cluster();
+            state.warn_if_cluster_unprotected();
         }
         match faults.is_empty() {
             _ if is_switched => tracing::info!(
                 "loaded certificates, and the entries of nodes and super users. All other users \
                  and ACLs come from the log"
             ),
-            true => tracing::info!("loaded certificates, users and rules: {}", summary(&state)),
-            false => tracing::info!("in use now: {}", summary(&state)),
+            true => tracing::info!(
+                "loaded certificates, users and rules: {}",
+                describe_loaded_config(&state)
+            ),
+            false => tracing::info!("in use now: {}", describe_loaded_config(&state)),
         }
         self.previous_errors = faults;
     }
 
-    fn write(&self, change: &Change) -> Result<(), SecurityError> {
-        let settings = &self.guard.settings;
-        let must_exist = change.is_in(self.guard.loaded_files());
+    fn write_file_change(&self, change: &Change) -> Result<(), SecurityError> {
+        let settings = &self.node_security.settings;
+        let must_exist = change.affects_files(self.node_security.ever_loaded_files());
         match (change, &settings.rules_file) {
-            (Change::Users(changes), _) => rewrite(&settings.users_file, must_exist, |text| {
-                (changes.iter()).try_for_each(|change| self.guard.check_user_change(change))?;
+            (Change::Users(changes), _) => rewrite_file(&settings.users_file, must_exist, |text| {
+                (changes.iter()).try_for_each(|change| {
+                    self.node_security.check_change_keeps_peer_logins(change)
+                })?;
                 apply_change(text, change)
             }),
-            (Change::Rules(..), Some(path)) => rewrite(path, must_exist, |text| {
+            (Change::Rules(..), Some(path)) => rewrite_file(path, must_exist, |text| {
                 let new = apply_change(text, change)?;
-                self.guard.check_rules(&new)?;
+                self.node_security.validate_acl_file(&new)?;
                 Ok(new)
             }),
             (Change::Rules(..), None) => Ok(()),
         }
     }
 
-    fn warn_of_expiry(&mut self) {
-        if !self.schedule.take_warning_turn() {
+    fn warn_of_certificate_expiry(&mut self) {
+        if !self.schedule.poll_expiry_warning_due() {
             return;
         }
-        for (listener, days) in self.guard.days_left(now_s() * 1000) {
-            if days < WARN_DAYS {
+        for (listener, days) in self.node_security.days_left(now_s() * 1000) {
+            if days < EXPIRY_WARNING_DAYS {
                 tracing::warn!(
                     listener,
                     days,
@@ -178,14 +190,19 @@ impl Reloader {
                 );
             }
         }
-        for warning in self.guard.state().listeners.expiry_warnings() {
+        for warning in self
+            .node_security
+            .loaded_config()
+            .listeners
+            .expiry_warnings()
+        {
             tracing::warn!("{warning}");
         }
     }
 }
 
-fn summary(state: &State) -> String {
-    let certificates = state.listeners.expiries.len();
+fn describe_loaded_config(state: &LoadedSecurityConfig) -> String {
+    let certificates = state.listeners.certificate_expiries.len();
     let users = state.users().iter().count();
     let rules = state.rules().map_or(0, |rules| rules.rules.len());
     format!("{certificates} listeners with certificates, {users} users, {rules} rules")

@@ -1,19 +1,19 @@
 //! Keeps restored records inaccessible until their ACL rules are back in place.
 
-use super::logged::backups::SavedAccess;
-use super::logged::marker::MARKER_NAME;
-use super::protection::Protection;
-use super::rewrite::replace;
-use super::unswitched::missing::{FileSet, LOADED_NAME};
+use super::logged::backups::BackupAccessSummary;
+use super::logged::marker::MIGRATION_MARKER_FILE_NAME;
+use super::protection::AccessControlLevel;
+use super::rewrite::replace_file_atomically;
+use super::unswitched::missing::{REQUIRED_FILES_MARKER_NAME, SecurityFileSet};
 use crate::SecurityError;
 use crate::settings::NodeSettings;
 use std::path::Path;
 use std::{fs, io};
 
 /// The marker file that exists between a restore and the first start. It holds the flags of the
-/// backup's [`Protection`] as a decimal number, or is empty if there are none. Release 0.4.0 wrote
-/// the word `rules` instead.
-const RESTORED_NAME: &str = "quorate-restored";
+/// backup's [`AccessControlLevel`] as a decimal number, or is empty if there are none. Release
+/// 0.4.0 wrote the word `rules` instead.
+const RESTORE_MARKER_FILE_NAME: &str = "quorate-restored";
 
 /// Makes a restored node refuse clients until it has an ACL file, which backups do not contain.
 ///
@@ -23,34 +23,38 @@ const RESTORED_NAME: &str = "quorate-restored";
 /// # Errors
 /// Fails if the directory cannot be written.
 #[doc(hidden)]
-pub fn demand_rules<'a>(settings: &'a NodeSettings, dir: &Path) -> io::Result<Option<&'a Path>> {
+pub fn require_acl_file<'a>(
+    settings: &'a NodeSettings,
+    dir: &Path,
+) -> io::Result<Option<&'a Path>> {
     let file = settings.rules_file.as_deref();
     let Some(file) = file.filter(|_| settings.allows_without_rule) else {
         return Ok(None);
     };
-    let files = FileSet {
-        rules: true,
-        ..FileSet::loaded_in(dir)
+    let files = SecurityFileSet {
+        has_acl_file: true,
+        ..SecurityFileSet::read_from_data_dir(dir)
     };
-    replace(&dir.join(LOADED_NAME), &files.lines()).map(|()| Some(file))
+    replace_file_atomically(&dir.join(REQUIRED_FILES_MARKER_NAME), &files.to_file_text())
+        .map(|()| Some(file))
 }
 
 /// Records in `dir` that a backup was just restored.
 ///
-/// The node then repeats [`demand_rules`] at its first start, because it may start with other
+/// The node then repeats [`require_acl_file`] at its first start, because it may start with other
 /// security settings than the restore command had.
 ///
 /// # Errors
 /// Fails if the directory cannot be written.
 #[doc(hidden)]
-pub fn note_restore(dir: &Path, saved: &SavedAccess) -> io::Result<()> {
-    let mut needed = Protection::from_flags(saved.protection);
-    needed.has_authorizer |= saved.is_guarded;
-    let text = match needed.flags() {
+pub fn write_restore_marker(dir: &Path, saved: &BackupAccessSummary) -> io::Result<()> {
+    let mut needed = AccessControlLevel::from_flags(saved.access_control_flags);
+    needed.has_authorizer |= saved.had_acls_or_authorizer;
+    let text = match needed.to_flags() {
         0 => String::new(),
         flags => format!("{flags}\n"),
     };
-    replace(&dir.join(RESTORED_NAME), &text)
+    replace_file_atomically(&dir.join(RESTORE_MARKER_FILE_NAME), &text)
 }
 
 /// Records the protection that the records of a backup need. Call this before they are copied to
@@ -59,13 +63,20 @@ pub fn note_restore(dir: &Path, saved: &SavedAccess) -> io::Result<()> {
 /// # Errors
 /// Fails if the directory cannot be written.
 #[doc(hidden)]
-pub fn prepare_restore(settings: &NodeSettings, dir: &Path, saved: &SavedAccess) -> io::Result<()> {
-    note_restore(dir, saved)?;
-    demand_rules(settings, dir)?;
-    Protection::record(settings, dir)?;
+pub fn prepare_restore(
+    settings: &NodeSettings,
+    dir: &Path,
+    saved: &BackupAccessSummary,
+) -> io::Result<()> {
+    write_restore_marker(dir, saved)?;
+    require_acl_file(settings, dir)?;
+    AccessControlLevel::persist_from_settings(settings, dir)?;
     // The node then takes its own right from the restored log, and needs no ACL file.
-    if saved.is_in_log && !saved.is_withheld && !dir.join(MARKER_NAME).exists() {
-        replace(&dir.join(MARKER_NAME), "")?;
+    if saved.is_stored_in_log
+        && !saved.is_omitted_from_backup
+        && !dir.join(MIGRATION_MARKER_FILE_NAME).exists()
+    {
+        replace_file_atomically(&dir.join(MIGRATION_MARKER_FILE_NAME), "")?;
     }
     Ok(())
 }
@@ -75,39 +86,46 @@ pub fn prepare_restore(settings: &NodeSettings, dir: &Path, saved: &SavedAccess)
 /// # Errors
 /// Fails if the directory cannot be written.
 #[doc(hidden)]
-pub fn forget_restore(dir: &Path) -> io::Result<()> {
-    let markers = [RESTORED_NAME, MARKER_NAME, LOADED_NAME].map(|name| dir.join(name));
+pub fn remove_restore_markers(dir: &Path) -> io::Result<()> {
+    let markers = [
+        RESTORE_MARKER_FILE_NAME,
+        MIGRATION_MARKER_FILE_NAME,
+        REQUIRED_FILES_MARKER_NAME,
+    ]
+    .map(|name| dir.join(name));
     markers
         .iter()
         .filter(|path| path.exists())
         .try_for_each(fs::remove_file)
 }
 
-/// Runs the checks deferred by [`note_restore`], if this is the first start after a restore.
+/// Runs the checks deferred by [`write_restore_marker`], if this is the first start after a
+/// restore.
 pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> Result<(), SecurityError> {
-    let note = dir.join(RESTORED_NAME);
+    let note = dir.join(RESTORE_MARKER_FILE_NAME);
     if note.symlink_metadata().is_err() {
         return Ok(());
     }
-    let rules = Protection {
+    let rules = AccessControlLevel {
         has_authorizer: true,
-        ..Protection::default()
+        ..AccessControlLevel::default()
     };
     let needed = match fs::read_to_string(&note).as_deref().map(str::trim) {
-        Ok("") => Protection::default(),
+        Ok("") => AccessControlLevel::default(),
         Ok("rules") => rules,
         // An unreadable note demands every protection.
-        text => Protection::from_flags(text.unwrap_or_default().parse().unwrap_or(u8::MAX)),
+        text => AccessControlLevel::from_flags(text.unwrap_or_default().parse().unwrap_or(u8::MAX)),
     };
-    needed.check(settings, "the quorum of the restored backup had")?;
+    needed.check_enforceable(settings, "the quorum of the restored backup had")?;
     let file = dir.join("acls.txt");
     if file.symlink_metadata().is_ok() {
-        rules.check(settings, &format!("{} has", file.display()))?;
+        rules.check_enforceable(settings, &format!("{} has", file.display()))?;
     }
     // The lasting record must exist before the note is removed.
-    Protection::recorded(settings, dir).check(settings, "the backup was restored with")?;
-    let finished = Protection::record(settings, dir)
-        .and_then(|()| demand_rules(settings, dir))
+    AccessControlLevel::load_persisted(settings, dir)
+        .check_enforceable(settings, "the backup was restored with")?;
+    let finished = AccessControlLevel::persist_from_settings(settings, dir)
+        .and_then(|()| require_acl_file(settings, dir))
         .and_then(|_| fs::remove_file(note));
     finished.map_err(|error| {
         let dir = dir.display();

@@ -2,11 +2,11 @@
 //! processes.
 
 use super::change::Change;
-use super::logged::marker::check_file_is_in_effect;
-use super::unswitched::missing::FileSet;
+use super::logged::marker::check_file_change_has_effect;
+use super::unswitched::missing::SecurityFileSet;
 use crate::SecurityError;
-use crate::login::users::{UserChange, Users, changed_users, timestamp_comments};
-use crate::node::rules::{changed_rules, parse_rules};
+use crate::login::users::{UserChange, Users, apply_user_changes, format_timestamp_comments};
+use crate::node::rules::{apply_rule_changes, parse_rules};
 use crate::tls::stores::now_ms;
 use quorate_properties::text_of;
 use quorate_storage::{FileDisk, replace_file};
@@ -17,25 +17,28 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The maximum number of attempts to lock the directory.
-const LOCK_TRIES: usize = 2_000;
-const LOCK_PAUSE: Duration = Duration::from_millis(5);
+const LOCK_ATTEMPTS_MAX: usize = 2_000;
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Applies `change` to a file's text and validates the result.
 pub(super) fn apply_change(text: &str, change: &Change) -> Result<String, SecurityError> {
     match change {
         Change::Users(changes) => {
-            let new = changed_users(text, changes);
+            let new = apply_user_changes(text, changes);
             Users::parse(&new).map(|_| new)
         }
         Change::Rules(added, removed) => {
-            let new = changed_rules(text, added, removed);
+            let new = apply_rule_changes(text, added, removed);
             parse_rules(&new).map(|_| new)
         }
     }
 }
 
 /// Returns the first user or rule that `change` removes but `text` does not contain.
-fn unknown_entry(text: &str, change: &Change) -> Result<Option<String>, SecurityError> {
+fn find_removal_of_missing_entry(
+    text: &str,
+    change: &Change,
+) -> Result<Option<String>, SecurityError> {
     Ok(match change {
         Change::Users(changes) => {
             let users = Users::parse(text)?;
@@ -62,22 +65,24 @@ fn unknown_entry(text: &str, change: &Change) -> Result<Option<String>, Security
 /// previously loaded file is missing, or if the node would ignore the change because its log holds
 /// the users and rules.
 pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
-    check_file_is_in_effect(directory_of(path), change)
+    check_file_change_has_effect(parent_directory(path), change)
         .map_err(|error| error.at(path.display()))?;
-    let loaded = FileSet::loaded_in(directory_of(path));
+    let loaded = SecurityFileSet::read_from_data_dir(parent_directory(path));
     // A node compares this time with that of the user's last change in the log.
     let times = match change {
-        Change::Users(changes) => timestamp_comments(changes, now_ms()),
+        Change::Users(changes) => format_timestamp_comments(changes, now_ms()),
         Change::Rules(..) => String::new(),
     };
-    rewrite(path, change.is_in(loaded), |text| {
-        match unknown_entry(text, change)? {
+    rewrite_file(
+        path,
+        change.affects_files(loaded),
+        |text| match find_removal_of_missing_entry(text, change)? {
             Some(entry) => Err(SecurityError::new(format!(
                 "it has no {entry}, so nothing was changed"
             ))),
             None => Ok(apply_change(text, change)? + &times),
-        }
-    })
+        },
+    )
 }
 
 /// Writes `text` to a users or ACL file, creating it if needed. Returns whether the file changed.
@@ -85,9 +90,13 @@ pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
 /// # Errors
 /// Fails on an I/O error, or if the file has other contents and `may_replace` is not set.
 #[doc(hidden)]
-pub fn install_file(path: &Path, text: &str, may_replace: bool) -> Result<bool, SecurityError> {
+pub fn install_security_file(
+    path: &Path,
+    text: &str,
+    may_replace: bool,
+) -> Result<bool, SecurityError> {
     let mut is_new = !path.exists();
-    rewrite(path, false, |old| {
+    rewrite_file(path, false, |old| {
         is_new |= old != text;
         if may_replace || old.is_empty() || old == text {
             Ok(text.to_owned())
@@ -101,7 +110,7 @@ pub fn install_file(path: &Path, text: &str, may_replace: bool) -> Result<bool, 
 }
 
 /// Atomically and durably replaces a file's text with the result of `change`.
-pub(super) fn rewrite(
+pub(super) fn rewrite_file(
     path: &Path,
     must_exist: bool,
     change: impl FnOnce(&str) -> Result<String, SecurityError>,
@@ -109,7 +118,7 @@ pub(super) fn rewrite(
     // Follow symlinks, so that the target is replaced rather than the link.
     let place = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let failed = |error: io::Error| SecurityError::new(error.to_string());
-    let rewritten = lock(directory_of(&place))
+    let rewritten = lock_directory(parent_directory(&place))
         .map_err(failed)
         .and_then(|_lock| {
             let text = match fs::read(&place) {
@@ -124,24 +133,24 @@ pub(super) fn rewrite(
                 }
                 Err(_) => String::new(),
             };
-            replace(&place, &change(&text)?).map_err(failed)
+            replace_file_atomically(&place, &change(&text)?).map_err(failed)
         });
     rewritten.map_err(|error| error.at(path.display()))
 }
 
-fn directory_of(path: &Path) -> &Path {
+fn parent_directory(path: &Path) -> &Path {
     let parent = path.parent().filter(|one| !one.as_os_str().is_empty());
     parent.unwrap_or(Path::new("."))
 }
 
 /// Locks a directory. Locking the file would not work, because each update replaces it.
 #[allow(clippy::disallowed_methods)] // a command, or the reloader's own thread
-fn lock(folder: &Path) -> io::Result<File> {
+fn lock_directory(folder: &Path) -> io::Result<File> {
     let opened = File::open(folder)?;
-    for _ in 0..LOCK_TRIES {
+    for _ in 0..LOCK_ATTEMPTS_MAX {
         match opened.try_lock() {
             Ok(()) => return Ok(opened),
-            Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_PAUSE),
+            Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_RETRY_INTERVAL),
             Err(TryLockError::Error(error)) => return Err(error),
         }
     }
@@ -153,7 +162,7 @@ fn lock(folder: &Path) -> io::Result<File> {
 
 /// Atomically replaces a file, keeping its mode and, if possible, its owner. A new file gets
 /// mode 0600.
-pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
+pub(super) fn replace_file_atomically(path: &Path, text: &str) -> io::Result<()> {
     let rights = match fs::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         rights => Some(rights?),
@@ -168,7 +177,7 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
             file.set_permissions(fs::Permissions::from_mode(rights.mode()))?;
         }
         // A new file belongs to the owner of its folder. Only root may give a file away.
-        let owner = rights.map_or_else(|| fs::metadata(directory_of(path)), Ok)?;
+        let owner = rights.map_or_else(|| fs::metadata(parent_directory(path)), Ok)?;
         let _ = fchown(&file, None, Some(owner.gid()));
         let _ = fchown(&file, Some(owner.uid()), None);
         file.sync_all()

@@ -1,7 +1,10 @@
 //! A borrowed ACL rule in Kafka protocol terms, so that filters and listings work alike on files,
 //! requests and the log.
 
-use super::change::{ALLOW, CLUSTER, CLUSTER_NAME, DENY, LITERAL, PREFIXED, TOPIC};
+use super::change::{
+    CLUSTER_RESOURCE_NAME, PATTERN_TYPE_LITERAL, PATTERN_TYPE_PREFIXED, PERMISSION_TYPE_ALLOW,
+    PERMISSION_TYPE_DENY, RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_TOPIC,
+};
 use super::principal::format_principal;
 use super::rules::{Pattern, Rule, applies_to_host};
 use quorate_wire::ApiResponse;
@@ -16,36 +19,42 @@ use std::fmt;
 use std::net::IpAddr;
 
 /// Kafka's ACL resource type for consumer groups. ACL files do not support it.
-pub(super) const GROUP: i8 = 3;
+pub(super) const RESOURCE_TYPE_GROUP: i8 = 3;
 
 /// The wildcard code in an ACL filter.
-const ANY: i8 = 1;
+const FILTER_CODE_ANY: i8 = 1;
 /// The filter pattern type that selects every literal, wildcard or prefix rule matching a name.
-const MATCH: i8 = 2;
+const PATTERN_TYPE_MATCH: i8 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct RuleRef<'a> {
+pub(super) struct AclRuleRef<'a> {
     pub principal: &'a str,
-    pub resource: i8,
-    pub pattern: i8,
-    pub name: &'a str,
+    pub resource_type: i8,
+    pub pattern_type: i8,
+    pub resource_name: &'a str,
     pub is_deny: bool,
     pub operation: Operation,
     pub host: Option<IpAddr>,
 }
 
-impl<'a> From<&'a Rule> for RuleRef<'a> {
+impl<'a> From<&'a Rule> for AclRuleRef<'a> {
     fn from(rule: &'a Rule) -> Self {
-        let (resource, name, pattern) = match &rule.pattern {
-            Pattern::Cluster => (CLUSTER, CLUSTER_NAME, LITERAL),
-            Pattern::Topic(name) => (TOPIC, name.as_str(), LITERAL),
-            Pattern::Prefix(prefix) => (TOPIC, prefix.as_str(), PREFIXED),
+        let (resource_type, resource_name, pattern_type) = match &rule.pattern {
+            Pattern::Cluster => (
+                RESOURCE_TYPE_CLUSTER,
+                CLUSTER_RESOURCE_NAME,
+                PATTERN_TYPE_LITERAL,
+            ),
+            Pattern::Topic(name) => (RESOURCE_TYPE_TOPIC, name.as_str(), PATTERN_TYPE_LITERAL),
+            Pattern::Prefix(prefix) => {
+                (RESOURCE_TYPE_TOPIC, prefix.as_str(), PATTERN_TYPE_PREFIXED)
+            }
         };
         Self {
             principal: &rule.principal,
-            resource,
-            pattern,
-            name,
+            resource_type,
+            pattern_type,
+            resource_name,
             is_deny: rule.is_deny,
             operation: rule.operation,
             host: rule.host,
@@ -54,18 +63,18 @@ impl<'a> From<&'a Rule> for RuleRef<'a> {
 }
 
 /// Formats the rule in ACL file syntax.
-impl fmt::Display for RuleRef<'_> {
+impl fmt::Display for AclRuleRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let word = if self.is_deny { "deny" } else { "allow" };
-        let kind = match self.resource {
-            CLUSTER => "cluster",
-            GROUP => "group",
+        let kind = match self.resource_type {
+            RESOURCE_TYPE_CLUSTER => "cluster",
+            RESOURCE_TYPE_GROUP => "group",
             _ => "topic",
         };
         write!(f, "{word} {} {kind}", self.operation.name())?;
-        match (self.pattern, self.name) {
-            (PREFIXED, prefix) => write!(f, ":{prefix}*")?,
-            (_, name) if name == "*" || self.resource == CLUSTER => {}
+        match (self.pattern_type, self.resource_name) {
+            (PATTERN_TYPE_PREFIXED, prefix) => write!(f, ":{prefix}*")?,
+            (_, name) if name == "*" || self.resource_type == RESOURCE_TYPE_CLUSTER => {}
             (_, name) => write!(f, ":{name}")?,
         }
         let principal = format_principal(self.principal, self.is_deny);
@@ -74,53 +83,61 @@ impl fmt::Display for RuleRef<'_> {
     }
 }
 
-impl<'a> RuleRef<'a> {
+impl<'a> AclRuleRef<'a> {
     /// Converts a protocol ACL entry, or returns `None` if it is invalid or unsupported.
     pub(super) fn from_wire(wire: &'a AclCreation) -> Option<Self> {
-        let is_known = [CLUSTER, TOPIC, GROUP].contains(&wire.resource_type)
-            && [LITERAL, PREFIXED].contains(&wire.resource_pattern_type)
-            && [ALLOW, DENY].contains(&wire.permission_type);
-        let name = &*wire.resource_name;
-        let pattern = wire.resource_pattern_type;
-        let is_named = wire.resource_type != CLUSTER || (name, pattern) == (CLUSTER_NAME, LITERAL);
+        let is_known = [
+            RESOURCE_TYPE_CLUSTER,
+            RESOURCE_TYPE_TOPIC,
+            RESOURCE_TYPE_GROUP,
+        ]
+        .contains(&wire.resource_type)
+            && [PATTERN_TYPE_LITERAL, PATTERN_TYPE_PREFIXED].contains(&wire.resource_pattern_type)
+            && [PERMISSION_TYPE_ALLOW, PERMISSION_TYPE_DENY].contains(&wire.permission_type);
+        let resource_name = &*wire.resource_name;
+        let pattern_type = wire.resource_pattern_type;
+        let is_named = wire.resource_type != RESOURCE_TYPE_CLUSTER
+            || (resource_name, pattern_type) == (CLUSTER_RESOURCE_NAME, PATTERN_TYPE_LITERAL);
         (is_known && is_named).then_some(Self {
             principal: &wire.principal,
-            resource: wire.resource_type,
-            pattern,
-            name,
-            is_deny: wire.permission_type == DENY,
+            resource_type: wire.resource_type,
+            pattern_type,
+            resource_name,
+            is_deny: wire.permission_type == PERMISSION_TYPE_DENY,
             operation: Operation::of_code(wire.operation)?,
             host: parse_host(&wire.host)?,
         })
     }
 
-    pub(super) fn covers(&self, resource: i8, name: &str) -> bool {
-        self.resource == resource
-            && match self.pattern {
-                PREFIXED => name.starts_with(self.name),
-                _ => self.name == "*" || self.name == name,
+    pub(super) fn matches_resource(&self, resource: i8, name: &str) -> bool {
+        self.resource_type == resource
+            && match self.pattern_type {
+                PATTERN_TYPE_PREFIXED => name.starts_with(self.resource_name),
+                _ => self.resource_name == "*" || self.resource_name == name,
             }
     }
 
-    pub(super) fn is_for_host(&self, host: IpAddr) -> bool {
+    pub(super) fn applies_to_host(&self, host: IpAddr) -> bool {
         applies_to_host(self.host, self.is_deny, host)
     }
 
     /// Returns whether the rule explicitly names CLUSTER_ACTION on the cluster, the permission that
     /// nodes need.
-    pub(super) fn is_for_nodes(&self) -> bool {
-        self.resource == CLUSTER && self.operation == Operation::ClusterAction
+    pub(super) fn is_explicit_cluster_action(&self) -> bool {
+        self.resource_type == RESOURCE_TYPE_CLUSTER && self.operation == Operation::ClusterAction
     }
 
     /// Returns whether the rule allows or denies CLUSTER_ACTION. A rule for ALL can deny it but
     /// cannot allow it.
-    pub(super) fn covers_cluster_action(&self) -> bool {
-        self.is_for_nodes()
-            || self.resource == CLUSTER && self.is_deny && self.operation == Operation::All
+    pub(super) fn applies_to_cluster_action(&self) -> bool {
+        self.is_explicit_cluster_action()
+            || self.resource_type == RESOURCE_TYPE_CLUSTER
+                && self.is_deny
+                && self.operation == Operation::All
     }
 
     /// Spells the host as Java does, which is the only spelling that has an effect in Kafka.
-    fn host_text(&self) -> String {
+    fn format_host(&self) -> String {
         match self.host {
             None => "*".to_owned(),
             Some(IpAddr::V4(address)) => address.to_string(),
@@ -130,19 +147,23 @@ impl<'a> RuleRef<'a> {
         }
     }
 
-    fn permission(&self) -> i8 {
-        if self.is_deny { DENY } else { ALLOW }
+    fn permission_type(&self) -> i8 {
+        if self.is_deny {
+            PERMISSION_TYPE_DENY
+        } else {
+            PERMISSION_TYPE_ALLOW
+        }
     }
 
-    pub(super) fn deleted(&self) -> DeletedAcl {
+    pub(super) fn to_deleted_acl(&self) -> DeletedAcl {
         DeletedAcl {
-            resource_type: self.resource,
-            resource_name: self.name.to_owned(),
-            pattern_type: self.pattern,
+            resource_type: self.resource_type,
+            resource_name: self.resource_name.to_owned(),
+            pattern_type: self.pattern_type,
             principal: self.principal.to_owned(),
-            host: self.host_text(),
+            host: self.format_host(),
             operation: self.operation as i8,
-            permission_type: self.permission(),
+            permission_type: self.permission_type(),
             ..Default::default()
         }
     }
@@ -159,71 +180,71 @@ fn parse_host(text: &str) -> Option<Option<IpAddr>> {
 /// Formats a protocol ACL entry in ACL file syntax, including entries for consumer groups.
 #[doc(hidden)]
 #[must_use]
-pub fn rule_line(wire: &AclCreation) -> Option<String> {
-    RuleRef::from_wire(wire).map(|rule| rule.to_string())
+pub fn format_acl_line(wire: &AclCreation) -> Option<String> {
+    AclRuleRef::from_wire(wire).map(|rule| rule.to_string())
 }
 
 /// The ACL filter of a DescribeAcls or DeleteAcls request.
-pub(super) struct Filter<'a> {
-    resource: i8,
-    name: Option<&'a str>,
-    pattern: i8,
+pub(super) struct AclFilter<'a> {
+    resource_type: i8,
+    resource_name: Option<&'a str>,
+    pattern_type: i8,
     pub principal: Option<&'a str>,
     /// The host to match. `None` matches any rule, and `Some(None)` is an invalid host that matches
     /// none.
     host: Option<Option<Option<IpAddr>>>,
     operation: i8,
-    permission: i8,
+    permission_type: i8,
 }
 
-impl<'a> Filter<'a> {
-    pub(super) fn covers(&self, rule: &RuleRef<'_>) -> bool {
-        let is = |asked: i8, own: i8| asked == ANY || asked == own;
-        let is_name = match (self.name, self.pattern) {
-            (Some(name), MATCH) => rule.covers(rule.resource, name),
+impl<'a> AclFilter<'a> {
+    pub(super) fn matches_rule(&self, rule: &AclRuleRef<'_>) -> bool {
+        let is = |asked: i8, own: i8| asked == FILTER_CODE_ANY || asked == own;
+        let is_name = match (self.resource_name, self.pattern_type) {
+            (Some(name), PATTERN_TYPE_MATCH) => rule.matches_resource(rule.resource_type, name),
             (name, pattern) => {
-                name.is_none_or(|name| name == rule.name)
-                    && (pattern == MATCH || is(pattern, rule.pattern))
+                name.is_none_or(|name| name == rule.resource_name)
+                    && (pattern == PATTERN_TYPE_MATCH || is(pattern, rule.pattern_type))
             }
         };
         is_name
-            && is(self.resource, rule.resource)
+            && is(self.resource_type, rule.resource_type)
             && self.principal.is_none_or(|name| name == rule.principal)
             && self.host.is_none_or(|host| host == Some(rule.host))
             && is(self.operation, rule.operation as i8)
-            && is(self.permission, rule.permission())
+            && is(self.permission_type, rule.permission_type())
     }
 
     /// Returns the single rule that the filter can match, if all its fields are specified.
-    pub(super) fn exact(&self) -> Option<RuleRef<'a>> {
-        let is_closed = self.resource != ANY
-            && [LITERAL, PREFIXED].contains(&self.pattern)
-            && [ALLOW, DENY].contains(&self.permission);
-        is_closed.then_some(RuleRef {
+    pub(super) fn as_exact_rule(&self) -> Option<AclRuleRef<'a>> {
+        let is_closed = self.resource_type != FILTER_CODE_ANY
+            && [PATTERN_TYPE_LITERAL, PATTERN_TYPE_PREFIXED].contains(&self.pattern_type)
+            && [PERMISSION_TYPE_ALLOW, PERMISSION_TYPE_DENY].contains(&self.permission_type);
+        is_closed.then_some(AclRuleRef {
             principal: self.principal?,
-            resource: self.resource,
-            pattern: self.pattern,
-            name: self.name?,
-            is_deny: self.permission == DENY,
+            resource_type: self.resource_type,
+            pattern_type: self.pattern_type,
+            resource_name: self.resource_name?,
+            is_deny: self.permission_type == PERMISSION_TYPE_DENY,
             operation: Operation::of_code(self.operation)?,
             host: self.host??,
         })
     }
 }
 
-/// Implements the conversion to [`Filter`] for request types that share the filter fields.
+/// Implements the conversion to [`AclFilter`] for request types that share the filter fields.
 macro_rules! filter_of {
     ($($request:ty),*) => {$(
-        impl<'a> From<&'a $request> for Filter<'a> {
+        impl<'a> From<&'a $request> for AclFilter<'a> {
             fn from(request: &'a $request) -> Self {
                 Self {
-                    resource: request.resource_type_filter,
-                    name: request.resource_name_filter.as_deref(),
-                    pattern: request.pattern_type_filter,
+                    resource_type: request.resource_type_filter,
+                    resource_name: request.resource_name_filter.as_deref(),
+                    pattern_type: request.pattern_type_filter,
                     principal: request.principal_filter.as_deref(),
                     host: request.host_filter.as_deref().map(parse_host),
                     operation: request.operation,
-                    permission: request.permission_type,
+                    permission_type: request.permission_type,
                 }
             }
         }
@@ -233,25 +254,27 @@ macro_rules! filter_of {
 filter_of!(DescribeAclsRequest, DeleteAclsFilter);
 
 /// Builds a DescribeAcls response, grouping the rules by resource in order of first appearance.
-pub(super) fn describe<'a>(rules: impl Iterator<Item = RuleRef<'a>>) -> ApiResponse {
+pub(super) fn describe_acls_response<'a>(
+    rules: impl Iterator<Item = AclRuleRef<'a>>,
+) -> ApiResponse {
     let mut resources: Vec<DescribedAclResource> = Vec::new();
     let mut places = BTreeMap::new();
     for rule in rules {
-        let place = places.entry((rule.resource, rule.pattern, rule.name));
+        let place = places.entry((rule.resource_type, rule.pattern_type, rule.resource_name));
         let index = *place.or_insert_with(|| {
             resources.push(DescribedAclResource {
-                resource_type: rule.resource,
-                resource_name: rule.name.to_owned(),
-                pattern_type: rule.pattern,
+                resource_type: rule.resource_type,
+                resource_name: rule.resource_name.to_owned(),
+                pattern_type: rule.pattern_type,
                 acls: Vec::new(),
             });
             resources.len() - 1
         });
         resources[index].acls.push(DescribedAcl {
             principal: rule.principal.to_owned(),
-            host: rule.host_text(),
+            host: rule.format_host(),
             operation: rule.operation as i8,
-            permission_type: rule.permission(),
+            permission_type: rule.permission_type(),
         });
     }
     DescribeAclsResponse {

@@ -37,7 +37,7 @@ impl Pattern {
         }
     }
 
-    fn covers(&self, resource: Resource, topic: &str) -> bool {
+    fn matches_resource(&self, resource: Resource, topic: &str) -> bool {
         match self {
             Self::Cluster => resource == Resource::Cluster,
             Self::Topic(name) => resource == Resource::Topic && (name == "*" || name == topic),
@@ -84,8 +84,8 @@ impl fmt::Display for Rule {
 }
 
 impl Rule {
-    pub(super) fn is_for(&self, principal: &Principal, host: IpAddr) -> bool {
-        (self.principal == "User:*" || principal.is(&self.principal))
+    pub(super) fn applies_to_client(&self, principal: &Principal, host: IpAddr) -> bool {
+        (self.principal == "User:*" || principal.matches_name(&self.principal))
             && applies_to_host(self.host, self.is_deny, host)
     }
 }
@@ -105,19 +105,19 @@ pub(super) fn applies_to_host(named: Option<IpAddr>, is_deny: bool, client: IpAd
 }
 
 /// Splits off the next whitespace-terminated word.
-fn split_word(text: &str) -> Option<(&str, &str)> {
+fn split_first_word(text: &str) -> Option<(&str, &str)> {
     let text = text.trim_start();
     let end = text.find(char::is_whitespace)?;
     Some((&text[..end], text[end..].trim_start()))
 }
 
 /// Parses a line into one rule per operation.
-fn line(text: &str) -> Result<Vec<Rule>, String> {
+fn parse_rule_line(text: &str) -> Result<Vec<Rule>, String> {
     let form = || "it is not allow|deny OPERATION RESOURCE HOST User:NAME".to_owned();
-    let (permission, rest) = split_word(text).ok_or_else(form)?;
-    let (operations, rest) = split_word(rest).ok_or_else(form)?;
-    let (pattern, rest) = split_word(rest).ok_or_else(form)?;
-    let (host, principal) = split_word(rest).ok_or_else(form)?;
+    let (permission, rest) = split_first_word(text).ok_or_else(form)?;
+    let (operations, rest) = split_first_word(rest).ok_or_else(form)?;
+    let (pattern, rest) = split_first_word(rest).ok_or_else(form)?;
+    let (host, principal) = split_first_word(rest).ok_or_else(form)?;
     let is_deny = match permission.to_lowercase().as_str() {
         "allow" => false,
         "deny" => true,
@@ -140,7 +140,7 @@ fn line(text: &str) -> Result<Vec<Rule>, String> {
     let rule = |name: &str| {
         Ok(Rule {
             is_deny,
-            operation: Operation::find(name)
+            operation: Operation::from_name(name)
                 .ok_or_else(|| format!("{name:?} is not one of Kafka's operations"))?,
             pattern: pattern.clone(),
             host,
@@ -168,7 +168,7 @@ pub fn parse_rules(text: &str) -> Result<Vec<Rule>, SecurityError> {
         .zip(text.lines())
         .filter(|(_, text)| !is_comment(text))
     {
-        let found = line(text);
+        let found = parse_rule_line(text);
         rules.extend(found.map_err(|why| SecurityError::new(format!("line {number}: {why}")))?);
     }
     Ok(rules)
@@ -176,13 +176,13 @@ pub fn parse_rules(text: &str) -> Result<Vec<Rule>, SecurityError> {
 
 /// Adds and removes rules in the text of an ACL file, preserving unrelated lines.
 #[must_use]
-pub fn changed_rules(text: &str, added: &[Rule], removed: &[Rule]) -> String {
+pub fn apply_rule_changes(text: &str, added: &[Rule], removed: &[Rule]) -> String {
     let mut lines = Vec::new();
     for text in text.lines() {
         let rules = if is_comment(text) {
             Vec::new()
         } else {
-            line(text).unwrap_or_default()
+            parse_rule_line(text).unwrap_or_default()
         };
         let is_listed = |rule: &Rule| added.contains(rule) || removed.contains(rule);
         if rules.iter().any(is_listed) {
@@ -204,44 +204,45 @@ impl Rights {
     /// The set of all permissions.
     pub const ALL: Self = Self(u32::MAX);
 
-    fn bit(resource: Resource, operation: Operation) -> u32 {
+    fn permission_bit(resource: Resource, operation: Operation) -> u32 {
         let shift = if resource == Resource::Topic { 16 } else { 0 };
         1 << (shift + operation as i8)
     }
 
     /// Returns the permission for one operation on `resource`. ALL expands to every operation.
-    pub(super) fn of(resource: Resource, operation: Operation) -> Self {
-        Self::all_where(resource, |each| [each, Operation::All].contains(&operation))
+    pub(super) fn for_operation(resource: Resource, operation: Operation) -> Self {
+        Self::for_matching_operations(resource, |each| [each, Operation::All].contains(&operation))
     }
 
     /// Returns the permission for an operation together with those it implies, such as DESCRIBE for
     /// READ.
-    pub(super) fn implied(resource: Resource, operation: Operation) -> Self {
-        let included = Self::all_where(resource, |each| each.implied_by().contains(&operation));
-        included.or(Self::of(resource, operation))
+    pub(super) fn with_implied_operations(resource: Resource, operation: Operation) -> Self {
+        let included =
+            Self::for_matching_operations(resource, |each| each.implied_by().contains(&operation));
+        included.union(Self::for_operation(resource, operation))
     }
 
-    fn all_where(resource: Resource, is_in: impl Fn(Operation) -> bool) -> Self {
+    fn for_matching_operations(resource: Resource, is_in: impl Fn(Operation) -> bool) -> Self {
         let operations = Operation::EACH.iter().filter(|each| is_in(**each));
-        Self(operations.fold(0, |bits, each| bits | Self::bit(resource, *each)))
+        Self(operations.fold(0, |bits, each| bits | Self::permission_bit(resource, *each)))
     }
 
-    pub(super) fn or(self, other: Self) -> Self {
+    pub(super) fn union(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
-    pub(super) fn and(self, other: Self) -> Self {
+    pub(super) fn intersection(self, other: Self) -> Self {
         Self(self.0 & other.0)
     }
 
-    pub(super) fn without(self, other: Self) -> Self {
+    pub(super) fn difference(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }
 
     /// Returns whether the set permits `operation` on `resource`.
     #[must_use]
     pub fn has(self, resource: Resource, operation: Operation) -> bool {
-        self.0 & Self::bit(resource, operation) != 0
+        self.0 & Self::permission_bit(resource, operation) != 0
     }
 }
 
@@ -263,12 +264,18 @@ impl Rules {
     #[must_use]
     pub fn rights(&self, principal: &str, host: IpAddr) -> Rights {
         let name = principal.to_owned();
-        self.rights_of(&Principal { name, former: None }, host)
+        self.principal_permissions(
+            &Principal {
+                name,
+                legacy_name: None,
+            },
+            host,
+        )
     }
 
     /// Rejects ineffective rules that would leave more access open than their author intended.
-    pub(crate) fn check_effect(&self) -> Result<(), SecurityError> {
-        let covers_log = |rule: &Rule| rule.pattern.covers(Resource::Topic, &self.topic);
+    pub(crate) fn reject_ineffective_rules(&self) -> Result<(), SecurityError> {
+        let covers_log = |rule: &Rule| rule.pattern.matches_resource(Resource::Topic, &self.topic);
         let is_log_open = self.allows_without_rule && !self.rules.iter().any(covers_log);
         for rule in &self.rules {
             let is_cluster = rule.pattern == Pattern::Cluster;
@@ -298,17 +305,19 @@ impl Rules {
     }
 
     /// Returns whether every client has full cluster permissions even though ACL rules exist.
-    pub(crate) fn leaves_cluster_open(&self) -> bool {
+    pub(crate) fn is_cluster_unprotected(&self) -> bool {
         let is_of_topic = |rule: &Rule| rule.pattern != Pattern::Cluster;
         self.allows_without_rule && !self.rules.is_empty() && self.rules.iter().all(is_of_topic)
     }
 
     pub(crate) fn is_super_user(&self, principal: &Principal) -> bool {
-        self.super_users.iter().any(|user| principal.is(user))
+        self.super_users
+            .iter()
+            .any(|user| principal.matches_name(user))
     }
 
     #[doc(hidden)]
-    pub fn rights_of(&self, principal: &Principal, host: IpAddr) -> Rights {
+    pub fn principal_permissions(&self, principal: &Principal, host: IpAddr) -> Rights {
         if self.is_super_user(principal) {
             return Rights::ALL;
         }
@@ -316,15 +325,15 @@ impl Rules {
         for resource in [Resource::Cluster, Resource::Topic] {
             let of_resource = || {
                 let rules = self.rules.iter();
-                rules.filter(|rule| rule.pattern.covers(resource, &self.topic))
+                rules.filter(|rule| rule.pattern.matches_resource(resource, &self.topic))
             };
             for operation in Operation::EACH {
                 let is_allowed = match of_resource().next() {
                     None => self.allows_without_rule,
-                    Some(_) => decide(of_resource(), *operation, principal, host),
+                    Some(_) => is_operation_allowed(of_resource(), *operation, principal, host),
                 };
                 if is_allowed {
-                    rights.0 |= Rights::bit(resource, *operation);
+                    rights.0 |= Rights::permission_bit(resource, *operation);
                 }
             }
         }
@@ -333,14 +342,14 @@ impl Rules {
 }
 
 /// Returns whether the rules allow `operation`. Deny overrides allow.
-fn decide<'a>(
+fn is_operation_allowed<'a>(
     rules: impl Iterator<Item = &'a Rule>,
     operation: Operation,
     principal: &Principal,
     host: IpAddr,
 ) -> bool {
     let mut is_allowed = false;
-    for rule in rules.filter(|rule| rule.is_for(principal, host)) {
+    for rule in rules.filter(|rule| rule.applies_to_client(principal, host)) {
         let is_it = [Operation::All, operation].contains(&rule.operation);
         if rule.is_deny && is_it {
             return false;
@@ -425,12 +434,12 @@ mod tests {
             "deny WRITE topic 0.0.0.0 eve",
             "deny WRITE topic * root",
         ] {
-            assert!(rules(text).check_effect().is_err(), "{text}");
+            assert!(rules(text).reject_ineffective_rules().is_err(), "{text}");
         }
         let mut other_topic = rules("allow WRITE topic:lgo * bob\ndeny ALL cluster * eve");
-        assert_eq!(other_topic.check_effect(), Ok(()));
+        assert_eq!(other_topic.reject_ineffective_rules(), Ok(()));
         other_topic.allows_without_rule = true;
-        assert!(other_topic.check_effect().is_err());
+        assert!(other_topic.reject_ineffective_rules().is_err());
     }
 
     #[test]
@@ -458,7 +467,7 @@ mod tests {
     fn a_change_keeps_comments_and_other_rules() {
         let text = "# ours\nallow READ,WRITE topic * User:a\n";
         let one = |text| parse_rules(text).unwrap();
-        let changed = changed_rules(
+        let changed = apply_rule_changes(
             text,
             &one("deny ALL cluster ::1 B C"),
             &one("allow READ topic * a"),
@@ -466,7 +475,7 @@ mod tests {
         let expected = "# ours\nallow WRITE topic * User:a\ndeny ALL cluster ::1 User:B C\n";
         assert_eq!(changed, expected);
         assert_eq!(
-            changed_rules(&changed, &one("deny ALL cluster ::1 B C"), &[]),
+            apply_rule_changes(&changed, &one("deny ALL cluster ::1 B C"), &[]),
             expected
         );
     }

@@ -2,9 +2,9 @@
 //!
 //! The three parts are reloaded independently, so an error in one does not block the others.
 
-use super::logged::local::{Local, hosts_of};
-use super::names::NameRules;
-use super::unswitched::missing::FileSet;
+use super::logged::local::{LocalFileEntries, principal_acl_hosts};
+use super::names::PrincipalMappingRules;
+use super::unswitched::missing::SecurityFileSet;
 use crate::client::ClientSecurity;
 use crate::files::{Contents, Files};
 use crate::login::Mechanism;
@@ -12,8 +12,8 @@ use crate::login::users::{UserChange, Users};
 use crate::node::principal::{ANONYMOUS, Principal, parse_principal};
 use crate::node::rules::{Rule, Rules, parse_rules};
 use crate::settings::{ListenerSettings, NodeSettings, Protocol};
-use crate::tls::stores::{CertificateFacts, Expiry, Identity, Stores};
-use crate::tls::trust::ListenerSide;
+use crate::tls::stores::{CertificateExpiry, CertificateHealth, Identity, TlsSettings};
+use crate::tls::trust::ListenerTlsConfig;
 use crate::{SecurityError, tls};
 use aws_lc_rs::digest;
 use quorate_raft::NodeId;
@@ -26,68 +26,68 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::Arc;
 
-pub(super) const OPEN_CLUSTER: &str = "no ACL applies to the cluster, so \
+pub(super) const UNPROTECTED_CLUSTER_WARNING: &str = "no ACL applies to the cluster, so \
                                        allow.everyone.if.no.acl.found lets any client change ACLs, \
                                        users and voters. Add an ACL such as: allow DESCRIBE \
                                        cluster * User:*. The nodes then need CLUSTER_ACTION";
 
 /// A voter's ID, principal and source address.
-pub(super) type KnownVoter = (NodeId, Principal, IpAddr);
+pub(super) type VoterIdentity = (NodeId, Principal, IpAddr);
 
 /// The inputs for checking that voters keep the CLUSTER_ACTION permission.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Voters<'a> {
-    pub known: &'a [KnownVoter],
+pub(super) struct VoterPermissionInputs<'a> {
+    pub voter_identities: &'a [VoterIdentity],
     /// The users and ACL rules in the log, or `None` if the quorum uses files. When the log is
     /// used, only a rule that explicitly names CLUSTER_ACTION grants that permission.
-    pub logged_access: Option<&'a AccessTables>,
+    pub log_access_tables: Option<&'a AccessTables>,
 }
 
 /// The loaded TLS and SASL configuration of one listener.
 pub(super) struct ListenerState {
-    pub(super) tls: Option<Arc<ListenerSide>>,
-    pub(super) names: NameRules,
+    pub(super) tls: Option<Arc<ListenerTlsConfig>>,
+    pub(super) principal_mapping_rules: PrincipalMappingRules,
     pub(super) mechanisms: Option<Arc<[Mechanism]>>,
-    pub(super) relogin_ms: u64,
+    pub(super) session_lifetime_ms: u64,
 }
 
 /// The loaded TLS and SASL configuration of all listeners and of connections to peers.
 #[doc(hidden)]
 pub struct Listeners {
-    pub(super) gates: Vec<ListenerState>,
+    pub(super) listener_states: Vec<ListenerState>,
     /// The settings for connecting to other voters.
-    pub(super) peers: ClientSecurity,
+    pub(super) peer_client_security: ClientSecurity,
     /// The principal as which other voters see this node.
     pub(super) own_principal: Principal,
     /// A certificate problem that may cause some peers or clients to reject this node.
     pub(super) certificate_warning: Option<SecurityError>,
     /// Each TLS listener's name and certificate expiry.
-    pub(super) expiries: Vec<(String, Expiry)>,
+    pub(super) certificate_expiries: Vec<(String, CertificateExpiry)>,
     /// The other certificates that the node relies on: each trust store, and its own chain for
     /// calling peers.
-    relied_on: Vec<Vec<CertificateDer<'static>>>,
+    trusted_and_client_certificates: Vec<Vec<CertificateDer<'static>>>,
 }
 
 /// An immutable snapshot of the certificates, users and ACL rules loaded from files.
 #[doc(hidden)]
-pub struct State {
+pub struct LoadedSecurityConfig {
     #[doc(hidden)]
     pub listeners: Arc<Listeners>,
     users: LoadedFile<Users>,
     rules: Option<LoadedFile<Rules>>,
-    pub(super) files: Contents,
+    pub(super) file_snapshot: Contents,
     /// A checksum of the users and ACL rules, or 0 if this node uses neither.
-    pub(super) checksum: i64,
+    pub(super) users_and_rules_checksum: i64,
     /// The files that the configuration requires but that do not exist.
-    pub(super) missing_files: FileSet,
+    pub(super) missing_files: SecurityFileSet,
     /// Whether a users file exists although no listener uses SASL. A later start may read it.
-    pub(super) has_unread_users: bool,
-    pub(super) local: Local,
+    pub(super) has_unused_users_file: bool,
+    pub(super) node_and_super_user_entries: LocalFileEntries,
 }
 
 /// The parsed contents of a file, together with its text.
 struct LoadedFile<T> {
-    value: Arc<T>,
+    parsed_contents: Arc<T>,
     /// The file's text, or `None` if there is no file.
     text: Option<Arc<str>>,
 }
@@ -95,7 +95,7 @@ struct LoadedFile<T> {
 impl<T> Clone for LoadedFile<T> {
     fn clone(&self) -> Self {
         Self {
-            value: Arc::clone(&self.value),
+            parsed_contents: Arc::clone(&self.parsed_contents),
             text: self.text.clone(),
         }
     }
@@ -115,13 +115,13 @@ impl<T> LoadedFile<T> {
         }
         let value = parse(text.as_deref().unwrap_or_default());
         Ok(Self {
-            value: Arc::new(value.map_err(|error| error.at(path.display()))?),
+            parsed_contents: Arc::new(value.map_err(|error| error.at(path.display()))?),
             text: text.map(Arc::from),
         })
     }
 }
 
-impl State {
+impl LoadedSecurityConfig {
     /// Loads the certificates, users and ACL rules from their files at startup.
     ///
     /// `is_switched` means that the log stores the users and rules. The ACL file then need not
@@ -133,17 +133,28 @@ impl State {
         let users = load_users(settings, &files, None)?;
         let rules = load_rules(settings, &files, None)?;
         if !is_switched {
-            check_voters(settings, rules.as_ref(), &listeners, Voters::default())?;
+            check_voter_permissions(
+                settings,
+                rules.as_ref(),
+                &listeners,
+                VoterPermissionInputs::default(),
+            )?;
         }
-        Ok(Self::of(settings, Arc::new(listeners), users, rules, files))
+        Ok(Self::from_parts(
+            settings,
+            Arc::new(listeners),
+            users,
+            rules,
+            files,
+        ))
     }
 
     /// Reloads the certificates, users and ACL rules, and returns the new state with any errors. If
     /// one of the three fails to load, its current version is kept.
-    pub(super) fn reloaded(
+    pub(super) fn reload(
         &self,
         settings: &NodeSettings,
-        voters: Voters<'_>,
+        voters: VoterPermissionInputs<'_>,
     ) -> (Self, Vec<SecurityError>) {
         fn pick<T: Clone>(
             old: &T,
@@ -167,18 +178,21 @@ impl State {
         let users = load_users(settings, &files, Some(&self.users));
         let users = pick(&self.users, users, &mut faults);
         let rules = load_rules(settings, &files, self.rules.as_ref()).and_then(|rules| {
-            check_voters(settings, rules.as_ref(), &listeners, voters)?;
+            check_voter_permissions(settings, rules.as_ref(), &listeners, voters)?;
             Ok(rules)
         });
         let rules = pick(&self.rules, rules, &mut faults);
-        if check_voters(settings, rules.as_ref(), &listeners, voters).is_err() {
+        if check_voter_permissions(settings, rules.as_ref(), &listeners, voters).is_err() {
             // The principal of the new certificate lacks CLUSTER_ACTION, so keep the old one.
             listeners = Arc::clone(&self.listeners);
         }
-        (Self::of(settings, listeners, users, rules, files), faults)
+        (
+            Self::from_parts(settings, listeners, users, rules, files),
+            faults,
+        )
     }
 
-    fn of(
+    fn from_parts(
         settings: &NodeSettings,
         listeners: Arc<Listeners>,
         users: LoadedFile<Users>,
@@ -186,120 +200,133 @@ impl State {
         files: Files,
     ) -> Self {
         let is_compared = settings.has_login() || rules.is_some();
-        let rules_now = rules.as_ref().map(|rules| &*rules.value);
-        let checksum = is_compared.then(|| checksum(&users.value, rules_now));
+        let rules_now = rules.as_ref().map(|rules| &*rules.parsed_contents);
+        let checksum =
+            is_compared.then(|| users_and_rules_checksum(&users.parsed_contents, rules_now));
         let is_absent = |path: &Path| files.text_if_any(path) == Ok(None);
-        let missing_files = FileSet {
-            users: settings.has_login() && is_absent(&settings.users_file),
-            rules: settings.rules_file.as_deref().is_some_and(is_absent),
+        let missing_files = SecurityFileSet {
+            has_users_file: settings.has_login() && is_absent(&settings.users_file),
+            has_acl_file: settings.rules_file.as_deref().is_some_and(is_absent),
         };
-        let login = listeners.peers.account().map(|account| &*account.user);
+        let login = listeners
+            .peer_client_security
+            .sasl_account()
+            .map(|account| &*account.user);
         // A deleted file's entries stay loaded, but must not supplement those in the log.
         let none = Users::default();
-        let rules_now = rules_now.filter(|_| !missing_files.rules);
+        let rules_now = rules_now.filter(|_| !missing_files.has_acl_file);
         let entries = (
-            if missing_files.users {
+            if missing_files.has_users_file {
                 &none
             } else {
-                &*users.value
+                &*users.parsed_contents
             },
             rules_now.map_or(&[][..], |rules| &rules.rules),
         );
         Self {
-            local: Local::of(&settings.super_users, entries, login),
+            node_and_super_user_entries: LocalFileEntries::from_files(
+                &settings.super_users,
+                entries,
+                login,
+            ),
             listeners,
             users,
             rules,
             missing_files,
-            has_unread_users: !settings.has_login() && !is_absent(&settings.users_file),
-            files: files.contents(),
-            checksum: checksum.unwrap_or_default(),
+            has_unused_users_file: !settings.has_login() && !is_absent(&settings.users_file),
+            file_snapshot: files.contents(),
+            users_and_rules_checksum: checksum.unwrap_or_default(),
         }
     }
 
     #[doc(hidden)]
     pub fn users(&self) -> Arc<Users> {
-        Arc::clone(&self.users.value)
+        Arc::clone(&self.users.parsed_contents)
     }
 
     /// Checks that this node and all known voters have CLUSTER_ACTION.
-    pub(super) fn check_node_rights(
+    pub(super) fn check_voter_permissions(
         &self,
         settings: &NodeSettings,
-        voters: Voters<'_>,
+        voters: VoterPermissionInputs<'_>,
     ) -> Result<(), SecurityError> {
-        check_voters(settings, self.rules.as_ref(), &self.listeners, voters)
+        check_voter_permissions(settings, self.rules.as_ref(), &self.listeners, voters)
     }
 
     /// Returns the loaded text of the users file and the ACL file.
-    pub(super) fn texts(&self) -> [Option<&str>; 2] {
+    pub(super) fn users_and_acl_file_texts(&self) -> [Option<&str>; 2] {
         let rules = self.rules.as_ref().and_then(|rules| rules.text.as_deref());
         [self.users.text.as_deref(), rules]
     }
 
     /// Returns which files were loaded.
-    pub(super) fn loaded_files(&self) -> FileSet {
-        let [users, rules] = self.texts().map(|text| text.is_some());
-        FileSet { users, rules }
+    pub(super) fn loaded_files(&self) -> SecurityFileSet {
+        let [has_users_file, has_acl_file] =
+            self.users_and_acl_file_texts().map(|text| text.is_some());
+        SecurityFileSet {
+            has_users_file,
+            has_acl_file,
+        }
     }
 
     /// Returns which files have at least one entry.
-    pub(super) fn nonempty_files(&self) -> FileSet {
-        FileSet {
-            users: self.users.value.iter().next().is_some(),
-            rules: self.rules().is_some_and(|rules| !rules.rules.is_empty()),
+    pub(super) fn nonempty_files(&self) -> SecurityFileSet {
+        SecurityFileSet {
+            has_users_file: self.users.parsed_contents.iter().next().is_some(),
+            has_acl_file: self.rules().is_some_and(|rules| !rules.rules.is_empty()),
         }
     }
 
     /// Returns the rules of the ACL file, or `None` without an authorizer.
     #[doc(hidden)]
     pub fn rules(&self) -> Option<&Rules> {
-        self.rules.as_ref().map(|rules| &*rules.value)
+        self.rules.as_ref().map(|rules| &*rules.parsed_contents)
     }
 
     /// Warns if ACL rules protect the topic but any client may change them.
-    pub(super) fn warn_of_open_cluster(&self) {
-        if self.rules().is_some_and(Rules::leaves_cluster_open) {
-            tracing::warn!("{OPEN_CLUSTER}");
+    pub(super) fn warn_if_cluster_unprotected(&self) {
+        if self.rules().is_some_and(Rules::is_cluster_unprotected) {
+            tracing::warn!("{UNPROTECTED_CLUSTER_WARNING}");
         }
     }
 
     /// Validates `text` as the new contents of the ACL file.
-    pub(super) fn check_rules(
+    pub(super) fn validate_acl_file(
         &self,
         settings: &NodeSettings,
         text: &str,
-        voters: Voters<'_>,
+        voters: VoterPermissionInputs<'_>,
     ) -> Result<(), SecurityError> {
         let rules = LoadedFile {
-            value: Arc::new(rules_of(settings, text)?),
+            parsed_contents: Arc::new(parse_acl_file(settings, text)?),
             text: Some(text.into()),
         };
-        check_voters(settings, Some(&rules), &self.listeners, voters)
+        check_voter_permissions(settings, Some(&rules), &self.listeners, voters)
     }
 
     /// Rejects a credential change that would stop nodes from logging in to each other:
     ///
     /// - removing the SASL user of this node or of another voter
     /// - changing the password of a user that this node shares with another voter
-    pub(super) fn check_user_change(
+    pub(super) fn check_change_keeps_peer_logins(
         &self,
         settings: &NodeSettings,
         change: &UserChange,
-        voters: &[KnownVoter],
+        voters: &[VoterIdentity],
     ) -> Result<(), SecurityError> {
-        let Some(account) = self.listeners.peers.account() else {
+        let Some(account) = self.listeners.peer_client_security.sasl_account() else {
             return Ok(());
         };
         let (UserChange::Set(user, ..) | UserChange::Remove(user, _)) = change;
         let others = voters.iter().filter(|(node, ..)| *node != settings.node_id);
-        let mut others = others.filter(|(_, principal, _)| *principal == Principal::user(user));
+        let mut others =
+            others.filter(|(_, principal, _)| *principal == Principal::from_user_name(user));
         let other = others.next().map(|(node, ..)| *node);
         let own = (account.user == *user).then_some(settings.node_id);
         let node = match change {
             UserChange::Remove(..) => other.or(own),
             UserChange::Set(_, hash, credential) => {
-                own.filter(|_| other.is_some() && !account.has_password_of(*hash, credential))
+                own.filter(|_| other.is_some() && !account.matches_credential(*hash, credential))
             }
         };
         node.map_or(Ok(()), |node| {
@@ -313,53 +340,58 @@ impl State {
 impl Listeners {
     /// Returns a warning for each trusted certificate or client certificate that expires soon.
     pub fn expiry_warnings(&self) -> BTreeSet<String> {
-        self.relied_on
+        self.trusted_and_client_certificates
             .iter()
             .flat_map(|store| tls::reload::expiry_warnings(store))
             .collect()
     }
 
     fn load(settings: &NodeSettings, files: &Files) -> Result<Self, SecurityError> {
-        let mut gates = Vec::new();
-        let mut expiries = Vec::new();
-        let mut relied_on = Vec::new();
+        let mut listener_states = Vec::new();
+        let mut certificate_expiries = Vec::new();
+        let mut trusted_and_client_certificates = Vec::new();
         let mut signing_fault = None;
         for listener in &settings.listeners {
             let (gate, facts) = load_listener(settings, listener, files)
                 .map_err(|error| error.at(format!("listener {}", listener.name)))?;
-            expiries.extend(facts.expiry.map(|at| (listener.name.clone(), at)));
-            relied_on.push(facts.trusted);
-            signing_fault = signing_fault.or(facts.unable_to_sign.map(|subject| {
+            certificate_expiries.extend(facts.expiry.map(|at| (listener.name.clone(), at)));
+            trusted_and_client_certificates.push(facts.trusted_certificates);
+            signing_fault = signing_fault.or(facts.subject_without_signing_usage.map(|subject| {
                 SecurityError::new(format!(
                     "listener {}: Java clients refuse the certificate of {subject}. Reissue it \
                      with keyUsage=digitalSignature",
                     listener.name
                 ))
             }));
-            gates.push(gate);
+            listener_states.push(gate);
         }
-        let (peers, own_principal) = load_peers(settings, files, &gates)?;
+        let (peer_client_security, own_principal) =
+            load_peer_client_security(settings, files, &listener_states)?;
         if let Some(listener) = settings
             .raft_listener()
             .filter(|listener| listener.protocol.is_encrypted())
         {
             let stores =
-                Stores::read_for_client(&|key| settings.value(&listener.name, key), files)?;
-            let own = expiries.iter_mut().find(|(name, _)| *name == listener.name);
-            if let Some(((_, own), caller)) = own.zip(stores.facts(stores.verifies_servers).expiry)
+                TlsSettings::read_for_client(&|key| settings.value(&listener.name, key), files)?;
+            let own = certificate_expiries
+                .iter_mut()
+                .find(|(name, _)| *name == listener.name);
+            if let Some(((_, own), caller)) =
+                own.zip(stores.certificate_health(stores.verifies_servers).expiry)
             {
-                own.own_expiry_s = own.own_expiry_s.min(caller.own_expiry_s);
-                own.relied_s = own.relied_s.min(caller.relied_s);
+                own.key_store_expiry_s = own.key_store_expiry_s.min(caller.key_store_expiry_s);
+                own.effective_expiry_s = own.effective_expiry_s.min(caller.effective_expiry_s);
             }
-            relied_on.extend(stores.identity.map(|identity| identity.chain));
+            trusted_and_client_certificates.extend(stores.identity.map(|identity| identity.chain));
         }
         Ok(Self {
-            certificate_warning: try_own_listener(settings, files, &gates)?.or(signing_fault),
-            gates,
-            peers,
+            certificate_warning: self_test_tls_handshake(settings, files, &listener_states)?
+                .or(signing_fault),
+            listener_states,
+            peer_client_security,
             own_principal,
-            expiries,
-            relied_on,
+            certificate_expiries,
+            trusted_and_client_certificates,
         })
     }
 }
@@ -373,7 +405,7 @@ fn load_users(
         LoadedFile::read(&settings.users_file, files, before, Users::parse)
     } else {
         Ok(LoadedFile {
-            value: Arc::default(),
+            parsed_contents: Arc::default(),
             text: None,
         })
     }
@@ -385,17 +417,17 @@ fn load_rules(
     before: Option<&LoadedFile<Rules>>,
 ) -> Result<Option<LoadedFile<Rules>>, SecurityError> {
     let path = settings.rules_file.as_ref();
-    path.map(|path| LoadedFile::read(path, files, before, |text| rules_of(settings, text)))
+    path.map(|path| LoadedFile::read(path, files, before, |text| parse_acl_file(settings, text)))
         .transpose()
 }
 
-fn rules_of(settings: &NodeSettings, text: &str) -> Result<Rules, SecurityError> {
-    check_effect(settings, parse_rules(text)?, settings.allows_without_rule)
+fn parse_acl_file(settings: &NodeSettings, text: &str) -> Result<Rules, SecurityError> {
+    build_validated_rules(settings, parse_rules(text)?, settings.allows_without_rule)
 }
 
 /// Builds the ACL rule set. Fails if a rule is misleading, such as a deny rule that can never
 /// match.
-pub(super) fn check_effect(
+pub(super) fn build_validated_rules(
     settings: &NodeSettings,
     rules: Vec<Rule>,
     allows_without_rule: bool,
@@ -406,9 +438,9 @@ pub(super) fn check_effect(
         allows_without_rule,
         topic: settings.topic.clone(),
     };
-    rules.check_effect()?;
+    rules.reject_ineffective_rules()?;
     for rule in rules.rules.iter().filter(|rule| rule.is_deny) {
-        if let Some(name) = mapped_name(settings, &rule.principal) {
+        if let Some(name) = mapped_user_name(settings, &rule.principal) {
             return Err(SecurityError::new(format!(
                 "the ACL `{rule}` has no effect: ssl.principal.mapping.rules names this user \
                  User:{name}. Correct or remove it"
@@ -420,14 +452,16 @@ pub(super) fn check_effect(
 
 /// Returns the user name to which `ssl.principal.mapping.rules` maps the certificate subject in
 /// `principal`. Returns `None` unless the subject is rewritten on every TLS listener.
-fn mapped_name(settings: &NodeSettings, principal: &str) -> Option<String> {
+fn mapped_user_name(settings: &NodeSettings, principal: &str) -> Option<String> {
     let subject = principal.strip_prefix("User:");
     let subject = subject.filter(|name| name.contains("CN="))?;
     let listeners = settings.listeners.iter();
     let encrypted = listeners.filter(|listener| listener.protocol.is_encrypted());
     let names = encrypted.map(|listener| {
         let text = settings.value(&listener.name, "ssl.principal.mapping.rules");
-        let name = NameRules::parse(&text?).ok()?.map_subject(subject);
+        let name = PrincipalMappingRules::parse(&text?)
+            .ok()?
+            .map_subject(subject);
         name.filter(|name| name != subject)
     });
     names.collect::<Option<Vec<String>>>()?.pop()
@@ -449,7 +483,7 @@ fn check_super_users(settings: &NodeSettings) -> Result<(), SecurityError> {
 ///
 /// A failed handshake is normally an `Err`. It is returned as `Ok(Some(_))` if peers with different
 /// TLS settings might still succeed.
-fn try_own_listener(
+fn self_test_tls_handshake(
     settings: &NodeSettings,
     files: &Files,
     gates: &[ListenerState],
@@ -460,7 +494,7 @@ fn try_own_listener(
         return Ok(None);
     };
     let get = |key: &str| settings.value(&listener.name, key);
-    let client = tls::for_client(Stores::read_for_client(&get, files)?)?;
+    let client = tls::build_client_config(TlsSettings::read_for_client(&get, files)?)?;
     let Err(error) = tls::handshake_in_memory(client, Arc::clone(own), &listener.advertised.host)
     else {
         return Ok(None);
@@ -468,9 +502,9 @@ fn try_own_listener(
     let fault = SecurityError::new(format!(
         "listener {}: other nodes with these settings would refuse this node: {}",
         listener.name,
-        tls::explain(&error)
+        tls::describe_tls_error(&error)
     ));
-    if tls::depends_on_verifier(&error) {
+    if tls::is_verifier_specific_error(&error) {
         Ok(Some(fault))
     } else {
         Err(fault)
@@ -481,7 +515,7 @@ fn load_listener(
     settings: &NodeSettings,
     listener: &ListenerSettings,
     files: &Files,
-) -> Result<(ListenerState, CertificateFacts), SecurityError> {
+) -> Result<(ListenerState, CertificateHealth), SecurityError> {
     let get = |key: &str| match key {
         // As in Kafka: clients that log in need a certificate only if their listener says so.
         "ssl.client.auth" if listener.protocol.has_login() => {
@@ -499,32 +533,35 @@ fn load_listener(
         ));
     }
     let mut tls = None;
-    let mut facts = CertificateFacts::default();
+    let mut facts = CertificateHealth::default();
     if listener.protocol.is_encrypted() {
         let verifies_clients = get("ssl.client.auth").is_some_and(|asks| asks != "none");
-        let stores = match Stores::read(&get, files) {
-            // This listener does not use its trust store. `load_peers` reads the one for peers.
-            Err(_) if !verifies_clients => Stores::read(
+        let stores = match TlsSettings::read(&get, files) {
+            // This listener does not use its trust store. `load_peer_client_security` reads the one
+            // for peers.
+            Err(_) if !verifies_clients => TlsSettings::read(
                 &|key| get(key).filter(|_| !key.starts_with("ssl.truststore.")),
                 files,
             )?,
             stores => stores?,
         };
-        facts = stores.facts(verifies_clients);
-        tls = Some(tls::for_listener(stores)?);
+        facts = stores.certificate_health(verifies_clients);
+        tls = Some(tls::build_listener_config(stores)?);
     }
     let mechanisms = if listener.protocol.has_login() {
-        Some(settings.mechanisms(&listener.name)?.into())
+        Some(settings.sasl_mechanisms(&listener.name)?.into())
     } else {
         None
     };
     let relogin = get("connections.max.reauth.ms").unwrap_or_else(|| "0".to_owned());
     let gate = ListenerState {
         tls,
-        names: NameRules::parse(&get("ssl.principal.mapping.rules").unwrap_or_default())
-            .map_err(|error| error.at("ssl.principal.mapping.rules"))?,
+        principal_mapping_rules: PrincipalMappingRules::parse(
+            &get("ssl.principal.mapping.rules").unwrap_or_default(),
+        )
+        .map_err(|error| error.at("ssl.principal.mapping.rules"))?,
         mechanisms,
-        relogin_ms: relogin.parse().map_err(|_| {
+        session_lifetime_ms: relogin.parse().map_err(|_| {
             SecurityError::new("connections.max.reauth.ms must be a whole number of milliseconds")
         })?,
     };
@@ -533,7 +570,7 @@ fn load_listener(
 
 /// Returns the settings for connecting to other voters, and this node's principal on those
 /// connections.
-fn load_peers(
+fn load_peer_client_security(
     settings: &NodeSettings,
     files: &Files,
     gates: &[ListenerState],
@@ -548,17 +585,20 @@ fn load_peers(
         let protocol = listener.protocol;
         let account = protocol
             .has_login()
-            .then(|| settings.account(&listener.name));
+            .then(|| settings.peer_sasl_account(&listener.name));
         let account = account.transpose()?;
         let principal = match &account {
-            Some(account) => Some(Principal::user(&account.user)),
+            Some(account) => Some(Principal::from_user_name(&account.user)),
             None if protocol.is_encrypted() => {
-                let identity = Stores::read_for_client(&get, files)?.identity;
+                let identity = TlsSettings::read_for_client(&get, files)?.identity;
                 let name = |own: Identity| {
-                    let subject = &own.details.subject;
+                    let subject = &own.leaf_info.subject;
                     let is_needed = settings.rules_file.is_some()
                         && get("ssl.client.auth").is_some_and(|asks| asks != "none");
-                    match gate.names.principal(&own.details) {
+                    match gate
+                        .principal_mapping_rules
+                        .certificate_principal(&own.leaf_info)
+                    {
                         None if is_needed => Err(SecurityError::new(format!(
                             "ssl.principal.mapping.rules has no rule for {subject}, the \
                              certificate of this node. Add one, such as RULE:^.*CN=([^,]*).*$/$1/"
@@ -581,28 +621,33 @@ fn load_peers(
 }
 
 /// Refuses rules that deny CLUSTER_ACTION to this node or to a voter.
-fn check_voters(
+fn check_voter_permissions(
     settings: &NodeSettings,
     rules: Option<&LoadedFile<Rules>>,
     listeners: &Listeners,
-    voters: Voters<'_>,
+    voters: VoterPermissionInputs<'_>,
 ) -> Result<(), SecurityError> {
-    let Some(LoadedFile { value: rules, text }) = rules else {
+    let Some(LoadedFile {
+        parsed_contents: rules,
+        text,
+    }) = rules
+    else {
         return Ok(());
     };
-    let local = Local::of(&[], (&Users::default(), &rules.rules), None);
-    let may_act = |principal: &Principal, host: IpAddr| match voters.logged_access {
+    let local = LocalFileEntries::from_files(&[], (&Users::default(), &rules.rules), None);
+    let may_act = |principal: &Principal, host: IpAddr| match voters.log_access_tables {
         Some(tables) => {
             rules.is_super_user(principal)
-                || local.is_node(tables, (principal, host), &BTreeSet::new())
+                || local.grants_cluster_action(tables, (principal, host), &BTreeSet::new())
         }
-        None => (rules.rights_of(principal, host)).has(Resource::Cluster, Operation::ClusterAction),
+        None => (rules.principal_permissions(principal, host))
+            .has(Resource::Cluster, Operation::ClusterAction),
     };
     let refuse = |node: NodeId, Principal { name, .. }: &Principal| {
         let missing = settings
             .rules_file
             .as_ref()
-            .filter(|_| text.is_none() && voters.logged_access.is_none());
+            .filter(|_| text.is_none() && voters.log_access_tables.is_none());
         let missing = missing.map(|path| {
             let path = path.display();
             format!("{path} is missing (`quorate security copy` copies it from another node), so ")
@@ -613,7 +658,7 @@ fn check_voters(
         } else {
             ""
         };
-        let fault = if voters.logged_access.is_some() {
+        let fault = if voters.log_access_tables.is_some() {
             "with users and ACLs in the log, only super.users or an ACL that names the \
                  operation grants CLUSTER_ACTION. Neither grants it to"
         } else {
@@ -630,22 +675,22 @@ fn check_voters(
     let hosts = rules.rules.iter().filter_map(|rule| rule.host);
     let hosts = hosts.chain(
         voters
-            .logged_access
+            .log_access_tables
             .into_iter()
-            .flat_map(|it| hosts_of(it, own)),
+            .flat_map(|it| principal_acl_hosts(it, own)),
     );
     let mut hosts = hosts.chain([IpAddr::V4(Ipv4Addr::LOCALHOST)]);
     if !hosts.any(|host| may_act(own, host)) {
         return refuse(settings.node_id, own);
     }
-    let denied = (voters.known)
+    let denied = (voters.voter_identities)
         .iter()
         .find(|(_, principal, host)| !may_act(principal, *host));
     denied.map_or(Ok(()), |(node, principal, _)| refuse(*node, principal))
 }
 
 /// Returns a non-zero checksum of users and rules that ignores order and formatting.
-fn checksum(users: &Users, rules: Option<&Rules>) -> i64 {
+fn users_and_rules_checksum(users: &Users, rules: Option<&Rules>) -> i64 {
     let mut lines: Vec<String> = Vec::new();
     for (name, of_user) in users.iter() {
         let of_user = of_user.iter();
@@ -655,7 +700,7 @@ fn checksum(users: &Users, rules: Option<&Rules>) -> i64 {
     rules.sort();
     rules.dedup();
     lines.extend(rules.into_iter().map(ToString::to_string));
-    checksum_of(&lines)
+    checksum_lines(&lines)
 }
 
 /// Returns a checksum of `super.users` and `allow.everyone.if.no.acl.found`, or 0 without an
@@ -665,10 +710,10 @@ pub(super) fn authorizer_checksum(settings: &NodeSettings) -> i64 {
     lines.sort();
     lines.dedup();
     lines.push(settings.allows_without_rule.to_string());
-    (settings.rules_file.as_ref()).map_or(0, |_| checksum_of(&lines))
+    (settings.rules_file.as_ref()).map_or(0, |_| checksum_lines(&lines))
 }
 
-pub(super) fn checksum_of(lines: &[String]) -> i64 {
+pub(super) fn checksum_lines(lines: &[String]) -> i64 {
     let digest = digest::digest(&digest::SHA256, lines.join("\n").as_bytes());
     let first = digest.as_ref().first_chunk().expect("it has 32 bytes");
     i64::from_be_bytes(*first) | 1
@@ -679,6 +724,6 @@ pub(super) fn checksum_of(lines: &[String]) -> i64 {
 /// # Errors
 /// Fails if a setting or certificate is invalid.
 #[doc(hidden)]
-pub fn security_of_node(settings: &NodeSettings) -> Result<ClientSecurity, SecurityError> {
-    Ok(Listeners::load(settings, &Files::default())?.peers)
+pub fn load_node_client_security(settings: &NodeSettings) -> Result<ClientSecurity, SecurityError> {
+    Ok(Listeners::load(settings, &Files::default())?.peer_client_security)
 }

@@ -8,7 +8,7 @@ use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Version};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 /// The attributes that have keywords in RFC 2253. All others are written as OIDs.
-const KEYWORDS: [(&str, &str); 9] = [
+const RFC2253_KEYWORDS: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
     ("2.5.4.7", "L"),
@@ -21,26 +21,26 @@ const KEYWORDS: [(&str, &str); 9] = [
 ];
 
 /// Returns whether `name` is an RFC 2253 attribute keyword, such as `CN`.
-pub(crate) fn is_keyword(name: &str) -> bool {
-    KEYWORDS.iter().any(|(_, keyword)| *keyword == name)
+pub(crate) fn is_rfc2253_keyword(name: &str) -> bool {
+    RFC2253_KEYWORDS.iter().any(|(_, keyword)| *keyword == name)
 }
 
 /// The fields of an X.509 certificate that this crate uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Details {
+pub(crate) struct CertificateInfo {
     /// The subject, formatted as Java does.
     pub(crate) subject: String,
     /// The subject as release 0.2.0 formatted it, with T61String and BMPString values in hex.
-    pub(crate) former_subject: String,
+    pub(crate) legacy_subject: String,
     /// The common name, if the certificate has no DNS subject alternative name.
-    pub(crate) common_name_host: Option<String>,
+    pub(crate) host_from_common_name: Option<String>,
     /// Whether the certificate is X.509 v3, the only version that rustls accepts from a peer.
     pub(crate) is_version_3: bool,
     /// Whether the key usage extensions allow server authentication.
-    pub(crate) is_for_servers: bool,
-    pub(crate) is_for_clients: bool,
+    pub(crate) allows_server_auth: bool,
+    pub(crate) allows_client_auth: bool,
     /// Whether the key usage allows signatures. Java requires this, but rustls does not.
-    pub(crate) may_sign: bool,
+    pub(crate) allows_digital_signature: bool,
     /// The distinguished name of the issuer.
     pub(crate) issuer: String,
     pub(crate) public_key: Vec<u8>,
@@ -49,8 +49,8 @@ pub(crate) struct Details {
     pub(crate) not_after_s: i64,
 }
 
-impl Details {
-    pub(crate) fn read(der: &CertificateDer<'_>) -> Result<Self, SecurityError> {
+impl CertificateInfo {
+    pub(crate) fn from_der(der: &CertificateDer<'_>) -> Result<Self, SecurityError> {
         let (_, certificate) = X509Certificate::from_der(der)
             .map_err(|_| SecurityError::new("a certificate cannot be read"))?;
         let validity = certificate.validity();
@@ -67,14 +67,16 @@ impl Details {
         let has_dns_name = hosts.any(|host| matches!(host, GeneralName::DNSName(_)));
         let common_name = certificate.subject().iter_common_name().last();
         Ok(Self {
-            subject: name(certificate.subject(), text_of),
-            former_subject: name(certificate.subject(), plain_text_of),
-            common_name_host: common_name.filter(|_| !has_dns_name).and_then(text_of),
+            subject: format_distinguished_name(certificate.subject(), decode_string_attribute),
+            legacy_subject: format_distinguished_name(certificate.subject(), decode_utf8_attribute),
+            host_from_common_name: common_name
+                .filter(|_| !has_dns_name)
+                .and_then(decode_string_attribute),
             is_version_3: certificate.version() == X509Version::V3,
-            is_for_servers: is_for_tls && purposes.is_none_or(|all| all.server_auth || all.any),
-            is_for_clients: is_for_tls && purposes.is_none_or(|all| all.client_auth || all.any),
-            may_sign: usage.is_none_or(|usage| usage.digital_signature()),
-            issuer: name(certificate.issuer(), text_of),
+            allows_server_auth: is_for_tls && purposes.is_none_or(|all| all.server_auth || all.any),
+            allows_client_auth: is_for_tls && purposes.is_none_or(|all| all.client_auth || all.any),
+            allows_digital_signature: usage.is_none_or(|usage| usage.digital_signature()),
+            issuer: format_distinguished_name(certificate.issuer(), decode_string_attribute),
             public_key: certificate.public_key().raw.to_vec(),
             not_before_s: validity.not_before.timestamp(),
             not_after_s: validity.not_after.timestamp(),
@@ -82,7 +84,7 @@ impl Details {
     }
 
     /// Returns an error if the certificate is expired or not yet valid at `now_s`.
-    pub(crate) fn validity_error_at(&self, now_s: i64) -> Option<SecurityError> {
+    pub(crate) fn validity_period_error(&self, now_s: i64) -> Option<SecurityError> {
         let subject = &self.subject;
         if now_s > self.not_after_s {
             let text = format!("the certificate of {subject} has expired. Replace it");
@@ -100,17 +102,18 @@ impl Details {
 #[must_use]
 pub fn common_name(der: &[u8]) -> Option<String> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
-    text_of(certificate.subject().iter_common_name().last()?).filter(|name| !name.is_empty())
+    decode_string_attribute(certificate.subject().iter_common_name().last()?)
+        .filter(|name| !name.is_empty())
 }
 
 /// A function that decodes an attribute value as a string, if possible.
 type AttributeDecoder = fn(&AttributeTypeAndValue<'_>) -> Option<String>;
 
-fn plain_text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
+fn decode_utf8_attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     attribute.as_str().ok().map(str::to_owned)
 }
 
-fn text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
+fn decode_string_attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     let value = attribute.attr_value();
     let bytes = value.as_bytes();
     match value.tag() {
@@ -120,26 +123,34 @@ fn text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
             let units: Vec<u16> = units.iter().map(|two| u16::from_be_bytes(*two)).collect();
             String::from_utf16(&units).ok().filter(|_| rest.is_empty())
         }
-        _ => plain_text_of(attribute),
+        _ => decode_utf8_attribute(attribute),
     }
 }
 
 /// Formats a name like Java's `X500Principal.getName`, which is what Kafka ACLs expect.
-fn name(name: &X509Name<'_>, text_of: AttributeDecoder) -> String {
+fn format_distinguished_name(name: &X509Name<'_>, text_of: AttributeDecoder) -> String {
     let parts: Vec<_> = name.iter_rdn().collect();
     let part = |rdn: &&x509_parser::x509::RelativeDistinguishedName<'_>| {
-        let attributes: Vec<String> = rdn.iter().map(|one| attribute(one, text_of)).collect();
+        let attributes: Vec<String> = rdn
+            .iter()
+            .map(|one| format_name_attribute(one, text_of))
+            .collect();
         attributes.join("+")
     };
     let parts: Vec<String> = parts.iter().rev().map(part).collect();
     parts.join(",")
 }
 
-fn attribute(attribute: &AttributeTypeAndValue<'_>, text_of: AttributeDecoder) -> String {
+fn format_name_attribute(
+    attribute: &AttributeTypeAndValue<'_>,
+    text_of: AttributeDecoder,
+) -> String {
     let number = attribute.attr_type().to_id_string();
-    let keyword = KEYWORDS.iter().find(|(known, _)| *known == number);
+    let keyword = RFC2253_KEYWORDS.iter().find(|(known, _)| *known == number);
     match (keyword, text_of(attribute)) {
-        (Some((_, keyword)), Some(value)) => format!("{keyword}={}", escaped(&value)),
+        (Some((_, keyword)), Some(value)) => {
+            format!("{keyword}={}", escape_attribute_value(&value))
+        }
         _ => {
             let value = attribute.attr_value();
             let bytes = value.as_bytes();
@@ -153,7 +164,7 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>, text_of: AttributeDecoder) -
     }
 }
 
-fn escaped(value: &str) -> String {
+fn escape_attribute_value(value: &str) -> String {
     let last = value.trim_end_matches(' ').len();
     let mut text = String::new();
     for (at, c) in value.char_indices() {
@@ -171,7 +182,7 @@ mod tests {
     use super::*;
     use rcgen::{CertificateParams, DnType, DnValue, KeyPair};
 
-    fn details(names: &[(DnType, &str)]) -> Details {
+    fn details(names: &[(DnType, &str)]) -> CertificateInfo {
         let mut parameters = CertificateParams::new(vec!["h".to_owned()]).unwrap();
         parameters.distinguished_name = rcgen::DistinguishedName::new();
         for (kind, value) in names {
@@ -179,7 +190,7 @@ mod tests {
             parameters.distinguished_name.push(kind.clone(), value);
         }
         let key = KeyPair::generate().unwrap();
-        Details::read(parameters.self_signed(&key).unwrap().der()).unwrap()
+        CertificateInfo::from_der(parameters.self_signed(&key).unwrap().der()).unwrap()
     }
 
     /// Checks that certificate subjects are formatted exactly as Java formats them.
@@ -227,9 +238,9 @@ mod tests {
             let signed = parameters.self_signed(&KeyPair::generate().unwrap());
             let der = signed.unwrap().der().clone();
             assert_eq!(common_name(&der).as_deref(), subject.strip_prefix("CN="));
-            let details = Details::read(&der).unwrap();
+            let details = CertificateInfo::from_der(&der).unwrap();
             assert_eq!(
-                (&*details.subject, &*details.former_subject),
+                (&*details.subject, &*details.legacy_subject),
                 (subject, former)
             );
         }
@@ -238,8 +249,8 @@ mod tests {
     #[test]
     fn certificate_is_valid_only_within_its_validity_period() {
         let details = details(&[(DnType::CommonName, "n")]);
-        assert_eq!(details.validity_error_at(details.not_before_s), None);
-        let fault = |now_s| details.validity_error_at(now_s).unwrap().to_string();
+        assert_eq!(details.validity_period_error(details.not_before_s), None);
+        let fault = |now_s| details.validity_period_error(now_s).unwrap().to_string();
         assert!(fault(details.not_after_s + 1).contains("of CN=n has expired"));
         assert!(fault(details.not_before_s - 1).contains("not valid yet"));
     }

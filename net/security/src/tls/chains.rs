@@ -6,8 +6,10 @@
 //! to sign. After a rejected path the search continues, so an expired CA does not hide its renewal.
 
 use super::constraints::{allows_host, allows_uris};
-use super::masked::{Masked, UnmaskingVerifier, original_of, signed_part};
-use super::refusal::Refusal;
+use super::masked::{
+    MaskedCertificate, OriginalSignatureVerifier, find_original_certificate, tbs_certificate_bytes,
+};
+use super::refusal::CertificateRejection;
 use super::well_formed;
 use crate::SecurityError;
 use rustls::crypto::WebPkiSupportedAlgorithms;
@@ -20,12 +22,12 @@ use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Versio
 
 /// The side of a connection that a certificate must be valid for.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Purpose {
+pub(crate) enum KeyPurpose {
     Client,
     Server,
 }
 
-impl ExtendedKeyUsageValidator for Purpose {
+impl ExtendedKeyUsageValidator for KeyPurpose {
     /// Unlike webpki's own check, this one accepts `anyExtendedKeyUsage`.
     fn validate(&self, usages: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
         const ANY: &[usize] = &[2, 5, 29, 37, 0];
@@ -53,18 +55,18 @@ pub(crate) struct TrustStore {
     certificates: Vec<CertificateDer<'static>>,
     /// The same certificates in webpki's form, and in the same order.
     anchors: Vec<TrustAnchor<'static>>,
-    pub(super) algorithms: WebPkiSupportedAlgorithms,
+    pub(super) signature_algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl TrustStore {
     pub(super) fn new(
         certificates: Vec<CertificateDer<'static>>,
-        algorithms: WebPkiSupportedAlgorithms,
+        signature_algorithms: WebPkiSupportedAlgorithms,
     ) -> Result<Self, SecurityError> {
         let anchors = certificates
             .iter()
             .map(|der| {
-                webpki::anchor_from_trusted_cert(&Masked::new(der).copy)
+                webpki::anchor_from_trusted_cert(&MaskedCertificate::new(der).der_for_webpki)
                     .map(|anchor| anchor.to_owned())
             })
             .collect::<Result<_, _>>()
@@ -74,7 +76,7 @@ impl TrustStore {
         Ok(Self {
             certificates,
             anchors,
-            algorithms,
+            signature_algorithms,
         })
     }
 
@@ -94,35 +96,40 @@ impl TrustStore {
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        purpose: Purpose,
+        purpose: KeyPurpose,
         common_name_host: Option<&str>,
         now: UnixTime,
     ) -> Result<(), Error> {
-        let mut chain = vec![Masked::new(leaf)];
-        chain.extend(intermediates.iter().map(|der| Masked::new(der)));
+        let mut chain = vec![MaskedCertificate::new(leaf)];
+        chain.extend(intermediates.iter().map(|der| MaskedCertificate::new(der)));
         let chain = &chain[..];
-        let leaf = EndEntityCert::try_from(&chain[0].copy).map_err(convert_error)?;
+        let leaf =
+            EndEntityCert::try_from(&chain[0].der_for_webpki).map_err(convert_webpki_error)?;
         let intermediates: Vec<_> = chain[1..]
             .iter()
-            .map(|masked| CertificateDer::from(&*masked.copy))
+            .map(|masked| CertificateDer::from(&*masked.der_for_webpki))
             .collect();
         let algorithms: Vec<_> = self
-            .algorithms
+            .signature_algorithms
             .all
             .iter()
-            .map(|&algorithm| UnmaskingVerifier { algorithm, chain })
+            .map(|&algorithm| OriginalSignatureVerifier { algorithm, chain })
             .collect();
         let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
             algorithms.iter().map(|algorithm| algorithm as _).collect();
         // An error of webpki cannot carry a message, so the reason is kept here.
         let rejection = Cell::new(None);
         let check_path = |path: &VerifiedPath<'_>| {
-            check_issuers(&self.originals(path, chain), purpose, common_name_host, now).map_err(
-                |reason| {
-                    rejection.set(Some(reason));
-                    webpki::Error::UnknownIssuer
-                },
+            check_issuers(
+                &self.original_path_certificates(path, chain),
+                purpose,
+                common_name_host,
+                now,
             )
+            .map_err(|reason| {
+                rejection.set(Some(reason));
+                webpki::Error::UnknownIssuer
+            })
         };
         leaf.verify_for_usage(
             &algorithms,
@@ -135,13 +142,17 @@ impl TrustStore {
         )
         .map(drop)
         .map_err(|error| match rejection.take() {
-            Some(reason) => Refusal::error(reason),
-            None => convert_error(error),
+            Some(reason) => CertificateRejection::new_tls_error(reason),
+            None => convert_webpki_error(error),
         })
     }
 
     /// Returns the unmasked certificates of a path, from the leaf to the root.
-    fn originals<'a>(&'a self, path: &VerifiedPath<'_>, chain: &[Masked<'a>]) -> Vec<&'a [u8]> {
+    fn original_path_certificates<'a>(
+        &'a self,
+        path: &VerifiedPath<'_>,
+        chain: &[MaskedCertificate<'a>],
+    ) -> Vec<&'a [u8]> {
         // Anchors are compared by address, because a CA and its renewal yield equal anchors.
         let index = self
             .anchors
@@ -149,9 +160,10 @@ impl TrustStore {
             .position(|anchor| std::ptr::eq(anchor, path.anchor()));
         let root = &self.certificates[index.expect("a path ends at one of the given anchors")];
         let intermediates = path.intermediate_certificates().map(|masked| {
-            original_of(chain, signed_part(&masked.der())).expect("webpki got only masked copies")
+            find_original_certificate(chain, tbs_certificate_bytes(&masked.der()))
+                .expect("webpki got only masked copies")
         });
-        [chain[0].original]
+        [chain[0].original_der]
             .into_iter()
             .chain(intermediates)
             .chain([&**root])
@@ -161,7 +173,7 @@ impl TrustStore {
 
 fn check_issuers(
     path: &[&[u8]],
-    purpose: Purpose,
+    purpose: KeyPurpose,
     common_name_host: Option<&str>,
     now: UnixTime,
 ) -> Result<(), String> {
@@ -171,13 +183,13 @@ fn check_issuers(
         .collect::<Result<_, _>>()
         .map_err(|error| format!("a certificate of its chain cannot be read: {error}"))?;
     for certificate in &path {
-        well_formed::check(certificate).map_err(|fault| {
+        well_formed::check_well_formed(certificate).map_err(|fault| {
             let subject = certificate.subject().to_string();
             format!("the certificate of {subject:?} {fault}. Issue it again")
         })?;
     }
     // Policies are not tracked along a path, so a demand for one cannot be checked.
-    if path[..path.len() - 1].iter().any(requires_policy) {
+    if path[..path.len() - 1].iter().any(requires_explicit_policy) {
         return Err(
             "its chain has requireExplicitPolicy, which is not supported. Use another issuer"
                 .to_owned(),
@@ -192,7 +204,7 @@ fn check_issuers(
     Ok(())
 }
 
-fn requires_policy(certificate: &X509Certificate<'_>) -> bool {
+fn requires_explicit_policy(certificate: &X509Certificate<'_>) -> bool {
     certificate.extensions().iter().any(|extension| {
         matches!(extension.parsed_extension(), ParsedExtension::PolicyConstraints(constraints)
             if constraints.require_explicit_policy.is_some())
@@ -203,7 +215,7 @@ fn requires_policy(certificate: &X509Certificate<'_>) -> bool {
 fn check_issuer(
     issuer: &X509Certificate<'_>,
     below: &[X509Certificate<'_>],
-    purpose: Purpose,
+    purpose: KeyPurpose,
     common_name_host: Option<&str>,
     now: UnixTime,
 ) -> Result<(), &'static str> {
@@ -238,10 +250,10 @@ fn check_issuer(
                 return Err("may not sign certificates. Use an issuer with keyUsage=keyCertSign");
             }
             ParsedExtension::ExtendedKeyUsage(usage) if !usage.any => match purpose {
-                Purpose::Client if !usage.client_auth => {
+                KeyPurpose::Client if !usage.client_auth => {
                     return Err("lacks extendedKeyUsage=clientAuth. Use another issuer");
                 }
-                Purpose::Server if !usage.server_auth => {
+                KeyPurpose::Server if !usage.server_auth => {
                     return Err("lacks extendedKeyUsage=serverAuth. Use another issuer");
                 }
                 _ => {}
@@ -276,7 +288,7 @@ fn check_issuer(
 }
 
 /// Converts an error of webpki. The result selects the TLS alert and the message for operators.
-fn convert_error(error: webpki::Error) -> Error {
+fn convert_webpki_error(error: webpki::Error) -> Error {
     use webpki::Error as Pki;
     Error::InvalidCertificate(match error {
         Pki::BadDer | Pki::BadDerTime | Pki::TrailingData(_) => CertificateError::BadEncoding,

@@ -1,8 +1,8 @@
 //! A plaintext or TLS transport without I/O. Listeners, peer links and the client library all use
 //! it, so their protocol code is unaware of encryption.
 
-use super::explain;
-use super::trust::{ClientSide, Fingerprint, ListenerSide, VerifiedTrust};
+use super::describe_tls_error;
+use super::trust::{ClientTlsConfig, Fingerprint, ListenerTlsConfig, PeerVerification};
 use crate::SecurityError;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConnection, Connection, ServerConnection};
@@ -25,20 +25,20 @@ pub trait Speaker {
 #[derive(Default)]
 pub struct Channel {
     /// The TLS session, or `None` for plaintext.
-    end: Option<Box<Encrypted>>,
+    tls_session: Option<Box<TlsSession>>,
     /// The TLS configuration to use if the peer's first byte turns out to start a handshake.
-    config_if_tls: Option<Arc<ListenerSide>>,
+    tls_autodetect_config: Option<Arc<ListenerTlsConfig>>,
 }
 
 /// The first byte of a TLS handshake. A Kafka frame starting with it would exceed the size limit.
-const HANDSHAKE: u8 = 0x16;
+const TLS_HANDSHAKE_FIRST_BYTE: u8 = 0x16;
 
-struct Encrypted {
-    session: Connection,
-    spare: Vec<u8>,
+struct TlsSession {
+    connection: Connection,
+    spare_buffer: Vec<u8>,
     /// Whether this end has sent `close_notify`, after which it must send no data.
-    is_closed: bool,
-    basis: VerifiedTrust,
+    has_sent_close_notify: bool,
+    peer_verification: PeerVerification,
 }
 
 fn server_name(host: &str) -> Result<ServerName<'_>, SecurityError> {
@@ -48,89 +48,102 @@ fn server_name(host: &str) -> Result<ServerName<'_>, SecurityError> {
 
 impl Channel {
     /// Creates the server side of a TLS connection.
-    pub(crate) fn listener(side: &ListenerSide) -> Result<Self, SecurityError> {
+    pub(crate) fn new_tls_server(side: &ListenerTlsConfig) -> Result<Self, SecurityError> {
         let session = ServerConnection::new(Arc::clone(&side.config));
         session
-            .map(|session| Self::of(session, side.fingerprint))
-            .map_err(|error| SecurityError::new(explain(&error)))
+            .map(|session| Self::from_tls_connection(session, side.fingerprint))
+            .map_err(|error| SecurityError::new(describe_tls_error(&error)))
     }
 
     /// Creates a server-side channel that accepts either TLS or plaintext.
-    pub(crate) fn either(side: &Arc<ListenerSide>) -> Self {
+    pub(crate) fn new_tls_or_plaintext_server(side: &Arc<ListenerTlsConfig>) -> Self {
         Self {
-            end: None,
-            config_if_tls: Some(Arc::clone(side)),
+            tls_session: None,
+            tls_autodetect_config: Some(Arc::clone(side)),
         }
     }
 
     /// Creates the client side of a TLS connection to `host`.
-    pub(crate) fn client(side: &ClientSide, host: &str) -> Result<Self, SecurityError> {
+    pub(crate) fn new_tls_client(
+        side: &ClientTlsConfig,
+        host: &str,
+    ) -> Result<Self, SecurityError> {
         let name = server_name(host)?.to_owned();
         let session = ClientConnection::new(Arc::clone(&side.config), name);
         session
-            .map(|session| Self::of(session, side.fingerprint))
-            .map_err(|error| SecurityError::new(explain(&error)))
+            .map(|session| Self::from_tls_connection(session, side.fingerprint))
+            .map_err(|error| SecurityError::new(describe_tls_error(&error)))
     }
 
-    fn of(session: impl Into<Connection>, fingerprint: Fingerprint) -> Self {
-        let mut session = session.into();
+    fn from_tls_connection(session: impl Into<Connection>, fingerprint: Fingerprint) -> Self {
+        let mut connection = session.into();
         // The protocol layer already bounds its output.
-        session.set_buffer_limit(None);
+        connection.set_buffer_limit(None);
         Self {
-            end: Some(Box::new(Encrypted {
-                session,
-                spare: Vec::new(),
-                is_closed: false,
-                basis: VerifiedTrust::new(fingerprint),
+            tls_session: Some(Box::new(TlsSession {
+                connection,
+                spare_buffer: Vec::new(),
+                has_sent_close_notify: false,
+                peer_verification: PeerVerification::new(fingerprint),
             })),
-            config_if_tls: None,
+            tls_autodetect_config: None,
         }
     }
 
     /// Returns whether the channel uses TLS.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
-        self.end.is_some()
+        self.tls_session.is_some()
     }
 
     /// Returns whether protocol detection and any TLS handshake have finished.
     #[must_use]
     pub fn is_open(&self) -> bool {
-        let is_shaking = |end: &Encrypted| end.session.is_handshaking();
-        self.config_if_tls.is_none() && !self.end.as_deref().is_some_and(is_shaking)
+        let is_shaking = |end: &TlsSession| end.connection.is_handshaking();
+        self.tls_autodetect_config.is_none() && !self.tls_session.as_deref().is_some_and(is_shaking)
     }
 
     /// Returns the peer's certificate, if it presented one.
-    pub(crate) fn certificate(&self) -> Option<&CertificateDer<'static>> {
-        self.end.as_ref()?.session.peer_certificates()?.first()
+    pub(crate) fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
+        self.tls_session
+            .as_ref()?
+            .connection
+            .peer_certificates()?
+            .first()
     }
 
     /// Fails if the listener no longer trusts the certificate that the client has shown.
-    pub(crate) fn revalidate_client(&mut self, side: &ListenerSide) -> Result<(), SecurityError> {
+    pub(crate) fn revalidate_client(
+        &mut self,
+        side: &ListenerTlsConfig,
+    ) -> Result<(), SecurityError> {
         self.peer_chain().map_or(Ok(()), |(basis, chain)| {
             basis
-                .review_client(side, chain)
-                .map_err(super::trust::no_longer_trusted)
+                .revalidate_client(side, chain)
+                .map_err(super::trust::no_longer_trusted_error)
         })
     }
 
     /// Fails if the client no longer trusts the certificate that `host` has shown.
     pub(crate) fn revalidate_server(
         &mut self,
-        side: &ClientSide,
+        side: &ClientTlsConfig,
         host: &str,
     ) -> Result<(), SecurityError> {
         self.peer_chain().map_or(Ok(()), |(basis, chain)| {
             basis
-                .review_server(side, &server_name(host)?, chain)
-                .map_err(super::trust::no_longer_trusted)
+                .revalidate_server(side, &server_name(host)?, chain)
+                .map_err(super::trust::no_longer_trusted_error)
         })
     }
 
-    fn peer_chain(&mut self) -> Option<(&mut VerifiedTrust, &[CertificateDer<'static>])> {
-        let end = self.end.as_deref_mut();
-        let end = end.filter(|end| !end.session.is_handshaking())?;
-        Some((&mut end.basis, end.session.peer_certificates()?))
+    fn peer_chain(&mut self) -> Option<(&mut PeerVerification, &[CertificateDer<'static>])> {
+        let end = self.tls_session.as_deref_mut();
+        let end = end.filter(|end| !end.connection.is_handshaking())?;
+        Some((
+            &mut end.peer_verification,
+            end.connection.peer_certificates()?,
+        ))
     }
 
     /// Decrypts bytes from the socket if needed, and passes them to `speaker`.
@@ -143,31 +156,31 @@ impl Channel {
         mut bytes: &[u8],
         speaker: &mut impl Speaker,
     ) -> Result<(), SecurityError> {
-        if let Some(side) = self.config_if_tls.take()
-            && bytes.first() == Some(&HANDSHAKE)
+        if let Some(side) = self.tls_autodetect_config.take()
+            && bytes.first() == Some(&TLS_HANDSHAKE_FIRST_BYTE)
         {
-            *self = Self::listener(&side)?;
+            *self = Self::new_tls_server(&side)?;
         }
-        let Some(end) = &mut self.end else {
+        let Some(end) = &mut self.tls_session else {
             speaker.received(bytes);
             return Ok(());
         };
         while !bytes.is_empty() {
-            match end.session.read_tls(&mut bytes) {
+            match end.connection.read_tls(&mut bytes) {
                 // Ignore data after the peer's close_notify.
                 Ok(0) => return Ok(()),
                 Ok(_) => {}
                 Err(error) => return Err(SecurityError::new(error.to_string())),
             }
-            let state = end.session.process_new_packets();
-            let state = state.map_err(|error| SecurityError::new(explain(&error)))?;
+            let state = end.connection.process_new_packets();
+            let state = state.map_err(|error| SecurityError::new(describe_tls_error(&error)))?;
             // Some clients wait for the reply before they close the socket.
             if state.peer_has_closed() {
-                end.is_closed = true;
-                end.session.send_close_notify();
+                end.has_sent_close_notify = true;
+                end.connection.send_close_notify();
             }
             let mut left = state.plaintext_bytes_to_read();
-            let mut reader = end.session.reader();
+            let mut reader = end.connection.reader();
             while left > 0 {
                 let clear = reader.fill_buf();
                 let clear = clear.map_err(|error| SecurityError::new(error.to_string()))?;
@@ -184,20 +197,20 @@ impl Channel {
     /// [`Self::recycle`].
     pub fn take_output(&mut self, speaker: &mut impl Speaker) -> Option<Vec<u8>> {
         let clear = speaker.take_output();
-        let Some(end) = &mut self.end else {
+        let Some(end) = &mut self.tls_session else {
             return clear;
         };
-        if let Some(clear) = clear.filter(|_| !end.is_closed) {
-            let written = end.session.writer().write_all(&clear);
+        if let Some(clear) = clear.filter(|_| !end.has_sent_close_notify) {
+            let written = end.connection.writer().write_all(&clear);
             written.expect("there is no limit");
             speaker.recycle(clear);
         }
-        if !end.session.wants_write() {
+        if !end.connection.wants_write() {
             return None;
         }
-        let mut output = std::mem::take(&mut end.spare);
-        while end.session.wants_write() {
-            let written = end.session.write_tls(&mut output);
+        let mut output = std::mem::take(&mut end.spare_buffer);
+        while end.connection.wants_write() {
+            let written = end.connection.write_tls(&mut output);
             written.expect("a Vec takes everything");
         }
         Some(output)
@@ -207,11 +220,11 @@ impl Channel {
     pub fn recycle(&mut self, mut buffer: Vec<u8>, speaker: &mut impl Speaker) {
         /// The capacity of the largest buffer that is kept for reuse.
         const KEPT_BYTES_MAX: usize = 64 << 10;
-        match &mut self.end {
+        match &mut self.tls_session {
             None => speaker.recycle(buffer),
             Some(end) if buffer.capacity() <= KEPT_BYTES_MAX => {
                 buffer.clear();
-                end.spare = buffer;
+                end.spare_buffer = buffer;
             }
             Some(_) => {}
         }

@@ -17,7 +17,7 @@ pub(super) fn allows_uris(
         .flat_map(|names| &names.value.general_names)
         .all(|name| match name {
             GeneralName::URI(uri) => {
-                host_of(uri).is_some_and(|host| allows(constraints, host, uri_domain))
+                uri_host(uri).is_some_and(|host| subtrees_allow_host(constraints, host, uri_domain))
             }
             GeneralName::Invalid(..) => false,
             _ => true,
@@ -25,7 +25,7 @@ pub(super) fn allows_uris(
 }
 
 pub(super) fn allows_host(constraints: &NameConstraints<'_>, host: &str) -> bool {
-    allows(constraints, host, dns_domain)
+    subtrees_allow_host(constraints, host, dns_domain)
 }
 
 fn uri_domain<'a>(subtree: &GeneralSubtree<'a>) -> Option<&'a str> {
@@ -42,7 +42,7 @@ fn dns_domain<'a>(subtree: &GeneralSubtree<'a>) -> Option<&'a str> {
     }
 }
 
-fn allows<'a>(
+fn subtrees_allow_host<'a>(
     constraints: &NameConstraints<'a>,
     host: &str,
     domain_of: fn(&GeneralSubtree<'a>) -> Option<&'a str>,
@@ -71,7 +71,7 @@ fn allows<'a>(
 }
 
 /// Returns the host of a URI if it is a plain domain name. No constraint can allow any other URI.
-fn host_of(uri: &str) -> Option<&str> {
+fn uri_host(uri: &str) -> Option<&str> {
     let authority = uri
         .split_once(':')?
         .1

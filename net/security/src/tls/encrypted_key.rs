@@ -11,7 +11,7 @@ use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use sha1::Sha1;
 
 /// The maximum key derivation iteration count, which bounds the delay at startup.
-const ITERATIONS_MAX: i32 = 10_000_000;
+const KDF_ITERATIONS_MAX: i32 = 10_000_000;
 
 /// The hint shown for a key in an unsupported format.
 pub(crate) const CONVERT_KEY_HINT: &str =
@@ -26,12 +26,15 @@ pub(crate) fn decrypt(
             "the private key is encrypted. Set ssl.key.password",
         ));
     };
-    let key = match (EncryptedPrivateKeyInfo::try_from(der), as_for_java(der)) {
+    let key = match (
+        EncryptedPrivateKeyInfo::try_from(der),
+        parse_pbe_sha1_3des_key(der),
+    ) {
         (Ok(key), _) if key.encryption_algorithm.pbes2().is_some() => key
             .decrypt(password)
             .ok()
             .map(|key| key.as_bytes().to_vec()),
-        (_, Some((parameters, data))) => decrypt_for_java(&parameters, &data, password),
+        (_, Some((parameters, data))) => decrypt_pbe_sha1_3des(&parameters, &data, password),
         _ => {
             let text = format!(
                 "the private key is encrypted with an unsupported scheme. {CONVERT_KEY_HINT}"
@@ -49,16 +52,20 @@ pub(crate) fn decrypt(
 
 /// Parses a private key encrypted with PBE-SHA1-3DES into its encryption parameters and ciphertext.
 /// Kafka needs keys in this format before Java 19.
-fn as_for_java(der: &[u8]) -> Option<(Pkcs12PbeParams, Vec<u8>)> {
+fn parse_pbe_sha1_3des_key(der: &[u8]) -> Option<(Pkcs12PbeParams, Vec<u8>)> {
     let key = pbe_params::EncryptedPrivateKeyInfo::from_der(der).ok()?;
     let algorithm = key.encryption_algorithm;
     let parameters: Pkcs12PbeParams = algorithm.parameters?.decode_as().ok()?;
     let is_known = algorithm.oid == pkcs12::PKCS_12_PBE_WITH_SHAAND3_KEY_TRIPLE_DES_CBC
-        && (1..=ITERATIONS_MAX).contains(&parameters.iterations);
+        && (1..=KDF_ITERATIONS_MAX).contains(&parameters.iterations);
     is_known.then(|| (parameters, key.encrypted_data.into_bytes()))
 }
 
-fn decrypt_for_java(parameters: &Pkcs12PbeParams, data: &[u8], password: &str) -> Option<Vec<u8>> {
+fn decrypt_pbe_sha1_3des(
+    parameters: &Pkcs12PbeParams,
+    data: &[u8],
+    password: &str,
+) -> Option<Vec<u8>> {
     let salt = parameters.salt.as_bytes();
     let rounds = parameters.iterations;
     let derive = |kind, length| derive_key_utf8::<Sha1>(password, salt, kind, rounds, length).ok();

@@ -1,17 +1,17 @@
 //! Translates TLS errors into messages for operators.
 
-use super::refusal::Refusal;
-use super::stores::NOT_VERSION_3;
+use super::refusal::CertificateRejection;
+use super::stores::X509_V1_UNSUPPORTED_MESSAGE;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
-pub(super) const WRONG_USAGE: &str = "is not meant for this use. A node needs \
+pub(super) const WRONG_KEY_USAGE_MESSAGE: &str = "is not meant for this use. A node needs \
     keyUsage=digitalSignature and extendedKeyUsage=serverAuth,clientAuth, or neither extension. A \
     client needs clientAuth";
 
 /// Describes a TLS error for an operator, with a remedy where possible.
-pub(crate) fn explain(error: &Error) -> String {
+pub(crate) fn describe_tls_error(error: &Error) -> String {
     use CertificateError as Bad;
-    if let Some(refusal) = Refusal::of(error) {
+    if let Some(refusal) = CertificateRejection::from_tls_error(error) {
         return refusal.to_string();
     }
     let words = match error {
@@ -39,14 +39,14 @@ pub(crate) fn explain(error: &Error) -> String {
                 );
             }
             Bad::InvalidPurpose | Bad::InvalidPurposeContext { .. } => {
-                return format!("its certificate {WRONG_USAGE}");
+                return format!("its certificate {WRONG_KEY_USAGE_MESSAGE}");
             }
             Bad::UnsupportedSignatureAlgorithmContext { .. } => {
                 "its certificate has a weak or unknown signature, such as SHA-1. Sign it again \
                  with -sha256"
             }
             Bad::Other(other) if other.to_string() == "UnsupportedCertVersion" => {
-                return format!("its certificate {NOT_VERSION_3}");
+                return format!("its certificate {X509_V1_UNSUPPORTED_MESSAGE}");
             }
             Bad::Other(other) if other.to_string() == "CaUsedAsEndEntity" => {
                 "its certificate is a CA certificate (CA:TRUE). Put it into ssl.truststore, or \
@@ -64,7 +64,7 @@ pub(crate) fn explain(error: &Error) -> String {
             Bad::BadSignature => "its certificate has an invalid signature",
             _ => return format!("its certificate is refused: {error}"),
         },
-        Error::AlertReceived(alert) => return explain_alert(*alert),
+        Error::AlertReceived(alert) => return describe_tls_alert(*alert),
         Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
             "it has no cipher in common with this side"
         }
@@ -76,7 +76,7 @@ pub(crate) fn explain(error: &Error) -> String {
     words.to_owned()
 }
 
-fn explain_alert(alert: AlertDescription) -> String {
+fn describe_tls_alert(alert: AlertDescription) -> String {
     use AlertDescription as Alert;
     let why = match alert {
         Alert::UnknownCA => "no certificate in its trust store has signed it",

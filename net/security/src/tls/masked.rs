@@ -6,9 +6,10 @@
 //!   so the extension restricts nothing.
 //! - A name constraint for URIs becomes one for registered IDs. `constraints.rs` checks the URIs.
 //!
-//! Signatures cover the original bytes, so [`UnmaskingVerifier`] substitutes those when webpki
-//! verifies one. The checks of a path use the same lookup, [`original_of`]. A peer that sends a
-//! masked copy itself is therefore judged by the certificate whose signature was verified.
+//! Signatures cover the original bytes, so [`OriginalSignatureVerifier`] substitutes those when
+//! webpki verifies one. The checks of a path use the same lookup, [`find_original_certificate`]. A
+//! peer that sends a masked copy itself is therefore judged by the certificate whose signature was
+//! verified.
 
 use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
@@ -24,33 +25,37 @@ const DER_TRUE: [u8; 3] = [1, 1, 0xff];
 
 /// A certificate, and the copy of it that webpki gets.
 #[derive(Debug)]
-pub(super) struct Masked<'a> {
-    pub original: &'a [u8],
-    pub copy: CertificateDer<'static>,
+pub(super) struct MaskedCertificate<'a> {
+    pub original_der: &'a [u8],
+    pub der_for_webpki: CertificateDer<'static>,
     /// The position of the signed part, which is the same in both.
-    signed: Range<usize>,
+    signed_byte_range: Range<usize>,
 }
 
-impl<'a> Masked<'a> {
+impl<'a> MaskedCertificate<'a> {
     /// Masks a certificate. A malformed one is left as it is, for webpki to refuse.
-    pub(super) fn new(original: &'a [u8]) -> Self {
-        let position = |part: &[u8]| part.as_ptr().addr() - original.as_ptr().addr();
-        let signed = signed_part(original);
-        let mut copy = original.to_vec();
-        if let Ok((_, certificate)) = X509Certificate::from_der(original) {
-            let encoded = children(signed).filter(|field| field[0] == EXTENSIONS_TAG);
-            let encoded = encoded.flat_map(children).flat_map(children);
+    pub(super) fn new(original_der: &'a [u8]) -> Self {
+        let position = |part: &[u8]| part.as_ptr().addr() - original_der.as_ptr().addr();
+        let signed = tbs_certificate_bytes(original_der);
+        let mut copy = original_der.to_vec();
+        if let Ok((_, certificate)) = X509Certificate::from_der(original_der) {
+            let encoded = der_child_elements(signed).filter(|field| field[0] == EXTENSIONS_TAG);
+            let encoded = encoded
+                .flat_map(der_child_elements)
+                .flat_map(der_child_elements);
             for (extension, encoded) in certificate.extensions().iter().zip(encoded) {
                 match extension.parsed_extension() {
                     ParsedExtension::CertificatePolicies(_) => {
-                        if let Some(flag) = children(encoded).find(|field| *field == DER_TRUE) {
+                        if let Some(flag) =
+                            der_child_elements(encoded).find(|field| *field == DER_TRUE)
+                        {
                             copy[position(flag) + 2] = 0;
                         }
                     }
                     ParsedExtension::NameConstraints(_) => {
-                        let names = children(extension.value)
-                            .flat_map(children)
-                            .flat_map(children);
+                        let names = der_child_elements(extension.value)
+                            .flat_map(der_child_elements)
+                            .flat_map(der_child_elements);
                         for name in names.filter(|name| name[0] == URI_TAG) {
                             copy[position(name)] = REGISTERED_ID_TAG;
                         }
@@ -60,15 +65,15 @@ impl<'a> Masked<'a> {
             }
         }
         Self {
-            original,
-            copy: copy.into(),
-            signed: position(signed)..position(signed) + signed.len(),
+            original_der,
+            der_for_webpki: copy.into(),
+            signed_byte_range: position(signed)..position(signed) + signed.len(),
         }
     }
 }
 
 /// Iterates over the encoded elements of a constructed DER value.
-fn children(parent: &[u8]) -> impl Iterator<Item = &[u8]> {
+fn der_child_elements(parent: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = Any::from_der(parent).map_or(&[][..], |(_, value)| value.data);
     std::iter::from_fn(move || {
         let (after, _) = Any::from_der(rest).ok()?;
@@ -77,35 +82,40 @@ fn children(parent: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Returns the part of a certificate that its issuer has signed.
-pub(super) fn signed_part(certificate: &[u8]) -> &[u8] {
-    children(certificate).next().unwrap_or(certificate)
+pub(super) fn tbs_certificate_bytes(certificate: &[u8]) -> &[u8] {
+    der_child_elements(certificate)
+        .next()
+        .unwrap_or(certificate)
 }
 
 /// Returns the first certificate of `chain` whose masked copy has the given signed part.
-pub(super) fn original_of<'a>(chain: &[Masked<'a>], signed: &[u8]) -> Option<&'a [u8]> {
+pub(super) fn find_original_certificate<'a>(
+    chain: &[MaskedCertificate<'a>],
+    signed: &[u8],
+) -> Option<&'a [u8]> {
     let found = chain
         .iter()
-        .find(|masked| masked.copy[masked.signed.clone()] == *signed);
-    found.map(|masked| masked.original)
+        .find(|masked| masked.der_for_webpki[masked.signed_byte_range.clone()] == *signed);
+    found.map(|masked| masked.original_der)
 }
 
 /// A signature algorithm that verifies the original of each masked certificate in `chain`.
 #[derive(Debug)]
-pub(super) struct UnmaskingVerifier<'a> {
+pub(super) struct OriginalSignatureVerifier<'a> {
     pub algorithm: &'a dyn SignatureVerificationAlgorithm,
-    pub chain: &'a [Masked<'a>],
+    pub chain: &'a [MaskedCertificate<'a>],
 }
 
-impl SignatureVerificationAlgorithm for UnmaskingVerifier<'_> {
+impl SignatureVerificationAlgorithm for OriginalSignatureVerifier<'_> {
     fn verify_signature(
         &self,
         public_key: &[u8],
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
-        let original = original_of(self.chain, message).ok_or(InvalidSignature)?;
+        let original = find_original_certificate(self.chain, message).ok_or(InvalidSignature)?;
         self.algorithm
-            .verify_signature(public_key, signed_part(original), signature)
+            .verify_signature(public_key, tbs_certificate_bytes(original), signature)
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {

@@ -12,7 +12,7 @@ use rustls::pki_types::{
 ///
 /// rustls supports few labels and needs the markers on separate lines, so each block is rewrapped
 /// as a certificate for decoding.
-fn blocks(text: &str) -> impl Iterator<Item = Result<(&str, Vec<u8>), SecurityError>> {
+fn parse_pem_blocks(text: &str) -> impl Iterator<Item = Result<(&str, Vec<u8>), SecurityError>> {
     let parts = text.split("-----BEGIN ");
     let blocks = parts.clone().zip(parts.skip(1));
     // A comment goes on to the end of its line, also over several blocks.
@@ -50,9 +50,11 @@ fn ends_in_comment(text: &str) -> bool {
 }
 
 /// Parses all certificates in PEM text, in order.
-pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
+pub(crate) fn parse_certificates(
+    text: &str,
+) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
     let mut found = Vec::new();
-    for (label, der) in blocks(text).collect::<Result<Vec<_>, _>>()? {
+    for (label, der) in parse_pem_blocks(text).collect::<Result<Vec<_>, _>>()? {
         let has_more =
             x509_parser::parse_x509_certificate(&der).is_ok_and(|(rest, _)| !rest.is_empty());
         let fault = match label {
@@ -76,10 +78,10 @@ pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, S
 ///
 /// # Errors
 /// Fails if a block is incomplete or malformed.
-pub fn certificates_among_blocks(
+pub fn parse_certificates_lenient(
     text: &str,
 ) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
-    blocks(text)
+    parse_pem_blocks(text)
         .filter(|block| !matches!(block, Ok((label, _)) if *label != "CERTIFICATE"))
         .map(|block| Ok(block?.1.into()))
         .collect()
@@ -89,11 +91,11 @@ pub fn certificates_among_blocks(
 ///
 /// # Errors
 /// Fails if there is no key that can be read.
-pub fn private_key(
+pub fn parse_private_key(
     text: &str,
     password: Option<&str>,
 ) -> Result<PrivateKeyDer<'static>, SecurityError> {
-    for (label, der) in blocks(text).collect::<Result<Vec<_>, _>>()? {
+    for (label, der) in parse_pem_blocks(text).collect::<Result<Vec<_>, _>>()? {
         return match label {
             "PRIVATE KEY" => Ok(PrivatePkcs8KeyDer::from(der).into()),
             "RSA PRIVATE KEY" => Ok(PrivatePkcs1KeyDer::from(der).into()),
@@ -117,7 +119,7 @@ mod tests {
                      CERTIFICATE-----\r\n";
         let line = lines.replace("\r\n", " ");
         for text in [lines, &line] {
-            let found = certificates(text).unwrap();
+            let found = parse_certificates(text).unwrap();
             assert_eq!(found, [CertificateDer::from(vec![1, 2, 3, 4, 5, 6])]);
         }
     }
@@ -131,7 +133,7 @@ mod tests {
             let all_lines = first_line.replace('\n', &format!("\n{mark}"));
             let one_line = format!("{first_line} {}", block("BwgJ")).replace('\n', " ");
             for old in [first_line, all_lines, one_line] {
-                let found = certificates(&format!("{old}\n# new\n{}\n{old}", block("BAUG")));
+                let found = parse_certificates(&format!("{old}\n# new\n{}\n{old}", block("BAUG")));
                 assert_eq!(found.unwrap(), [CertificateDer::from(vec![4, 5, 6])]);
             }
         }
@@ -156,7 +158,7 @@ mod tests {
                 "openssl pkcs8",
             ),
         ] {
-            let fault = private_key(text, None).unwrap_err().to_string();
+            let fault = parse_private_key(text, None).unwrap_err().to_string();
             assert!(fault.contains(part), "{fault}");
         }
     }

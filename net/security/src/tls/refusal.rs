@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 /// A rejection because of an issuer, a revocation list or the allowed names.
 #[derive(Debug)]
-pub(crate) struct Refusal(String);
+pub(crate) struct CertificateRejection(String);
 
-impl Refusal {
-    pub(super) fn error(reason: String) -> Error {
+impl CertificateRejection {
+    pub(super) fn new_tls_error(reason: String) -> Error {
         CertificateError::Other(OtherError(Arc::new(Self(reason)))).into()
     }
 
-    pub(crate) fn of(error: &Error) -> Option<&Self> {
+    pub(crate) fn from_tls_error(error: &Error) -> Option<&Self> {
         match error {
             Error::InvalidCertificate(CertificateError::Other(other)) => other.0.downcast_ref(),
             _ => None,
@@ -21,10 +21,10 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for CertificateRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for CertificateRejection {}

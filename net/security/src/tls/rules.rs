@@ -1,7 +1,7 @@
 //! Checks certificates against revocation lists and allowed names.
 
 use super::certificate::common_name;
-use super::masked::Masked;
+use super::masked::MaskedCertificate;
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateRevocationListDer, ServerName};
@@ -39,7 +39,10 @@ impl CertificateRules {
                 .map_err(|_| format!("{name:?} is not a valid host name"))
         };
         Ok(Self {
-            revoked_serials: crl.map(revoked_serials).transpose()?.unwrap_or_default(),
+            revoked_serials: crl
+                .map(parse_revoked_serials)
+                .transpose()?
+                .unwrap_or_default(),
             common_names: common_names.to_vec(),
             host_names: host_names.iter().map(host).collect::<Result<_, _>>()?,
         })
@@ -59,8 +62,8 @@ impl CertificateRules {
         if !self.common_names.is_empty() && !self.common_names.contains(&name) {
             return Err(format!("its common name {name:?} is not allowed"));
         }
-        let der = Masked::new(der).copy;
-        let parsed = ParsedCertificate::try_from(&der).map_err(unreadable)?;
+        let der = MaskedCertificate::new(der).der_for_webpki;
+        let parsed = ParsedCertificate::try_from(&der).map_err(unreadable_certificate_message)?;
         let is_for = |host| verify_server_name(&parsed, host).is_ok();
         if self.host_names.is_empty() || self.host_names.iter().any(is_for) {
             Ok(())
@@ -73,7 +76,8 @@ impl CertificateRules {
     /// no list is skipped by mistake.
     fn check_revocation(&self, chain: &[impl AsRef<[u8]>]) -> Result<(), String> {
         for der in chain.iter().filter(|_| !self.revoked_serials.is_empty()) {
-            let (_, one) = parse_x509_certificate(der.as_ref()).map_err(unreadable)?;
+            let (_, one) =
+                parse_x509_certificate(der.as_ref()).map_err(unreadable_certificate_message)?;
             if self.revoked_serials.contains(&one.serial.to_bytes_be()) {
                 let serial = one.raw_serial_as_string();
                 return Err(format!("its certificate {serial} is revoked"));
@@ -82,18 +86,18 @@ impl CertificateRules {
         Ok(())
     }
 
-    pub(crate) fn has_any(&self) -> bool {
+    pub(crate) fn has_any_rule(&self) -> bool {
         !(self.revoked_serials.is_empty()
             && self.common_names.is_empty()
             && self.host_names.is_empty())
     }
 }
 
-fn unreadable(error: impl std::fmt::Display) -> String {
+fn unreadable_certificate_message(error: impl std::fmt::Display) -> String {
     format!("its certificate cannot be read: {error}")
 }
 
-fn revoked_serials(file: &[u8]) -> Result<BTreeSet<Vec<u8>>, String> {
+fn parse_revoked_serials(file: &[u8]) -> Result<BTreeSet<Vec<u8>>, String> {
     const DAMAGED: &str = "it has no complete revocation list in PEM or DER format";
     let text = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
     let lists: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(text).collect();

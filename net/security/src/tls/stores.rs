@@ -1,6 +1,6 @@
 //! Loads key stores, trust stores and TLS options from Kafka's `ssl.*` settings.
 
-use super::certificate::Details;
+use super::certificate::CertificateInfo;
 use super::rules::CertificateRules;
 use super::{own_chain, pem};
 use crate::SecurityError;
@@ -33,35 +33,34 @@ pub const STORE_KEYS: &[&str] = &[
     "ssl.enabled.protocols",
 ];
 
-const CIPHER_SUITES: &str = "quorate.ssl.cipher.suites";
-const CRL: &str = "quorate.ssl.crl.location";
-const COMMON_NAMES: &str = "quorate.ssl.allowed.common.names";
-const HOST_NAMES: &str = "quorate.ssl.allowed.host.names";
-const CLIENT_KEYSTORE: &str = "quorate.ssl.client.keystore.location";
-const SERVER_VERIFIED: &str = "quorate.ssl.server.verified";
+const CIPHER_SUITES_KEY: &str = "quorate.ssl.cipher.suites";
+const CRL_LOCATION_KEY: &str = "quorate.ssl.crl.location";
+const ALLOWED_COMMON_NAMES_KEY: &str = "quorate.ssl.allowed.common.names";
+const ALLOWED_HOST_NAMES_KEY: &str = "quorate.ssl.allowed.host.names";
+const CLIENT_KEYSTORE_LOCATION_KEY: &str = "quorate.ssl.client.keystore.location";
+const VERIFY_SERVER_CONFIG_KEY: &str = "quorate.ssl.server.verified";
 
 /// The TLS configuration keys that are specific to Quorate.
-pub const NODE_KEYS: &[&str] = &[
-    CIPHER_SUITES,
-    CRL,
-    COMMON_NAMES,
-    HOST_NAMES,
-    CLIENT_KEYSTORE,
-    SERVER_VERIFIED,
+pub const QUORATE_SSL_CONFIG_KEYS: &[&str] = &[
+    CIPHER_SUITES_KEY,
+    CRL_LOCATION_KEY,
+    ALLOWED_COMMON_NAMES_KEY,
+    ALLOWED_HOST_NAMES_KEY,
+    CLIENT_KEYSTORE_LOCATION_KEY,
+    VERIFY_SERVER_CONFIG_KEY,
 ];
 
 /// The error text for X.509 v1 certificates, which `openssl x509 -req` creates by default before
 /// OpenSSL 3.2.
-pub(crate) const NOT_VERSION_3: &str = "has version 1, but only X.509 version 3 is supported. Sign \
-                                        it again with an extension: echo subjectAltName=DNS:HOST > \
-                                        ext && openssl x509 -req -extfile ext -in REQUEST -CA \
-                                        CA_CERTIFICATE -CAkey CA_KEY -out NEW";
+pub(crate) const X509_V1_UNSUPPORTED_MESSAGE: &str = "has version 1, but only X.509 version 3 is \
+    supported. Sign it again with an extension: echo subjectAltName=DNS:HOST > ext && openssl \
+    x509 -req -extfile ext -in REQUEST -CA CA_CERTIFICATE -CAkey CA_KEY -out NEW";
 
 /// A certificate chain and its private key.
 pub(crate) struct Identity {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
-    pub(crate) details: Details,
+    pub(crate) leaf_info: CertificateInfo,
 }
 
 /// Whether clients need a certificate.
@@ -73,96 +72,98 @@ pub(crate) enum ClientAuth {
 }
 
 /// The certificates and TLS options of one listener or client.
-pub(crate) struct Stores {
+pub(crate) struct TlsSettings {
     pub(crate) identity: Option<Identity>,
-    pub(crate) trusted: Vec<CertificateDer<'static>>,
+    pub(crate) trusted_certificates: Vec<CertificateDer<'static>>,
     pub(crate) client_auth: ClientAuth,
     /// Whether host name verification is enabled.
-    pub(crate) checks_names: bool,
+    pub(crate) verifies_host_name: bool,
     /// Whether a server's certificate is checked at all.
     pub(crate) verifies_servers: bool,
-    pub(crate) versions: Vec<&'static SupportedProtocolVersion>,
-    pub(crate) suites: Vec<SupportedCipherSuite>,
-    pub(crate) rules: CertificateRules,
+    pub(crate) tls_versions: Vec<&'static SupportedProtocolVersion>,
+    pub(crate) cipher_suites: Vec<SupportedCipherSuite>,
+    pub(crate) certificate_rules: CertificateRules,
 }
 
 /// The times at which a listener's certificates expire, in Unix seconds.
 #[derive(Clone, Copy)]
-pub(crate) struct Expiry {
+pub(crate) struct CertificateExpiry {
     /// The end of the certificate or its issuer, after which the key store no longer loads.
-    pub(crate) own_expiry_s: i64,
+    pub(crate) key_store_expiry_s: i64,
     /// The first end among the certificate and all CAs that the listener relies on.
-    pub(crate) relied_s: i64,
+    pub(crate) effective_expiry_s: i64,
 }
 
 /// The properties of a listener's certificate that the node monitors.
 #[derive(Default)]
-pub(crate) struct CertificateFacts {
-    pub(crate) expiry: Option<Expiry>,
-    pub(crate) trusted: Vec<CertificateDer<'static>>,
+pub(crate) struct CertificateHealth {
+    pub(crate) expiry: Option<CertificateExpiry>,
+    pub(crate) trusted_certificates: Vec<CertificateDer<'static>>,
     /// The certificate's subject, if its key usage forbids signatures.
-    pub(crate) unable_to_sign: Option<String>,
+    pub(crate) subject_without_signing_usage: Option<String>,
 }
 
-impl Stores {
+impl TlsSettings {
     /// Returns the expiry times and key usage to monitor.
-    pub(crate) fn facts(&self, verifies_peers: bool) -> CertificateFacts {
+    pub(crate) fn certificate_health(&self, verifies_peers: bool) -> CertificateHealth {
         let Some(own) = &self.identity else {
-            return CertificateFacts::default();
+            return CertificateHealth::default();
         };
-        CertificateFacts {
-            expiry: Some(Expiry {
-                own_expiry_s: own.details.not_after_s,
-                relied_s: own_chain::relied_until_s(
+        CertificateHealth {
+            expiry: Some(CertificateExpiry {
+                key_store_expiry_s: own.leaf_info.not_after_s,
+                effective_expiry_s: own_chain::effective_expiry_s(
                     &own.chain,
-                    &self.trusted,
+                    &self.trusted_certificates,
                     verifies_peers,
                     now_s(),
                 ),
             }),
-            trusted: self.trusted.clone(),
-            unable_to_sign: (!own.details.may_sign).then(|| own.details.subject.clone()),
+            trusted_certificates: self.trusted_certificates.clone(),
+            subject_without_signing_usage: (!own.leaf_info.allows_digital_signature)
+                .then(|| own.leaf_info.subject.clone()),
         }
     }
 
     pub(crate) fn read(get: &Lookup<'_>, files: &Files) -> Result<Self, SecurityError> {
-        let trusted = read_trusted(get, files);
+        let trusted = read_trust_store(get, files);
         Ok(Self {
             identity: read_identity(get, files, trusted.as_deref().unwrap_or_default())?,
-            trusted: trusted?,
+            trusted_certificates: trusted?,
             client_auth: match get("ssl.client.auth").as_deref() {
                 None | Some("none") => ClientAuth::None,
                 Some("requested") => ClientAuth::Requested,
                 Some("required") => ClientAuth::Required,
                 Some(other) => {
                     let allowed = "one of required, requested, none";
-                    return Err(not_allowed("ssl.client.auth", other, allowed));
+                    return Err(invalid_value_error("ssl.client.auth", other, allowed));
                 }
             },
-            checks_names: match get("ssl.endpoint.identification.algorithm") {
+            verifies_host_name: match get("ssl.endpoint.identification.algorithm") {
                 None => true,
                 Some(name) if name.eq_ignore_ascii_case("https") => true,
                 Some(name) if name.is_empty() => false,
                 Some(other) => {
                     let key = "ssl.endpoint.identification.algorithm";
-                    return Err(not_allowed(key, &other, "https, or nothing"));
+                    return Err(invalid_value_error(key, &other, "https, or nothing"));
                 }
             },
-            verifies_servers: match get(SERVER_VERIFIED).map(|text| text.to_lowercase()) {
+            verifies_servers: match get(VERIFY_SERVER_CONFIG_KEY).map(|text| text.to_lowercase()) {
                 None => true,
-                Some(text) => (text.parse())
-                    .map_err(|_| not_allowed(SERVER_VERIFIED, &text, "true or false"))?,
+                Some(text) => (text.parse()).map_err(|_| {
+                    invalid_value_error(VERIFY_SERVER_CONFIG_KEY, &text, "true or false")
+                })?,
             },
-            versions: read_versions(get)?,
-            suites: read_suites(get)?,
-            rules: read_rules(get, files)?,
+            tls_versions: read_tls_versions(get)?,
+            cipher_suites: read_cipher_suites(get)?,
+            certificate_rules: read_certificate_rules(get, files)?,
         })
     }
 
     /// Reads the TLS settings for outgoing connections, using the separate client key store if one
     /// is set.
     pub(crate) fn read_for_client(get: &Lookup<'_>, files: &Files) -> Result<Self, SecurityError> {
-        let Some(own) = get(CLIENT_KEYSTORE) else {
+        let Some(own) = get(CLIENT_KEYSTORE_LOCATION_KEY) else {
             return Self::read(get, files);
         };
         let get = |key: &str| match key {
@@ -174,13 +175,13 @@ impl Stores {
     }
 }
 
-fn not_allowed(key: &str, value: &str, allowed: &str) -> SecurityError {
+fn invalid_value_error(key: &str, value: &str, allowed: &str) -> SecurityError {
     SecurityError::new(format!(
         "{key} = {value:?} is not allowed. Allowed: {allowed}"
     ))
 }
 
-fn read_versions(
+fn read_tls_versions(
     get: &Lookup<'_>,
 ) -> Result<Vec<&'static SupportedProtocolVersion>, SecurityError> {
     let Some(names) = get("ssl.enabled.protocols") else {
@@ -192,13 +193,13 @@ fn read_versions(
         "TLSv1.2" => Ok(&TLS12),
         other => {
             let allowed = "TLSv1.2 and TLSv1.3, separated by commas";
-            Err(not_allowed("ssl.enabled.protocols", other, allowed))
+            Err(invalid_value_error("ssl.enabled.protocols", other, allowed))
         }
     };
     names.map(version).collect()
 }
 
-fn list(get: &Lookup<'_>, key: &str) -> Vec<String> {
+fn read_list_setting(get: &Lookup<'_>, key: &str) -> Vec<String> {
     let text = get(key).unwrap_or_default();
     let names = text.split(',').map(str::trim);
     let names = names.filter(|name| !name.is_empty());
@@ -207,25 +208,33 @@ fn list(get: &Lookup<'_>, key: &str) -> Vec<String> {
 
 /// Reads the enabled cipher suites. The setting restricts only TLS 1.2, since all TLS 1.3 suites
 /// are strong.
-fn read_suites(get: &Lookup<'_>) -> Result<Vec<SupportedCipherSuite>, SecurityError> {
+fn read_cipher_suites(get: &Lookup<'_>) -> Result<Vec<SupportedCipherSuite>, SecurityError> {
     let name = |suite: &SupportedCipherSuite| format!("{:?}", suite.suite());
-    let wanted = list(get, CIPHER_SUITES);
+    let wanted = read_list_setting(get, CIPHER_SUITES_KEY);
     let mut suites = DEFAULT_CIPHER_SUITES.to_vec();
     let older = suites.iter().filter(|suite| suite.tls13().is_none());
     let known: Vec<String> = older.map(name).collect();
     if let Some(other) = wanted.iter().find(|one| !known.contains(one)) {
-        return Err(not_allowed(CIPHER_SUITES, other, &known.join(", ")));
+        return Err(invalid_value_error(
+            CIPHER_SUITES_KEY,
+            other,
+            &known.join(", "),
+        ));
     }
     suites.retain(|one| wanted.is_empty() || one.tls13().is_some() || wanted.contains(&name(one)));
     Ok(suites)
 }
 
-fn read_rules(get: &Lookup<'_>, files: &Files) -> Result<CertificateRules, SecurityError> {
-    let path = get(CRL);
+fn read_certificate_rules(
+    get: &Lookup<'_>,
+    files: &Files,
+) -> Result<CertificateRules, SecurityError> {
+    let path = get(CRL_LOCATION_KEY);
     let crl = path.as_ref().map(|path| files.bytes(Path::new(path)));
-    let [common_names, host_names] = [COMMON_NAMES, HOST_NAMES].map(|key| list(get, key));
+    let [common_names, host_names] =
+        [ALLOWED_COMMON_NAMES_KEY, ALLOWED_HOST_NAMES_KEY].map(|key| read_list_setting(get, key));
     CertificateRules::new(None, &[], &host_names)
-        .map_err(|text| SecurityError::new(text).at(HOST_NAMES))?;
+        .map_err(|text| SecurityError::new(text).at(ALLOWED_HOST_NAMES_KEY))?;
     CertificateRules::new(crl.transpose()?.as_deref(), &common_names, &host_names)
         .map_err(|text| SecurityError::new(text).at(path.unwrap_or_default()))
 }
@@ -235,7 +244,7 @@ fn read_identity(
     files: &Files,
     trusted: &[CertificateDer<'static>],
 ) -> Result<Option<Identity>, SecurityError> {
-    let store = store_text("keystore", get, files)?;
+    let store = read_store_pem("keystore", get, files)?;
     let (chain, key, place, key_place) = match (store, get("ssl.keystore.certificate.chain")) {
         (Some((text, path)), None) => (text.clone(), text, path.clone(), path),
         (None, Some(chain)) => {
@@ -254,18 +263,22 @@ fn read_identity(
         }
     };
     let password = get("ssl.key.password");
-    let key = pem::private_key(&key, password.as_deref()).map_err(|error| error.at(key_place))?;
+    let key =
+        pem::parse_private_key(&key, password.as_deref()).map_err(|error| error.at(key_place))?;
     let read = || {
-        let (chain, details) =
-            own_chain::build(&pem::certificates(&chain)?, &key, trusted, now_s())?;
-        if !details.is_version_3 {
-            let text = format!("the certificate of {} {NOT_VERSION_3}", details.subject);
+        let (chain, leaf_info) =
+            own_chain::build_chain(&pem::parse_certificates(&chain)?, &key, trusted, now_s())?;
+        if !leaf_info.is_version_3 {
+            let text = format!(
+                "the certificate of {} {X509_V1_UNSUPPORTED_MESSAGE}",
+                leaf_info.subject
+            );
             return Err(SecurityError::new(text));
         }
         Ok(Identity {
             chain,
             key,
-            details,
+            leaf_info,
         })
     };
     read()
@@ -287,12 +300,12 @@ pub(crate) fn now_ms() -> i64 {
     })
 }
 
-fn read_trusted(
+fn read_trust_store(
     get: &Lookup<'_>,
     files: &Files,
 ) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
     let (text, place) = match (
-        store_text("truststore", get, files)?,
+        read_store_pem("truststore", get, files)?,
         get("ssl.truststore.certificates"),
     ) {
         (Some(store), None) => store,
@@ -305,7 +318,7 @@ fn read_trusted(
             ));
         }
     };
-    let found = pem::certificates(&text).map_err(|error| error.at(&place))?;
+    let found = pem::parse_certificates(&text).map_err(|error| error.at(&place))?;
     if found.is_empty() {
         Err(SecurityError::new("there is no certificate").at(place))
     } else {
@@ -314,7 +327,7 @@ fn read_trusted(
 }
 
 /// Returns the PEM text and path of the key store or trust store, if configured.
-fn store_text(
+fn read_store_pem(
     store: &str,
     get: &Lookup<'_>,
     files: &Files,
@@ -325,23 +338,29 @@ fn store_text(
     let is_other = |kind: &String| !kind.eq_ignore_ascii_case("PEM");
     if let Some(kind) = kind.filter(is_other) {
         let path = location.as_deref().unwrap_or("STORE");
-        return Err(conversion_error(&kind.to_uppercase(), path).at(key("type")));
+        return Err(unsupported_store_type_error(&kind.to_uppercase(), path).at(key("type")));
     }
     let Some(location) = location else {
         return Ok(None);
     };
     let bytes = files.bytes(Path::new(&location))?;
-    let location = name_of_memory_file(&location).unwrap_or(location);
+    let location = memfd_name(&location).unwrap_or(location);
     match bytes[..] {
-        [0xfe, 0xed, 0xfe, 0xed, ..] => Err(conversion_error("JKS", &location).at(&location)),
-        // A PKCS12 store begins with its version, 3. A key has 0 or 1 there.
-        [0x30, 0x82, _, _, 2, 1, 3, ..] => Err(conversion_error("PKCS12", &location).at(&location)),
-        _ if x509_parser::parse_x509_certificate(&bytes).is_ok() => {
-            Err(from_der("certificate", "x509", &location))
+        [0xfe, 0xed, 0xfe, 0xed, ..] => {
+            Err(unsupported_store_type_error("JKS", &location).at(&location))
         }
-        _ if PrivateKeyDer::try_from(&bytes[..]).is_ok() => Err(from_der("key", "pkey", &location)),
+        // A PKCS12 store begins with its version, 3. A key has 0 or 1 there.
+        [0x30, 0x82, _, _, 2, 1, 3, ..] => {
+            Err(unsupported_store_type_error("PKCS12", &location).at(&location))
+        }
+        _ if x509_parser::parse_x509_certificate(&bytes).is_ok() => {
+            Err(der_not_supported_error("certificate", "x509", &location))
+        }
+        _ if PrivateKeyDer::try_from(&bytes[..]).is_ok() => {
+            Err(der_not_supported_error("key", "pkey", &location))
+        }
         [0x30, length, ..] if length >= 0x80 => {
-            Err(conversion_error("PKCS12", &location).at(&location))
+            Err(unsupported_store_type_error("PKCS12", &location).at(&location))
         }
         _ if get(&key("password")).is_some() => Err(SecurityError::new(format!(
             "{} has no effect on a store of type PEM. Remove it; ssl.key.password decrypts the \
@@ -354,7 +373,7 @@ fn store_text(
 
 /// Returns the name of the in-memory file at `path`. `quorate-etcd` joins a certificate and its key
 /// in such a file, and names it after the file that the operator knows.
-fn name_of_memory_file(path: &str) -> Option<String> {
+fn memfd_name(path: &str) -> Option<String> {
     let target = std::fs::read_link(path).ok()?;
     let name = target.to_str()?.strip_prefix("/memfd:")?;
     Some(name.trim_end_matches(" (deleted)").to_owned())
@@ -365,7 +384,7 @@ fn shell_quote(path: &str) -> String {
 }
 
 /// Builds an error with the command that converts a DER certificate or key to PEM.
-fn from_der(what: &str, command: &str, path: &str) -> SecurityError {
+fn der_not_supported_error(what: &str, command: &str, path: &str) -> SecurityError {
     let old = shell_quote(path);
     let new = shell_quote(&format!("{path}.pem"));
     SecurityError::new(format!(
@@ -375,7 +394,7 @@ fn from_der(what: &str, command: &str, path: &str) -> SecurityError {
 }
 
 /// Builds an error with the commands that convert a JKS or PKCS #12 store to PEM.
-fn conversion_error(kind: &str, path: &str) -> SecurityError {
+fn unsupported_store_type_error(kind: &str, path: &str) -> SecurityError {
     let pem = shell_quote(&format!("{path}.pem"));
     let p12 = shell_quote(&format!("{path}.p12"));
     let path = shell_quote(path);

@@ -6,8 +6,8 @@
 //! clients that a node creates share its certificates, and check before each write and after each
 //! read.
 
-use super::certificate::Details;
-use super::failures::explain;
+use super::certificate::CertificateInfo;
+use super::failures::describe_tls_error;
 use super::rules::CertificateRules;
 use crate::SecurityError;
 use aws_lc_rs::digest::{Context, SHA256};
@@ -23,7 +23,7 @@ use std::time::Duration;
 pub(crate) struct Fingerprint([u8; 32]);
 
 impl Fingerprint {
-    pub(crate) fn of(trusted: &[CertificateDer<'_>], rules: &CertificateRules) -> Self {
+    pub(crate) fn compute(trusted: &[CertificateDer<'_>], rules: &CertificateRules) -> Self {
         let mut digest = Context::new(&SHA256);
         // Each certificate begins with its length.
         trusted.iter().for_each(|one| digest.update(one));
@@ -43,33 +43,39 @@ pub struct Side<Config, Verifier: ?Sized> {
 }
 
 /// The TLS configuration of a listener.
-pub type ListenerSide = Side<ServerConfig, dyn ClientCertVerifier>;
-pub(crate) type ClientSide = Side<ClientConfig, dyn ServerCertVerifier>;
+pub type ListenerTlsConfig = Side<ServerConfig, dyn ClientCertVerifier>;
+pub(crate) type ClientTlsConfig = Side<ClientConfig, dyn ServerCertVerifier>;
 
-type Verified = Result<(), Error>;
+type VerifyResult = Result<(), Error>;
 
 /// Explains why an open connection has failed its review.
-pub(super) fn no_longer_trusted(error: Error) -> SecurityError {
-    SecurityError::new(format!("it is no longer trusted: {}", explain(&error)))
+pub(super) fn no_longer_trusted_error(error: Error) -> SecurityError {
+    SecurityError::new(format!(
+        "it is no longer trusted: {}",
+        describe_tls_error(&error)
+    ))
 }
 
 /// The trust store and time against which a connection's peer was verified.
-pub struct VerifiedTrust {
+pub struct PeerVerification {
     /// Identifies the trust store that last accepted the other end.
-    fingerprint: Fingerprint,
-    began: UnixTime,
+    trust_fingerprint: Fingerprint,
+    handshake_started_at: UnixTime,
 }
 
-impl VerifiedTrust {
+impl PeerVerification {
     /// Records the trust store for a handshake that starts now.
-    pub(super) fn new(fingerprint: Fingerprint) -> Self {
-        let began = UnixTime::now();
-        Self { fingerprint, began }
+    pub(super) fn new(trust_fingerprint: Fingerprint) -> Self {
+        let handshake_started_at = UnixTime::now();
+        Self {
+            trust_fingerprint,
+            handshake_started_at,
+        }
     }
 
     /// Records the trust store of `listener` for a handshake that starts now.
     #[must_use]
-    pub fn of_listener(listener: &ListenerSide) -> Self {
+    pub fn for_listener(listener: &ListenerTlsConfig) -> Self {
         Self::new(listener.fingerprint)
     }
 
@@ -77,37 +83,41 @@ impl VerifiedTrust {
     ///
     /// # Errors
     /// Returns the reason why the connection must be closed.
-    pub fn review_client(&mut self, side: &ListenerSide, chain: &[CertificateDer<'_>]) -> Verified {
-        self.review(side.fingerprint, chain, |own, above, time| {
+    pub fn revalidate_client(
+        &mut self,
+        side: &ListenerTlsConfig,
+        chain: &[CertificateDer<'_>],
+    ) -> VerifyResult {
+        self.revalidate_chain(side.fingerprint, chain, |own, above, time| {
             side.verifier.verify_client_cert(own, above, time).map(drop)
         })
     }
 
-    pub(super) fn review_server(
+    pub(super) fn revalidate_server(
         &mut self,
-        side: &ClientSide,
+        side: &ClientTlsConfig,
         host: &ServerName<'_>,
         chain: &[CertificateDer<'_>],
-    ) -> Verified {
-        self.review(side.fingerprint, chain, |own, above, time| {
+    ) -> VerifyResult {
+        self.revalidate_chain(side.fingerprint, chain, |own, above, time| {
             let verified = (side.verifier).verify_server_cert(own, above, host, &[], time);
             verified.map(drop)
         })
     }
 
-    fn review(
+    fn revalidate_chain(
         &mut self,
         fingerprint: Fingerprint,
         chain: &[CertificateDer<'_>],
-        verify: impl Fn(&CertificateDer<'_>, &[CertificateDer<'_>], UnixTime) -> Verified,
-    ) -> Verified {
-        if fingerprint != self.fingerprint
+        verify: impl Fn(&CertificateDer<'_>, &[CertificateDer<'_>], UnixTime) -> VerifyResult,
+    ) -> VerifyResult {
+        if fingerprint != self.trust_fingerprint
             && let Some((own, above)) = chain.split_first()
         {
             // A CA that was renewed after the handshake was not valid yet at that time.
-            verify(own, above, self.time_for(own))
+            verify(own, above, self.verification_time(own))
                 .or_else(|error| verify(own, above, UnixTime::now()).map_err(|_| error))?;
-            self.fingerprint = fingerprint;
+            self.trust_fingerprint = fingerprint;
         }
         Ok(())
     }
@@ -117,13 +127,13 @@ impl VerifiedTrust {
     /// This is the start of the handshake, clamped to the certificate's validity period. The clamp
     /// is needed because the original check used a different time: slightly later, or earlier if
     /// the TLS session was resumed.
-    fn time_for(&self, own: &CertificateDer<'_>) -> UnixTime {
-        let Ok(details) = Details::read(own) else {
-            return self.began;
+    fn verification_time(&self, own: &CertificateDer<'_>) -> UnixTime {
+        let Ok(details) = CertificateInfo::from_der(own) else {
+            return self.handshake_started_at;
         };
         let [first_s, last_s] = [details.not_before_s, details.not_after_s]
             .map(|at_s| u64::try_from(at_s).unwrap_or_default());
-        let at_s = self.began.as_secs().max(first_s).min(last_s);
+        let at_s = self.handshake_started_at.as_secs().max(first_s).min(last_s);
         UnixTime::since_unix_epoch(Duration::from_secs(at_s))
     }
 }

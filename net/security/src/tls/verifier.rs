@@ -3,10 +3,10 @@
 //! `chains.rs` validates the chain. As in Java and OpenSSL, two more kinds of certificate are
 //! accepted: one that is itself in the trust store, and one that names its host only in the CN.
 
-use super::certificate::Details;
-use super::chains::{Purpose, TrustStore};
-use super::masked::Masked;
-use super::refusal::Refusal;
+use super::certificate::CertificateInfo;
+use super::chains::{KeyPurpose, TrustStore};
+use super::masked::MaskedCertificate;
+use super::refusal::CertificateRejection;
 use super::rules::CertificateRules;
 use super::well_formed;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -21,45 +21,50 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 /// Checks a server's certificate and, unless told otherwise, its name.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
-    pub(crate) trusted: TrustStore,
-    pub(crate) checks_names: bool,
+    pub(crate) trust_store: TrustStore,
+    pub(crate) verifies_host_name: bool,
     /// Whether the CN may name the host, as in Java. Go requires a subject alternative name.
-    pub(crate) accepts_common_name: bool,
-    pub(crate) rules: CertificateRules,
+    pub(crate) allows_common_name_as_host: bool,
+    pub(crate) certificate_rules: CertificateRules,
 }
 
 /// A verifier that accepts any server certificate, providing encryption without authentication.
 #[derive(Debug)]
-pub(crate) struct AnyServer(pub(crate) WebPkiSupportedAlgorithms);
+pub(crate) struct AcceptAnyServerVerifier(pub(crate) WebPkiSupportedAlgorithms);
 
 /// Checks a client's certificate.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
-    pub(crate) is_mandatory: bool,
-    /// The subjects of the certificates in `trusted`.
-    pub(crate) subjects: Vec<DistinguishedName>,
-    pub(crate) trusted: TrustStore,
-    pub(crate) rules: CertificateRules,
+    pub(crate) requires_client_certificate: bool,
+    /// The subjects of the certificates in `trust_store`.
+    pub(crate) trusted_subjects: Vec<DistinguishedName>,
+    pub(crate) trust_store: TrustStore,
+    pub(crate) certificate_rules: CertificateRules,
 }
 
-fn chain<'a>(own: &'a CertificateDer<'_>, above: &'a [CertificateDer<'_>]) -> Vec<&'a [u8]> {
+fn full_chain_der<'a>(
+    own: &'a CertificateDer<'_>,
+    above: &'a [CertificateDer<'_>],
+) -> Vec<&'a [u8]> {
     let above = above.iter().map(AsRef::as_ref);
     std::iter::once(own.as_ref()).chain(above).collect()
 }
 
 /// Checks the validity period and key usage of a directly trusted certificate. It needs no issuer
 /// and may be a CA.
-fn check_trusted(
+fn check_directly_trusted_leaf(
     certificate: &CertificateDer<'_>,
     now: UnixTime,
-    has_purpose: fn(&Details) -> bool,
+    has_purpose: fn(&CertificateInfo) -> bool,
 ) -> Result<(), Error> {
     if let Ok((_, parsed)) = X509Certificate::from_der(certificate) {
-        well_formed::check(&parsed)
-            .map_err(|fault| Refusal::error(format!("its certificate {fault}. Issue it again")))?;
+        well_formed::check_well_formed(&parsed).map_err(|fault| {
+            CertificateRejection::new_tls_error(format!("its certificate {fault}. Issue it again"))
+        })?;
     }
-    ParsedCertificate::try_from(&Masked::new(certificate).copy)?;
-    let details = Details::read(certificate).map_err(|_| CertificateError::BadEncoding)?;
+    ParsedCertificate::try_from(&MaskedCertificate::new(certificate).der_for_webpki)?;
+    let details =
+        CertificateInfo::from_der(certificate).map_err(|_| CertificateError::BadEncoding)?;
     let now_s = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
     let fault = if now_s > details.not_after_s {
         CertificateError::Expired
@@ -74,12 +79,13 @@ fn check_trusted(
 }
 
 /// Returns whether the certificate has no DNS names and its CN matches `host`.
-fn has_common_name(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> bool {
-    let (ServerName::DnsName(host), Ok(details)) = (host, Details::read(certificate)) else {
+fn common_name_matches_host(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> bool {
+    let (ServerName::DnsName(host), Ok(details)) = (host, CertificateInfo::from_der(certificate))
+    else {
         return false;
     };
     let host = host.as_ref();
-    let name = details.common_name_host.unwrap_or_default();
+    let name = details.host_from_common_name.unwrap_or_default();
     match (name.strip_prefix("*."), host.split_once('.')) {
         (Some(domain), Some((_, own))) => domain.contains('.') && domain.eq_ignore_ascii_case(own),
         _ => name.eq_ignore_ascii_case(host),
@@ -97,9 +103,9 @@ macro_rules! signatures_by_rustls {
         ) -> Result<HandshakeSignatureValid, Error> {
             verify_tls12_signature(
                 message,
-                &Masked::new(certificate).copy,
+                &MaskedCertificate::new(certificate).der_for_webpki,
                 signature,
-                &self.trusted.algorithms,
+                &self.trust_store.signature_algorithms,
             )
         }
 
@@ -111,14 +117,14 @@ macro_rules! signatures_by_rustls {
         ) -> Result<HandshakeSignatureValid, Error> {
             verify_tls13_signature(
                 message,
-                &Masked::new(certificate).copy,
+                &MaskedCertificate::new(certificate).der_for_webpki,
                 signature,
-                &self.trusted.algorithms,
+                &self.trust_store.signature_algorithms,
             )
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            self.trusted.algorithms.supported_schemes()
+            self.trust_store.signature_algorithms.supported_schemes()
         }
     };
 }
@@ -132,18 +138,19 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let masked = Masked::new(end_entity).copy;
+        let masked = MaskedCertificate::new(end_entity).der_for_webpki;
         let named = verify_server_name(&ParsedCertificate::try_from(&masked)?, host);
-        let uses_common_name =
-            named.is_err() && self.accepts_common_name && has_common_name(end_entity, host);
-        if self.trusted.contains(end_entity) {
-            check_trusted(end_entity, now, |details| details.is_for_servers)?;
+        let uses_common_name = named.is_err()
+            && self.allows_common_name_as_host
+            && common_name_matches_host(end_entity, host);
+        if self.trust_store.contains(end_entity) {
+            check_directly_trusted_leaf(end_entity, now, |details| details.allows_server_auth)?;
         } else {
             let host = uses_common_name.then(|| host.to_str());
-            self.trusted.verify_chain(
+            self.trust_store.verify_chain(
                 end_entity,
                 intermediates,
-                Purpose::Server,
+                KeyPurpose::Server,
                 host.as_deref(),
                 now,
             )?;
@@ -151,18 +158,20 @@ impl ServerCertVerifier for ServerVerifier {
         match named {
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if !self.checks_names || uses_common_name => {}
+            )) if !self.verifies_host_name || uses_common_name => {}
             named => named?,
         }
-        let checked = self.rules.check(&chain(end_entity, intermediates));
-        checked.map_err(Refusal::error)?;
+        let checked = self
+            .certificate_rules
+            .check(&full_chain_der(end_entity, intermediates));
+        checked.map_err(CertificateRejection::new_tls_error)?;
         Ok(ServerCertVerified::assertion())
     }
 
     signatures_by_rustls!();
 }
 
-impl ServerCertVerifier for AnyServer {
+impl ServerCertVerifier for AcceptAnyServerVerifier {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -180,7 +189,12 @@ impl ServerCertVerifier for AnyServer {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, &Masked::new(certificate).copy, signature, &self.0)
+        verify_tls12_signature(
+            message,
+            &MaskedCertificate::new(certificate).der_for_webpki,
+            signature,
+            &self.0,
+        )
     }
 
     fn verify_tls13_signature(
@@ -189,7 +203,12 @@ impl ServerCertVerifier for AnyServer {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, &Masked::new(certificate).copy, signature, &self.0)
+        verify_tls13_signature(
+            message,
+            &MaskedCertificate::new(certificate).der_for_webpki,
+            signature,
+            &self.0,
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -199,11 +218,11 @@ impl ServerCertVerifier for AnyServer {
 
 impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.is_mandatory
+        self.requires_client_certificate
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &self.subjects
+        &self.trusted_subjects
     }
 
     fn verify_client_cert(
@@ -212,14 +231,21 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if self.trusted.contains(end_entity) {
-            check_trusted(end_entity, now, |details| details.is_for_clients)?;
+        if self.trust_store.contains(end_entity) {
+            check_directly_trusted_leaf(end_entity, now, |details| details.allows_client_auth)?;
         } else {
-            self.trusted
-                .verify_chain(end_entity, intermediates, Purpose::Client, None, now)?;
+            self.trust_store.verify_chain(
+                end_entity,
+                intermediates,
+                KeyPurpose::Client,
+                None,
+                now,
+            )?;
         }
-        let checked = self.rules.check(&chain(end_entity, intermediates));
-        checked.map_err(Refusal::error)?;
+        let checked = self
+            .certificate_rules
+            .check(&full_chain_der(end_entity, intermediates));
+        checked.map_err(CertificateRejection::new_tls_error)?;
         Ok(ClientCertVerified::assertion())
     }
 

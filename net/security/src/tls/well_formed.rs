@@ -4,7 +4,7 @@ use x509_parser::prelude::{GeneralName, X509Certificate};
 
 /// Checks the serial number, the name constraints and the subject alternative names of one
 /// certificate of a chain.
-pub(super) fn check(certificate: &X509Certificate<'_>) -> Result<(), &'static str> {
+pub(super) fn check_well_formed(certificate: &X509Certificate<'_>) -> Result<(), &'static str> {
     if certificate
         .raw_serial()
         .first()
@@ -95,7 +95,7 @@ mod tests {
             .position(|bytes| bytes == old)
             .unwrap();
         der[at..at + old.len()].copy_from_slice(new);
-        check(&X509Certificate::from_der(&der).unwrap().1)
+        check_well_formed(&X509Certificate::from_der(&der).unwrap().1)
     }
 
     #[test]

@@ -77,7 +77,7 @@ impl Bench {
     }
 
     fn results(&mut self) -> Vec<(u64, bool)> {
-        let results = self.peers.take_forwarded().into_iter();
+        let results = self.peers.take_forwarded_responses().into_iter();
         results
             .map(|(id, response)| (id, response.is_some()))
             .collect()
@@ -109,7 +109,9 @@ fn forwarded_requests_share_a_link_but_never_queue_behind_a_change_request() {
             .respond_with(*slot, &response)
             .unwrap();
     }
-    bench.run(&mut leader, 0, |peers, _| peers.forwarded.len() == 3);
+    bench.run(&mut leader, 0, |peers, _| {
+        peers.forwarded_responses.len() == 3
+    });
     let mut results = bench.results();
     results.sort_unstable();
     assert_eq!(results, [(1, true), (2, true), (4, true)]);

@@ -29,9 +29,9 @@ impl Bench {
             },
         });
         let now = Instant(0).plus_ms(ms);
-        assert!(self.peers.are_names_due(now));
+        assert!(self.peers.is_dns_refresh_due(now));
         self.peers
-            .check_names(&mut self.ring, now, &VoterSet::new(voters.into()));
+            .refresh_dns(&mut self.ring, now, &VoterSet::new(voters.into()));
     }
 
     fn fail_lookup(&mut self, text: &str) {

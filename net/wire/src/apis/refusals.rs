@@ -1,12 +1,12 @@
 //! Builds responses that reject a whole request, with the error in the fields that Kafka's clients
 //! check.
 
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use crate::fetch::FetchResponse;
 use crate::{ApiRequest, ApiResponse, ListenerKind};
 use quorate_raft::{ErrorCode, Offset};
 
-const LACKS_RIGHT: &str =
+const PERMISSION_DENIED_MESSAGE: &str =
     "the user does not have permission for this operation. Use `quorate acl` to manage permissions";
 
 /// Builds the authorization error for a request, or returns `None` if the client expects no
@@ -17,7 +17,11 @@ const LACKS_RIGHT: &str =
 /// because clients need the node addresses.
 #[doc(hidden)]
 #[must_use]
-pub fn denied(kind: ListenerKind, request: &ApiRequest, version: i16) -> Option<ApiResponse> {
+pub fn authorization_error_response(
+    kind: ListenerKind,
+    request: &ApiRequest,
+    version: i16,
+) -> Option<ApiResponse> {
     match request {
         // Replicas expect a top-level error.
         ApiRequest::Fetch(_) if kind == ListenerKind::Controller => {
@@ -26,7 +30,12 @@ pub fn denied(kind: ListenerKind, request: &ApiRequest, version: i16) -> Option<
                 ..Default::default()
             }))
         }
-        _ => with_error(request, version, request.api().denied(), LACKS_RIGHT),
+        _ => with_error(
+            request,
+            version,
+            request.api().denied(),
+            PERMISSION_DENIED_MESSAGE,
+        ),
     }
 }
 
@@ -43,10 +52,10 @@ pub fn with_error(
 ) -> Option<ApiResponse> {
     match request {
         ApiRequest::Produce(request) if request.acks == 0 => None,
-        _ => Some(request.refused(&Refusal {
-            version,
+        _ => Some(request.refused(&RequestRejection {
+            request_version: version,
             error,
-            text,
+            error_text: text,
         })),
     }
 }

@@ -6,7 +6,7 @@ use crate::{ApiRequest, RequestSender};
 impl ApiRequest {
     /// Returns the original client of a forwarded request, or an empty slice.
     #[must_use]
-    pub fn sender(&self) -> &[RequestSender] {
+    pub fn original_sender(&self) -> &[RequestSender] {
         match self {
             Self::AddRaftVoter(request) => &request.sender,
             Self::RemoveRaftVoter(request) => &request.sender,
@@ -18,7 +18,7 @@ impl ApiRequest {
         }
     }
 
-    pub fn sender_mut(&mut self) -> Option<&mut Vec<RequestSender>> {
+    pub fn original_sender_mut(&mut self) -> Option<&mut Vec<RequestSender>> {
         match self {
             Self::AddRaftVoter(request) => Some(&mut request.sender),
             Self::RemoveRaftVoter(request) => Some(&mut request.sender),

@@ -15,10 +15,10 @@ pub type Few<T> = SmallVec<[T; 1]>;
 
 /// The API version and encoding style with which fields are read and written.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Layout {
+pub(crate) struct WireFormat {
     pub(crate) version: i16,
     /// Whether the version uses compact lengths and tagged fields.
-    pub(crate) flexible: bool,
+    pub(crate) is_flexible: bool,
 }
 
 /// The maximum string length. Kafka enforces it for compact strings too.
@@ -27,24 +27,29 @@ pub(crate) const STRING_BYTES_MAX: usize = i16::MAX as usize;
 /// A type with a Kafka wire encoding. The `at` arguments name the field in errors.
 pub(crate) trait Field: Default {
     /// Returns the minimum encoded size, which is used to validate array lengths.
-    fn size_min(layout: Layout) -> usize;
+    fn encoded_size_min(layout: WireFormat) -> usize;
     /// Decodes into `self`. Unchanged strings and arrays of the same length keep their allocations.
     fn read_into(
         &mut self,
         r: &mut Reader<'_>,
-        layout: Layout,
+        layout: WireFormat,
         at: &'static str,
     ) -> Result<(), DecodeError>;
 
     /// Decodes a new value.
-    fn read(r: &mut Reader<'_>, layout: Layout, at: &'static str) -> Result<Self, DecodeError> {
+    fn read(r: &mut Reader<'_>, layout: WireFormat, at: &'static str) -> Result<Self, DecodeError> {
         let mut value = Self::default();
         value.read_into(r, layout, at)?;
         Ok(value)
     }
 
     /// Encodes the value.
-    fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError>;
+    fn write(
+        &self,
+        w: &mut Writer,
+        layout: WireFormat,
+        at: &'static str,
+    ) -> Result<(), EncodeError>;
     /// Returns whether the value is null.
     fn is_null(&self) -> bool {
         false
@@ -54,21 +59,26 @@ pub(crate) trait Field: Default {
 macro_rules! integer_fields {
     ($($integer:ty),*) => {$(
         impl Field for $integer {
-            fn size_min(_: Layout) -> usize {
+            fn encoded_size_min(_: WireFormat) -> usize {
                 size_of::<Self>()
             }
             #[inline]
             fn read_into(
                 &mut self,
                 r: &mut Reader<'_>,
-                _: Layout,
+                _: WireFormat,
                 at: &'static str,
             ) -> Result<(), DecodeError> {
-                *self = Self::from_be_bytes(r.array(at)?);
+                *self = Self::from_be_bytes(r.read_byte_array(at)?);
                 Ok(())
             }
             #[inline]
-            fn write(&self, w: &mut Writer, _: Layout, _: &'static str) -> Result<(), EncodeError> {
+            fn write(
+                &self,
+                w: &mut Writer,
+                _: WireFormat,
+                _: &'static str,
+            ) -> Result<(), EncodeError> {
                 w.put(&self.to_be_bytes());
                 Ok(())
             }
@@ -82,14 +92,14 @@ integer_fields!(i8, i16, u16, i32, i64);
 macro_rules! wrapped_fields {
     ($($wrapper:ident($inner:ty)),*) => {$(
         impl Field for $wrapper {
-            fn size_min(layout: Layout) -> usize {
-                <$inner>::size_min(layout)
+            fn encoded_size_min(layout: WireFormat) -> usize {
+                <$inner>::encoded_size_min(layout)
             }
             #[inline]
             fn read_into(
                 &mut self,
                 r: &mut Reader<'_>,
-                layout: Layout,
+                layout: WireFormat,
                 at: &'static str,
             ) -> Result<(), DecodeError> {
                 self.0.read_into(r, layout, at)
@@ -98,7 +108,7 @@ macro_rules! wrapped_fields {
             fn write(
                 &self,
                 w: &mut Writer,
-                layout: Layout,
+                layout: WireFormat,
                 at: &'static str,
             ) -> Result<(), EncodeError> {
                 self.0.write(w, layout, at)
@@ -116,28 +126,28 @@ wrapped_fields!(
 );
 
 impl Field for [u8; 16] {
-    fn size_min(_: Layout) -> usize {
+    fn encoded_size_min(_: WireFormat) -> usize {
         16
     }
     #[inline]
     fn read_into(
         &mut self,
         r: &mut Reader<'_>,
-        _: Layout,
+        _: WireFormat,
         at: &'static str,
     ) -> Result<(), DecodeError> {
-        *self = r.array(at)?;
+        *self = r.read_byte_array(at)?;
         Ok(())
     }
     #[inline]
-    fn write(&self, w: &mut Writer, _: Layout, _: &'static str) -> Result<(), EncodeError> {
+    fn write(&self, w: &mut Writer, _: WireFormat, _: &'static str) -> Result<(), EncodeError> {
         w.put(self);
         Ok(())
     }
 }
 
 impl Field for bool {
-    fn size_min(_: Layout) -> usize {
+    fn encoded_size_min(_: WireFormat) -> usize {
         1
     }
     /// Decodes any non-zero byte as `true`, as Kafka does.
@@ -145,14 +155,14 @@ impl Field for bool {
     fn read_into(
         &mut self,
         r: &mut Reader<'_>,
-        _: Layout,
+        _: WireFormat,
         at: &'static str,
     ) -> Result<(), DecodeError> {
-        *self = r.array(at)? != [0];
+        *self = r.read_byte_array(at)? != [0];
         Ok(())
     }
     #[inline]
-    fn write(&self, w: &mut Writer, _: Layout, _: &'static str) -> Result<(), EncodeError> {
+    fn write(&self, w: &mut Writer, _: WireFormat, _: &'static str) -> Result<(), EncodeError> {
         w.put(&[u8::from(*self)]);
         Ok(())
     }
@@ -161,18 +171,18 @@ impl Field for bool {
 macro_rules! text_fields {
     ($($text:ty),*) => {$(
         impl Field for Option<$text> {
-            fn size_min(layout: Layout) -> usize {
-                if layout.flexible { 1 } else { 2 }
+            fn encoded_size_min(layout: WireFormat) -> usize {
+                if layout.is_flexible { 1 } else { 2 }
             }
             #[inline]
             fn read_into(
                 &mut self,
                 r: &mut Reader<'_>,
-                layout: Layout,
+                layout: WireFormat,
                 at: &'static str,
             ) -> Result<(), DecodeError> {
-                match read_text(r, layout, at)? {
-                    Some(text) => set_text(self.get_or_insert_default(), text, at)?,
+                match read_string_bytes(r, layout, at)? {
+                    Some(text) => assign_string_if_changed(self.get_or_insert_default(), text, at)?,
                     None => *self = None,
                 }
                 Ok(())
@@ -181,10 +191,10 @@ macro_rules! text_fields {
             fn write(
                 &self,
                 w: &mut Writer,
-                layout: Layout,
+                layout: WireFormat,
                 at: &'static str,
             ) -> Result<(), EncodeError> {
-                write_text(self.as_deref(), w, layout, at)
+                write_string(self.as_deref(), w, layout, at)
             }
             fn is_null(&self) -> bool {
                 self.is_none()
@@ -192,27 +202,28 @@ macro_rules! text_fields {
         }
 
         impl Field for $text {
-            fn size_min(layout: Layout) -> usize {
-                Option::<Self>::size_min(layout)
+            fn encoded_size_min(layout: WireFormat) -> usize {
+                Option::<Self>::encoded_size_min(layout)
             }
             #[inline]
             fn read_into(
                 &mut self,
                 r: &mut Reader<'_>,
-                layout: Layout,
+                layout: WireFormat,
                 at: &'static str,
             ) -> Result<(), DecodeError> {
-                let text = read_text(r, layout, at)?.ok_or(DecodeError::Null { field: at })?;
-                set_text(self, text, at)
+                let text =
+                    read_string_bytes(r, layout, at)?.ok_or(DecodeError::Null { field: at })?;
+                assign_string_if_changed(self, text, at)
             }
             #[inline]
             fn write(
                 &self,
                 w: &mut Writer,
-                layout: Layout,
+                layout: WireFormat,
                 at: &'static str,
             ) -> Result<(), EncodeError> {
-                write_text(Some(self), w, layout, at)
+                write_string(Some(self), w, layout, at)
             }
         }
     )*};
@@ -222,25 +233,32 @@ text_fields!(String, Name);
 
 /// Nullable bytes, decoded as a zero-copy slice of the input.
 impl Field for Option<Bytes> {
-    fn size_min(layout: Layout) -> usize {
-        if layout.flexible { 1 } else { 4 }
+    fn encoded_size_min(layout: WireFormat) -> usize {
+        if layout.is_flexible { 1 } else { 4 }
     }
     #[inline]
     fn read_into(
         &mut self,
         r: &mut Reader<'_>,
-        layout: Layout,
+        layout: WireFormat,
         at: &'static str,
     ) -> Result<(), DecodeError> {
         let length = read_length32(r, layout, at)?;
-        *self = length.map(|length| r.slice(length, at)).transpose()?;
+        *self = length
+            .map(|length| r.read_shared_bytes(length, at))
+            .transpose()?;
         Ok(())
     }
     #[inline]
-    fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
+    fn write(
+        &self,
+        w: &mut Writer,
+        layout: WireFormat,
+        at: &'static str,
+    ) -> Result<(), EncodeError> {
         write_length32(self.as_ref().map(Bytes::len), w, layout, at)?;
         if let Some(bytes) = self {
-            w.records(bytes);
+            w.write_records(bytes);
         }
         Ok(())
     }
@@ -252,41 +270,46 @@ impl Field for Option<Bytes> {
 /// Record bytes gathered from several buffers. Null decodes as empty and is never written, because
 /// librdkafka treats it as an error.
 impl Field for Vec<Bytes> {
-    fn size_min(layout: Layout) -> usize {
-        Option::<Bytes>::size_min(layout)
+    fn encoded_size_min(layout: WireFormat) -> usize {
+        Option::<Bytes>::encoded_size_min(layout)
     }
     #[inline]
     fn read_into(
         &mut self,
         r: &mut Reader<'_>,
-        layout: Layout,
+        layout: WireFormat,
         at: &'static str,
     ) -> Result<(), DecodeError> {
         self.clear();
         if let Some(length @ 1..) = read_length32(r, layout, at)? {
-            self.push(r.slice(length, at)?);
+            self.push(r.read_shared_bytes(length, at)?);
         }
         Ok(())
     }
     #[inline]
-    fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
+    fn write(
+        &self,
+        w: &mut Writer,
+        layout: WireFormat,
+        at: &'static str,
+    ) -> Result<(), EncodeError> {
         write_length32(Some(self.iter().map(Bytes::len).sum()), w, layout, at)?;
         for part in self {
-            w.records(part);
+            w.write_records(part);
         }
         Ok(())
     }
 }
 
 impl<T: Field> Field for Option<Vec<T>> {
-    fn size_min(layout: Layout) -> usize {
-        if layout.flexible { 1 } else { 4 }
+    fn encoded_size_min(layout: WireFormat) -> usize {
+        if layout.is_flexible { 1 } else { 4 }
     }
     #[inline]
     fn read_into(
         &mut self,
         r: &mut Reader<'_>,
-        layout: Layout,
+        layout: WireFormat,
         at: &'static str,
     ) -> Result<(), DecodeError> {
         match read_length32(r, layout, at)? {
@@ -296,7 +319,12 @@ impl<T: Field> Field for Option<Vec<T>> {
         Ok(())
     }
     #[inline]
-    fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
+    fn write(
+        &self,
+        w: &mut Writer,
+        layout: WireFormat,
+        at: &'static str,
+    ) -> Result<(), EncodeError> {
         match self {
             Some(elements) => elements.write(w, layout, at),
             None => write_length32(None, w, layout, at),
@@ -308,41 +336,51 @@ impl<T: Field> Field for Option<Vec<T>> {
 }
 
 impl<T: Field> Field for Few<T> {
-    fn size_min(layout: Layout) -> usize {
-        Vec::<T>::size_min(layout)
+    fn encoded_size_min(layout: WireFormat) -> usize {
+        Vec::<T>::encoded_size_min(layout)
     }
     #[inline]
     fn read_into(
         &mut self,
         r: &mut Reader<'_>,
-        layout: Layout,
+        layout: WireFormat,
         at: &'static str,
     ) -> Result<(), DecodeError> {
         let count = read_length32(r, layout, at)?.ok_or(DecodeError::Null { field: at })?;
         read_elements(self, count, r, layout, at)
     }
     #[inline]
-    fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
+    fn write(
+        &self,
+        w: &mut Writer,
+        layout: WireFormat,
+        at: &'static str,
+    ) -> Result<(), EncodeError> {
         write_elements(self, w, layout, at)
     }
 }
 
 impl<T: Field> Field for Vec<T> {
-    fn size_min(layout: Layout) -> usize {
-        Option::<Self>::size_min(layout)
+    fn encoded_size_min(layout: WireFormat) -> usize {
+        Option::<Self>::encoded_size_min(layout)
     }
     #[inline]
     fn read_into(
         &mut self,
         r: &mut Reader<'_>,
-        layout: Layout,
+        layout: WireFormat,
         at: &'static str,
     ) -> Result<(), DecodeError> {
         let count = read_length32(r, layout, at)?.ok_or(DecodeError::Null { field: at })?;
         read_elements(self, count, r, layout, at)
     }
     #[inline]
-    fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
+    fn write(
+        &self,
+        w: &mut Writer,
+        layout: WireFormat,
+        at: &'static str,
+    ) -> Result<(), EncodeError> {
         write_elements(self, w, layout, at)
     }
 }
@@ -352,16 +390,16 @@ fn read_elements<T: Field>(
     elements: &mut (impl DerefMut<Target = [T]> + FromIterator<T>),
     count: usize,
     r: &mut Reader<'_>,
-    layout: Layout,
+    layout: WireFormat,
     at: &'static str,
 ) -> Result<(), DecodeError> {
-    r.check_count(count, T::size_min(layout), at)?;
+    r.check_array_length(count, T::encoded_size_min(layout), at)?;
     if elements.len() != count {
         #[cfg(test)]
         {
             r.reserved_bytes += count * size_of::<T>();
         }
-        *elements = defaults(count);
+        *elements = default_elements(count);
     }
     elements
         .iter_mut()
@@ -369,7 +407,7 @@ fn read_elements<T: Field>(
 }
 
 #[cold]
-fn defaults<T: Default, A: FromIterator<T>>(count: usize) -> A {
+fn default_elements<T: Default, A: FromIterator<T>>(count: usize) -> A {
     (0..count).map(|_| T::default()).collect()
 }
 
@@ -377,7 +415,7 @@ fn defaults<T: Default, A: FromIterator<T>>(count: usize) -> A {
 fn write_elements<T: Field>(
     elements: &[T],
     w: &mut Writer,
-    layout: Layout,
+    layout: WireFormat,
     at: &'static str,
 ) -> Result<(), EncodeError> {
     write_length32(Some(elements.len()), w, layout, at)?;
@@ -387,7 +425,7 @@ fn write_elements<T: Field>(
 }
 
 #[inline]
-fn set_text<'a>(
+fn assign_string_if_changed<'a>(
     place: &mut (impl Deref<Target = str> + From<&'a str>),
     text: &'a [u8],
     field: &'static str,
@@ -401,39 +439,39 @@ fn set_text<'a>(
 }
 
 #[inline]
-fn read_text<'a>(
+fn read_string_bytes<'a>(
     r: &mut Reader<'a>,
-    layout: Layout,
+    layout: WireFormat,
     at: &'static str,
 ) -> Result<Option<&'a [u8]>, DecodeError> {
-    let length = if layout.flexible {
-        r.compact_length(at)?
+    let length = if layout.is_flexible {
+        r.read_compact_length(at)?
     } else {
-        Reader::signed_length(i32::from(r.int16(at)?), at)?
+        Reader::validate_signed_length(i32::from(r.read_int16(at)?), at)?
     };
     match length {
         Some(length) if length > STRING_BYTES_MAX => {
             Err(DecodeError::StringTooLong { field: at, length })
         }
-        Some(length) => r.take(length, at).map(Some),
+        Some(length) => r.take_bytes(length, at).map(Some),
         None => Ok(None),
     }
 }
 
-fn write_text(
+fn write_string(
     text: Option<&str>,
     w: &mut Writer,
-    layout: Layout,
+    layout: WireFormat,
     at: &'static str,
 ) -> Result<(), EncodeError> {
     let length = text.map(str::len);
     if let Some(length) = length.filter(|length| *length > STRING_BYTES_MAX) {
         return Err(EncodeError::TooLong { field: at, length });
     }
-    if layout.flexible {
-        w.compact_length(length, at)?;
+    if layout.is_flexible {
+        w.write_compact_length(length, at)?;
     } else {
-        w.length16(length, at)?;
+        w.write_int16_length(length, at)?;
     }
     w.put(text.unwrap_or_default().as_bytes());
     Ok(())
@@ -442,13 +480,13 @@ fn write_text(
 #[inline]
 pub(crate) fn read_length32(
     r: &mut Reader<'_>,
-    layout: Layout,
+    layout: WireFormat,
     at: &'static str,
 ) -> Result<Option<usize>, DecodeError> {
-    if layout.flexible {
-        r.compact_length(at)
+    if layout.is_flexible {
+        r.read_compact_length(at)
     } else {
-        Reader::signed_length(r.int32(at)?, at)
+        Reader::validate_signed_length(r.read_int32(at)?, at)
     }
 }
 
@@ -456,12 +494,12 @@ pub(crate) fn read_length32(
 fn write_length32(
     length: Option<usize>,
     w: &mut Writer,
-    layout: Layout,
+    layout: WireFormat,
     at: &'static str,
 ) -> Result<(), EncodeError> {
-    if layout.flexible {
-        w.compact_length(length, at)
+    if layout.is_flexible {
+        w.write_compact_length(length, at)
     } else {
-        w.length32(length, at)
+        w.write_int32_length(length, at)
     }
 }

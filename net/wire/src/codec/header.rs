@@ -3,7 +3,7 @@
 //! The client id keeps the older int16 length in every version; only the tagged section behind it
 //! depends on the API's version.
 
-use super::field::{Field, Layout};
+use super::field::{Field, WireFormat};
 use crate::{ApiKey, DecodeError, EncodeError, Name, Reader, Writer};
 
 /// The header that precedes every request body.
@@ -27,9 +27,9 @@ pub struct ResponseHeader {
 }
 
 /// The encoding of the client ID, which is never a compact string.
-const CLIENT_ID_LAYOUT: Layout = Layout {
+const CLIENT_ID_WIRE_FORMAT: WireFormat = WireFormat {
     version: 1,
-    flexible: false,
+    is_flexible: false,
 };
 
 impl RequestHeader {
@@ -39,9 +39,9 @@ impl RequestHeader {
     /// Returns `Truncated` if the input is too short.
     pub fn decode_start(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
-            api_key: reader.int16("RequestHeader.api_key")?,
-            api_version: reader.int16("RequestHeader.api_version")?,
-            correlation_id: reader.int32("RequestHeader.correlation_id")?,
+            api_key: reader.read_int16("RequestHeader.api_key")?,
+            api_version: reader.read_int16("RequestHeader.api_version")?,
+            correlation_id: reader.read_int32("RequestHeader.correlation_id")?,
             client_id: None,
         })
     }
@@ -54,12 +54,12 @@ impl RequestHeader {
         let start = reader.position();
         match self
             .client_id
-            .read_into(reader, CLIENT_ID_LAYOUT, "RequestHeader.client_id")
+            .read_into(reader, CLIENT_ID_WIRE_FORMAT, "RequestHeader.client_id")
         {
             // A name in another encoding is no reason to refuse a client.
             Err(DecodeError::NotUtf8 { .. }) => {
                 let length = reader.position() - start - size_of::<i16>();
-                self.client_id = Some(reader.last_latin1(length).as_str().into());
+                self.client_id = Some(reader.reread_as_latin1(length).as_str().into());
             }
             read => read?,
         }
@@ -76,11 +76,11 @@ impl RequestHeader {
     pub fn encode(&self, api: ApiKey, out: &mut Writer) -> Result<(), EncodeError> {
         out.put(&self.api_key.to_be_bytes());
         out.put(&self.api_version.to_be_bytes());
-        out.int32(self.correlation_id);
+        out.write_int32(self.correlation_id);
         self.client_id
-            .write(out, CLIENT_ID_LAYOUT, "RequestHeader.client_id")?;
+            .write(out, CLIENT_ID_WIRE_FORMAT, "RequestHeader.client_id")?;
         if api.request_header_has_tags(self.api_version) {
-            out.uvarint(0);
+            out.write_uvarint(0);
         }
         Ok(())
     }
@@ -92,7 +92,7 @@ impl ResponseHeader {
     /// # Errors
     /// Fails on malformed input.
     pub fn decode(api: ApiKey, version: i16, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let correlation_id = reader.int32("ResponseHeader.correlation_id")?;
+        let correlation_id = reader.read_int32("ResponseHeader.correlation_id")?;
         if api.response_header_has_tags(version) {
             reader.skip_tags("ResponseHeader")?;
         }
@@ -101,9 +101,9 @@ impl ResponseHeader {
 
     /// Appends the response header for the given API and version.
     pub fn encode(self, api: ApiKey, version: i16, out: &mut Writer) {
-        out.int32(self.correlation_id);
+        out.write_int32(self.correlation_id);
         if api.response_header_has_tags(version) {
-            out.uvarint(0);
+            out.write_uvarint(0);
         }
     }
 }

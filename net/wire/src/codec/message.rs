@@ -11,7 +11,7 @@
 //! | `[ignorable]` | omitted in versions that lack it, instead of causing an `EncodeError` |
 //! | `[varies 0]` | the field's index among those that a template patches (`template.rs`) |
 
-use super::field::{Field, Layout};
+use super::field::{Field, WireFormat};
 use crate::{ApiKey, DecodeError, EncodeError, Reader, Writer};
 use std::ops::RangeInclusive;
 
@@ -37,7 +37,7 @@ pub(crate) fn decode_message<M: Message>(
             version,
         });
     }
-    message.read_into(reader, layout_of::<M>(version), "message")?;
+    message.read_into(reader, wire_format_for_version::<M>(version), "message")?;
     if !M::IS_REQUEST {
         reader.finish()?;
     }
@@ -56,38 +56,38 @@ pub(crate) fn encode_message<M: Message>(
             version,
         });
     }
-    message.write(out, layout_of::<M>(version), "message")
+    message.write(out, wire_format_for_version::<M>(version), "message")
 }
 
-pub(crate) fn layout_of<M: Message>(version: i16) -> Layout {
-    Layout {
+pub(crate) fn wire_format_for_version<M: Message>(version: i16) -> WireFormat {
+    WireFormat {
         version,
-        flexible: version >= M::API.flexible_since(),
+        is_flexible: version >= M::API.flexible_since(),
     }
 }
 
 /// The schema properties of a field, other than its type and default.
 #[derive(Clone, Copy)]
-pub(crate) struct Properties {
+pub(crate) struct FieldSchema {
     pub(crate) name: &'static str,
-    pub(crate) first: i16,
-    pub(crate) last: i16,
-    pub(crate) nullable_since: i16,
+    pub(crate) first_version: i16,
+    pub(crate) last_version: i16,
+    pub(crate) nullable_since_version: i16,
     pub(crate) tag: Option<u32>,
-    pub(crate) ignorable: bool,
-    pub(crate) varies: Option<usize>,
+    pub(crate) is_ignorable: bool,
+    pub(crate) patchable_field_index: Option<usize>,
 }
 
 // Properties are constants, so inlining removes most checks.
-impl Properties {
+impl FieldSchema {
     /// Returns whether the field exists in this version.
-    pub(crate) const fn is_in(&self, layout: Layout) -> bool {
-        self.first <= layout.version && layout.version <= self.last
+    pub(crate) const fn exists_in_version(&self, layout: WireFormat) -> bool {
+        self.first_version <= layout.version && layout.version <= self.last_version
     }
 
     /// Returns whether the field exists in this version and is untagged.
-    pub(crate) const fn is_plain(&self, layout: Layout) -> bool {
-        self.tag.is_none() && self.is_in(layout)
+    pub(crate) const fn is_untagged_in_version(&self, layout: WireFormat) -> bool {
+        self.tag.is_none() && self.exists_in_version(layout)
     }
 
     /// Decodes the field, rejecting null where it is not allowed.
@@ -96,14 +96,14 @@ impl Properties {
         &self,
         value: &mut T,
         reader: &mut Reader<'_>,
-        layout: Layout,
+        layout: WireFormat,
     ) -> Result<(), DecodeError> {
         let start = reader.position();
         value.read_into(reader, layout, self.name)?;
-        if let Some(place) = self.varies {
+        if let Some(place) = self.patchable_field_index {
             reader.places[place] = [start as u32, reader.position() as u32];
         }
-        if value.is_null() && layout.version < self.nullable_since {
+        if value.is_null() && layout.version < self.nullable_since_version {
             return Err(DecodeError::Null { field: self.name });
         }
         Ok(())
@@ -111,17 +111,17 @@ impl Properties {
 
     /// Encodes an untagged field. If the version lacks the field, checks that it may be omitted.
     #[inline(always)]
-    pub(crate) fn write_plain<T: Field + PartialEq>(
+    pub(crate) fn write_untagged<T: Field + PartialEq>(
         &self,
         value: &T,
         default: impl FnOnce() -> T,
         writer: &mut Writer,
-        layout: Layout,
+        layout: WireFormat,
     ) -> Result<(), EncodeError> {
         let version = layout.version;
         let field = self.name;
-        if !self.is_in(layout) {
-            return if self.ignorable || *value == default() {
+        if !self.exists_in_version(layout) {
+            return if self.is_ignorable || *value == default() {
                 Ok(())
             } else {
                 Err(EncodeError::FieldNotInVersion { field, version })
@@ -130,7 +130,7 @@ impl Properties {
         if self.tag.is_some() {
             return Ok(());
         }
-        if value.is_null() && version < self.nullable_since {
+        if value.is_null() && version < self.nullable_since_version {
             return Err(EncodeError::Null { field, version });
         }
         self.write(value, writer, layout)
@@ -141,11 +141,11 @@ impl Properties {
         &self,
         value: &T,
         writer: &mut Writer,
-        layout: Layout,
+        layout: WireFormat,
     ) -> Result<(), EncodeError> {
         let start = writer.len();
         value.write(writer, layout, self.name)?;
-        if let Some(place) = self.varies {
+        if let Some(place) = self.patchable_field_index {
             writer.places[place] = [start as u32, writer.len() as u32];
         }
         Ok(())
@@ -153,18 +153,18 @@ impl Properties {
 
     /// Returns whether the field is tagged, exists in this version, and has a non-default value.
     #[inline(always)]
-    pub(crate) fn is_tagged_now<T: PartialEq>(
+    pub(crate) fn should_write_tagged<T: PartialEq>(
         &self,
         value: &T,
         default: impl FnOnce() -> T,
-        layout: Layout,
+        layout: WireFormat,
     ) -> bool {
-        self.tag.is_some() && self.is_in(layout) && *value != default()
+        self.tag.is_some() && self.exists_in_version(layout) && *value != default()
     }
 }
 
 /// Asserts at compile time that a struct's tags are in ascending order.
-pub(crate) const fn assert_ascending(mut tags: &[Option<u32>]) {
+pub(crate) const fn assert_tags_ascending(mut tags: &[Option<u32>]) {
     let mut least = 0;
     while let [tag, rest @ ..] = tags {
         if let Some(tag) = *tag {
@@ -202,10 +202,10 @@ macro_rules! message {
         }
 
         impl $crate::codec::field::Field for $name {
-            fn size_min(layout: $crate::codec::field::Layout) -> usize {
-                let tags = usize::from(layout.flexible);
-                tags $(+ if Self::properties().$field.is_plain(layout) {
-                    <$type as $crate::codec::field::Field>::size_min(layout)
+            fn encoded_size_min(layout: $crate::codec::field::WireFormat) -> usize {
+                let tags = usize::from(layout.is_flexible);
+                tags $(+ if Self::properties().$field.is_untagged_in_version(layout) {
+                    <$type as $crate::codec::field::Field>::encoded_size_min(layout)
                 } else {
                     0
                 })*
@@ -214,23 +214,23 @@ macro_rules! message {
             fn read_into(
                 &mut self,
                 reader: &mut $crate::Reader<'_>,
-                layout: $crate::codec::field::Layout,
+                layout: $crate::codec::field::WireFormat,
                 _: &'static str,
             ) -> Result<(), $crate::DecodeError> {
                 $(if const { Self::properties().$field.tag.is_none() }
-                    && Self::properties().$field.is_in(layout)
+                    && Self::properties().$field.exists_in_version(layout)
                 {
                     Self::properties().$field.read(&mut self.$field, reader, layout)?;
-                } else if const { Self::properties().$field.tag.is_none() } || !layout.flexible {
+                } else if const { Self::properties().$field.tag.is_none() } || !layout.is_flexible {
                     self.$field = $crate::codec::message::default_of!($([$($property)*])*);
                 })*
-                if !layout.flexible {
+                if !layout.is_flexible {
                     return Ok(());
                 }
                 // Tags ascend in the table as they do on the wire.
-                let mut tags = reader.tags(stringify!($name))?;
+                let mut tags = reader.begin_tagged_fields(stringify!($name))?;
                 $(if let Some(tag) = const { Self::properties().$field.tag } {
-                    if Self::properties().$field.is_in(layout)
+                    if Self::properties().$field.exists_in_version(layout)
                         && reader.find_tag(&mut tags, tag.into())?
                     {
                         Self::properties().$field.read(&mut self.$field, reader, layout)?;
@@ -239,22 +239,22 @@ macro_rules! message {
                         self.$field = $crate::codec::message::default_of!($([$($property)*])*);
                     }
                 })*
-                reader.end_tags(&mut tags)
+                reader.skip_remaining_tags(&mut tags)
             }
 
             fn write(
                 &self,
                 writer: &mut $crate::Writer,
-                layout: $crate::codec::field::Layout,
+                layout: $crate::codec::field::WireFormat,
                 _: &'static str,
             ) -> Result<(), $crate::EncodeError> {
-                $(Self::properties().$field.write_plain(
+                $(Self::properties().$field.write_untagged(
                     &self.$field,
                     || $crate::codec::message::default_of!($([$($property)*])*),
                     writer,
                     layout,
                 )?;)*
-                if layout.flexible {
+                if layout.is_flexible {
                     self.write_tags(writer, layout)?;
                 }
                 Ok(())
@@ -273,26 +273,28 @@ pub(crate) use message;
 macro_rules! struct_parts {
     ($name:ident { $($field:ident: $type:ty [$($versions:tt)*] [$($properties:tt)*];)* }) => {
         const _: () = {
-            $crate::codec::message::assert_ascending(&[
+            $crate::codec::message::assert_tags_ascending(&[
                 $($crate::codec::message::tag_of!($($properties)*),)*
             ]);
 
             /// The schema properties of each field.
             pub struct Table {
-                $(pub $field: $crate::codec::message::Properties,)*
+                $(pub $field: $crate::codec::message::FieldSchema,)*
             }
 
             impl $name {
                 const fn properties() -> &'static Table {
                     const { &Table {
-                        $($field: $crate::codec::message::Properties {
+                        $($field: $crate::codec::message::FieldSchema {
                             name: concat!(stringify!($name), ".", stringify!($field)),
-                            first: $crate::codec::message::first_of!($($versions)*),
-                            last: $crate::codec::message::last_of!($($versions)*),
-                            nullable_since: $crate::codec::message::nullable_of!($($properties)*),
+                            first_version: $crate::codec::message::first_of!($($versions)*),
+                            last_version: $crate::codec::message::last_of!($($versions)*),
+                            nullable_since_version:
+                                $crate::codec::message::nullable_of!($($properties)*),
                             tag: $crate::codec::message::tag_of!($($properties)*),
-                            ignorable: $crate::codec::message::ignorable_of!($($properties)*),
-                            varies: $crate::codec::message::varies_of!($($properties)*),
+                            is_ignorable: $crate::codec::message::ignorable_of!($($properties)*),
+                            patchable_field_index:
+                                $crate::codec::message::varies_of!($($properties)*),
                         },)*
                     } }
                 }
@@ -302,18 +304,18 @@ macro_rules! struct_parts {
                 fn write_tags(
                     &self,
                     writer: &mut $crate::Writer,
-                    layout: $crate::codec::field::Layout,
+                    layout: $crate::codec::field::WireFormat,
                 ) -> Result<(), $crate::EncodeError> {
                     let mut count = 0;
-                    $(let $field = Self::properties().$field.is_tagged_now(
+                    $(let $field = Self::properties().$field.should_write_tagged(
                         &self.$field,
                         || $crate::codec::message::default_of!($($properties)*),
                         layout,
                     );
                     count += u32::from($field);)*
-                    writer.tag_count(count);
+                    writer.write_tag_count(count);
                     $(if $field && let Some(tag) = Self::properties().$field.tag {
-                        writer.tagged(tag, Self::properties().$field.name, |writer| {
+                        writer.write_tagged_field(tag, Self::properties().$field.name, |writer| {
                             Self::properties().$field.write(&self.$field, writer, layout)
                         })?;
                     })*
@@ -325,11 +327,13 @@ macro_rules! struct_parts {
             impl $crate::tests::sample::Sample for $name {
                 fn sample(
                     source: &mut $crate::tests::sample::Source<'_>,
-                    layout: $crate::codec::field::Layout,
+                    layout: $crate::codec::field::WireFormat,
                 ) -> Self {
                     let mut value = Self::default();
-                    $(if Self::properties().$field.is_in(layout) && source.fills_field() {
-                        let nullable_since = Self::properties().$field.nullable_since;
+                    $(if Self::properties().$field.exists_in_version(layout)
+                        && source.fills_field()
+                    {
+                        let nullable_since = Self::properties().$field.nullable_since_version;
                         value.$field = source.field(nullable_since, layout);
                     })*
                     value
@@ -383,7 +387,7 @@ pub(crate) use tag_of;
 
 macro_rules! varies_of {
     () => { None };
-    ([varies records] $($rest:tt)*) => { Some($crate::codec::places::RECORDS) };
+    ([varies records] $($rest:tt)*) => { Some($crate::codec::places::RECORDS_FIELD_INDEX) };
     ([varies $place:literal] $($rest:tt)*) => { Some($place) };
     ([$($other:tt)*] $($rest:tt)*) => { $crate::codec::message::varies_of!($($rest)*) };
 }

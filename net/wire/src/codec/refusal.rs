@@ -3,16 +3,16 @@
 use quorate_raft::ErrorCode;
 
 /// The error code and message with which a whole request is rejected.
-pub(crate) struct Refusal<'a> {
+pub(crate) struct RequestRejection<'a> {
     /// The version of the request.
-    pub(crate) version: i16,
+    pub(crate) request_version: i16,
     pub(crate) error: ErrorCode,
-    pub(crate) text: &'a str,
+    pub(crate) error_text: &'a str,
 }
 
-impl Refusal<'_> {
+impl RequestRejection<'_> {
     /// Returns the value for a response's `error_message` field.
-    pub(crate) fn message(&self) -> Option<String> {
-        Some(self.text.to_owned())
+    pub(crate) fn error_message(&self) -> Option<String> {
+        Some(self.error_text.to_owned())
     }
 }

@@ -1,6 +1,6 @@
 //! Writes Kafka's primitives into a growing buffer.
 
-use super::places::Places;
+use super::places::PatchableFieldRanges;
 use crate::EncodeError;
 use bytes::Bytes;
 
@@ -8,7 +8,7 @@ use bytes::Bytes;
 #[derive(Debug, Default)]
 pub struct Writer {
     bytes: Vec<u8>,
-    pub(crate) places: Places,
+    pub(crate) places: PatchableFieldRanges,
     /// If set, collects record buffers and their output positions instead of copying them.
     #[doc(hidden)]
     pub left_out: Option<Vec<(usize, Bytes)>>,
@@ -79,7 +79,7 @@ impl Writer {
 
     /// Appends record batches to the output. If `left_out` is set, they are added to that list with
     /// their output position instead of being copied.
-    pub(crate) fn records(&mut self, records: &Bytes) {
+    pub(crate) fn write_records(&mut self, records: &Bytes) {
         match &mut self.left_out {
             Some(left_out) => left_out.push((self.bytes.len(), records.clone())),
             None => self.put(records),
@@ -88,35 +88,35 @@ impl Writer {
 
     /// Appends a big-endian int32.
     #[doc(hidden)]
-    pub fn int32(&mut self, value: i32) {
+    pub fn write_int32(&mut self, value: i32) {
         self.put(&value.to_be_bytes());
     }
 
     /// Overwrites the int32 at `position`.
     #[doc(hidden)]
-    pub fn int32_at(&mut self, position: usize, value: i32) {
+    pub fn overwrite_int32(&mut self, position: usize, value: i32) {
         self.bytes[position..position + 4].copy_from_slice(&value.to_be_bytes());
     }
 
     /// Appends an unsigned varint.
     #[inline]
-    pub(crate) fn uvarint(&mut self, value: u32) {
+    pub(crate) fn write_uvarint(&mut self, value: u32) {
         match value {
             ..0x80 => self.bytes.push(value as u8),
             0x80..0x4000 => self.put(&[value as u8 | 0x80, (value >> 7) as u8]),
-            _ => self.long_uvarint(value),
+            _ => self.write_multi_byte_uvarint(value),
         }
     }
 
     #[cold]
-    fn long_uvarint(&mut self, value: u32) {
-        let (encoded, width) = uvarint_bytes(value);
+    fn write_multi_byte_uvarint(&mut self, value: u32) {
+        let (encoded, width) = encode_uvarint(value);
         self.put(&encoded[..width]);
     }
 
     /// Writes a compact length, or null for `None`.
     #[inline]
-    pub(crate) fn compact_length(
+    pub(crate) fn write_compact_length(
         &mut self,
         length: Option<usize>,
         field: &'static str,
@@ -124,27 +124,27 @@ impl Writer {
         let position = self.len();
         let plus_one = match length {
             None => 0,
-            Some(length) => checked_i32(length, field)?.cast_unsigned() + 1,
+            Some(length) => length_to_i32(length, field)?.cast_unsigned() + 1,
         };
-        self.uvarint(plus_one);
-        self.mark(position, true);
+        self.write_uvarint(plus_one);
+        self.track_length_prefix(position, true);
         Ok(())
     }
 
     /// Writes an int32 length or count, or -1 for `None`.
-    pub(crate) fn length32(
+    pub(crate) fn write_int32_length(
         &mut self,
         length: Option<usize>,
         field: &'static str,
     ) -> Result<(), EncodeError> {
         let position = self.len();
-        self.int32(length.map_or(Ok(-1), |length| checked_i32(length, field))?);
-        self.mark(position, false);
+        self.write_int32(length.map_or(Ok(-1), |length| length_to_i32(length, field))?);
+        self.track_length_prefix(position, false);
         Ok(())
     }
 
     /// Writes an int16 length, or -1 for `None`.
-    pub(crate) fn length16(
+    pub(crate) fn write_int16_length(
         &mut self,
         length: Option<usize>,
         field: &'static str,
@@ -157,56 +157,56 @@ impl Writer {
             }
         };
         self.put(&value.to_be_bytes());
-        self.mark(position, false);
+        self.track_length_prefix(position, false);
         Ok(())
     }
 
     /// Writes the number of tagged fields that follow.
     #[inline]
-    pub(crate) fn tag_count(&mut self, count: u32) {
+    pub(crate) fn write_tag_count(&mut self, count: u32) {
         let position = self.len();
-        self.uvarint(count);
-        self.mark(position, true);
+        self.write_uvarint(count);
+        self.track_length_prefix(position, true);
     }
 
     /// Writes a tagged field: the tag, the size, and the value that `write` produces.
     #[inline]
-    pub(crate) fn tagged(
+    pub(crate) fn write_tagged_field(
         &mut self,
         tag: u32,
         field: &'static str,
         write: impl FnOnce(&mut Self) -> Result<(), EncodeError>,
     ) -> Result<(), EncodeError> {
-        self.uvarint(tag);
+        self.write_uvarint(tag);
         let size_at = self.len();
         // Reserve one byte for the size, and shift the value in the rare case that it needs more.
         self.put(&[0]);
         write(self)?;
         let length = self.len() - size_at - 1;
         if length >= 0x80 {
-            return self.widen_size(size_at, length, field);
+            return self.widen_size_prefix(size_at, length, field);
         }
         self.bytes[size_at] = length as u8;
-        self.mark_moved(size_at, 1);
+        self.track_widened_prefix(size_at, 1);
         Ok(())
     }
 
     #[cold]
-    fn widen_size(
+    fn widen_size_prefix(
         &mut self,
         size_at: usize,
         length: usize,
         field: &'static str,
     ) -> Result<(), EncodeError> {
-        let (encoded, width) = uvarint_bytes(checked_i32(length, field)?.cast_unsigned());
+        let (encoded, width) = encode_uvarint(length_to_i32(length, field)?.cast_unsigned());
         self.bytes
             .splice(size_at..=size_at, encoded[..width].iter().copied());
-        self.mark_moved(size_at, width);
+        self.track_widened_prefix(size_at, width);
         Ok(())
     }
 
     #[cfg(test)]
-    fn mark(&mut self, position: usize, compact: bool) {
+    fn track_length_prefix(&mut self, position: usize, compact: bool) {
         let size = self.len() - position;
         self.lengths.push(LengthAt {
             position,
@@ -216,10 +216,10 @@ impl Writer {
     }
 
     #[cfg(not(test))]
-    fn mark(&self, _position: usize, _compact: bool) {}
+    fn track_length_prefix(&self, _position: usize, _compact: bool) {}
 
     #[cfg(test)]
-    fn mark_moved(&mut self, size_at: usize, width: usize) {
+    fn track_widened_prefix(&mut self, size_at: usize, width: usize) {
         for length in &mut self.lengths {
             if length.position > size_at {
                 length.position += width - 1;
@@ -233,14 +233,14 @@ impl Writer {
     }
 
     #[cfg(not(test))]
-    fn mark_moved(&self, _size_at: usize, _width: usize) {}
+    fn track_widened_prefix(&self, _size_at: usize, _width: usize) {}
 }
 
-fn checked_i32(length: usize, field: &'static str) -> Result<i32, EncodeError> {
+fn length_to_i32(length: usize, field: &'static str) -> Result<i32, EncodeError> {
     i32::try_from(length).map_err(|_| EncodeError::TooLong { field, length })
 }
 
-fn uvarint_bytes(mut value: u32) -> ([u8; 5], usize) {
+fn encode_uvarint(mut value: u32) -> ([u8; 5], usize) {
     let mut encoded = [0; 5];
     let mut size = 0;
     loop {

@@ -1,7 +1,7 @@
 //! AlterConfigs (api key 33): a client replaces a whole configuration. Quorate refuses it.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use crate::incremental_alter_configs::AlteredResourceResponse;
 
 message! {
@@ -42,13 +42,13 @@ message! {
 
 impl AlterConfigsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> AlterConfigsResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> AlterConfigsResponse {
         let refused = self
             .resources
             .iter()
             .map(|resource| AlteredResourceResponse {
                 error_code: refusal.error,
-                error_message: refusal.message(),
+                error_message: refusal.error_message(),
                 resource_type: resource.resource_type,
                 resource_name: resource.resource_name.clone(),
             });

@@ -1,7 +1,7 @@
 //! AlterUserScramCredentials (api key 51): sets and removes SCRAM credentials (KIP-554).
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use bytes::Bytes;
 use quorate_raft::ErrorCode;
 
@@ -65,7 +65,10 @@ message! {
 
 impl AlterUserScramCredentialsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> AlterUserScramCredentialsResponse {
+    pub(crate) fn error_response(
+        &self,
+        refusal: &RequestRejection<'_>,
+    ) -> AlterUserScramCredentialsResponse {
         let removed = self.deletions.iter().map(|one| &one.name);
         let names = removed.chain(self.upsertions.iter().map(|one| &one.name));
         let mut names: Vec<&String> = names.collect();
@@ -74,7 +77,7 @@ impl AlterUserScramCredentialsRequest {
         let refused = names.into_iter().map(|name| AlteredUser {
             user: name.clone(),
             error_code: refusal.error,
-            error_message: refusal.message(),
+            error_message: refusal.error_message(),
         });
         AlterUserScramCredentialsResponse {
             results: refused.collect(),

@@ -1,7 +1,7 @@
 //! CreateAcls (api key 30): adds ACL rules.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::ErrorCode;
 
 message! {
@@ -56,10 +56,10 @@ message! {
 
 impl CreateAclsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> CreateAclsResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> CreateAclsResponse {
         let refused = self.creations.iter().map(|_| AclCreationResult {
             error_code: refusal.error,
-            error_message: refusal.message(),
+            error_message: refusal.error_message(),
         });
         CreateAclsResponse {
             results: refused.collect(),

@@ -1,7 +1,7 @@
 //! CreatePartitions (api key 37): a client wants more partitions. Quorate refuses it.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::ErrorCode;
 
 message! {
@@ -52,11 +52,14 @@ message! {
 
 impl CreatePartitionsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> CreatePartitionsResponse {
+    pub(crate) fn error_response(
+        &self,
+        refusal: &RequestRejection<'_>,
+    ) -> CreatePartitionsResponse {
         let refused = self.topics.iter().map(|topic| CreatePartitionsResult {
             name: topic.name.clone(),
             error_code: refusal.error,
-            error_message: refusal.message(),
+            error_message: refusal.error_message(),
         });
         CreatePartitionsResponse {
             results: refused.collect(),

@@ -2,7 +2,7 @@
 
 use crate::Uuid;
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::ErrorCode;
 
 message! {
@@ -91,11 +91,11 @@ message! {
 
 impl CreateTopicsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> CreateTopicsResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> CreateTopicsResponse {
         let refused = self.topics.iter().map(|topic| CreatedTopic {
             name: topic.name.clone(),
             error_code: refusal.error,
-            error_message: refusal.message(),
+            error_message: refusal.error_message(),
             ..Default::default()
         });
         CreateTopicsResponse {

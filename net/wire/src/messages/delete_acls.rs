@@ -1,7 +1,7 @@
 //! DeleteAcls (api key 31): removes ACL rules.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::ErrorCode;
 
 message! {
@@ -81,10 +81,10 @@ message! {
 
 impl DeleteAclsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DeleteAclsResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> DeleteAclsResponse {
         let refused = self.filters.iter().map(|_| DeleteAclsFilterResult {
             error_code: refusal.error,
-            error_message: refusal.message(),
+            error_message: refusal.error_message(),
             ..Default::default()
         });
         DeleteAclsResponse {

@@ -1,7 +1,7 @@
 //! DeleteGroups (api key 42): removes consumer groups without members, and their offsets.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::ErrorCode;
 
 message! {
@@ -30,7 +30,7 @@ message! {
 
 impl DeleteGroupsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DeleteGroupsResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> DeleteGroupsResponse {
         let refused = self.groups_names.iter().map(|group| DeletedGroup {
             group_id: group.clone(),
             error_code: refusal.error,

@@ -1,7 +1,7 @@
 //! DeleteRecords (api key 21): a client wants old records removed. Quorate refuses it.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::{ErrorCode, Offset};
 
 message! {
@@ -58,7 +58,7 @@ message! {
 
 impl DeleteRecordsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DeleteRecordsResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> DeleteRecordsResponse {
         let refused = |partition_index| DeleteRecordsPartitionResponse {
             partition_index,
             low_watermark: Offset(-1),

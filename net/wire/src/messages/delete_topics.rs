@@ -2,7 +2,7 @@
 
 use crate::Uuid;
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::ErrorCode;
 
 message! {
@@ -47,7 +47,7 @@ message! {
 
 impl DeleteTopicsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DeleteTopicsResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> DeleteTopicsResponse {
         // Each version has only one of the two lists.
         let names = self
             .topic_names
@@ -61,7 +61,7 @@ impl DeleteTopicsRequest {
             name,
             topic_id,
             error_code: refusal.error,
-            error_message: refusal.message(),
+            error_message: refusal.error_message(),
         });
         DeleteTopicsResponse {
             responses: refused.collect(),

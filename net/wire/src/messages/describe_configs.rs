@@ -1,7 +1,7 @@
 //! DescribeConfigs (api key 32): the configuration keys of a resource and their values (KIP-133).
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::ErrorCode;
 
 /// `resource_type` of a topic.
@@ -85,7 +85,7 @@ message! {
 
 impl DescribeConfigsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DescribeConfigsResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> DescribeConfigsResponse {
         // The configuration of a node belongs to the cluster.
         let error_of = |resource_type| match refusal.error {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED if resource_type != TOPIC_RESOURCE => {
@@ -95,7 +95,7 @@ impl DescribeConfigsRequest {
         };
         let refused = self.resources.iter().map(|resource| DescribeConfigsResult {
             error_code: error_of(resource.resource_type),
-            error_message: refusal.message(),
+            error_message: refusal.error_message(),
             resource_type: resource.resource_type,
             resource_name: resource.resource_name.clone(),
             ..Default::default()

@@ -1,7 +1,7 @@
 //! DescribeGroups (api key 15): the state and the members of consumer groups.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use bytes::Bytes;
 use quorate_raft::ErrorCode;
 
@@ -62,11 +62,11 @@ message! {
 
 impl DescribeGroupsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DescribeGroupsResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> DescribeGroupsResponse {
         let refused = self.groups.iter().map(|group| DescribedGroup {
             group_id: group.clone(),
             error_code: refusal.error,
-            error_message: refusal.message(),
+            error_message: refusal.error_message(),
             ..Default::default()
         });
         DescribeGroupsResponse {

@@ -136,7 +136,7 @@ impl DescribeQuorumRequest {
     /// Creates a request for partition 0 of `topic`.
     #[doc(hidden)]
     #[must_use]
-    pub fn of(topic: &str) -> Self {
+    pub fn for_topic(topic: &str) -> Self {
         let partitions = vec![DescribeQuorumPartition::default()];
         Self {
             topics: vec![DescribeQuorumTopic {
@@ -151,7 +151,7 @@ impl DescribeQuorumResponse {
     /// Returns the partition's quorum state if the response has no error and names a leader.
     #[doc(hidden)]
     #[must_use]
-    pub fn leaders_view(&self) -> Option<&DescribeQuorumPartitionResponse> {
+    pub fn partition_with_leader(&self) -> Option<&DescribeQuorumPartitionResponse> {
         let mut partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
         let led = partitions.find(|one| one.error_code.is_none() && one.leader_id >= 0);
         led.filter(|_| self.error_code.is_none())

@@ -1,8 +1,8 @@
 //! DescribeTopicPartitions (api key 75): topics with their leaders and replicas (KIP-966).
 
-use crate::codec::field::{Field, Layout};
+use crate::codec::field::{Field, WireFormat};
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use crate::{DecodeError, EncodeError, Reader, Uuid, Writer};
 use quorate_raft::{Epoch, ErrorCode};
 
@@ -82,20 +82,25 @@ message! {
 
 /// A nullable struct is prefixed with one byte: -1 for null, otherwise 1.
 impl Field for Option<Cursor> {
-    fn size_min(_: Layout) -> usize {
+    fn encoded_size_min(_: WireFormat) -> usize {
         1
     }
     fn read_into(
         &mut self,
         r: &mut Reader<'_>,
-        layout: Layout,
+        layout: WireFormat,
         at: &'static str,
     ) -> Result<(), DecodeError> {
         let is_there = i8::read(r, layout, at)? >= 0;
         *self = is_there.then(|| Cursor::read(r, layout, at)).transpose()?;
         Ok(())
     }
-    fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
+    fn write(
+        &self,
+        w: &mut Writer,
+        layout: WireFormat,
+        at: &'static str,
+    ) -> Result<(), EncodeError> {
         let Some(cursor) = self else {
             return (-1_i8).write(w, layout, at);
         };
@@ -109,7 +114,10 @@ impl Field for Option<Cursor> {
 
 impl DescribeTopicPartitionsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DescribeTopicPartitionsResponse {
+    pub(crate) fn error_response(
+        &self,
+        refusal: &RequestRejection<'_>,
+    ) -> DescribeTopicPartitionsResponse {
         let refused = self.topics.iter().map(|topic| DescribedTopic {
             name: Some(topic.name.clone()),
             error_code: refusal.error,

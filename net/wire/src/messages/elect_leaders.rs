@@ -1,7 +1,7 @@
 //! ElectLeaders (api key 43): triggers partition leader elections. Quorate rejects it.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::ErrorCode;
 
 message! {
@@ -54,7 +54,7 @@ message! {
 
 impl ElectLeadersRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> ElectLeadersResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> ElectLeadersResponse {
         let Some(topics) = &self.topic_partitions else {
             return ElectLeadersResponse {
                 error_code: refusal.error,
@@ -64,7 +64,7 @@ impl ElectLeadersRequest {
         let refused = |partition_index| ElectionPartitionResponse {
             partition_index,
             error_code: refusal.error,
-            error_message: refusal.message(),
+            error_message: refusal.error_message(),
         };
         let topics = topics.iter().map(|topic| ElectionTopicResponse {
             topic: topic.topic.clone(),

@@ -4,14 +4,14 @@
 //! is not known yet.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use crate::{BrokerEndpoint, LeaderIdAndEpoch, NodeStamp, Uuid};
 use bytes::Bytes;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 
 /// The maximum prefix length in a [`KeyFilter`]. Longer prefixes fail with INVALID_REQUEST.
 #[doc(hidden)]
-pub const PREFIX_BYTES_MAX: usize = 32 << 10;
+pub const KEY_PREFIX_BYTES_MAX: usize = 32 << 10;
 
 impl FetchRequest {
     /// Returns the ID of the fetching replica in any version, or -1 for a consumer.
@@ -287,7 +287,7 @@ message! {
 
 impl FetchRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> FetchResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> FetchResponse {
         let refused = |partition_index| FetchPartitionResponse {
             partition_index,
             high_watermark: Offset(-1),

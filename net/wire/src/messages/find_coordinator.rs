@@ -1,7 +1,7 @@
 //! FindCoordinator (api key 10): locates the coordinator of a consumer group or transaction.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::{ErrorCode, NodeId};
 
 /// Key type of a consumer group.
@@ -60,9 +60,9 @@ message! {
 
 impl FindCoordinatorRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> FindCoordinatorResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> FindCoordinatorResponse {
         // These versions ask for one key, and have the error at the top.
-        if refusal.version < 4 {
+        if refusal.request_version < 4 {
             return FindCoordinatorResponse {
                 error_code: refusal.error,
                 node_id: -1,

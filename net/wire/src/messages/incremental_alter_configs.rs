@@ -2,7 +2,7 @@
 //! Kafka's reassignment tool sends it to remove its throttles.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::ErrorCode;
 
 /// The [`AlteredConfig::config_operation`] that resets a key to its default.
@@ -63,13 +63,16 @@ message! {
 
 impl IncrementalAlterConfigsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> IncrementalAlterConfigsResponse {
+    pub(crate) fn error_response(
+        &self,
+        refusal: &RequestRejection<'_>,
+    ) -> IncrementalAlterConfigsResponse {
         let refused = self
             .resources
             .iter()
             .map(|resource| AlteredResourceResponse {
                 error_code: refusal.error,
-                error_message: refusal.message(),
+                error_message: refusal.error_message(),
                 resource_type: resource.resource_type,
                 resource_name: resource.resource_name.clone(),
             });

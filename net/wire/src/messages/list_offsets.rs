@@ -1,7 +1,7 @@
 //! ListOffsets (api key 2): the first or the next offset, or the one at a timestamp.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
 
 /// `timestamp` that asks for the end: the high watermark.
@@ -85,7 +85,7 @@ message! {
 
 impl ListOffsetsRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> ListOffsetsResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> ListOffsetsResponse {
         let refused = |partition_index| ListOffsetsPartitionResponse {
             partition_index,
             error_code: refusal.error,

@@ -1,7 +1,7 @@
 //! OffsetCommit (api key 8): a consumer stores how far its group has read.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::{Epoch, ErrorCode, Offset};
 
 message! {
@@ -68,7 +68,7 @@ message! {
 
 impl OffsetCommitRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> OffsetCommitResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> OffsetCommitResponse {
         let refused = |partition_index| OffsetCommitPartitionResponse {
             partition_index,
             error_code: refusal.error,

@@ -1,7 +1,7 @@
 //! OffsetFetch (api key 9): a consumer asks for the offsets that its group has committed.
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::{Epoch, ErrorCode, Offset};
 
 message! {
@@ -84,7 +84,7 @@ message! {
 
 impl OffsetFetchRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> OffsetFetchResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> OffsetFetchResponse {
         let groups = self.groups.iter().map(|group| OffsetFetchGroupResponse {
             group_id: group.group_id.clone(),
             error_code: refusal.error,
@@ -97,7 +97,11 @@ impl OffsetFetchRequest {
             error_code: refusal.error,
             ..Default::default()
         };
-        let topics = self.topics.iter().flatten().filter(|_| refusal.version < 2);
+        let topics = self
+            .topics
+            .iter()
+            .flatten()
+            .filter(|_| refusal.request_version < 2);
         let topics = topics.map(|topic| OffsetFetchTopicResponse {
             name: topic.name.clone(),
             partitions: topic.partition_indexes.iter().map(refused).collect(),

@@ -2,7 +2,7 @@
 //! log truncation (KIP-320).
 
 use crate::codec::message::message;
-use crate::codec::refusal::Refusal;
+use crate::codec::refusal::RequestRejection;
 use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
 
 message! {
@@ -64,7 +64,10 @@ message! {
 
 impl OffsetForLeaderEpochRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> OffsetForLeaderEpochResponse {
+    pub(crate) fn error_response(
+        &self,
+        refusal: &RequestRejection<'_>,
+    ) -> OffsetForLeaderEpochResponse {
         let refused = |partition| EpochEndOffset {
             partition,
             error_code: refusal.error,

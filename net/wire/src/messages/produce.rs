@@ -3,8 +3,8 @@
 //! Topics are identified by name before version 13 and by ID from then on.
 
 use crate::codec::field::{Field, read_length32};
-use crate::codec::message::{layout_of, message};
-use crate::codec::refusal::Refusal;
+use crate::codec::message::{message, wire_format_for_version};
+use crate::codec::refusal::RequestRejection;
 use crate::{BrokerEndpoint, Few, LeaderIdAndEpoch, Name, Reader, Uuid};
 use bytes::Bytes;
 use quorate_raft::{ErrorCode, Offset};
@@ -16,8 +16,8 @@ impl ProduceRequest {
     /// The result holds only the first `bytes` bytes of the records, or no records if there are
     /// fewer.
     #[doc(hidden)]
-    pub fn decode_start(version: i16, r: &mut Reader<'_>, bytes: usize) -> Option<Self> {
-        let layout = layout_of::<Self>(version);
+    pub fn decode_prefix(version: i16, r: &mut Reader<'_>, bytes: usize) -> Option<Self> {
+        let layout = wire_format_for_version::<Self>(version);
         let at = "ProduceRequest";
         let one = |r: &mut Reader<'_>| {
             read_length32(r, layout, at)
@@ -41,7 +41,7 @@ impl ProduceRequest {
         let length = read_length32(r, layout, at).ok().flatten();
         let records = length
             .filter(|length| *length >= bytes)
-            .and_then(|_| r.slice(bytes, at).ok());
+            .and_then(|_| r.read_shared_bytes(bytes, at).ok());
         topic
             .partition_data
             .push(ProducePartition { index, records });
@@ -133,12 +133,12 @@ message! {
 
 impl ProduceRequest {
     /// Builds a response that rejects the whole request with the given error.
-    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> ProduceResponse {
+    pub(crate) fn error_response(&self, refusal: &RequestRejection<'_>) -> ProduceResponse {
         let refused = |index| ProducePartitionResponse {
             index,
             base_offset: Offset(-1),
             error_code: refusal.error,
-            error_message: refusal.message(),
+            error_message: refusal.error_message(),
             ..Default::default()
         };
         let topics = self.topic_data.iter().map(|topic| ProduceTopicResponse {

@@ -2,7 +2,7 @@
 //! more than a constant multiple of its input (KAFKA-2878: a small request allocated gigabytes).
 
 use super::sample::{Sample, Source};
-use crate::codec::message::{Message, decode_message, encode_message, layout_of};
+use crate::codec::message::{Message, decode_message, encode_message, wire_format_for_version};
 use crate::{Reader, Writer};
 use bytes::Bytes;
 
@@ -48,7 +48,10 @@ fn decodes<M: Message>(bytes: Vec<u8>, version: i16) -> bool {
 fn sample<M: Message + Sample>(seed: u64, version: i16) -> Writer {
     let mut chance = Chance(seed);
     let entropy: Vec<u8> = (0..800).map(|_| chance.next() as u8).collect();
-    let message = M::sample(&mut Source::new(&entropy), layout_of::<M>(version));
+    let message = M::sample(
+        &mut Source::new(&entropy),
+        wire_format_for_version::<M>(version),
+    );
     let mut out = Writer::new();
     encode_message(&message, version, &mut out).expect("samples fit their version");
     out

@@ -4,7 +4,7 @@
 //! Conformance 79, 304.
 
 use super::sample::{Sample, Source};
-use crate::codec::message::{Message, decode_message, encode_message, layout_of};
+use crate::codec::message::{Message, decode_message, encode_message, wire_format_for_version};
 use crate::{ApiKey, EncodeError, Reader, RequestHeader, ResponseHeader, Writer};
 use bytes::Bytes;
 use kafka_protocol::messages as theirs;
@@ -42,7 +42,10 @@ fn check<M: Message + Sample + PartialEq + Debug>(last_known_to_them: i16, rewri
     let entropy = vec(any::<u8>(), 0..1500);
     let outcome = runner.run(&entropy, |entropy| {
         for version in M::VERSIONS {
-            let message = M::sample(&mut Source::new(&entropy), layout_of::<M>(version));
+            let message = M::sample(
+                &mut Source::new(&entropy),
+                wire_format_for_version::<M>(version),
+            );
             check_message(&message, version, last_known_to_them, rewrite);
         }
         Ok(())

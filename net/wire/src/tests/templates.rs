@@ -1,10 +1,10 @@
 //! Checks templates and in-place decoding against the regular codec.
 
 use super::sample::{Sample, Source};
-use crate::codec::message::{Message, layout_of};
+use crate::codec::message::{Message, wire_format_for_version};
 use crate::fetch::{FetchRequest, FetchResponse};
 use crate::produce::ProduceRequest;
-use crate::template::Template;
+use crate::template::MessageTemplate;
 use crate::{ApiKey, ApiRequest, ApiResponse, Reader, RequestHeader, ResponseHeader, Writer};
 use bytes::Bytes;
 
@@ -22,7 +22,10 @@ impl Chance {
 
     fn sample<M: Message, T: Sample>(&mut self, version: i16) -> T {
         let entropy: Vec<u8> = (0..400).map(|_| self.next() as u8).collect();
-        T::sample(&mut Source::new(&entropy), layout_of::<M>(version))
+        T::sample(
+            &mut Source::new(&entropy),
+            wire_format_for_version::<M>(version),
+        )
     }
 
     fn request(&mut self, version: i16) -> FetchRequest {
@@ -66,7 +69,7 @@ type Request = (RequestHeader, ApiRequest);
 fn decode_request(
     frame: &Bytes,
     (header, request): &mut Request,
-    template: &mut Template,
+    template: &mut MessageTemplate,
 ) -> Option<()> {
     template.clear();
     let mut reader = Reader::new(frame);
@@ -76,7 +79,7 @@ fn decode_request(
     request
         .decode_into(api, header.api_version, &mut reader)
         .ok()?;
-    template.keep_request(frame, &reader, request, header.api_version);
+    template.cache_request(frame, &reader, request, header.api_version);
     Some(())
 }
 
@@ -84,7 +87,7 @@ fn decode_response(
     frame: &Bytes,
     version: i16,
     response: &mut ApiResponse,
-    template: &mut Template,
+    template: &mut MessageTemplate,
 ) -> Option<i32> {
     template.clear();
     let mut reader = Reader::new(frame);
@@ -92,7 +95,7 @@ fn decode_response(
     response
         .decode_into(ApiKey::Fetch, version, &mut reader)
         .ok()?;
-    template.keep_response(frame, &reader, response, version);
+    template.cache_response(frame, &reader, response, version);
     Some(header.correlation_id)
 }
 
@@ -100,7 +103,7 @@ fn decode_response(
 fn template_decodes_each_request_like_a_fresh_codec() {
     let empty = || (RequestHeader::default(), ApiRequest::empty(ApiKey::Vote));
     let mut chance = Chance(1);
-    let mut template = Template::default();
+    let mut template = MessageTemplate::default();
     let mut last = empty();
     let mut hits = [0; 2];
     for round in 0..2_000 {
@@ -133,10 +136,10 @@ fn template_decodes_each_request_like_a_fresh_codec() {
             request.encode(version, &mut out).unwrap();
             let frame = chance.damage(out);
             let mut fresh = empty();
-            let read = template.read_request(&frame, &mut last.0, &mut last.1);
+            let read = template.try_decode_request(&frame, &mut last.0, &mut last.1);
             hits[api.code() as usize] += usize::from(read.is_some());
             let read = read.or_else(|| decode_request(&frame, &mut last, &mut template));
-            let expected = decode_request(&frame, &mut fresh, &mut Template::default());
+            let expected = decode_request(&frame, &mut fresh, &mut MessageTemplate::default());
             assert_eq!(read.and(Some(&last)), expected.and(Some(&fresh)));
         }
     }
@@ -150,7 +153,7 @@ fn template_decodes_each_response_like_a_fresh_codec() {
     let mut hits = 0;
     for round in 0..2_000 {
         let version = 4 + round % 15;
-        let mut template = Template::default();
+        let mut template = MessageTemplate::default();
         let mut response = chance.response(version);
         for correlation_id in 0..100 {
             response.responses[0].partitions[0].records = vec![chance.records(); chance.next() % 2];
@@ -159,10 +162,11 @@ fn template_decodes_each_response_like_a_fresh_codec() {
             ResponseHeader { correlation_id }.encode(ApiKey::Fetch, version, &mut out);
             response.encode(version, &mut out).unwrap();
             let frame = chance.damage(out);
-            let read = template.read_response(&frame, &mut last);
+            let read = template.try_decode_response(&frame, &mut last);
             hits += usize::from(read.is_some());
             let read = read.or_else(|| decode_response(&frame, version, &mut last, &mut template));
-            let expected = decode_response(&frame, version, &mut fresh, &mut Template::default());
+            let expected =
+                decode_response(&frame, version, &mut fresh, &mut MessageTemplate::default());
             assert_eq!(read.zip(Some(&last)), expected.zip(Some(&fresh)));
         }
     }
@@ -172,9 +176,9 @@ fn template_decodes_each_response_like_a_fresh_codec() {
 #[test]
 fn codec_reads_what_a_template_writes() {
     let mut chance = Chance(3);
-    let mut template = Template::default();
+    let mut template = MessageTemplate::default();
     let mut hits = [0; 2];
-    let written = |template: &Template, records: &[Bytes]| {
+    let written = |template: &MessageTemplate, records: &[Bytes]| {
         let mut out = Writer::new();
         template.write(records, &mut out);
         Bytes::from(out.into_bytes())
@@ -184,8 +188,10 @@ fn codec_reads_what_a_template_writes() {
         let ([a, b, c, d, _], us) = (numbers, numbers[4] as i32);
         let mut request = chance.request(18);
         request.topics[0].partitions.truncate(1);
-        template.keep_body(|out| request.encode(18, out)).unwrap();
-        if let Some(template) = template.set_request([a, b, c, d], us) {
+        template
+            .cache_encoded_body(|out| request.encode(18, out))
+            .unwrap();
+        if let Some(template) = template.patch_fetch_request([a, b, c, d], us) {
             let one = &mut request.topics[0].partitions[0];
             (one.fetch_offset.0, one.high_watermark.0) = (a, b);
             (one.session_answers, one.wall_ms, one.worked_us) = (c, d, us);
@@ -197,8 +203,10 @@ fn codec_reads_what_a_template_writes() {
         }
         let mut response = chance.response(18);
         let records = [chance.records(), chance.records()];
-        template.keep_body(|out| response.encode(18, out)).unwrap();
-        if let Some(template) = template.set_response([a, b], us) {
+        template
+            .cache_encoded_body(|out| response.encode(18, out))
+            .unwrap();
+        if let Some(template) = template.patch_fetch_response([a, b], us) {
             let one = &mut response.responses[0].partitions[0];
             (one.high_watermark.0, one.next_offset.0, response.held_us) = (a, b, us);
             one.records = vec![records.concat().into()];

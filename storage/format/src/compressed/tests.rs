@@ -184,7 +184,7 @@ fn decompression_bomb_is_refused_at_the_size_limit() {
             Ok(bytes),
             "just within the limit"
         );
-        assert!(enough.buffer.len() <= KEPT_BYTES_MAX && enough.zstd.is_none());
+        assert!(enough.buffer.len() <= REUSED_BUFFER_BYTES_MAX && enough.zstd_decoder.is_none());
     }
 }
 

@@ -35,15 +35,15 @@ pub enum FlushFault {
 
 /// The injected faults that have not fired yet.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Faults {
-    pub(super) flush: Option<(u64, FlushFault)>,
-    pub(super) write: Option<(u64, WriteFault)>,
-    pub(super) read: Option<(u64, io::ErrorKind)>,
+pub(super) struct PendingFaults {
+    pub(super) flush_fault: Option<(u64, FlushFault)>,
+    pub(super) write_fault: Option<(u64, WriteFault)>,
+    pub(super) read_fault: Option<(u64, io::ErrorKind)>,
     /// The disk's capacity in bytes, or `None` if unlimited.
     pub(super) capacity_bytes: Option<u64>,
 }
 
-impl Faults {
+impl PendingFaults {
     /// Clears pending faults but keeps the capacity limit.
     pub(super) fn clear_faults(&mut self) {
         *self = Self {
@@ -54,7 +54,7 @@ impl Faults {
 }
 
 /// Takes the armed fault if it is scheduled for operation `number`.
-pub(super) fn take<T>(armed: &mut Option<(u64, T)>, number: u64) -> Option<T> {
+pub(super) fn take_fault_if_due<T>(armed: &mut Option<(u64, T)>, number: u64) -> Option<T> {
     armed
         .take_if(|(nth, _)| *nth == number)
         .map(|(_, fault)| fault)

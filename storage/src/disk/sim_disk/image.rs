@@ -11,13 +11,13 @@ static ZEROS: [u8; BLOCK_BYTES] = [0; BLOCK_BYTES];
 
 /// Content of a file.
 #[derive(Clone, Default)]
-pub(super) struct Image {
+pub(super) struct FileContent {
     /// The content in full blocks, zero-padded past the end of the file.
     blocks: Arc<Vec<Bytes>>,
     len: usize,
 }
 
-impl Image {
+impl FileContent {
     pub(super) fn new(content: &[u8]) -> Self {
         let mut image = Self::default();
         image.resize(content.len());
@@ -38,10 +38,10 @@ impl Image {
     /// Fills `buf` from position `at`. The range must be within the file.
     pub(super) fn read(&self, at: usize, buf: &mut [u8]) {
         let end = at + buf.len();
-        for part in split_aligned(at, end, BLOCK_BYTES) {
+        for part in split_range_at_alignment(at, end, BLOCK_BYTES) {
             let from = part.start - at;
             let into = &mut buf[from..from + part.len()];
-            into.copy_from_slice(self.part(&part));
+            into.copy_from_slice(self.slice(&part));
         }
     }
 
@@ -49,7 +49,7 @@ impl Image {
     pub(super) fn write(&mut self, at: usize, data: &Bytes) {
         let end = (at + data.len()).min(self.len);
         let blocks = Arc::make_mut(&mut self.blocks);
-        for part in split_aligned(at, end, BLOCK_BYTES) {
+        for part in split_range_at_alignment(at, end, BLOCK_BYTES) {
             let new = data.slice(part.start - at..part.end - at);
             let block = &mut blocks[part.start / BLOCK_BYTES];
             if new.len() == BLOCK_BYTES {
@@ -64,7 +64,7 @@ impl Image {
     }
 
     /// XORs the byte at `position` with `mask`. Does nothing past the end of the file.
-    pub(super) fn flip(&mut self, position: usize, mask: u8) {
+    pub(super) fn flip_bits(&mut self, position: usize, mask: u8) {
         if position < self.len {
             let mut byte = [0];
             self.read(position, &mut byte);
@@ -86,20 +86,20 @@ impl Image {
     }
 
     /// Returns whether writing `data` at `at` would change existing bytes.
-    pub(super) fn differs(&self, at: usize, data: &[u8]) -> bool {
+    pub(super) fn would_change_on_write(&self, at: usize, data: &[u8]) -> bool {
         let end = (at + data.len()).min(self.len);
-        split_aligned(at, end, BLOCK_BYTES)
-            .any(|part| *self.part(&part) != data[part.start - at..part.end - at])
+        split_range_at_alignment(at, end, BLOCK_BYTES)
+            .any(|part| *self.slice(&part) != data[part.start - at..part.end - at])
     }
 
-    fn part(&self, part: &Range<usize>) -> &[u8] {
+    fn slice(&self, part: &Range<usize>) -> &[u8] {
         let from = part.start % BLOCK_BYTES;
         &self.blocks[part.start / BLOCK_BYTES][from..from + part.len()]
     }
 }
 
 /// Splits `start..end` at multiples of `unit`.
-pub(super) fn split_aligned(
+pub(super) fn split_range_at_alignment(
     start: usize,
     end: usize,
     unit: usize,
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn image_behaves_like_a_byte_vector() {
-        let mut image = Image::default();
+        let mut image = FileContent::default();
         let mut content: Vec<u8> = Vec::new();
         let mut state = 7_usize;
         let mut below = |bound: usize| {
@@ -140,7 +140,11 @@ mod tests {
             let from = at.min(content.len());
             let to = (at + data.len()).min(content.len()).max(from);
             let is_other = content[from..to] != data[..to - from];
-            assert_eq!(image.differs(at, &data), is_other, "step {step}");
+            assert_eq!(
+                image.would_change_on_write(at, &data),
+                is_other,
+                "step {step}"
+            );
             content[from..to].copy_from_slice(&data[..to - from]);
             image.write(at, &data.into());
             assert_eq!(image.to_vec(), content, "step {step}");

@@ -1,7 +1,7 @@
 //! What a [`super::SimDisk`] holds: live and durable images, and what lies between them.
 
-use super::faults::{Faults, FlushFault, take};
-use super::image::{Image, split_aligned};
+use super::faults::{FlushFault, PendingFaults, take_fault_if_due};
+use super::image::{FileContent, split_range_at_alignment};
 use super::{CrashRules, EntryOrder, Unsettled};
 use crate::segment::BLOCK_BYTES;
 use bytes::Bytes;
@@ -10,33 +10,33 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 #[derive(Clone, Default)]
-pub(super) struct State {
+pub(super) struct SimDiskState {
     pub(super) inodes: BTreeMap<u64, Inode>,
     pub(super) dirs: BTreeMap<PathBuf, Dir>,
-    pub(super) inodes_made: u64,
-    pub(super) ids_made: u64,
-    pub(super) life: u64,
-    pub(super) operations: u64,
-    pub(super) flushes: u64,
-    pub(super) writes: u64,
-    pub(super) reads: u64,
-    pub(super) crash_after: Option<u64>,
-    pub(super) faults: Faults,
+    pub(super) created_inode_count: u64,
+    pub(super) generated_id_count: u64,
+    pub(super) crash_count: u64,
+    pub(super) operation_count: u64,
+    pub(super) flush_count: u64,
+    pub(super) write_count: u64,
+    pub(super) read_count: u64,
+    pub(super) crash_after_operation: Option<u64>,
+    pub(super) faults: PendingFaults,
 }
 
 /// A file.
 #[derive(Clone, Default)]
 pub(super) struct Inode {
-    pub(super) live: Image,
-    pub(super) durable: Image,
-    pub(super) pending: Vec<Change>,
+    pub(super) visible_content: FileContent,
+    pub(super) durable_content: FileContent,
+    pub(super) unflushed_changes: Vec<FileChange>,
     /// Numbers of the blocks that cannot be read.
-    pub(super) unreadable: BTreeSet<u64>,
+    pub(super) unreadable_blocks: BTreeSet<u64>,
 }
 
 #[derive(Clone)]
-pub(super) struct Change {
-    pub(super) kind: ChangeKind,
+pub(super) struct FileChange {
+    pub(super) kind: FileChangeKind,
     /// Whether readers see the change. An interrupted change can appear only after a crash.
     pub(super) is_visible: bool,
     /// Whether a flush of this change has failed.
@@ -44,7 +44,7 @@ pub(super) struct Change {
 }
 
 #[derive(Clone)]
-pub(super) enum ChangeKind {
+pub(super) enum FileChangeKind {
     /// A write within the file's length. Growth is a separate `SetLen` change.
     Write {
         at: usize,
@@ -55,9 +55,9 @@ pub(super) enum ChangeKind {
 
 #[derive(Clone, Default)]
 pub(super) struct Dir {
-    pub(super) live: BTreeMap<String, u64>,
-    pub(super) durable: BTreeMap<String, u64>,
-    pub(super) pending: Vec<DirChange>,
+    pub(super) visible_entries: BTreeMap<String, u64>,
+    pub(super) durable_entries: BTreeMap<String, u64>,
+    pub(super) unflushed_changes: Vec<DirChange>,
 }
 
 #[derive(Clone)]
@@ -68,52 +68,58 @@ pub(super) enum DirChange {
     Remove(String),
 }
 
-impl State {
+impl SimDiskState {
     pub(super) fn is_crashed(&self) -> bool {
-        self.crash_after.is_some_and(|last| self.operations > last)
+        self.crash_after_operation
+            .is_some_and(|last| self.operation_count > last)
     }
 
-    pub(super) fn check_alive(&self) -> io::Result<()> {
+    pub(super) fn check_not_crashed(&self) -> io::Result<()> {
         if self.is_crashed() {
-            return Err(crashed());
+            return Err(disk_crashed_error());
         }
         Ok(())
     }
 
     /// Counts a mutating operation. Returns `false` if the scheduled crash interrupts it.
-    pub(super) fn begin_change(&mut self) -> io::Result<bool> {
-        self.check_alive()?;
-        self.operations += 1;
+    pub(super) fn begin_mutating_operation(&mut self) -> io::Result<bool> {
+        self.check_not_crashed()?;
+        self.operation_count += 1;
         Ok(!self.is_crashed())
     }
 
     /// Counts a flush and returns the fault injected into it, if any.
     pub(super) fn begin_flush(&mut self) -> io::Result<Option<FlushFault>> {
-        self.flushes += 1;
-        if !self.begin_change()? {
-            return Err(crashed());
+        self.flush_count += 1;
+        if !self.begin_mutating_operation()? {
+            return Err(disk_crashed_error());
         }
-        Ok(take(&mut self.faults.flush, self.flushes))
+        Ok(take_fault_if_due(
+            &mut self.faults.flush_fault,
+            self.flush_count,
+        ))
     }
 
     pub(super) fn make_inode(&mut self) -> u64 {
-        self.inodes_made += 1;
-        self.inodes.insert(self.inodes_made, Inode::default());
-        self.inodes_made
+        self.created_inode_count += 1;
+        self.inodes
+            .insert(self.created_inode_count, Inode::default());
+        self.created_inode_count
     }
 
-    pub(super) fn find(&self, path: &Path) -> Option<u64> {
-        let (dir, name) = split(path);
-        self.dirs.get(&dir)?.live.get(&name).copied()
+    pub(super) fn find_inode(&self, path: &Path) -> Option<u64> {
+        let (dir, name) = split_dir_and_file_name(path);
+        self.dirs.get(&dir)?.visible_entries.get(&name).copied()
     }
 
     pub(super) fn dir(&mut self, path: &Path) -> io::Result<&mut Dir> {
-        self.dirs.get_mut(path).ok_or_else(not_found)
+        self.dirs.get_mut(path).ok_or_else(not_found_error)
     }
 
     pub(super) fn linked_inodes(&self) -> BTreeSet<u64> {
         let dirs = self.dirs.values();
-        dirs.flat_map(|dir| dir.live.values().copied()).collect()
+        dirs.flat_map(|dir| dir.visible_entries.values().copied())
+            .collect()
     }
 
     /// Fails with `StorageFull` unless `more` additional bytes fit.
@@ -122,7 +128,9 @@ impl State {
             return Ok(());
         };
         let named = self.linked_inodes();
-        let lens = named.iter().map(|inode| self.inodes[inode].live.len());
+        let lens = named
+            .iter()
+            .map(|inode| self.inodes[inode].visible_content.len());
         let used: usize = lens.map(|len| len.next_multiple_of(BLOCK_BYTES)).sum();
         if (used + more) as u64 > room {
             return Err(io::Error::from(io::ErrorKind::StorageFull));
@@ -139,38 +147,40 @@ impl State {
         for (&file, inode) in &mut self.inodes {
             inode.crash(file, rules.sector_bytes, keep);
         }
-        self.life += 1;
-        self.crash_after = None;
+        self.crash_count += 1;
+        self.crash_after_operation = None;
         self.faults.clear_faults();
     }
 }
 
 impl Dir {
-    pub(super) fn change(&mut self, change: DirChange) {
-        change.apply(&mut self.live);
-        self.pending.push(change);
+    pub(super) fn record_change(&mut self, change: DirChange) {
+        change.apply(&mut self.visible_entries);
+        self.unflushed_changes.push(change);
     }
 
     pub(super) fn flush(&mut self) {
-        for change in self.pending.drain(..) {
-            change.apply(&mut self.durable);
+        for change in self.unflushed_changes.drain(..) {
+            change.apply(&mut self.durable_entries);
         }
     }
 
     fn crash(&mut self, order: EntryOrder, keep: &mut dyn FnMut(Unsettled) -> bool) {
         let mut lost: Vec<DirChange> = Vec::new();
-        for change in self.pending.drain(..) {
+        for change in self.unflushed_changes.drain(..) {
             let needs_lost = match order {
                 EntryOrder::Journal => !lost.is_empty(),
-                EntryOrder::Any => lost.iter().any(|earlier| change.shares_name(earlier)),
+                EntryOrder::Any => lost
+                    .iter()
+                    .any(|earlier| change.affects_same_file_name(earlier)),
             };
             if !needs_lost && keep(Unsettled::Entry) {
-                change.apply(&mut self.durable);
+                change.apply(&mut self.durable_entries);
             } else {
                 lost.push(change);
             }
         }
-        self.live = self.durable.clone();
+        self.visible_entries = self.durable_entries.clone();
     }
 }
 
@@ -196,30 +206,32 @@ impl DirChange {
         }
     }
 
-    fn names(&self) -> [&str; 2] {
+    fn affected_file_names(&self) -> [&str; 2] {
         match self {
             Self::Set(name, _) | Self::Remove(name) => [name, name],
             Self::Rename(from, to) | Self::Exchange(from, to) => [from, to],
         }
     }
 
-    fn shares_name(&self, other: &Self) -> bool {
-        self.names().iter().any(|name| other.names().contains(name))
+    fn affects_same_file_name(&self, other: &Self) -> bool {
+        self.affected_file_names()
+            .iter()
+            .any(|name| other.affected_file_names().contains(name))
     }
 }
 
 impl Inode {
-    pub(super) fn change(&mut self, kind: ChangeKind, is_visible: bool) {
-        if let ChangeKind::Write { at, data } = &kind
-            && at + data.len() > self.live.len()
+    pub(super) fn record_change(&mut self, kind: FileChangeKind, is_visible: bool) {
+        if let FileChangeKind::Write { at, data } = &kind
+            && at + data.len() > self.visible_content.len()
         {
-            self.change(ChangeKind::SetLen(at + data.len()), is_visible);
+            self.record_change(FileChangeKind::SetLen(at + data.len()), is_visible);
         }
         if is_visible {
-            kind.apply(&mut self.live);
+            kind.apply(&mut self.visible_content);
             self.clear_unreadable_blocks(&kind);
         }
-        self.pending.push(Change {
+        self.unflushed_changes.push(FileChange {
             kind,
             is_visible,
             has_failed_flush: false,
@@ -227,99 +239,102 @@ impl Inode {
     }
 
     /// Makes fully overwritten blocks readable again.
-    fn clear_unreadable_blocks(&mut self, kind: &ChangeKind) {
-        let ChangeKind::Write { at, data } = kind else {
+    fn clear_unreadable_blocks(&mut self, kind: &FileChangeKind) {
+        let FileChangeKind::Write { at, data } = kind else {
             return;
         };
         let start = *at as u64;
         let end = (at + data.len()) as u64;
         let block = BLOCK_BYTES as u64;
         let is_whole = |number: &u64| number * block >= start && (number + 1) * block <= end;
-        self.unreadable.retain(|number| !is_whole(number));
+        self.unreadable_blocks.retain(|number| !is_whole(number));
     }
 
     pub(super) fn can_read(&self, at: usize, bytes: usize) -> bool {
         let first = (at / BLOCK_BYTES) as u64;
         let end = (at + bytes).div_ceil(BLOCK_BYTES) as u64;
-        self.unreadable.range(first..end).next().is_none()
+        self.unreadable_blocks.range(first..end).next().is_none()
     }
 
     pub(super) fn flush(&mut self) {
-        let mut doomed: Vec<Change> = Vec::new();
-        for change in std::mem::take(&mut self.pending) {
+        let mut doomed: Vec<FileChange> = Vec::new();
+        for change in std::mem::take(&mut self.unflushed_changes) {
             if change.has_failed_flush {
                 doomed.push(change);
                 continue;
             }
-            change.kind.apply(&mut self.durable);
+            change.kind.apply(&mut self.durable_content);
             let older = doomed.into_iter();
             doomed = older
                 .flat_map(|old| old.parts_not_overwritten(&change.kind))
                 .collect();
         }
-        self.pending = doomed;
+        self.unflushed_changes = doomed;
     }
 
     /// Marks pending writes as having failed to flush, so that later flushes skip them.
     pub(super) fn mark_flush_failed(&mut self) {
-        for change in &mut self.pending {
+        for change in &mut self.unflushed_changes {
             change.has_failed_flush = !change.kind.is_resize();
         }
     }
 
     /// Discards pending writes after a failed flush.
     pub(super) fn discard_pending_writes(&mut self) {
-        self.pending.retain(|change| change.kind.is_resize());
-        self.live = self.durable.clone();
-        for change in &self.pending {
-            change.kind.apply(&mut self.live);
+        self.unflushed_changes
+            .retain(|change| change.kind.is_resize());
+        self.visible_content = self.durable_content.clone();
+        for change in &self.unflushed_changes {
+            change.kind.apply(&mut self.visible_content);
         }
     }
 
     fn crash(&mut self, file: u64, sector_bytes: usize, keep: &mut dyn FnMut(Unsettled) -> bool) {
-        if self.pending.is_empty() {
+        if self.unflushed_changes.is_empty() {
             return;
         }
-        let durable = &mut self.durable;
+        let durable = &mut self.durable_content;
         let mut keeps_lengths = true;
-        for (write, change) in self.pending.drain(..).enumerate() {
+        for (write, change) in self.unflushed_changes.drain(..).enumerate() {
             match &change.kind {
                 // Lengths are the file system's own, so they come back in order.
-                ChangeKind::SetLen(_) => {
+                FileChangeKind::SetLen(_) => {
                     keeps_lengths = keeps_lengths && keep(Unsettled::Length { file });
                     if keeps_lengths {
                         change.kind.apply(durable);
                     }
                 }
-                ChangeKind::Write { at, data } => {
-                    for sector in sectors(*at, data, sector_bytes) {
-                        if sector.differs(durable) && keep(Unsettled::Sector { file, write }) {
+                FileChangeKind::Write { at, data } => {
+                    for sector in split_write_into_sectors(*at, data, sector_bytes) {
+                        if sector.would_change_content(durable)
+                            && keep(Unsettled::Sector { file, write })
+                        {
                             sector.apply(durable);
                         }
                     }
                 }
             }
         }
-        self.live = self.durable.clone();
+        self.visible_content = self.durable_content.clone();
     }
 }
 
-impl Change {
+impl FileChange {
     /// Returns the parts of this write that `newer` neither overwrites nor truncates.
-    fn parts_not_overwritten(self, newer: &ChangeKind) -> Vec<Self> {
-        let ChangeKind::Write { at, data } = &self.kind else {
+    fn parts_not_overwritten(self, newer: &FileChangeKind) -> Vec<Self> {
+        let FileChangeKind::Write { at, data } = &self.kind else {
             return vec![self];
         };
         let start = *at;
         let end = at + data.len();
         let (from, to) = match newer {
-            ChangeKind::Write { at, data } => (*at, at + data.len()),
-            ChangeKind::SetLen(len) => (*len, usize::MAX),
+            FileChangeKind::Write { at, data } => (*at, at + data.len()),
+            FileChangeKind::SetLen(len) => (*len, usize::MAX),
         };
         let parts = [(start, end.min(from)), (start.max(to), end)];
         let kept = parts.into_iter().filter(|(from, to)| from < to);
         kept.map(|(from, to)| Self {
-            kind: ChangeKind::Write {
+            kind: FileChangeKind::Write {
                 at: from,
                 data: data.slice(from - start..to - start),
             },
@@ -330,8 +345,8 @@ impl Change {
     }
 }
 
-impl ChangeKind {
-    pub(super) fn apply(&self, content: &mut Image) {
+impl FileChangeKind {
+    pub(super) fn apply(&self, content: &mut FileContent) {
         match self {
             Self::Write { at, data } => content.write(*at, data),
             Self::SetLen(len) => content.resize(*len),
@@ -342,40 +357,46 @@ impl ChangeKind {
         matches!(self, Self::SetLen(_))
     }
 
-    fn differs(&self, content: &Image) -> bool {
+    fn would_change_content(&self, content: &FileContent) -> bool {
         match self {
-            Self::Write { at, data } => content.differs(*at, data),
+            Self::Write { at, data } => content.would_change_on_write(*at, data),
             Self::SetLen(_) => true,
         }
     }
 }
 
 /// Splits a write into sectors, which a crash keeps or loses atomically.
-fn sectors(at: usize, data: &Bytes, sector_bytes: usize) -> impl Iterator<Item = ChangeKind> {
-    split_aligned(at, at + data.len(), sector_bytes).map(move |part| ChangeKind::Write {
-        at: part.start,
-        data: data.slice(part.start - at..part.end - at),
+fn split_write_into_sectors(
+    at: usize,
+    data: &Bytes,
+    sector_bytes: usize,
+) -> impl Iterator<Item = FileChangeKind> {
+    split_range_at_alignment(at, at + data.len(), sector_bytes).map(move |part| {
+        FileChangeKind::Write {
+            at: part.start,
+            data: data.slice(part.start - at..part.end - at),
+        }
     })
 }
 
-pub(super) fn split(path: &Path) -> (PathBuf, String) {
+pub(super) fn split_dir_and_file_name(path: &Path) -> (PathBuf, String) {
     let dir = path.parent().map(Path::to_path_buf).unwrap_or_default();
     let name = path.file_name().unwrap_or_default();
     (dir, name.to_string_lossy().into_owned())
 }
 
-pub(super) fn crashed() -> io::Error {
+pub(super) fn disk_crashed_error() -> io::Error {
     io::Error::other("the simulated disk has crashed")
 }
 
-pub(super) fn not_found() -> io::Error {
+pub(super) fn not_found_error() -> io::Error {
     io::Error::from(io::ErrorKind::NotFound)
 }
 
-pub(super) fn failed_flush() -> io::Error {
+pub(super) fn failed_flush_error() -> io::Error {
     io::Error::other("the simulated disk failed to flush")
 }
 
-pub(super) fn unreadable() -> io::Error {
+pub(super) fn unreadable_block_error() -> io::Error {
     io::Error::other("a block of the simulated disk is unreadable")
 }

@@ -1,32 +1,32 @@
 //! Consumer group membership derived from the log.
 
 use bytes::Bytes;
-use quorate_format::{put_group_members, take_group_members};
+use quorate_format::{decode_group_members, encode_group_members};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The encoding overhead per group, excluding its name and members.
-const ENTRY_BYTES: usize = 6;
+const ENTRY_OVERHEAD_BYTES: usize = 6;
 
 /// The members of all consumer groups. Copies share their memory until one changes.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupMembers {
     groups: Arc<BTreeMap<String, Bytes>>,
-    bytes: usize,
+    encoded_bytes: usize,
 }
 
-fn stored_bytes(group: &str, members: &[u8]) -> usize {
+fn encoded_entry_bytes(group: &str, members: &[u8]) -> usize {
     match members.len() {
         0 => 0,
-        length => ENTRY_BYTES + group.len() + length,
+        length => ENTRY_OVERHEAD_BYTES + group.len() + length,
     }
 }
 
 impl GroupMembers {
     /// The maximum encoded size of all groups' members. They must fit in a snapshot's first batch,
     /// together with producer state and committed offsets.
-    pub const BYTES_MAX: usize = 768 << 10;
+    pub const ENCODED_BYTES_MAX: usize = 768 << 10;
 
     /// Returns the encoded members of `group`, or an empty slice.
     #[must_use]
@@ -41,19 +41,20 @@ impl GroupMembers {
 
     /// Returns the encoded size of all groups.
     #[must_use]
-    pub fn bytes(&self) -> usize {
-        self.bytes
+    pub fn encoded_bytes(&self) -> usize {
+        self.encoded_bytes
     }
 
     /// Returns what the total encoded size would be if `group` had `members`.
     #[must_use]
-    pub fn bytes_with(&self, group: &str, members: &[u8]) -> usize {
-        self.bytes - stored_bytes(group, self.get(group)) + stored_bytes(group, members)
+    pub fn encoded_bytes_after_update(&self, group: &str, members: &[u8]) -> usize {
+        self.encoded_bytes - encoded_entry_bytes(group, self.get(group))
+            + encoded_entry_bytes(group, members)
     }
 
     /// Sets the members of `group`.
     pub fn set(&mut self, group: String, members: &[u8]) {
-        self.bytes = self.bytes_with(&group, members);
+        self.encoded_bytes = self.encoded_bytes_after_update(&group, members);
         let groups = Arc::make_mut(&mut self.groups);
         if members.is_empty() {
             groups.remove(&group);
@@ -64,14 +65,14 @@ impl GroupMembers {
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         for (group, members) in self.iter() {
-            put_group_members(out, group, members);
+            encode_group_members(out, group, members);
         }
     }
 
     pub(crate) fn decode(mut rest: &[u8]) -> Option<Self> {
         let mut all = Self::default();
         while !rest.is_empty() {
-            let (group, members) = take_group_members(&mut rest)?;
+            let (group, members) = decode_group_members(&mut rest)?;
             all.set(group, members);
         }
         Some(all)

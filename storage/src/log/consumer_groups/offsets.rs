@@ -3,23 +3,23 @@
 //! Offsets are control records, so they are as durable as other records, and snapshots and backups
 //! include them. A separate log, as in Kafka, would need its own replication and fsyncs.
 
-use quorate_format::{CommittedOffset, put_group_offset, take_group_offset};
+use quorate_format::{CommittedOffset, decode_group_offset, encode_group_offset};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The encoding overhead per group, excluding its name and metadata.
-const ENTRY_BYTES: usize = 25;
+const ENTRY_OVERHEAD_BYTES: usize = 25;
 
 /// The committed offsets of all consumer groups. Copies share their memory until one changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupOffsets {
     groups: Arc<BTreeMap<String, CommittedOffset>>,
-    bytes: usize,
+    encoded_bytes: usize,
 }
 
-fn stored_bytes(group: &str, offset: Option<&CommittedOffset>) -> usize {
+fn encoded_entry_bytes(group: &str, offset: Option<&CommittedOffset>) -> usize {
     offset.map_or(0, |offset| {
-        ENTRY_BYTES + group.len() + offset.metadata.len()
+        ENTRY_OVERHEAD_BYTES + group.len() + offset.metadata.len()
     })
 }
 
@@ -42,23 +42,24 @@ impl GroupOffsets {
     /// Returns the encoded size of all offsets.
     #[doc(hidden)]
     #[must_use]
-    pub fn bytes(&self) -> usize {
-        self.bytes
+    pub fn encoded_bytes(&self) -> usize {
+        self.encoded_bytes
     }
 
     /// Returns whether all groups stay within [`Self::BYTES_MAX`] if `group` commits `offset`.
     #[must_use]
     pub fn fits(&self, group: &str, offset: &CommittedOffset) -> bool {
-        self.bytes_with(group, Some(offset)) <= Self::BYTES_MAX
+        self.encoded_bytes_after_update(group, Some(offset)) <= Self::BYTES_MAX
     }
 
-    fn bytes_with(&self, group: &str, offset: Option<&CommittedOffset>) -> usize {
-        self.bytes - stored_bytes(group, self.get(group)) + stored_bytes(group, offset)
+    fn encoded_bytes_after_update(&self, group: &str, offset: Option<&CommittedOffset>) -> usize {
+        self.encoded_bytes - encoded_entry_bytes(group, self.get(group))
+            + encoded_entry_bytes(group, offset)
     }
 
     /// Sets or deletes the offset of `group`.
     pub fn set(&mut self, group: String, offset: Option<CommittedOffset>) {
-        self.bytes = self.bytes_with(&group, offset.as_ref());
+        self.encoded_bytes = self.encoded_bytes_after_update(&group, offset.as_ref());
         let groups = Arc::make_mut(&mut self.groups);
         match offset {
             Some(offset) => groups.insert(group, offset),
@@ -68,14 +69,14 @@ impl GroupOffsets {
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         for (group, offset) in self.iter() {
-            put_group_offset(out, group, Some(offset));
+            encode_group_offset(out, group, Some(offset));
         }
     }
 
     pub(crate) fn decode(mut rest: &[u8]) -> Option<Self> {
         let mut offsets = Self::default();
         while !rest.is_empty() {
-            let (group, offset) = take_group_offset(&mut rest)?;
+            let (group, offset) = decode_group_offset(&mut rest)?;
             offsets.set(group, Some(offset?));
         }
         Some(offsets)
@@ -102,7 +103,7 @@ mod tests {
         offsets.set("g1".into(), None);
         let mut stored = Vec::new();
         offsets.encode(&mut stored);
-        assert_eq!((stored.len(), offsets.bytes), (58, 58));
+        assert_eq!((stored.len(), offsets.encoded_bytes), (58, 58));
         assert_eq!(offsets.get("g0").unwrap().offset, Offset(999));
         assert_eq!(GroupOffsets::decode(&stored), Some(offsets));
         assert_eq!(GroupOffsets::decode(&stored[..57]), None);

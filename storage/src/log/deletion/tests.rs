@@ -1,7 +1,7 @@
 //! Tests when deleted files are truncated, and when they are only closed.
 
 use super::*;
-use crate::disk::deleted_files::{files_max, retry_after_freeing};
+use crate::disk::deleted_files::{open_files_max, retry_after_freeing_files};
 use crate::{DiskFile, FileDisk, FsKind, OpenMode};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
@@ -25,10 +25,13 @@ impl Log {
     fn new() -> Self {
         let serial = SERIAL.lock().unwrap_or_else(PoisonError::into_inner);
         let mut dir = TempDir::new().unwrap();
-        if !FsKind::of_dir(dir.path()).unwrap().has_reliable_leases() {
+        if !FsKind::detect_for_dir(dir.path())
+            .unwrap()
+            .has_reliable_file_leases()
+        {
             dir = TempDir::new_in("/dev/shm").unwrap();
         }
-        let queue = DeletedFiles::register(dir.path(), sync_channel(1).0);
+        let queue = DeletedFiles::register_for_dir(dir.path(), sync_channel(1).0);
         *queue.free_bytes_min.lock().unwrap() = 0;
         Self {
             dir,
@@ -54,11 +57,11 @@ impl Log {
     }
 
     fn drain(&self) {
-        assert_ne!(self.queue.bytes(), 0);
+        assert_ne!(self.queue.backlog_bytes(), 0);
         for _ in 0..100 {
-            self.queue.free_step(0);
+            self.queue.free_next_chunk(0);
         }
-        assert_eq!(self.queue.bytes(), 0);
+        assert_eq!(self.queue.backlog_bytes(), 0);
     }
 }
 
@@ -72,8 +75,8 @@ fn unused_file_shrinks_in_aligned_steps() {
     let file = log.create("old", 2 * MIB + 7);
     log.delete("old");
     for (freed, rest) in [(7, 2 * MIB), (MIB, MIB), (MIB, 0), (0, 0)] {
-        assert_eq!(log.queue.free_step(0), freed);
-        assert_eq!((length(&file), log.queue.bytes()), (rest, rest));
+        assert_eq!(log.queue.free_next_chunk(0), freed);
+        assert_eq!((length(&file), log.queue.backlog_bytes()), (rest, rest));
     }
 }
 
@@ -83,7 +86,7 @@ fn file_is_not_queued_if_its_directory_cannot_be_flushed() {
     log.create("old", 3 * MIB);
     let missing = log.path("missing");
     fs::create_dir(&missing).unwrap();
-    let queue = DeletedFiles::register(&missing, sync_channel(1).0);
+    let queue = DeletedFiles::register_for_dir(&missing, sync_channel(1).0);
     *queue.free_bytes_min.lock().unwrap() = 0;
     // The directory disappears after the last unlink.
     let then = std::iter::from_fn(|| {
@@ -92,7 +95,10 @@ fn file_is_not_queued_if_its_directory_cannot_be_flushed() {
     });
     let paths = [log.path("old")].into_iter().chain(then);
     let error = delete_files(&FileDisk, &missing, paths).unwrap_err();
-    assert_eq!((error.operation, queue.bytes()), (Operation::FlushDir, 0));
+    assert_eq!(
+        (error.operation, queue.backlog_bytes()),
+        (Operation::FlushDir, 0)
+    );
 }
 
 #[test]
@@ -113,7 +119,7 @@ fn deleted_file_with_a_reader_is_not_truncated_and_delays_no_other_file() {
     let reader = File::open(log.path("old")).unwrap();
     log.delete("old");
     log.delete("other");
-    assert_eq!(log.queue.free_step(0), MIB);
+    assert_eq!(log.queue.free_next_chunk(0), MIB);
     log.drain();
     assert_eq!(length(&reader), 3 * MIB);
 }
@@ -139,10 +145,10 @@ fn truncation_begins_when_the_nodes_own_read_has_ended() {
         .open(&log.path("old"), OpenMode::ReadDirect)
         .unwrap();
     log.delete("old");
-    log.queue.free_step(0);
+    log.queue.free_next_chunk(0);
     assert_eq!(length(&file), 3 * MIB);
     drop(read);
-    log.queue.free_step(0);
+    log.queue.free_next_chunk(0);
     assert_eq!(length(&file), 2 * MIB);
 }
 
@@ -154,9 +160,9 @@ fn low_disk_space_frees_new_and_queued_files_at_once() {
     log.delete("old");
     *log.queue.free_bytes_min.lock().unwrap() = u64::MAX;
     log.delete("new");
-    assert_eq!(log.queue.bytes(), 3 * MIB);
-    log.queue.free_step(0);
-    assert_eq!(log.queue.bytes(), 0);
+    assert_eq!(log.queue.backlog_bytes(), 3 * MIB);
+    log.queue.free_next_chunk(0);
+    assert_eq!(log.queue.backlog_bytes(), 0);
 }
 
 #[test]
@@ -165,7 +171,7 @@ fn operation_without_space_or_descriptors_succeeds_after_freeing() {
     for errno in [Errno::NOSPC, Errno::DQUOT, Errno::MFILE, Errno::IO] {
         log.create("old", 3 * MIB);
         log.delete("old");
-        let result = retry_after_freeing(|| match log.queue.bytes() {
+        let result = retry_after_freeing_files(|| match log.queue.backlog_bytes() {
             0 => Ok(()),
             _ => Err(errno.into()),
         });
@@ -173,7 +179,7 @@ fn operation_without_space_or_descriptors_succeeds_after_freeing() {
     }
     let full = FileDisk.open(Path::new("/dev/full"), OpenMode::Update);
     full.unwrap().write_at(b"vote", 0).unwrap_err();
-    assert_eq!(log.queue.bytes(), 0);
+    assert_eq!(log.queue.backlog_bytes(), 0);
 }
 
 #[test]
@@ -181,18 +187,18 @@ fn truncation_steps_grow_with_the_deletion_backlog() {
     let log = Log::new();
     log.create("old", 2048 * MIB);
     log.delete("old");
-    assert_eq!(log.queue.free_step(0), 8 * MIB);
+    assert_eq!(log.queue.free_next_chunk(0), 8 * MIB);
 }
 
 #[test]
 fn files_beyond_the_descriptor_allowance_are_freed_at_once() {
     let log = Log::new();
-    let paths = (0..files_max() + 3).map(|number| {
+    let paths = (0..open_files_max() + 3).map(|number| {
         log.create(&number.to_string(), 2 * MIB);
         log.path(&number.to_string())
     });
     delete_files(&FileDisk, log.dir.path(), paths).unwrap();
-    assert_eq!(log.queue.bytes(), files_max() as u64 * 2 * MIB);
+    assert_eq!(log.queue.backlog_bytes(), open_files_max() as u64 * 2 * MIB);
 }
 
 #[test]
@@ -202,5 +208,5 @@ fn old_snapshots_are_queued_for_gradual_deletion() {
     crate::remove_older_snapshots(&FileDisk, log.dir.path(), quorate_raft::Offset(6)).unwrap();
     log.create("damaged", 2 * MIB);
     crate::remove_snapshot(&FileDisk, &log.path("damaged")).unwrap();
-    assert_eq!(log.queue.bytes(), 5 * MIB);
+    assert_eq!(log.queue.backlog_bytes(), 5 * MIB);
 }

@@ -31,17 +31,18 @@
 //!
 //! Release 0.2.0 ignores a file with both parts, and reads the log instead.
 
-use super::{DerivedState, data_end_before};
+use super::{DerivedState, assumed_data_end_offset};
 use crate::log::access_tables::AccessTables;
-use crate::log::consumer_groups::bytes::GroupBytes;
+use crate::log::consumer_groups::bytes::GroupRecordByteCounter;
 use crate::log::consumer_groups::members::GroupMembers;
 use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::producers::{ProducerLimits, Producers};
-use crate::log::refusals::Refusals;
+use crate::log::refusals::LatestRefusedBatches;
 use bytes::{Buf, BufMut};
-use quorate_format::LoggedMachine;
+use quorate_format::StateMachineRecord;
 use quorate_format::{
-    ConditionSettings, HAS_ACCESS, HAS_CONDITIONS, crc32c, join_states, split_states,
+    ACCESS_TABLES_SECTION_TAG, CONDITIONS_SECTION_TAG, ConditionSettings, crc32c,
+    join_derived_state_sections, split_derived_state_sections,
 };
 use quorate_raft::Offset;
 use std::sync::Arc;
@@ -53,34 +54,34 @@ const VERSION: i16 = 0;
 pub(crate) const PRODUCERS_FILE_BYTES_MAX: usize = 1 << 31;
 
 /// The maximum number of producers in a snapshot. Each takes 99 bytes of an 8 MiB batch.
-const IN_SNAPSHOT_MAX: usize = 65_536;
+const SNAPSHOT_PRODUCERS_MAX: usize = 65_536;
 
 /// A copy of the [`DerivedState`] at one offset, ready to be persisted. Encoding is left to the
 /// thread that writes the file, because it is slow with many producers.
 #[derive(Clone, Debug)]
 pub struct StateAt {
     /// The log end offset (exclusive) at which the state was captured.
-    pub(crate) end: Offset,
-    states: Arc<DerivedState>,
+    pub(crate) end_offset: Offset,
+    state: Arc<DerivedState>,
 }
 
 impl StateAt {
     /// Wraps an already shared state, avoiding the clone in [`DerivedState::snapshot`].
     #[doc(hidden)]
     #[must_use]
-    pub fn shared(states: Arc<DerivedState>, end: Offset) -> Self {
-        Self { end, states }
+    pub fn from_shared(state: Arc<DerivedState>, end_offset: Offset) -> Self {
+        Self { end_offset, state }
     }
 
     /// Serializes the state for storage.
     pub(crate) fn encode(&self) -> Vec<u8> {
-        self.states.encode(self.end)
+        self.state.encode(self.end_offset)
     }
 }
 
 impl PartialEq for StateAt {
     fn eq(&self, other: &Self) -> bool {
-        self.end == other.end && self.states.is_same(&other.states)
+        self.end_offset == other.end_offset && self.state.is_same(&other.state)
     }
 }
 
@@ -90,15 +91,15 @@ impl DerivedState {
     /// Captures the state at log end offset `end` for storage. Producer idle times are not stored.
     #[must_use]
     pub fn snapshot(&self, end: Offset) -> StateAt {
-        StateAt::shared(Arc::new(self.clone()), end)
+        StateAt::from_shared(Arc::new(self.clone()), end)
     }
 
     fn encode(&self, end: Offset) -> Vec<u8> {
-        self.encode_newest(end, usize::MAX)
+        self.encode_with_newest_producers(end, usize::MAX)
     }
 
     /// Serializes the state with only the `count` most recently active producers.
-    fn encode_newest(&self, end: Offset, count: usize) -> Vec<u8> {
+    fn encode_with_newest_producers(&self, end: Offset, count: usize) -> Vec<u8> {
         let mut content = vec![0; 4];
         content.put_i16(VERSION);
         content.put_i64(end.0);
@@ -107,40 +108,43 @@ impl DerivedState {
         let sum = crc32c(&content[4..]);
         content[..4].copy_from_slice(&sum.to_be_bytes());
         let mut second = Vec::new();
-        if let Some(tables) = &self.access {
-            second.put_u8(HAS_ACCESS);
-            second.put_u32(u32::try_from(tables.bytes()).expect("the tables are bounded"));
+        if let Some(tables) = &self.access_tables {
+            second.put_u8(ACCESS_TABLES_SECTION_TAG);
+            second.put_u32(u32::try_from(tables.encoded_bytes()).expect("the tables are bounded"));
             second.extend(tables.encode());
         }
-        if let Some(settings) = self.conditions {
-            second.put_u8(HAS_CONDITIONS);
-            settings.put(&mut second);
-            self.refusals.encode(&mut second);
+        if let Some(settings) = self.condition_settings {
+            second.put_u8(CONDITIONS_SECTION_TAG);
+            settings.encode_into(&mut second);
+            self.refused_batches.encode(&mut second);
         }
-        if let Some(machine) = &self.machine {
-            second.put_u8(LoggedMachine::MARK);
-            machine.put(&mut second);
+        if let Some(machine) = &self.state_machine {
+            second.put_u8(StateMachineRecord::SECTION_TAG);
+            machine.encode_into(&mut second);
         }
         second.put_i64(self.data_end.0);
-        self.group_bytes.encode(&mut second);
+        self.group_record_bytes.encode(&mut second);
         self.group_members.encode(&mut second);
-        join_states(&content, &second)
+        join_derived_state_sections(&content, &second)
     }
 
     /// Serializes the state for a snapshot, keeping only as many of the most recently active
     /// producers as fit. Each stored batch rejection takes the space of one producer.
-    pub(crate) fn snapshot_newest(&self, end: Offset) -> Vec<u8> {
-        self.encode_newest(end, IN_SNAPSHOT_MAX - self.refusals.count())
+    pub(crate) fn encode_for_snapshot(&self, end: Offset) -> Vec<u8> {
+        self.encode_with_newest_producers(
+            end,
+            SNAPSHOT_PRODUCERS_MAX - self.refused_batches.count(),
+        )
     }
 
     /// Serializes, for a backup, the parts of the state that any reader of the log may see.
     #[doc(hidden)]
     #[must_use]
-    pub fn for_backup(&self) -> Vec<u8> {
+    pub fn encode_for_backup(&self) -> Vec<u8> {
         let kept = Self {
             group_offsets: self.group_offsets.clone(),
-            conditions: self.conditions,
-            machine: self.machine.clone(),
+            condition_settings: self.condition_settings,
+            state_machine: self.state_machine.clone(),
             ..Self::new(self.producers.limits(), Offset(i64::MAX))
         };
         Self {
@@ -150,28 +154,28 @@ impl DerivedState {
         .encode(Offset(0))
     }
 
-    /// Decodes a state that was serialized by [`Self::for_backup`].
+    /// Decodes a state that was serialized by [`Self::encode_for_backup`].
     #[doc(hidden)]
     #[must_use]
-    pub fn of_backup(content: &[u8]) -> Option<Self> {
-        Self::restore(ProducerLimits::default(), Offset(0), content)
+    pub fn decode_from_backup(content: &[u8]) -> Option<Self> {
+        Self::decode(ProducerLimits::default(), Offset(0), content)
     }
 
-    /// Deserializes like [`Self::restore`], but rejects files from release 0.2.0, which lack group
+    /// Deserializes like [`Self::decode`], but rejects files from release 0.2.0, which lack group
     /// members.
-    pub(crate) fn restore_if_complete(
+    pub(crate) fn decode_if_has_group_members(
         limits: ProducerLimits,
         end: Offset,
         content: &[u8],
     ) -> Option<Self> {
-        split_states(content)
+        split_derived_state_sections(content)
             .1
-            .and(Self::restore(limits, end, content))
+            .and(Self::decode(limits, end, content))
     }
 
     /// Deserializes a state. Returns `None` if it is corrupt or was not captured at `end`.
-    pub(crate) fn restore(limits: ProducerLimits, end: Offset, content: &[u8]) -> Option<Self> {
-        let (mut rest, second) = split_states(content);
+    pub(crate) fn decode(limits: ProducerLimits, end: Offset, content: &[u8]) -> Option<Self> {
+        let (mut rest, second) = split_derived_state_sections(content);
         if rest.try_get_u32().ok()? != crc32c(rest)
             || rest.try_get_i16().ok()? != VERSION
             || rest.try_get_i64().ok()? != end.0
@@ -181,24 +185,25 @@ impl DerivedState {
         let mut states = Self::new(limits, Offset(0));
         states.producers = Producers::decode(limits, end, &mut rest)?;
         states.group_offsets = GroupOffsets::decode(rest)?;
-        states.data_end = data_end_before(end);
+        states.data_end = assumed_data_end_offset(end);
         if let Some(mut rest) = second {
-            if let Some(after) = rest.strip_prefix(&[HAS_ACCESS]) {
+            if let Some(after) = rest.strip_prefix(&[ACCESS_TABLES_SECTION_TAG]) {
                 rest = after;
                 let length = usize::try_from(rest.try_get_u32().ok()?).ok()?;
-                states.access = Some(AccessTables::decode(rest.split_off(..length)?)?.into());
+                states.access_tables =
+                    Some(AccessTables::decode(rest.split_off(..length)?)?.into());
             }
-            if let Some(after) = rest.strip_prefix(&[HAS_CONDITIONS]) {
+            if let Some(after) = rest.strip_prefix(&[CONDITIONS_SECTION_TAG]) {
                 rest = after;
-                states.conditions = Some(ConditionSettings::take(&mut rest)?);
-                states.refusals = Refusals::decode(&mut rest)?;
+                states.condition_settings = Some(ConditionSettings::decode_from(&mut rest)?);
+                states.refused_batches = LatestRefusedBatches::decode(&mut rest)?;
             }
-            if let Some(after) = rest.strip_prefix(&[LoggedMachine::MARK]) {
+            if let Some(after) = rest.strip_prefix(&[StateMachineRecord::SECTION_TAG]) {
                 rest = after;
-                states.machine = Some(LoggedMachine::take(&mut rest)?);
+                states.state_machine = Some(StateMachineRecord::decode_from(&mut rest)?);
             }
             states.data_end = Offset(rest.try_get_i64().ok()?);
-            states.group_bytes = GroupBytes::decode(&mut rest)?;
+            states.group_record_bytes = GroupRecordByteCounter::decode(&mut rest)?;
             states.group_members = GroupMembers::decode(rest)?;
         }
         Some(states)

@@ -1,13 +1,14 @@
 //! Applies the results of background jobs to the log writer.
 
 use super::{
-    ActiveSegment, DiskFullState, Epochs, InFlight, LogWriter, MaintenanceJob, SpareState, State,
+    ActiveSegment, DiskFullState, Epochs, InFlightIo, LogWriter, MaintenanceJob, SpareSegmentState,
+    WriterState,
 };
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log::events::LogEvent;
 use crate::log::in_place::OpenSegment;
-use crate::log::job::{Done, JobDone, RetryState};
+use crate::log::job::{DiskFullRetryState, JobDone, JobOutput};
 use quorate_raft::{Generation, Offset, OffsetAndEpoch};
 
 impl<D: Disk> LogWriter<D> {
@@ -19,62 +20,72 @@ impl<D: Disk> LogWriter<D> {
         let done = match done.result {
             Ok(done) => done,
             Err(error) => {
-                self.state = State::Failed;
+                self.state = WriterState::Failed;
                 return Err(error);
             }
         };
         match done {
-            Done::SpareStep(spare) => self.on_spare_step(SpareState::Preparing(spare)),
-            Done::SpareReady(spare) => self.on_spare_step(SpareState::Ready(spare)),
-            Done::SegmentFinished => self.maintenance.end(MaintenanceJob::Finish),
-            Done::Trimmed(start) => {
-                self.maintenance.end(MaintenanceJob::Trim);
+            JobOutput::SpareStep(spare) => {
+                self.on_preallocation_step_done(SpareSegmentState::Preparing(spare))
+            }
+            JobOutput::SpareReady(spare) => {
+                self.on_preallocation_step_done(SpareSegmentState::Ready(spare))
+            }
+            JobOutput::SegmentFinished => self.maintenance.finish_job(MaintenanceJob::Finish),
+            JobOutput::Trimmed(start) => {
+                self.maintenance.finish_job(MaintenanceJob::Trim);
                 self.on_trimmed(start);
                 return Ok(Some(LogEvent::Trimmed { start }));
             }
-            Done::EndNoted | Done::RecoveryPointWritten => {
-                self.maintenance.end(MaintenanceJob::Note);
-                if !self.has_nothing_to_retry() {
+            JobOutput::EndNoted | JobOutput::RecoveryPointWritten => {
+                self.maintenance.finish_job(MaintenanceJob::Note);
+                if !self.is_disk_full_retry_obsolete() {
                     return Ok(None);
                 }
             }
-            Done::Rolled => {
-                self.is_renaming = false;
-                self.maintenance.checkpointed_end = self.active.base;
-                let unnamed = self.awaiting_segment_rename.take();
+            JobOutput::Rolled => {
+                self.is_renaming_segment = false;
+                self.maintenance.checkpointed_log_end = self.active_segment.base_offset;
+                let unnamed = self.group_awaiting_segment_rename.take();
                 return Ok(unnamed.map(|io| self.on_group_durable(io)));
             }
-            Done::NoRoom(why, undone) => return Ok(self.on_disk_full(why, undone)),
-            main => return Ok(self.on_main_done(main)),
+            JobOutput::NoRoom(why, undone) => return Ok(self.on_disk_full(why, undone)),
+            main => return Ok(self.on_foreground_job_done(main)),
         }
         Ok(self.clear_disk_full())
     }
 
-    fn on_spare_step(&mut self, spare: SpareState<D>) {
-        self.maintenance.end(MaintenanceJob::Spare);
-        self.spare = spare;
+    fn on_preallocation_step_done(&mut self, spare: SpareSegmentState<D>) {
+        self.maintenance.finish_job(MaintenanceJob::Spare);
+        self.spare_segment = spare;
     }
 
-    fn on_disk_full(&mut self, why: StorageError, undone: RetryState<D>) -> Option<LogEvent> {
-        let is_of_trim = matches!(undone, RetryState::Trim(_));
+    fn on_disk_full(
+        &mut self,
+        error: StorageError,
+        undone: DiskFullRetryState<D>,
+    ) -> Option<LogEvent> {
+        let is_from_trim_job = matches!(undone, DiskFullRetryState::Trim(_));
         match undone {
-            RetryState::EpochCheckpoint => self.in_flight = InFlight::Nothing,
-            RetryState::Trim(start) => {
-                self.maintenance.end(MaintenanceJob::Trim);
-                self.maintenance.start.get_or_insert(start);
+            DiskFullRetryState::EpochCheckpoint => self.in_flight_io = InFlightIo::Nothing,
+            DiskFullRetryState::Trim(start) => {
+                self.maintenance.finish_job(MaintenanceJob::Trim);
+                self.maintenance.requested_log_start.get_or_insert(start);
             }
-            RetryState::Spare(spare) => self.on_spare_step(SpareState::Preparing(spare)),
-            RetryState::Segment(segment) => {
-                self.maintenance.end(MaintenanceJob::Finish);
+            DiskFullRetryState::Spare(spare) => {
+                self.on_preallocation_step_done(SpareSegmentState::Preparing(spare))
+            }
+            DiskFullRetryState::Segment(segment) => {
+                self.maintenance.finish_job(MaintenanceJob::Finish);
                 self.unsealed_segment = Some(segment);
             }
         }
         let no_room = DiskFullState {
-            why,
+            error,
             is_retrying: false,
-            is_of_trim,
+            is_from_trim_job,
         };
-        let before = self.disk_full.replace(no_room);
+        let before = self.disk_full_state.replace(no_room);
         before.is_none().then_some(LogEvent::DiskFull)
     }
 
@@ -82,35 +93,35 @@ impl<D: Disk> LogWriter<D> {
     fn clear_disk_full(&mut self) -> Option<LogEvent> {
         let is_done = self.has_spare()
             && self.unsealed_segment.is_none()
-            && self.maintenance.running() != Some(MaintenanceJob::Finish);
+            && self.maintenance.running_job() != Some(MaintenanceJob::Finish);
         if !is_done
             || !self
-                .disk_full
+                .disk_full_state
                 .as_ref()
                 .is_some_and(|no_room| no_room.is_retrying)
         {
             return None;
         }
-        self.disk_full = None;
+        self.disk_full_state = None;
         Some(LogEvent::DiskHasRoom)
     }
 
-    fn on_main_done(&mut self, done: Done<D>) -> Option<LogEvent> {
+    fn on_foreground_job_done(&mut self, done: JobOutput<D>) -> Option<LogEvent> {
         assert!(
-            matches!(self.in_flight, InFlight::Job | InFlight::Checkpoint),
+            matches!(self.in_flight_io, InFlightIo::Job | InFlightIo::Checkpoint),
             "a job came back that was not in flight"
         );
-        self.in_flight = InFlight::Nothing;
+        self.in_flight_io = InFlightIo::Nothing;
         match done {
-            Done::EpochCheckpointWritten(epochs) => {
+            JobOutput::EpochCheckpointWritten(epochs) => {
                 self.epochs = Epochs::from_stored(epochs);
                 self.clear_disk_full()
             }
-            Done::NamesVoters => {
+            JobOutput::NamesVoters => {
                 self.stores_voter_set = true;
                 self.clear_disk_full()
             }
-            Done::Truncated {
+            JobOutput::Truncated {
                 end_offset,
                 generation,
                 active,
@@ -122,23 +133,23 @@ impl<D: Disk> LogWriter<D> {
                 }
                 Some(self.on_truncated(end_offset, generation, active))
             }
-            Done::Replaced {
+            JobOutput::Replaced {
                 at,
                 generation,
                 active,
-            } => Some(self.on_replaced(at, generation, active)),
-            Done::Closed => {
-                self.state = State::Closed;
+            } => Some(self.on_replaced_with_snapshot(at, generation, active)),
+            JobOutput::Closed => {
+                self.state = WriterState::Closed;
                 Some(LogEvent::Closed)
             }
-            Done::SpareStep(_)
-            | Done::Trimmed(_)
-            | Done::SpareReady(_)
-            | Done::SegmentFinished
-            | Done::EndNoted
-            | Done::RecoveryPointWritten
-            | Done::Rolled
-            | Done::NoRoom(..) => {
+            JobOutput::SpareStep(_)
+            | JobOutput::Trimmed(_)
+            | JobOutput::SpareReady(_)
+            | JobOutput::SegmentFinished
+            | JobOutput::EndNoted
+            | JobOutput::RecoveryPointWritten
+            | JobOutput::Rolled
+            | JobOutput::NoRoom(..) => {
                 unreachable!("handled by the caller")
             }
         }
@@ -154,15 +165,21 @@ impl<D: Disk> LogWriter<D> {
         self.generation = generation;
         self.stats.truncations += 1;
         if let Some(segment) = active {
-            assert_eq!(self.filling.batches(), 0, "batches for the old log end");
-            self.segments.retain(|base| *base < segment.base);
-            self.segments.push(segment.base);
-            self.active = ActiveSegment::new(segment);
-            self.maintenance.checkpointed_end = end_offset;
+            assert_eq!(
+                self.next_write_group.batch_count(),
+                0,
+                "batches for the old log end"
+            );
+            self.segments.retain(|base| *base < segment.base_offset);
+            self.segments.push(segment.base_offset);
+            self.active_segment = ActiveSegment::new(segment);
+            self.maintenance.checkpointed_log_end = end_offset;
         }
-        self.flushed =
-            OffsetAndEpoch::new(end_offset, self.epochs.last().unwrap_or(self.start.epoch));
-        self.submitted_end = self.flushed;
+        self.flushed_end = OffsetAndEpoch::new(
+            end_offset,
+            self.epochs.last().unwrap_or(self.log_start.epoch),
+        );
+        self.submitted_end = self.flushed_end;
         LogEvent::Truncated {
             generation,
             end_offset,

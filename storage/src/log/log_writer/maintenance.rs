@@ -17,40 +17,40 @@ pub(super) enum MaintenanceJob {
 /// The running maintenance job and the pending maintenance requests.
 #[derive(Debug, Default)]
 pub(super) struct Maintenance {
-    running: Option<MaintenanceJob>,
+    running_job: Option<MaintenanceJob>,
     /// The log end offset most recently recorded in `quorate-end.tmp`.
-    pub checkpointed_end: Offset,
+    pub checkpointed_log_end: Offset,
     /// Whether a request to record the log end in `quorate-end.tmp` is pending.
-    pub wants_end_checkpoint: bool,
+    pub is_end_checkpoint_requested: bool,
     /// The state to persist in the next recovery checkpoint, if one has been requested.
-    pub recovery_point: Option<StateAt>,
+    pub requested_recovery_point: Option<StateAt>,
     /// The new log start, if a request to remove old segments is pending.
-    pub start: Option<OffsetAndEpoch>,
+    pub requested_log_start: Option<OffsetAndEpoch>,
 }
 
 impl Maintenance {
-    pub(super) fn new(checkpointed_end: Offset) -> Self {
+    pub(super) fn new(checkpointed_log_end: Offset) -> Self {
         Self {
-            checkpointed_end,
+            checkpointed_log_end,
             ..Self::default()
         }
     }
 
-    pub(super) fn running(&self) -> Option<MaintenanceJob> {
-        self.running
+    pub(super) fn running_job(&self) -> Option<MaintenanceJob> {
+        self.running_job
     }
 
-    pub(super) fn begin(&mut self, job: MaintenanceJob) {
+    pub(super) fn begin_job(&mut self, job: MaintenanceJob) {
         assert_eq!(
-            self.running.replace(job),
+            self.running_job.replace(job),
             None,
             "{job:?} beside another job"
         );
     }
 
-    pub(super) fn end(&mut self, job: MaintenanceJob) {
+    pub(super) fn finish_job(&mut self, job: MaintenanceJob) {
         assert_eq!(
-            self.running.take(),
+            self.running_job.take(),
             Some(job),
             "a job came back that was not in flight"
         );

@@ -12,7 +12,7 @@ pub(super) struct QueuedBatch {
     pub header: BatchHeader,
     pub end_offset: Offset,
     pub epoch: Epoch,
-    pub names_voters: bool,
+    pub has_voter_set: bool,
 }
 
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl Queue {
 
     /// Drops queued batches past `end`, and queued truncations that a truncation to `end`
     /// supersedes.
-    pub(super) fn drop_from(&mut self, end: Offset) {
+    pub(super) fn truncate_to_offset(&mut self, end: Offset) {
         let is_after = |entry: &mut Entry| match entry {
             Entry::Batch(batch) => batch.end_offset > end,
             Entry::Truncate { end_offset, .. } => *end_offset >= end,

@@ -1,55 +1,61 @@
 //! Trims the start of the log, or replaces the whole log, after a snapshot.
 
-use super::{Entry, Epochs, Io, LogWriter, MaintenanceJob, SpareState};
+use super::{Entry, Epochs, Io, LogWriter, MaintenanceJob, SpareSegmentState};
 use crate::disk::Disk;
 use crate::log::events::LogEvent;
-use crate::log::job::Kind;
-use crate::log::shorten::{NextSegment, Replace, Trim};
-use crate::log::spare::{STEP_BYTES_MAX, SpareInProgress, SpareSegment};
-use crate::segment::Layout;
+use crate::log::job::JobKind;
+use crate::log::shorten::{NextSegment, ReplaceWithSnapshotJob, TrimPrefixJob};
+use crate::log::spare::{SegmentPreallocation, SpareSegment, ZERO_FILL_STEP_BYTES_MAX};
+use crate::segment::SegmentLayout;
 use quorate_raft::{Generation, OffsetAndEpoch};
 use std::mem;
 
 impl<D: Disk> LogWriter<D> {
     /// Returns whether a pending trim removes all records, which requires a segment roll first.
-    pub(super) fn rolls_for_trim(&self) -> bool {
-        let is_end = |start: OffsetAndEpoch| start.offset == self.flushed.offset;
-        self.maintenance.start.is_some_and(is_end)
-            && self.appended.offset == self.flushed.offset
-            && self.active.base < self.flushed.offset
+    pub(super) fn trim_needs_segment_roll(&self) -> bool {
+        let is_end = |start: OffsetAndEpoch| start.offset == self.flushed_end.offset;
+        self.maintenance.requested_log_start.is_some_and(is_end)
+            && self.appended_end.offset == self.flushed_end.offset
+            && self.active_segment.base_offset < self.flushed_end.offset
     }
 
     /// Starts the job that removes obsolete segments, if a trim is pending.
     pub(super) fn start_trim(&mut self) -> Option<Io<D>> {
-        if self.rolls_for_trim() {
+        if self.trim_needs_segment_roll() {
             return None;
         }
-        let wanted = self.maintenance.start.take()?;
+        let wanted = self.maintenance.requested_log_start.take()?;
         // Only segments before the new start are removed, so the active one always stays.
-        let (start, count) = match self.segments.binary_search(&wanted.offset) {
+        let (new_log_start, count) = match self.segments.binary_search(&wanted.offset) {
             Ok(count) => (wanted, count),
             // A batch arrived before the roll, so report the log start as unchanged.
-            Err(_) => (self.start, 0),
+            Err(_) => (self.log_start, 0),
         };
-        self.maintenance.begin(MaintenanceJob::Trim);
-        let segments = self.segments[..count].to_vec();
-        Some(self.side_job(Kind::Trim(Trim { start, segments })))
+        self.maintenance.begin_job(MaintenanceJob::Trim);
+        let segments_to_remove = self.segments[..count].to_vec();
+        Some(self.new_job_io(JobKind::Trim(TrimPrefixJob {
+            new_log_start,
+            segments_to_remove,
+        })))
     }
 
     pub(super) fn on_trimmed(&mut self, start: OffsetAndEpoch) {
         self.segments.retain(|base| *base >= start.offset);
         self.unsealed_segment
-            .take_if(|segment| segment.indexes.base < start.offset);
+            .take_if(|segment| segment.indexes.base_offset < start.offset);
 
         // Recovery ignores obsolete checkpoint entries. Older releases do not, and they can still
         // open a log with static voters, so rewrite the file in that case.
-        self.epochs
-            .trim(start.offset, self.appended.offset, !self.stores_voter_set);
-        self.start = start;
+        self.epochs.retain_offset_range(
+            start.offset,
+            self.appended_end.offset,
+            !self.stores_voter_set,
+        );
+        self.log_start = start;
     }
 
-    pub(super) fn start_replace(&mut self) -> Option<Io<D>> {
-        if self.is_preparing() {
+    pub(super) fn start_replace_with_snapshot(&mut self) -> Option<Io<D>> {
+        if self.is_maintenance_running() {
             return None;
         }
         let Some(Entry::Replace {
@@ -61,43 +67,44 @@ impl<D: Disk> LogWriter<D> {
             unreachable!("a replacement is next");
         };
         self.unsealed_segment = None;
-        let layout = Layout::for_data(self.config.segment_bytes);
-        let next = SpareState::Preparing(SpareInProgress::new(layout, self.identity));
-        let spare = match mem::replace(&mut self.spare, next) {
-            SpareState::Ready(spare) => NextSegment::Ready(spare),
-            SpareState::Preparing(mut spare) => {
+        let layout = SegmentLayout::with_data_capacity(self.config.segment_bytes);
+        let next =
+            SpareSegmentState::Preparing(SegmentPreallocation::new(layout, self.log_identity));
+        let next_segment = match mem::replace(&mut self.spare_segment, next) {
+            SpareSegmentState::Ready(spare) => NextSegment::Ready(spare),
+            SpareSegmentState::Preparing(mut spare) => {
                 // The leader keeps the records after its snapshot only for a moment.
-                spare.skips_zero_fill = spare.bytes_left() > STEP_BYTES_MAX;
+                spare.skips_zero_fill = spare.zero_fill_bytes_left() > ZERO_FILL_STEP_BYTES_MAX;
                 NextSegment::InProgress(spare)
             }
-            SpareState::InFlight => unreachable!("nothing is prepared"),
+            SpareSegmentState::InFlight => unreachable!("nothing is prepared"),
         };
-        let replace = Replace {
-            at,
+        let replace = ReplaceWithSnapshotJob {
+            snapshot_id: at,
             generation,
             segments: self.segments.clone(),
-            spare,
-            identity: self.identity,
+            next_segment,
+            log_identity: self.log_identity,
             stores_voter_set: names_voters && !self.stores_voter_set,
         };
         self.stores_voter_set |= names_voters;
-        Some(self.job(Kind::Replace(replace)))
+        Some(self.start_exclusive_job(JobKind::Replace(replace)))
     }
 
-    pub(super) fn on_replaced(
+    pub(super) fn on_replaced_with_snapshot(
         &mut self,
         at: OffsetAndEpoch,
         generation: Generation,
         active: SpareSegment<D::File>,
     ) -> LogEvent {
         self.segments = vec![at.offset];
-        self.active = self.begin_active(at.offset, active);
+        self.active_segment = self.new_active_segment(at.offset, active);
         self.epochs = Epochs::from_stored(Vec::new());
         self.generation = generation;
-        self.start = at;
-        self.maintenance.checkpointed_end = at.offset;
-        self.flushed = at;
-        self.submitted_end = self.flushed;
+        self.log_start = at;
+        self.maintenance.checkpointed_log_end = at.offset;
+        self.flushed_end = at;
+        self.submitted_end = self.flushed_end;
         LogEvent::Replaced { generation, at }
     }
 }

@@ -36,7 +36,7 @@ fn header(batch: &ProducerBatch, base: i64) -> BatchHeader {
     let header = BatchHeader::parse(&builder.build()).unwrap();
     BatchHeader {
         base_offset: Offset(base),
-        last_offset_delta: i32::try_from(batch.count() - 1).unwrap(),
+        last_offset_delta: i32::try_from(batch.record_count() - 1).unwrap(),
         ..header
     }
 }
@@ -63,8 +63,8 @@ impl Log {
         let base = self.end;
         self.states
             .producers
-            .observe(at_ms(ms), &header(&batch, base));
-        self.end += batch.count();
+            .observe_batch(at_ms(ms), &header(&batch, base));
+        self.end += batch.record_count();
         base
     }
 
@@ -227,8 +227,8 @@ fn control_batches_and_non_idempotent_producers_are_not_tracked() {
         attributes: 0x30,
         ..header(&batch(1, 0, 0, 1), 0)
     };
-    log.states.producers.observe(at_ms(0), &plain);
-    log.states.producers.observe(at_ms(0), &marker);
+    log.states.producers.observe_batch(at_ms(0), &plain);
+    log.states.producers.observe_batch(at_ms(0), &marker);
     assert!(log.states.is_empty());
     let cut_off = DerivedState::new(LIMITS, Offset(9));
     assert!(
@@ -305,7 +305,7 @@ impl Twin {
         if let Some((_, base)) = kept.iter().find(|(one, _)| one == batch) {
             return Some(SequenceCheck::Duplicate {
                 base_offset: Offset(*base),
-                end_offset: Offset(base + batch.count()),
+                end_offset: Offset(base + batch.record_count()),
             });
         }
         let is_known = memory[0].0.first_sequence <= batch.first_sequence;
@@ -323,9 +323,9 @@ fn any_batch() -> impl Strategy<Value = ProducerBatch> {
 
 /// Returns the next in-sequence batch for producer `id`.
 fn next_of(states: &DerivedState, id: i64, count: i32) -> ProducerBatch {
-    let known = states.producers.by_id.get(&id);
+    let known = states.producers.slot_by_producer_id.get(&id);
     let (epoch, first) = known.map_or((0, 0), |&index| {
-        let producer = &states.producers.slots[index as usize].producer;
+        let producer = &states.producers.lru_slots[index as usize].producer;
         (producer.epoch, producer.next_sequence())
     });
     batch(id, epoch, first, count)
@@ -360,14 +360,14 @@ proptest! {
         // Stored and restored, it is the same; with any byte changed or missing, it is nothing.
         let end = Offset(77);
         let content = log.states.snapshot(end).encode();
-        let restored = DerivedState::restore(LIMITS, end, &content).expect("a whole file");
+        let restored = DerivedState::decode(LIMITS, end, &content).expect("a whole file");
         prop_assert!(restored.is_same(&log.states));
-        prop_assert!(DerivedState::restore(LIMITS, Offset(78), &content).is_none());
+        prop_assert!(DerivedState::decode(LIMITS, Offset(78), &content).is_none());
         for index in 0..content.len() {
             let mut flipped = content.clone();
             flipped[index] ^= 0x10;
-            prop_assert!(DerivedState::restore(LIMITS, end, &flipped).is_none());
-            prop_assert!(DerivedState::restore(LIMITS, end, &content[..index]).is_none());
+            prop_assert!(DerivedState::decode(LIMITS, end, &flipped).is_none());
+            prop_assert!(DerivedState::decode(LIMITS, end, &content[..index]).is_none());
         }
     }
 }
@@ -377,11 +377,12 @@ fn table_never_claims_to_remember_an_evicted_batch_even_after_a_restart() {
     let mut log = Log::new(LIMITS);
     let bases = [1, 2, 3, 4, 5].map(|id| Offset(log.append(batch(id, 0, 0, 2))));
     let end = Offset(log.end);
-    let restarted = DerivedState::restore(LIMITS, end, &log.states.snapshot_newest(end)).unwrap();
+    let restarted =
+        DerivedState::decode(LIMITS, end, &log.states.encode_for_snapshot(end)).unwrap();
     let mut replayed = Producers::new(LIMITS, Offset(0));
-    replayed.apply(&log.states.producers.changes_from(Offset(0)));
+    replayed.apply_changes(&log.states.producers.changes_since_offset(Offset(0)));
     for table in [&log.states.producers, &restarted.producers, &replayed] {
-        let remembered = bases.map(|base| table.remembers_from(base));
+        let remembered = bases.map(|base| table.has_no_eviction_since_offset(base));
         assert_eq!(remembered, [false, false, true, true, true]);
     }
 }

@@ -3,7 +3,7 @@
 use super::{Pace, SnapshotError, SnapshotPlan};
 use crate::disk::{Disk, OpenMode};
 use crate::error::{Context, Operation, StorageError};
-use crate::log::read::Reader;
+use crate::log::read::ReadRequester;
 use crate::log::scan::ScanError;
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::scan::SnapshotScanner;
@@ -14,16 +14,18 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 /// Bytes that are read at once.
-const READ_BYTES: usize = 1024 * 1024;
+const READ_CHUNK_BYTES: usize = 1024 * 1024;
 
 /// A chunk of validated batches from one segment.
-pub(super) struct Piece {
+pub(super) struct LogChunk {
     pub offsets: Range<Offset>,
     pub bytes: Bytes,
-    segment: PathBuf,
+    segment_path: PathBuf,
 }
 
-pub(super) fn checked_batches(mut rest: &[u8]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
+pub(super) fn iter_validated_batches(
+    mut rest: &[u8],
+) -> impl Iterator<Item = (BatchHeader, &[u8])> {
     std::iter::from_fn(move || {
         let header = BatchHeader::parse(rest).ok()?;
         Some((header, rest.split_off(..header.size)?))
@@ -31,16 +33,16 @@ pub(super) fn checked_batches(mut rest: &[u8]) -> impl Iterator<Item = (BatchHea
 }
 
 /// Calls `see` for each batch in `piece`. Stops and returns `false` as soon as `see` does.
-pub(super) fn each_batch(
-    piece: &Piece,
+pub(super) fn for_each_batch(
+    piece: &LogChunk,
     mut see: impl FnMut(&BatchHeader, &[u8]) -> Result<bool, BatchError>,
 ) -> Result<bool, SnapshotError> {
     let corrupt = |fault: BatchError| SnapshotError::Corrupt {
-        path: piece.segment.clone(),
+        path: piece.segment_path.clone(),
         position: 0,
         fault: fault.to_string(),
     };
-    for (header, batch) in checked_batches(&piece.bytes) {
+    for (header, batch) in iter_validated_batches(&piece.bytes) {
         if !see(&header, batch).map_err(corrupt)? {
             return Ok(false);
         }
@@ -51,27 +53,30 @@ pub(super) fn each_batch(
 impl SnapshotPlan {
     /// Reads the log range `offsets` in chunks and passes each to `see`. Stops early if `see`
     /// returns `false`.
-    pub(super) fn each_piece<D: Disk>(
+    pub(super) fn for_each_log_chunk<D: Disk>(
         &self,
         disk: &D,
         mut offsets: Range<Offset>,
         pace: Pace<'_>,
-        mut see: impl FnMut(Piece) -> Result<bool, SnapshotError>,
+        mut see: impl FnMut(LogChunk) -> Result<bool, SnapshotError>,
     ) -> Result<(), SnapshotError> {
-        while let Some(plan) = self.index.plan(offsets.start, READ_BYTES, offsets.end) {
-            let plan = plan.by(Reader::Snapshot);
+        while let Some(plan) = self
+            .segment_index
+            .plan(offsets.start, READ_CHUNK_BYTES, offsets.end)
+        {
+            let plan = plan.with_requester(ReadRequester::Snapshot);
             let bytes = plan.run(disk)?;
             if !pace(bytes.len() as u64) {
                 return Err(SnapshotError::Stopped);
             }
             // The next batch may end after `offsets`.
-            let Some((last, _)) = checked_batches(&bytes).last() else {
+            let Some((last, _)) = iter_validated_batches(&bytes).last() else {
                 break;
             };
-            let piece = Piece {
+            let piece = LogChunk {
                 offsets: offsets.start..last.end_offset(),
                 bytes,
-                segment: plan.segment(),
+                segment_path: plan.segment(),
             };
             offsets.start = last.end_offset();
             if !see(piece)? {
@@ -83,7 +88,7 @@ impl SnapshotPlan {
 }
 
 /// Passes each data batch of a snapshot to `see`. Stops early if `see` returns `false`.
-pub(super) fn read_batches<D: Disk>(
+pub(super) fn for_each_snapshot_batch<D: Disk>(
     disk: &D,
     path: &Path,
     snapshot: &SnapshotInfo,
@@ -92,11 +97,12 @@ pub(super) fn read_batches<D: Disk>(
 ) -> Result<(), SnapshotError> {
     let file = disk.open(path, OpenMode::Read);
     let file = file.during(Operation::Open, path)?;
-    let mut scanner = SnapshotScanner::of_records(&file, snapshot).during(Operation::Read, path)?;
+    let mut scanner =
+        SnapshotScanner::for_data_batches(&file, snapshot).during(Operation::Read, path)?;
     let mut paced = scanner.position();
     loop {
         let position = scanner.position();
-        if position - paced >= READ_BYTES as u64 {
+        if position - paced >= READ_CHUNK_BYTES as u64 {
             if !pace(position - paced) {
                 return Err(SnapshotError::Stopped);
             }

@@ -3,13 +3,13 @@
 //! A restore and `quorate recover` copy records into a snapshot without compacting them. If an old
 //! value stayed there, it would come back when the tombstone of its key expires.
 
-use super::pieces::{checked_batches, read_batches};
+use super::pieces::{for_each_snapshot_batch, iter_validated_batches};
 use super::{Pace, SnapshotError};
 use crate::disk::Disk;
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::key_map::KeyMap;
 use crate::snapshot::latest::Latest;
-use quorate_format::{BatchError, BatchHeader, Retainer};
+use quorate_format::{BatchError, BatchHeader, BatchRecordFilter};
 use quorate_raft::Offset;
 use std::path::Path;
 
@@ -18,7 +18,7 @@ const RECORD_BYTES_MIN: u64 = 7;
 
 /// Passes the snapshot's batches, without superseded records, to `see` until it returns `false`. At
 /// most `keys_max` keys are held in memory.
-pub(super) fn read_latest<D: Disk>(
+pub(super) fn read_latest_record_per_key<D: Disk>(
     disk: &D,
     path: &Path,
     snapshot: &SnapshotInfo,
@@ -27,19 +27,19 @@ pub(super) fn read_latest<D: Disk>(
     mut see: impl FnMut(&BatchHeader, &[u8]) -> Result<bool, BatchError>,
 ) -> Result<(), SnapshotError> {
     // Only compaction notes the first tombstone.
-    if snapshot.first_tombstone.is_some() {
-        return read_batches(disk, path, snapshot, pace, see);
+    if snapshot.first_tombstone_offset.is_some() {
+        return for_each_snapshot_batch(disk, path, snapshot, pace, see);
     }
-    let replaced = find_superseded(disk, path, snapshot, keys_max, pace)?;
-    let mut retainer = Retainer::default();
+    let replaced = find_superseded_records(disk, path, snapshot, keys_max, pace)?;
+    let mut retainer = BatchRecordFilter::default();
     let mut number = -1;
-    read_batches(disk, path, snapshot, pace, |header, batch| {
+    for_each_snapshot_batch(disk, path, snapshot, pace, |header, batch| {
         let stays = retainer.retain(header, batch, |_| {
             number += 1;
             !replaced.has(Offset(number))
         })?;
         // Recompression can split one batch into several.
-        for (header, part) in checked_batches(&stays.unwrap_or_default()) {
+        for (header, part) in iter_validated_batches(&stays.unwrap_or_default()) {
             if !see(&header, part)? {
                 return Ok(false);
             }
@@ -50,7 +50,7 @@ pub(super) fn read_latest<D: Disk>(
 
 /// Returns the set of records that a later record with the same key supersedes. Records are
 /// identified by their index in the snapshot, because offsets can have large gaps.
-fn find_superseded<D: Disk>(
+fn find_superseded_records<D: Disk>(
     disk: &D,
     path: &Path,
     snapshot: &SnapshotInfo,
@@ -59,17 +59,17 @@ fn find_superseded<D: Disk>(
 ) -> Result<Latest, SnapshotError> {
     let fitting = usize::try_from(snapshot.bytes / RECORD_BYTES_MIN).unwrap_or(usize::MAX);
     let mut replaced = Latest::new(Offset(0));
-    let mut retainer = Retainer::default();
+    let mut retainer = BatchRecordFilter::default();
     let mut first = Some(Offset(0));
     // Each round takes as many keys as fit, and compares the records before them too.
     while let Some(from) = first.take() {
         let mut keys = KeyMap::new(from, fitting.min(keys_max).max(1));
         let mut number = Offset(0);
-        read_batches(disk, path, snapshot, pace, |header, batch| {
-            retainer.look_at(header, batch, |record| {
+        for_each_snapshot_batch(disk, path, snapshot, pace, |header, batch| {
+            retainer.for_each_record(header, batch, |record| {
                 let key = record.key.filter(|_| number >= from && first.is_none());
                 match key {
-                    Some(key) if keys.has_capacity(1) && number < keys.end() => {
+                    Some(key) if keys.has_capacity(1) && number < keys.offset_limit() => {
                         if let Some(older) = keys.get(key) {
                             replaced.add(older);
                         }
@@ -83,8 +83,8 @@ fn find_superseded<D: Disk>(
             Ok(first.is_none())
         })?;
         number = Offset(0);
-        read_batches(disk, path, snapshot, pace, |header, batch| {
-            retainer.look_at(header, batch, |record| {
+        for_each_snapshot_batch(disk, path, snapshot, pace, |header, batch| {
+            retainer.for_each_record(header, batch, |record| {
                 if number < from && record.key.is_some_and(|key| keys.get(key).is_some()) {
                     replaced.add(number);
                 }
@@ -102,7 +102,7 @@ mod tests {
     use crate::sim_disk::SimDisk;
     use crate::snapshot::write::SnapshotWriter;
     use quorate_format::{
-        BATCH_HEADER_BYTES, BatchBuilder, NewRecord, SnapshotHeader, SnapshotPlace, crc32c,
+        BATCH_HEADER_BYTES, BatchBuilder, NewRecord, SnapshotHeader, SnapshotLogRange, crc32c,
     };
     use quorate_raft::{Epoch, OffsetAndEpoch};
 
@@ -119,31 +119,36 @@ mod tests {
         builder.build()
     }
 
-    /// Writes a snapshot, and returns the offsets in each batch that `read_latest` passes on.
+    /// Writes a snapshot, and returns the offsets in each batch that `read_latest_record_per_key`
+    /// passes on.
     fn latest_offsets(stored: &[Vec<u8>], keys_max: usize) -> Vec<Vec<i64>> {
         let disk = SimDisk::new();
         let dir = Path::new("/log");
         let path = Path::new("/log/copy");
         disk.create_dir_all(dir).unwrap();
-        let id = OffsetAndEpoch::new(Offset(1 << 50), Epoch(1));
-        let readable_from = Offset(0);
+        let snapshot_id = OffsetAndEpoch::new(Offset(1 << 50), Epoch(1));
+        let first_readable_offset = Offset(0);
         let header = SnapshotHeader {
-            place: Some(SnapshotPlace { id, readable_from }),
+            log_range: Some(SnapshotLogRange {
+                snapshot_id,
+                first_readable_offset,
+            }),
             ..SnapshotHeader::default()
         };
         let mut writer = SnapshotWriter::create(&disk, dir, path.into(), header).unwrap();
         for batch in stored {
-            writer.add(batch).unwrap();
+            writer.add_batch(batch).unwrap();
         }
         let snapshot = writer.finish().unwrap();
         let mut found = Vec::new();
         let see = |header: &BatchHeader, batch: &[u8]| {
             let mut offsets = Vec::new();
-            Retainer::default().look_at(header, batch, |record| offsets.push(record.offset.0))?;
+            BatchRecordFilter::default()
+                .for_each_record(header, batch, |record| offsets.push(record.offset.0))?;
             found.push(offsets);
             Ok(true)
         };
-        read_latest(&disk, path, &snapshot, keys_max, &mut |_| true, see).unwrap();
+        read_latest_record_per_key(&disk, path, &snapshot, keys_max, &mut |_| true, see).unwrap();
         found
     }
 

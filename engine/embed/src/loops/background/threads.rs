@@ -19,14 +19,14 @@ pub(super) const QUEUED_JOBS_MAX: usize = 4096;
 
 /// Capacity of a loop's result mailbox. It exceeds a job queue's capacity, so that workers never
 /// have to wait for a loop.
-pub(super) const RESULTS_MAX: usize = 4 * QUEUED_JOBS_MAX;
+pub(super) const QUEUED_RESULTS_MAX: usize = 4 * QUEUED_JOBS_MAX;
 
 /// Pause between segment preallocation steps, which leaves the disk to commits. Steps are few,
 /// because one delays a concurrent commit about equally whatever its size.
 const PREALLOCATION_PAUSE: Duration = Duration::from_millis(10);
 
 /// Each worker's thread name, and whether it runs at a lower CPU priority.
-const THREADS: [(&str, bool); 13] = [
+const WORKER_THREAD_SPECS: [(&str, bool); 13] = [
     ("votes", false),
     ("files", false),
     ("reads", true),
@@ -42,9 +42,9 @@ const THREADS: [(&str, bool); 13] = [
     ("names", false),
 ];
 
-/// Identifies a worker thread by its index in [`THREADS`].
+/// Identifies a worker thread by its index in [`WORKER_THREAD_SPECS`].
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Thread {
+pub(crate) enum WorkerKind {
     Votes,
     Files,
     Reads,
@@ -64,58 +64,60 @@ pub(crate) enum Thread {
 
 /// The state that a worker thread reuses across jobs.
 #[derive(Default)]
-pub(crate) struct Worker {
+pub(crate) struct WorkerState {
     pub decompressor: Decompressor,
-    pub reads: ReadState,
-    pub scrub: ScrubThrottle,
+    pub read_state: ReadState,
+    pub scrub_throttle: ScrubThrottle,
 }
 
 /// A background job that produces a result for a loop.
-type BackgroundJob = Box<dyn FnOnce(&mut Worker) -> Done + Send>;
+type BackgroundJob = Box<dyn FnOnce(&mut WorkerState) -> Done + Send>;
 
 /// A queued job: its target thread, and a closure that runs it and delivers the result.
-type QueuedJob = (Thread, Box<dyn FnOnce(&mut Worker) + Send>);
+type QueuedJob = (WorkerKind, Box<dyn FnOnce(&mut WorkerState) + Send>);
 
 #[derive(Clone)]
-pub(super) struct Threads {
+pub(super) struct WorkerPool {
     queues: Vec<SyncSender<QueuedJob>>,
-    counts: Arc<BackgroundCounts>,
+    job_counts: Arc<BackgroundCounts>,
 }
 
 /// A guard that counts a job in the queue length metric until dropped.
-pub(super) struct QueuedJobGuard(Thread, Arc<BackgroundCounts>);
+pub(super) struct QueuedJobGuard(WorkerKind, Arc<BackgroundCounts>);
 
 impl QueuedJobGuard {
-    fn gauge(&self) -> &AtomicI64 {
+    fn queue_length_gauge(&self) -> &AtomicI64 {
         match self.0 {
-            Thread::Votes | Thread::Files | Thread::Spare => &self.1.files,
-            Thread::Reads | Thread::CatchUp | Thread::Scrub | Thread::Filters => &self.1.reads,
-            Thread::Snapshots
-            | Thread::LateSnapshots
-            | Thread::Searches
-            | Thread::Repairs
-            | Thread::Downloads => &self.1.snapshots,
-            Thread::Checks => &self.1.checks,
-            Thread::Names => &self.1.names,
+            WorkerKind::Votes | WorkerKind::Files | WorkerKind::Spare => &self.1.files,
+            WorkerKind::Reads | WorkerKind::CatchUp | WorkerKind::Scrub | WorkerKind::Filters => {
+                &self.1.reads
+            }
+            WorkerKind::Snapshots
+            | WorkerKind::LateSnapshots
+            | WorkerKind::Searches
+            | WorkerKind::Repairs
+            | WorkerKind::Downloads => &self.1.snapshots,
+            WorkerKind::Checks => &self.1.checks,
+            WorkerKind::Names => &self.1.names,
         }
     }
 
-    pub(super) fn finish(self, results: &Mailbox<Done>, done: Done) {
+    pub(super) fn deliver_result(self, results: &Mailbox<Done>, done: Done) {
         drop(self);
         assert!(
             results.send(done).is_ok(),
-            "a loop left more than {RESULTS_MAX} results unread"
+            "a loop left more than {QUEUED_RESULTS_MAX} results unread"
         );
     }
 }
 
 impl Drop for QueuedJobGuard {
     fn drop(&mut self) {
-        self.gauge().fetch_sub(1, Ordering::Relaxed);
+        self.queue_length_gauge().fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-impl Threads {
+impl WorkerPool {
     pub(super) fn start(counts: &Arc<BackgroundCounts>) -> io::Result<Self> {
         let start = |(name, gives_way): (&str, bool)| {
             let (queue, orders) = sync_channel(QUEUED_JOBS_MAX);
@@ -123,28 +125,36 @@ impl Threads {
                 if gives_way {
                     give_way_to_loops();
                 }
-                work(&orders);
+                run_worker_loop(&orders);
             })?;
             Ok(queue)
         };
-        let queues = THREADS.into_iter().map(start).collect::<io::Result<_>>()?;
+        let queues = WORKER_THREAD_SPECS
+            .into_iter()
+            .map(start)
+            .collect::<io::Result<_>>()?;
         Ok(Self {
             queues,
-            counts: Arc::clone(counts),
+            job_counts: Arc::clone(counts),
         })
     }
 
-    pub(super) fn count(&self, thread: Thread) -> QueuedJobGuard {
-        let counted = QueuedJobGuard(thread, Arc::clone(&self.counts));
-        counted.gauge().fetch_add(1, Ordering::Relaxed);
+    pub(super) fn track_queued_job(&self, thread: WorkerKind) -> QueuedJobGuard {
+        let counted = QueuedJobGuard(thread, Arc::clone(&self.job_counts));
+        counted.queue_length_gauge().fetch_add(1, Ordering::Relaxed);
         counted
     }
 
-    pub(super) fn run(&self, thread: Thread, results: Arc<Mailbox<Done>>, step: BackgroundJob) {
-        let counted = self.count(thread);
-        self.send((
+    pub(super) fn submit_job(
+        &self,
+        thread: WorkerKind,
+        results: Arc<Mailbox<Done>>,
+        step: BackgroundJob,
+    ) {
+        let counted = self.track_queued_job(thread);
+        self.enqueue((
             thread,
-            Box::new(move |worker| counted.finish(&results, step(worker))),
+            Box::new(move |worker| counted.deliver_result(&results, step(worker))),
         ));
     }
 
@@ -156,21 +166,23 @@ impl Threads {
         step: impl FnOnce() -> Done + Send + 'static,
         failed: impl FnOnce(io::Error) -> Done + Send + 'static,
     ) {
-        let counted = self.count(Thread::Names);
+        let counted = self.track_queued_job(WorkerKind::Names);
         let threads = self.clone();
-        let start = move |_: &mut Worker| {
+        let start = move |_: &mut WorkerState| {
             let back = Arc::clone(&results);
-            let run = move || counted.finish(&back, step());
+            let run = move || counted.deliver_result(&back, step());
             if let Err(error) = thread_group::spawn("name", run) {
-                threads.count(Thread::Names).finish(&results, failed(error));
+                threads
+                    .track_queued_job(WorkerKind::Names)
+                    .deliver_result(&results, failed(error));
             }
         };
-        self.send((Thread::Names, Box::new(start)));
+        self.enqueue((WorkerKind::Names, Box::new(start)));
     }
 
-    fn send(&self, order: QueuedJob) {
-        let thread = if order.0 == Thread::Spare {
-            Thread::Files
+    fn enqueue(&self, order: QueuedJob) {
+        let thread = if order.0 == WorkerKind::Spare {
+            WorkerKind::Files
         } else {
             order.0
         };
@@ -182,8 +194,8 @@ impl Threads {
     }
 }
 
-fn work(orders: &Receiver<QueuedJob>) {
-    let mut worker = Worker::default();
+fn run_worker_loop(orders: &Receiver<QueuedJob>) {
+    let mut worker = WorkerState::default();
     let mut slow = VecDeque::new();
     loop {
         let next = if slow.is_empty() {
@@ -192,13 +204,13 @@ fn work(orders: &Receiver<QueuedJob>) {
             orders.recv_timeout(PREALLOCATION_PAUSE)
         };
         let step = match next {
-            Ok((Thread::Spare, step)) => {
+            Ok((WorkerKind::Spare, step)) => {
                 slow.push_back(step);
                 continue;
             }
             // Only the newest election state needs writing. Older ones would delay it on a slow
             // disk.
-            Ok((Thread::Votes, step)) => {
+            Ok((WorkerKind::Votes, step)) => {
                 orders.try_iter().last().map_or(step, |(_, newest)| newest)
             }
             Ok((_, step)) => step,

@@ -6,67 +6,78 @@ use quorate_storage::{BLOCK_BYTES, GroupTimes};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// Number of power-of-two size classes, within which write group latencies are compared.
-const SIZE_CLASSES: usize = 12;
+const WRITE_SIZE_CLASS_COUNT: usize = 12;
 
 /// Approximate number of write groups in the moving average of baseline latency.
-const MOVING_AVERAGE_GROUPS: i64 = 8;
+const MOVING_AVERAGE_WINDOW: i64 = 8;
 
 /// The size and latency of a completed write group.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct TimedGroup {
+pub(crate) struct WriteGroupTiming {
     pub bytes: u64,
-    pub time_ns: i64,
+    pub latency_ns: i64,
     /// The part of the latency attributed to concurrent zero-filling.
     pub zero_fill_delay_ns: i64,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Delays {
+pub(crate) struct WriteDelayTracker {
     /// Baseline write group latency without background work, per size class.
-    baseline_ns: [Option<i64>; SIZE_CLASSES],
+    baseline_latency_ns: [Option<i64>; WRITE_SIZE_CLASS_COUNT],
     /// Number of zero-filling steps that had finished when the last write group started.
     zero_fill_steps_done: u64,
-    others_ended: u64,
-    last_flushed: Instant,
+    other_io_steps_done: u64,
+    last_flushed_at: Instant,
 }
 
-impl Delays {
-    pub(crate) fn on_start(&mut self, budget: &DiskBudget) {
-        (self.zero_fill_steps_done, self.others_ended) = (
-            budget.zero_fill.completed_steps(),
-            budget.others.completed_steps(),
+impl WriteDelayTracker {
+    pub(crate) fn on_write_group_start(&mut self, budget: &DiskBudget) {
+        (self.zero_fill_steps_done, self.other_io_steps_done) = (
+            budget.zero_fill_io.completed_steps(),
+            budget.other_background_io.completed_steps(),
         );
     }
 
     /// Records a completed write group. Charges its delay to the budget if it overlapped background
     /// work, and updates the baseline otherwise.
-    pub(crate) fn on_end(
+    pub(crate) fn on_write_group_end(
         &mut self,
         budget: &DiskBudget,
         times: GroupTimes,
         bytes: u64,
-    ) -> TimedGroup {
-        budget.log_bytes.fetch_add(bytes, Relaxed);
+    ) -> WriteGroupTiming {
+        budget.written_log_bytes.fetch_add(bytes, Relaxed);
         // Full groups overlap.
-        let start = times.started.max(self.last_flushed);
-        self.last_flushed = times.flushed;
-        let time_ns = times.flushed.0.saturating_sub(start.0).cast_signed();
-        let class = ((bytes / BLOCK_BYTES as u64 + 1).ilog2() as usize).min(SIZE_CLASSES - 1);
-        let met_zeros = budget.zero_fill.has_run_since(self.zero_fill_steps_done);
+        let start = times.started.max(self.last_flushed_at);
+        self.last_flushed_at = times.flushed;
+        let latency_ns = times.flushed.0.saturating_sub(start.0).cast_signed();
+        let class =
+            ((bytes / BLOCK_BYTES as u64 + 1).ilog2() as usize).min(WRITE_SIZE_CLASS_COUNT - 1);
+        let met_zeros = budget
+            .zero_fill_io
+            .was_active_since(self.zero_fill_steps_done);
         let mut zero_fill_delay_ns = 0;
-        if met_zeros || budget.others.has_run_since(self.others_ended) {
-            let usual_ns = self.baseline_ns[..=class].iter().rev().flatten().next();
+        if met_zeros
+            || budget
+                .other_background_io
+                .was_active_since(self.other_io_steps_done)
+        {
+            let usual_ns = self.baseline_latency_ns[..=class]
+                .iter()
+                .rev()
+                .flatten()
+                .next();
             // Without a baseline, charge the full latency. The resulting pause produces a baseline.
-            let delay_ns = time_ns - usual_ns.unwrap_or(&0);
-            budget.charge(budget.clock.instant(), delay_ns);
+            let delay_ns = latency_ns - usual_ns.unwrap_or(&0);
+            budget.charge_write_delay(budget.clock.instant(), delay_ns);
             zero_fill_delay_ns = if met_zeros { delay_ns } else { 0 };
         } else {
-            let usual_ns = self.baseline_ns[class].get_or_insert(time_ns);
-            *usual_ns += (time_ns - *usual_ns) / MOVING_AVERAGE_GROUPS;
+            let usual_ns = self.baseline_latency_ns[class].get_or_insert(latency_ns);
+            *usual_ns += (latency_ns - *usual_ns) / MOVING_AVERAGE_WINDOW;
         }
-        TimedGroup {
+        WriteGroupTiming {
             bytes,
-            time_ns,
+            latency_ns,
             zero_fill_delay_ns,
         }
     }
@@ -79,25 +90,31 @@ mod tests {
     #[test]
     fn background_work_is_charged_only_the_extra_latency_of_a_write_group() {
         let budget = DiskBudget::default();
-        let mut delays = Delays::default();
+        let mut delays = WriteDelayTracker::default();
         let mut zeros_delay_ms = |bytes, ms, meanwhile: &dyn Fn()| {
-            delays.on_start(&budget);
+            delays.on_write_group_start(&budget);
             meanwhile();
-            let started = delays.last_flushed;
+            let started = delays.last_flushed_at;
             let times = GroupTimes {
                 started,
                 written: started,
                 flushed: started.plus_ms(ms),
             };
-            delays.on_end(&budget, times, bytes).zero_fill_delay_ns / 1_000_000
+            delays
+                .on_write_group_end(&budget, times, bytes)
+                .zero_fill_delay_ns
+                / 1_000_000
         };
-        drop(budget.zero_fill.begin());
+        drop(budget.zero_fill_io.begin_step());
         assert_eq!(zeros_delay_ms(300, 1, &|| ()), 0);
         assert_eq!(zeros_delay_ms(1 << 20, 8, &|| ()), 0);
         assert_eq!(budget.pause_end_ns.load(Relaxed), 0);
-        assert_eq!(zeros_delay_ms(300, 9, &|| drop(budget.others.begin())), 0);
+        assert_eq!(
+            zeros_delay_ms(300, 9, &|| drop(budget.other_background_io.begin_step())),
+            0
+        );
         assert!(budget.pause_end_ns.load(Relaxed) >= 64_000_000);
-        let _running = budget.zero_fill.begin();
+        let _running = budget.zero_fill_io.begin_step();
         assert_eq!(zeros_delay_ms(300, 9, &|| ()), 8);
         assert_eq!(zeros_delay_ms(1 << 20, 9, &|| ()), 1);
     }

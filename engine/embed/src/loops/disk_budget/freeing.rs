@@ -8,7 +8,7 @@
 //! The thread does not own the queue. A node that stops drops it, which closes the remaining files.
 
 use super::DiskBudget;
-use super::share::{CHECK, Share};
+use super::share::{JobPacer, PAUSE_POLL_INTERVAL};
 use crate::thread_group;
 use quorate_storage::{DeletedFiles, FsKind};
 use std::io;
@@ -17,47 +17,54 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Arc, Weak};
 
 /// Minimum number of bytes to free per byte appended, so that the backlog shrinks under any load.
-const FREED_PER_LOG_BYTE: u64 = 2;
+const FREE_TO_APPEND_RATIO: u64 = 2;
 
 /// Minimum pause between steps, unless the freeing is behind the log.
-const PAUSE_MS: u64 = 60;
+const STEP_PAUSE_MIN_MS: u64 = 60;
 
 /// Starts the thread for `log_dir` and returns its queue. Returns `None` if the file system cannot
 /// prove that a file is unused, in which case deleted files are freed at once.
-pub(crate) fn start(
+pub(crate) fn spawn_reclaim_thread(
     log_dir: &Path,
     budget: &Arc<DiskBudget>,
 ) -> io::Result<Option<Arc<DeletedFiles>>> {
-    if !FsKind::of_dir(log_dir).is_ok_and(FsKind::has_reliable_leases) {
+    if !FsKind::detect_for_dir(log_dir).is_ok_and(FsKind::has_reliable_file_leases) {
         return Ok(None);
     }
     let (wake, woken) = sync_channel(1);
-    let queue = DeletedFiles::register(log_dir, wake);
+    let queue = DeletedFiles::register_for_dir(log_dir, wake);
     let weak = Arc::downgrade(&queue);
     let budget = Arc::clone(budget);
     // It keeps the normal CPU priority, because a truncation holds locks that commits need.
     thread_group::spawn("freeing", move || {
         while woken.recv().is_ok() {
-            drain(&weak, &budget, &woken);
+            reclaim_deleted_files(&weak, &budget, &woken);
         }
     })?;
     Ok(Some(queue))
 }
 
 /// Runs steps until the queue is empty or dropped.
-fn drain(queue: &Weak<DeletedFiles>, budget: &Arc<DiskBudget>, woken: &Receiver<()>) {
-    let share = Share::new(budget, FREED_PER_LOG_BYTE);
-    while queue.upgrade().is_some_and(|queue| queue.bytes() > 0) {
-        let step = share.next_step(share.deadline());
-        let freed = queue
-            .upgrade()
-            .map_or(0, |queue| queue.free_step(share.extra_bytes()));
+fn reclaim_deleted_files(
+    queue: &Weak<DeletedFiles>,
+    budget: &Arc<DiskBudget>,
+    woken: &Receiver<()>,
+) {
+    let share = JobPacer::new(budget, FREE_TO_APPEND_RATIO);
+    while queue
+        .upgrade()
+        .is_some_and(|queue| queue.backlog_bytes() > 0)
+    {
+        let step = share.wait_and_begin_step(share.step_start_deadline());
+        let freed = queue.upgrade().map_or(0, |queue| {
+            queue.free_next_chunk(share.extra_in_flight_bytes())
+        });
         drop(step);
-        share.advance(freed);
-        let pause_end = budget.clock.instant().plus_ms(PAUSE_MS);
+        share.record_progress(freed);
+        let pause_end = budget.clock.instant().plus_ms(STEP_PAUSE_MIN_MS);
         // If nothing was freed, the remaining files are in use, and hurrying would not help.
-        while budget.clock.instant() < pause_end && (freed == 0 || share.advance(0) <= 0) {
-            if woken.recv_timeout(CHECK) == Err(RecvTimeoutError::Disconnected) {
+        while budget.clock.instant() < pause_end && (freed == 0 || share.record_progress(0) <= 0) {
+            if woken.recv_timeout(PAUSE_POLL_INTERVAL) == Err(RecvTimeoutError::Disconnected) {
                 return;
             }
         }

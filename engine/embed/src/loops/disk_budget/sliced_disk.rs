@@ -4,8 +4,8 @@
 //! A busy disk divides its bandwidth by bytes in flight. A job that is far behind the log therefore
 //! reads ahead, and leaves its writes to the next fsync.
 
-use super::share::Share;
-use quorate_ring::write_back;
+use super::share::JobPacer;
+use quorate_ring::write_back_page_cache;
 use quorate_storage::{Disk, DiskFile, FileDisk, LogFile, OpenMode};
 use rustix::fs::{Advice, fadvise};
 use std::io;
@@ -14,28 +14,28 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// Size of one I/O slice. Cloud volumes count up to this size as a single request.
-const SLICE_BYTES: usize = 256 << 10;
+const IO_SLICE_BYTES: usize = 256 << 10;
 
 #[derive(Clone)]
-pub(crate) struct SlicedDisk(pub Arc<Share>);
+pub(crate) struct ThrottledDisk(pub Arc<JobPacer>);
 
 #[derive(Debug)]
-pub(crate) struct SlicedFile {
+pub(crate) struct ThrottledFile {
     file: LogFile,
     /// The job's progress tracker, or `None` for direct I/O, which is not sliced.
-    share: Option<Arc<Share>>,
+    pacer: Option<Arc<JobPacer>>,
 }
 
-impl Disk for SlicedDisk {
-    type File = SlicedFile;
+impl Disk for ThrottledDisk {
+    type File = ThrottledFile;
 
-    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SlicedFile> {
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<ThrottledFile> {
         let file = FileDisk.open(path, mode)?;
         // The kernel would read several megabytes ahead at once.
         let _ = fadvise(file.fd(), 0, None, Advice::Random);
-        Ok(SlicedFile {
+        Ok(ThrottledFile {
             file,
-            share: (!mode.is_direct()).then(|| Arc::clone(&self.0)),
+            pacer: (!mode.is_direct()).then(|| Arc::clone(&self.0)),
         })
     }
 
@@ -72,34 +72,36 @@ impl Disk for SlicedDisk {
     }
 }
 
-impl SlicedFile {
-    fn extra_bytes(&self) -> u64 {
-        self.share.as_deref().map_or(0, Share::extra_bytes)
+impl ThrottledFile {
+    fn extra_in_flight_bytes(&self) -> u64 {
+        self.pacer
+            .as_deref()
+            .map_or(0, JobPacer::extra_in_flight_bytes)
     }
 }
 
-impl DiskFile for SlicedFile {
+impl DiskFile for ThrottledFile {
     fn read_at(&self, buf: &mut [u8], pos: u64) -> io::Result<usize> {
         // Ramp read-ahead up per file, because the disk may not be the cause of the lag.
-        let ahead = self.extra_bytes().min(4 * pos);
+        let ahead = self.extra_in_flight_bytes().min(4 * pos);
         // The kernel shortens a longer hint.
-        for start in (pos..pos + ahead).step_by(SLICE_BYTES) {
-            let bytes = NonZero::new(SLICE_BYTES as u64);
+        for start in (pos..pos + ahead).step_by(IO_SLICE_BYTES) {
+            let bytes = NonZero::new(IO_SLICE_BYTES as u64);
             let _ = fadvise(self.file.fd(), start, bytes, Advice::WillNeed);
         }
         self.file.read_at(buf, pos)
     }
 
     fn write_at(&self, buf: &[u8], pos: u64) -> io::Result<usize> {
-        if self.share.is_none() || self.extra_bytes() > 0 {
+        if self.pacer.is_none() || self.extra_in_flight_bytes() > 0 {
             return self.file.write_at(buf, pos);
         }
         // Up to the end of a slice, so that no page is written twice.
-        let before = (pos % SLICE_BYTES as u64) as usize;
-        let room = SLICE_BYTES - before;
+        let before = (pos % IO_SLICE_BYTES as u64) as usize;
+        let room = IO_SLICE_BYTES - before;
         let written = self.file.write_at(&buf[..buf.len().min(room)], pos)?;
         if written == room {
-            write_back(self.file.fd(), pos - before as u64, SLICE_BYTES as u64)?;
+            write_back_page_cache(self.file.fd(), pos - before as u64, IO_SLICE_BYTES as u64)?;
         }
         Ok(written)
     }

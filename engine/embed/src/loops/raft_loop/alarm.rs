@@ -17,33 +17,33 @@ const ALARM_FILE: &str = "state-alarm";
 /// The file that preserves the first divergent snapshot, because the leader's snapshot may
 /// overwrite a correct state.
 const DIVERGENT_SNAPSHOT_FILE: &str = "state-disputed.backup";
-const WATCH_INTERVAL: Duration = Duration::from_millis(250);
+const ALARM_FILE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-enum Task {
+enum AlarmFileTask {
     Raise(Offset),
     End,
     /// Preserves the given snapshot as evidence of the divergence.
     Keep(PathBuf),
 }
 
-pub(super) struct Alarm {
+pub(super) struct DivergenceAlarm {
     dir: PathBuf,
     /// Channels to the lazily started alarm thread: one for tasks, and one that reports the alarm
     /// file's removal.
-    thread: Option<(Sender<Task>, Receiver<()>)>,
+    thread_channels: Option<(Sender<AlarmFileTask>, Receiver<()>)>,
     is_raised: bool,
-    has_disputed_file: bool,
+    has_divergent_snapshot_file: bool,
 }
 
-impl Alarm {
+impl DivergenceAlarm {
     /// Creates the alarm state, and raises the alarm again if its file exists from a previous run.
-    pub(super) fn resume(dir: &Path, agent: &mut Agent) -> Self {
+    pub(super) fn restore_from_disk(dir: &Path, agent: &mut Agent) -> Self {
         if dir.join(ALARM_FILE).symlink_metadata().is_ok() {
             // An unreadable file raises the alarm too.
             let bytes = fs::read(dir.join(ALARM_FILE)).unwrap_or_default();
             let text = String::from_utf8_lossy(&bytes);
             let offset = text.split_whitespace().find_map(|word| word.parse().ok());
-            agent.resume_alarm(Offset(offset.unwrap_or(0)));
+            agent.restore_divergence_alarm(Offset(offset.unwrap_or(0)));
             tracing::error!(
                 "the states of the voters differed before this start. The alarm lasts until you \
                  remove {}",
@@ -52,67 +52,73 @@ impl Alarm {
         }
         Self {
             dir: dir.to_owned(),
-            thread: None,
+            thread_channels: None,
             is_raised: false,
-            has_disputed_file: false,
+            has_divergent_snapshot_file: false,
         }
     }
 
     /// Synchronizes the alarm files with the agent's latest report. Must be called before the agent
     /// runs in each iteration.
     pub(super) fn sync_alarm_files(&mut self, agent: &mut Agent, replica: &Replica) {
-        let Some(offset) = replica.machine_report().and_then(|one| one.differs_at) else {
+        let Some(offset) = replica
+            .state_machine_report()
+            .and_then(|one| one.divergence_offset)
+        else {
             if std::mem::take(&mut self.is_raised) {
-                self.send(Task::End);
+                self.send_file_task(AlarmFileTask::End);
             }
             return;
         };
         if !self.is_raised {
-            self.is_raised = self.send(Task::Raise(offset));
+            self.is_raised = self.send_file_task(AlarmFileTask::Raise(offset));
         }
-        if !self.has_disputed_file
+        if !self.has_divergent_snapshot_file
             && let Some(info) = replica.snapshot()
             && info.state.is_some()
             && info.id.offset >= offset
         {
-            self.has_disputed_file = self.send(Task::Keep(info.path(replica.log_dir())));
+            self.has_divergent_snapshot_file =
+                self.send_file_task(AlarmFileTask::Keep(info.path(replica.log_dir())));
         }
-        if matches!(&self.thread, Some((_, removals)) if removals.try_recv().is_ok()) {
+        if matches!(&self.thread_channels, Some((_, removals)) if removals.try_recv().is_ok()) {
             tracing::info!(
                 "{ALARM_FILE} was removed, so the alarm about differing states is cleared"
             );
-            agent.dismiss_alarm();
+            agent.dismiss_divergence_alarm();
             self.is_raised = false;
         }
     }
 
-    fn send(&mut self, task: Task) -> bool {
-        if self.thread.is_none() {
+    fn send_file_task(&mut self, task: AlarmFileTask) -> bool {
+        if self.thread_channels.is_none() {
             let (tasks, to_do) = channel();
             let (removed, removals) = channel();
             let dir = self.dir.clone();
-            let started = thread_group::spawn("alarm", move || keep_files(&dir, &to_do, &removed));
-            self.thread = started.is_ok().then_some((tasks, removals));
+            let started = thread_group::spawn("alarm", move || {
+                run_alarm_file_thread(&dir, &to_do, &removed)
+            });
+            self.thread_channels = started.is_ok().then_some((tasks, removals));
         }
-        matches!(&self.thread, Some((tasks, _)) if tasks.send(task).is_ok())
+        matches!(&self.thread_channels, Some((tasks, _)) if tasks.send(task).is_ok())
     }
 }
 
-fn keep_files(dir: &Path, tasks: &Receiver<Task>, removed: &Sender<()>) {
+fn run_alarm_file_thread(dir: &Path, tasks: &Receiver<AlarmFileTask>, removed: &Sender<()>) {
     let path = dir.join(ALARM_FILE);
     let disputed = dir.join(DIVERGENT_SNAPSHOT_FILE);
     let mut unwritten = None;
     let mut is_written = false;
     loop {
-        match tasks.recv_timeout(WATCH_INTERVAL) {
-            Ok(Task::Raise(offset)) => unwritten = Some(offset),
-            Ok(Task::End) => {
+        match tasks.recv_timeout(ALARM_FILE_POLL_INTERVAL) {
+            Ok(AlarmFileTask::Raise(offset)) => unwritten = Some(offset),
+            Ok(AlarmFileTask::End) => {
                 (unwritten, is_written) = (None, false);
-                report(ALARM_FILE, fs::remove_file(&path));
+                log_file_error(ALARM_FILE, fs::remove_file(&path));
             }
-            Ok(Task::Keep(_)) if disputed.exists() => {}
-            Ok(Task::Keep(snapshot)) => {
-                report(DIVERGENT_SNAPSHOT_FILE, fs::hard_link(snapshot, &disputed))
+            Ok(AlarmFileTask::Keep(_)) if disputed.exists() => {}
+            Ok(AlarmFileTask::Keep(snapshot)) => {
+                log_file_error(DIVERGENT_SNAPSHOT_FILE, fs::hard_link(snapshot, &disputed))
             }
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
@@ -132,7 +138,7 @@ fn keep_files(dir: &Path, tasks: &Receiver<Task>, removed: &Sender<()>) {
     }
 }
 
-fn report(file: &str, result: io::Result<()>) {
+fn log_file_error(file: &str, result: io::Result<()>) {
     if let Err(error) = result {
         tracing::error!("cannot change {file} in the data directory: {error}");
     }

@@ -1,22 +1,22 @@
 //! Notices that this node belongs to another cluster than the voters.
 
-use quorate_raft::{ErrorCode, NodeId, Raft, Response, VoterSet, is_probe};
+use quorate_raft::{ErrorCode, NodeId, Raft, Response, VoterSet, is_probe_peer_id};
 use std::collections::BTreeSet;
 
 /// Tracks which peers have rejected this node's cluster id, and whether any has accepted it.
 #[derive(Default)]
-pub(super) struct ClusterRefusals {
-    by: BTreeSet<NodeId>,
-    is_taken: bool,
+pub(super) struct ClusterIdRejections {
+    rejecting_peers: BTreeSet<NodeId>,
+    has_any_peer_accepted: bool,
 }
 
-impl ClusterRefusals {
+impl ClusterIdRejections {
     /// Returns whether the voters may have moved and left their logged addresses to another
     /// cluster. A voter has then moved itself, and an observer has new bootstrap servers.
-    pub(super) fn may_have_old_addresses(&self, raft: &Raft) -> bool {
+    pub(super) fn voters_may_have_moved(&self, raft: &Raft) -> bool {
         let is_moving = match raft.voters().get(raft.node_id()).zip(raft.introduction()) {
             Some((logged, own)) => logged.endpoint != own.endpoint,
-            None => self.by.iter().all(|id| *id >= 0),
+            None => self.rejecting_peers.iter().all(|id| *id >= 0),
         };
         is_moving && raft.has_voters_in_log()
     }
@@ -33,14 +33,14 @@ impl ClusterRefusals {
         voters: &VoterSet,
     ) -> Option<BTreeSet<NodeId>> {
         // Probes reach the same nodes again, or old addresses that another cluster may now use.
-        if is_probe(from) {
+        if is_probe_peer_id(from) {
             return None;
         }
         if response.error() != ErrorCode::INCONSISTENT_CLUSTER_ID {
-            self.is_taken = true;
+            self.has_any_peer_accepted = true;
             return None;
         }
-        if self.by.insert(from) {
+        if self.rejecting_peers.insert(from) {
             tracing::error!(
                 peer = from,
                 "a peer belongs to another cluster. Compare cluster.id in the meta.properties of \
@@ -49,8 +49,13 @@ impl ClusterRefusals {
         }
         let knows_none = voters.voters().is_empty();
         let counts = |id: &&NodeId| knows_none || voters.get(**id).is_some();
-        let refusing: BTreeSet<NodeId> = self.by.iter().filter(counts).copied().collect();
-        (!self.is_taken && refusing.len() >= voters.majority()).then_some(refusing)
+        let refusing: BTreeSet<NodeId> = self
+            .rejecting_peers
+            .iter()
+            .filter(counts)
+            .copied()
+            .collect();
+        (!self.has_any_peer_accepted && refusing.len() >= voters.majority()).then_some(refusing)
     }
 }
 
@@ -81,19 +86,19 @@ mod tests {
     #[test]
     fn wrong_cluster_is_reported_only_if_a_majority_refuses_and_no_voter_accepts() {
         let refusal = answer(ErrorCode::INCONSISTENT_CLUSTER_ID);
-        let mut stray = ClusterRefusals::default();
+        let mut stray = ClusterIdRejections::default();
         // The same voter again, which is a bootstrap server as well.
         for id in [2, 2, -2] {
             assert_eq!(stray.on_response(id, &refusal, &voters()), None);
         }
         let refusing = stray.on_response(3, &refusal, &voters());
         assert_eq!(refusing, Some(BTreeSet::from([2, 3])));
-        let mut rightful = ClusterRefusals::default();
+        let mut rightful = ClusterIdRejections::default();
         let taken = answer(ErrorCode::NONE);
         for (id, response) in [(2, &taken), (3, &refusal), (2, &refusal)] {
             assert_eq!(rightful.on_response(id, response, &voters()), None);
         }
-        let mut observer = ClusterRefusals::default();
+        let mut observer = ClusterIdRejections::default();
         let refusing = observer.on_response(-2, &refusal, &VoterSet::default());
         assert_eq!(refusing, Some(BTreeSet::from([-2])));
     }

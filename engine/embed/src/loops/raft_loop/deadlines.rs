@@ -20,58 +20,63 @@ impl RaftLoop {
         mut now: Now,
         mut worked: Instant,
     ) -> Result<Now, LoopError> {
-        let mut of_member = self.member.plan_turn();
+        let mut of_member = self.quorum_member.schedule_next_iteration();
         let wakes = self.ring.counters().wakes;
-        if let Some(state) = &self.state {
-            of_member = Instant::earliest([of_member, state.deadline(&self.member.replica)]);
+        if let Some(state) = &self.state_machine {
+            of_member =
+                Instant::earliest([of_member, state.next_deadline(&self.quorum_member.replica)]);
         }
         loop {
-            self.submit(now, worked);
+            self.submit_io(now, worked);
             let deadline = self.next_deadline(of_member);
-            let wait = if self.member.stage() == Stage::Done || self.has_more_work() {
+            let wait = if self.quorum_member.stage() == Stage::Done || self.has_more_work() {
                 Wait::No
             } else {
-                self.wait.until(deadline.map(|at| at.since(worked)))
+                self.wait_strategy
+                    .until(deadline.map(|at| at.since(worked)))
             };
             self.ring
                 .turn(wait, &mut self.completions)
                 .map_err(LoopError::Ring)?;
             now = self.clock.read();
-            self.observer.on_returned(worked, now.instant);
-            self.must_run_member =
-                !are_only_writes(&self.completions) || self.ring.counters().wakes != wakes;
-            self.take_completions(now);
-            if self.must_run_member
+            self.telemetry.on_returned(worked, now.instant);
+            self.should_run_replica = !has_only_write_completions(&self.completions)
+                || self.ring.counters().wakes != wakes;
+            self.handle_io_completions(now);
+            if self.should_run_replica
                 || self.has_more_work()
                 || deadline.is_some_and(|at| at <= now.instant)
             {
                 return Ok(now);
             }
             worked = now.instant;
-            self.observer.metrics().raft.idle_since.set(worked.0);
+            self.telemetry.metrics().raft.idle_since.set(worked.0);
         }
     }
 
     fn next_deadline(&self, of_member: Option<Instant>) -> Option<Instant> {
         let of_log = match &self.log {
             // Nothing is tried again on a disk that failed.
-            Log::Fused(driver) if self.failure.is_none() => driver.next_deadline(),
+            Log::Fused(driver) if self.fatal_error.is_none() => driver.next_deadline(),
             _ => None,
         };
-        let of_clients = self.clients.as_ref().and_then(ConnectionSet::next_deadline);
+        let of_clients = self
+            .client_connections
+            .as_ref()
+            .and_then(ConnectionSet::next_deadline);
         Instant::earliest([
             of_member,
             // The log writer does not run during a hold.
-            of_log.filter(|_| self.member.held_until().is_none()),
+            of_log.filter(|_| self.quorum_member.write_hold_deadline().is_none()),
             self.peers.next_deadline(),
-            self.controllers.next_deadline(),
+            self.controller_connections.next_deadline(),
             of_clients,
         ])
     }
 }
 
 /// Returns whether `completions` has at least one disk write, and otherwise only successful sends.
-fn are_only_writes(completions: &[Completion]) -> bool {
+fn has_only_write_completions(completions: &[Completion]) -> bool {
     let kinds = completions.iter().map(|completion| &completion.kind);
     let mut others = kinds
         .filter(|kind| {

@@ -7,16 +7,16 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::{fmt, io};
 
-const STATE_FILES: &str = "cannot write quorum-state, quorate-voters or quorate-history";
+const STATE_FILE_ERROR_TEXT: &str = "cannot write quorum-state, quorate-voters or quorate-history";
 
 /// A fatal error that stopped the raft loop.
 #[derive(Debug, thiserror::Error)]
 pub enum LoopError {
     /// The log could not be written; the node must not go on.
-    #[error("{}", failed_write(.0, &.0.source))]
+    #[error("{}", describe_write_failure(.0, &.0.source))]
     Storage(#[from] StorageError),
     /// The quorum-state, voters or history file could not be written.
-    #[error("{}", failed_write(&format!("{STATE_FILES}: {}", .0), .0))]
+    #[error("{}", describe_write_failure(&format!("{STATE_FILE_ERROR_TEXT}: {}", .0), .0))]
     ElectionState(io::Error),
     /// The log's directory was removed, moved away or replaced.
     #[error(
@@ -32,7 +32,7 @@ pub enum LoopError {
         "this node belongs to cluster {cluster_id:?}, but {} belong to another cluster. Correct \
          log.dirs (its meta.properties has the cluster id), controller.quorum.voters or \
          controller.quorum.bootstrap.servers",
-        describe_nodes(voters)
+        describe_rejecting_nodes(voters)
     )]
     WrongCluster {
         /// `cluster.id` of this node.
@@ -44,15 +44,15 @@ pub enum LoopError {
 
 /// Returns whether the host lacked memory, threads or descriptors, or limits the size of a file.
 /// That says nothing about a disk.
-fn is_host_limit(error: &io::Error) -> bool {
+fn is_resource_limit_error(error: &io::Error) -> bool {
     matches!(
         Errno::from_io_error(error),
         Some(Errno::NOMEM | Errno::AGAIN | Errno::MFILE | Errno::NFILE | Errno::FBIG)
     )
 }
 
-fn failed_write(what: &dyn fmt::Display, cause: &io::Error) -> String {
-    if is_host_limit(cause) {
+fn describe_write_failure(what: &dyn fmt::Display, cause: &io::Error) -> String {
+    if is_resource_limit_error(cause) {
         format!(
             "the host lacks a resource, so the node stops: {what}. Check the limits of memory, \
              threads, open files and file size, then restart the node"
@@ -63,7 +63,7 @@ fn failed_write(what: &dyn fmt::Display, cause: &io::Error) -> String {
 }
 
 /// Describes the rejecting nodes for an error message. Negative ids denote bootstrap servers.
-fn describe_nodes(voters: &BTreeSet<NodeId>) -> String {
+fn describe_rejecting_nodes(voters: &BTreeSet<NodeId>) -> String {
     if voters.iter().any(|id| *id < 0) {
         "its bootstrap servers".to_owned()
     } else {
@@ -73,8 +73,8 @@ fn describe_nodes(voters: &BTreeSet<NodeId>) -> String {
 
 impl LoopError {
     /// Creates the error for a state file in `dir`. A limit of the host keeps its error number.
-    pub(super) fn of_state_file(dir: &Path, error: io::Error) -> Self {
-        if is_host_limit(&error) {
+    pub(super) fn from_state_file_error(dir: &Path, error: io::Error) -> Self {
+        if is_resource_limit_error(&error) {
             return Self::ElectionState(error);
         }
         let text = format!("{}: {error}", dir.display());
@@ -103,13 +103,13 @@ impl LoopError {
     pub fn is_hardware(&self) -> bool {
         match self {
             Self::Storage(StorageError { source, .. }) | Self::ElectionState(source) => {
-                !is_host_limit(source)
+                !is_resource_limit_error(source)
             }
             // With EBADR, the kernel has dropped a completion for lack of memory.
             Self::Ring(error) => {
-                !is_host_limit(error) && Errno::from_io_error(error) != Some(Errno::BADR)
+                !is_resource_limit_error(error) && Errno::from_io_error(error) != Some(Errno::BADR)
             }
-            Self::DirGone(gone) => !gone.source.as_ref().is_some_and(is_host_limit),
+            Self::DirGone(gone) => !gone.source.as_ref().is_some_and(is_resource_limit_error),
             Self::WrongCluster { .. } => false,
         }
     }
@@ -135,7 +135,7 @@ mod tests {
             });
             for error in [
                 of_log,
-                LoopError::of_state_file(Path::new("log"), errno.into()),
+                LoopError::from_state_file_error(Path::new("log"), errno.into()),
             ] {
                 assert_eq!(error.is_hardware(), is_disk, "{error}");
                 assert_eq!(error.to_string().starts_with("the disk failed"), is_disk);

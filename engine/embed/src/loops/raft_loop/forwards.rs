@@ -8,10 +8,10 @@ use quorate_state::driver::Agent;
 use quorate_wire::describe_quorum::DescribeQuorumRequest;
 
 /// The forwarding id reserved for the status page's query.
-const PAGE_ID: u64 = 0;
+const STATUS_PAGE_FORWARD_ID: u64 = 0;
 
 impl RaftLoop {
-    pub(super) fn forward(&mut self, now: Now, forward: Forward) {
+    pub(super) fn forward_to_leader(&mut self, now: Now, forward: Forward) {
         let id = (forward.id, now.instant.plus_ms(forward.timeout_ms()));
         self.peers.forward(
             &mut self.ring,
@@ -22,26 +22,31 @@ impl RaftLoop {
         );
     }
 
-    pub(super) fn ask_leader_for_page(&mut self, now: Now) {
-        let raft = self.member.replica.raft();
-        if self.observer.wants_leader_view() && raft.role() == Role::Follower {
-            let request = DescribeQuorumRequest::of(&self.raft_service.identity().topic_name);
-            if let Some(forward) = Forward::new(PAGE_ID, raft.leader_info(), request.into()) {
-                self.forward(now, forward);
+    pub(super) fn request_leader_quorum_view(&mut self, now: Now) {
+        let raft = self.quorum_member.replica.raft();
+        if self.telemetry.take_leader_view_request() && raft.role() == Role::Follower {
+            let request =
+                DescribeQuorumRequest::for_topic(&self.raft_service.identity().topic_name);
+            if let Some(forward) =
+                Forward::new(STATUS_PAGE_FORWARD_ID, raft.leader_info(), request.into())
+            {
+                self.forward_to_leader(now, forward);
             }
         }
     }
 
-    pub(super) fn take_forwarded(&mut self, now: Now) {
-        for (id, response) in self.peers.take_forwarded() {
-            match &mut self.state {
-                Some(state) if Agent::has_sent(id) => {
+    pub(super) fn handle_forwarded_responses(&mut self, now: Now) {
+        for (id, response) in self.peers.take_forwarded_responses() {
+            match &mut self.state_machine {
+                Some(state) if Agent::owns_request_id(id) => {
                     state
-                        .agent
-                        .on_response(now, &mut self.member.replica, id, response)
+                        .driver
+                        .on_response(now, &mut self.quorum_member.replica, id, response)
                 }
-                _ if id == PAGE_ID => self.observer.on_leader_view(now.instant, response),
-                _ => self.member.on_forwarded(id, response),
+                _ if id == STATUS_PAGE_FORWARD_ID => {
+                    self.telemetry.on_leader_quorum_view(now.instant, response)
+                }
+                _ => self.quorum_member.on_forwarded(id, response),
             }
         }
     }

@@ -4,7 +4,7 @@
 
 use super::{LoopError, RaftLoop};
 use quorate_problems::{Problem, ProblemKind};
-use quorate_raft::{Awaited, Instant, Mismatch, NodeId, Raft, Voter, VoterSet};
+use quorate_raft::{BootstrapBlocker, Instant, NodeId, PeerRejectionReason, Raft, Voter, VoterSet};
 use quorate_replica::Now;
 use quorate_replica::member::Stage;
 use std::collections::BTreeSet;
@@ -13,89 +13,97 @@ use std::collections::BTreeSet;
 const CHECK_INTERVAL_MS: u64 = 500;
 
 /// Interval at which an unchanged waiting message is logged again.
-const LOG_REPEAT_MS: u64 = 60_000;
+const LOG_REPEAT_INTERVAL_MS: u64 = 60_000;
 
 /// Maximum age of a peer rejection that is still considered. An older one may predate the peer's
 /// restart.
 const REFUSAL_AGE_MAX_MS: u64 = 5_000;
 
-const OTHER_LIST: &str = "its list of first voters differs from this node's, so no quorum begins. \
-                          Give all nodes the same ids and addresses, and restart the wrong ones";
+const VOTER_LIST_MISMATCH_TEXT: &str = "its list of first voters differs from this node's, so no \
+                          quorum begins. Give all nodes the same ids and addresses, and restart \
+                          the wrong ones";
 
-const NOT_FOUNDING: &str = "it does not wait to begin a quorum with all voters. It has records, \
-                            has heard of a quorum, or runs without quorum.founding=all";
+const NOT_BOOTSTRAPPING_TEXT: &str = "it does not wait to begin a quorum with all voters. It has \
+                            records, has heard of a quorum, or runs without quorum.founding=all";
 
 /// The bootstrap diagnostics already logged, kept to avoid repeats.
-pub(super) struct LoggedDiagnostics {
+pub(super) struct BootstrapDiagnostics {
     /// The voters of the configuration, if all of them must be present.
     required_voters: Option<VoterSet>,
-    /// Whether the node started with a tentative restore (see `start::restore`).
+    /// Whether the node started with a tentative restore (see `start::restore_member_list`).
     is_restoring: bool,
-    looked_at: Option<Instant>,
-    wait: Option<(String, Instant)>,
-    role: Option<String>,
-    difference: Option<String>,
+    last_checked_at: Option<Instant>,
+    last_wait_message: Option<(String, Instant)>,
+    last_promotion_advice: Option<String>,
+    last_voter_mismatch_warning: Option<String>,
     /// The nodes that were reported as problems.
     refused_nodes: Vec<NodeId>,
     /// The nodes that bootstrap was waiting for at the previous check.
-    awaited_nodes: Vec<(NodeId, Awaited)>,
+    awaited_nodes: Vec<(NodeId, BootstrapBlocker)>,
 }
 
 impl RaftLoop {
     /// Enables bootstrap diagnostics if `listed` holds the voters that must all be present, or if
     /// the log began with a restore.
-    pub(crate) fn with_first_voters(
+    pub(crate) fn with_bootstrap_diagnostics(
         mut self,
         listed: Option<VoterSet>,
         is_restoring: bool,
     ) -> Self {
-        let is_restored = self.member.replica.raft().history().origin != 0;
-        self.bootstrap_diagnostics = (listed.is_some() || is_restored).then(|| LoggedDiagnostics {
-            required_voters: listed,
-            is_restoring,
-            looked_at: None,
-            wait: None,
-            role: None,
-            difference: None,
-            refused_nodes: Vec::new(),
-            awaited_nodes: Vec::new(),
-        });
+        let is_restored = self
+            .quorum_member
+            .replica
+            .raft()
+            .history_id()
+            .restore_origin_id
+            != 0;
+        self.bootstrap_diagnostics =
+            (listed.is_some() || is_restored).then(|| BootstrapDiagnostics {
+                required_voters: listed,
+                is_restoring,
+                last_checked_at: None,
+                last_wait_message: None,
+                last_promotion_advice: None,
+                last_voter_mismatch_warning: None,
+                refused_nodes: Vec::new(),
+                awaited_nodes: Vec::new(),
+            });
         self
     }
 
-    pub(super) fn report_bootstrap(&mut self, time: Now) {
+    pub(super) fn report_bootstrap_progress(&mut self, time: Now) {
         let (Some(reports), now) = (&mut self.bootstrap_diagnostics, time.instant) else {
             return;
         };
-        if let Some(lockout) = &self.lockout
+        if let Some(lockout) = &self.access_control_sync
             && reports.is_restoring
-            && self.member.replica.raft().has_voters_in_log()
+            && self.quorum_member.replica.raft().has_voters_in_log()
         {
-            lockout.guard.set_tentative_users(false);
+            lockout.node_security.set_unconfirmed_restore(false);
         }
-        if now.ms_since(*reports.looked_at.get_or_insert(now)) < CHECK_INTERVAL_MS {
+        if now.ms_since(*reports.last_checked_at.get_or_insert(now)) < CHECK_INTERVAL_MS {
             return;
         }
-        reports.looked_at = Some(now);
-        let raft = self.member.replica.raft();
-        let problems = &self.processes.problems;
-        if reports.is_restoring && self.member.stage() == Stage::Running {
+        reports.last_checked_at = Some(now);
+        let raft = self.quorum_member.replica.raft();
+        let problems = &self.peer_problems.problems;
+        if reports.is_restoring && self.quorum_member.stage() == Stage::Running {
             let voters = voters_of_established_quorum(raft);
             if !voters.is_empty() {
                 let cluster_id = self.raft_service.cluster_id().to_owned();
-                return self.fail(time, LoopError::WrongCluster { cluster_id, voters });
+                return self.stop_with_error(time, LoopError::WrongCluster { cluster_id, voters });
             }
         }
-        let awaited = raft.awaited_voters(now);
+        let awaited = raft.voters_blocking_bootstrap(now);
         let before = std::mem::replace(&mut reports.awaited_nodes, awaited.clone());
         let causes = awaited.iter().filter_map(|(id, why)| match why {
             // The peer's voter ids differ, which is already reported with both lists.
-            _ if is_refused(raft, now, *id) => None,
-            Awaited::Silent => None,
+            _ if is_peer_recently_refused(raft, now, *id) => None,
+            BootstrapBlocker::Silent => None,
             // The peer may have just bootstrapped this same quorum.
-            Awaited::NotFounding if !before.contains(&(*id, *why)) => None,
-            Awaited::OtherList => Some((*id, OTHER_LIST)),
-            Awaited::NotFounding => Some((*id, NOT_FOUNDING)),
+            BootstrapBlocker::NotFounding if !before.contains(&(*id, *why)) => None,
+            BootstrapBlocker::OtherList => Some((*id, VOTER_LIST_MISMATCH_TEXT)),
+            BootstrapBlocker::NotFounding => Some((*id, NOT_BOOTSTRAPPING_TEXT)),
         });
         let causes: Vec<_> = causes.collect();
         for id in reports.refused_nodes.drain(..) {
@@ -104,29 +112,32 @@ impl RaftLoop {
             }
         }
         for (id, text) in causes {
-            let address = raft.address_of(id).map(ToString::to_string);
+            let address = raft.voter_address(id).map(ToString::to_string);
             let address = address.unwrap_or_else(|| "an unlisted address".to_owned());
             problems.report(now, Problem::new(ProblemKind::Refused, id, address, text));
             reports.refused_nodes.push(id);
         }
-        reports.log_wait(now, self.member.replica.bootstrap_wait(now));
+        reports.log_wait_reason(now, self.quorum_member.replica.bootstrap_wait_reason(now));
         if let Some(listed) = &reports.required_voters
             && is_voter_set_settled(raft)
         {
-            warn_if_changed(&mut reports.role, promotion_advice(raft));
-            warn_if_changed(&mut reports.difference, difference(raft, listed));
+            warn_if_changed(&mut reports.last_promotion_advice, promotion_advice(raft));
+            warn_if_changed(
+                &mut reports.last_voter_mismatch_warning,
+                voter_mismatch_warning(raft, listed),
+            );
         }
     }
 }
 
-impl LoggedDiagnostics {
-    fn log_wait(&mut self, now: Instant, text: Option<String>) {
+impl BootstrapDiagnostics {
+    fn log_wait_reason(&mut self, now: Instant, text: Option<String>) {
         let is_known = |(known, at): &(String, Instant)| {
-            Some(known) == text.as_ref() && now.ms_since(*at) < LOG_REPEAT_MS
+            Some(known) == text.as_ref() && now.ms_since(*at) < LOG_REPEAT_INTERVAL_MS
         };
-        if !self.wait.as_ref().is_some_and(is_known) {
-            self.wait = text.map(|text| (text, now));
-            if let Some((text, _)) = &self.wait {
+        if !self.last_wait_message.as_ref().is_some_and(is_known) {
+            self.last_wait_message = text.map(|text| (text, now));
+            if let Some((text, _)) = &self.last_wait_message {
                 tracing::warn!("{text}");
             }
         }
@@ -136,12 +147,15 @@ impl LoggedDiagnostics {
 /// Returns the listed voters that belong to an established quorum, while this node's own quorum has
 /// not begun.
 fn voters_of_established_quorum(raft: &Raft) -> BTreeSet<NodeId> {
-    if raft.has_voters_in_log() || raft.history().id != 0 {
+    if raft.has_voters_in_log() || raft.history_id().id != 0 {
         return BTreeSet::new();
     }
-    raft.rejected()
+    raft.rejected_peers()
         .iter()
-        .filter(|one| matches!(one.mismatch, Mismatch::History { other, .. } if other.id != 0))
+        .filter(|one| {
+            matches!(one.mismatch, PeerRejectionReason::History { other, .. }
+            if other.id != 0)
+        })
         .map(|one| one.id)
         .filter(|id| raft.voters().get(*id).is_some())
         .collect()
@@ -154,7 +168,7 @@ fn warn_if_changed(known: &mut Option<String>, text: Option<String>) {
     *known = text;
 }
 
-fn is_refused(raft: &Raft, now: Instant, id: NodeId) -> bool {
+fn is_peer_recently_refused(raft: &Raft, now: Instant, id: NodeId) -> bool {
     (raft.refused_peers())
         .any(|one| one.replica.id == id && now.ms_since(one.at) < REFUSAL_AGE_MAX_MS)
 }
@@ -162,11 +176,12 @@ fn is_refused(raft: &Raft, now: Instant, id: NodeId) -> bool {
 /// Returns whether the log has a voter set, no reassignment is running and this node is not known
 /// to lag.
 fn is_voter_set_settled(raft: &Raft) -> bool {
-    let lags = (raft.following()).is_some_and(|own| !own.has_committed(raft.log_end_offset()));
+    let lags =
+        (raft.following()).is_some_and(|own| !own.has_all_committed_records(raft.log_end_offset()));
     !lags && (raft.voters_record()).is_some_and(|record| record.reassignment.is_none())
 }
 
-fn list<'a>(voters: impl IntoIterator<Item = &'a Voter>) -> String {
+fn format_voters<'a>(voters: impl IntoIterator<Item = &'a Voter>) -> String {
     let entry = |voter: &Voter| format!("{}@{}", voter.key.id, voter.endpoint);
     Vec::from_iter(voters.into_iter().map(entry)).join(",")
 }
@@ -181,7 +196,7 @@ fn promotion_advice(raft: &Raft) -> Option<String> {
 
 /// Returns a warning if the configured voters differ from those in the log. The configured ones
 /// could bootstrap a second quorum if they all lost their disks.
-fn difference(raft: &Raft, listed: &VoterSet) -> Option<String> {
+fn voter_mismatch_warning(raft: &Raft, listed: &VoterSet) -> Option<String> {
     let is_listed = |voter: &Voter| listed.get(voter.key.id).is_some();
     // As after `quorate recover`. A shorter list would be less safe.
     let advice = match raft.voters().voters() {
@@ -193,8 +208,8 @@ fn difference(raft: &Raft, listed: &VoterSet) -> Option<String> {
               empty its directory, and set quorum.name"
         }
     };
-    let listed = list(listed.voters());
-    let logged = list(raft.voters().voters());
+    let listed = format_voters(listed.voters());
+    let logged = format_voters(raft.voters().voters());
     (!listed.is_empty() && !listed.eq_ignore_ascii_case(&logged)).then(|| {
         format!(
             "this node lists the voters {listed}, but the log names {logged}. The list in the log \

@@ -9,25 +9,28 @@ use quorate_wire::describe_quorum::DescribeQuorumResponse;
 impl RaftLoop {
     /// Records the iteration's timing. When due, also refreshes the gauges and answers status
     /// queries.
-    pub(super) fn publish(&mut self, now: Now, worked: Instant, is_full: bool) {
+    pub(super) fn publish_metrics(&mut self, now: Now, worked: Instant, is_full: bool) {
         let Member {
             replica, service, ..
-        } = &self.member;
-        let observer = &mut self.observer;
+        } = &self.quorum_member;
+        let observer = &mut self.telemetry;
         if is_full {
-            observer.know_disk_free(self.background.disk_free());
+            observer.know_disk_free(self.background_jobs.disk_free());
             observer.on_worked(now.instant, worked, replica);
         } else {
-            observer.on_short_turn(now.instant, worked, replica);
+            observer.finish_fast_path_iteration(now.instant, worked, replica);
         }
         if !observer.wants_gauges(worked) {
             return;
         }
         let metrics = observer.metrics();
         metrics.raft.ring.publish(self.ring.counters());
-        metrics.controllers.publish_set(&self.controllers);
-        self.peers.count_accepted(self.controllers.bytes());
-        if let Some(clients) = &self.clients {
+        metrics
+            .controllers
+            .publish_set(&self.controller_connections);
+        self.peers
+            .publish_listener_traffic(self.controller_connections.received_and_sent_bytes());
+        if let Some(clients) = &self.client_connections {
             metrics.clients[0].publish_set(clients);
         }
         let raft = &metrics.raft;
@@ -43,24 +46,24 @@ impl RaftLoop {
                 .map(|lane| lane.requests.waiting());
             raft.client_requests.set_size(waiting.sum());
         }
-        let is_stopping = self.member.stage() != Stage::Running;
+        let is_stopping = self.quorum_member.stage() != Stage::Running;
         let round_trip_us = |id| self.raft_service.round_trip_us(now.instant, id);
         observer.maybe_answer_with(now, replica, is_stopping, round_trip_us);
-        self.ask_leader_for_page(now);
+        self.request_leader_quorum_view(now);
     }
 
     /// Adds the latency report to a DescribeQuorum response if this node leads.
     #[cold]
-    pub(super) fn explain_latency(&self, response: &mut DescribeQuorumResponse) {
+    pub(super) fn attach_latency_report(&self, response: &mut DescribeQuorumResponse) {
         let now = self.clock.instant();
-        let raft = self.member.replica.raft();
+        let raft = self.quorum_member.replica.raft();
         let round_trip_us = |id| self.raft_service.round_trip_us(now, id);
-        if let Some(report) = self.observer.latency_report(now, raft, round_trip_us) {
+        if let Some(report) = self.telemetry.latency_report(now, raft, round_trip_us) {
             let partitions = response
                 .topics
                 .iter_mut()
                 .flat_map(|topic| &mut topic.partitions);
-            partitions.for_each(|partition| report.add_to(partition));
+            partitions.for_each(|partition| report.attach_to_response(partition));
         }
     }
 }

@@ -1,28 +1,31 @@
 //! Connects the core with the thread that stores the history of the log.
 
 use super::RaftLoop;
-use crate::loops::history_writer::HistoryWriter;
-use quorate_problems::rejected::history_name;
+use crate::loops::history_writer::HistoryFileWriter;
+use quorate_problems::rejected::format_history_id;
 use quorate_replica::Now;
 
 impl RaftLoop {
-    pub(super) fn take_history_result(&mut self, now: Now) {
-        let writer = self.history_writer.as_ref();
-        if let Some(result) = writer.and_then(HistoryWriter::next_result) {
-            let stored = self.member.on_history_written(now, result);
-            self.check_stored(now, stored);
+    pub(super) fn handle_history_write_result(&mut self, now: Now) {
+        let writer = self.history_file_writer.as_ref();
+        if let Some(result) = writer.and_then(HistoryFileWriter::next_result) {
+            let stored = self.quorum_member.on_history_file_written(now, result);
+            self.on_state_file_result(now, stored);
         }
     }
 
-    pub(super) fn store_history(&mut self, now: Now) {
-        let Some(writer) = &self.history_writer else {
+    pub(super) fn write_history_file(&mut self, now: Now) {
+        let Some(writer) = &self.history_file_writer else {
             return;
         };
-        let Some(write) = self.member.replica.next_history_write(now) else {
+        let Some(write) = self.quorum_member.replica.next_history_file_write(now) else {
             return;
         };
-        if write.needs_fsync && write.content.history.is_known() {
-            tracing::info!("this log has {}", history_name(write.content.history));
+        if write.needs_fsync && write.content.history_id.is_known() {
+            tracing::info!(
+                "this log has {}",
+                format_history_id(write.content.history_id)
+            );
         }
         if let Some(version) = write.log_version {
             tracing::info!("storing log version {version}, which older releases cannot open");
@@ -32,13 +35,13 @@ impl RaftLoop {
 
     /// Writes the final history record on a clean shutdown, so that it covers everything known to
     /// be committed.
-    pub(super) fn close_history(&mut self) {
+    pub(super) fn close_history_writer(&mut self) {
         if let Some(writer) = self
-            .history_writer
+            .history_file_writer
             .take()
-            .filter(|_| self.failure.is_none())
+            .filter(|_| self.fatal_error.is_none())
         {
-            writer.close(self.member.replica.raft().pending_history_write());
+            writer.close(self.quorum_member.replica.raft().pending_history_write());
         }
     }
 }

@@ -8,38 +8,46 @@ use quorate_security::Guard;
 use std::sync::Arc;
 
 /// Interval at which an unchanged leader is reported to access control.
-const INTERVAL_MS: u64 = 200;
+const LEADER_REPORT_INTERVAL_MS: u64 = 200;
 
-pub(super) struct Lockout {
-    pub guard: Arc<Guard>,
-    reported: (Instant, Option<NodeId>),
+pub(super) struct AccessControlSync {
+    pub node_security: Arc<Guard>,
+    last_reported_leader: (Instant, Option<NodeId>),
 }
 
-impl Lockout {
-    pub(super) fn new(guard: Arc<Guard>) -> Self {
+impl AccessControlSync {
+    pub(super) fn new(node_security: Arc<Guard>) -> Self {
         Self {
-            guard,
-            reported: (Instant(0), None),
+            node_security,
+            last_reported_leader: (Instant(0), None),
         }
     }
 }
 
 impl RaftLoop {
     pub(super) fn sync_access_control(&mut self, now: Now) {
-        let Some(Lockout { guard, reported }) = &mut self.lockout else {
+        let Some(AccessControlSync {
+            node_security,
+            last_reported_leader,
+        }) = &mut self.access_control_sync
+        else {
             return;
         };
-        let raft = self.member.replica.raft();
+        let raft = self.quorum_member.replica.raft();
         let is_led = matches!(raft.role(), Role::Leader | Role::Follower);
         let leader = raft.leader_id().filter(|_| is_led);
-        if leader != reported.1 || now.instant.ms_since(reported.0) >= INTERVAL_MS {
-            *reported = (now.instant, leader);
-            guard.on_tick(now.instant, leader);
+        if leader != last_reported_leader.1
+            || now.instant.ms_since(last_reported_leader.0) >= LEADER_REPORT_INTERVAL_MS
+        {
+            *last_reported_leader = (now.instant, leader);
+            node_security.on_tick(now.instant, leader);
             // After a stall, refresh permissions before serving the requests that queued up.
-            (self.member.service).follow_access(now, &mut self.member.replica);
+            (self.quorum_member.service).sync_access_control(now, &mut self.quorum_member.replica);
         }
-        if guard.is_locked() == self.member.replica.raft().may_lead() {
-            self.member.replica.set_may_lead(now, !guard.is_locked());
+        if node_security.is_locked_out() == self.quorum_member.replica.raft().may_lead() {
+            self.quorum_member
+                .replica
+                .set_may_lead(now, !node_security.is_locked_out());
         }
     }
 }

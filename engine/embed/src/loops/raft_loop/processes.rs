@@ -6,19 +6,19 @@ use crate::clone_marker;
 use quorate_net::connection_set::ConnectionId;
 use quorate_observe::metrics::refusal_of;
 use quorate_problems::{Problem, ProblemKind, Problems, refused, rejected};
-use quorate_raft::{ErrorCode, Gap, Instant, Introduction, NodeId, Response};
+use quorate_raft::{ErrorCode, Instant, Introduction, NodeId, Response, RestoreGapState};
 use quorate_replica::Now;
 use quorate_wire::{ApiRequest, ApiResponse};
 
 /// Interval between reports of unreachable addresses.
-const ADDRESS_REPORT_MS: u64 = 1_000;
+const UNREACHABLE_REPORT_INTERVAL_MS: u64 = 1_000;
 
-const OTHER_CLUSTER: &str = "it belongs to another cluster. Compare cluster.id in the \
+const CLUSTER_MISMATCH_TEXT: &str = "it belongs to another cluster. Compare cluster.id in the \
                              meta.properties of both nodes. If one of them was formatted again, \
                              see \"Two histories\" in docs/repair.md";
 
 /// Returns the voter id that a Vote or BeginQuorumEpoch request is addressed to.
-pub(super) fn called_voter(request: &ApiRequest) -> Option<NodeId> {
+pub(super) fn addressed_voter_id(request: &ApiRequest) -> Option<NodeId> {
     match request {
         ApiRequest::Vote(vote) => Some(vote.voter_id),
         ApiRequest::BeginQuorumEpoch(begin) => Some(begin.voter_id),
@@ -27,31 +27,31 @@ pub(super) fn called_voter(request: &ApiRequest) -> Option<NodeId> {
 }
 
 /// The peer problems reported so far, kept so that they can be resolved later.
-pub(super) struct Processes {
+pub(super) struct PeerProblemTracker {
     /// The time up to which peer rejections have been reported.
-    reported_to: Instant,
+    rejections_reported_until: Instant,
     /// Ids of the peers currently reported as rejected.
-    refused: Vec<NodeId>,
+    rejected_peers: Vec<NodeId>,
     /// The voter ids last passed to the peer links.
-    voters: Vec<NodeId>,
+    last_voter_ids: Vec<NodeId>,
     /// Ids of the peers last reported as unreachable, and the time of that report.
-    unreached: (Vec<NodeId>, Instant),
+    unreachable_peers: (Vec<NodeId>, Instant),
     /// Ids of the peers last reported as having locked access control.
-    locked: Vec<NodeId>,
+    access_locked_peers: Vec<NodeId>,
     /// A fault of this node's own listener, which lasts as long as the process.
-    own_fault: Option<Problem>,
+    listener_problem: Option<Problem>,
     pub(super) problems: Problems,
 }
 
-impl Processes {
+impl PeerProblemTracker {
     pub(super) fn new(problems: Problems) -> Self {
         Self {
-            reported_to: Instant(0),
-            refused: Vec::new(),
-            voters: Vec::new(),
-            unreached: Default::default(),
-            locked: Vec::new(),
-            own_fault: None,
+            rejections_reported_until: Instant(0),
+            rejected_peers: Vec::new(),
+            last_voter_ids: Vec::new(),
+            unreachable_peers: Default::default(),
+            access_locked_peers: Vec::new(),
+            listener_problem: None,
             problems,
         }
     }
@@ -59,32 +59,35 @@ impl Processes {
 
 impl RaftLoop {
     /// Keeps `fault` in the list of problems while the loop runs.
-    pub(crate) fn with_own_fault(mut self, fault: Option<Problem>) -> Self {
-        self.processes.own_fault = fault;
+    pub(crate) fn with_listener_problem(mut self, fault: Option<Problem>) -> Self {
+        self.peer_problems.listener_problem = fault;
         self
     }
 
     /// Marks the directory as a clone, and stops the node. The write blocks the loop, so that no
     /// other leader accepts this process before the marker is durable.
     #[cold]
-    pub(super) fn stop_as_clone(&mut self, now: Now, evidence: &str) {
+    pub(super) fn mark_as_clone_and_stop(&mut self, now: Now, evidence: &str) {
         if self.stop_reason.is_none() {
-            let refusal = clone_marker::write(self.member.replica.log_dir(), evidence);
-            self.member.replica.needs_full_turn();
-            self.refuse_to_run(now, &refusal);
+            let refusal = clone_marker::write(self.quorum_member.replica.log_dir(), evidence);
+            self.quorum_member.replica.request_full_iteration();
+            self.stop_with_reason(now, &refusal);
         }
     }
 
     /// Stops a sole voter that was leading when `rival` turned out to lead its log, or to have
     /// committed without it. That is possible only if this directory predates the other voters.
-    pub(super) fn stop_if_outgrown(&mut self, now: Now, rival: Option<NodeId>) {
-        let raft = self.member.replica.raft();
+    pub(super) fn stop_if_stale_sole_voter(&mut self, now: Now, rival: Option<NodeId>) {
+        let raft = self.quorum_member.replica.raft();
         let is_alone = matches!(raft.voters().voters(), [only] if only.key.id == raft.node_id());
         let has_rival = rival.is_some_and(|id| {
-            id != raft.node_id() && self.raft_service.is_peer_connected(id, raft.history().id)
+            id != raft.node_id()
+                && self
+                    .raft_service
+                    .is_peer_connected(id, raft.history_id().id)
         });
         if self.was_leader && is_alone && has_rival && raft.has_voters_in_log() {
-            self.stop_as_clone(
+            self.mark_as_clone_and_stop(
                 now,
                 "that process added voters, which have continued the log",
             );
@@ -92,87 +95,95 @@ impl RaftLoop {
     }
 
     /// Reports a conflict as a problem if it keeps restored voters from their first election.
-    pub(super) fn report_conflict(&self, now: Instant, what: &str, from: Option<NodeId>) {
-        let raft = self.member.replica.raft();
-        if raft.gap() == Gap::Open {
+    pub(super) fn report_restore_conflict(&self, now: Instant, what: &str, from: Option<NodeId>) {
+        let raft = self.quorum_member.replica.raft();
+        if raft.restore_gap() == RestoreGapState::Open {
             let id = from.unwrap_or(raft.node_id());
             let address = raft
-                .address_of(id)
+                .voter_address(id)
                 .map(ToString::to_string)
                 .unwrap_or_default();
             let problem = Problem::new(ProblemKind::Refused, id, address, what);
-            self.processes.problems.report(now, problem);
+            self.peer_problems.problems.report(now, problem);
         }
     }
 
     /// Records a peer's client listeners once the Raft core has accepted a request from it. The
     /// handshake alone is not enough, because clients must never be sent to a node of another
     /// cluster or log history.
-    pub(super) fn learn_listeners(&mut self, now: Now, connection: ConnectionId) {
-        let raft = self.member.replica.raft();
+    pub(super) fn record_peer_client_listeners(&mut self, now: Now, connection: ConnectionId) {
+        let raft = self.quorum_member.replica.raft();
         let is_heard = |process: &Introduction| {
-            let rejected = raft.rejected().iter().map(|one| (one.id, one.at));
+            let rejected = raft
+                .rejected_peers()
+                .iter()
+                .map(|one| (one.id, one.last_rejected_at));
             let refused = raft.refused_peers().map(|one| (one.replica.id, one.at));
             rejected
                 .chain(refused)
                 .all(|one| one != (process.replica.id, now.instant))
         };
-        let Some((process, listeners)) = self.raft_service.take_listeners(connection, is_heard)
+        let Some((process, listeners)) = self
+            .raft_service
+            .take_peer_client_listeners(connection, is_heard)
         else {
             return;
         };
         let id = process.replica.id;
-        self.peers.know_listeners(id, &listeners);
+        self.peers.record_client_listeners(id, &listeners);
         let own = process.client_endpoint.iter().map(|one| (id, one.clone()));
         // Voters are queried at their configured addresses instead.
         if raft.voters().get(id).is_none() {
-            self.member.service.directory_mut().learn(id, own.collect());
+            self.quorum_member
+                .service
+                .directory_mut()
+                .learn(id, own.collect());
         }
     }
 
     /// Reports peers that probes could not reach at their advertised addresses.
-    pub(super) fn report_addresses(&mut self, now: Now) {
-        let Processes {
-            unreached: (reported, reported_at),
-            own_fault,
+    pub(super) fn report_unreachable_peers(&mut self, now: Now) {
+        let PeerProblemTracker {
+            unreachable_peers: (reported, reported_at),
+            listener_problem,
             problems,
             ..
-        } = &mut self.processes;
-        if now.instant < reported_at.plus_ms(ADDRESS_REPORT_MS) {
+        } = &mut self.peer_problems;
+        if now.instant < reported_at.plus_ms(UNREACHABLE_REPORT_INTERVAL_MS) {
             return;
         }
         *reported_at = now.instant;
-        if let Some(fault) = own_fault {
+        if let Some(fault) = listener_problem {
             problems.report(now.instant, fault.clone());
         }
-        let raft = self.member.replica.raft();
+        let raft = self.quorum_member.replica.raft();
         for id in reported.drain(..) {
-            if raft.unreached_addresses().all(|(other, _)| other != id) {
+            if raft.unreachable_addresses().all(|(other, _)| other != id) {
                 problems.resolve(ProblemKind::Unreachable, id);
             }
         }
-        for (id, endpoint) in raft.unreached_addresses() {
+        for (id, endpoint) in raft.unreachable_addresses() {
             let text = "the node advertises this peer address, but cannot be reached there, so \
                         the address is not used. Correct its advertised.listeners";
             let problem = Problem::new(ProblemKind::Unreachable, id, endpoint, text);
             problems.report(now.instant, problem);
             reported.push(id);
         }
-        self.report_locked(now);
+        self.report_access_locked_peers(now);
     }
 
     /// Reports followers whose access control is locked. They serve no clients, so an operator
     /// cannot query them directly.
-    fn report_locked(&mut self, now: Now) {
-        let raft = self.member.replica.raft();
-        let Processes {
-            locked: reported,
+    fn report_access_locked_peers(&mut self, now: Now) {
+        let raft = self.quorum_member.replica.raft();
+        let PeerProblemTracker {
+            access_locked_peers: reported,
             problems,
             ..
-        } = &mut self.processes;
+        } = &mut self.peer_problems;
         let (kind, locked) = (
             ProblemKind::DifferentRights,
-            raft.locked_replicas(now.instant),
+            raft.replicas_ineligible_to_lead(now.instant),
         );
         for id in reported.drain(..) {
             if locked.iter().all(|key| key.id != id) {
@@ -191,12 +202,17 @@ impl RaftLoop {
     }
 
     /// Reports a voter that has refused this node's cluster id.
-    pub(super) fn report_other_cluster(&mut self, now: Now, from: NodeId, response: &Response) {
+    pub(super) fn report_cluster_id_mismatch(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        response: &Response,
+    ) {
         if response.error() == ErrorCode::INCONSISTENT_CLUSTER_ID
-            && let Some(address) = self.member.replica.raft().address_of(from)
+            && let Some(address) = self.quorum_member.replica.raft().voter_address(from)
         {
-            let problem = Problem::new(ProblemKind::Refused, from, address, OTHER_CLUSTER);
-            self.processes.problems.report(now.instant, problem);
+            let problem = Problem::new(ProblemKind::Refused, from, address, CLUSTER_MISMATCH_TEXT);
+            self.peer_problems.problems.report(now.instant, problem);
         }
     }
 
@@ -214,16 +230,16 @@ impl RaftLoop {
         };
         let text = match refusal_of(response) {
             ErrorCode::INCONSISTENT_CLUSTER_ID => {
-                let replica = &mut self.member.replica;
+                let replica = &mut self.quorum_member.replica;
                 let stamp = self
                     .raft_service
-                    .node_of(connection)
-                    .and_then(|node| node.stamp);
-                let has_log = stamp.is_some_and(|stamp| stamp.history.id != 0);
+                    .inbound_peer(connection)
+                    .and_then(|node| node.history_stamp);
+                let has_log = stamp.is_some_and(|stamp| stamp.history_id.id != 0);
                 if has_log && voter == Some(replica.raft().node_id()) {
-                    replica.yield_to_older_quorum(now);
+                    replica.defer_to_existing_cluster(now);
                 }
-                OTHER_CLUSTER
+                CLUSTER_MISMATCH_TEXT
             }
             ErrorCode::INVALID_REQUEST => {
                 "it uses a different topic for its log. Compare quorum.topic.name and \
@@ -237,37 +253,40 @@ impl RaftLoop {
             &process.endpoint,
             text,
         );
-        self.processes.problems.report(now.instant, problem);
+        self.peer_problems.problems.report(now.instant, problem);
     }
 
     /// Reports newly rejected peers and clears the reports of those now accepted. Also passes voter
     /// set changes on to access control.
-    pub(super) fn report_processes(&mut self, now: Now) {
-        let raft = self.member.replica.raft();
-        let processes = &mut self.processes;
+    pub(super) fn report_rejected_peers(&mut self, now: Now) {
+        let raft = self.quorum_member.replica.raft();
+        let processes = &mut self.peer_problems;
         let voters = || raft.voters().voters().iter().map(|voter| voter.key.id);
-        if !voters().eq(processes.voters.iter().copied()) {
-            processes.voters = voters().collect();
-            self.peers.know_voters(&processes.voters);
+        if !voters().eq(processes.last_voter_ids.iter().copied()) {
+            processes.last_voter_ids = voters().collect();
+            self.peers.know_voters(&processes.last_voter_ids);
         }
-        processes.refused.retain(|id| {
+        processes.rejected_peers.retain(|id| {
             let is_refused = raft.refused_peers().any(|one| one.replica.id == *id)
-                || raft.rejected().iter().any(|one| one.id == *id);
+                || raft.rejected_peers().iter().any(|one| one.id == *id);
             if !is_refused {
                 processes.problems.resolve(ProblemKind::Refused, *id);
             }
             is_refused
         });
-        let since = processes.reported_to;
+        let since = processes.rejections_reported_until;
         let refused = raft.refused_peers().filter(|one| one.at > since);
         let refused = refused.map(|one| refused::problem(one, raft.voters()));
-        let rejected = raft.rejected().iter().filter(|one| one.at > since);
-        for problem in refused.chain(rejected.map(rejected::problem)) {
-            if !processes.refused.contains(&problem.id) {
-                processes.refused.push(problem.id);
+        let rejected = raft
+            .rejected_peers()
+            .iter()
+            .filter(|one| one.last_rejected_at > since);
+        for problem in refused.chain(rejected.map(rejected::rejected_peer_problem)) {
+            if !processes.rejected_peers.contains(&problem.id) {
+                processes.rejected_peers.push(problem.id);
             }
             processes.problems.report(now.instant, problem);
         }
-        processes.reported_to = now.instant;
+        processes.rejections_reported_until = now.instant;
     }
 }

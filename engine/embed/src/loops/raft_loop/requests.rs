@@ -3,7 +3,7 @@
 use super::work::WorkBuffers;
 use super::{RaftLoop, processes};
 use crate::loops::raft_service::Routed;
-use quorate_net::LastRequest;
+use quorate_net::RequestDecodeCache;
 use quorate_net::connection_set::Origin;
 use quorate_net::raft_wire::repairs;
 use quorate_replica::Now;
@@ -11,60 +11,61 @@ use quorate_replica::client_service::Lane;
 use quorate_replica::member::Member;
 use quorate_state::driver::Agent;
 use quorate_wire::ApiRequest;
-use quorate_wire::frame::LARGE_FRAME_BYTES;
+use quorate_wire::frame::LARGE_FRAME_THRESHOLD_BYTES;
 use std::sync::Arc;
 
 /// Limit on client requests per iteration, in equivalent Produce bytes. It bounds the delay before
 /// sends and writes are submitted.
-const ITERATION_BYTES: usize = 1024 * 1024;
+const CLIENT_BYTES_PER_ITERATION: usize = 1024 * 1024;
 
 /// Maximum number of peer requests per iteration.
 const PEER_REQUESTS_PER_ITERATION: usize = 256;
 
 /// Reusable request slots, selected by connection number.
-type RequestSlots = [LastRequest; 16];
+type ReusableRequestSlots = [RequestDecodeCache; 16];
 
 /// Recently decoded requests, whose memory is reused for the next ones.
 #[derive(Default)]
-pub(super) struct LastRequests {
-    pub peers: RequestSlots,
-    pub clients: RequestSlots,
+pub(super) struct ReusableRequests {
+    pub peer_slots: ReusableRequestSlots,
+    pub client_slots: ReusableRequestSlots,
 }
 
 impl RaftLoop {
-    pub(super) fn serve_peers(&mut self, now: Now, places: &mut RequestSlots) {
+    pub(super) fn serve_peers(&mut self, now: Now, places: &mut ReusableRequestSlots) {
         for _ in 0..PEER_REQUESTS_PER_ITERATION {
-            if !self.controllers.has_ready() {
+            if !self.controller_connections.has_ready() {
                 return;
             }
-            let Some((origin, request)) = self.controllers.read_request(places) else {
+            let Some((origin, request)) = self.controller_connections.read_request(places) else {
                 return;
             };
             if matches!(request, ApiRequest::Fetch(fetch) if repairs(fetch)) {
                 self.raft_service
-                    .set_stamp(self.member.replica.raft().stamp());
+                    .set_history_stamp(self.quorum_member.replica.raft().sender_metadata());
             }
             match self.raft_service.route(&origin, request) {
                 Routed::Raft(token, ref request) => {
-                    let node = self.raft_service.node_of(origin.connection);
-                    let (sender, stamp) =
-                        node.map_or((None, None), |node| (node.process.as_ref(), node.stamp));
-                    self.member
+                    let node = self.raft_service.inbound_peer(origin.connection);
+                    let (sender, stamp) = node.map_or((None, None), |node| {
+                        (node.process_identity.as_ref(), node.history_stamp)
+                    });
+                    self.quorum_member
                         .replica
                         .on_stamped_request(now, token, sender, stamp, request);
-                    if node.is_some_and(|node| node.listeners.is_some()) {
-                        self.learn_listeners(now, origin.connection);
+                    if node.is_some_and(|node| node.client_listeners.is_some()) {
+                        self.record_peer_client_listeners(now, origin.connection);
                     }
                 }
                 Routed::Refused(response) => {
-                    self.member.replica.needs_full_turn();
-                    let voter = processes::called_voter(request);
+                    self.quorum_member.replica.request_full_iteration();
+                    let voter = processes::addressed_voter_id(request);
                     self.on_refused_request(now, origin.connection, voter, &response);
-                    self.observer.on_answer(&response);
-                    self.controllers.respond(origin, &response);
+                    self.telemetry.on_answer(&response);
+                    self.controller_connections.respond(origin, &response);
                 }
                 Routed::Other(mut request) => {
-                    self.serve_client(now, Lane::Controllers, origin, &mut request);
+                    self.serve_client_request(now, Lane::Controllers, origin, &mut request);
                 }
             }
         }
@@ -75,20 +76,20 @@ impl RaftLoop {
     pub(super) fn serve_clients(
         &mut self,
         mut now: Now,
-        places: &mut RequestSlots,
+        places: &mut ReusableRequestSlots,
         taken: &mut WorkBuffers,
     ) -> Now {
-        let mut left = ITERATION_BYTES;
+        let mut left = CLIENT_BYTES_PER_ITERATION;
         while left > 0
             && !self.is_backpressured()
-            && let Some(clients) = &mut self.clients
+            && let Some(clients) = &mut self.client_connections
             && clients.has_ready()
             && let Some((origin, request)) = clients.read_request(places)
         {
             left = left.saturating_sub(origin.weight(request));
-            self.serve_client(now, Lane::Clients, origin, request);
+            self.serve_client_request(now, Lane::Clients, origin, request);
             // Free large requests, because no memory budget covers the reusable slots.
-            if origin.frame_bytes >= LARGE_FRAME_BYTES {
+            if origin.frame_bytes >= LARGE_FRAME_THRESHOLD_BYTES {
                 drop(request.take());
             }
             // Respond now, so that unread responses apply backpressure to the connection's next
@@ -108,9 +109,9 @@ impl RaftLoop {
                 now = self.clock.read();
                 for (origin, mut request) in batch.requests.drain(..) {
                     left = left.saturating_sub(origin.weight(&request));
-                    self.serve_client(now, Lane::Loop(index), origin, &mut request);
+                    self.serve_client_request(now, Lane::Loop(index), origin, &mut request);
                 }
-                let service = &mut self.member.service;
+                let service = &mut self.quorum_member.service;
                 service.forget(Lane::Loop(index), &batch.gone);
                 batch.gone.clear();
                 requests.recycle(batch);
@@ -121,20 +122,20 @@ impl RaftLoop {
     }
 
     /// Discards the pending requests of closed connections.
-    pub(super) fn drop_closed_requests(&mut self, now: Now) {
+    pub(super) fn drop_disconnected_requests(&mut self, now: Now) {
         let Member {
             replica, service, ..
-        } = &mut self.member;
-        if let Some(clients) = &mut self.clients
-            && clients.has_abandoned()
+        } = &mut self.quorum_member;
+        if let Some(clients) = &mut self.client_connections
+            && clients.has_abandoned_connections()
         {
             service.forget(Lane::Clients, &clients.take_abandoned());
         }
-        if !self.controllers.has_abandoned() {
+        if !self.controller_connections.has_abandoned_connections() {
             return;
         }
-        replica.needs_full_turn();
-        let gone = self.controllers.take_abandoned();
+        replica.request_full_iteration();
+        let gone = self.controller_connections.take_abandoned();
         service.forget(Lane::Controllers, &gone);
         for token in self.raft_service.forget(&gone) {
             replica.forget_request(token);
@@ -144,18 +145,29 @@ impl RaftLoop {
         }
     }
 
-    fn serve_client(&mut self, now: Now, lane: Lane, origin: Origin, request: &mut ApiRequest) {
-        if let Some(state) = self.state.as_mut().filter(|_| Agent::serves(request)) {
+    fn serve_client_request(
+        &mut self,
+        now: Now,
+        lane: Lane,
+        origin: Origin,
+        request: &mut ApiRequest,
+    ) {
+        if let Some(state) = self
+            .state_machine
+            .as_mut()
+            .filter(|_| Agent::handles_request(request))
+        {
             if matches!(request, ApiRequest::Propose(_)) {
-                self.member.on_forwarded_proposal();
+                self.quorum_member.on_forwarded_proposal();
             }
-            let replica = &mut self.member.replica;
+            let replica = &mut self.quorum_member.replica;
             let has_room = self.response_budget.room().plenty > 0;
             return state
-                .agent
+                .driver
                 .on_request(now, replica, (lane, origin), request.take(), has_room);
         }
-        self.observer.on_request(now.instant, origin, request);
-        self.member.serve_client(now, lane, origin, request);
+        self.telemetry.on_request(now.instant, origin, request);
+        self.quorum_member
+            .on_client_request_by_ref(now, lane, origin, request);
     }
 }

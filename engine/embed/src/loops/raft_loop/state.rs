@@ -1,62 +1,64 @@
 //! Drives the agent of an embedded node's state machine.
 
 use super::RaftLoop;
-use super::alarm::Alarm;
-use crate::link::{LoopEnd, STOPPED_BY_PROGRAM};
+use super::alarm::DivergenceAlarm;
+use crate::link::{APPLICATION_STOP_REASON, RaftLoopChannels};
 use crate::thread_group;
 use quorate_raft::Instant;
 use quorate_replica::Now;
 use quorate_replica::member::Stage;
 use quorate_replica::replica::Replica;
-use quorate_state::driver::{Agent, Spec};
+use quorate_state::driver::{Agent, StateMachineSpec};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
 /// Maximum number of application calls per iteration, so that votes and Fetches are not starved.
-const CALLS_PER_ITERATION: usize = 2048;
+const APP_CALLS_PER_ITERATION: usize = 2048;
 /// Time that a graceful stop waits for open calls while there is a leader.
-const DRAIN_MS: u64 = 3_000;
-const DRAIN_WITHOUT_LEADER_MS: u64 = 1_000;
+const DRAIN_TIMEOUT_MS: u64 = 3_000;
+const LEADERLESS_DRAIN_TIMEOUT_MS: u64 = 1_000;
 /// Polling interval while draining open calls, whose completion does not wake the loop.
-const DRAIN_POLL_MS: u64 = 2;
+const DRAIN_POLL_INTERVAL_MS: u64 = 2;
 
 /// The raft loop's side of an embedded state machine: the agent that handles calls, and its queues.
-pub(crate) struct State {
-    pub agent: Agent,
-    end: LoopEnd,
-    alarm: Alarm,
+pub(crate) struct StateMachineHost {
+    pub driver: Agent,
+    channels: RaftLoopChannels,
+    divergence_alarm: DivergenceAlarm,
     /// The start time of a graceful stop's drain phase, and the time of the next poll.
-    draining: Option<(Instant, Instant)>,
+    drain_timers: Option<(Instant, Instant)>,
 }
 
-impl State {
-    pub(crate) fn new(mut agent: Agent, end: LoopEnd, dir: &Path) -> Self {
+impl StateMachineHost {
+    pub(crate) fn new(mut driver: Agent, channels: RaftLoopChannels, dir: &Path) -> Self {
         Self {
-            alarm: Alarm::resume(dir, &mut agent),
-            agent,
-            end,
-            draining: None,
+            divergence_alarm: DivergenceAlarm::restore_from_disk(dir, &mut driver),
+            driver,
+            channels,
+            drain_timers: None,
         }
     }
 
-    pub(super) fn deadline(&self, replica: &Replica) -> Option<Instant> {
-        let look_at = self.draining.map(|(_, look_at)| look_at);
-        Instant::earliest([self.agent.deadline(replica), look_at])
+    pub(super) fn next_deadline(&self, replica: &Replica) -> Option<Instant> {
+        let look_at = self.drain_timers.map(|(_, look_at)| look_at);
+        Instant::earliest([self.driver.deadline(replica), look_at])
     }
 
     /// Returns whether shutdown may proceed, because all open calls have finished or the drain
     /// timed out.
     fn is_drained(&mut self, now: Instant, has_leader: bool) -> bool {
-        let since = self.draining.map_or(now, |(since, _)| since);
+        let since = self.drain_timers.map_or(now, |(since, _)| since);
         let limit_ms = if has_leader {
-            DRAIN_MS
+            DRAIN_TIMEOUT_MS
         } else {
-            DRAIN_WITHOUT_LEADER_MS
+            LEADERLESS_DRAIN_TIMEOUT_MS
         };
-        self.agent.stop_by(since.plus_ms(DRAIN_MS));
-        let has_calls = self.agent.has_open_calls() || !self.end.link.calls.is_empty();
+        self.driver
+            .set_shutdown_deadline(since.plus_ms(DRAIN_TIMEOUT_MS));
+        let has_calls =
+            self.driver.has_pending_calls() || !self.channels.shared.queued_calls.is_empty();
         let waits = has_calls && now.ms_since(since) < limit_ms;
-        self.draining = waits.then(|| (since, now.plus_ms(DRAIN_POLL_MS)));
+        self.drain_timers = waits.then(|| (since, now.plus_ms(DRAIN_POLL_INTERVAL_MS)));
         !waits
     }
 }
@@ -66,44 +68,53 @@ impl RaftLoop {
     /// output.
     #[inline(never)]
     pub(super) fn drive_state_machine(&mut self, now: Now) {
-        let Some(mut state) = self.state.take() else {
+        let Some(mut state) = self.state_machine.take() else {
             return;
         };
-        let State {
-            agent, end, alarm, ..
+        let StateMachineHost {
+            driver,
+            channels,
+            divergence_alarm,
+            ..
         } = &mut *state;
-        alarm.sync_alarm_files(agent, &self.member.replica);
+        divergence_alarm.sync_alarm_files(driver, &self.quorum_member.replica);
         if thread_group::is_stopping() {
             // Another thread has panicked. It may be the one that would close the log.
-            self.member.fail(now);
+            self.quorum_member.fail(now);
         }
-        let is_leaving = self.member.stage() != Stage::Running;
-        let replica = &mut self.member.replica;
-        while let Some(report) = end.link.apply_results.pop() {
-            agent.on_report(now, replica, report);
+        let is_leaving = self.quorum_member.stage() != Stage::Running;
+        let replica = &mut self.quorum_member.replica;
+        while let Some(report) = channels.shared.apply_results.pop() {
+            driver.on_applier_report(now, replica, report);
         }
-        for call in std::iter::from_fn(|| end.link.calls.pop()).take(CALLS_PER_ITERATION) {
-            agent.on_call(now, replica, call);
+        for call in
+            std::iter::from_fn(|| channels.shared.queued_calls.pop()).take(APP_CALLS_PER_ITERATION)
+        {
+            driver.on_application_call(now, replica, call);
         }
-        if !end.link.calls.is_empty() {
-            end.link.wake_loop();
+        if !channels.shared.queued_calls.is_empty() {
+            channels.shared.wake_raft_loop();
         }
-        while let Some(observer) = end.link.observers_to_invite.pop() {
-            replica.invite(now, observer);
+        while let Some(observer) = channels.shared.observers_to_invite.pop() {
+            replica.announce_leader_to_observer(now, observer);
         }
-        agent.turn(now, replica, is_leaving);
+        driver.run_iteration(now, replica, is_leaving);
         // Even an empty batch wakes the apply thread for local reads.
-        if !agent.out.orders.is_empty() || !agent.out.local_reads.is_empty() {
-            for read in agent.out.local_reads.drain(..) {
-                end.link.local_reads.push(read);
+        if !driver.outbox.applier_tasks.is_empty() || !driver.outbox.local_reads.is_empty() {
+            for read in driver.outbox.local_reads.drain(..) {
+                channels.shared.local_reads.push(read);
             }
-            let spare = end.link.spare_orders.pop().unwrap_or_default();
+            let spare = channels
+                .shared
+                .recycled_apply_batches
+                .pop()
+                .unwrap_or_default();
             // The apply thread exits early only after a panic.
-            let _ = end
-                .orders
-                .send(std::mem::replace(&mut agent.out.orders, spare));
+            let _ = channels
+                .apply_sender
+                .send(std::mem::replace(&mut driver.outbox.applier_tasks, spare));
         }
-        for (forward, deadline) in agent.out.forwards.drain(..) {
+        for (forward, deadline) in driver.outbox.requests_to_leader.drain(..) {
             self.peers.forward(
                 &mut self.ring,
                 now.instant,
@@ -112,64 +123,83 @@ impl RaftLoop {
                 forward.request,
             );
         }
-        agent
-            .out
-            .answers
+        driver
+            .outbox
+            .responses
             .drain(..)
             .for_each(|mut answer| self.send_response(&mut answer));
-        if let Some(reason) = agent.closed() {
-            self.refuse_to_run(now, reason);
-        } else if let Some(begun) = end.startup_promise.take_if(|_| agent.has_begun()) {
+        if let Some(reason) = driver.stop_reason() {
+            self.stop_with_reason(now, reason);
+        } else if let Some(begun) = channels
+            .startup_promise
+            .take_if(|_| driver.is_startup_load_done())
+        {
             begun.finish(Ok(()));
         }
-        if self.member.stage() != Stage::Running {
-            state.draining = None;
-        } else if state.end.link.is_stopping.load(Ordering::Acquire) {
-            let has_leader = state.end.link.progress.status().leader.is_some();
+        if self.quorum_member.stage() != Stage::Running {
+            state.drain_timers = None;
+        } else if state.channels.shared.is_stopping.load(Ordering::Acquire) {
+            let has_leader = state
+                .channels
+                .shared
+                .apply_progress
+                .status()
+                .leader
+                .is_some();
             if state.is_drained(now.instant, has_leader) {
-                self.member.stop(now);
+                self.quorum_member.stop(now);
             }
         }
-        self.state = Some(state);
+        self.state_machine = Some(state);
     }
 
     /// Stops a plain server whose log belongs to a state machine, since it could neither snapshot
     /// nor protect that log.
-    pub(super) fn check_plain_log(&mut self, now: Now) {
+    pub(super) fn stop_if_state_machine_missing(&mut self, now: Now) {
         let log = self
-            .member
+            .quorum_member
             .replica
             .derived_state()
-            .filter(|_| self.state.is_none());
-        if let Some(Err(reason)) = log.map(|log| Spec::check(None, log)) {
-            self.refuse_to_run(now, &reason);
+            .filter(|_| self.state_machine.is_none());
+        if let Some(Err(reason)) =
+            log.map(|log| StateMachineSpec::check_log_compatibility(None, log))
+        {
+            self.stop_with_reason(now, &reason);
         }
     }
 
     /// Stops a node that has replicated users or ACL rules, but has no access control.
-    pub(super) fn check_protection(&mut self, now: Now) {
-        if let Err(error) = self.member.service.check_protection(&self.member.replica) {
-            self.refuse_to_run(now, &error.to_string());
+    pub(super) fn stop_if_access_control_missing(&mut self, now: Now) {
+        if let Err(error) = self
+            .quorum_member
+            .service
+            .check_access_control_enabled(&self.quorum_member.replica)
+        {
+            self.stop_with_reason(now, &error.to_string());
         }
     }
 
     /// Stops the node gracefully for `reason`. The log is intact, so leadership is transferred and
     /// the log is closed normally.
-    pub(super) fn refuse_to_run(&mut self, now: Now, reason: &str) {
+    pub(super) fn stop_with_reason(&mut self, now: Now, reason: &str) {
         if self.stop_reason.is_none() {
             tracing::error!("the node stops: {reason}");
             self.stop_reason = Some(reason.to_owned());
-            self.member.stop(now);
+            self.quorum_member.stop(now);
         }
     }
 
     /// Fails the application calls that are still open at shutdown.
-    pub(super) fn close_state(&mut self) {
-        if let Some(mut state) = self.state.take().filter(|_| !thread_group::is_stopping()) {
-            state.agent.close(
-                self.failure
+    pub(super) fn fail_open_application_calls(&mut self) {
+        if let Some(mut state) = self
+            .state_machine
+            .take()
+            .filter(|_| !thread_group::is_stopping())
+        {
+            state.driver.close(
+                self.fatal_error
                     .as_ref()
-                    .map_or(STOPPED_BY_PROGRAM.to_owned(), ToString::to_string),
+                    .map_or(APPLICATION_STOP_REASON.to_owned(), ToString::to_string),
             );
         }
     }

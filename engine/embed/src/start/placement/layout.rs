@@ -6,126 +6,129 @@
 //! isolated CPUs may belong to another application.
 
 use crate::machine::topology::{
-    SYSFS_CPUS, allowed_cpus, dedicated_cores, isolated_cpus, usable_cpus,
+    SYSFS_CPU_DIR, allowed_cpus, isolated_cpus, pick_dedicated_cores, pinnable_cpus,
 };
 use quorate_config::{Cores, ServerConfig};
-use quorate_observe::metrics::loops::cpu_list;
+use quorate_observe::metrics::loops::format_cpu_list;
 use std::path::Path;
 use std::thread;
 
 /// The assignment of a node's loops to threads and CPUs.
 #[derive(Clone, Debug)]
-pub(super) struct Layout {
-    pub split: bool,
+pub(super) struct CpuLayout {
+    pub has_separate_log_thread: bool,
     /// Whether the raft loop and the log loop can each keep a CPU busy without delaying others.
     pub has_spare_cpus: bool,
     /// The CPUs of the raft loop, the log writer and the client loops, in this order.
-    pub cpus: Vec<Option<usize>>,
+    pub loop_cpus: Vec<Option<usize>>,
     /// The CPUs that all threads other than the pinned loops must avoid.
-    pub reserved: Vec<usize>,
+    pub reserved_cpus: Vec<usize>,
     /// The CPUs in `quorate.pin.cpus` that no loop runs on.
-    unused: Vec<usize>,
+    unused_cpus: Vec<usize>,
 }
 
 /// The settings and the properties of the host that determine a layout.
-struct Inputs<'a> {
-    cores: Cores,
-    client_loops: usize,
+struct LayoutInputs<'a> {
+    threading_mode: Cores,
+    client_loop_count: usize,
     /// The CPUs in `quorate.pin.cpus`, or `None` for `auto`.
     configured_cpus: Option<&'a [usize]>,
     /// The listed CPUs to which a thread can be pinned.
-    usable: Vec<usize>,
+    pinnable_cpus: Vec<usize>,
     /// The inherited affinity.
-    allowed: Vec<usize>,
+    allowed_cpus: Vec<usize>,
     /// The size of the affinity, or the CPU quota if that is less.
     parallelism: usize,
-    sysfs: &'a Path,
+    sysfs_dir: &'a Path,
 }
 
-impl Layout {
+impl CpuLayout {
     /// Derives the layout on this host, and warns about settings that it cannot follow.
-    pub(super) fn of(config: &ServerConfig) -> Self {
-        let inputs = Inputs {
-            cores: config.cores,
-            client_loops: config.client_loops,
-            configured_cpus: (!config.pins_automatically()).then_some(&config.pin_cpus),
-            usable: usable_cpus(&config.pin_cpus).unwrap_or_default(),
-            allowed: allowed_cpus().into_iter().flatten().collect(),
+    pub(super) fn from_config(config: &ServerConfig) -> Self {
+        let inputs = LayoutInputs {
+            threading_mode: config.cores,
+            client_loop_count: config.client_loops,
+            configured_cpus: (!config.pins_cpus_automatically()).then_some(&config.pin_cpus),
+            pinnable_cpus: pinnable_cpus(&config.pin_cpus).unwrap_or_default(),
+            allowed_cpus: allowed_cpus().into_iter().flatten().collect(),
             parallelism: thread::available_parallelism().map_or(1, usize::from),
-            sysfs: Path::new(SYSFS_CPUS),
+            sysfs_dir: Path::new(SYSFS_CPU_DIR),
         };
-        let layout = inputs.layout();
-        if !layout.unused.is_empty() {
+        let layout = inputs.compute_layout();
+        if !layout.unused_cpus.is_empty() {
             tracing::warn!(
                 "no loop runs on CPU {} of quorate.pin.cpus. The second CPU of the list needs \
                  quorate.cores=split, and further ones need quorate.client.loops. Change those \
                  settings, or shorten the list",
-                cpu_list(&layout.unused)
+                format_cpu_list(&layout.unused_cpus)
             );
         }
         layout
     }
 }
 
-impl Inputs<'_> {
-    fn layout(&self) -> Layout {
-        let isolated = isolated_cpus(self.sysfs);
+impl LayoutInputs<'_> {
+    fn compute_layout(&self) -> CpuLayout {
+        let isolated = isolated_cpus(self.sysfs_dir);
         let has_spare_cpus = self.has_spare_cpus(&isolated);
-        let split = match self.cores {
+        let has_separate_log_thread = match self.threading_mode {
             Cores::Fused => false,
             Cores::Split => true,
             Cores::Auto => has_spare_cpus,
         };
         let mut cores = match self.configured_cpus {
             Some(listed) => listed.iter().map(|cpu| vec![*cpu]).collect(),
-            None => self.pick(split, &isolated),
+            None => self.pick_cores(has_separate_log_thread, &isolated),
         };
-        let mut unused = cores
-            .split_off(cores.len().min(2 + self.client_loops))
+        let mut unused_cpus = cores
+            .split_off(cores.len().min(2 + self.client_loop_count))
             .concat();
-        if !split && cores.len() > 1 {
+        if !has_separate_log_thread && cores.len() > 1 {
             let of_log = std::mem::take(&mut cores[1]);
             // A list that pins client loops cannot leave out the second place.
-            if cores.len() == 2 || self.cores == Cores::Auto {
-                unused = [of_log, unused].concat();
+            if cores.len() == 2 || self.threading_mode == Cores::Auto {
+                unused_cpus = [of_log, unused_cpus].concat();
             }
         }
-        let mut reserved = cores.concat();
+        let mut reserved_cpus = cores.concat();
         // The scheduler never moves a thread off an isolated CPU, so threads would pile up there.
-        let is_shared = |cpu| !reserved.contains(cpu) && !isolated.contains(cpu);
-        if !reserved.is_empty() && self.allowed.iter().any(is_shared) {
-            reserved.extend(isolated);
+        let is_shared = |cpu| !reserved_cpus.contains(cpu) && !isolated.contains(cpu);
+        if !reserved_cpus.is_empty() && self.allowed_cpus.iter().any(is_shared) {
+            reserved_cpus.extend(isolated);
         }
-        reserved.sort_unstable();
-        reserved.dedup();
-        let cpus = cores.iter().map(|core| core.first().copied()).collect();
-        Layout {
-            split,
+        reserved_cpus.sort_unstable();
+        reserved_cpus.dedup();
+        let loop_cpus = cores.iter().map(|core| core.first().copied()).collect();
+        CpuLayout {
+            has_separate_log_thread,
             has_spare_cpus,
-            cpus,
-            reserved,
-            unused,
+            loop_cpus,
+            reserved_cpus,
+            unused_cpus,
         }
     }
 
     /// Returns whether the node has four CPUs, or three of which two are isolated for its loops.
     fn has_spare_cpus(&self, isolated: &[usize]) -> bool {
-        let added = self.usable.iter().filter(|cpu| !self.allowed.contains(cpu));
-        let has_quota = self.parallelism < self.allowed.len();
+        let added = self
+            .pinnable_cpus
+            .iter()
+            .filter(|cpu| !self.allowed_cpus.contains(cpu));
+        let has_quota = self.parallelism < self.allowed_cpus.len();
         let total = self.parallelism + if has_quota { 0 } else { added.count() };
         let candidates = if self.configured_cpus.is_some() {
-            &self.usable
+            &self.pinnable_cpus
         } else {
-            &self.allowed
+            &self.allowed_cpus
         };
         let dedicated = candidates.iter().filter(|cpu| isolated.contains(cpu));
         total >= 4 || (total == 3 && dedicated.count() >= 2)
     }
 
     /// Picks the cores for `quorate.pin.cpus=auto`, and returns the allowed CPUs of each.
-    fn pick(&self, split: bool, isolated: &[usize]) -> Vec<Vec<usize>> {
-        let loops = 1 + usize::from(split) + self.client_loops;
-        let mut cores = match dedicated_cores(self.sysfs, &self.allowed, loops) {
+    fn pick_cores(&self, split: bool, isolated: &[usize]) -> Vec<Vec<usize>> {
+        let loops = 1 + usize::from(split) + self.client_loop_count;
+        let mut cores = match pick_dedicated_cores(self.sysfs_dir, &self.allowed_cpus, loops) {
             Ok(cores) => cores,
             Err(error) => {
                 tracing::warn!(
@@ -150,11 +153,11 @@ impl Inputs<'_> {
                 "quorate.pin.cpus=auto pins each loop to its own core"
             );
         }
-        if !isolated.is_empty() && !isolated.iter().any(|cpu| self.allowed.contains(cpu)) {
+        if !isolated.is_empty() && !isolated.iter().any(|cpu| self.allowed_cpus.contains(cpu)) {
             tracing::info!(
                 "the isolated CPUs {} are outside the affinity of this process. To let \
                  quorate.pin.cpus=auto use them, add them with taskset or systemd's CPUAffinity=",
-                cpu_list(isolated)
+                format_cpu_list(isolated)
             );
         }
         if !split && !cores.is_empty() {
@@ -174,26 +177,30 @@ mod tests {
     fn layout(
         allowed: &[usize],
         configured_cpus: Option<&[usize]>,
-        change: fn(&mut Inputs<'_>),
+        change: fn(&mut LayoutInputs<'_>),
     ) -> String {
         let root = sysfs("0// 1// 2// 3// 4// 5// 6// 7//", "4-7");
-        let mut inputs = Inputs {
-            cores: Cores::Auto,
-            client_loops: 0,
+        let mut inputs = LayoutInputs {
+            threading_mode: Cores::Auto,
+            client_loop_count: 0,
             configured_cpus,
-            usable: configured_cpus.unwrap_or_default().to_vec(),
-            allowed: allowed.to_vec(),
+            pinnable_cpus: configured_cpus.unwrap_or_default().to_vec(),
+            allowed_cpus: allowed.to_vec(),
             parallelism: allowed.len(),
-            sysfs: root.path(),
+            sysfs_dir: root.path(),
         };
         change(&mut inputs);
-        let layout = inputs.layout();
+        let layout = inputs.compute_layout();
         format!(
             "{} {:?} reserved={} unused={}",
-            if layout.split { "split" } else { "fused" },
-            layout.cpus.iter().flatten().collect::<Vec<_>>(),
-            cpu_list(&layout.reserved),
-            cpu_list(&layout.unused)
+            if layout.has_separate_log_thread {
+                "split"
+            } else {
+                "fused"
+            },
+            layout.loop_cpus.iter().flatten().collect::<Vec<_>>(),
+            format_cpu_list(&layout.reserved_cpus),
+            format_cpu_list(&layout.unused_cpus)
         )
     }
 
@@ -213,7 +220,9 @@ mod tests {
             fused
         );
         assert_eq!(
-            layout(&[0, 1], Some(&[4, 6]), |inputs| inputs.usable.clear()),
+            layout(&[0, 1], Some(&[4, 6]), |inputs| inputs
+                .pinnable_cpus
+                .clear()),
             fused
         );
     }
@@ -221,8 +230,8 @@ mod tests {
     #[test]
     fn placeholder_in_the_pinned_cpu_list_is_not_reported_as_unused() {
         let found = layout(&[0], Some(&[4, 5, 6, 7]), |inputs| {
-            inputs.cores = Cores::Fused;
-            inputs.client_loops = 1;
+            inputs.threading_mode = Cores::Fused;
+            inputs.client_loop_count = 1;
         });
         assert_eq!(found, "fused [4, 6] reserved=4-7 unused=7");
     }

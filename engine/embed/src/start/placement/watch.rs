@@ -7,7 +7,7 @@
 
 use crate::thread_group;
 use quorate_observe::clock::Clock;
-use quorate_observe::metrics::loops::{LoopThread, Loops};
+use quorate_observe::metrics::loops::{LoopRegistry, LoopThread};
 use quorate_problems::throttle::Throttle;
 use rustix::thread::{CpuSet, Pid, sched_getaffinity, sched_setaffinity};
 use std::sync::Arc;
@@ -19,30 +19,30 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The rate limit of the lines about renewed pinning. A container runtime may rewrite a cpuset
 /// every few seconds.
-const RENEWAL_LINES: Throttle = Throttle::new(8, 600_000);
+const REPIN_LOG_RATE_LIMIT: Throttle = Throttle::new(8, 600_000);
 
 /// Starts the thread that watches `loops` until the returned sender is dropped.
-pub(super) fn start(
-    loops: Arc<Loops>,
+pub(super) fn start_pinning_watcher(
+    loops: Arc<LoopRegistry>,
     reserved: Vec<usize>,
     clock: Clock,
 ) -> io::Result<SyncSender<()>> {
     let (stop, stopped) = sync_channel(0);
     thread_group::spawn("placement", move || {
-        let mut lines = RENEWAL_LINES;
+        let mut lines = REPIN_LOG_RATE_LIMIT;
         let mut reported = Vec::new();
         let initial_affinity = sched_getaffinity(None);
         while stopped.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let threads = loops.threads();
             let renewed: Vec<_> = threads
                 .iter()
-                .filter(|thread| pin_again(thread))
+                .filter(|thread| restore_cpu_pinning(thread))
                 .map(|thread| &thread.name)
                 .collect();
             if !renewed.is_empty() {
                 let pinned = threads.iter().filter(|thread| thread.pinned_cpu.is_some());
-                let ids: Vec<_> = pinned.map(|thread| thread.id).collect();
-                quorate_ring::renew_reservation(&reserved, &ids);
+                let ids: Vec<_> = pinned.map(|thread| thread.thread_id).collect();
+                quorate_ring::reapply_cpu_reservation(&reserved, &ids);
                 if lines.admit(clock.instant()).is_some() {
                     tracing::info!(
                         loops = ?renewed,
@@ -54,12 +54,12 @@ pub(super) fn start(
                 && Ok(affinity) != initial_affinity
             {
                 for thread in &threads {
-                    move_kernel_workers(thread.id, &affinity);
+                    move_uring_workers(thread.thread_id, &affinity);
                 }
             }
             let problems: Vec<_> = threads
                 .iter()
-                .filter_map(LoopThread::misplacement)
+                .filter_map(LoopThread::describe_pinning_problem)
                 .collect();
             for problem in problems.iter().filter(|one| !reported.contains(*one)) {
                 tracing::warn!("placement: {problem}");
@@ -74,7 +74,7 @@ pub(super) fn start(
 }
 
 /// Pins a loop whose affinity contains its CPU and others. Returns whether it did.
-fn pin_again(thread: &LoopThread) -> bool {
+fn restore_cpu_pinning(thread: &LoopThread) -> bool {
     let (Some(cpu), Some(allowed)) = (thread.pinned_cpu, thread.allowed_cpus()) else {
         return false;
     };
@@ -83,12 +83,12 @@ fn pin_again(thread: &LoopThread) -> bool {
     }
     let mut only = CpuSet::new();
     only.set(cpu);
-    sched_setaffinity(Some(thread.id), &only).is_ok()
+    sched_setaffinity(Some(thread.thread_id), &only).is_ok()
 }
 
 /// Moves the io_uring workers of the thread `owner` to `cpus`. The kernel starts each new worker on
 /// the CPUs that the node had when it opened the ring, even if `taskset` has taken them away since.
-fn move_kernel_workers(owner: Pid, cpus: &CpuSet) {
+fn move_uring_workers(owner: Pid, cpus: &CpuSet) {
     let worker_name = format!("iou-wrk-{}\n", owner.as_raw_nonzero());
     for task in fs::read_dir("/proc/self/task")
         .into_iter()
@@ -118,7 +118,7 @@ mod tests {
         for (id, expected) in [(owner.as_raw_nonzero().get(), narrowed), (0, before)] {
             let worker = std::thread::Builder::new().name(format!("iou-wrk-{id}"));
             let affinity = worker.spawn(move || {
-                move_kernel_workers(owner, &narrowed);
+                move_uring_workers(owner, &narrowed);
                 sched_getaffinity(None).unwrap()
             });
             assert_eq!(affinity.unwrap().join().unwrap(), expected);

@@ -1,30 +1,31 @@
 //! Derives each component's settings from the node's configuration.
 
 use super::{Node, Purpose};
-use crate::machine::own_address::loopback_name_fault;
+use crate::machine::own_address::describe_loopback_hostname;
 use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_config::{ServerConfig, uuid};
-use quorate_format::{ConditionSettings, Conditions};
+use quorate_format::{ConditionSettings, ConditionSupport};
 use quorate_net::Limits;
 use quorate_net::connection_set::{AnswerBudget, ConnectionCount, RequestBudget, SetLimits};
 use quorate_net::raft_wire::Identity;
 use quorate_problems::{Problem, ProblemKind};
-use quorate_raft::{DirectoryId, Founding, NodeId, Peer, Raft, ReplicaKey};
+use quorate_raft::{BootstrapPolicy, DirectoryId, NodeId, Peer, Raft, ReplicaKey};
 use quorate_replica::client_service::{NodeDescription, ServiceOptions};
-use quorate_replica::replica::ReplicaOptions;
+use quorate_replica::replica::{ReplicaOptions, segment_bytes_for_quota};
 use quorate_state::driver;
+use quorate_storage::LogConfig;
 use std::io;
 use std::sync::Arc;
 
 /// Maximum number of requests in progress per connection. Further requests wait in the socket.
 const REQUESTS_IN_FLIGHT_MAX: usize = 1024;
 /// Number of unsent response bytes above which a connection is no longer read.
-const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
+const UNSENT_RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 /// Largest request that is not a Produce.
-const QUESTION_BYTES_MAX: usize = 64 * 1024;
+const NON_PRODUCE_REQUEST_BYTES_MAX: usize = 64 * 1024;
 
 impl Node {
-    pub(super) fn limits(
+    pub(super) fn connection_limits(
         &self,
         connections_max: usize,
         kept_bytes_max: usize,
@@ -37,44 +38,47 @@ impl Node {
             idle_ms: self.config.connection_idle_ms,
             connection: Limits {
                 frame_bytes_max: self.config.frame_bytes_max,
-                question_bytes_max: QUESTION_BYTES_MAX,
+                question_bytes_max: NON_PRODUCE_REQUEST_BYTES_MAX,
                 requests_in_flight_max: REQUESTS_IN_FLIGHT_MAX,
                 fetches_in_flight_max,
-                output_bytes_max: OUTPUT_BYTES_MAX,
+                output_bytes_max: UNSENT_RESPONSE_BYTES_MAX,
                 kept_bytes_max,
             },
         }
     }
 
-    pub(super) fn formats_itself(&self) -> bool {
-        self.purpose == Purpose::Start || self.state.is_some()
+    pub(super) fn can_auto_format(&self) -> bool {
+        self.start_mode == Purpose::Start || self.state_machine_channels.is_some()
     }
 
-    pub(super) fn bootstrap_rule(&self) -> Founding {
-        match (self.config.founds_with_all(), self.formats_itself()) {
-            (true, _) => Founding::All,
-            (false, true) => Founding::Majority,
-            (false, false) => Founding::Ordered,
+    pub(super) fn bootstrap_rule(&self) -> BootstrapPolicy {
+        match (
+            self.config.bootstrap_needs_all_voters(),
+            self.can_auto_format(),
+        ) {
+            (true, _) => BootstrapPolicy::All,
+            (false, true) => BootstrapPolicy::Majority,
+            (false, false) => BootstrapPolicy::Ordered,
         }
     }
 
     pub(super) fn replica_options(&self, raft: &Raft) -> io::Result<ReplicaOptions> {
         let config = &self.config;
-        let serves_conditions = match self.purpose {
+        let serves_conditions = match self.start_mode {
             Purpose::Production => false,
             Purpose::Trial => true,
-            Purpose::Start => raft.is_founder(),
+            Purpose::Start => raft.took_part_in_bootstrap(),
         };
         Ok(ReplicaOptions {
             tail_bytes_max: config.tail_bytes,
             listener: config.raft_listener().name.clone(),
-            cluster_id: Some(proposed_cluster(&self.meta.cluster_id)?),
+            cluster_id: Some(proposed_cluster_id(&self.meta_properties.cluster_id)?),
             producer_limits: config.producers,
             snapshot_interval_bytes: config.snapshot_interval_bytes,
             log_bytes_max: config.log_bytes_max,
             catch_up_bytes_per_s: config.catch_up_bytes_per_s,
-            first_conditions: serves_conditions.then(|| ConditionSettings {
-                conditions: Conditions::On,
+            initial_condition_settings: serves_conditions.then(|| ConditionSettings {
+                support_level: ConditionSupport::On,
                 ..ConditionSettings::default()
             }),
         })
@@ -82,19 +86,20 @@ impl Node {
 
     /// Returns how many keys the key index may hold, given the log's settings for conditions.
     pub(super) fn indexed_keys_max(&self, logged: Option<ConditionSettings>) -> u64 {
-        let has_index = logged.map_or(self.purpose != Purpose::Production, |settings| {
-            settings.conditions == Conditions::On
+        let has_index = logged.map_or(self.start_mode != Purpose::Production, |settings| {
+            settings.support_level == ConditionSupport::On
         });
-        if has_index && self.state.is_none() {
-            logged.unwrap_or_default().keys_max.unsigned_abs()
+        if has_index && self.state_machine_channels.is_none() {
+            logged.unwrap_or_default().live_keys_max.unsigned_abs()
         } else {
             0
         }
     }
 
     /// Returns a problem if peers cannot reach the addresses of the controller listener.
-    pub(super) fn listener_fault(&self) -> Option<Problem> {
-        let text = loopback_name_fault(&self.config, &self.controller_listeners.addresses())?;
+    pub(super) fn listener_problem(&self) -> Option<Problem> {
+        let text =
+            describe_loopback_hostname(&self.config, &self.controller_listeners.addresses())?;
         let address = &self.config.raft_listener().advertised;
         Some(Problem::new(
             ProblemKind::Unreachable,
@@ -104,24 +109,24 @@ impl Node {
         ))
     }
 
-    pub(super) fn service_options(&self) -> ServiceOptions {
+    pub(super) fn client_service_options(&self) -> ServiceOptions {
         ServiceOptions {
-            rules: self.config.batch_rules,
+            batch_rules: self.config.batch_rules,
             node: NodeDescription {
                 configs: self.config.described.clone(),
                 log_dir: self.config.log_dir.display().to_string(),
             },
             observer_lag_max_ms: self.config.observer_lag_max_ms,
-            problems: self.shared.problems.clone(),
-            guard: Some(Arc::clone(&self.guard)),
+            problems: self.admin_state.problems.clone(),
+            access_control: Some(Arc::clone(&self.node_security)),
         }
     }
 
     pub(super) fn identity(&self) -> Identity {
         Identity {
             node_id: self.config.node_id,
-            directory_id: DirectoryId(self.meta.directory_id),
-            cluster_id: self.meta.cluster_id.clone(),
+            directory_id: DirectoryId(self.meta_properties.directory_id),
+            cluster_id: self.meta_properties.cluster_id.clone(),
             cluster_id_strict: self.config.cluster_id_strict,
             topic_name: self.config.topic_name.clone(),
             topic_id: self.config.topic_id,
@@ -138,7 +143,10 @@ impl Node {
             .iter()
             .filter(|server| *server != own);
         quorate_raft::Config {
-            local: ReplicaKey::new(config.node_id, DirectoryId(self.meta.directory_id)),
+            local: ReplicaKey::new(
+                config.node_id,
+                DirectoryId(self.meta_properties.directory_id),
+            ),
             voters: config.voters.clone(),
             // Kafka numbers bootstrap servers -2, -3, ...
             bootstrap: (2..)
@@ -167,7 +175,7 @@ impl Node {
         }
     }
 
-    pub(super) fn state_limits(&self) -> driver::Limits {
+    pub(super) fn state_machine_limits(&self) -> driver::Limits {
         driver::Limits {
             frame_bytes_max: self.config.frame_bytes_max,
             unflushed_bytes_max: self.config.unflushed_bytes_max,
@@ -176,7 +184,7 @@ impl Node {
 }
 
 /// Returns the formatted cluster id, or a random proposal if the quorum has yet to agree on one.
-fn proposed_cluster(formatted: &str) -> io::Result<String> {
+fn proposed_cluster_id(formatted: &str) -> io::Result<String> {
     match formatted {
         FROM_QUORUM => Ok(uuid::encode(uuid::random()?)),
         id => Ok(id.to_owned()),
@@ -189,4 +197,25 @@ fn proposed_cluster(formatted: &str) -> io::Result<String> {
 fn fetch_max_wait_ms(config: &ServerConfig) -> i32 {
     let longest = (config.fetch_timeout_ms / 4).min(config.request_timeout_ms / 2);
     i32::try_from(longest.clamp(1, 500)).unwrap_or(500)
+}
+
+/// Returns the segment size. Segments are preallocated, so the size is reduced to fit a small
+/// volume or log size limit.
+fn segment_bytes(config: &ServerConfig) -> u64 {
+    let volume = rustix::fs::statvfs(&config.log_dir).ok();
+    let volume = volume.filter(|_| !config.is_segment_size_explicit());
+    let half = volume.map(|volume| volume.f_blocks.saturating_mul(volume.f_frsize) / 2);
+    let bytes = segment_bytes_for_quota(half, config.segment_bytes);
+    segment_bytes_for_quota(config.log_bytes_max, bytes)
+}
+
+pub(super) fn log_config(config: &ServerConfig) -> LogConfig {
+    LogConfig {
+        dir: config.topic_dir(),
+        topic_id: config.topic_id,
+        segment_bytes: segment_bytes(config),
+        group_bytes_max: config.group_bytes_max,
+        index_interval_bytes: 4096,
+        producers: config.producers,
+    }
 }

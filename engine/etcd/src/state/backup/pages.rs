@@ -13,22 +13,22 @@
 //! root page of another tree (u64) and a counter (u64). If the root page is 0, the bucket's only
 //! leaf follows inline.
 
-pub const NODE_HEAD_BYTES: usize = 16;
-pub const ELEMENT_BYTES: usize = 16;
-pub const BUCKET_HEAD_BYTES: usize = 16;
+pub const NODE_HEADER_BYTES: usize = 16;
+pub const ELEMENT_HEADER_BYTES: usize = 16;
+pub const BUCKET_HEADER_BYTES: usize = 16;
 
-pub const BRANCH: u16 = 1;
-pub const LEAF: u16 = 2;
-const META: u16 = 4;
+pub const BRANCH_PAGE_FLAG: u16 = 1;
+pub const LEAF_PAGE_FLAG: u16 = 2;
+const META_PAGE_FLAG: u16 = 4;
 /// The flag that marks a leaf element whose value is a bucket.
-pub const BUCKET: u32 = 1;
+pub const BUCKET_ELEMENT_FLAG: u32 = 1;
 
 const MAGIC: u32 = 0xED0C_DAED;
-const FORMAT: u32 = 2;
+const FORMAT_VERSION: u32 = 2;
 /// The freelist page number that means no freelist is stored, so that bbolt rebuilds it.
 const NO_FREE_LIST: u64 = u64::MAX;
-const CHECKSUM_AT: usize = 72;
-pub const META_BYTES: usize = CHECKSUM_AT + 8;
+const CHECKSUM_OFFSET: usize = 72;
+pub const META_BYTES: usize = CHECKSUM_OFFSET + 8;
 
 /// Reads an `N`-byte little-endian integer at offset `at`. The caller must have checked the bounds.
 pub fn read_integer<const N: usize>(bytes: &[u8], at: usize) -> u64 {
@@ -37,7 +37,7 @@ pub fn read_integer<const N: usize>(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(whole)
 }
 
-pub fn node_head(page: u64, kind: u16, count: u16, further_pages: u32) -> Vec<u8> {
+pub fn encode_node_header(page: u64, kind: u16, count: u16, further_pages: u32) -> Vec<u8> {
     let parts: [&[u8]; 4] = [
         &page.to_le_bytes(),
         &kind.to_le_bytes(),
@@ -50,43 +50,49 @@ pub fn node_head(page: u64, kind: u16, count: u16, further_pages: u32) -> Vec<u8
 /// The contents of a bbolt meta page. Pages 0 and 1 each hold one, and the valid one with the
 /// higher transaction ID is used.
 #[derive(Clone, Copy)]
-pub struct Meta {
+pub struct MetaPage {
     pub page_bytes: u64,
-    pub root: u64,
-    pub pages: u64,
-    pub transaction: u64,
+    pub root_page: u64,
+    pub page_count: u64,
+    pub transaction_id: u64,
 }
 
 /// Computes the FNV-1a checksum of a meta page.
 fn checksum(page: &[u8]) -> u64 {
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-    (page[NODE_HEAD_BYTES..CHECKSUM_AT].iter()).fold(0xcbf2_9ce4_8422_2325, step)
+    (page[NODE_HEADER_BYTES..CHECKSUM_OFFSET].iter()).fold(0xcbf2_9ce4_8422_2325, step)
 }
 
-impl Meta {
+impl MetaPage {
     pub fn has_magic(page: &[u8; META_BYTES]) -> bool {
         read_integer::<4>(page, 16) == u64::from(MAGIC)
     }
 
     pub fn decode(page: &[u8; META_BYTES]) -> Option<Self> {
         let is_sound = Self::has_magic(page)
-            && read_integer::<4>(page, 20) == u64::from(FORMAT)
-            && read_integer::<8>(page, CHECKSUM_AT) == checksum(page);
+            && read_integer::<4>(page, 20) == u64::from(FORMAT_VERSION)
+            && read_integer::<8>(page, CHECKSUM_OFFSET) == checksum(page);
         is_sound.then(|| Self {
             page_bytes: read_integer::<4>(page, 24),
-            root: read_integer::<8>(page, 32),
-            pages: read_integer::<8>(page, 56),
-            transaction: read_integer::<8>(page, 64),
+            root_page: read_integer::<8>(page, 32),
+            page_count: read_integer::<8>(page, 56),
+            transaction_id: read_integer::<8>(page, 64),
         })
     }
 
     /// Encodes a complete meta page. Its page number is the transaction ID modulo 2.
     pub fn encode(&self) -> Vec<u8> {
-        let mut page = node_head(self.transaction % 2, META, 0, 0);
-        for field in [MAGIC, FORMAT, self.page_bytes as u32, 0] {
+        let mut page = encode_node_header(self.transaction_id % 2, META_PAGE_FLAG, 0, 0);
+        for field in [MAGIC, FORMAT_VERSION, self.page_bytes as u32, 0] {
             page.extend(field.to_le_bytes());
         }
-        for field in [self.root, 0, NO_FREE_LIST, self.pages, self.transaction] {
+        for field in [
+            self.root_page,
+            0,
+            NO_FREE_LIST,
+            self.page_count,
+            self.transaction_id,
+        ] {
             page.extend(field.to_le_bytes());
         }
         page.extend(checksum(&page).to_le_bytes());

@@ -13,9 +13,9 @@ fn options(dir: &Path) -> DevOptions {
     }
 }
 
-fn addresses(layout: &Layout) -> Vec<(String, String)> {
-    let addresses = |voter: &VoterPlan| {
-        let client = voter.address().unwrap();
+fn addresses(layout: &QuorumLayout) -> Vec<(String, String)> {
+    let addresses = |voter: &VoterSpec| {
+        let client = voter.client_address().unwrap();
         (client.to_string(), voter.peer_address().to_string())
     };
     layout.voters.iter().map(addresses).collect()
@@ -23,9 +23,9 @@ fn addresses(layout: &Layout) -> Vec<(String, String)> {
 
 /// Creates a quorum without the file system check, which the tests' temporary directory might
 /// fail.
-fn create_quorum(dir: &Path, base_port: u16, count: u8) -> Layout {
-    make(dir, base_port, count, 0, false, &[]).unwrap();
-    Layout::existing(&options(dir)).unwrap()
+fn create_quorum(dir: &Path, base_port: u16, count: u8) -> QuorumLayout {
+    create_cluster(dir, base_port, count, 0, false, &[]).unwrap();
+    QuorumLayout::load_existing(&options(dir)).unwrap()
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn existing_quorum_refuses_a_different_voter_count() {
     let dir = tempfile::tempdir().unwrap();
     create_quorum(dir.path(), 9092, 3);
     let asked = |voters| {
-        Layout::existing(&DevOptions {
+        QuorumLayout::load_existing(&DevOptions {
             voters: Some(voters),
             ..options(dir.path())
         })
@@ -78,13 +78,16 @@ fn new_base_port_or_directory_regenerates_all_config_files() {
         base_port: Some(20_000),
         ..options(&place)
     };
-    let layout = Layout::existing(&moved).unwrap();
+    let layout = QuorumLayout::load_existing(&moved).unwrap();
     assert_eq!(layout.cluster_id, cluster_id);
     let ports = addresses(&layout);
     assert_eq!(ports[1].0, "127.0.0.1:20001");
     assert_eq!(ports[1].1, "127.0.0.1:20101");
     let config = &layout.voters[1].config;
-    assert_eq!(config.log_dir, absolute(&place).unwrap().join("voter-2"));
+    assert_eq!(
+        config.log_dir,
+        absolute_path(&place).unwrap().join("voter-2")
+    );
 }
 
 #[test]
@@ -103,8 +106,12 @@ fn old_config_files_gain_an_admin_listener_unless_edited() {
     };
     without(1);
     without(2);
-    let layout = Layout::existing(&options(dir.path())).unwrap();
-    let pages: Vec<_> = layout.voters.iter().map(VoterPlan::page_address).collect();
+    let layout = QuorumLayout::load_existing(&options(dir.path())).unwrap();
+    let pages: Vec<_> = layout
+        .voters
+        .iter()
+        .map(VoterSpec::status_page_url)
+        .collect();
     let expected = ["http://127.0.0.1:9242/", "http://127.0.0.1:9243/"];
     assert_eq!(pages, expected.map(|page| Some(page.to_owned())));
 }
@@ -116,13 +123,15 @@ fn an_edited_file_is_taken_as_it_is_and_never_overwritten() {
     let path = properties_path(dir.path(), 2);
     let text = fs::read_to_string(&path).unwrap() + "quorate.cores=fused\n";
     fs::write(&path, &text).unwrap();
-    let layout = Layout::existing(&options(dir.path())).unwrap();
+    let layout = QuorumLayout::load_existing(&options(dir.path())).unwrap();
     assert_eq!(layout.voters[1].config.cores, quorate_config::Cores::Fused);
     let elsewhere = DevOptions {
         base_port: Some(20_000),
         ..options(dir.path())
     };
-    let fault = Layout::existing(&elsewhere).unwrap_err().to_string();
+    let fault = QuorumLayout::load_existing(&elsewhere)
+        .unwrap_err()
+        .to_string();
     assert!(
         fault.contains("was edited") && fault.contains("--base-port"),
         "{fault}"
@@ -136,7 +145,7 @@ fn voter_that_lost_its_data_is_not_reformatted() {
         let dir = tempfile::tempdir().unwrap();
         create_quorum(dir.path(), 9092, 3);
         fs::remove_dir_all(dir.path().join(lost)).unwrap();
-        let fault = Layout::prepare(&options(dir.path()), false, &[]).unwrap_err();
+        let fault = QuorumLayout::load_or_create(&options(dir.path()), false, &[]).unwrap_err();
         assert!(
             matches!(fault, DevError::Incomplete { .. }),
             "{lost}: {fault}"
@@ -163,7 +172,7 @@ fn settings_survive_a_port_change_and_apply_to_an_added_voter() {
     let dir = tempfile::tempdir().unwrap();
     let cluster_id = create_quorum(dir.path(), 9092, 2).cluster_id;
     let set = |key: &str, value: &str| {
-        Layout::prepare(&options(dir.path()), false, &[(key.into(), value.into())])
+        QuorumLayout::load_or_create(&options(dir.path()), false, &[(key.into(), value.into())])
     };
     set("quorate.cores", "fused").unwrap();
     set("quorum.topic.name", "first").unwrap();
@@ -180,12 +189,12 @@ fn settings_survive_a_port_change_and_apply_to_an_added_voter() {
         base_port: Some(20_000),
         ..options(dir.path())
     };
-    let layout = Layout::existing(&elsewhere).unwrap();
+    let layout = QuorumLayout::load_existing(&elsewhere).unwrap();
     assert_eq!(layout.cluster_id, cluster_id);
     for voter in layout
         .voters
         .iter()
-        .chain([&layout.create_next_node(0).unwrap()])
+        .chain([&layout.create_additional_node(0).unwrap()])
     {
         assert_eq!(voter.config.topic_name, "second");
         assert_eq!(voter.config.cores, quorate_config::Cores::Fused);
@@ -199,7 +208,7 @@ fn topic_edited_into_the_files_applies_once_all_voters_have_it() {
     let edit = |id| {
         let text = read_properties(dir.path(), id).unwrap() + "quorum.topic.name=orders\n";
         write_properties(dir.path(), id, &text).unwrap();
-        Layout::prepare(&options(dir.path()), false, &[])
+        QuorumLayout::load_or_create(&options(dir.path()), false, &[])
     };
     let error = edit(1).unwrap_err().to_string();
     assert!(error.contains("the same quorum.topic.name"), "{error}");

@@ -45,8 +45,8 @@ Example:
         #[arg(value_name = "GROUP")]
         group: String,
         /// The next record that the group reads: earliest, latest or an offset
-        #[arg(long, value_name = "OFFSET", value_parser = target)]
-        to: Target,
+        #[arg(long, value_name = "OFFSET", value_parser = parse_reset_target)]
+        to: OffsetResetTarget,
         #[command(flatten)]
         quorum: Quorum,
     },
@@ -64,7 +64,7 @@ Example:
 }
 
 impl GroupCommand {
-    pub(in super::super) fn quorum(&self) -> &Quorum {
+    pub(in super::super) fn quorum_args(&self) -> &Quorum {
         match self {
             Self::List { quorum, .. }
             | Self::Describe { quorum, .. }
@@ -76,17 +76,17 @@ impl GroupCommand {
 
 /// The position to which a consumer group's offset is reset.
 #[derive(Clone, Copy, Debug)]
-pub(in super::super) enum Target {
+pub(in super::super) enum OffsetResetTarget {
     Earliest,
     Latest,
     At(Offset),
 }
 
-fn target(text: &str) -> Result<Target, &'static str> {
+fn parse_reset_target(text: &str) -> Result<OffsetResetTarget, &'static str> {
     match (&*text.to_lowercase(), text.parse()) {
-        ("earliest", _) => Ok(Target::Earliest),
-        ("latest", _) => Ok(Target::Latest),
-        (_, Ok(offset @ 0..)) => Ok(Target::At(Offset(offset))),
+        ("earliest", _) => Ok(OffsetResetTarget::Earliest),
+        ("latest", _) => Ok(OffsetResetTarget::Latest),
+        (_, Ok(offset @ 0..)) => Ok(OffsetResetTarget::At(Offset(offset))),
         _ => Err("expected earliest, latest or an offset"),
     }
 }

@@ -86,7 +86,7 @@ Example:
         /// Key prefix to match [default: all keys]
         prefix: Option<OsString>,
         /// Offset from which to print changes [default: the end of the log]
-        #[arg(long, value_name = "OFFSET", value_parser = offset)]
+        #[arg(long, value_name = "OFFSET", value_parser = parse_offset)]
         from: Option<Offset>,
         #[command(flatten)]
         shared: KeyArgs,
@@ -94,7 +94,7 @@ Example:
 }
 
 impl KeyCommand {
-    pub(in crate::cli) fn shared(&self) -> &KeyArgs {
+    pub(in crate::cli) fn common_args(&self) -> &KeyArgs {
         match self {
             Self::Put { shared, .. }
             | Self::Get { shared, .. }
@@ -117,19 +117,19 @@ pub(in crate::cli) struct KeyArgs {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Conditions {
     /// Write only if the key was last changed at this offset
-    #[arg(long, value_name = "OFFSET", value_parser = offset)]
+    #[arg(long, value_name = "OFFSET", value_parser = parse_offset)]
     if_offset: Option<Offset>,
     /// Write only if another key was last changed at this offset. May be given several times
     #[arg(long, value_name = "OFFSET:KEY")]
     #[arg(value_parser = OsStringValueParser::new().try_map(parse_other_key_condition))]
     if_other: Vec<Condition>,
     /// Write only if the log has no record at or after this offset
-    #[arg(long, value_name = "OFFSET", value_parser = offset)]
+    #[arg(long, value_name = "OFFSET", value_parser = parse_offset)]
     if_end: Option<Offset>,
 }
 
 impl Conditions {
-    pub(in crate::cli) fn all(&self) -> impl Iterator<Item = Condition> {
+    pub(in crate::cli) fn to_conditions(&self) -> impl Iterator<Item = Condition> {
         let single = [
             self.if_offset.map(Condition::Offset),
             self.if_end.map(Condition::End),
@@ -138,7 +138,7 @@ impl Conditions {
     }
 }
 
-fn offset(text: &str) -> Result<Offset, &'static str> {
+fn parse_offset(text: &str) -> Result<Offset, &'static str> {
     let number = text.trim().parse().ok().filter(|number| *number >= 0);
     number
         .map(Offset)
@@ -151,6 +151,6 @@ fn parse_other_key_condition(argument: OsString) -> Result<Condition, &'static s
         .iter()
         .position(|byte| *byte == b':')
         .ok_or("write it as OFFSET:KEY")?;
-    let at = offset(&String::from_utf8_lossy(&bytes[..colon]))?;
+    let at = parse_offset(&String::from_utf8_lossy(&bytes[..colon]))?;
     Ok(Condition::Other(bytes.slice(colon + 1..), at))
 }

@@ -8,17 +8,17 @@ use std::path::PathBuf;
 use std::{env, io};
 
 /// The environment variable that provides the default for `--bootstrap-server`.
-const VARIABLE: &str = "QUORATE_BOOTSTRAP_SERVER";
+const BOOTSTRAP_SERVER_ENV_VAR: &str = "QUORATE_BOOTSTRAP_SERVER";
 
 /// A list of bootstrap addresses parsed from one comma-separated argument.
 #[derive(Clone, Debug)]
-pub(in crate::cli) struct Addresses(pub Vec<Endpoint>);
+pub(in crate::cli) struct BootstrapAddresses(pub Vec<Endpoint>);
 
-pub(super) fn addresses(text: &str) -> Result<Addresses, ValueFault> {
-    parse_remotes(text).map(Addresses)
+pub(super) fn parse_addresses(text: &str) -> Result<BootstrapAddresses, ValueFault> {
+    parse_remotes(text).map(BootstrapAddresses)
 }
 
-fn wrong_input(text: String) -> io::Error {
+fn invalid_input_error(text: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidInput, text)
 }
 
@@ -36,8 +36,8 @@ pub(in crate::cli) struct Access {
 pub(in crate::cli) struct Quorum {
     /// Client addresses of one or more nodes, used to find the leader [default:
     /// $QUORATE_BOOTSTRAP_SERVER, else 127.0.0.1:9092 and the other voters of `quorate dev`]
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
-    pub bootstrap_server: Option<Addresses>,
+    #[arg(long, value_name = "HOST:PORT,..", value_parser = parse_addresses)]
+    pub bootstrap_server: Option<BootstrapAddresses>,
     /// Name of the log's topic [default: the name that the server reports, or __cluster_metadata
     /// with a peer address]
     #[arg(
@@ -54,14 +54,15 @@ pub(in crate::cli) struct Quorum {
 impl Quorum {
     /// Returns the bootstrap servers from the flag, the environment or the `quorate dev` defaults,
     /// in that order.
-    pub(in crate::cli) fn servers(&self) -> io::Result<Addresses> {
+    pub(in crate::cli) fn bootstrap_servers(&self) -> io::Result<BootstrapAddresses> {
         if let Some(servers) = &self.bootstrap_server {
             return Ok(servers.clone());
         }
-        match env::var_os(VARIABLE).filter(|value| !value.is_empty()) {
-            Some(value) => addresses(&value.to_string_lossy())
-                .map_err(|fault| wrong_input(format!("${VARIABLE} is wrong: {fault}"))),
-            None => Ok(Addresses(quorate_dev::default_servers())),
+        match env::var_os(BOOTSTRAP_SERVER_ENV_VAR).filter(|value| !value.is_empty()) {
+            Some(value) => parse_addresses(&value.to_string_lossy()).map_err(|fault| {
+                invalid_input_error(format!("${BOOTSTRAP_SERVER_ENV_VAR} is wrong: {fault}"))
+            }),
+            None => Ok(BootstrapAddresses(quorate_dev::default_servers())),
         }
     }
 }
@@ -73,16 +74,16 @@ pub(in crate::cli) struct Bootstrap {
     #[command(flatten)]
     pub quorum: Quorum,
     /// Peer addresses (controller listeners) of one or more nodes, instead of --bootstrap-server
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
+    #[arg(long, value_name = "HOST:PORT,..", value_parser = parse_addresses)]
     #[arg(conflicts_with = "bootstrap_server")]
-    pub bootstrap_controller: Option<Addresses>,
+    pub bootstrap_controller: Option<BootstrapAddresses>,
 }
 
 impl Bootstrap {
-    pub(in crate::cli) fn addresses(&self) -> io::Result<(Addresses, ListenerKind)> {
+    pub(in crate::cli) fn addresses(&self) -> io::Result<(BootstrapAddresses, ListenerKind)> {
         Ok(match &self.bootstrap_controller {
             Some(controllers) => (controllers.clone(), ListenerKind::Controller),
-            None => (self.quorum.servers()?, ListenerKind::Client),
+            None => (self.quorum.bootstrap_servers()?, ListenerKind::Client),
         })
     }
 }

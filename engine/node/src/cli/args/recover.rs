@@ -21,7 +21,7 @@ Examples:
 pub(in crate::cli) struct RecoverArgs {
     /// Data directory of a surviving node. May be given several times
     #[arg(long = "dir", value_name = "DIR", required = true)]
-    #[arg(value_parser = PathBufValueParser::new().map(engine_directory))]
+    #[arg(value_parser = PathBufValueParser::new().map(resolve_node_data_dir))]
     pub dirs: Vec<PathBuf>,
     /// Configuration file of the node that has the most records. Required for static voters
     /// (controller.quorum.voters), whose addresses are not stored in the log
@@ -48,7 +48,7 @@ pub(in crate::cli) struct RecoverArgs {
 }
 
 /// Returns the directory with the node's own files, which `quorate-etcd` may keep below `dir`.
-fn engine_directory(dir: PathBuf) -> PathBuf {
+fn resolve_node_data_dir(dir: PathBuf) -> PathBuf {
     let of_etcd_member = dir.join("member/wal");
     // If the directory cannot be searched, the command reports that when it reads the files.
     let has_flags = of_etcd_member.join("first-flags.json").try_exists();

@@ -1,6 +1,6 @@
 //! The arguments of the commands that manage users, ACL rules and certificates.
 
-use super::{Access, Addresses, Bootstrap, StartArgs, addresses};
+use super::{Access, Bootstrap, BootstrapAddresses, StartArgs, parse_addresses};
 use clap::{Args, Subcommand};
 use quorate_security::{Rule, parse_rules, user_name};
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ Example:
 
 impl UserCommand {
     /// Returns the quorum or file that this command operates on.
-    pub(in super::super) fn place(&self) -> &Place {
+    pub(in super::super) fn quorum_or_file(&self) -> &Place {
         match self {
             Self::Add(args) | Self::Remove(args) => &args.place,
             Self::List(place) => place,
@@ -43,7 +43,7 @@ Example:
 
 impl AclCommand {
     /// Returns the quorum or file that this command operates on.
-    pub(in super::super) fn place(&self) -> &Place {
+    pub(in super::super) fn quorum_or_file(&self) -> &Place {
         match self {
             Self::Add(args) | Self::Remove(args) => &args.place,
             Self::List(place) => place,
@@ -80,8 +80,8 @@ pub(in super::super) struct CopyArgs {
     #[command(flatten)]
     pub node: StartArgs,
     /// Peer address of the node that has the files
-    #[arg(long, value_name = "HOST:PORT", value_parser = addresses)]
-    pub from: Addresses,
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_addresses)]
+    pub from: BootstrapAddresses,
     /// Overwrite files that differ
     #[arg(long)]
     pub replace: bool,
@@ -121,14 +121,14 @@ pub(in super::super) struct UserArgs {
 
 /// The ACL rules parsed from one command-line argument.
 #[derive(Clone, Debug)]
-pub(in super::super) struct RuleText(pub Vec<Rule>);
+pub(in super::super) struct ParsedAclRules(pub Vec<Rule>);
 
-fn rule(text: &str) -> Result<RuleText, String> {
+fn parse_acl_rules(text: &str) -> Result<ParsedAclRules, String> {
     let rules = parse_rules(text).map_err(|error| error.to_string())?;
     if rules.is_empty() {
         Err("it has no rule".to_owned())
     } else {
-        Ok(RuleText(rules))
+        Ok(ParsedAclRules(rules))
     }
 }
 
@@ -148,8 +148,8 @@ Examples:
   quorate acl remove 'allow WRITE topic * User:alice' --file acls.txt")]
 pub(in super::super) struct RuleArgs {
     /// The ACLs, each as one quoted argument
-    #[arg(value_name = "RULE", required = true, value_parser = rule)]
-    pub rules: Vec<RuleText>,
+    #[arg(value_name = "RULE", required = true, value_parser = parse_acl_rules)]
+    pub rules: Vec<ParsedAclRules>,
     #[command(flatten)]
     pub place: Place,
 }

@@ -1,6 +1,6 @@
 //! The flags of `quorate start`.
 
-use super::setting;
+use super::parse_setting;
 use clap::Args;
 use quorate_config::parse_endpoint;
 use quorate_raft::{Endpoint, NodeId};
@@ -75,7 +75,7 @@ pub(in crate::cli) struct StartArgs {
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub topic: Option<String>,
     /// Set a configuration key. May be given several times
-    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
     pub set: Vec<(String, String)>,
     /// File with further configuration keys
     #[arg(long, short, value_name = "FILE", env = "QUORATE_CONFIG")]
@@ -84,7 +84,7 @@ pub(in crate::cli) struct StartArgs {
 
 impl StartArgs {
     /// Returns the `--config` path if it is the only flag given.
-    pub(in crate::cli) fn only_file(&self) -> Option<&PathBuf> {
+    pub(in crate::cli) fn config_path_if_only_flag(&self) -> Option<&PathBuf> {
         let has_others = self.id.is_some()
             || self.dir.is_some()
             || self.voters.is_some()
@@ -98,7 +98,7 @@ impl StartArgs {
 
     /// The environment variables that correspond to command-line flags rather than configuration
     /// keys.
-    pub(in crate::cli) const VARIABLES: &[&str] = &[
+    pub(in crate::cli) const FLAG_ENV_VARS: &[&str] = &[
         "QUORATE_ID",
         "QUORATE_DIR",
         "QUORATE_VOTERS",

@@ -13,8 +13,8 @@ use std::path::PathBuf;
 
 /// Explains why the log of `best` may lack committed records, or returns `None` if it provably has
 /// all of them.
-pub(super) fn loss_warning(given: &[SurvivingDir], best: &SurvivingDir) -> Option<String> {
-    let survivor = &best.remains.survivor;
+pub(super) fn data_loss_warning(given: &[SurvivingDir], best: &SurvivingDir) -> Option<String> {
+    let survivor = &best.surviving_log.summary;
     let voters: Vec<ReplicaKey> = match &survivor.voters {
         Some(set) => set.voters.voters.iter().map(|voter| voter.key).collect(),
         None => survivor
@@ -27,15 +27,15 @@ pub(super) fn loss_warning(given: &[SurvivingDir], best: &SurvivingDir) -> Optio
     let mut counted = BTreeSet::new();
     let mut reasons = Vec::new();
     for one in given {
-        match exclusion_reason(one, given, &voters) {
-            None => drop(counted.insert(one.meta.node_id)),
+        match majority_exclusion_reason(one, given, &voters) {
+            None => drop(counted.insert(one.meta_properties.node_id)),
             Some(reason) => reasons.push(format!(" {} {reason}.", one.dir.display())),
         }
     }
-    let contradicting = given.iter().filter(|one| contradicts(one, best));
+    let contradicting = given.iter().filter(|one| contradicts_chosen_log(one, best));
     let more = contradicting.map(|one| {
         let dir = one.dir.display();
-        let id = best.meta.node_id;
+        let id = best.meta_properties.node_id;
         format!(" {dir} knows of records that node {id} lacks.")
     });
     let more: Vec<String> = more.collect();
@@ -59,12 +59,15 @@ pub(super) fn loss_warning(given: &[SurvivingDir], best: &SurvivingDir) -> Optio
 
 /// Returns whether `one` holds evidence that the log of `best` lacks records or diverged from the
 /// quorum's.
-fn contradicts(one: &SurvivingDir, best: &SurvivingDir) -> bool {
-    if best.remains.lacks_committed_of(&one.remains) {
+fn contradicts_chosen_log(one: &SurvivingDir, best: &SurvivingDir) -> bool {
+    if best
+        .surviving_log
+        .lacks_committed_records(&one.surviving_log)
+    {
         return true;
     }
-    let log = &one.remains.survivor;
-    let best = &best.remains.survivor;
+    let log = &one.surviving_log.summary;
+    let best = &best.surviving_log.summary;
     let named_at = |log: &Survivor| log.voters.as_ref().map(|set| set.offset);
     // Release 0.2.0 recovers without starting a new history, so its single-voter record may occupy
     // an offset at which other logs have data.
@@ -74,31 +77,36 @@ fn contradicts(one: &SurvivingDir, best: &SurvivingDir) -> bool {
 
 /// Returns the reason why `one` does not count towards the majority, if any. It counts only if it
 /// provably has all records that its voter acknowledged.
-fn exclusion_reason(
+fn majority_exclusion_reason(
     one: &SurvivingDir,
     given: &[SurvivingDir],
     voters: &[ReplicaKey],
 ) -> Option<&'static str> {
     const REPLACED: &str = "does not count, because its voter had another directory";
-    let id = one.meta.node_id;
-    let directory = DirectoryId(one.meta.directory_id);
+    let id = one.meta_properties.node_id;
+    let directory = DirectoryId(one.meta_properties.directory_id);
     let Some(voter) = voters.iter().find(|voter| voter.id == id) else {
         return Some("does not count, because it belongs to no known voter");
     };
-    if !one.remains.has_records() {
-        return Some(match one.remains.survivor.log_end.0 {
+    if !one.surviving_log.has_records() {
+        return Some(match one.surviving_log.summary.log_end.0 {
             0 => "does not count, because its log is empty",
             _ => "does not count, because it has only a snapshot, as an emptied voter may",
         });
     }
-    if one.remains.is_live_copy {
+    if one.surviving_log.is_copy_of_running_node {
         return Some("does not count, because its last records are missing");
     }
     let is_identity = |file: &PathBuf| file.ends_with("quorate-log");
-    if one.remains.damaged.iter().any(is_identity) {
+    if one
+        .surviving_log
+        .damaged_state_files
+        .iter()
+        .any(is_identity)
+    {
         return Some("does not count, because nothing proves where its log ends");
     }
-    if one.remains.history.committed > one.remains.survivor.log_end {
+    if one.surviving_log.history.committed_offset > one.surviving_log.summary.log_end {
         return Some("does not count, because its log is an older copy");
     }
     if one.has_new_identity && (voter.directory_id.is_defined() || given.len() > 1) {
@@ -108,8 +116,12 @@ fn exclusion_reason(
         return (voter.directory_id != directory).then_some(REPLACED);
     }
     // The log has no directory IDs for static voters, but the other voters remember them.
-    let others = given.iter().filter(|other| other.meta.node_id != id);
-    let holders = others.clone().flat_map(|other| &other.remains.holders);
+    let others = given
+        .iter()
+        .filter(|other| other.meta_properties.node_id != id);
+    let holders = others
+        .clone()
+        .flat_map(|other| &other.surviving_log.voter_directories);
     let mut known = holders.filter(|holder| holder.id == id).peekable();
     if known.peek().is_none() && others.count() > 0 {
         return Some("does not count, because no other given directory confirms its directory id");

@@ -1,40 +1,44 @@
 //! `quorate security copy`, which downloads the users and ACL files from another node over TLS.
 
 use crate::cli::CliError;
-use crate::cli::args::{Addresses, CopyArgs};
-use crate::cli::connect::security;
+use crate::cli::args::{BootstrapAddresses, CopyArgs};
+use crate::cli::connect::client_security;
 use crate::cli::output::print_lines;
-use quorate_client::access::{ask, fetch_files};
+use quorate_client::access::{ask, fetch_user_and_acl_files};
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
-use quorate_security::{ClientSecurity, SecurityError, install_file, security_of_node};
+use quorate_security::{
+    ClientSecurity, SecurityError, install_security_file, load_node_client_security,
+};
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 
-pub(in crate::cli) fn copy(args: &CopyArgs) -> Result<(), CliError> {
-    let config = match args.node.only_file() {
+pub(in crate::cli) fn copy_user_and_acl_files(args: &CopyArgs) -> Result<(), CliError> {
+    let config = match args.node.config_path_if_only_flag() {
         Some(file) => ServerConfig::from_file(file)?,
-        None => crate::cli::start::configuration(&args.node).map_err(SecurityError::new)?,
+        None => crate::cli::start::build_config(&args.node).map_err(SecurityError::new)?,
     };
     let settings = &config.security;
     let own = match args.access.command_config {
-        Some(_) => security(),
-        None => security_of_node(settings).map_err(|error| error.at(config.path.display()))?,
+        Some(_) => client_security(),
+        None => {
+            load_node_client_security(settings).map_err(|error| error.at(config.path.display()))?
+        }
     };
-    let own = own.only_encrypted().ok_or_else(|| {
+    let own = own.without_plaintext_fallback().ok_or_else(|| {
         SecurityError::new(
             "the files are copied only over TLS, and these settings do not encrypt. Name an \
              encrypted listener with --from, and its settings with --command-config",
         )
     })?;
-    let Addresses(from) = &args.from;
+    let BootstrapAddresses(from) = &args.from;
     let [from] = &from[..] else {
         return Err(SecurityError::new("--from takes the address of one node").into());
     };
     let node = from.to_string();
     let address = (from.host.to_string(), from.port);
-    let texts = fetch_files(&address, &own).map_err(|error| error.at(&node))?;
-    check_cluster(&config, &address, &own).map_err(|error| error.at(&node))?;
+    let texts = fetch_user_and_acl_files(&address, &own).map_err(|error| error.at(&node))?;
+    ensure_same_cluster(&config, &address, &own).map_err(|error| error.at(&node))?;
     if !config.log_dir.is_dir() {
         let text = "the data directory does not exist. Start or format the node first";
         return Err(SecurityError::new(text).at(config.log_dir.display()).into());
@@ -47,7 +51,9 @@ pub(in crate::cli) fn copy(args: &CopyArgs) -> Result<(), CliError> {
         let shown = path.display();
         print_lines(&[match text {
             None => format!("{node} has no file for {shown}"),
-            Some(text) if install_file(path, &text, args.replace)? => format!("wrote {shown}"),
+            Some(text) if install_security_file(path, &text, args.replace)? => {
+                format!("wrote {shown}")
+            }
             Some(_) => format!("{shown} is the same as on {node}"),
         }])?;
     }
@@ -62,14 +68,15 @@ pub(in crate::cli) fn copy(args: &CopyArgs) -> Result<(), CliError> {
 
 /// Checks that the node at `address` belongs to this node's cluster. If the local directory has no
 /// cluster ID yet, the ID of the configured voters or bootstrap servers is used.
-fn check_cluster(
+fn ensure_same_cluster(
     config: &ServerConfig,
     address: &(String, u16),
     security: &ClientSecurity,
 ) -> Result<(), SecurityError> {
     let is_id = |id: &String| !id.is_empty() && id != FROM_QUORUM;
-    let id_at =
-        |address: &(String, u16)| Some(cluster_at(address, security)?.cluster_id).filter(is_id);
+    let id_at = |address: &(String, u16)| {
+        Some(describe_cluster(address, security)?.cluster_id).filter(is_id)
+    };
     let voters = config.voters.voters().iter().map(|voter| &voter.endpoint);
     let peers = voters.chain(&config.bootstrap_servers);
     let peers: Vec<_> = (peers.map(|peer| (peer.host.to_string(), peer.port))).collect();
@@ -97,7 +104,7 @@ fn check_cluster(
     )))
 }
 
-fn cluster_at(
+fn describe_cluster(
     address: &(String, u16),
     security: &ClientSecurity,
 ) -> Option<DescribeClusterResponse> {

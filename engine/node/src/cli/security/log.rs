@@ -1,13 +1,15 @@
 //! Changes users and ACL rules that are stored in the log, and migrates them there from files.
 
-use super::nodes::{ask_any, nodes};
+use super::nodes::{discover_nodes, list_from_any_node};
 use crate::cli::CliError;
 use crate::cli::advice::join_errors;
-use crate::cli::args::{Addresses, Bootstrap};
-use crate::cli::connect::{connect, options, run as run_on_quorum, security};
+use crate::cli::args::{Bootstrap, BootstrapAddresses};
+use crate::cli::connect::{
+    client_options, client_security, connect, run_client_command as run_on_quorum,
+};
 use crate::cli::output::print_lines;
 use quorate_client::access::{ask, list_users};
-use quorate_client::{Client, status_request};
+use quorate_client::{Client, access_storage_request};
 use quorate_raft::NodeId;
 use quorate_security::SecurityError;
 use quorate_wire::ApiResponse;
@@ -16,43 +18,45 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The timeout for importing users and ACL rules into the log. Large files need many commits.
-const IMPORT_DEADLINE: Duration = Duration::from_secs(120);
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Runs `call` with a client connected to the leader. The timeout is the longer of `deadline` and
 /// the default.
-fn at_leader<T>(
+fn with_leader_client<T>(
     bootstrap: &Bootstrap,
     deadline: Duration,
     call: impl AsyncFnOnce(&mut Client) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    let (Addresses(ref addresses), kind) = bootstrap.addresses()?;
+    let (BootstrapAddresses(ref addresses), kind) = bootstrap.addresses()?;
     run_on_quorum(async |search| {
-        let mut options = options(&bootstrap.quorum.topic);
+        let mut options = client_options(&bootstrap.quorum.topic);
         options.deadline = options.deadline.max(deadline);
         call(&mut connect(addresses, kind, options, search).await?).await
     })
 }
 
 /// Asks the leader whether users and ACL rules are stored in the log or in files.
-pub(super) fn status(bootstrap: &Bootstrap) -> Result<AccessStatus, CliError> {
-    at_leader(bootstrap, Duration::ZERO, async |client| {
-        Ok(client.access_status(status_request()).await?)
+pub(super) fn fetch_access_status(bootstrap: &Bootstrap) -> Result<AccessStatus, CliError> {
+    with_leader_client(bootstrap, Duration::ZERO, async |client| {
+        Ok(client
+            .access_storage_status(access_storage_request())
+            .await?)
     })
 }
 
 /// Runs `commit` against the leader and prints a confirmation.
-pub(super) fn change(
+pub(super) fn commit_change(
     bootstrap: &Bootstrap,
     commit: impl AsyncFnOnce(&mut Client) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
-    at_leader(bootstrap, Duration::ZERO, commit)?;
+    with_leader_client(bootstrap, Duration::ZERO, commit)?;
     print_lines(&["committed the change".to_owned()])
 }
 
-fn status_at(address: &(String, u16)) -> Result<AccessStatus, SecurityError> {
-    let mut request = status_request();
+fn fetch_node_access_status(address: &(String, u16)) -> Result<AccessStatus, SecurityError> {
+    let mut request = access_storage_request();
     request.wants_obstacle = true;
-    let status = match ask(address, &request.into(), &security())? {
+    let status = match ask(address, &request.into(), &client_security())? {
         ApiResponse::DescribeUserScramCredentials(mut response) => response.status.pop(),
         _ => None,
     };
@@ -63,12 +67,15 @@ fn status_at(address: &(String, u16)) -> Result<AccessStatus, SecurityError> {
 
 /// Returns the checksum of the voters' users and ACL files. Fails unless all voters respond, agree,
 /// and are ready to migrate.
-fn common_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
-    let nodes = nodes(bootstrap, true)?;
+fn agreed_access_files_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
+    let nodes = discover_nodes(bootstrap, true)?;
     let mut faults: Vec<String> = nodes.incomplete_reason.iter().cloned().collect();
     let mut checksums: BTreeMap<i64, Vec<NodeId>> = BTreeMap::new();
     for &id in &nodes.voters {
-        match nodes.locate(id).and_then(status_at) {
+        match nodes
+            .verified_address(id)
+            .and_then(fetch_node_access_status)
+        {
             Err(error) => faults.push(format!("node {id}: {error}")),
             Ok(status) => {
                 faults.extend(status.obstacle.map(|why| format!("node {id}: {why}")));
@@ -96,10 +103,13 @@ fn common_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
 
 /// Fails if a running voter's files have entries that are ignored because the quorum has already
 /// migrated to the log.
-fn check_files_agree(bootstrap: &Bootstrap) -> Result<(), CliError> {
-    let nodes = nodes(bootstrap, true)?;
+fn check_no_ignored_file_entries(bootstrap: &Bootstrap) -> Result<(), CliError> {
+    let nodes = discover_nodes(bootstrap, true)?;
     for &id in &nodes.voters {
-        let status = nodes.locate(id).and_then(status_at).ok();
+        let status = nodes
+            .verified_address(id)
+            .and_then(fetch_node_access_status)
+            .ok();
         if let Some(why) = status.filter(|it| it.is_in_log).and_then(|it| it.obstacle) {
             let text = format!(
                 "the quorum has switched before, so nothing was imported. Node {id}: {why}"
@@ -111,23 +121,23 @@ fn check_files_agree(bootstrap: &Bootstrap) -> Result<(), CliError> {
 }
 
 /// Runs `quorate security switch`, which migrates users and ACL rules from files into the log.
-pub(in crate::cli) fn switch(bootstrap: &Bootstrap) -> Result<(), CliError> {
-    let before = status(bootstrap)?;
+pub(in crate::cli) fn migrate_files_to_log(bootstrap: &Bootstrap) -> Result<(), CliError> {
+    let before = fetch_access_status(bootstrap)?;
     let is_done = before.is_in_log && !before.is_withheld;
     // Send the request even if the switch has happened, so that a repeated command also waits for
     // the commit.
     let checksum = if is_done {
-        check_files_agree(bootstrap)?;
+        check_no_ignored_file_entries(bootstrap)?;
         0
     } else {
-        common_checksum(bootstrap)?
+        agreed_access_files_checksum(bootstrap)?
     };
-    at_leader(bootstrap, IMPORT_DEADLINE, async |client| {
-        Ok(client.switch_access(checksum).await?)
+    with_leader_client(bootstrap, IMPORT_TIMEOUT, async |client| {
+        Ok(client.import_access_files(checksum).await?)
     })?;
     if before.is_withheld {
         print_lines(&["check these users. The files may have some that were removed:".to_owned()])?;
-        print_lines(&ask_any(bootstrap, &list_users())?.lines)?;
+        print_lines(&list_from_any_node(bootstrap, &list_users())?.lines)?;
     }
     print_lines(&[if is_done {
         "the log has the users and rules already (nothing changed)".to_owned()

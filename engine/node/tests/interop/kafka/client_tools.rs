@@ -1,7 +1,7 @@
 //! Runs Kafka's tools for records, groups and topics against a quorum whose leader is killed.
 
 use crate::common::{
-    CommandResult, FailureDetection, TOPIC, TestResult, WAIT_LIMIT, committed_offset, read_all,
+    CommandResult, FailureDetection, TOPIC, TestResult, WAIT_TIMEOUT, committed_offset, read_all,
     run, scratch_dir, voters,
 };
 use crate::interop::group::{wait_for_commit, wait_for_members};
@@ -24,7 +24,7 @@ struct Tools {
 impl Tools {
     fn start(detection: FailureDetection) -> TestResult<Self> {
         let kafka = Toolchain::Kafka.prepare();
-        let voters = voters(3).detection(detection).start()?;
+        let voters = voters(3).failure_detection(detection).start()?;
         Ok(Self { kafka, voters })
     }
 
@@ -47,7 +47,7 @@ impl Tools {
     }
 
     fn run(&self, class: &str, arguments: &str) -> CommandResult {
-        run(self.command(class, arguments), "", WAIT_LIMIT)
+        run(self.command(class, arguments), "", WAIT_TIMEOUT)
     }
 
     /// Asserts that a tool succeeds and prints `expected`. Consecutive whitespace counts as one
@@ -121,7 +121,7 @@ fn a_groups_offset_outlives_the_leader_and_can_be_reset_and_deleted() -> TestRes
     // The console producer retries only three times, which may not outlast an election.
     let mut tools = Tools::start(FailureDetection::Fixed)?;
     let producer = tools.command("ConsoleProducer", "--topic TOPIC");
-    run(producer, "one\ntwo\n", WAIT_LIMIT).expect_success();
+    run(producer, "one\ntwo\n", WAIT_TIMEOUT).expect_success();
     let read = "--topic TOPIC --from-beginning --group shop --max-messages 2";
     tools.prints(CONSOLE, read, "one two");
     tools.kill_leader()?;
@@ -202,7 +202,7 @@ fn tools_measure_describe_and_explain_refusals_after_a_leader_kill() -> TestResu
     ] {
         let mut command = tools.command(class, arguments);
         command.current_dir(dir.path());
-        let refused = run(command, "", WAIT_LIMIT);
+        let refused = run(command, "", WAIT_TIMEOUT);
         let said = refused.stdout + &refused.stderr;
         assert!(said.contains(reason), "{class}: {said}");
     }

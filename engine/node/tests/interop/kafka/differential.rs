@@ -4,7 +4,7 @@
 //! no timer expires during the test, so only requests change a server's state. Each script of
 //! requests begins in a new epoch.
 
-use crate::common::{TestResult, WAIT_LIMIT, fixed_voter, wait_for};
+use crate::common::{TestResult, WAIT_TIMEOUT, fixed_voter, wait_for};
 use crate::interop::kafka::quorum::{RAFT_CLUSTER_ID, RAFT_TOPIC, RAFT_TOPIC_ID};
 use crate::interop::toolchain::{Toolchain, with};
 use quorate_client::outbound::Outbound;
@@ -34,7 +34,7 @@ impl Peer {
     fn connect(address: &str) -> Self {
         let stream = wait_for("a node listens", || TcpStream::connect(address).ok());
         stream
-            .set_read_timeout(Some(WAIT_LIMIT))
+            .set_read_timeout(Some(WAIT_TIMEOUT))
             .expect("a socket option");
         stream.set_nodelay(true).expect("a socket option");
         let mut peer = Self {

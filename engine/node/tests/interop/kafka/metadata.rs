@@ -1,8 +1,8 @@
 //! Tests a Quorate observer that replicates the metadata log of a Kafka cluster and displays it.
 
 use crate::common::{
-    CommandResult, FailureDetection, TestResult, WAIT_LIMIT, cluster, fixed_voter, quorate, run, s,
-    wait_for, wait_within,
+    CommandResult, FailureDetection, TestResult, WAIT_TIMEOUT, cluster, fixed_voter, quorate, run,
+    s, wait_for, wait_within,
 };
 use crate::interop::toolchain::{Ready, Toolchain, with};
 use quorate_testbed::{Cluster, Voters};
@@ -63,7 +63,7 @@ impl Kafka {
         if can_change {
             format.arg("--standalone");
         }
-        run(format, "", WAIT_LIMIT).expect_success();
+        run(format, "", WAIT_TIMEOUT).expect_success();
         let mut command = with(ready.command("kafka.Kafka"), &[&config]);
         command.stdin(Stdio::null()).stdout(Stdio::null());
         cluster.spawn(1, &mut command).expect("a Kafka node");
@@ -77,14 +77,14 @@ impl Kafka {
 
     /// Runs one of Kafka's tools.
     pub fn tool(&self, class: &str, arguments: &[&str]) -> CommandResult {
-        run(with(self.ready.command(class), arguments), "", WAIT_LIMIT)
+        run(with(self.ready.command(class), arguments), "", WAIT_TIMEOUT)
     }
 }
 
 /// Configures node 2 as an observer of voter 1, on whose ports the caller then starts Kafka.
 pub fn kafka_with_observer() -> TestResult<Voters> {
     let nodes = fixed_voter().observers(1).cluster_id(CLUSTER_ID);
-    Ok(nodes.detection(FailureDetection::Fixed).format()?)
+    Ok(nodes.failure_detection(FailureDetection::Fixed).format()?)
 }
 
 fn address(port: u16) -> String {
@@ -130,7 +130,7 @@ fn an_observer_of_kafkas_controller_shows_the_clusters_metadata() -> TestResult 
     ];
     let shows_all = |text: &str| expected.iter().all(|record| text.contains(record));
     let told = wait_for("the observer shows the new topic", || {
-        let finished = quorate(&tail, "", WAIT_LIMIT);
+        let finished = quorate(&tail, "", WAIT_TIMEOUT);
         (finished.status.success() && shows_all(&finished.stdout)).then_some(finished.stdout)
     });
     println!("{} records of metadata", told.lines().count());
@@ -156,7 +156,7 @@ fn an_observer_of_kafkas_controller_shows_the_clusters_metadata() -> TestResult 
     let to = nodes.data_dir(1);
     let to = to.to_string_lossy();
     let checkpoint = ["checkpoint", "--bootstrap-server", &client, "--to", &to];
-    let checkpoint = quorate(&checkpoint, "", WAIT_LIMIT).expect_success();
+    let checkpoint = quorate(&checkpoint, "", WAIT_TIMEOUT).expect_success();
     let decoder = ["--cluster-metadata-decoder", "--files", checkpoint.trim()];
     let decoded = kafka.tool("org.apache.kafka.tools.DumpLogSegments", &decoder);
     let decoded = decoded.expect_success();
@@ -167,7 +167,7 @@ fn an_observer_of_kafkas_controller_shows_the_clusters_metadata() -> TestResult 
     nodes.stop(OBSERVER)?;
     let dir = nodes.log_dir(OBSERVER);
     let dump = ["log", "dump", "--cluster-metadata", &dir.to_string_lossy()];
-    let dumped = quorate(&dump, "", WAIT_LIMIT).expect_success();
+    let dumped = quorate(&dump, "", WAIT_TIMEOUT).expect_success();
     assert!(shows_all(&dumped), "{dumped}");
     Ok(())
 }
@@ -221,7 +221,7 @@ fn observer_catches_up_from_the_snapshot_of_a_kafka_cluster_with_a_trimmed_log()
             "--cluster-metadata",
             &*path.to_string_lossy(),
         ];
-        quorate(&arguments, "", WAIT_LIMIT).stdout
+        quorate(&arguments, "", WAIT_TIMEOUT).stdout
     };
     let loaded = wait_for("the observer to load a snapshot", || {
         snapshots().last().cloned()
@@ -232,14 +232,14 @@ fn observer_catches_up_from_the_snapshot_of_a_kafka_cluster_with_a_trimmed_log()
         assert!(text.contains(&topic), "{text}");
     }
     let inspect = ["snapshot", "inspect", &*loaded.to_string_lossy()];
-    quorate(&inspect, "", WAIT_LIMIT).expect_success();
+    quorate(&inspect, "", WAIT_TIMEOUT).expect_success();
 
     // The observer must keep replicating, from the log or from newer snapshots.
     create("late");
     let client = nodes.address(OBSERVER);
     let tail = ["tail", "--cluster-metadata", "--bootstrap-server", &*client];
     wait_for("the new topic", || {
-        let shown = quorate(&tail, "", WAIT_LIMIT).stdout;
+        let shown = quorate(&tail, "", WAIT_TIMEOUT).stdout;
         let in_snapshot = snapshots()
             .last()
             .is_some_and(|path| dump(path).contains("\"late\""));
@@ -247,7 +247,7 @@ fn observer_catches_up_from_the_snapshot_of_a_kafka_cluster_with_a_trimmed_log()
     });
     nodes.restart(OBSERVER)?;
     wait_for("the observer to follow again", || {
-        let shown = quorate(&["tail", "--bootstrap-server", &client], "", WAIT_LIMIT);
+        let shown = quorate(&["tail", "--bootstrap-server", &client], "", WAIT_TIMEOUT);
         shown.status.success().then_some(())
     });
     Ok(())

@@ -2,7 +2,7 @@
 //! the implementations under load, and all logs must be identical at the end.
 
 use crate::common::{
-    Load, LoadReport, QUORATE, TestResult, WAIT_LIMIT, read_topic, run, scratch_dir,
+    Load, LoadReport, QUORATE, TestResult, WAIT_TIMEOUT, read_topic, run, scratch_dir,
 };
 use crate::interop::kafka::quorum::{End, Kind, Quorum, RAFT_TOPIC};
 use crate::interop::kafka::versions::hex;
@@ -95,7 +95,7 @@ fn quorum_of_two_kafka_voters_and_one_quorate_voter_works_over_tls() -> TestResu
     certs
         .args(["certs", "--node", "node,127.0.0.1", "--dir"])
         .arg(dir.path());
-    run(certs, "", WAIT_LIMIT).expect_success();
+    run(certs, "", WAIT_TIMEOUT).expect_success();
     let kinds = [Kind::Kafka, Kind::Kafka, Kind::Quorate];
     move_leadership_of(Quorum::start_encrypted(&kinds, dir.path())?)
 }

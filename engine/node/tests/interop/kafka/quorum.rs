@@ -111,7 +111,7 @@ impl Quorum {
         let kafka = Arc::new(Toolchain::Kafka.prepare());
         let all = [kinds, observers].concat();
         let mut nodes = fixed_voters(kinds.len() as u16)
-            .detection(FailureDetection::Fixed)
+            .failure_detection(FailureDetection::Fixed)
             .observers(observers.len() as u16)
             .cluster_id(RAFT_CLUSTER_ID)
             .setting(security)

@@ -1,8 +1,8 @@
 //! Checks that Kafka's raft log and Quorate can open each other's log directories.
 
 use crate::common::{
-    RawClient, TestResult, WAIT_LIMIT, batch, committed_bytes, copy_files, fixed_voter, is_sealed,
-    numbered_batch, quorate, read_all, run, wait_for,
+    RawClient, TestResult, WAIT_TIMEOUT, batch, committed_bytes, copy_files, fixed_voter,
+    is_sealed, numbered_batch, quorate, read_all, run, wait_for,
 };
 use crate::interop::toolchain::{Ready, Toolchain};
 use quorate_testbed::Voters;
@@ -34,7 +34,7 @@ impl KafkaLog<'_> {
     fn run(&self, mode: &str, more: &[&str]) -> (Extent, bool) {
         let mut command = self.kafka.command("RaftLog.java");
         command.arg(mode).arg(&self.dir).args(more);
-        let finished = run(command, "", WAIT_LIMIT);
+        let finished = run(command, "", WAIT_TIMEOUT);
         let has_warned = finished.stderr.contains(" WARN ");
         let stdout = finished.expect_success();
         let numbers: Vec<i64> = stdout
@@ -199,6 +199,6 @@ fn kafka_opens_a_log_whose_node_was_killed_during_a_segment_roll() -> TestResult
     );
     assert!(committed_bytes(&crashed.dir, end) == acknowledged);
     let dir = crashed.dir.to_string_lossy().into_owned();
-    quorate(&["log", "verify", &dir], "", WAIT_LIMIT).expect_success();
+    quorate(&["log", "verify", &dir], "", WAIT_TIMEOUT).expect_success();
     Ok(())
 }

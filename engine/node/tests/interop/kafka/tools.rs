@@ -1,7 +1,7 @@
 //! Runs Kafka's command-line tools against Quorate's nodes and files.
 
 use crate::common::{
-    AuthMethod, CommandResult, PASSWORD, QUORATE, Secured, TOPIC, TestResult, USER, WAIT_LIMIT,
+    AuthMethod, CommandResult, PASSWORD, QUORATE, Secured, TOPIC, TestResult, USER, WAIT_TIMEOUT,
     assert_refused, commit_offset, fixed_voter, run, stop_and_compare, voter, voters,
 };
 use crate::interop::toolchain::{Ready, Toolchain, with};
@@ -10,7 +10,7 @@ use std::process::Command;
 
 fn run_tool(kafka: &Ready, class: &str, arguments: &[&str]) -> CommandResult {
     let command = kafka.command(&format!("org.apache.kafka.tools.{class}"));
-    run(with(command, arguments), "", WAIT_LIMIT)
+    run(with(command, arguments), "", WAIT_TIMEOUT)
 }
 
 fn tool(kafka: &Ready, class: &str, arguments: &[&str]) -> String {
@@ -152,7 +152,7 @@ fn quorate_starts_on_a_directory_formatted_by_kafka_storage() -> TestResult {
     fs::write(&kafkas, text)?;
     let format = kafka.command("kafka.tools.StorageTool");
     let format = with(format, &["format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c"]);
-    run(with(format, &[&kafkas]), "", WAIT_LIMIT).expect_success();
+    run(with(format, &[&kafkas]), "", WAIT_TIMEOUT).expect_success();
     voter.start_all()?;
     Ok(voter.stop(1)?)
 }
@@ -172,7 +172,7 @@ fn kafka_tool_shows_and_changes_retention() -> TestResult {
     ];
     let configs = |more: &[&str]| {
         let command = kafka.command("org.apache.kafka.tools.ConfigCommand");
-        run(with(command, &[&log, more].concat()), "", WAIT_LIMIT).expect_success()
+        run(with(command, &[&log, more].concat()), "", WAIT_TIMEOUT).expect_success()
     };
     let before = configs(&["--describe", "--all"]);
     assert!(before.contains("cleanup.policy=keep"), "{before}");
@@ -200,7 +200,7 @@ fn kafkas_tool_reads_sealed_segments_their_indexes_and_checkpoints() -> TestResu
     let to = voter.data_dir(1).with_extension("checkpoint");
     fs::create_dir(&to)?;
     let checkpoint = voter.client(&["checkpoint", "--to", &to.to_string_lossy()]);
-    let checkpoint = run(checkpoint, "", WAIT_LIMIT).expect_success();
+    let checkpoint = run(checkpoint, "", WAIT_TIMEOUT).expect_success();
     voter.stop(1)?;
 
     let dir = voter.log_dir(1);
@@ -269,12 +269,12 @@ fn kafkas_tools_change_the_users_and_rules_in_the_log_through_a_follower() -> Te
         let servers = secured.bootstrap(AuthMethod::Login("SCRAM-SHA-256"));
         command.args(["append", "--bootstrap-server", &servers, "--command-config"]);
         command.arg(secured.file("bob"));
-        run(command, "line\n", WAIT_LIMIT)
+        run(command, "line\n", WAIT_TIMEOUT)
     };
     append().expect_success();
     tool("AclCommand", &format!("--remove --force {rights}"));
     assert!(!append().status.success());
-    let rules = run(secured.voters.client(&["acl", "list"]), "", WAIT_LIMIT).expect_success();
+    let rules = run(secured.voters.client(&["acl", "list"]), "", WAIT_TIMEOUT).expect_success();
     assert!(rules.contains("alice") && !rules.contains("bob"), "{rules}");
     tool(
         "ConfigCommand",

@@ -4,7 +4,7 @@
 //! `REWRITE=1` saves the frames in `net/wire/testdata/versions.txt`, so that the codec tests can
 //! use them without Kafka.
 
-use crate::common::{TestResult, WAIT_LIMIT, batch, wait_for};
+use crate::common::{TestResult, WAIT_TIMEOUT, batch, wait_for};
 use crate::interop::kafka::metadata::Kafka;
 use crate::interop::kafka::questions::about_groups_and_topics;
 use bytes::Bytes;
@@ -100,7 +100,7 @@ fn ask(address: &str, version: i16, request: &ApiRequest) -> Exchange {
     written.unwrap_or_else(|error| panic!("{what}: {error}"));
     let mut stream = TcpStream::connect(address).expect("a connection");
     stream
-        .set_read_timeout(Some(WAIT_LIMIT))
+        .set_read_timeout(Some(WAIT_TIMEOUT))
         .expect("a time limit");
     stream.write_all(out.as_bytes()).expect("a connection");
     let mut frames = FrameReader::new(FRAME_BYTES_MAX);

@@ -2,7 +2,7 @@
 //! voter, and Kafka's tools upgrade and reassign a Quorate quorum.
 
 use crate::common::{
-    CommandResult, FailureDetection, TOPIC, TestResult, WAIT_LIMIT, fixed_voters, run, wait_for,
+    CommandResult, FailureDetection, TOPIC, TestResult, WAIT_TIMEOUT, fixed_voters, run, wait_for,
 };
 use crate::interop::kafka::metadata::{Kafka, kafka_with_observer};
 use crate::interop::kafka::quorum::{Kind, Quorum};
@@ -21,7 +21,7 @@ const REASSIGN: &str = "org.apache.kafka.tools.reassign.ReassignPartitionsComman
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
 
 fn tool(kafka: &Ready, class: &str, arguments: &[&str]) -> CommandResult {
-    run(with(kafka.command(class), arguments), "", WAIT_LIMIT)
+    run(with(kafka.command(class), arguments), "", WAIT_TIMEOUT)
 }
 
 /// Returns the row for node `id` in the output of `describe --replication`.
@@ -121,7 +121,7 @@ fn add_kafkas(quorum: &Quorum, leader: i32, id: i32) {
         ..Default::default()
     };
     let (host, port) = address(leader);
-    let client = BlockingClient::connect(&host, port, "test", WAIT_LIMIT, &Default::default());
+    let client = BlockingClient::connect(&host, port, "test", WAIT_TIMEOUT, &Default::default());
     let answer = client.expect("a leader").ask(&request.into());
     let ApiResponse::AddRaftVoter(answer) = answer.expect("an answer") else {
         panic!("another answer");
@@ -137,7 +137,7 @@ fn added_kafka_voters_elect_a_leader_with_a_voter_that_missed_their_addition() -
     let mut quorum = Quorum::start_observed(&OURS, &[Kind::Kafka, Kind::Kafka])?;
     let bootstrap = quorum.bootstrap();
     let command = |arguments: &[&str]| quorum.client(arguments);
-    run(command(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
+    run(command(&["quorum", "upgrade"]), "", WAIT_TIMEOUT).expect_success();
     let leader = quorum.leader_after(0).leader;
     let mut others: Vec<i32> = (1..=3).filter(|id| *id != leader).collect();
     let late = others.pop().expect("a third voter");
@@ -161,7 +161,7 @@ fn added_kafka_voters_elect_a_leader_with_a_voter_that_missed_their_addition() -
 fn quorate_leader_is_removed_from_a_quorum_with_a_kafka_voter() -> TestResult {
     let quorum = Quorum::start_observed(&[Kind::Quorate; 3], &[Kind::Kafka])?;
     let command = |arguments: &[&str]| quorum.client(arguments);
-    run(command(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
+    run(command(&["quorum", "upgrade"]), "", WAIT_TIMEOUT).expect_success();
     let before = quorum.leader_after(0);
     add_kafkas(&quorum, before.leader, 4);
     let staying: Vec<String> = (1..=4)
@@ -175,7 +175,7 @@ fn quorate_leader_is_removed_from_a_quorum_with_a_kafka_voter() -> TestResult {
         "--voters",
         &staying.join(","),
     ];
-    let printed = run(command(&reassign), "", WAIT_LIMIT).expect_success();
+    let printed = run(command(&reassign), "", WAIT_TIMEOUT).expect_success();
     let last = format!("voters {}   no reassignment\n", staying.join(","));
     assert!(printed.ends_with(&last), "{printed}");
     assert_ne!(quorum.leader_after(before.epoch).leader, before.leader);
@@ -196,7 +196,7 @@ fn ids(voters: &Voters) -> TestResult<Vec<i32>> {
 fn kafkas_tools_upgrade_and_reassign_our_quorum() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let voters = fixed_voters(3)
-        .detection(FailureDetection::Fixed)
+        .failure_detection(FailureDetection::Fixed)
         .observers(2)
         .start()?;
     let client = voters.address(2);

@@ -12,7 +12,7 @@ const SERVE: &str = "quorate server --config /etc/quorate/server.properties\n";
 /// Writes the `server.properties` of a machine.
 pub(super) fn configure(machine: &Machine, config: &str) {
     let mut text = format!("{config}\nadmin.listener=127.0.0.1:9644\n");
-    if needs_any_file_system(&machine.dir) {
+    if needs_file_system_override(&machine.dir) {
         text += "log.dirs.any.file.system=true\n";
     }
     machine.write("etc/server.properties", &text);

@@ -1,7 +1,7 @@
 //! The bootstrap state machine of a data directory.
 //!
 //! The phase is loaded from the marker files at startup, and determines what is written to them.
-//! It changes only through [`Phase::after`]:
+//! It changes only through [`Phase::transition`]:
 //!
 //! | Phase      | Markers            | `EmptyStart` | `QuorumSeen` | `Accepted` | `Admitted` |
 //! |------------|--------------------|--------------|--------------|------------|------------|
@@ -18,7 +18,7 @@
 //!
 //! The contents of the log are not part of the phase, because a truncation can undo them.
 
-use crate::identity::bootstrap::Founding;
+use crate::identity::bootstrap::BootstrapPolicy;
 use crate::identity::history::StoredHistory;
 
 /// A data directory's progress in creating or joining a quorum.
@@ -67,12 +67,18 @@ impl Phase {
     /// Returns the phase that the marker files describe. Every combination of them is valid.
     ///
     /// Marker files in the data directory record its progress in creating or joining a quorum.
-    pub(super) fn load(rule: Founding, stored: &StoredHistory) -> Self {
-        match (rule, stored.is_newcomer, stored.knows_of_quorum) {
-            (Founding::Ordered, has_unadmitted_marker, has_joined_marker) => Self::Preformatted {
-                has_unadmitted_marker,
-                has_joined_marker,
-            },
+    pub(super) fn load(rule: BootstrapPolicy, stored: &StoredHistory) -> Self {
+        match (
+            rule,
+            stored.awaits_quorum_admission,
+            stored.has_seen_existing_quorum,
+        ) {
+            (BootstrapPolicy::Ordered, has_unadmitted_marker, has_joined_marker) => {
+                Self::Preformatted {
+                    has_unadmitted_marker,
+                    has_joined_marker,
+                }
+            }
             (_, true, false) => Self::Forming,
             (_, true, true) => Self::Joining,
             (_, false, true) => Self::Joined,
@@ -85,7 +91,7 @@ impl Phase {
     /// # Panics
     /// Panics if a startup event occurs in a phase that only exists after startup, or if a
     /// preformatted directory takes part in a bootstrap. Both are bugs in the caller.
-    pub(super) fn after(self, event: Event) -> Self {
+    pub(super) fn transition(self, event: Event) -> Self {
         use Event::{Accepted, Admitted, EmptyStart, QuorumSeen};
         use Phase::{Formed, Forming, Joined, Joining, Listed, Member, Preformatted};
         match (self, event) {
@@ -115,37 +121,37 @@ impl Phase {
 
     /// Returns whether the data directory needs the marker file which says that no quorum has
     /// accepted it as a member yet.
-    pub(super) fn has_unadmitted_marker(self) -> bool {
+    pub(super) fn needs_not_admitted_marker_file(self) -> bool {
         match self {
             Self::Preformatted {
                 has_unadmitted_marker,
                 ..
             } => has_unadmitted_marker,
-            _ => self.is_unadmitted(),
+            _ => self.awaits_quorum_admission(),
         }
     }
 
     /// Returns whether the data directory needs the marker file which says that the node has seen
     /// an existing quorum.
-    pub(super) fn has_joined_marker(self) -> bool {
+    pub(super) fn needs_joined_marker_file(self) -> bool {
         match self {
             Self::Preformatted {
                 has_joined_marker, ..
             } => has_joined_marker,
-            _ => self.knows_of_quorum(),
+            _ => self.has_seen_existing_quorum(),
         }
     }
 
     /// Returns whether the directory may still help to create a quorum.
-    pub(super) fn is_forming(self) -> bool {
+    pub(super) fn may_bootstrap_quorum(self) -> bool {
         matches!(self, Self::Forming | Self::Listed)
     }
 
-    pub(super) fn is_unadmitted(self) -> bool {
+    pub(super) fn awaits_quorum_admission(self) -> bool {
         matches!(self, Self::Forming | Self::Listed | Self::Joining)
     }
 
-    pub(super) fn knows_of_quorum(self) -> bool {
+    pub(super) fn has_seen_existing_quorum(self) -> bool {
         matches!(self, Self::Joining | Self::Joined)
     }
 }

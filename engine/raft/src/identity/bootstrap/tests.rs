@@ -23,8 +23,8 @@ struct Flags {
 
 impl Flags {
     /// Returns the phase that represents this combination of flags.
-    fn phase(self, rule: Founding) -> Phase {
-        if rule == Founding::Ordered {
+    fn phase(self, rule: BootstrapPolicy) -> Phase {
+        if rule == BootstrapPolicy::Ordered {
             return Phase::Preformatted {
                 has_unadmitted_marker: self.is_unadmitted,
                 has_joined_marker: self.knows_of_quorum,
@@ -95,7 +95,7 @@ fn voters_record() -> VotersRecord {
 /// A replica and its model, which take the same steps.
 struct Run {
     raft: Raft,
-    rule: Founding,
+    rule: BootstrapPolicy,
     flags: Flags,
     written: StoredHistory,
     writing: Option<StoredHistory>,
@@ -103,11 +103,11 @@ struct Run {
 }
 
 impl Run {
-    fn start(rule: Founding, mut flags: Flags, is_voter: bool, log_end: Offset) -> Self {
+    fn start(rule: BootstrapPolicy, mut flags: Flags, is_voter: bool, log_end: Offset) -> Self {
         let written = StoredHistory {
-            is_newcomer: flags.is_unadmitted,
-            knows_of_quorum: flags.knows_of_quorum,
-            is_joiner: flags.is_joiner,
+            awaits_quorum_admission: flags.is_unadmitted,
+            has_seen_existing_quorum: flags.knows_of_quorum,
+            joins_existing_quorum: flags.is_joiner,
             ..StoredHistory::default()
         };
         let election = ElectionState {
@@ -115,8 +115,8 @@ impl Run {
             ..ElectionState::default()
         };
         let mut stored = StoredState::plain(election, LogState::default());
-        stored.founding = rule;
-        stored.history = Some((written, 0, 77));
+        stored.bootstrap_policy = rule;
+        stored.log_identity = Some((written, 0, 77));
         stored.log.end_offset = log_end;
         if log_end > Offset(0) {
             stored.log.epochs.push(EpochStart {
@@ -131,7 +131,7 @@ impl Run {
         let config = Config::with_defaults(local, voters_record().voters, Endpoint::new("host", 1));
         let now = Instant(0);
         let raft = Raft::open(config, stored, |_| false, now, &mut Vec::new());
-        if rule != Founding::Ordered {
+        if rule != BootstrapPolicy::Ordered {
             flags.knows_of_quorum |= !is_voter;
             if log_end == Offset(0) {
                 flags.is_unadmitted = true;
@@ -155,13 +155,18 @@ impl Run {
         let raft = &mut self.raft;
         let end = raft.log.end();
         match step {
-            Step::MessageFromEmptyPeer => raft.on_peer_stamp(self.now, 2, Some(Stamp::default())),
+            Step::MessageFromEmptyPeer => {
+                raft.update_bootstrap_from_peer(self.now, 2, Some(SenderMetadata::default()))
+            }
             Step::MessageFromQuorum => {
-                let stamp = Stamp {
-                    history: HistoryId { origin: 0, id: 5 },
-                    ..Stamp::default()
+                let stamp = SenderMetadata {
+                    history_id: HistoryId {
+                        restore_origin_id: 0,
+                        id: 5,
+                    },
+                    ..SenderMetadata::default()
                 };
-                raft.on_peer_stamp(self.now, 2, Some(stamp));
+                raft.update_bootstrap_from_peer(self.now, 2, Some(stamp));
                 self.flags.knows_of_quorum |= is_listening;
             }
             Step::AcceptedByLeader => {
@@ -175,16 +180,16 @@ impl Run {
                 self.flags.is_accepted = true;
             }
             Step::Append if end < FULL_LOG => {
-                raft.log.append_to(Offset(end.0 + 1), Epoch(1));
+                raft.log.extend_to_offset(Offset(end.0 + 1), Epoch(1));
                 if raft.log.end() == FULL_LOG {
                     raft.voters.push(voters_record());
                 }
             }
-            Step::Truncate if end > raft.known_committed() => {
+            Step::Truncate if end > raft.known_committed_offset() => {
                 raft.log.truncate_to(Offset(end.0 - 1));
                 raft.voters.truncate_to(raft.log.end());
             }
-            Step::Commit if end > Offset(0) => raft.commit_to(end, &mut Vec::new()),
+            Step::Commit if end > Offset(0) => raft.advance_committed_offset(end, &mut Vec::new()),
             Step::StartWrite if self.writing.is_none() => {
                 self.writing = raft.next_history_write(self.now).map(|write| write.content);
             }
@@ -192,7 +197,7 @@ impl Run {
                 if let Some(content) = self.writing.take() {
                     raft.on_history_written(self.now, true);
                     self.written = content;
-                    self.flags.is_unadmitted &= content.is_newcomer;
+                    self.flags.is_unadmitted &= content.awaits_quorum_admission;
                 }
             }
             Step::FailWrite if self.writing.is_some() => {
@@ -208,19 +213,21 @@ impl Run {
     }
 
     fn listens_first(&self) -> bool {
-        self.rule != Founding::Ordered && self.raft.log.end() == Offset(0)
+        self.rule != BootstrapPolicy::Ordered && self.raft.log.end() == Offset(0)
     }
 
     fn is_unadmitted(&self) -> bool {
-        self.rule != Founding::Ordered && self.flags.is_unadmitted && self.raft.log.end() < FULL_LOG
+        self.rule != BootstrapPolicy::Ordered
+            && self.flags.is_unadmitted
+            && self.raft.log.end() < FULL_LOG
     }
 
     fn knows_of_quorum(&self) -> bool {
-        self.rule != Founding::Ordered && self.flags.knows_of_quorum
+        self.rule != BootstrapPolicy::Ordered && self.flags.knows_of_quorum
     }
 
     fn awaits_all(&self) -> bool {
-        self.rule == Founding::All && self.is_unadmitted() && !self.knows_of_quorum()
+        self.rule == BootstrapPolicy::All && self.is_unadmitted() && !self.knows_of_quorum()
     }
 
     /// Asserts that the replica's predicates and marker files agree with the model.
@@ -231,36 +238,40 @@ impl Run {
         raft.check_invariants();
         assert_eq!(raft.bootstrap.phase, flags.phase(*rule), "{flags:?}");
 
-        assert_eq!(raft.must_listen_for_quorum(), self.listens_first());
-        assert_eq!(raft.is_unadmitted(), self.is_unadmitted());
-        assert_eq!(raft.knows_of_quorum(), self.knows_of_quorum());
+        assert_eq!(raft.must_wait_before_bootstrap(), self.listens_first());
+        assert_eq!(raft.awaits_quorum_admission(), self.is_unadmitted());
+        assert_eq!(raft.has_seen_existing_quorum(), self.knows_of_quorum());
         assert_eq!(raft.awaits_unanimous_bootstrap(), self.awaits_all());
-        let is_founder = *rule == Founding::All && flags.was_unadmitted && !flags.knows_of_quorum;
-        assert_eq!(raft.is_founder(), is_founder);
-        assert_eq!(raft.is_in_founding(), is_founder && flags.is_unadmitted);
+        let is_founder =
+            *rule == BootstrapPolicy::All && flags.was_unadmitted && !flags.knows_of_quorum;
+        assert_eq!(raft.took_part_in_bootstrap(), is_founder);
+        assert_eq!(raft.is_bootstrapping(), is_founder && flags.is_unadmitted);
         let waits = self.knows_of_quorum() && (self.listens_first() || self.is_unadmitted());
         assert_eq!(raft.awaits_existing_quorum(), waits);
-        let is_unmarked = flags.is_unadmitted && !self.written.is_newcomer;
+        let is_unmarked = flags.is_unadmitted && !self.written.awaits_quorum_admission;
         assert_eq!(
             raft.may_campaign(),
             raft.is_voter() && !waits && !is_unmarked
         );
 
-        let any_commit_admits = *rule == Founding::Majority && !flags.knows_of_quorum;
+        let any_commit_admits = *rule == BootstrapPolicy::Majority && !flags.knows_of_quorum;
         let is_admitted = raft
-            .committed
+            .committed_offset
             .is_some_and(|end| end == FULL_LOG || any_commit_admits);
         let files = raft
             .pending_history_write()
             .map_or(self.written, |write| write.content);
-        assert_eq!(files.is_newcomer, flags.is_unadmitted && !is_admitted);
-        assert_eq!(files.knows_of_quorum, flags.knows_of_quorum);
-        assert_eq!(files.is_joiner, flags.is_joiner);
+        assert_eq!(
+            files.awaits_quorum_admission,
+            flags.is_unadmitted && !is_admitted
+        );
+        assert_eq!(files.has_seen_existing_quorum, flags.knows_of_quorum);
+        assert_eq!(files.joins_existing_quorum, flags.is_joiner);
     }
 }
 
 /// Checks every state that any sequence of steps reaches, and returns the flags of those states.
-fn reachable(rule: Founding) -> BTreeSet<Flags> {
+fn reachable(rule: BootstrapPolicy) -> BTreeSet<Flags> {
     let mut queue = VecDeque::new();
     for markers in all_flags().filter(|flags| !flags.was_unadmitted && !flags.is_accepted) {
         for is_voter in [true, false] {
@@ -278,7 +289,7 @@ fn reachable(rule: Founding) -> BTreeSet<Flags> {
         }
         run.check();
         reached.insert(run.flags);
-        let log = (run.raft.log.end(), run.raft.committed);
+        let log = (run.raft.log.end(), run.raft.committed_offset);
         let files = format!("{:?} {:?}", run.written, run.writing);
         if visited.insert((run.flags, is_voter, log, files)) {
             for step in STEPS {
@@ -297,21 +308,21 @@ fn self_formatted_directory_reaches_22_of_32_flag_combinations() {
     };
     let expected: BTreeSet<_> = all_flags().filter(is_possible).collect();
     assert_eq!(expected.len(), 22);
-    assert_eq!(reachable(Founding::Majority), expected);
-    assert_eq!(reachable(Founding::All), expected);
+    assert_eq!(reachable(BootstrapPolicy::Majority), expected);
+    assert_eq!(reachable(BootstrapPolicy::All), expected);
 }
 
 #[test]
 fn preformatted_directory_never_bootstraps_whatever_its_markers() {
     let expected = all_flags().filter(|flags| !flags.was_unadmitted).collect();
-    assert_eq!(reachable(Founding::Ordered), expected);
+    assert_eq!(reachable(BootstrapPolicy::Ordered), expected);
 }
 
 #[test]
 #[should_panic(expected = "the existing quorum was forgotten")]
 fn invariant_check_fails_if_a_joining_directory_could_form_a_quorum() {
     let markers = all_flags().find(|flags| flags.knows_of_quorum).unwrap();
-    let mut run = Run::start(Founding::All, markers, true, Offset(0));
+    let mut run = Run::start(BootstrapPolicy::All, markers, true, Offset(0));
     run.raft.bootstrap.phase = Phase::Forming;
     run.raft.check_invariants();
 }

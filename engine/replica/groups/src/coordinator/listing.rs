@@ -1,7 +1,7 @@
 //! Lists and describes groups. A group exists while it has members or a committed offset.
 
 use super::Coordinator;
-use crate::group::{Group, Phase};
+use crate::group::{Group, RebalancePhase};
 use quorate_raft::ErrorCode;
 use quorate_storage::GroupOffsets;
 use quorate_wire::describe_groups::{
@@ -11,11 +11,11 @@ use quorate_wire::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGro
 use std::collections::BTreeSet;
 
 /// The first DescribeGroups version in which an unknown group is an error (KIP-1043).
-const NOT_FOUND_MIN_VERSION: i16 = 6;
+const GROUP_NOT_FOUND_MIN_VERSION: i16 = 6;
 
 impl<T> Coordinator<T> {
-    fn listed_group(&self, offsets: &GroupOffsets, name: &str) -> Option<ListedGroup> {
-        let group = self.with_members(name);
+    fn list_groups_entry(&self, offsets: &GroupOffsets, name: &str) -> Option<ListedGroup> {
+        let group = self.non_empty_group(name);
         (group.is_some() || offsets.get(name).is_some()).then(|| ListedGroup {
             group_id: name.to_owned(),
             protocol_type: group
@@ -46,7 +46,7 @@ impl<T> Coordinator<T> {
         let names: BTreeSet<_> = names.collect();
         let groups = names
             .into_iter()
-            .filter_map(|name| self.listed_group(offsets, name));
+            .filter_map(|name| self.list_groups_entry(offsets, name));
         ListGroupsResponse {
             groups: groups
                 .filter(|one| has_state(&one.group_state) && has_type(&one.group_type))
@@ -69,17 +69,17 @@ impl<T> Coordinator<T> {
                 group_state: "Dead".to_owned(),
                 ..Default::default()
             };
-            if let Some(listed) = self.listed_group(offsets, name) {
+            if let Some(listed) = self.list_groups_entry(offsets, name) {
                 described.group_state = listed.group_state;
                 described.protocol_type = listed.protocol_type;
-            } else if version >= NOT_FOUND_MIN_VERSION {
+            } else if version >= GROUP_NOT_FOUND_MIN_VERSION {
                 described.error_code = ErrorCode::GROUP_ID_NOT_FOUND;
                 described.error_message =
                     Some("the group has neither members nor a committed offset".to_owned());
             }
-            if let Some(group) = self.with_members(name) {
+            if let Some(group) = self.non_empty_group(name) {
                 described.members = group.describe_members();
-                if group.phase == Phase::Stable {
+                if group.phase == RebalancePhase::Stable {
                     described.protocol_data.clone_from(&group.protocol);
                 }
             }

@@ -3,8 +3,8 @@
 //! Responses reflect the whole log, including uncommitted records. The caller must hold them back
 //! until those records are committed.
 
-use super::{Coordinator, check_name, code};
-use crate::group::Phase;
+use super::{Coordinator, check_group_name, to_error_code};
+use crate::group::RebalancePhase;
 use quorate_format::CommittedOffset;
 use quorate_raft::{ErrorCode, Instant, Offset};
 use quorate_storage::GroupOffsets;
@@ -58,7 +58,7 @@ impl<T> Coordinator<T> {
         log: &mut impl OffsetLog,
         request: &OffsetCommitRequest,
     ) -> OffsetCommitResponse {
-        let allowed = self.check_committer(now, request);
+        let allowed = self.check_sender_may_commit(now, request);
         // If the request names the partition twice, the last entry counts.
         let ours = request
             .topics
@@ -68,11 +68,13 @@ impl<T> Coordinator<T> {
             .flat_map(|topic| &topic.partitions)
             .rfind(|one| one.partition_index == 0);
         let stored = allowed.and_then(|()| {
-            last.map_or(Ok(()), |last| self.store(now, log, &request.group_id, last))
+            last.map_or(Ok(()), |last| {
+                self.store_offset(now, log, &request.group_id, last)
+            })
         });
         let topics = request.topics.iter().map(|topic| {
             let indexes = topic.partitions.iter().map(|one| one.partition_index);
-            self.results(&topic.name, indexes, || stored)
+            self.partition_results(&topic.name, indexes, || stored)
         });
         OffsetCommitResponse {
             topics: topics.collect(),
@@ -82,7 +84,7 @@ impl<T> Coordinator<T> {
 
     /// Builds the per-partition results for a topic. Calls `result` for the log's partition, and
     /// reports all others as unknown.
-    fn results(
+    fn partition_results(
         &self,
         topic: &str,
         indexes: impl Iterator<Item = i32>,
@@ -90,7 +92,7 @@ impl<T> Coordinator<T> {
     ) -> OffsetCommitTopicResponse {
         let partitions = indexes.map(|index| OffsetCommitPartitionResponse {
             partition_index: index,
-            error_code: code(self.check_partition(topic, index).and_then(|()| result())),
+            error_code: to_error_code(self.check_partition(topic, index).and_then(|()| result())),
         });
         OffsetCommitTopicResponse {
             name: topic.to_owned(),
@@ -100,14 +102,14 @@ impl<T> Coordinator<T> {
 
     /// Checks that the sender may commit offsets for the group. Non-members may do so only while
     /// the group is empty.
-    fn check_committer(
+    fn check_sender_may_commit(
         &mut self,
         now: Instant,
         request: &OffsetCommitRequest,
     ) -> Result<(), ErrorCode> {
-        check_name(&request.group_id)?;
+        check_group_name(&request.group_id)?;
         let generation = request.generation_id_or_member_epoch;
-        if generation < 0 && self.with_members(&request.group_id).is_none() {
+        if generation < 0 && self.non_empty_group(&request.group_id).is_none() {
             return Ok(());
         }
         let group = self
@@ -121,12 +123,12 @@ impl<T> Coordinator<T> {
             generation,
         )?;
         match group.phase {
-            Phase::Syncing(_) => Err(ErrorCode::REBALANCE_IN_PROGRESS),
-            Phase::Joining(_) | Phase::Stable => Ok(()),
+            RebalancePhase::Syncing(_) => Err(ErrorCode::REBALANCE_IN_PROGRESS),
+            RebalancePhase::Joining(_) | RebalancePhase::Stable => Ok(()),
         }
     }
 
-    fn store(
+    fn store_offset(
         &mut self,
         now: Instant,
         log: &mut impl OffsetLog,
@@ -152,8 +154,8 @@ impl<T> Coordinator<T> {
             return Ok(());
         }
         while !log.offsets().fits(group, &new) {
-            let Some(expired) = self.oldest_expired(log) else {
-                if self.warnings.admit(now).is_some() {
+            let Some(expired) = self.oldest_expired_group(log) else {
+                if self.warning_throttle.admit(now).is_some() {
                     tracing::warn!(
                         ?group,
                         "cannot commit the offset of a consumer group: the offsets of all groups \
@@ -166,7 +168,9 @@ impl<T> Coordinator<T> {
             tracing::info!(group = ?expired, "deleted the offset of an unused consumer group");
         }
         let appended = log.append(group, Some(&new));
-        if appended == Err(ErrorCode::POLICY_VIOLATION) && self.warnings.admit(now).is_some() {
+        if appended == Err(ErrorCode::POLICY_VIOLATION)
+            && self.warning_throttle.admit(now).is_some()
+        {
             tracing::warn!(
                 ?group,
                 "cannot commit the offset of a consumer group: the records of consumer groups \
@@ -177,23 +181,23 @@ impl<T> Coordinator<T> {
         appended
     }
 
-    fn oldest_expired(&self, log: &impl OffsetLog) -> Option<String> {
+    fn oldest_expired_group(&self, log: &impl OffsetLog) -> Option<String> {
         let expired = log.offsets().iter().filter(|(name, offset)| {
-            offset.time_ms < log.time_ms() - RETENTION_MS && self.with_members(name).is_none()
+            offset.time_ms < log.time_ms() - RETENTION_MS && self.non_empty_group(name).is_none()
         });
         let (name, _) = expired.min_by_key(|(_, offset)| offset.time_ms)?;
         Some(name.clone())
     }
 
     /// Deletes a group's offset. Fails with the error code `in_use` if the group has members.
-    fn delete(
+    fn delete_group_offset(
         &self,
         log: &mut impl OffsetLog,
         group: &str,
         in_use: ErrorCode,
     ) -> Result<(), ErrorCode> {
-        check_name(group)?;
-        if self.with_members(group).is_some() {
+        check_group_name(group)?;
+        if self.non_empty_group(group).is_some() {
             return Err(in_use);
         }
         log.offsets()
@@ -210,7 +214,11 @@ impl<T> Coordinator<T> {
     ) -> DeleteGroupsResponse {
         let results = request.groups_names.iter().map(|group| DeletedGroup {
             group_id: group.clone(),
-            error_code: code(self.delete(log, group, ErrorCode::NON_EMPTY_GROUP)),
+            error_code: to_error_code(self.delete_group_offset(
+                log,
+                group,
+                ErrorCode::NON_EMPTY_GROUP,
+            )),
         });
         DeleteGroupsResponse {
             results: results.collect(),
@@ -226,16 +234,17 @@ impl<T> Coordinator<T> {
     ) -> OffsetDeleteResponse {
         let group = &request.group_id;
         let mut response = OffsetDeleteResponse::default();
-        if self.with_members(group).is_none() && log.offsets().get(group).is_none() {
+        if self.non_empty_group(group).is_none() && log.offsets().get(group).is_none() {
             response.error_code = ErrorCode::GROUP_ID_NOT_FOUND;
             return response;
         }
         for topic in &request.topics {
             let indexes = topic.partition_indexes.iter().copied();
-            let delete = || self.delete(log, group, ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC);
+            let delete =
+                || self.delete_group_offset(log, group, ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC);
             response
                 .topics
-                .push(self.results(&topic.name, indexes, delete));
+                .push(self.partition_results(&topic.name, indexes, delete));
         }
         response
     }
@@ -251,7 +260,7 @@ pub fn fetch_offsets(
 ) -> OffsetFetchResponse {
     let mut response = OffsetFetchResponse::default();
     if version < MULTI_GROUP_MIN_VERSION {
-        response.topics = of_group(
+        response.topics = fetch_group_offsets(
             offsets.get(&request.group_id),
             topic,
             request.topics.as_deref(),
@@ -266,7 +275,11 @@ pub fn fetch_offsets(
     {
         response.groups.push(OffsetFetchGroupResponse {
             group_id: group.group_id.clone(),
-            topics: of_group(offsets.get(&group.group_id), topic, group.topics.as_deref()),
+            topics: fetch_group_offsets(
+                offsets.get(&group.group_id),
+                topic,
+                group.topics.as_deref(),
+            ),
             ..Default::default()
         });
     }
@@ -275,7 +288,7 @@ pub fn fetch_offsets(
 
 /// Builds one group's part of an OffsetFetch response. If `asked` is `None`, it covers every
 /// partition that has an offset.
-fn of_group(
+fn fetch_group_offsets(
     committed: Option<&CommittedOffset>,
     topic: &str,
     asked: Option<&[OffsetFetchTopic]>,

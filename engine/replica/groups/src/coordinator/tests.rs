@@ -296,7 +296,7 @@ fn joins_outside_the_limits_get_their_errors() {
     assert!(
         (0..20_000).any(|n| error_of(named(n.to_string())) == ErrorCode::GROUP_MAX_SIZE_REACHED)
     );
-    assert!(harness.coordinator.memory <= MEMORY_MAX);
+    assert!(harness.coordinator.memory_bytes <= MEMORY_BYTES_MAX);
 }
 
 #[test]
@@ -405,7 +405,7 @@ fn random_requests_are_each_answered_once_and_leave_nothing_behind() {
             );
         }
         let left = (
-            harness.coordinator.memory,
+            harness.coordinator.memory_bytes,
             harness.coordinator.next_deadline(),
         );
         assert_eq!(left, (0, None), "seed {seed}");

@@ -15,62 +15,65 @@ use bytes::{Buf, BufMut, Bytes};
 use quorate_raft::Instant;
 use quorate_wire::join_group::{JoinGroupProtocol, JoinGroupRequest};
 
-fn put_length(out: &mut Vec<u8>, length: usize) {
+fn encode_length(out: &mut Vec<u8>, length: usize) {
     out.put_u32(u32::try_from(length).expect("a request is smaller"));
 }
 
-fn put(out: &mut Vec<u8>, bytes: impl AsRef<[u8]>) {
-    put_length(out, bytes.as_ref().len());
+fn encode_bytes(out: &mut Vec<u8>, bytes: impl AsRef<[u8]>) {
+    encode_length(out, bytes.as_ref().len());
     out.put_slice(bytes.as_ref());
 }
 
-fn take_bytes(rest: &mut &[u8]) -> Option<Bytes> {
+fn decode_bytes(rest: &mut &[u8]) -> Option<Bytes> {
     let length = usize::try_from(rest.try_get_u32().ok()?).ok()?;
     rest.split_off(..length).map(Bytes::copy_from_slice)
 }
 
-fn take_text(rest: &mut &[u8]) -> Option<String> {
-    String::from_utf8(take_bytes(rest)?.into()).ok()
+fn decode_string(rest: &mut &[u8]) -> Option<String> {
+    String::from_utf8(decode_bytes(rest)?.into()).ok()
 }
 
-fn take_list<T>(rest: &mut &[u8], take: impl Fn(&mut &[u8]) -> Option<T>) -> Option<Vec<T>> {
+fn decode_list<T>(rest: &mut &[u8], take: impl Fn(&mut &[u8]) -> Option<T>) -> Option<Vec<T>> {
     (0..rest.try_get_u32().ok()?).map(|_| take(rest)).collect()
 }
 
-fn put_member<T>(out: &mut Vec<u8>, member: &Member<T>) {
-    let request = &member.request;
-    put(out, &request.member_id);
-    put_length(out, request.group_instance_id.iter().len());
-    request.group_instance_id.iter().for_each(|id| put(out, id));
-    put(out, &request.client_id);
-    put(out, &request.client_host);
-    put(out, &request.protocol_type);
+fn encode_member<T>(out: &mut Vec<u8>, member: &Member<T>) {
+    let request = &member.join_request;
+    encode_bytes(out, &request.member_id);
+    encode_length(out, request.group_instance_id.iter().len());
+    request
+        .group_instance_id
+        .iter()
+        .for_each(|id| encode_bytes(out, id));
+    encode_bytes(out, &request.client_id);
+    encode_bytes(out, &request.client_host);
+    encode_bytes(out, &request.protocol_type);
     out.put_i32(request.session_timeout_ms);
     out.put_i32(request.rebalance_timeout_ms);
-    put(out, &member.assignment);
-    put_length(out, request.protocols.len());
+    encode_bytes(out, &member.assignment);
+    encode_length(out, request.protocols.len());
     for protocol in &request.protocols {
-        put(out, &protocol.name);
-        put(out, protocol.metadata.as_deref().unwrap_or_default());
+        encode_bytes(out, &protocol.name);
+        encode_bytes(out, protocol.metadata.as_deref().unwrap_or_default());
     }
 }
 
-fn take_member<T>(now: Instant, rest: &mut &[u8]) -> Option<Member<T>> {
+fn decode_member<T>(now: Instant, rest: &mut &[u8]) -> Option<Member<T>> {
     let mut request = JoinGroupRequest {
-        member_id: take_text(rest)?,
-        group_instance_id: take_list(rest, take_text)?.pop(),
-        client_id: take_text(rest)?,
-        client_host: take_text(rest)?,
-        protocol_type: take_text(rest)?,
+        member_id: decode_string(rest)?,
+        group_instance_id: decode_list(rest, decode_string)?.pop(),
+        client_id: decode_string(rest)?,
+        client_host: decode_string(rest)?,
+        protocol_type: decode_string(rest)?,
         session_timeout_ms: rest.try_get_i32().ok()?,
         rebalance_timeout_ms: rest.try_get_i32().ok()?,
         ..Default::default()
     };
-    let assignment = take_bytes(rest)?;
-    request.protocols = take_list(rest, |rest| {
+    let assignment = decode_bytes(rest)?;
+    request.protocols = decode_list(rest, |rest| {
         Some(JoinGroupProtocol {
-            name: take_text(rest)?,
-            metadata: Some(take_bytes(rest)?),
+            name: decode_string(rest)?,
+            metadata: Some(decode_bytes(rest)?),
         })
     })?;
     Some(Member::new(now, request, assignment))
@@ -82,12 +85,12 @@ impl<T> Group<T> {
         let mut out = Vec::new();
         if self.has_members() {
             out.put_i32(self.generation);
-            put(&mut out, &self.protocol);
-            put(&mut out, &self.assignor);
-            put_length(&mut out, self.members.len());
+            encode_bytes(&mut out, &self.protocol);
+            encode_bytes(&mut out, &self.leader_member_id);
+            encode_length(&mut out, self.members.len());
             self.members
                 .values()
-                .for_each(|member| put_member(&mut out, member));
+                .for_each(|member| encode_member(&mut out, member));
         }
         out
     }
@@ -97,16 +100,16 @@ impl<T> Group<T> {
         let rest = &mut rest;
         let mut group = Self {
             generation: rest.try_get_i32().ok()?,
-            protocol: take_text(rest)?,
-            assignor: take_text(rest)?,
+            protocol: decode_string(rest)?,
+            leader_member_id: decode_string(rest)?,
             ..Self::default()
         };
-        for member in take_list(rest, |rest| take_member(now, rest))? {
+        for member in decode_list(rest, |rest| decode_member(now, rest))? {
             // Rebalancing assumes that all members share a protocol.
-            member.metadata(&group.protocol)?;
+            member.protocol_metadata(&group.protocol)?;
             group
                 .members
-                .insert(member.request.member_id.clone(), member);
+                .insert(member.join_request.member_id.clone(), member);
         }
         Some(group)
     }

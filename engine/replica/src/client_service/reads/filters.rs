@@ -11,220 +11,254 @@
 //! number of slots limits the slices in flight. Other readers queue for a slot and hold no records
 //! meanwhile.
 
-use super::{Context, Reader, Readers, Requester, empty_response};
+use super::{ConsumerFetch, ConsumerFetches, Context, Requester, empty_response};
 use crate::replica::CommittedRead;
-use crate::work::batch_check::{BatchCheck, CheckId, CheckTask};
-use crate::work::prefix_filter::{Filtered, INLINE_BYTES_MAX, can_run_inline, filter};
+use crate::work::batch_check::{BatchCheck, BatchJobId, BatchJobKind};
+use crate::work::prefix_filter::{
+    FilterResult, INLINE_FILTER_BYTES_MAX, can_run_inline, filter_by_key_prefix,
+};
 use bytes::Bytes;
 use quorate_format::Decompressor;
 use quorate_raft::{Instant, Offset};
-use quorate_wire::fetch::{FetchPartition, KeyFilter, PREFIX_BYTES_MAX};
+use quorate_wire::fetch::{FetchPartition, KEY_PREFIX_BYTES_MAX, KeyFilter};
 use std::collections::VecDeque;
 
 /// Maximum bytes of log scanned in one step, unless a single batch is larger.
-const SLICE_BYTES: usize = 1 << 20;
+const SCAN_SLICE_BYTES_MAX: usize = 1 << 20;
 
 /// The smallest slice that a list reads, because the size of a needed part is only an estimate.
-const SLICE_BYTES_MIN: usize = 16 << 10;
+const SCAN_SLICE_BYTES_MIN: usize = 16 << 10;
 
 /// Maximum number of log slices being read from disk or filtered at the same time.
-const SLICES_MAX: usize = 4;
+const CONCURRENT_SCANS_MAX: usize = 4;
 
 /// Maximum wait for a filter slot. The reader then gets an empty response, so that its client does
 /// not time out.
-const SLOT_WAIT_MS: u64 = 1_000;
+const FILTER_SLOT_TIMEOUT_MS: u64 = 1_000;
 
 #[derive(Default)]
-pub(super) struct Filters {
+pub(super) struct KeyFilterJobs {
     /// Readers queued for a filter slot, with their deadlines.
-    queue: VecDeque<(Instant, Reader)>,
+    queued_fetches: VecDeque<(Instant, ConsumerFetch)>,
     /// Filter jobs in flight. A job keeps its slot until it finishes, even if its reader has
     /// disconnected.
-    filtering: Vec<(CheckId, Option<Reader>)>,
-    ready: VecDeque<BatchCheck>,
-    next_id: u64,
+    jobs_in_flight: Vec<(BatchJobId, Option<ConsumerFetch>)>,
+    ready_jobs: VecDeque<BatchCheck>,
+    next_job_id: u64,
 }
 
-impl Filters {
+impl KeyFilterJobs {
     pub(super) fn len(&self) -> usize {
-        self.queue.len() + self.filtering.len()
+        self.queued_fetches.len() + self.jobs_in_flight.len()
     }
 
-    pub(super) fn drop_closed_requests(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.queue.retain(|(_, reader)| !is_gone(reader.requester));
-        for (_, reader) in &mut self.filtering {
+    pub(super) fn drop_disconnected_requests(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.queued_fetches
+            .retain(|(_, reader)| !is_gone(reader.requester));
+        for (_, reader) in &mut self.jobs_in_flight {
             reader.take_if(|reader| is_gone(reader.requester));
         }
     }
 
-    pub(super) fn wait_for_slot(&mut self, now: Instant, reader: Reader) {
-        self.queue.push_back((now.plus_ms(SLOT_WAIT_MS), reader));
+    pub(super) fn wait_for_slot(&mut self, now: Instant, reader: ConsumerFetch) {
+        self.queued_fetches
+            .push_back((now.plus_ms(FILTER_SLOT_TIMEOUT_MS), reader));
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.queue.front().map(|(until, _)| *until)
+        self.queued_fetches.front().map(|(until, _)| *until)
     }
 }
 
-pub(super) fn is_invalid(partition: &FetchPartition) -> bool {
+pub(super) fn has_invalid_key_filter(partition: &FetchPartition) -> bool {
     let prefix = partition.key_filter.prefix.as_ref();
-    prefix.is_some_and(|prefix| prefix.len() > PREFIX_BYTES_MAX || partition.is_repair)
+    prefix.is_some_and(|prefix| prefix.len() > KEY_PREFIX_BYTES_MAX || partition.is_repair)
 }
 
 /// Configures a new reader with its request's key filter, if there is one.
-pub(super) fn attach(cx: &mut Context, reader: &mut Reader, asked: &KeyFilter) {
+pub(super) fn attach_key_filter(cx: &mut Context, reader: &mut ConsumerFetch, asked: &KeyFilter) {
     if asked.age_of >= Offset(0) {
         let age_ms = cx.replica.commit_age_ms(cx.now.instant, asked.age_of);
         reader.partition_mut().caught_up_ms_ago = age_ms.cast_signed();
     }
     let Some(prefix) = &asked.prefix else { return };
-    reader.filter = Some(Box::new(KeyFilter {
+    reader.key_filter = Some(Box::new(KeyFilter {
         // Copy the prefix, so that a waiting reader does not keep the receive buffer alive.
         prefix: Some(Bytes::copy_from_slice(prefix)),
         ..*asked
     }));
-    reader.bytes_max = reader.bytes_max.min(SLICE_BYTES);
+    reader.bytes_max = reader.bytes_max.min(SCAN_SLICE_BYTES_MAX);
     // Respond as soon as one record matches.
-    reader.missing_bytes = 0;
+    reader.min_bytes_remaining = 0;
 }
 
 /// Skips the parts of the log that a list does not need. Returns whether the Fetch should now
 /// complete without records.
-pub(super) fn skip_and_is_done(cx: &Context, reader: &mut Reader) -> bool {
-    let Some(filter) = &reader.filter else {
+pub(super) fn skip_unneeded_log_ranges(cx: &Context, reader: &mut ConsumerFetch) -> bool {
+    let Some(filter) = &reader.key_filter else {
         return false;
     };
     let wanted_end = filter.wanted_end;
-    reader.needed_bytes = usize::MAX;
+    reader.key_scan_range_bytes = usize::MAX;
     if filter.skips_replaced
         && let Some(prefix) = &filter.prefix
-        && let Some(end) = reader.end(cx.replica)
-        && let Some(slice) = cx
-            .replica
-            .next_listed_slice(reader.next, prefix, reader.bytes_max)
+        && let Some(end) = reader.readable_end_offset(cx.replica)
+        && let Some(slice) =
+            cx.replica
+                .next_slice_to_scan(reader.next_read_offset, prefix, reader.bytes_max)
     {
-        reader.needed_bytes = slice.bytes.max(SLICE_BYTES_MIN);
-        let next = slice.start.min(end).min(wanted_end);
-        if next > reader.next {
-            reader.advance(next);
+        reader.key_scan_range_bytes = slice.estimated_bytes.max(SCAN_SLICE_BYTES_MIN);
+        let next = slice.start_offset.min(end).min(wanted_end);
+        if next > reader.next_read_offset {
+            reader.skip_to_offset(next);
         }
     }
-    reader.has_advanced() && (reader.next >= wanted_end || reader.deadline <= cx.now.instant)
+    reader.has_skipped_records()
+        && (reader.next_read_offset >= wanted_end || reader.deadline <= cx.now.instant)
 }
 
-impl Readers {
-    fn has_room_for_slice(&self) -> bool {
-        let reading = self.reading.values().filter(|one| one.filter.is_some());
-        reading.count() + self.filters.filtering.len() < SLICES_MAX
+impl ConsumerFetches {
+    fn has_free_filter_slot(&self) -> bool {
+        let reading = self
+            .disk_reads_in_flight
+            .values()
+            .filter(|one| one.key_filter.is_some());
+        reading.count() + self.filter_jobs.jobs_in_flight.len() < CONCURRENT_SCANS_MAX
     }
 
     pub(super) fn has_filter_work(&self) -> bool {
-        !self.filters.ready.is_empty()
-            || !self.filters.queue.is_empty() && self.has_room_for_slice()
+        !self.filter_jobs.ready_jobs.is_empty()
+            || !self.filter_jobs.queued_fetches.is_empty() && self.has_free_filter_slot()
     }
 
     /// Reads the next slice to filter, or returns `None` if the reader must queue for a slot. Short
     /// reads from memory need no slot, so long scans do not delay watches.
-    pub(super) fn read_slice(
+    pub(super) fn read_slice_to_filter(
         &mut self,
         cx: &mut Context,
-        reader: &Reader,
+        reader: &ConsumerFetch,
     ) -> Option<CommittedRead> {
-        if self.has_room_for_slice() {
-            return Some(self.read_next(cx, reader));
+        if self.has_free_filter_slot() {
+            return Some(self.read_next_batches(cx, reader));
         }
-        let end = reader.end(cx.replica);
-        let bytes_max = reader.bytes_max.min(INLINE_BYTES_MAX);
-        let needs_disk = Some(reader.next) < end && !cx.replica.serves_from_memory(reader.next);
-        (!needs_disk).then(|| cx.replica.read_below(reader.next, bytes_max, end))
+        let end = reader.readable_end_offset(cx.replica);
+        let bytes_max = reader.bytes_max.min(INLINE_FILTER_BYTES_MAX);
+        let needs_disk = Some(reader.next_read_offset) < end
+            && !cx.replica.serves_from_memory(reader.next_read_offset);
+        (!needs_disk).then(|| {
+            cx.replica
+                .read_below(reader.next_read_offset, bytes_max, end)
+        })
     }
 
     /// Filters a slice inline if that is cheap, and otherwise passes it to the worker thread.
-    pub(super) fn filter(&mut self, cx: &mut Context, reader: Reader, slice: Vec<Bytes>) {
-        let prefix = reader.filter.as_ref().and_then(|one| one.prefix.as_ref());
-        let from = reader.next;
+    pub(super) fn filter_log_slice(
+        &mut self,
+        cx: &mut Context,
+        reader: ConsumerFetch,
+        slice: Vec<Bytes>,
+    ) {
+        let prefix = reader
+            .key_filter
+            .as_ref()
+            .and_then(|one| one.prefix.as_ref());
+        let from = reader.next_read_offset;
         let prefix = prefix.expect("the reader has a filter");
         if slice.iter().all(Bytes::is_empty) {
-            self.respond_with(cx, reader, slice);
+            self.respond_with_records(cx, reader, slice);
         } else if reader
-            .end(cx.replica)
+            .readable_end_offset(cx.replica)
             .is_some_and(|end| can_run_inline(&slice, end))
         {
-            let filtered = filter(&slice, from, prefix, &mut Decompressor::new());
-            cx.replica.recycle(slice);
-            if let Some(reader) = self.respond_if_found(cx, reader, filtered) {
-                self.read(cx, reader);
+            let filtered = filter_by_key_prefix(&slice, from, prefix, &mut Decompressor::new());
+            cx.replica.recycle_record_buffer(slice);
+            if let Some(reader) = self.respond_if_records_match(cx, reader, filtered) {
+                self.serve_or_queue_fetch(cx, reader);
             }
-        } else if self.has_room_for_slice() {
-            let id = CheckId(self.filters.next_id);
+        } else if self.has_free_filter_slot() {
+            let id = BatchJobId(self.filter_jobs.next_job_id);
             let prefix = prefix.clone();
-            self.filters.next_id += 1;
-            let task = CheckTask::Filter {
+            self.filter_jobs.next_job_id += 1;
+            let kind = BatchJobKind::Filter {
                 slice,
                 from,
                 prefix,
             };
-            self.filters.ready.push_back(BatchCheck { id, task });
-            self.filters.filtering.push((id, Some(reader)));
+            self.filter_jobs
+                .ready_jobs
+                .push_back(BatchCheck { id, kind });
+            self.filter_jobs.jobs_in_flight.push((id, Some(reader)));
         } else {
-            cx.replica.recycle(slice);
-            self.filters.wait_for_slot(cx.now.instant, reader);
+            cx.replica.recycle_record_buffer(slice);
+            self.filter_jobs.wait_for_slot(cx.now.instant, reader);
         }
     }
 
     /// Returns the next filter job for the worker thread.
-    pub(in crate::client_service) fn next_filter(&mut self) -> Option<BatchCheck> {
-        self.filters.ready.pop_front()
+    pub(in crate::client_service) fn next_filter_job(&mut self) -> Option<BatchCheck> {
+        self.filter_jobs.ready_jobs.pop_front()
     }
 
     /// Handles a finished filter job. If nothing matched, its reader continues after the queued
     /// readers.
-    pub(in crate::client_service) fn on_filtered(
+    pub(in crate::client_service) fn on_filter_job_done(
         &mut self,
         cx: &mut Context,
-        id: CheckId,
-        filtered: Filtered,
+        id: BatchJobId,
+        filtered: FilterResult,
     ) {
-        let Some(at) = self.filters.filtering.iter().position(|one| one.0 == id) else {
+        let Some(at) = self
+            .filter_jobs
+            .jobs_in_flight
+            .iter()
+            .position(|one| one.0 == id)
+        else {
             return;
         };
-        let (_, reader) = self.filters.filtering.swap_remove(at);
-        let reader = reader.and_then(|reader| self.respond_if_found(cx, reader, filtered));
+        let (_, reader) = self.filter_jobs.jobs_in_flight.swap_remove(at);
+        let reader = reader.and_then(|reader| self.respond_if_records_match(cx, reader, filtered));
         self.assign_filter_slots(cx);
         if let Some(reader) = reader {
-            self.read(cx, reader);
+            self.serve_or_queue_fetch(cx, reader);
         }
     }
 
     /// Responds with the matching records, or returns the reader if it should keep scanning.
-    fn respond_if_found(
+    fn respond_if_records_match(
         &mut self,
         cx: &mut Context,
-        mut reader: Reader,
-        Filtered { records, end }: Filtered,
-    ) -> Option<Reader> {
+        mut reader: ConsumerFetch,
+        FilterResult {
+            records,
+            scanned_end_offset,
+        }: FilterResult,
+    ) -> Option<ConsumerFetch> {
         // A slice without progress must not be read again and again.
-        let goes_on = records.is_empty() && end > reader.next;
-        reader.advance(end);
+        let goes_on = records.is_empty() && scanned_end_offset > reader.next_read_offset;
+        reader.skip_to_offset(scanned_end_offset);
         if goes_on {
             return Some(reader);
         }
         let mut parts = cx.replica.recycled_record_buffer();
         parts.push(records);
-        self.respond_with(cx, reader, parts);
+        self.respond_with_records(cx, reader, parts);
         None
     }
 
     /// Assigns free filter slots to queued readers, and responds to those that have timed out.
     pub(super) fn assign_filter_slots(&mut self, cx: &mut Context) {
-        while !self.filters.queue.is_empty()
-            && self.has_room_for_slice()
-            && let Some((_, reader)) = self.filters.queue.pop_front()
+        while !self.filter_jobs.queued_fetches.is_empty()
+            && self.has_free_filter_slot()
+            && let Some((_, reader)) = self.filter_jobs.queued_fetches.pop_front()
         {
-            self.read(cx, reader);
+            self.serve_or_queue_fetch(cx, reader);
         }
         let now = cx.now.instant;
-        while let Some((_, reader)) = self.filters.queue.pop_front_if(|(until, _)| *until <= now) {
+        while let Some((_, reader)) = self
+            .filter_jobs
+            .queued_fetches
+            .pop_front_if(|(until, _)| *until <= now)
+        {
             cx.responses
                 .push(empty_response(cx.broker, cx.replica, reader));
         }

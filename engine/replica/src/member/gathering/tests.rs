@@ -1,4 +1,4 @@
-//! Drives [`Gathering`] with scripted arrivals, a modelled quorum and a simulated clock.
+//! Drives [`GroupCommitPlanner`] with scripted arrivals, a modelled quorum and a simulated clock.
 
 use super::*;
 use std::cmp::Reverse;
@@ -62,7 +62,7 @@ fn run(script: &Script) -> Vec<Group> {
     let first = (0..script.clients).map(|client| (client * script.spacing_us, true));
     let independent = script.independent_us.iter().map(|at| (*at, false));
     let mut arrivals = BinaryHeap::from_iter(first.chain(independent).map(Reverse));
-    let mut gathering = Gathering::default();
+    let mut gathering = GroupCommitPlanner::default();
     let mut groups = Vec::new();
     // Each batch is represented by whether its client returns.
     let mut waiting = Vec::<bool>::new();
@@ -73,7 +73,7 @@ fn run(script: &Script) -> Vec<Group> {
     let mut ready_since = None;
     while groups.len() < GROUPS {
         let arrival = arrivals.peek().map(|Reverse((at, _))| *at);
-        let hold_end = gathering.held_until().map(|at| at.0.div_ceil(1_000));
+        let hold_end = gathering.hold_deadline().map(|at| at.0.div_ceil(1_000));
         let events = [arrival, commit_at, hold_end].into_iter().flatten();
         let now = events.min().expect("a hold has a deadline");
         if commit_at.take_if(|at| *at == now).is_some() {
@@ -87,12 +87,12 @@ fn run(script: &Script) -> Vec<Group> {
         if arrival == Some(now) {
             waiting.extend(arrivals.pop().map(|Reverse((_, returns))| returns));
             if script.is_forwarded {
-                gathering.on_forwarded();
+                gathering.on_forwarded_proposal();
             }
             log_end.0 += 1;
             gathering.on_append(log_end, script.batch_bytes);
         }
-        let holds = gathering.update(Instant(now * 1_000), high_watermark);
+        let holds = gathering.update_write_hold(Instant(now * 1_000), high_watermark);
         if commit_at.is_none() && !waiting.is_empty() {
             let held_us = now - *ready_since.get_or_insert(now);
             if !holds {

@@ -42,7 +42,7 @@ impl Harness {
 fn leader_that_expects_a_client(enables_hold: bool) -> Harness {
     let mut harness = Harness::leader(3);
     if enables_hold {
-        harness.member.enable_group_hold();
+        harness.member.enable_write_group_hold();
     }
     harness
         .member
@@ -55,7 +55,7 @@ fn leader_that_expects_a_client(enables_hold: bool) -> Harness {
         harness.produce();
         harness.produce();
         harness.advance_time(FLUSH_MS);
-        harness.member.on_flush_time(FLUSH_MS * 1_000_000);
+        harness.member.record_flush_duration(FLUSH_MS * 1_000_000);
         harness.flush();
         harness.acknowledge(commit);
     }
@@ -67,14 +67,14 @@ fn leader_that_expects_a_client(enables_hold: bool) -> Harness {
 
 fn holding_leader() -> Harness {
     let harness = leader_that_expects_a_client(true);
-    assert!(harness.member.held_until().is_some());
+    assert!(harness.member.write_hold_deadline().is_some());
     assert_eq!(harness.replicated, 0);
     harness
 }
 
 #[track_caller]
 fn assert_not_held(harness: &Harness) {
-    assert_eq!(harness.member.held_until(), None);
+    assert_eq!(harness.member.write_hold_deadline(), None);
     assert_eq!(harness.replicated, 1);
 }
 
@@ -97,7 +97,12 @@ fn the_driver_is_woken_to_end_a_hold_after_three_quarters_of_a_flush() {
     let mut harness = holding_leader();
     let hold_ms = FLUSH_MS * 3 / 4;
     let deadline = harness.now.instant.plus_ms(hold_ms);
-    assert!(harness.member.plan_turn().is_some_and(|at| at <= deadline));
+    assert!(
+        harness
+            .member
+            .schedule_next_iteration()
+            .is_some_and(|at| at <= deadline)
+    );
     harness.advance_time(hold_ms - 1);
     assert_eq!(harness.replicated, 0);
     harness.advance_time(1);
@@ -117,5 +122,5 @@ fn a_leader_that_resigns_ends_its_hold() {
     let mut harness = holding_leader();
     harness.member.stop_at_once(harness.now);
     harness.run_iteration();
-    assert_eq!(harness.member.held_until(), None);
+    assert_eq!(harness.member.write_hold_deadline(), None);
 }

@@ -4,7 +4,8 @@ use super::*;
 use crate::client_service::BatchCheck;
 use quorate_format::{Decompressor, batches, records};
 use quorate_wire::fetch::{
-    FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic, KeyFilter, PREFIX_BYTES_MAX,
+    FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic, KEY_PREFIX_BYTES_MAX,
+    KeyFilter,
 };
 
 /// A test leader whose filter jobs run only on demand.
@@ -80,7 +81,7 @@ impl Filtering {
                 self.responses
                     .push((answer.origin.connection.number(), partition));
             } else if let Work::Check(slice) = work {
-                assert!(slice.is_for_reader());
+                assert!(slice.is_consumer_filter_job());
                 self.slices.push_back(slice);
             } else {
                 self.harness.carry_out(work);
@@ -181,7 +182,7 @@ fn former_leader_reports_filter_progress_before_its_error() {
 #[test]
 fn too_long_prefix_is_refused_at_once() {
     let mut leader = Filtering::new();
-    leader.fetch(1, 1, &vec![0; PREFIX_BYTES_MAX + 1]);
+    leader.fetch(1, 1, &vec![0; KEY_PREFIX_BYTES_MAX + 1]);
     assert_eq!(leader.responses[0].1.error_code, ErrorCode::INVALID_REQUEST);
     assert_eq!(leader.work(1), 0);
 }

@@ -11,7 +11,7 @@
 use crate::now::Now;
 use crate::replica::Replica;
 use crate::work::Work;
-use quorate_format::{Cleanup, CleanupPolicy, Conditions};
+use quorate_format::{Cleanup, CleanupPolicy, ConditionSupport};
 use quorate_raft::{CleanupReport, NodeId, Offset, Peer, Request, RequestId, Role};
 use quorate_storage::SnapshotInfo;
 
@@ -21,7 +21,7 @@ const RETENTION_PAUSE_MS: u64 = 1_000;
 
 impl Replica {
     /// Sends a request to a peer, and attaches this follower's cleanup report to a Fetch.
-    pub(in crate::replica) fn send(
+    pub(in crate::replica) fn send_peer_request(
         &mut self,
         now: Now,
         to: Peer,
@@ -31,28 +31,28 @@ impl Replica {
         if let Request::Fetch(fetch) = &mut request {
             fetch.cleanup = self.cleanup_report(now);
         }
-        self.emit(Work::Send(to, id, request));
+        self.emit_work(Work::Send(to, id, request));
     }
 
     fn cleanup_report(&self, now: Now) -> Option<CleanupReport> {
-        let removed_end = self.removed_end();
+        let removed_end = self.retention_removed_end();
         let has_news = self.cleanup_policy().cleanup != Cleanup::Keep
             || removed_end != Offset(0)
-            || self.derived.policies.include_retention();
+            || self.derived.cleanup_policies.any_enables_retention();
         has_news.then(|| {
-            let mut report = CleanupReport::new(now.wall_ms, self.reported_end());
+            let mut report = CleanupReport::new(now.wall_ms, self.reported_compacted_end());
             report.removed_end = Some(removed_end);
             report
         })
     }
 
     /// Returns the offset below which retention has removed this replica's records, or
-    /// [`CleanupReport::REMOVING`].
-    fn removed_end(&self) -> Offset {
-        if self.saves_state() {
+    /// [`CleanupReport::REMOVAL_IN_PROGRESS`].
+    fn retention_removed_end(&self) -> Offset {
+        if self.uses_state_snapshots() {
             Offset(0)
-        } else if self.cleaner.plans_retention && self.snapshots.is_making() {
-            CleanupReport::REMOVING
+        } else if self.cleaner.is_retention_planned && self.snapshots.is_creating_snapshot() {
+            CleanupReport::REMOVAL_IN_PROGRESS
         } else {
             self.snapshot()
                 .and_then(SnapshotInfo::earliest_offset)
@@ -66,40 +66,41 @@ impl Replica {
             .raft
             .cleanup_reports()
             .filter_map(|(_, report)| report.removed_end);
-        self.cleaner.leader_earliest = reported.fold(self.cleaner.leader_earliest, Offset::max);
+        self.cleaner.leader_earliest_offset =
+            reported.fold(self.cleaner.leader_earliest_offset, Offset::max);
     }
 
     /// Returns whether this replica still has records that a leader has removed.
-    pub(in crate::replica) fn lags_in_retention(&self) -> bool {
-        self.cleaner.leader_earliest > self.snapshot_start()
+    pub(in crate::replica) fn is_retention_behind_leader(&self) -> bool {
+        self.cleaner.leader_earliest_offset > self.first_offset_after_snapshot()
     }
 
     /// Returns the voters for which this leader must wait before it changes the log's settings to
     /// `policy` and `conditions`.
-    pub(crate) fn awaited_for_retention(
+    pub(crate) fn voters_blocking_policy_change(
         &mut self,
         now: Now,
         policy: CleanupPolicy,
-        conditions: Conditions,
+        conditions: ConditionSupport,
     ) -> Vec<NodeId> {
         let keeps_keys =
-            |cleanup, conditions| cleanup == Cleanup::Compact || conditions == Conditions::On;
+            |cleanup, conditions| cleanup == Cleanup::Compact || conditions == ConditionSupport::On;
         let current = self.cleanup_policy();
         if self.raft.role() != Role::Leader
-            || self.derived.policies.newest().is_none()
-            || keeps_keys(current.cleanup, self.served_conditions())
+            || self.derived.cleanup_policies.newest().is_none()
+            || keeps_keys(current.cleanup, self.supported_conditions())
             || !keeps_keys(policy.cleanup, conditions)
         {
             return Vec::new();
         }
         // A follower of an older release reports nothing, so it must learn of the removal together
         // with the new settings.
-        self.decide_as_leader(now, &current);
+        self.decide_cleanup_as_leader(now, &current);
         self.cleaner.retention_paused_until = now.instant.plus_ms(RETENTION_PAUSE_MS);
-        let removed_end = self.removed_end();
-        if removed_end == CleanupReport::REMOVING || self.lags_in_retention() {
+        let removed_end = self.retention_removed_end();
+        if removed_end == CleanupReport::REMOVAL_IN_PROGRESS || self.is_retention_behind_leader() {
             return vec![self.raft.node_id()];
         }
-        self.raft.voters_unsettled_in_retention(removed_end)
+        self.raft.voters_with_unconfirmed_retention(removed_end)
     }
 }

@@ -2,9 +2,9 @@
 
 mod quorum;
 
-use super::CleanupMutant;
+use super::InjectedCleanupBug;
 use crate::replica::CommittedRead;
-use quorate_format::{CleanupPolicy, Conditions};
+use quorate_format::{CleanupPolicy, ConditionSupport};
 use quorate_raft::Offset;
 use quorum::{Quorum, RecordSummary};
 
@@ -29,18 +29,18 @@ fn earliest(quorum: &mut Quorum, node: usize) -> i64 {
 }
 
 /// Asserts that `case` passes normally, and that it fails with `mutant` if mutants are enabled.
-fn holds_without(mutant: CleanupMutant, case: impl Fn(Option<CleanupMutant>) -> bool) {
+fn holds_without(mutant: InjectedCleanupBug, case: impl Fn(Option<InjectedCleanupBug>) -> bool) {
     assert!(case(None));
     assert!(!cfg!(feature = "mutants") || !case(Some(mutant)));
 }
 
 #[test]
 fn tombstone_stays_while_any_voter_could_serve_its_value() {
-    holds_without(CleanupMutant::DeletionsExpireAlone, |mutant| {
+    holds_without(InjectedCleanupBug::DeletionsExpireAlone, |mutant| {
         let mut quorum = Quorum::new(COMPACT);
         let leader = quorum.leader();
         let slow = quorum.follower();
-        quorum.replica(leader).cleaner.mutant = mutant;
+        quorum.replica(leader).cleaner.injected_bug = mutant;
         quorum.nodes[slow].holds_snapshots = true;
         let value = quorum.put("user", 10);
         quorum.put("user", 0);
@@ -70,7 +70,7 @@ fn idle_log_compacts_and_expires_all_tombstones_except_the_last() {
         quorum.put(key, bytes);
     }
     let leader = quorum.leader();
-    let end = quorum.replica(leader).visible_end();
+    let end = quorum.replica(leader).consumer_high_watermark();
     let mut seconds_until = |wanted: &[bool]| {
         let is_reached = |_: &u32| {
             quorum.advance_time(1_000);
@@ -81,7 +81,7 @@ fn idle_log_compacts_and_expires_all_tombstones_except_the_last() {
     seconds_until(&[false]);
     assert!(seconds_until(&[]) > 20);
     quorum.advance_time(100_000);
-    assert_eq!(quorum.replica(leader).visible_end(), end);
+    assert_eq!(quorum.replica(leader).consumer_high_watermark(), end);
     let committed = quorum.replica(leader).raft.high_watermark();
     assert_eq!(committed, end.map(|end| Offset(end.0 + 1)), "one filler");
     for node in 0..3 {
@@ -172,7 +172,7 @@ fn tombstones_are_kept_while_a_voter_runs_an_older_release() {
 
 /// Returns whether a node that was down while `policy` was briefly active still has all records
 /// after catching up.
-fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<CleanupMutant>) -> bool {
+fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<InjectedCleanupBug>) -> bool {
     let mut quorum = Quorum::new(&[]);
     let late = quorum.follower();
     quorum.kill(late);
@@ -183,7 +183,7 @@ fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<CleanupMutant>) -
     quorum.set(&["cleanup.policy=keep"]);
     quorum.advance_time(70_000);
     quorum.start(late);
-    quorum.replica(late).cleaner.mutant = mutant;
+    quorum.replica(late).cleaner.injected_bug = mutant;
     quorum.nodes[late].is_slow = true;
     quorum.advance_time(30_000);
     quorum.nodes[late].is_slow = false;
@@ -193,14 +193,14 @@ fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<CleanupMutant>) -
 
 #[test]
 fn lagging_node_deletes_nothing_under_a_superseded_policy() {
-    holds_without(CleanupMutant::FollowerExpires, |mutant| {
+    holds_without(InjectedCleanupBug::FollowerExpires, |mutant| {
         keeps_all_after_catching_up(DELETE, mutant)
     });
 }
 
 #[test]
 fn lagging_node_compacts_nothing_under_a_superseded_policy() {
-    holds_without(CleanupMutant::ReplacedPolicyUsed, |mutant| {
+    holds_without(InjectedCleanupBug::ReplacedPolicyUsed, |mutant| {
         keeps_all_after_catching_up(COMPACT, mutant)
     });
 }
@@ -243,9 +243,11 @@ fn enabling_keys_waits_for_a_former_leader_with_unreported_retention() {
     assert!(earliest(&mut quorum, second) < removed_end);
     let awaited = |quorum: &mut Quorum| {
         let now = quorum.now(second);
-        quorum
-            .replica(second)
-            .awaited_for_retention(now, CleanupPolicy::default(), Conditions::On)
+        quorum.replica(second).voters_blocking_policy_change(
+            now,
+            CleanupPolicy::default(),
+            ConditionSupport::On,
+        )
     };
     assert_eq!(awaited(&mut quorum).len(), 1);
 
@@ -259,7 +261,7 @@ fn enabling_keys_waits_for_a_former_leader_with_unreported_retention() {
     }
 }
 
-fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<CleanupMutant>) -> bool {
+fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<InjectedCleanupBug>) -> bool {
     let mut quorum = Quorum::new(DELETE);
     fill(&mut quorum);
     let node = if of_leader {
@@ -267,7 +269,7 @@ fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<CleanupMuta
     } else {
         quorum.follower()
     };
-    quorum.replica(node).cleaner.mutant = mutant;
+    quorum.replica(node).cleaner.injected_bug = mutant;
     quorum.nodes[node].clock_ahead_ms = HOUR_MS;
     quorum.advance_time(12_000);
     (0..3).all(|node| earliest(&mut quorum, node) == 0)
@@ -275,10 +277,10 @@ fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<CleanupMuta
 
 #[test]
 fn fast_clock_does_not_expire_records_early() {
-    holds_without(CleanupMutant::FollowerExpires, |mutant| {
+    holds_without(InjectedCleanupBug::FollowerExpires, |mutant| {
         nobody_removes_with_a_clock_ahead(false, mutant)
     });
-    holds_without(CleanupMutant::ClockUnchecked, |mutant| {
+    holds_without(InjectedCleanupBug::ClockUnchecked, |mutant| {
         nobody_removes_with_a_clock_ahead(true, mutant)
     });
 }
@@ -342,13 +344,16 @@ fn records_expire_on_time_whatever_their_timestamps() {
         for node in 0..3 {
             let replica = quorum.replica(node);
             let end = replica.raft.log_end_offset();
-            assert_eq!((replica.earliest_offset(), replica.index.bytes()), (end, 0));
+            assert_eq!(
+                (replica.earliest_offset(), replica.segment_index.bytes()),
+                (end, 0)
+            );
         }
         // The record of a new leader does not count.
         let next = quorum.follower();
         quorum.elect(next);
-        let end = quorum.replica(next).visible_end().unwrap();
-        assert_eq!(quorum.replica(next).listed_earliest_offset(end), end);
+        let end = quorum.replica(next).consumer_high_watermark().unwrap();
+        assert_eq!(quorum.replica(next).earliest_for_list_offsets(end), end);
         let offset = quorum.put("new", 10);
         (0..3).for_each(|node| quorum.kill(node));
         (0..3).for_each(|node| quorum.start(node));
@@ -439,13 +444,16 @@ fn follower_of_an_older_release_leader_mirrors_its_removals() {
 fn slow_download_pins_its_snapshot_without_accumulating_later_ones() {
     let mut quorum = Quorum::new(COMPACT);
     let leader = quorum.leader();
-    let stored = |quorum: &mut Quorum| quorum.replica(leader).snapshots.stored().to_vec();
+    let stored = |quorum: &mut Quorum| quorum.replica(leader).snapshots.stored_snapshots().to_vec();
     fill(&mut quorum);
     quorum.advance_time(1_000);
     let loaded = stored(&mut quorum)[0].id;
     for _ in 0..5 {
         let now = quorum.now(leader);
-        quorum.replica(leader).loading.pin_for_backup(now, loaded);
+        quorum
+            .replica(leader)
+            .snapshot_transfers
+            .pin_for_backup(now, loaded);
         fill(&mut quorum);
         quorum.advance_time(1_000);
         let stored = stored(&mut quorum);
@@ -471,8 +479,8 @@ fn snapshot_after_a_trim_waits_for_its_space_reservation() {
     let own = &mut quorum.nodes[leader];
     (own.holds_trims, own.holds_snapshots) = (false, true);
     quorum.advance_time(1_000);
-    assert!(quorum.replica(leader).snapshots.is_making());
-    assert!(quorum.replica(leader).snapshot_room() > 0);
+    assert!(quorum.replica(leader).snapshots.is_creating_snapshot());
+    assert!(quorum.replica(leader).reserved_snapshot_bytes() > 0);
 }
 
 #[test]

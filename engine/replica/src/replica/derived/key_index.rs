@@ -7,7 +7,7 @@
 //! log covers the most recent changes. It rolls them back after a truncation, or when a batch fails
 //! its conditions.
 
-use super::log_parts::{FIXED_BYTES, LogParts, NeededSlice};
+use super::log_parts::{BASE_MEMORY_BUDGET_BYTES, LogPartIndex, SliceToScan};
 use crate::work::batch_keys::{BatchKeys, KeyChange, KeyHash};
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
@@ -16,161 +16,175 @@ use std::collections::VecDeque;
 
 /// Number of hash table shards. Each resizes separately, so that rehashing never stalls the loop
 /// for long.
-const SHARDS: usize = 1024;
+const SHARD_COUNT: usize = 1024;
 
 /// Memory per key above which a shard is shrunk. A shard that has just grown uses 58 bytes per key.
-const KEY_BYTES_MAX: usize = 64;
+const SHRINK_ABOVE_BYTES_PER_KEY: usize = 64;
 
 /// Allocation size up to which a shard is never shrunk.
 const SHARD_BYTES_MIN: usize = 256;
 
 /// Maximum length of the undo log. Truncating more changes than this forces a rebuild of the index.
-const UNDO_MAX: usize = 32_768;
+const UNDO_LOG_ENTRIES_MAX: usize = 32_768;
 
-struct Undo {
+struct UndoEntry {
     key: KeyHash,
     offset: Offset,
-    before: Option<Offset>,
+    previous_offset: Option<Offset>,
 }
 
 pub(crate) struct KeyIndex {
     shards: Vec<HashTable<(KeyHash, Offset)>>,
-    count: usize,
+    key_count: usize,
     /// The offset below which all records are indexed.
-    end: Offset,
+    indexed_end_offset: Offset,
     /// An exclusive upper bound on the offsets of the tombstones applied so far.
-    tombstones_end: Offset,
-    /// The undo log, which holds the changes from offset `undo_from` on in order.
-    undo: VecDeque<Undo>,
-    undo_from: Offset,
+    tombstones_end_offset: Offset,
+    /// The undo log, which holds the changes from offset `undo_log_start_offset` on in order.
+    undo_log: VecDeque<UndoEntry>,
+    undo_log_start_offset: Offset,
     /// The parts of the log with live values or tombstones. A value counts there until the change
     /// that overwrites it has left the undo log.
-    parts: LogParts,
+    log_part_index: LogPartIndex,
 }
 
 impl KeyIndex {
     /// Creates an empty index for a log that begins at `start`.
     pub(crate) fn new(start: Offset) -> Self {
         Self {
-            shards: vec![HashTable::new(); SHARDS],
-            count: 0,
-            end: start,
-            tombstones_end: start,
-            undo: VecDeque::new(),
-            undo_from: start,
-            parts: LogParts::new(FIXED_BYTES),
+            shards: vec![HashTable::new(); SHARD_COUNT],
+            key_count: 0,
+            indexed_end_offset: start,
+            tombstones_end_offset: start,
+            undo_log: VecDeque::new(),
+            undo_log_start_offset: start,
+            log_part_index: LogPartIndex::new(BASE_MEMORY_BUDGET_BYTES),
         }
     }
 
-    pub(crate) fn end(&self) -> Offset {
-        self.end
+    pub(crate) fn indexed_end_offset(&self) -> Offset {
+        self.indexed_end_offset
     }
 
-    pub(crate) fn tombstones_end(&self) -> Offset {
-        self.tombstones_end
+    pub(crate) fn tombstones_end_offset(&self) -> Offset {
+        self.tombstones_end_offset
     }
 
     /// Returns the number of live keys.
-    pub(crate) fn count(&self) -> usize {
-        self.count
+    pub(crate) fn key_count(&self) -> usize {
+        self.key_count
     }
 
     /// Returns the memory allocated for the hash tables and the summaries, in bytes.
-    pub(crate) fn bytes(&self) -> usize {
-        self.table_bytes() + self.parts.memory()
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.hash_table_bytes() + self.log_part_index.memory_bytes()
     }
 
-    fn table_bytes(&self) -> usize {
+    fn hash_table_bytes(&self) -> usize {
         self.shards.iter().map(HashTable::allocation_size).sum()
     }
 
     pub(crate) fn get(&self, key: KeyHash) -> Option<Offset> {
-        let found = self.shards[shard_of(key)].find(key.1, |(known, _)| *known == key);
+        let found = self.shards[shard_index(key)].find(key.1, |(known, _)| *known == key);
         found.map(|(_, offset)| *offset)
     }
 
-    /// Returns whether a list may use [`Self::next_slice`]. After a large batch, values may have
-    /// been discounted for changes that are not committed.
-    pub(crate) fn may_skip(&self, committed: Offset) -> bool {
-        self.undo_from <= committed
+    /// Returns whether a list may use [`Self::next_slice_to_scan`]. After a large batch, values may
+    /// have been discounted for changes that are not committed.
+    pub(crate) fn may_skip_log_ranges(&self, committed: Offset) -> bool {
+        self.undo_log_start_offset <= committed
     }
 
     /// Returns the next slice at or after `from` that a list of `prefix` has to read.
-    pub(crate) fn next_slice(&self, from: Offset, prefix: &[u8], bytes_max: usize) -> NeededSlice {
-        let unindexed = NeededSlice {
-            start: self.end.max(from),
-            bytes: bytes_max,
+    pub(crate) fn next_slice_to_scan(
+        &self,
+        from: Offset,
+        prefix: &[u8],
+        bytes_max: usize,
+    ) -> SliceToScan {
+        let unindexed = SliceToScan {
+            start_offset: self.indexed_end_offset.max(from),
+            estimated_bytes: bytes_max,
         };
-        let found = self.parts.next_slice(from, prefix, bytes_max);
+        let found = self
+            .log_part_index
+            .next_slice_to_scan(from, prefix, bytes_max);
         found.unwrap_or(unindexed)
     }
 
     /// Applies some `changes` of `batch`, whose base offset is `base`.
-    pub(crate) fn apply(&mut self, base: Offset, batch: &BatchKeys, changes: &[KeyChange]) {
+    pub(crate) fn apply_key_changes(
+        &mut self,
+        base: Offset,
+        batch: &BatchKeys,
+        changes: &[KeyChange],
+    ) {
         for change in changes {
             let KeyChange {
                 key,
-                record,
+                offset_delta,
                 has_value,
                 ..
             } = *change;
-            let offset = Offset(base.0 + i64::from(record));
+            let offset = Offset(base.0 + i64::from(offset_delta));
             // A snapshot may have had the first part of this batch as a batch of its own.
-            if offset < self.end {
+            if offset < self.indexed_end_offset {
                 continue;
             }
-            let before = self.set(key, has_value.then_some(offset));
-            self.undo.push_back(Undo {
+            let previous_offset = self.set(key, has_value.then_some(offset));
+            self.undo_log.push_back(UndoEntry {
                 key,
                 offset,
-                before,
+                previous_offset,
             });
-            let stem = batch.stem_of(change);
-            self.parts.push(offset, stem, has_value, batch.record_bytes);
-            self.end = Offset(offset.0 + 1);
+            let stem = batch.key_prefix(change);
+            self.log_part_index
+                .add_record(offset, stem, has_value, batch.average_record_bytes);
+            self.indexed_end_offset = Offset(offset.0 + 1);
             if !has_value {
-                self.tombstones_end = self.end;
+                self.tombstones_end_offset = self.indexed_end_offset;
             }
         }
     }
 
     /// Marks all records below `end` as indexed, and trims the undo log to its limit.
-    pub(crate) fn advance(&mut self, end: Offset) {
-        self.end = self.end.max(end);
-        if let Some(last) = self.undo.len().checked_sub(UNDO_MAX + 1) {
-            self.trim_undo_log(Offset(self.undo[last].offset.0 + 1));
-            self.undo.shrink_to(2 * UNDO_MAX);
+    pub(crate) fn advance_indexed_end(&mut self, end: Offset) {
+        self.indexed_end_offset = self.indexed_end_offset.max(end);
+        if let Some(last) = self.undo_log.len().checked_sub(UNDO_LOG_ENTRIES_MAX + 1) {
+            self.trim_undo_log(Offset(self.undo_log[last].offset.0 + 1));
+            self.undo_log.shrink_to(2 * UNDO_LOG_ENTRIES_MAX);
         }
     }
 
     /// Discards the undo entries for offsets below `committed`.
     pub(crate) fn trim_undo_log(&mut self, committed: Offset) {
-        while let Some(undo) = self.undo.pop_front_if(|undo| undo.offset < committed) {
-            self.undo_from = Offset(undo.offset.0 + 1);
-            if let Some(replaced) = undo.before {
-                self.parts.remove_record(replaced, true);
+        while let Some(undo) = self.undo_log.pop_front_if(|undo| undo.offset < committed) {
+            self.undo_log_start_offset = Offset(undo.offset.0 + 1);
+            if let Some(replaced) = undo.previous_offset {
+                self.log_part_index.remove_record(replaced, true);
             }
         }
-        self.parts.limit_memory();
+        self.log_part_index.enforce_memory_budget();
     }
 
     /// Rolls back the records from `end` on. Returns `false` if the undo log does not reach that
     /// far, in which case the index must be rebuilt.
     #[must_use]
     pub(crate) fn truncate(&mut self, end: Offset) -> bool {
-        while let Some(undo) = self.undo.pop_back_if(|undo| undo.offset >= end) {
-            let undone = self.set(undo.key, undo.before);
-            self.parts.remove_record(undo.offset, undone.is_some());
+        while let Some(undo) = self.undo_log.pop_back_if(|undo| undo.offset >= end) {
+            let undone = self.set(undo.key, undo.previous_offset);
+            self.log_part_index
+                .remove_record(undo.offset, undone.is_some());
         }
-        self.parts.truncate(end);
-        self.end = self.end.min(end);
-        self.tombstones_end = self.tombstones_end.min(end);
-        self.undo_from <= end
+        self.log_part_index.truncate(end);
+        self.indexed_end_offset = self.indexed_end_offset.min(end);
+        self.tombstones_end_offset = self.tombstones_end_offset.min(end);
+        self.undo_log_start_offset <= end
     }
 
     /// Sets or removes a key's offset, and returns the previous one.
     fn set(&mut self, key: KeyHash, offset: Option<Offset>) -> Option<Offset> {
-        let shard = &mut self.shards[shard_of(key)];
+        let shard = &mut self.shards[shard_index(key)];
         let hash = |(key, _): &(KeyHash, Offset)| key.1;
         let before = match (shard.entry(key.1, |(known, _)| *known == key, hash), offset) {
             (Entry::Occupied(mut entry), Some(offset)) => {
@@ -183,16 +197,18 @@ impl KeyIndex {
             }
             (Entry::Vacant(_), None) => None,
         };
-        if shard.allocation_size() > (shard.len() * KEY_BYTES_MAX).max(SHARD_BYTES_MIN) {
+        if shard.allocation_size() > (shard.len() * SHRINK_ABOVE_BYTES_PER_KEY).max(SHARD_BYTES_MIN)
+        {
             shard.shrink_to_fit(hash);
         }
-        self.count = self.count + usize::from(offset.is_some()) - usize::from(before.is_some());
+        self.key_count =
+            self.key_count + usize::from(offset.is_some()) - usize::from(before.is_some());
         before
     }
 }
 
-fn shard_of(key: KeyHash) -> usize {
-    key.0 as usize % SHARDS
+fn shard_index(key: KeyHash) -> usize {
+    key.0 as usize % SHARD_COUNT
 }
 
 #[cfg(test)]

@@ -8,103 +8,105 @@
 
 /// The numbers of bytes that a stem may keep beyond its distinguishing byte, in order of
 /// preference.
-const EXTRA_BYTES: [usize; 5] = [64, 16, 7, 3, 1];
+const EXTRA_PREFIX_LENGTH_CHOICES: [usize; 5] = [64, 16, 7, 3, 1];
 
 /// The bit that marks the first byte of a two-byte length.
 const TWO_BYTE_LENGTH_FLAG: u8 = 0x80;
 
 /// The number of places in a summary to which a search can jump.
-const RESTART_POINTS: usize = 7;
+const RESTART_POINT_COUNT: usize = 7;
 
 #[derive(Default)]
-pub(super) struct KeySummary {
+pub(super) struct KeyPrefixSummary {
     /// The sorted stems, none of which is a prefix of another.
-    encoded: Box<[u8]>,
+    encoded_prefixes: Box<[u8]>,
     /// The length of the prefix that all stems share.
-    common_length: usize,
+    common_prefix_length: usize,
     /// The positions of evenly spaced stems that share only the common prefix with the previous
     /// stem. An unused entry is 0.
-    restart_positions: [u16; RESTART_POINTS],
+    restart_point_positions: [u16; RESTART_POINT_COUNT],
     /// The byte after the common prefix in each of those stems.
-    restart_bytes: [u8; RESTART_POINTS],
+    restart_point_first_bytes: [u8; RESTART_POINT_COUNT],
 }
 
-impl KeySummary {
+impl KeyPrefixSummary {
     /// Summarizes `keys` with the longest stems that fit in about `target_bytes`.
     pub(super) fn new<'a>(keys: impl Iterator<Item = &'a [u8]>, target_bytes: usize) -> Self {
-        let (keys, common_length) = sort(keys);
-        let mut stems: Vec<Stem> = Vec::with_capacity(keys.len());
+        let (keys, common_length) = sort_keys(keys);
+        let mut stems: Vec<KeyToEncode> = Vec::with_capacity(keys.len());
         for (_, key) in keys {
-            let mut shared = 0;
+            let mut prefix_shared_with_previous = 0;
             if let Some(last) = stems.last_mut() {
-                shared = shared_length(last.key, key);
-                if shared == last.key.len() {
+                prefix_shared_with_previous = common_prefix_length(last.key, key);
+                if prefix_shared_with_previous == last.key.len() {
                     continue;
                 }
-                last.shared_with_neighbours = last.shared_with_neighbours.max(shared);
+                last.longest_shared_prefix_len = last
+                    .longest_shared_prefix_len
+                    .max(prefix_shared_with_previous);
             }
-            stems.push(Stem {
+            stems.push(KeyToEncode {
                 key,
-                shared,
-                shared_with_neighbours: shared.max(common_length),
+                prefix_shared_with_previous,
+                longest_shared_prefix_len: prefix_shared_with_previous.max(common_length),
             });
         }
         let mean = stems
             .iter()
-            .map(|stem| stem.shared_with_neighbours)
+            .map(|stem| stem.longest_shared_prefix_len)
             .sum::<usize>()
             / stems.len().max(1);
         let mut extra = 0;
         let mut size = 0;
-        for candidate in EXTRA_BYTES {
+        for candidate in EXTRA_PREFIX_LENGTH_CHOICES {
             extra = candidate;
-            let suffixes = stems.iter().map(|stem| stem.suffix(extra, mean));
+            let suffixes = stems.iter().map(|stem| stem.suffix_to_store(extra, mean));
             size = suffixes.map(|suffix| 2 + suffix.len()).sum();
             if size <= common_length + target_bytes {
                 break;
             }
         }
         let mut encoded = Vec::with_capacity(size);
-        let mut restart_positions = [0; RESTART_POINTS];
-        let mut restart_bytes = [0; RESTART_POINTS];
+        let mut restart_point_positions = [0; RESTART_POINT_COUNT];
+        let mut restart_point_first_bytes = [0; RESTART_POINT_COUNT];
         let mut restarts = 0;
         for (index, stem) in stems.iter().enumerate() {
-            let suffix = stem.suffix(extra, mean);
-            if index * (RESTART_POINTS + 1) >= (restarts + 1) * stems.len()
-                && stem.shared == common_length
+            let suffix = stem.suffix_to_store(extra, mean);
+            if index * (RESTART_POINT_COUNT + 1) >= (restarts + 1) * stems.len()
+                && stem.prefix_shared_with_previous == common_length
                 && let Ok(position) = u16::try_from(encoded.len())
             {
-                restart_positions[restarts] = position;
-                restart_bytes[restarts] = suffix[0];
+                restart_point_positions[restarts] = position;
+                restart_point_first_bytes[restarts] = suffix[0];
                 restarts += 1;
             }
-            write_length(&mut encoded, stem.shared);
+            write_length(&mut encoded, stem.prefix_shared_with_previous);
             write_length(&mut encoded, suffix.len());
             encoded.extend_from_slice(suffix);
         }
         Self {
-            encoded: encoded.into(),
-            common_length,
-            restart_positions,
-            restart_bytes,
+            encoded_prefixes: encoded.into(),
+            common_prefix_length: common_length,
+            restart_point_positions,
+            restart_point_first_bytes,
         }
     }
 
-    pub(super) fn bytes(&self) -> usize {
-        self.encoded.len()
+    pub(super) fn size_bytes(&self) -> usize {
+        self.encoded_prefixes.len()
     }
 
-    /// Returns the size without the common prefix, which [`Self::halved`] keeps.
-    pub(super) fn reducible_bytes(&self) -> usize {
-        self.encoded.len() - self.common_length
+    /// Returns the size without the common prefix, which [`Self::coarsen_to_half_size`] keeps.
+    pub(super) fn size_without_common_prefix(&self) -> usize {
+        self.encoded_prefixes.len() - self.common_prefix_length
     }
 
     /// Returns whether a key may begin with `prefix`, and adds the examined stems to `steps`.
-    pub(super) fn may_match(&self, prefix: &[u8], steps: &mut usize) -> bool {
+    pub(super) fn may_contain_prefix(&self, prefix: &[u8], steps: &mut usize) -> bool {
         // The previous stem sorts before the prefix, and shares this many bytes with it.
         let mut matched = 0;
         // The first stem has the common prefix, so it is never skipped.
-        let restart = self.restart_position(prefix);
+        let restart = self.find_restart_point(prefix);
         let first = self.entries(0).take(usize::from(restart > 0));
         for (shared, suffix) in first.chain(self.entries(restart)) {
             *steps += 1;
@@ -114,12 +116,12 @@ impl KeySummary {
             if shared < matched {
                 return false;
             }
-            let more = shared_length(suffix, &prefix[matched..]);
+            let more = common_prefix_length(suffix, &prefix[matched..]);
             matched += more;
             if more == suffix.len() || matched == prefix.len() {
                 return true;
             }
-            if suffix[more] > prefix[matched] || matched < self.common_length {
+            if suffix[more] > prefix[matched] || matched < self.common_prefix_length {
                 return false;
             }
         }
@@ -127,9 +129,12 @@ impl KeySummary {
     }
 
     /// Returns the position of the last restart point before which no stem matches `prefix`.
-    fn restart_position(&self, prefix: &[u8]) -> usize {
-        let wanted = prefix.get(self.common_length).copied();
-        let mut points = self.restart_positions.into_iter().zip(self.restart_bytes);
+    fn find_restart_point(&self, prefix: &[u8]) -> usize {
+        let wanted = prefix.get(self.common_prefix_length).copied();
+        let mut points = self
+            .restart_point_positions
+            .into_iter()
+            .zip(self.restart_point_first_bytes);
         let last = points.rfind(|&(position, byte)| position > 0 && Some(byte) <= wanted);
         last.map_or(0, |(position, _)| position.into())
     }
@@ -139,28 +144,28 @@ impl KeySummary {
         let mut stems = KeyBuffer::default();
         self.decode_into(&mut stems);
         other.decode_into(&mut stems);
-        Self::new(stems.iter(), self.bytes() + other.bytes())
+        Self::new(stems.iter(), self.size_bytes() + other.size_bytes())
     }
 
     /// Returns a coarser summary of the same keys, with at most half the size or half the stems.
-    pub(super) fn halved(&self) -> Self {
-        let target_bytes = self.reducible_bytes() / 2;
+    pub(super) fn coarsen_to_half_size(&self) -> Self {
+        let target_bytes = self.size_without_common_prefix() / 2;
         let mut buffer = KeyBuffer::default();
         self.decode_into(&mut buffer);
         let shortened = Self::new(buffer.iter(), target_bytes);
-        if shortened.reducible_bytes() <= target_bytes {
+        if shortened.size_without_common_prefix() <= target_bytes {
             return shortened;
         }
         let stems: Vec<_> = buffer.iter().collect();
         let mut fewer = Vec::with_capacity(stems.len() / 2);
-        generalize(&stems, stems.len().div_ceil(2), &mut fewer);
+        coarsen_prefixes(&stems, stems.len().div_ceil(2), &mut fewer);
         Self::new(fewer.into_iter(), target_bytes)
     }
 
     /// Returns each stem from `position` on as its length in common with the previous one, and its
     /// remaining bytes.
     fn entries(&self, position: usize) -> impl Iterator<Item = (usize, &[u8])> {
-        let mut rest = &self.encoded[position..];
+        let mut rest = &self.encoded_prefixes[position..];
         std::iter::from_fn(move || {
             let shared = read_length(&mut rest)?;
             let length = read_length(&mut rest)?;
@@ -210,31 +215,35 @@ impl KeyBuffer {
 }
 
 /// A key that is about to be encoded.
-struct Stem<'a> {
+struct KeyToEncode<'a> {
     key: &'a [u8],
     /// The length that the key shares with the previous one.
-    shared: usize,
+    prefix_shared_with_previous: usize,
     /// The greatest length that the key shares with either neighbour.
-    shared_with_neighbours: usize,
+    longest_shared_prefix_len: usize,
 }
 
-impl Stem<'_> {
+impl KeyToEncode<'_> {
     /// Returns the bytes to store. A key that differs from the others much earlier than the `mean`
     /// belongs to a rare family of keys, and is worth more bytes.
-    fn suffix(&self, extra: usize, mean: usize) -> &[u8] {
-        let is_outlier = 4 * self.shared_with_neighbours < mean.saturating_sub(1);
+    fn suffix_to_store(&self, extra: usize, mean: usize) -> &[u8] {
+        let is_outlier = 4 * self.longest_shared_prefix_len < mean.saturating_sub(1);
         let extra = if is_outlier { 8 * extra } else { extra };
-        &self.key[self.shared..self.key.len().min(self.shared_with_neighbours + 1 + extra)]
+        &self.key[self.prefix_shared_with_previous
+            ..self
+                .key
+                .len()
+                .min(self.longest_shared_prefix_len + 1 + extra)]
     }
 }
 
 /// Sorts `keys`, and returns the length of their common prefix. Each key is paired with the next
 /// eight bytes after that prefix, which decide most comparisons.
-fn sort<'a>(keys: impl Iterator<Item = &'a [u8]>) -> (Vec<(u64, &'a [u8])>, usize) {
+fn sort_keys<'a>(keys: impl Iterator<Item = &'a [u8]>) -> (Vec<(u64, &'a [u8])>, usize) {
     let mut keys: Vec<_> = keys.map(|key| (0, key)).collect();
     let mut common = keys.first().map_or(&[][..], |(_, key)| key);
     for (_, key) in &keys {
-        common = &common[..shared_length(common, key)];
+        common = &common[..common_prefix_length(common, key)];
     }
     for (head, key) in &mut keys {
         let bytes = key[common.len()..].iter().zip((0..8).rev());
@@ -249,11 +258,11 @@ fn sort<'a>(keys: impl Iterator<Item = &'a [u8]>) -> (Vec<(u64, &'a [u8])>, usiz
 
 /// Covers the sorted `stems` with at most `count_max` shorter ones. Each branch of their trie gets
 /// the same allowance, so large families of keys lose their details before small ones do.
-fn generalize<'a>(stems: &[&'a [u8]], count_max: usize, out: &mut Vec<&'a [u8]>) {
+fn coarsen_prefixes<'a>(stems: &[&'a [u8]], count_max: usize, out: &mut Vec<&'a [u8]>) {
     if stems.len() <= count_max {
         return out.extend_from_slice(stems);
     }
-    let depth = shared_length(stems[0], stems[stems.len() - 1]);
+    let depth = common_prefix_length(stems[0], stems[stems.len() - 1]);
     let branches = stems.chunk_by(|left, right| left[depth] == right[depth]);
     let mut sizes: Vec<_> = branches.clone().map(<[_]>::len).collect();
     if sizes.len() > count_max {
@@ -270,12 +279,12 @@ fn generalize<'a>(stems: &[&'a [u8]], count_max: usize, out: &mut Vec<&'a [u8]>)
         unassigned -= size;
     }
     for branch in branches {
-        generalize(branch, allowance, out);
+        coarsen_prefixes(branch, allowance, out);
     }
 }
 
 /// Returns the length of the longest common prefix.
-fn shared_length(left: &[u8], right: &[u8]) -> usize {
+fn common_prefix_length(left: &[u8], right: &[u8]) -> usize {
     let words = left.as_chunks::<8>().0.iter().zip(right.as_chunks::<8>().0);
     let start = 8 * words.take_while(|(left, right)| left == right).count();
     let bytes = left[start..].iter().zip(&right[start..]);

@@ -4,42 +4,43 @@
 //! copies are kept as checkpoints. After a truncation, the log is replayed from the latest
 //! surviving checkpoint, or else from the snapshot or the start of the log. The replay runs in
 //! bounded steps, using the in-memory tail where possible and disk reads otherwise. Until it
-//! finishes, `Replay::current` returns `None`.
+//! finishes, `StateReplay::up_to_date_state` returns `None`.
 //!
 //! Every replica keeps this state, so that a new leader already knows the idempotent producers. An
 //! undo log could handle truncations too, but a restarted replica would still need the rebuild.
 
-use super::control_runs::ControlRuns;
+use super::control_runs::ControlRecordRanges;
 use crate::now::Now;
 use crate::work::read_id::ReadId;
 use bytes::Bytes;
 use quorate_format::{BatchHeader, batches};
 use quorate_raft::{Instant, Offset};
 use quorate_storage::tail::Tail;
-use quorate_storage::{DerivedState, Outline};
+use quorate_storage::{DerivedState, DerivedStateCheckpoints};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Bytes of log replayed per loop iteration. This takes a few milliseconds with the smallest
 /// batches.
-pub(in crate::replica) const STEP_BYTES: usize = 1024 * 1024;
+pub(in crate::replica) const REPLAY_BYTES_PER_ITERATION: usize = 1024 * 1024;
 
 /// Delay before a failed disk read is retried.
 const READ_RETRY_MS: u64 = 100;
 
 /// Upper limit on the configured checkpoint interval, in bytes of log. Crash recovery replays from
 /// a checkpoint, so a large `log.tail.bytes` must not make them rare.
-const CHECKPOINT_INTERVAL_MAX: usize = 32 * 1024 * 1024;
+const CHECKPOINT_INTERVAL_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Minimum bytes of log between checkpoints, per known producer. This is about the size of a
 /// producer's state, so checkpoints copy no more data than appends do.
-const COPY_INTERVAL_PER_PRODUCER: usize = 128;
+const CHECKPOINT_BYTES_PER_PRODUCER: usize = 128;
 
-/// Bytes of log between two entries of the [`Outline`]. Only tests with small tails use less.
-const OUTLINE_INTERVAL_MAX: usize = 256 * 1024;
+/// Bytes of log between two entries of the [`DerivedStateCheckpoints`]. Only tests with small tails
+/// use less.
+const SPARSE_INDEX_INTERVAL_BYTES_MAX: usize = 256 * 1024;
 
 /// The derived state, together with its checkpoints and replay progress.
-pub(crate) struct Replay {
+pub(crate) struct StateReplay {
     state: DerivedState,
     /// The replay in progress, or `None` if the state is up to date.
     active_replay: Option<ReplayProgress>,
@@ -47,30 +48,30 @@ pub(crate) struct Replay {
     /// truncation.
     checkpoints: VecDeque<(Offset, Arc<DerivedState>)>,
     /// Bytes of log between two checkpoints.
-    checkpoint_interval: usize,
-    uncopied: usize,
+    checkpoint_interval_bytes: usize,
+    bytes_since_checkpoint: usize,
     /// The high watermark, below which the log is never truncated.
-    committed: Offset,
+    high_watermark: Offset,
     /// The state at the end of the newest snapshot, used when no checkpoint can serve as a replay
     /// start.
     snapshot_state: Option<(Offset, DerivedState)>,
-    control_runs: ControlRuns,
-    outline: Outline,
+    control_record_ranges: ControlRecordRanges,
+    sparse_state_index: DerivedStateCheckpoints,
 }
 
 /// The progress of a replay that rebuilds the derived state.
 struct ReplayProgress {
     /// The offset of the next batch to apply.
-    next: Offset,
+    next_offset: Offset,
     /// The disk read in progress.
-    reading: Option<ReadId>,
+    pending_read: Option<ReadId>,
     /// The batches returned by the last disk read, not yet applied.
-    records: Option<Bytes>,
+    unapplied_batches: Option<Bytes>,
     /// The earliest time for the next replay step.
     retry_at: Option<Instant>,
 }
 
-impl Replay {
+impl StateReplay {
     /// Starts tracking from `state`, the derived state at log offset `end`.
     pub(crate) fn new(
         now: Now,
@@ -79,17 +80,20 @@ impl Replay {
         checkpoint_interval: usize,
     ) -> Self {
         state.producers.seen_all(now.instant);
-        let checkpoint_interval = checkpoint_interval.min(CHECKPOINT_INTERVAL_MAX);
+        let checkpoint_interval_bytes = checkpoint_interval.min(CHECKPOINT_INTERVAL_BYTES_MAX);
         let mut producers = Self {
             state,
             active_replay: None,
             checkpoints: VecDeque::new(),
-            checkpoint_interval,
-            uncopied: 0,
-            committed: Offset(0),
+            checkpoint_interval_bytes,
+            bytes_since_checkpoint: 0,
+            high_watermark: Offset(0),
             snapshot_state: None,
-            control_runs: ControlRuns::default(),
-            outline: Outline::new(end, OUTLINE_INTERVAL_MAX.min(checkpoint_interval / 4)),
+            control_record_ranges: ControlRecordRanges::default(),
+            sparse_state_index: DerivedStateCheckpoints::new(
+                end,
+                SPARSE_INDEX_INTERVAL_BYTES_MAX.min(checkpoint_interval_bytes / 4),
+            ),
         };
         producers.save_checkpoint(end);
         producers
@@ -101,22 +105,22 @@ impl Replay {
     }
 
     /// Returns the derived state if it is up to date with the log.
-    pub(crate) fn current(&self) -> Option<&DerivedState> {
+    pub(crate) fn up_to_date_state(&self) -> Option<&DerivedState> {
         self.active_replay.is_none().then_some(&self.state)
     }
 
-    pub(crate) fn current_mut(&mut self) -> Option<&mut DerivedState> {
+    pub(crate) fn up_to_date_state_mut(&mut self) -> Option<&mut DerivedState> {
         self.active_replay.is_none().then_some(&mut self.state)
     }
 
     /// Returns the index of derived state at earlier offsets, which snapshot creation uses.
-    pub(crate) fn outline(&self) -> &Outline {
-        &self.outline
+    pub(crate) fn sparse_state_index(&self) -> &DerivedStateCheckpoints {
+        &self.sparse_state_index
     }
 
     /// Returns the end offset of the last data batch below `committed`.
-    pub(crate) fn data_end_before(&self, committed: Offset) -> Offset {
-        self.control_runs.data_end_before(committed)
+    pub(crate) fn committed_data_end(&self, committed: Offset) -> Offset {
+        self.control_record_ranges.committed_data_end(committed)
     }
 
     /// Adds an older checkpoint that recovery has found.
@@ -137,21 +141,25 @@ impl Replay {
     /// Applies an appended batch. Does nothing during a replay, which will reach the batch later.
     pub(crate) fn on_append(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {
         if self.active_replay.is_none() {
-            self.observe(now, header, batch);
+            self.apply_batch(now, header, batch);
         }
     }
 
-    fn observe(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {
+    fn apply_batch(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {
         if !header.is_control() {
             let data_end = self.state.data_end;
             let base = header.base_offset;
-            self.control_runs.on_data(data_end, base, self.committed);
+            self.control_record_ranges
+                .on_data_batch(data_end, base, self.high_watermark);
         }
         self.state.follow(now.instant, header, batch);
-        self.outline.follow(header, batch, &self.state);
-        self.uncopied += header.size;
-        let least = self.state.producers.count() * COPY_INTERVAL_PER_PRODUCER;
-        if self.uncopied >= self.checkpoint_interval.max(least) && self.checkpoints.len() < 2 {
+        self.sparse_state_index
+            .observe_batch(header, batch, &self.state);
+        self.bytes_since_checkpoint += header.size;
+        let least = self.state.producers.count() * CHECKPOINT_BYTES_PER_PRODUCER;
+        if self.bytes_since_checkpoint >= self.checkpoint_interval_bytes.max(least)
+            && self.checkpoints.len() < 2
+        {
             self.save_checkpoint(header.end_offset());
         }
     }
@@ -163,21 +171,21 @@ impl Replay {
             is_next && self.checkpoints.len() < 2,
             "a copy at {end} is out of place"
         );
-        self.uncopied = 0;
+        self.bytes_since_checkpoint = 0;
         self.checkpoints
             .push_back((end, Arc::new(self.state.clone())));
         self.drop_old_checkpoint();
     }
 
     pub(crate) fn on_commit(&mut self, high_watermark: Offset) {
-        self.committed = high_watermark;
+        self.high_watermark = high_watermark;
         self.drop_old_checkpoint();
     }
 
     /// Drops the older checkpoint once the newer one is committed.
     fn drop_old_checkpoint(&mut self) {
         let newest = self.checkpoints.get(1);
-        if newest.is_some_and(|(end, _)| *end <= self.committed) {
+        if newest.is_some_and(|(end, _)| *end <= self.high_watermark) {
             self.checkpoints.pop_front();
         }
     }
@@ -185,7 +193,7 @@ impl Replay {
     /// Starts a replay after the log was truncated to `end`, from the latest usable checkpoint.
     pub(crate) fn on_truncate(&mut self, log_start: Offset, end: Offset) {
         while self.checkpoints.pop_back_if(|(at, _)| *at > end).is_some() {}
-        let next = match self.checkpoints.back() {
+        let next_offset = match self.checkpoints.back() {
             Some((at, state)) => {
                 self.state = DerivedState::clone(state);
                 *at
@@ -201,12 +209,12 @@ impl Replay {
                 }
             },
         };
-        self.control_runs.discard_from(next);
-        self.outline.truncate(next);
+        self.control_record_ranges.discard_from_offset(next_offset);
+        self.sparse_state_index.truncate(next_offset);
         self.active_replay = Some(ReplayProgress {
-            next,
-            reading: None,
-            records: None,
+            next_offset,
+            pending_read: None,
+            unapplied_batches: None,
             retry_at: None,
         });
     }
@@ -214,20 +222,20 @@ impl Replay {
     /// Returns a committed checkpoint and its offset, if there is one.
     pub(crate) fn committed_checkpoint(&self) -> Option<(Offset, &Arc<DerivedState>)> {
         let (at, state) = self.checkpoints.front()?;
-        (*at <= self.committed).then_some((*at, state))
+        (*at <= self.high_watermark).then_some((*at, state))
     }
 
     /// Records the derived state at the end of the newest snapshot.
     pub(crate) fn set_snapshot_state(&mut self, end: Offset, state: DerivedState) {
-        self.outline.forget_before(end);
+        self.sparse_state_index.discard_up_to_offset(end);
         self.snapshot_state = Some((end, state));
     }
 
     /// Resets the state after a snapshot ending at `end` has replaced the log.
-    pub(crate) fn restart(&mut self, now: Now, end: Offset, state: DerivedState) {
+    pub(crate) fn reset_to_snapshot(&mut self, now: Now, end: Offset, state: DerivedState) {
         self.checkpoints.clear();
-        self.outline.restart(end);
-        self.control_runs = ControlRuns::default();
+        self.sparse_state_index.reset_to_offset(end);
+        self.control_record_ranges = ControlRecordRanges::default();
         self.active_replay = None;
         self.state = state.clone();
         self.snapshot_state = Some((end, state));
@@ -236,19 +244,19 @@ impl Replay {
     }
 
     /// Stores the result of a disk read. `records` is `None` if it failed or the log was truncated.
-    pub(crate) fn on_read(&mut self, id: ReadId, records: Option<Bytes>) {
+    pub(crate) fn on_disk_read(&mut self, id: ReadId, records: Option<Bytes>) {
         if let Some(behind) = &mut self.active_replay
-            && behind.reading == Some(id)
+            && behind.pending_read == Some(id)
         {
-            behind.reading = None;
+            behind.pending_read = None;
             // An empty result makes no progress, so the read is retried after a delay.
-            behind.records = Some(records.unwrap_or_default());
+            behind.unapplied_batches = Some(records.unwrap_or_default());
         }
     }
 
     /// Runs one replay step over a log that spans `start..end`. Returns an offset if the caller
     /// must read the disk from there.
-    pub(crate) fn step(
+    pub(crate) fn advance_replay(
         &mut self,
         now: Now,
         tail: &Tail,
@@ -256,25 +264,25 @@ impl Replay {
         end: Offset,
     ) -> Option<Offset> {
         let behind = self.active_replay.as_mut()?;
-        if behind.reading.is_some() || behind.retry_at.is_some_and(|at| at > now.instant) {
+        if behind.pending_read.is_some() || behind.retry_at.is_some_and(|at| at > now.instant) {
             return None;
         }
         behind.retry_at = None;
         // The log may have been trimmed past the checkpoint.
-        if behind.next < start
+        if behind.next_offset < start
             && let Some((at, state)) = &self.snapshot_state
         {
             self.state = state.clone();
             self.state.producers.seen_all(now.instant);
-            (behind.next, behind.records) = (*at, None);
-            self.outline.restart(*at);
+            (behind.next_offset, behind.unapplied_batches) = (*at, None);
+            self.sparse_state_index.reset_to_offset(*at);
         }
-        let next = behind.next;
+        let next = behind.next_offset;
         let reached = if next == end {
             end
-        } else if let Some(records) = behind.records.take() {
+        } else if let Some(records) = behind.unapplied_batches.take() {
             self.apply_batches(now, next, &records)
-        } else if let Some(parts) = tail.read(next, STEP_BYTES, end) {
+        } else if let Some(parts) = tail.read(next, REPLAY_BYTES_PER_ITERATION, end) {
             let reached = parts
                 .iter()
                 .fold(next, |from, part| self.apply_batches(now, from, part));
@@ -285,20 +293,20 @@ impl Replay {
         };
         let pause_ms = if reached == next { READ_RETRY_MS } else { 0 };
         self.active_replay = (reached != end).then(|| ReplayProgress {
-            next: reached,
-            reading: None,
-            records: None,
+            next_offset: reached,
+            pending_read: None,
+            unapplied_batches: None,
             retry_at: Some(now.instant.plus_ms(pause_ms)),
         });
         None
     }
 
-    /// Records that the read requested by [`Self::step`] has started.
-    pub(crate) fn on_reading(&mut self, id: ReadId) {
+    /// Records that the read requested by [`Self::advance_replay`] has started.
+    pub(crate) fn on_disk_read_started(&mut self, id: ReadId) {
         self.active_replay
             .as_mut()
             .expect("only a state that is behind reads")
-            .reading = Some(id);
+            .pending_read = Some(id);
     }
 
     /// Applies the batches in `bytes` from offset `next` on, and returns the offset reached.
@@ -306,7 +314,7 @@ impl Replay {
         let mut end = next;
         for (header, range) in batches(bytes).map_while(Result::ok) {
             if header.base_offset == end {
-                self.observe(now, &header, &bytes[range]);
+                self.apply_batch(now, &header, &bytes[range]);
                 end = header.end_offset();
             }
         }

@@ -16,42 +16,45 @@ const TRACKED_VOTERS_MAX: usize = 1000;
 pub(crate) struct VoterDetails {
     /// Name of the listener at which voters reach each other.
     pub listener: String,
-    known: Vec<LoggedVoter>,
+    known_voters: Vec<LoggedVoter>,
     /// The cluster id to write into voter set records, as given by the latest such record if any.
     pub cluster_id: Option<String>,
     /// The offset of the latest record that contains the cluster id.
-    cluster_at: Option<Offset>,
+    cluster_id_record_offset: Option<Offset>,
 }
 
 impl VoterDetails {
     pub(super) fn apply_voter_set(&mut self, set: &LoggedSet) {
-        self.note_voters(&set.voters.voters);
+        self.remember_voters(&set.voters.voters);
         if let Some(id) = &set.voters.cluster_id {
-            (self.cluster_id, self.cluster_at) = (Some(id.clone()), Some(set.offset));
+            (self.cluster_id, self.cluster_id_record_offset) = (Some(id.clone()), Some(set.offset));
         }
     }
 
-    pub(crate) fn note_voters(&mut self, voters: &[LoggedVoter]) {
-        self.known
+    pub(crate) fn remember_voters(&mut self, voters: &[LoggedVoter]) {
+        self.known_voters
             .retain(|old| voters.iter().all(|new| new.key != old.key));
-        self.known.extend_from_slice(voters);
-        self.known
-            .drain(..self.known.len().saturating_sub(TRACKED_VOTERS_MAX));
+        self.known_voters.extend_from_slice(voters);
+        self.known_voters
+            .drain(..self.known_voters.len().saturating_sub(TRACKED_VOTERS_MAX));
     }
 
     /// Returns the cluster id if the record that contains it is committed.
-    pub(crate) fn agreed_cluster_id(&self, committed: Option<Offset>) -> Option<&str> {
-        self.cluster_id
-            .as_deref()
-            .filter(|_| self.cluster_at.is_some() && self.cluster_at < committed)
+    pub(crate) fn committed_cluster_id(&self, committed: Option<Offset>) -> Option<&str> {
+        self.cluster_id.as_deref().filter(|_| {
+            self.cluster_id_record_offset.is_some() && self.cluster_id_record_offset < committed
+        })
     }
 
-    pub(crate) fn describe(&self, voter: &Voter) -> LoggedVoter {
+    pub(crate) fn to_logged_voter(&self, voter: &Voter) -> LoggedVoter {
         let has_moved = |known: &LoggedVoter| {
             let mut listeners = known.listeners.iter();
             listeners.all(|listener| listener.endpoint != voter.endpoint)
         };
-        let known = self.known.iter().find(|known| known.key == voter.key);
+        let known = self
+            .known_voters
+            .iter()
+            .find(|known| known.key == voter.key);
         if let Some(known) = known.filter(|known| !has_moved(known)) {
             return known.clone();
         }

@@ -10,7 +10,7 @@ use std::{fs, io};
 const INPUT_BYTES_MAX: u64 = 400;
 
 /// The maximum input size for the `marks` target, whose inputs are a whole disk block.
-const MARK_BYTES_MAX: u64 = 4200;
+const SEGMENT_MARK_INPUT_BYTES_MAX: u64 = 4200;
 
 fn main() -> io::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -20,16 +20,16 @@ fn main() -> io::Result<()> {
     for (target, _) in TARGETS {
         let dir = Path::new(dir).join(target);
         match &what[..] {
-            "pack" => pack(target, &dir)?,
-            _ => unpack(target, &dir)?,
+            "pack" => pack_corpus(target, &dir)?,
+            _ => unpack_corpus(target, &dir)?,
         }
     }
     Ok(())
 }
 
-fn pack(target: &str, dir: &Path) -> io::Result<()> {
+fn pack_corpus(target: &str, dir: &Path) -> io::Result<()> {
     let bytes_max = match target {
-        "marks" => MARK_BYTES_MAX,
+        "marks" => SEGMENT_MARK_INPUT_BYTES_MAX,
         _ => INPUT_BYTES_MAX,
     };
     let mut inputs = Vec::new();
@@ -43,7 +43,7 @@ fn pack(target: &str, dir: &Path) -> io::Result<()> {
     corpus::write(target, inputs)
 }
 
-fn unpack(target: &str, dir: &Path) -> io::Result<()> {
+fn unpack_corpus(target: &str, dir: &Path) -> io::Result<()> {
     fs::create_dir_all(dir)?;
     for (number, input) in corpus::read(target)?.iter().enumerate() {
         fs::write(dir.join(format!("{number:05}")), input)?;

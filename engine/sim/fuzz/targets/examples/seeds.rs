@@ -7,7 +7,7 @@ use quorate_format::{
     encode_log_identity, encode_partition_metadata, encode_quorum_state_v0, encode_quorum_state_v1,
     leader_change_batch,
 };
-use quorate_fuzz::apis;
+use quorate_fuzz::apis_in_corpus_order;
 use quorate_raft::{ElectionState, Epoch, EpochStart, Offset};
 use quorate_wire::apis::{api_versions_response, api_versions_unsupported};
 use quorate_wire::{
@@ -20,34 +20,34 @@ use std::path::PathBuf;
 
 const TOPIC: &str = "__cluster_metadata";
 const TOPIC_ID: Uuid = Uuid([7; 16]);
-const KINDS: [ListenerKind; 2] = [ListenerKind::Client, ListenerKind::Controller];
+const LISTENER_KINDS: [ListenerKind; 2] = [ListenerKind::Client, ListenerKind::Controller];
 
-struct Out {
+struct SeedWriter {
     dir: PathBuf,
-    count: usize,
+    seeds_written: usize,
 }
 
-impl Out {
-    fn put(&mut self, target: &str, input: &[u8]) {
+impl SeedWriter {
+    fn write_seed(&mut self, target: &str, input: &[u8]) {
         let dir = self.dir.join(target);
         std::fs::create_dir_all(&dir).expect("a directory");
-        self.count += 1;
-        std::fs::write(dir.join(format!("seed-{:04}", self.count)), input).expect("a file");
+        self.seeds_written += 1;
+        std::fs::write(dir.join(format!("seed-{:04}", self.seeds_written)), input).expect("a file");
     }
 }
 
 fn main() {
     let dir = std::env::args().nth(1).expect("where to");
-    let mut out = Out {
+    let mut out = SeedWriter {
         dir: dir.into(),
-        count: 0,
+        seeds_written: 0,
     };
-    messages(&mut out);
-    batches(&mut out);
-    files(&mut out);
-    recovery(&mut out);
+    write_message_seeds(&mut out);
+    write_batch_seeds(&mut out);
+    write_file_seeds(&mut out);
+    write_recovery_seeds(&mut out);
     for input in quorate_fuzz::etcd_seeds() {
-        out.put("etcd", &input);
+        out.write_seed("etcd", &input);
     }
     for request in [
         "GET / HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -56,24 +56,24 @@ fn main() {
         "GET /livez HTTP/9.9\r\n\r\n",
         "\r\n\r\nHEAD * HTTP/1.1\r\n: \r\n\r\n",
     ] {
-        out.put("admin", request.as_bytes());
-        out.put("encrypted", &[&[1, 1, 3], request.as_bytes()].concat());
+        out.write_seed("admin", request.as_bytes());
+        out.write_seed("encrypted", &[&[1, 1, 3], request.as_bytes()].concat());
     }
     // The start of a TLS ClientHello, once truncated and once with zero length.
     for start in [
         [22, 3, 1, 0, 200, 1, 0, 0, 196],
         [22, 3, 3, 0, 0, 1, 0, 0, 0],
     ] {
-        out.put("encrypted", &[&[1, 1, 3], &start[..]].concat());
+        out.write_seed("encrypted", &[&[1, 1, 3], &start[..]].concat());
     }
-    println!("{} inputs", out.count);
+    println!("{} inputs", out.seeds_written);
 }
 
-fn name() -> String {
+fn topic_name() -> String {
     TOPIC.to_owned()
 }
 
-fn batch() -> Vec<u8> {
+fn sample_batch() -> Vec<u8> {
     let mut builder = BatchBuilder::produced();
     builder.push(NewRecord {
         key: Some(b"key"),
@@ -90,7 +90,7 @@ fn idempotent_batch() -> Vec<u8> {
     builder.build()
 }
 
-fn request(api: ApiKey) -> Option<ApiRequest> {
+fn sample_request(api: ApiKey) -> Option<ApiRequest> {
     Some(match api {
         ApiKey::Produce => {
             let partition = |records: Vec<u8>| produce::ProducePartition {
@@ -101,9 +101,10 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
                 acks: -1,
                 timeout_ms: 1000,
                 topic_data: [produce::ProduceTopic {
-                    name: name().into(),
+                    name: topic_name().into(),
                     topic_id: TOPIC_ID,
-                    partition_data: vec![partition(batch()), partition(idempotent_batch())].into(),
+                    partition_data: vec![partition(sample_batch()), partition(idempotent_batch())]
+                        .into(),
                 }]
                 .into(),
                 ..Default::default()
@@ -113,7 +114,7 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
             max_wait_ms: 100,
             min_bytes: 1,
             topics: vec![fetch::FetchTopic {
-                topic: name(),
+                topic: topic_name(),
                 topic_id: TOPIC_ID,
                 partitions: vec![fetch::FetchPartition {
                     partition_max_bytes: 1 << 20,
@@ -124,7 +125,7 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
         }),
         ApiKey::ListOffsets => ApiRequest::ListOffsets(list_offsets::ListOffsetsRequest {
             topics: vec![list_offsets::ListOffsetsTopic {
-                name: name(),
+                name: topic_name(),
                 partitions: vec![list_offsets::ListOffsetsPartition {
                     timestamp: -1,
                     ..Default::default()
@@ -134,14 +135,14 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
         }),
         ApiKey::Metadata => ApiRequest::Metadata(metadata::MetadataRequest {
             topics: Some(vec![metadata::MetadataTopicRequest {
-                name: Some(name()),
+                name: Some(topic_name()),
                 ..Default::default()
             }]),
             ..Default::default()
         }),
         ApiKey::OffsetCommit => ApiRequest::OffsetCommit(offset_commit::OffsetCommitRequest {
             topics: vec![offset_commit::OffsetCommitTopic {
-                name: name(),
+                name: topic_name(),
                 partitions: vec![Default::default()],
             }],
             ..Default::default()
@@ -161,7 +162,7 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
             cluster_id: Some("fuzz".to_owned()),
             voter_id: 1,
             topics: vec![vote::VoteTopic {
-                topic_name: name(),
+                topic_name: topic_name(),
                 partitions: vec![vote::VotePartition {
                     replica_epoch: Epoch(2),
                     replica_id: 2,
@@ -174,7 +175,7 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
             cluster_id: Some("fuzz".to_owned()),
             voter_id: 1,
             topics: vec![begin::BeginQuorumEpochTopic {
-                topic_name: name(),
+                topic_name: topic_name(),
                 partitions: vec![begin::BeginQuorumEpochPartition {
                     leader_id: 2,
                     leader_epoch: Epoch(3),
@@ -186,7 +187,7 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
         ApiKey::EndQuorumEpoch => ApiRequest::EndQuorumEpoch(end::EndQuorumEpochRequest {
             cluster_id: Some("fuzz".to_owned()),
             topics: vec![end::EndQuorumEpochTopic {
-                topic_name: name(),
+                topic_name: topic_name(),
                 partitions: vec![end::EndQuorumEpochPartition {
                     leader_id: 2,
                     leader_epoch: Epoch(3),
@@ -198,7 +199,7 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
         ApiKey::DescribeQuorum => {
             ApiRequest::DescribeQuorum(describe_quorum::DescribeQuorumRequest {
                 topics: vec![describe_quorum::DescribeQuorumTopic {
-                    topic_name: name(),
+                    topic_name: topic_name(),
                     partitions: vec![Default::default()],
                 }],
             })
@@ -209,7 +210,7 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
         ApiKey::FetchSnapshot => ApiRequest::FetchSnapshot(fetch_snapshot::FetchSnapshotRequest {
             cluster_id: Some("fuzz".to_owned()),
             topics: vec![fetch_snapshot::FetchSnapshotTopic {
-                name: name(),
+                name: topic_name(),
                 partitions: vec![Default::default()],
             }],
             ..Default::default()
@@ -241,7 +242,7 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
     })
 }
 
-fn response(api: ApiKey) -> Option<ApiResponse> {
+fn sample_response(api: ApiKey) -> Option<ApiResponse> {
     Some(match api {
         ApiKey::ApiVersions => ApiResponse::ApiVersions(api_versions_response(
             ListenerKind::Controller,
@@ -250,7 +251,7 @@ fn response(api: ApiKey) -> Option<ApiResponse> {
         )),
         ApiKey::Fetch => ApiResponse::Fetch(fetch::FetchResponse {
             responses: vec![fetch::FetchTopicResponse {
-                topic: name(),
+                topic: topic_name(),
                 topic_id: TOPIC_ID,
                 partitions: vec![fetch::FetchPartitionResponse {
                     high_watermark: Offset(1),
@@ -258,7 +259,7 @@ fn response(api: ApiKey) -> Option<ApiResponse> {
                         leader_id: 2,
                         leader_epoch: Epoch(3),
                     },
-                    records: vec![Bytes::from(leader_change())],
+                    records: vec![Bytes::from(sample_leader_change_batch())],
                     ..Default::default()
                 }],
             }],
@@ -266,7 +267,7 @@ fn response(api: ApiKey) -> Option<ApiResponse> {
         }),
         ApiKey::Vote => ApiResponse::Vote(vote::VoteResponse {
             topics: vec![vote::VoteTopicResponse {
-                topic_name: name(),
+                topic_name: topic_name(),
                 partitions: vec![vote::VotePartitionResponse {
                     leader_id: -1,
                     leader_epoch: Epoch(1),
@@ -279,7 +280,7 @@ fn response(api: ApiKey) -> Option<ApiResponse> {
         ApiKey::BeginQuorumEpoch => {
             ApiResponse::BeginQuorumEpoch(begin::BeginQuorumEpochResponse {
                 topics: vec![begin::BeginQuorumEpochTopicResponse {
-                    topic_name: name(),
+                    topic_name: topic_name(),
                     partitions: vec![Default::default()],
                 }],
                 ..Default::default()
@@ -288,7 +289,7 @@ fn response(api: ApiKey) -> Option<ApiResponse> {
         ApiKey::EndQuorumEpoch => ApiResponse::EndQuorumEpoch(Default::default()),
         ApiKey::Produce => ApiResponse::Produce(produce::ProduceResponse {
             responses: [produce::ProduceTopicResponse {
-                name: name().into(),
+                name: topic_name().into(),
                 partition_responses: [Default::default()].into(),
                 ..Default::default()
             }]
@@ -298,7 +299,7 @@ fn response(api: ApiKey) -> Option<ApiResponse> {
         ApiKey::Metadata => ApiResponse::Metadata(metadata::MetadataResponse {
             brokers: vec![Default::default()],
             topics: vec![metadata::MetadataTopic {
-                name: Some(name()),
+                name: Some(topic_name()),
                 partitions: vec![Default::default()],
                 ..Default::default()
             }],
@@ -312,7 +313,7 @@ fn response(api: ApiKey) -> Option<ApiResponse> {
         ApiKey::DescribeQuorum => {
             ApiResponse::DescribeQuorum(describe_quorum::DescribeQuorumResponse {
                 topics: vec![describe_quorum::DescribeQuorumTopicResponse {
-                    topic_name: name(),
+                    topic_name: topic_name(),
                     partitions: vec![Default::default()],
                 }],
                 nodes: vec![Default::default()],
@@ -323,7 +324,7 @@ fn response(api: ApiKey) -> Option<ApiResponse> {
         ApiKey::FetchSnapshot => {
             ApiResponse::FetchSnapshot(fetch_snapshot::FetchSnapshotResponse {
                 topics: vec![fetch_snapshot::FetchSnapshotTopicResponse {
-                    name: name(),
+                    name: topic_name(),
                     partitions: vec![Default::default()],
                 }],
                 ..Default::default()
@@ -347,7 +348,7 @@ fn response(api: ApiKey) -> Option<ApiResponse> {
     })
 }
 
-fn leader_change() -> Vec<u8> {
+fn sample_leader_change_batch() -> Vec<u8> {
     let change = LeaderChange {
         leader_id: 2,
         voters: vec![1, 2, 3],
@@ -356,51 +357,52 @@ fn leader_change() -> Vec<u8> {
     leader_change_batch(Offset(0), Epoch(3), 1000, &change)
 }
 
-fn encoded(encode: impl FnOnce(&mut Writer) -> bool) -> Option<Vec<u8>> {
+fn encode_to_vec(encode: impl FnOnce(&mut Writer) -> bool) -> Option<Vec<u8>> {
     let mut out = Writer::new();
     encode(&mut out).then(|| out.into_bytes())
 }
 
-fn messages(out: &mut Out) {
+fn write_message_seeds(out: &mut SeedWriter) {
     let mut streams = vec![Vec::new(); 2];
-    for (k, kind) in (0_u8..).zip(KINDS) {
-        for (a, (api, versions)) in (0_u8..).zip(apis(kind)) {
-            let (Some(mut request), Some(response)) = (request(api), response(api)) else {
+    for (k, kind) in (0_u8..).zip(LISTENER_KINDS) {
+        for (a, (api, versions)) in (0_u8..).zip(apis_in_corpus_order(kind)) {
+            let (Some(mut request), Some(response)) = (sample_request(api), sample_response(api))
+            else {
                 continue;
             };
             for (v, version) in (0_u8..).zip(versions.clone()) {
                 if let ApiRequest::Fetch(fetch) = &mut request {
                     fetch.place_replica(version);
                 }
-                if let Some(body) = encoded(|out| request.encode(version, out).is_ok()) {
-                    out.put("requests", &[&[k, a, v], &body[..]].concat());
-                    steps(out, k, a, v, &body);
-                    let frame = framed(api, version, &body);
+                if let Some(body) = encode_to_vec(|out| request.encode(version, out).is_ok()) {
+                    out.write_seed("requests", &[&[k, a, v], &body[..]].concat());
+                    write_node_seeds(out, k, a, v, &body);
+                    let frame = build_request_frame(api, version, &body);
                     streams[usize::from(k)].extend_from_slice(&frame);
-                    out.put("frames", &[&[0, k, 2, 3, 0], &frame[..]].concat());
-                    out.put("encrypted", &[&[0, 2, 3, 0], &frame[..]].concat());
+                    out.write_seed("frames", &[&[0, k, 2, 3, 0], &frame[..]].concat());
+                    out.write_seed("encrypted", &[&[0, 2, 3, 0], &frame[..]].concat());
                 }
-                if let Some(body) = encoded(|out| response.encode(version, out).is_ok()) {
-                    out.put("responses", &[&[k, a, v], &body[..]].concat());
+                if let Some(body) = encode_to_vec(|out| response.encode(version, out).is_ok()) {
+                    out.write_seed("responses", &[&[k, a, v], &body[..]].concat());
                 }
             }
         }
         let stream = &streams[usize::from(k)];
-        out.put("frames", &[&[0, k, 1, 100], &stream[..]].concat());
+        out.write_seed("frames", &[&[0, k, 1, 100], &stream[..]].concat());
     }
     let unsupported = api_versions_unsupported(ListenerKind::Client);
-    let body = encoded(|out| unsupported.encode(0, out).is_ok()).expect("version 0");
+    let body = encode_to_vec(|out| unsupported.encode(0, out).is_ok()).expect("version 0");
     let answer = [&[0, 0, 0, body.len() as u8 + 4, 0, 0, 0, 0], &body[..]].concat();
-    out.put("frames", &[&[2, 0, 1, 3], &answer[..]].concat());
+    out.write_seed("frames", &[&[2, 0, 1, 3], &answer[..]].concat());
     let versions = api_versions_response(ListenerKind::Controller, 5, &Default::default());
     for version in 0..=4_i16 {
-        let body = encoded(|out| versions.encode(version, out).is_ok()).expect("said by all");
+        let body = encode_to_vec(|out| versions.encode(version, out).is_ok()).expect("said by all");
         let answer = [&[0, 0, 0, body.len() as u8 + 4, 0, 0, 0, 0], &body[..]].concat();
-        out.put("frames", &[&[2, 0, 1, 3], &answer[..]].concat());
+        out.write_seed("frames", &[&[2, 0, 1, 3], &answer[..]].concat());
     }
 }
 
-fn framed(api: ApiKey, version: i16, body: &[u8]) -> Vec<u8> {
+fn build_request_frame(api: ApiKey, version: i16, body: &[u8]) -> Vec<u8> {
     let header = quorate_wire::RequestHeader {
         api_key: api.code(),
         api_version: version,
@@ -416,7 +418,7 @@ fn framed(api: ApiKey, version: i16, body: &[u8]) -> Vec<u8> {
 
 /// Writes seeds for the `node` target that send one request to a sole leader, to a leader of three
 /// voters, and to an unelected voter.
-fn steps(out: &mut Out, kind: u8, api: u8, version: u8, body: &[u8]) {
+fn write_node_seeds(out: &mut SeedWriter, kind: u8, api: u8, version: u8, body: &[u8]) {
     let lane = if kind == 0 { 0 } else { 2 };
     let length = (body.len() as u16).to_be_bytes();
     let ask = [&[lane, api, version], &length[..], body].concat();
@@ -425,34 +427,38 @@ fn steps(out: &mut Out, kind: u8, api: u8, version: u8, body: &[u8]) {
         (1, &[6, 200, 4, 7, 4, 7, 4, 4, 7][..]),
         (1, &[][..]),
     ] {
-        out.put(
+        out.write_seed(
             "node",
             &[&[voters], elect, &ask, &[7, 6, 10], &ask, &[7]].concat(),
         );
     }
 }
 
-fn batches(out: &mut Out) {
-    let all = [batch(), idempotent_batch(), leader_change()];
+fn write_batch_seeds(out: &mut SeedWriter) {
+    let all = [
+        sample_batch(),
+        idempotent_batch(),
+        sample_leader_change_batch(),
+    ];
     for one in &all {
         for flag in [0, 1] {
-            out.put("batches", &[&[flag], &one[..]].concat());
+            out.write_seed("batches", &[&[flag], &one[..]].concat());
         }
     }
-    out.put("batches", &[&[1], &all.concat()[..]].concat());
+    out.write_seed("batches", &[&[1], &all.concat()[..]].concat());
     for codec in 1..=4 {
-        let mut one = batch();
+        let mut one = sample_batch();
         one[22] = codec;
-        out.put("batches", &[&[1], &one[..]].concat());
+        out.write_seed("batches", &[&[1], &one[..]].concat());
     }
     let mark = Mark::of_spare();
     let mut block = vec![0; MARK_BYTES];
     mark.encode(LogIdentity([7; 16]), &mut block);
-    out.put("marks", &[&[0], &block[..]].concat());
-    out.put("marks", &[&[1], &block[..128]].concat());
+    out.write_seed("marks", &[&[0], &block[..]].concat());
+    out.write_seed("marks", &[&[1], &block[..128]].concat());
 }
 
-fn files(out: &mut Out) {
+fn write_file_seeds(out: &mut SeedWriter) {
     let election = ElectionState {
         epoch: Epoch(7),
         leader_id: Some(2),
@@ -471,34 +477,34 @@ fn files(out: &mut Out) {
         (3, encode_partition_metadata([7; 16])),
         (4, meta.to_vec()),
     ] {
-        out.put("state_files", &[&[which], &content[..]].concat());
+        out.write_seed("state_files", &[&[which], &content[..]].concat());
     }
     let config = b"# c\nnode.id=1\nprocess.roles=controller\n\
         listeners=CLIENT://127.0.0.1:9092,CONTROLLER://[::1]:9093\n\
         controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@localhost:9093,2@b:1\n\
         log.dirs=/tmp/x\\\n  y\nlog.group.max.bytes : 4096\n!x\nquorum.topic.name \\u0041\n";
-    out.put("settings", config);
+    out.write_seed("settings", config);
     for key in quorate_config::keys::ALL {
         let value = match key.default {
             quorate_config::keys::Absent::Value(value) => value,
             _ => "1",
         };
         let line = format!("{}={value}\n", key.name);
-        out.put("settings", line.as_bytes());
+        out.write_seed("settings", line.as_bytes());
     }
 }
 
-fn recovery(out: &mut Out) {
+fn write_recovery_seeds(out: &mut SeedWriter) {
     let marker = b"{\"version\":0,\"log_end_offset\":1,\"epoch\":4}\n";
     for log in [0, 1] {
-        out.put("recovery", &[log]);
+        out.write_seed("recovery", &[log]);
         for file in 0..12 {
             for what in 0..6 {
                 let edit = [
                     &[log, file, what, 0x10, 0x10, marker.len() as u8],
                     &marker[..],
                 ];
-                out.put("recovery", &edit.concat());
+                out.write_seed("recovery", &edit.concat());
             }
         }
     }

@@ -1,12 +1,12 @@
 //! Fuzzes the parsing of record batches, and of the marks that record write groups in an active
 //! segment.
 
-use crate::checksums::{fix_batch_crcs, fix_mark_crc};
-use crate::source::Source;
+use crate::checksums::{fix_batch_crcs, fix_segment_mark_crc};
+use crate::source::FuzzInput;
 use quorate_format::{
-    BatchHeader, Codec, Condition, ConditionSettings, Decompressor, LogIdentity, LoggedRefusal,
-    MARK_BYTES, Mark, batches as walk, decode_control_record, inspect_produced, keyed_records,
-    records,
+    BatchHeader, Codec, Condition, ConditionSettings, Decompressor, LogIdentity, MARK_BYTES, Mark,
+    RefusedBatchRecord, batches as walk, decode_control_record, keyed_records, records,
+    validate_and_detect_conditions,
 };
 use quorate_raft::Offset;
 
@@ -16,9 +16,9 @@ const DECOMPRESSED_BYTES_MAX: u64 = 1024 * 1024;
 /// Fuzzes batch parsing and validation. The input is a flag byte followed by batches. If the flag's
 /// low bit is set, the CRCs are recomputed so that mutations pass the checksum.
 pub fn batches(data: &[u8]) {
-    let mut source = Source::new(data);
-    let fixes_crc = source.byte() & 1 != 0;
-    let mut bytes = source.rest().to_vec();
+    let mut source = FuzzInput::new(data);
+    let fixes_crc = source.take_byte() & 1 != 0;
+    let mut bytes = source.take_remaining().to_vec();
     if fixes_crc {
         fix_batch_crcs(&mut bytes);
     }
@@ -28,11 +28,11 @@ pub fn batches(data: &[u8]) {
         assert_eq!(range.start, end, "batches follow each other");
         assert_eq!(range.len(), header.size);
         end = range.end;
-        read(&bytes[range]);
+        decode_batch_records(&bytes[range]);
     }
     assert!(end <= bytes.len());
-    read(&bytes);
-    let Ok((info, has_conditions)) = inspect_produced(&bytes) else {
+    decode_batch_records(&bytes);
+    let Ok((info, has_conditions)) = validate_and_detect_conditions(&bytes) else {
         return;
     };
     assert_eq!(info.size, bytes.len());
@@ -57,11 +57,11 @@ pub fn batches(data: &[u8]) {
     }
 }
 
-fn read(batch: &[u8]) {
+fn decode_batch_records(batch: &[u8]) {
     let _ = BatchHeader::parse(batch);
     let _ = (
-        LoggedRefusal::in_batch(batch),
-        ConditionSettings::in_batch(batch),
+        RefusedBatchRecord::from_control_batch(batch),
+        ConditionSettings::from_control_batch(batch),
     );
     let Ok(all) = records(batch) else { return };
     for record in all.flatten() {
@@ -74,12 +74,12 @@ fn read(batch: &[u8]) {
 pub fn marks(data: &[u8]) {
     const IDENTITY: LogIdentity = LogIdentity([7; 16]);
     const BASE: Offset = Offset(100);
-    let mut source = Source::new(data);
-    let fixes_crc = source.byte() & 1 != 0;
-    let mut block = source.rest().to_vec();
+    let mut source = FuzzInput::new(data);
+    let fixes_crc = source.take_byte() & 1 != 0;
+    let mut block = source.take_remaining().to_vec();
     block.resize(MARK_BYTES, 0);
     if fixes_crc {
-        fix_mark_crc(&mut block);
+        fix_segment_mark_crc(&mut block);
     }
     let Some(mark) = Mark::decode(&block, IDENTITY, BASE) else {
         return;

@@ -3,9 +3,9 @@
 use quorate_format::{BATCH_HEADER_BYTES, MARK_BYTES, crc32c};
 
 /// The position of the CRC in a batch.
-const CRC_AT: usize = 17;
+const CRC_FIELD_POSITION: usize = 17;
 /// The position of the first byte that a batch's CRC covers.
-const CRC_START: usize = 21;
+const CRC_COVERAGE_START: usize = 21;
 
 /// Recomputes the CRC of each batch, stopping at the first batch with an invalid length.
 pub(crate) fn fix_batch_crcs(bytes: &mut [u8]) {
@@ -17,14 +17,14 @@ pub(crate) fn fix_batch_crcs(bytes: &mut [u8]) {
         if size < BATCH_HEADER_BYTES || end > bytes.len() {
             return;
         }
-        let crc = crc32c(&bytes[at + CRC_START..end]);
-        bytes[at + CRC_AT..at + CRC_START].copy_from_slice(&crc.to_be_bytes());
+        let crc = crc32c(&bytes[at + CRC_COVERAGE_START..end]);
+        bytes[at + CRC_FIELD_POSITION..at + CRC_COVERAGE_START].copy_from_slice(&crc.to_be_bytes());
         at = end;
     }
 }
 
 /// Recomputes the checksum in the last four bytes of a mark block.
-pub(crate) fn fix_mark_crc(block: &mut [u8]) {
+pub(crate) fn fix_segment_mark_crc(block: &mut [u8]) {
     let (content, crc) = block.split_at_mut(MARK_BYTES - 4);
     crc.copy_from_slice(&crc32c(content).to_be_bytes());
 }

@@ -1,8 +1,8 @@
 //! Fuzzes TLS connections. A stream must yield the same requests with and without TLS, and bytes
 //! that are not valid TLS must never reach the request parser.
 
-use crate::frames::{pieces, requests_of, requests_over};
-use crate::source::Source;
+use crate::frames::{decode_request_stream, decode_requests_via_channel, split_into_chunks};
+use crate::source::FuzzInput;
 use quorate_net::{Connection, Limits};
 use quorate_problems::Problems;
 use quorate_raft::Endpoint;
@@ -19,11 +19,11 @@ const HOST: &str = "localhost";
 
 /// The server and client TLS configurations, shared by all inputs.
 struct TlsConfigs {
-    gate: Gate,
+    server: Gate,
     client: ClientSecurity,
 }
 
-fn ends() -> &'static TlsConfigs {
+fn shared_tls_configs() -> &'static TlsConfigs {
     static ENDS: OnceLock<TlsConfigs> = OnceLock::new();
     ENDS.get_or_init(|| {
         let made = rcgen::generate_simple_self_signed([HOST.to_owned()]).expect("a certificate");
@@ -60,23 +60,24 @@ fn ends() -> &'static TlsConfigs {
         };
         let guard = Guard::load(settings, Problems::default(), None).expect("a certificate");
         TlsConfigs {
-            gate: guard.gates(ListenerKind::Client).remove(0),
+            server: guard.gates(ListenerKind::Client).remove(0),
             client: client.expect("a certificate"),
         }
     })
 }
 
-fn enter() -> Channel {
+fn new_server_channel() -> Channel {
     let host = IpAddr::V4(Ipv4Addr::LOCALHOST);
-    let (security, _) = ConnectionSecurity::enter(&ends().gate, host).expect("a channel");
+    let (security, _) =
+        ConnectionSecurity::enter(&shared_tls_configs().server, host).expect("a channel");
     security.channel
 }
 
 /// A client that sends a fixed plaintext and ignores responses.
 #[derive(Default)]
-struct Plaintext(Option<Vec<u8>>);
+struct FixedPayloadClient(Option<Vec<u8>>);
 
-impl Speaker for Plaintext {
+impl Speaker for FixedPayloadClient {
     fn received(&mut self, _: &[u8]) {}
 
     fn take_output(&mut self) -> Option<Vec<u8>> {
@@ -87,9 +88,12 @@ impl Speaker for Plaintext {
 }
 
 /// Completes a TLS handshake with `listener` and returns `stream` as encrypted by the client.
-fn encrypt(listener: &mut Channel, stream: &[u8]) -> Vec<u8> {
-    let mut client = ends().client.channel(HOST).expect("a channel");
-    let mut plaintext = Plaintext::default();
+fn handshake_and_encrypt(listener: &mut Channel, stream: &[u8]) -> Vec<u8> {
+    let mut client = shared_tls_configs()
+        .client
+        .channel(HOST)
+        .expect("a channel");
+    let mut plaintext = FixedPayloadClient::default();
     let mut connection = Connection::new(ListenerKind::Client, Limits::default());
     while !client.is_open() || !listener.is_open() {
         if let Some(bytes) = client.take_output(&mut plaintext) {
@@ -110,25 +114,27 @@ fn encrypt(listener: &mut Channel, stream: &[u8]) -> Vec<u8> {
 /// Fuzzes a TLS listener. The input consists of a flag byte that selects raw or encrypted delivery,
 /// the number of chunk sizes, the chunk sizes, and the stream.
 pub fn encrypted(data: &[u8]) {
-    let mut source = Source::new(data);
-    let is_raw = source.byte() & 1 != 0;
-    let cuts = usize::from(source.byte() % 16);
+    let mut source = FuzzInput::new(data);
+    let is_raw = source.take_byte() & 1 != 0;
+    let cuts = usize::from(source.take_byte() % 16);
     let cuts = source.take(cuts).to_vec();
-    let stream = source.rest();
-    let mut listener = enter();
+    let stream = source.take_remaining();
+    let mut listener = new_server_channel();
     if is_raw {
         let mut connection = Connection::new(ListenerKind::Client, Limits::default());
-        let taken = pieces(stream, &cuts).into_iter().try_for_each(|piece| {
-            let taken = listener.received(piece, &mut connection);
-            listener.take_output(&mut connection);
-            taken
-        });
+        let taken = split_into_chunks(stream, &cuts)
+            .into_iter()
+            .try_for_each(|piece| {
+                let taken = listener.received(piece, &mut connection);
+                listener.take_output(&mut connection);
+                taken
+            });
         assert!(!listener.is_open(), "{taken:?}: no client has answered");
         assert_eq!(connection.buffered(), 0);
         return;
     }
-    let bytes = encrypt(&mut listener, stream);
+    let bytes = handshake_and_encrypt(&mut listener, stream);
     let kind = ListenerKind::Client;
-    let heard = requests_over(kind, &bytes, &cuts, &mut listener);
-    assert_eq!(heard.0, requests_of(kind, stream, &[]).0);
+    let heard = decode_requests_via_channel(kind, &bytes, &cuts, &mut listener);
+    assert_eq!(heard.0, decode_request_stream(kind, stream, &[]).0);
 }

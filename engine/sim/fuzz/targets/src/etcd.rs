@@ -1,17 +1,17 @@
 //! Fuzzes the gRPC and JSON framing, the commands and the store serialization of `quorate-etcd`.
 
 use bytes::Bytes;
-use quorate_etcd::api::checks::{check, check_txn_size};
-use quorate_etcd::api::framing::{Format, Framer};
+use quorate_etcd::api::checks::{check_txn_size, validate_op};
+use quorate_etcd::api::framing::{Framer, WireFormat};
 use quorate_etcd::api::messages::WatchRequest;
 use quorate_etcd::api::reply::Reply;
-use quorate_etcd::state::saved::{load, save};
+use quorate_etcd::state::saved::{load_store, save_store};
 use quorate_etcd::state::store::{Command, Store};
-use quorate_etcd::state::watches::{Progress, Watches};
+use quorate_etcd::state::watches::{ProgressNotifyTrigger, Watches};
 
 /// Feeds `data` to a framer in chunks of `size` bytes, and returns the messages before the first
 /// error.
-fn frame_in_chunks(format: Format, data: &[u8], size: usize) -> Vec<Bytes> {
+fn decode_frames_in_chunks(format: WireFormat, data: &[u8], size: usize) -> Vec<Bytes> {
     let mut framer = Framer::new(format, 4096);
     let mut all = Vec::new();
     let _ = data.chunks(size).try_for_each(|piece| {
@@ -25,13 +25,13 @@ fn frame_in_chunks(format: Format, data: &[u8], size: usize) -> Vec<Bytes> {
 /// Applies `data` as commands to an etcd store. No command may panic, even one that a server would
 /// never propose, and a failed command must leave the store unchanged.
 pub fn etcd(data: &[u8]) {
-    let _ = load(&mut &*data);
-    for format in [Format::Grpc, Format::Json] {
-        let messages = frame_in_chunks(format, data, usize::MAX);
-        assert_eq!(messages, frame_in_chunks(format, data, 3));
+    let _ = load_store(&mut &*data);
+    for format in [WireFormat::Grpc, WireFormat::Json] {
+        let messages = decode_frames_in_chunks(format, data, usize::MAX);
+        assert_eq!(messages, decode_frames_in_chunks(format, data, 3));
         let mut store = Store::default();
         let mut watches = Watches::default();
-        let (stream, _) = watches.open();
+        let (stream, _) = watches.open_stream();
         for message in messages {
             let _ = check_txn_size(&message);
             if let Ok(WatchRequest {
@@ -47,22 +47,28 @@ pub fn etcd(data: &[u8]) {
             command.quota = 1 << 20;
             assert_eq!(
                 format
-                    .decode(Reply::of(format, &command).next_chunk(usize::MAX).into())
+                    .decode(
+                        Reply::from_message(format, &command)
+                            .next_chunk(usize::MAX)
+                            .into()
+                    )
                     .as_ref(),
                 Ok(&command)
             );
-            let (_, before) = (command.op().map(|op| check(op, 128)), store.clone());
+            let (_, before) = (command.op().map(|op| validate_op(op, 128)), store.clone());
             match store.apply(&command) {
-                Ok(mut outcome) => _ = outcome.complete(&mut None),
+                Ok(mut outcome) => _ = outcome.run_deferred_ranges(&mut None),
                 Err(_) => assert!(store == before),
             }
-            let written = store.keys.positions_from(before.keys.revision + 1);
+            let written = store
+                .keys
+                .positions_since_revision(before.keys.revision + 1);
             watches.on_changes(&store.keys, written);
-            watches.take_due(stream, &store.keys, Progress::Periodic);
+            watches.take_pending_responses(stream, &store.keys, ProgressNotifyTrigger::Periodic);
         }
         let mut saved = Vec::new();
-        save(&store, 2, &mut saved).expect("memory takes it");
-        assert_eq!(load(&mut &*saved).expect("it was just saved"), store);
+        save_store(&store, 2, &mut saved).expect("memory takes it");
+        assert_eq!(load_store(&mut &*saved).expect("it was just saved"), store);
     }
 }
 
@@ -78,19 +84,19 @@ pub fn etcd_seeds() -> Vec<Vec<u8>> {
     let mut store = Store::default();
     let mut grpc = Vec::new();
     let mut saved = Vec::new();
-    for message in frame_in_chunks(Format::Json, json, usize::MAX) {
+    for message in decode_frames_in_chunks(WireFormat::Json, json, usize::MAX) {
         let command = Command {
             quota: 1 << 20,
-            ..Format::Json.decode(message).expect("a command")
+            ..WireFormat::Json.decode(message).expect("a command")
         };
         store.apply(&command).expect("a sound command");
         grpc.extend(
-            Reply::of(Format::Grpc, &command)
-                .framed(true)
+            Reply::from_message(WireFormat::Grpc, &command)
+                .with_framing(true)
                 .expect("it is small")
                 .next_chunk(usize::MAX),
         );
     }
-    save(&store, 2, &mut saved).expect("memory takes it");
+    save_store(&store, 2, &mut saved).expect("memory takes it");
     vec![json.to_vec(), grpc, saved]
 }

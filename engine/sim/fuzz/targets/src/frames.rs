@@ -1,7 +1,7 @@
 //! Fuzzes framing. A connection's output must not depend on how its input stream is split into
 //! chunks.
 
-use crate::source::Source;
+use crate::source::FuzzInput;
 use quorate_client::outbound::Outbound;
 use quorate_net::{Connection, Inbound, Limits};
 use quorate_security::Channel;
@@ -14,25 +14,28 @@ const FRAME_BYTES_MAX: usize = 4096;
 /// client or server side, the listener kind, the number of chunk sizes, the chunk sizes, and the
 /// stream.
 pub fn frames(data: &[u8]) {
-    let mut source = Source::new(data);
-    let is_peer = source.byte() & 2 != 0;
+    let mut source = FuzzInput::new(data);
+    let is_peer = source.take_byte() & 2 != 0;
     let kind = *source.choose(&[ListenerKind::Client, ListenerKind::Controller]);
-    let cuts = usize::from(source.byte() % 16);
+    let cuts = usize::from(source.take_byte() % 16);
     let cuts = source.take(cuts).to_vec();
-    let stream = source.rest();
+    let stream = source.take_remaining();
     if is_peer {
-        assert_eq!(answers_of(stream, &[]), answers_of(stream, &cuts));
+        assert_eq!(
+            decode_response_stream(stream, &[]),
+            decode_response_stream(stream, &cuts)
+        );
     } else {
         assert_eq!(
-            requests_of(kind, stream, &[]),
-            requests_of(kind, stream, &cuts)
+            decode_request_stream(kind, stream, &[]),
+            decode_request_stream(kind, stream, &cuts)
         );
     }
 }
 
 /// Splits `stream` into chunks of `cut + 1` bytes, cycling through `cuts`. Does not split it if
 /// `cuts` is empty.
-pub(crate) fn pieces<'s>(mut stream: &'s [u8], cuts: &[u8]) -> Vec<&'s [u8]> {
+pub(crate) fn split_into_chunks<'s>(mut stream: &'s [u8], cuts: &[u8]) -> Vec<&'s [u8]> {
     let mut pieces = Vec::new();
     let mut lengths = cuts.iter().cycle();
     while !stream.is_empty() {
@@ -48,16 +51,16 @@ pub(crate) fn pieces<'s>(mut stream: &'s [u8], cuts: &[u8]) -> Vec<&'s [u8]> {
 
 /// Feeds `stream` to a server connection. Returns the decoded requests, the response bytes and the
 /// final connection state.
-pub(crate) fn requests_of(
+pub(crate) fn decode_request_stream(
     kind: ListenerKind,
     stream: &[u8],
     cuts: &[u8],
 ) -> (Vec<String>, Vec<u8>, String) {
-    requests_over(kind, stream, cuts, &mut Channel::default())
+    decode_requests_via_channel(kind, stream, cuts, &mut Channel::default())
 }
 
-/// Like [`requests_of`], but through `channel`, which may use TLS.
-pub(crate) fn requests_over(
+/// Like [`decode_request_stream`], but through `channel`, which may use TLS.
+pub(crate) fn decode_requests_via_channel(
     kind: ListenerKind,
     stream: &[u8],
     cuts: &[u8],
@@ -71,7 +74,7 @@ pub(crate) fn requests_over(
     let mut heard = Vec::new();
     let mut said = Vec::new();
     let mut end = None;
-    for piece in pieces(stream, cuts) {
+    for piece in split_into_chunks(stream, cuts) {
         let taken = channel.received(piece, &mut connection);
         assert_eq!(taken, Ok(()), "the sender is honest");
         end = handle_requests(&mut connection, &mut heard);
@@ -91,7 +94,7 @@ pub(crate) fn requests_over(
 fn handle_requests(connection: &mut Connection, heard: &mut Vec<String>) -> Option<String> {
     loop {
         match connection.next_request() {
-            Ok(Some(inbound)) => answer(connection, inbound, heard),
+            Ok(Some(inbound)) => record_and_maybe_respond(connection, inbound, heard),
             Ok(None) => return None,
             Err(error) => return Some(error.to_string()),
         }
@@ -100,7 +103,11 @@ fn handle_requests(connection: &mut Connection, heard: &mut Vec<String>) -> Opti
 
 /// Records a request. Responds only to even-numbered requests that are ApiVersions, and skips the
 /// rest.
-fn answer(connection: &mut Connection, inbound: Inbound, heard: &mut Vec<String>) {
+fn record_and_maybe_respond(
+    connection: &mut Connection,
+    inbound: Inbound,
+    heard: &mut Vec<String>,
+) {
     let Inbound {
         slot,
         header,
@@ -120,10 +127,10 @@ fn answer(connection: &mut Connection, inbound: Inbound, heard: &mut Vec<String>
 
 /// Feeds `stream` to a client connection. Returns the decoded responses, whether the connection
 /// became ready, and its final state.
-fn answers_of(stream: &[u8], cuts: &[u8]) -> (Vec<String>, bool, String) {
+fn decode_response_stream(stream: &[u8], cuts: &[u8]) -> (Vec<String>, bool, String) {
     let mut outbound = Outbound::new("fuzz");
     let mut heard = Vec::new();
-    for piece in pieces(stream, cuts) {
+    for piece in split_into_chunks(stream, cuts) {
         outbound.received(piece);
         loop {
             match outbound.next_response() {

@@ -1,7 +1,7 @@
 //! Fuzzes the request and response codecs of every API version. Any message that decodes must
 //! survive an encoding round trip.
 
-use crate::source::Source;
+use crate::source::FuzzInput;
 use bytes::Bytes;
 use quorate_net::{Connection, ConnectionError, Limits};
 use quorate_wire::apis::ServedApi;
@@ -9,15 +9,15 @@ use quorate_wire::frame::{FRAME_BYTES_MAX, LENGTH_SIZE};
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, Reader, RequestHeader, Writer};
 
 /// Chooses a listener kind, one of its APIs and a version from the fuzz input.
-pub(crate) fn choose_api(source: &mut Source<'_>) -> (ListenerKind, ApiKey, i16) {
+pub(crate) fn choose_api(source: &mut FuzzInput<'_>) -> (ListenerKind, ApiKey, i16) {
     let kinds = [ListenerKind::Client, ListenerKind::Controller];
     let kind = *source.choose(&kinds);
-    let (api, version) = choose_api_of(kind, source);
+    let (api, version) = choose_listener_api(kind, source);
     (kind, api, version)
 }
 
 /// The APIs that were added after the corpus was created, grouped in order of addition.
-const LATER_APIS: [&[ApiKey]; 2] = [
+const APIS_ADDED_AFTER_CORPUS: [&[ApiKey]; 2] = [
     &[
         ApiKey::OffsetCommit,
         ApiKey::OffsetFetch,
@@ -50,20 +50,24 @@ const LATER_APIS: [&[ApiKey]; 2] = [
 ];
 
 /// The SASL APIs, which the connection handles internally.
-const LOGIN: [ApiKey; 2] = [ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
+const SASL_APIS: [ApiKey; 2] = [ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
 
 /// Returns the APIs of a listener kind in the order in which fuzz inputs index them. Newer APIs
 /// come last, so that existing inputs keep their meaning.
 #[must_use]
-pub fn apis(kind: ListenerKind) -> Vec<ServedApi> {
+pub fn apis_in_corpus_order(kind: ListenerKind) -> Vec<ServedApi> {
     let mut apis = kind.apis().to_vec();
-    apis.sort_by_key(|(api, _)| LATER_APIS.iter().position(|step| step.contains(api)));
+    apis.sort_by_key(|(api, _)| {
+        APIS_ADDED_AFTER_CORPUS
+            .iter()
+            .position(|step| step.contains(api))
+    });
     apis
 }
 
 /// Chooses one of a listener's APIs and a version from the fuzz input.
-pub(crate) fn choose_api_of(kind: ListenerKind, source: &mut Source<'_>) -> (ApiKey, i16) {
-    let apis = apis(kind);
+pub(crate) fn choose_listener_api(kind: ListenerKind, source: &mut FuzzInput<'_>) -> (ApiKey, i16) {
+    let apis = apis_in_corpus_order(kind);
     let (api, versions) = source.choose(&apis);
     let versions: Vec<i16> = versions.clone().collect();
     (*api, *source.choose(&versions))
@@ -71,18 +75,18 @@ pub(crate) fn choose_api_of(kind: ListenerKind, source: &mut Source<'_>) -> (Api
 
 /// Returns the listener kind, API and version that an input of [`requests`] selects.
 #[must_use]
-pub fn addressee(input: &[u8]) -> (ListenerKind, ApiKey, i16) {
-    choose_api(&mut Source::new(input))
+pub fn selected_listener_and_api(input: &[u8]) -> (ListenerKind, ApiKey, i16) {
+    choose_api(&mut FuzzInput::new(input))
 }
 
 /// Fuzzes request decoding. The input is one byte each for the listener kind, API and version,
 /// followed by the request body.
 pub fn requests(data: &[u8]) {
-    let mut source = Source::new(data);
+    let mut source = FuzzInput::new(data);
     let (kind, api, version) = choose_api(&mut source);
-    let body = Bytes::copy_from_slice(source.rest());
+    let body = Bytes::copy_from_slice(source.take_remaining());
     let decoded = ApiRequest::decode(api, version, &mut Reader::new(&body));
-    let through_connection = ask(kind, api, version, &body);
+    let through_connection = decode_request_body(kind, api, version, &body);
     let Ok(request) = decoded else {
         let refused = matches!(through_connection, Err(ConnectionError::Request(_)));
         assert!(refused, "{api} {version}: {through_connection:?}");
@@ -94,25 +98,30 @@ pub fn requests(data: &[u8]) {
     let again = Bytes::from(out.into_bytes());
     let again = ApiRequest::decode(api, version, &mut Reader::new(&again));
     assert_eq!(again.as_ref(), Ok(&request));
-    let heard = (!LOGIN.contains(&api)).then_some(request);
+    let heard = (!SASL_APIS.contains(&api)).then_some(request);
     assert_eq!(through_connection, Ok(heard), "{api} {version}");
 }
 
 /// Frames `body`, feeds it to a new connection, and returns the decoded request.
-fn ask(
+fn decode_request_body(
     kind: ListenerKind,
     api: ApiKey,
     version: i16,
     body: &Bytes,
 ) -> Result<Option<ApiRequest>, ConnectionError> {
     let mut connection = Connection::new(kind, Limits::default());
-    connection.received(&frame(api, version, 7, body));
+    connection.received(&build_request_frame(api, version, 7, body));
     let taken = connection.next_request()?;
     Ok(taken.map(|inbound| inbound.request))
 }
 
 /// Builds a request frame from a length prefix, a header and `body`.
-pub(crate) fn frame(api: ApiKey, version: i16, correlation_id: i32, body: &[u8]) -> Vec<u8> {
+pub(crate) fn build_request_frame(
+    api: ApiKey,
+    version: i16,
+    correlation_id: i32,
+    body: &[u8],
+) -> Vec<u8> {
     let header = RequestHeader {
         api_key: api.code(),
         api_version: version,
@@ -132,9 +141,9 @@ pub(crate) fn frame(api: ApiKey, version: i16, correlation_id: i32, body: &[u8])
 /// Fuzzes response decoding. The input is one byte each for the listener kind, API and version,
 /// followed by the response body.
 pub fn responses(data: &[u8]) {
-    let mut source = Source::new(data);
+    let mut source = FuzzInput::new(data);
     let (_, api, version) = choose_api(&mut source);
-    let body = Bytes::copy_from_slice(source.rest());
+    let body = Bytes::copy_from_slice(source.take_remaining());
     let Ok(response) = ApiResponse::decode(api, version, &mut Reader::new(&body)) else {
         return;
     };

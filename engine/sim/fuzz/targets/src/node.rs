@@ -4,9 +4,9 @@
 //! Nothing may panic, every response must be encodable in the version of its request, and the Raft
 //! core's invariants must hold after every step.
 
-use crate::messages::{choose_api_of, frame};
-use crate::recovery::{dir, log_config};
-use crate::source::Source;
+use crate::messages::{build_request_frame, choose_listener_api};
+use crate::recovery::{log_config, log_dir};
+use crate::source::FuzzInput;
 use bytes::Bytes;
 use quorate_format::Decompressor;
 use quorate_net::connection_set::{ConnectionId, Origin};
@@ -40,7 +40,7 @@ const STEPS_MAX: usize = 64;
 /// either listener, a peer's response or disconnection, the passing of time, or the completion of
 /// disk I/O.
 pub fn node(data: &[u8]) {
-    let mut source = Source::new(data);
+    let mut source = FuzzInput::new(data);
     let voters = *source.choose(&[1, 3]);
     let mut node = Node::new(voters);
     for _ in 0..STEPS_MAX {
@@ -58,7 +58,7 @@ pub fn node(data: &[u8]) {
 ///
 /// # Panics
 /// Panics if the node panics, or if requests to the client listener change its role or epoch.
-pub fn storm(
+pub fn flood_with_requests(
     kind: ListenerKind,
     api: ApiKey,
     version: i16,
@@ -77,8 +77,8 @@ pub fn storm(
         ListenerKind::Controller => Lane::Controllers,
     };
     for number in 0..count {
-        node.ask_with(lane, api, version, &body());
-        node.finish_turn();
+        node.send_request(lane, api, version, &body());
+        node.finish_loop_iteration();
         if number % 100 == 99 {
             node.run_until_idle();
             node.advance_time(1);
@@ -92,7 +92,7 @@ pub fn storm(
 }
 
 /// A job that a real node would run on a background thread.
-enum Task {
+enum BackgroundTask {
     Persist(quorate_raft::ElectionSeq),
     Read(quorate_replica::replica::ReadId, quorate_storage::ReadPlan),
     ReadSnapshot(
@@ -108,19 +108,19 @@ struct Node {
     disk: SimDisk,
     writer: LogWriter<SimDisk>,
     member: Member,
-    clients: Connection,
-    controllers: Connection,
-    next_correlation: i32,
+    client_connection: Connection,
+    controller_connection: Connection,
+    next_correlation_id: i32,
     /// The unanswered requests. Correlation ids are unique, so the slots are unique too.
-    open: HashMap<Slot, Lane>,
+    unanswered_requests: HashMap<Slot, Lane>,
     /// The unanswered Raft requests, by the token passed to the Raft core.
-    tokens: HashMap<RequestToken, Origin>,
-    next_token: u64,
+    pending_raft_requests: HashMap<RequestToken, Origin>,
+    next_raft_request_token: u64,
     peer_requests: VecDeque<(Peer, RequestId, Request)>,
-    tasks: VecDeque<Task>,
+    background_tasks: VecDeque<BackgroundTask>,
 }
 
-fn kind_of(lane: Lane) -> ListenerKind {
+fn listener_kind(lane: Lane) -> ListenerKind {
     match lane {
         Lane::Controllers => ListenerKind::Controller,
         _ => ListenerKind::Client,
@@ -151,7 +151,7 @@ fn raft_config(voters: VoterSet) -> quorate_raft::Config {
 impl Node {
     fn new(voters: i32) -> Self {
         let disk = SimDisk::new();
-        disk.create_dir_all(&dir()).expect("a healthy disk");
+        disk.create_dir_all(&log_dir()).expect("a healthy disk");
         let log = open_log(disk.clone(), log_config(), Epoch(0)).expect("an empty log");
         let now = Now {
             instant: Instant(1_000_000_000),
@@ -206,25 +206,25 @@ impl Node {
             identity,
             disk,
             writer: log.writer,
-            clients: Connection::new(ListenerKind::Client, Limits::default()),
-            controllers: Connection::new(ListenerKind::Controller, Limits::default()),
-            next_correlation: 0,
-            open: HashMap::new(),
-            tokens: HashMap::new(),
-            next_token: 0,
+            client_connection: Connection::new(ListenerKind::Client, Limits::default()),
+            controller_connection: Connection::new(ListenerKind::Controller, Limits::default()),
+            next_correlation_id: 0,
+            unanswered_requests: HashMap::new(),
+            pending_raft_requests: HashMap::new(),
+            next_raft_request_token: 0,
             peer_requests: VecDeque::new(),
-            tasks: VecDeque::new(),
+            background_tasks: VecDeque::new(),
         };
-        node.finish_turn();
+        node.finish_loop_iteration();
         node
     }
 
-    fn step(&mut self, source: &mut Source<'_>) {
-        match source.byte() % 8 {
-            0 | 1 => self.ask(Lane::Clients, source),
-            2 => self.ask(Lane::Controllers, source),
-            3 => self.answer_badly(source),
-            4 => self.answer_well(),
+    fn step(&mut self, source: &mut FuzzInput<'_>) {
+        match source.take_byte() % 8 {
+            0 | 1 => self.send_fuzzed_request(Lane::Clients, source),
+            2 => self.send_fuzzed_request(Lane::Controllers, source),
+            3 => self.send_fuzzed_peer_response(source),
+            4 => self.send_valid_peer_response(),
             5 => {
                 if let Some((to, id, _)) = self.peer_requests.pop_front() {
                     let failure = RequestFailure::Disconnected;
@@ -232,23 +232,23 @@ impl Node {
                     replica.on_request_failed(self.now, to.id, id, failure);
                 }
             }
-            6 => self.advance_time(u64::from(source.byte()) * 20),
+            6 => self.advance_time(u64::from(source.take_byte()) * 20),
             _ => self.run_until_idle(),
         }
-        self.finish_turn();
+        self.finish_loop_iteration();
     }
 
     /// Sends a correctly framed request with an arbitrary body.
-    fn ask(&mut self, lane: Lane, source: &mut Source<'_>) {
-        let kind = kind_of(lane);
-        let (api, version) = choose_api_of(kind, source);
-        let count = source.word();
-        self.ask_with(lane, api, version, source.take(count));
+    fn send_fuzzed_request(&mut self, lane: Lane, source: &mut FuzzInput<'_>) {
+        let kind = listener_kind(lane);
+        let (api, version) = choose_listener_api(kind, source);
+        let count = source.take_u16();
+        self.send_request(lane, api, version, source.take(count));
     }
 
-    fn ask_with(&mut self, lane: Lane, api: ApiKey, version: i16, body: &[u8]) {
-        self.next_correlation += 1;
-        let frame = frame(api, version, self.next_correlation, body);
+    fn send_request(&mut self, lane: Lane, api: ApiKey, version: i16, body: &[u8]) {
+        self.next_correlation_id += 1;
+        let frame = build_request_frame(api, version, self.next_correlation_id, body);
         let connection = self.connection(lane);
         connection.received(&frame);
         loop {
@@ -265,30 +265,30 @@ impl Node {
                 frame_bytes: inbound.frame_bytes,
                 received: self.now.instant,
             };
-            self.open.insert(inbound.slot, lane);
-            self.serve(lane, origin, inbound.request);
+            self.unanswered_requests.insert(inbound.slot, lane);
+            self.handle_request(lane, origin, inbound.request);
         }
     }
 
     fn reconnect(&mut self, lane: Lane) {
-        *self.connection(lane) = Connection::new(kind_of(lane), Limits::default());
-        self.open.retain(|_, of| *of != lane);
+        *self.connection(lane) = Connection::new(listener_kind(lane), Limits::default());
+        self.unanswered_requests.retain(|_, of| *of != lane);
     }
 
     fn connection(&mut self, lane: Lane) -> &mut Connection {
         match lane {
-            Lane::Controllers => &mut self.controllers,
-            _ => &mut self.clients,
+            Lane::Controllers => &mut self.controller_connection,
+            _ => &mut self.client_connection,
         }
     }
 
-    fn serve(&mut self, lane: Lane, origin: Origin, request: ApiRequest) {
+    fn handle_request(&mut self, lane: Lane, origin: Origin, request: ApiRequest) {
         let other = match lane {
             Lane::Controllers => match raft_wire::request_from_wire(&self.identity, request) {
                 FromWire::Raft(request) => {
-                    let token = RequestToken(self.next_token);
-                    self.next_token += 1;
-                    self.tokens.insert(token, origin);
+                    let token = RequestToken(self.next_raft_request_token);
+                    self.next_raft_request_token += 1;
+                    self.pending_raft_requests.insert(token, origin);
                     return self.member.replica.on_request(self.now, token, &request);
                 }
                 FromWire::Refused(response) => {
@@ -303,7 +303,7 @@ impl Node {
 
     /// Sends a reply, and asserts that any response can be encoded.
     fn respond(&mut self, lane: Lane, origin: Origin, reply: Reply) {
-        if self.open.remove(&origin.slot).is_none() {
+        if self.unanswered_requests.remove(&origin.slot).is_none() {
             return;
         }
         let connection = self.connection(lane);
@@ -321,7 +321,7 @@ impl Node {
     }
 
     /// Answers the node's oldest peer request with an arbitrary body.
-    fn answer_badly(&mut self, source: &mut Source<'_>) {
+    fn send_fuzzed_peer_response(&mut self, source: &mut FuzzInput<'_>) {
         let Some((to, id, request)) = self.peer_requests.pop_front() else {
             return;
         };
@@ -329,7 +329,7 @@ impl Node {
         let versions = ListenerKind::Controller.versions(api).expect("a raft API");
         let versions: Vec<i16> = versions.collect();
         let version = *source.choose(&versions);
-        let count = source.word();
+        let count = source.take_u16();
         let body = Bytes::copy_from_slice(source.take(count));
         if let Ok(response) = ApiResponse::decode(api, version, &mut Reader::new(&body)) {
             self.deliver_response(&to, id, response);
@@ -338,14 +338,14 @@ impl Node {
 
     /// Answers the node's oldest peer request with a well-formed response, such as a granted vote
     /// or an empty Fetch.
-    fn answer_well(&mut self) {
+    fn send_valid_peer_response(&mut self) {
         let Some((to, id, request)) = self.peer_requests.pop_front() else {
             return;
         };
         let epoch = self.member.replica.raft().epoch();
         let response = match request {
-            Request::Vote(request) => granted_vote(request.epoch),
-            Request::Fetch(_) => nothing_new(to.id, epoch),
+            Request::Vote(request) => granted_vote_response(request.epoch),
+            Request::Fetch(_) => empty_fetch_response(to.id, epoch),
             Request::FetchSnapshot(_) => {
                 let error_code = ErrorCode::SNAPSHOT_NOT_FOUND;
                 ApiResponse::FetchSnapshot(fetch_snapshot::FetchSnapshotResponse {
@@ -389,14 +389,14 @@ impl Node {
         for _ in 0..4 * ms + 4 {
             let due = self.member.next_deadline().filter(|at| *at <= end);
             self.now.instant = due.unwrap_or(end).max(self.now.instant);
-            self.finish_turn();
+            self.finish_loop_iteration();
             if due.is_none() {
                 return;
             }
         }
     }
 
-    fn finish_turn(&mut self) {
+    fn finish_loop_iteration(&mut self) {
         self.member.finish_turn(self.now);
         while let Some(work) = self.member.next_work(self.now) {
             self.execute_work(work);
@@ -411,17 +411,28 @@ impl Node {
                 self.peer_requests.push_back((to, id, request));
             }
             Work::Respond(token, response, records) => {
-                let origin = self.tokens.remove(&token).expect("answered once");
+                let origin = self
+                    .pending_raft_requests
+                    .remove(&token)
+                    .expect("answered once");
                 let version = origin.version;
                 let wire = raft_wire::response_to_wire(&self.identity, version, response, records);
                 self.respond(Lane::Controllers, origin, Reply::Response(wire));
             }
             Work::Answer(answer) => self.respond(answer.lane, answer.origin, answer.reply),
             Work::Log(command) => self.writer.on_command(command),
-            Work::PersistElection(seq, _) => self.tasks.push_back(Task::Persist(seq)),
-            Work::Read(id, plan) => self.tasks.push_back(Task::Read(id, plan)),
-            Work::ReadSnapshot(id, read) => self.tasks.push_back(Task::ReadSnapshot(id, read)),
-            Work::Snapshot(task) => self.tasks.push_back(Task::Snapshot(task)),
+            Work::PersistElection(seq, _) => self
+                .background_tasks
+                .push_back(BackgroundTask::Persist(seq)),
+            Work::Read(id, plan) => self
+                .background_tasks
+                .push_back(BackgroundTask::Read(id, plan)),
+            Work::ReadSnapshot(id, read) => self
+                .background_tasks
+                .push_back(BackgroundTask::ReadSnapshot(id, read)),
+            Work::Snapshot(task) => self
+                .background_tasks
+                .push_back(BackgroundTask::Snapshot(task)),
             Work::Check(check) => {
                 let checked = check.run(&mut Decompressor::new());
                 self.member.on_checked(self.now, checked);
@@ -438,21 +449,23 @@ impl Node {
     /// Runs background jobs and log I/O until none is pending.
     fn run_until_idle(&mut self) {
         loop {
-            self.finish_turn();
-            if let Some(task) = self.tasks.pop_front() {
+            self.finish_loop_iteration();
+            if let Some(task) = self.background_tasks.pop_front() {
                 let replica = &mut self.member.replica;
                 match task {
-                    Task::Persist(seq) => replica.on_election_persisted(self.now, seq),
-                    Task::Read(id, plan) => replica.on_read(id, plan.run(&self.disk)),
-                    Task::ReadSnapshot(id, read) => replica.on_read(id, read.run(&self.disk)),
-                    Task::Snapshot(task) => {
+                    BackgroundTask::Persist(seq) => replica.on_election_persisted(self.now, seq),
+                    BackgroundTask::Read(id, plan) => replica.on_read(id, plan.run(&self.disk)),
+                    BackgroundTask::ReadSnapshot(id, read) => {
+                        replica.on_read(id, read.run(&self.disk))
+                    }
+                    BackgroundTask::Snapshot(task) => {
                         let done = task.run(&self.disk, &mut |_| true);
                         replica.on_snapshot_done(self.now, done);
                     }
                 }
             } else if let Some(io) = self.writer.poll() {
                 self.writer.fill_next_group();
-                if let Some(event) = self.run(io) {
+                if let Some(event) = self.run_log_io(io) {
                     self.member.on_log_event(self.now, &event);
                 }
             } else {
@@ -461,7 +474,7 @@ impl Node {
         }
     }
 
-    fn run(&mut self, io: Io<SimDisk>) -> Option<LogEvent> {
+    fn run_log_io(&mut self, io: Io<SimDisk>) -> Option<LogEvent> {
         let done = match io {
             Io::Group(group) => {
                 let result = group.run_blocking();
@@ -473,7 +486,7 @@ impl Node {
     }
 }
 
-fn granted_vote(epoch: Epoch) -> ApiResponse {
+fn granted_vote_response(epoch: Epoch) -> ApiResponse {
     ApiResponse::Vote(vote::VoteResponse {
         topics: vec![vote::VoteTopicResponse {
             topic_name: TOPIC.to_owned(),
@@ -489,7 +502,7 @@ fn granted_vote(epoch: Epoch) -> ApiResponse {
     })
 }
 
-fn nothing_new(leader_id: i32, leader_epoch: Epoch) -> ApiResponse {
+fn empty_fetch_response(leader_id: i32, leader_epoch: Epoch) -> ApiResponse {
     ApiResponse::Fetch(fetch::FetchResponse {
         responses: vec![fetch::FetchTopicResponse {
             partitions: vec![fetch::FetchPartitionResponse {

@@ -1,8 +1,8 @@
 //! Fuzzes the recovery of a damaged data directory. Opening the log must either fail with an error,
 //! or yield a log that is readable to its end and reopens with the same end offset.
 
-use crate::checksums::{fix_batch_crcs, fix_mark_crc};
-use crate::source::Source;
+use crate::checksums::{fix_batch_crcs, fix_segment_mark_crc};
+use crate::source::FuzzInput;
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, BatchHeader, MARK_BYTES, NewRecord, batches};
 use quorate_raft::{Epoch, Offset};
@@ -15,10 +15,10 @@ use std::sync::OnceLock;
 
 /// The segment size, kept small so that the test log has several segments.
 const SEGMENT_BYTES: u64 = 32 * 1024;
-const QUORUM_EPOCH: Epoch = Epoch(9);
-const MARKER: &str = ".quorate_cleanshutdown";
+const STORED_ELECTION_EPOCH: Epoch = Epoch(9);
+const CLEAN_SHUTDOWN_FILE: &str = ".quorate_cleanshutdown";
 
-pub(crate) fn dir() -> PathBuf {
+pub(crate) fn log_dir() -> PathBuf {
     PathBuf::from("/log/topic-0")
 }
 
@@ -26,7 +26,7 @@ pub(crate) fn log_config() -> LogConfig {
     LogConfig {
         segment_bytes: SEGMENT_BYTES,
         group_bytes_max: 8 * 1024,
-        ..LogConfig::new(dir(), [7; 16])
+        ..LogConfig::new(log_dir(), [7; 16])
     }
 }
 
@@ -34,28 +34,28 @@ pub(crate) fn log_config() -> LogConfig {
 /// follow, each with a file, an operation, a position, a length and data.
 pub fn recovery(data: &[u8]) {
     static LOGS: OnceLock<[SimDisk; 2]> = OnceLock::new();
-    let logs = LOGS.get_or_init(|| [running_log(), stopped_log()]);
-    let mut source = Source::new(data);
+    let logs = LOGS.get_or_init(|| [build_crashed_log(), build_cleanly_closed_log()]);
+    let mut source = FuzzInput::new(data);
     let disk = source.choose(logs).duplicate();
     for _ in 0..8 {
         if source.is_empty() {
             break;
         }
-        edit(&disk, &mut source);
+        apply_fuzzed_file_edit(&disk, &mut source);
     }
-    let Ok(opened) = open_log(disk.clone(), log_config(), QUORUM_EPOCH) else {
+    let Ok(opened) = open_log(disk.clone(), log_config(), STORED_ELECTION_EPOCH) else {
         return;
     };
     let end = opened.log_end;
     // After a clean shutdown, old data is verified only when it is read.
     let was_read = opened.report.batches.is_some();
-    match read_whole(&disk, &opened) {
+    match read_whole_log(&disk, &opened) {
         Ok(reached) => assert_eq!(reached, end, "a log is readable to its end"),
         Err(ReadError::Corrupt { .. }) if !was_read => {}
         Err(error) => panic!("a log that was opened is readable: {error}"),
     }
     drop(opened);
-    match open_log(disk.clone(), log_config(), QUORUM_EPOCH) {
+    match open_log(disk.clone(), log_config(), STORED_ELECTION_EPOCH) {
         Ok(again) => assert_eq!(again.log_end, end),
         Err(RecoveryError::Corrupt { .. }) if !was_read => {}
         Err(error) => panic!("a log that was repaired opens: {error}"),
@@ -63,19 +63,21 @@ pub fn recovery(data: &[u8]) {
 }
 
 /// Builds a log with several segments, as a killed node would leave it.
-fn running_log() -> SimDisk {
+fn build_crashed_log() -> SimDisk {
     let disk = SimDisk::new();
-    disk.create_dir_all(&dir()).expect("a healthy disk");
-    let mut log = open_log(disk.clone(), log_config(), QUORUM_EPOCH).expect("an empty log");
-    append_some(&mut log.writer, 2);
+    disk.create_dir_all(&log_dir()).expect("a healthy disk");
+    let mut log =
+        open_log(disk.clone(), log_config(), STORED_ELECTION_EPOCH).expect("an empty log");
+    append_sample_batches(&mut log.writer, 2);
     disk
 }
 
 /// Builds a log with several segments that was closed cleanly.
-fn stopped_log() -> SimDisk {
-    let disk = running_log();
-    let mut log = open_log(disk.clone(), log_config(), QUORUM_EPOCH).expect("a healthy log");
-    append_some(&mut log.writer, 4);
+fn build_cleanly_closed_log() -> SimDisk {
+    let disk = build_crashed_log();
+    let mut log =
+        open_log(disk.clone(), log_config(), STORED_ELECTION_EPOCH).expect("a healthy log");
+    append_sample_batches(&mut log.writer, 4);
     let producers = log.producers.snapshot(log.writer.appended_end());
     log.writer.close(Some(producers));
     run_until_idle(&mut log.writer);
@@ -83,7 +85,7 @@ fn stopped_log() -> SimDisk {
 }
 
 /// Appends 24 batches across three epochs, starting with `epoch`.
-fn append_some(writer: &mut LogWriter<SimDisk>, epoch: i32) {
+fn append_sample_batches(writer: &mut LogWriter<SimDisk>, epoch: i32) {
     for number in 0..24_u8 {
         let mut batch =
             BatchBuilder::new(writer.appended_end(), Epoch(epoch + i32::from(number) / 8));
@@ -119,13 +121,13 @@ fn run_until_idle(writer: &mut LogWriter<SimDisk>) {
 }
 
 /// Applies the next edit from the fuzz input to one file.
-fn edit(disk: &SimDisk, source: &mut Source<'_>) {
-    let mut names = disk.list(&dir()).expect("a directory");
-    names.push(MARKER.to_owned());
-    let path = dir().join(source.choose(&names));
-    let what = source.byte() % 6;
-    let at = source.word();
-    let count = usize::from(source.byte());
+fn apply_fuzzed_file_edit(disk: &SimDisk, source: &mut FuzzInput<'_>) {
+    let mut names = disk.list(&log_dir()).expect("a directory");
+    names.push(CLEAN_SHUTDOWN_FILE.to_owned());
+    let path = log_dir().join(source.choose(&names));
+    let what = source.take_byte() % 6;
+    let at = source.take_u16();
+    let count = usize::from(source.take_byte());
     let bytes = source.take(count).to_vec();
     let Some(length) = disk.content(&path).map(|content| content.len()) else {
         return disk.put(&path, &bytes);
@@ -144,7 +146,7 @@ fn edit(disk: &SimDisk, source: &mut Source<'_>) {
         _ => disk.edit(&path, |file| {
             let at = file.len().saturating_sub(at);
             overwrite(file, at, &bytes);
-            fix_mark_crcs(file);
+            fix_segment_mark_crcs(file);
         }),
     }
 }
@@ -155,15 +157,15 @@ fn overwrite(file: &mut [u8], at: usize, bytes: &[u8]) {
 }
 
 /// Recomputes the checksums of the last two mark slots of a segment.
-fn fix_mark_crcs(file: &mut [u8]) {
+fn fix_segment_mark_crcs(file: &mut [u8]) {
     for slot in file.rchunks_exact_mut(MARK_BYTES).take(2) {
-        fix_mark_crc(slot);
+        fix_segment_mark_crc(slot);
     }
 }
 
 /// Reads the whole log through the path that serves lagging replicas, and returns the offset
 /// reached.
-fn read_whole(disk: &SimDisk, opened: &OpenedLog<SimDisk>) -> Result<Offset, ReadError> {
+fn read_whole_log(disk: &SimDisk, opened: &OpenedLog<SimDisk>) -> Result<Offset, ReadError> {
     let mut next = opened.log_start;
     while next < opened.log_end {
         let plan = opened.index.plan(next, 8192, opened.log_end);

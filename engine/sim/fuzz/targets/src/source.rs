@@ -2,9 +2,9 @@
 //! input is valid.
 
 /// The unconsumed part of a fuzz input.
-pub(crate) struct Source<'a>(&'a [u8]);
+pub(crate) struct FuzzInput<'a>(&'a [u8]);
 
-impl<'a> Source<'a> {
+impl<'a> FuzzInput<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
         Self(bytes)
     }
@@ -14,13 +14,13 @@ impl<'a> Source<'a> {
     }
 
     /// Consumes one byte, or returns 0 if the input is exhausted.
-    pub(crate) fn byte(&mut self) -> u8 {
+    pub(crate) fn take_byte(&mut self) -> u8 {
         self.take(1).first().copied().unwrap_or_default()
     }
 
     /// Consumes two bytes as a big-endian number.
-    pub(crate) fn word(&mut self) -> usize {
-        usize::from(self.byte()) << 8 | usize::from(self.byte())
+    pub(crate) fn take_u16(&mut self) -> usize {
+        usize::from(self.take_byte()) << 8 | usize::from(self.take_byte())
     }
 
     /// Consumes up to `count` bytes.
@@ -31,12 +31,12 @@ impl<'a> Source<'a> {
     }
 
     /// Consumes all remaining bytes.
-    pub(crate) fn rest(&mut self) -> &'a [u8] {
+    pub(crate) fn take_remaining(&mut self) -> &'a [u8] {
         std::mem::take(&mut self.0)
     }
 
     /// Consumes one byte and uses it to select from `choices`.
     pub(crate) fn choose<'c, T>(&mut self, choices: &'c [T]) -> &'c T {
-        &choices[usize::from(self.byte()) % choices.len()]
+        &choices[usize::from(self.take_byte()) % choices.len()]
     }
 }

@@ -1,7 +1,7 @@
 //! Fuzzes the small state files of a data directory. Any file that decodes must survive an encoding
 //! round trip.
 
-use crate::source::Source;
+use crate::source::FuzzInput;
 use quorate_config::meta_properties::Meta;
 use quorate_format::{
     decode_epoch_checkpoint, decode_log_identity, decode_partition_metadata, decode_quorum_state,
@@ -13,11 +13,11 @@ use std::path::Path;
 /// Fuzzes a state file decoder. The first byte selects the file, and the rest is its content. The
 /// `recovery` target covers the clean shutdown marker.
 pub fn state_files(data: &[u8]) {
-    let mut source = Source::new(data);
-    let which = source.byte() % 5;
-    let bytes = source.rest();
+    let mut source = FuzzInput::new(data);
+    let which = source.take_byte() % 5;
+    let bytes = source.take_remaining();
     match which {
-        0 => quorum_state(bytes),
+        0 => fuzz_quorum_state_file(bytes),
         1 => {
             if let Ok(epochs) = decode_epoch_checkpoint(bytes) {
                 let again = encode_epoch_checkpoint(&epochs);
@@ -36,11 +36,11 @@ pub fn state_files(data: &[u8]) {
                 assert_eq!(decode_partition_metadata(&again), Ok(topic_id));
             }
         }
-        _ => meta(&String::from_utf8_lossy(bytes)),
+        _ => fuzz_meta_properties(&String::from_utf8_lossy(bytes)),
     }
 }
 
-fn quorum_state(bytes: &[u8]) {
+fn fuzz_quorum_state_file(bytes: &[u8]) {
     let Ok(election) = decode_quorum_state(bytes) else {
         return;
     };
@@ -55,7 +55,7 @@ fn quorum_state(bytes: &[u8]) {
     );
 }
 
-fn meta(text: &str) {
+fn fuzz_meta_properties(text: &str) {
     let path = Path::new("meta.properties");
     if let Ok(meta) = Meta::parse(path, text) {
         let again = Meta::parse(path, &meta.encode(0)).expect("what is written can be read");

@@ -17,19 +17,19 @@ use std::path::Path;
 
 /// The threads that write log lines in `quorate` and `quorate-etcd`. Linux truncates thread names
 /// to 15 bytes.
-const LOG_WRITERS: &[&str] = &["logging", "tracing-appende"];
+const LOG_WRITER_THREAD_NAMES: &[&str] = &["logging", "tracing-appende"];
 
 /// The threads that write the vote, the history, the cluster id and the voters' directory ids.
-const STATE_WRITERS: &[&str] = &["votes", "history", "cluster", "files"];
+const STATE_WRITER_THREAD_NAMES: &[&str] = &["votes", "history", "cluster", "files"];
 
 /// Waits until the process `pid` has written all log lines that it has queued.
-pub fn flush_log(pid: u32) {
-    wait_until_idle(pid, LOG_WRITERS);
+pub fn wait_for_queued_log_lines(pid: u32) {
+    wait_until_idle(pid, LOG_WRITER_THREAD_NAMES);
 }
 
 /// Waits until the process `pid` has written all state files that it has queued.
-pub(super) fn flush_state(pid: u32) {
-    wait_until_idle(pid, STATE_WRITERS);
+pub(super) fn wait_for_state_file_writes(pid: u32) {
+    wait_until_idle(pid, STATE_WRITER_THREAD_NAMES);
 }
 
 /// Waits until each thread with one of these names has been idle once.
@@ -51,9 +51,9 @@ fn busy_threads(pid: u32, names: &[&str]) -> Vec<u32> {
     let is_delayed = |id| {
         let function = fs::read_to_string(format!("/proc/{pid}/task/{id}/wchan"));
         function.is_ok_and(|function| function.contains("nanosleep"))
-            || threads(pid).any(|thread| thread.id == id && thread.is_busy())
+            || list_threads(pid).any(|thread| thread.id == id && thread.is_busy())
     };
-    threads(pid)
+    list_threads(pid)
         .filter(|thread| names.contains(&&*thread.name))
         .filter(|thread| thread.is_busy() || is_delayed(thread.id))
         .map(|thread| thread.id)
@@ -62,30 +62,30 @@ fn busy_threads(pid: u32, names: &[&str]) -> Vec<u32> {
 
 /// Returns whether SIGSTOP has taken effect. Until then, some threads still answer requests.
 pub(super) fn is_suspended(pid: u32) -> bool {
-    threads(pid).all(|thread| thread.id != pid || !matches!(thread.state, 'R' | 'S'))
+    list_threads(pid).all(|thread| thread.id != pid || !matches!(thread.state, 'R' | 'S'))
 }
 
 /// The first three fields of `/proc/PID/task/ID/stat`.
-struct Thread {
+struct ThreadStat {
     id: u32,
     name: String,
     state: char,
 }
 
-impl Thread {
+impl ThreadStat {
     fn is_busy(&self) -> bool {
         matches!(self.state, 'R' | 'D' | 't')
     }
 }
 
 /// Lists the threads of a process. The list is empty if the process no longer exists.
-fn threads(pid: u32) -> impl Iterator<Item = Thread> {
+fn list_threads(pid: u32) -> impl Iterator<Item = ThreadStat> {
     let tasks = fs::read_dir(format!("/proc/{pid}/task"));
     tasks.into_iter().flatten().filter_map(|task| {
         let stat = fs::read_to_string(task.ok()?.path().join("stat")).ok()?;
         let (id, rest) = stat.split_once(" (")?;
         let (name, rest) = rest.rsplit_once(") ")?;
-        Some(Thread {
+        Some(ThreadStat {
             id: id.parse().ok()?,
             name: name.to_owned(),
             state: rest.chars().next()?,
@@ -99,7 +99,8 @@ fn threads(pid: u32) -> impl Iterator<Item = Thread> {
 /// Fetch response. A test that stopped a node earlier would leave it in the middle of bootstrap.
 #[must_use]
 pub fn has_finished_bootstrap(log_dir: &Path) -> bool {
-    let has_history = read_history(&FileDisk, log_dir).is_ok_and(|stored| stored.history.id != 0);
+    let has_history =
+        read_history(&FileDisk, log_dir).is_ok_and(|stored| stored.history_id.id != 0);
     has_history && log_dir.parent().and_then(stored_cluster_id).is_some()
 }
 
@@ -142,7 +143,7 @@ mod tests {
         for round in 1..=ROUNDS {
             QUEUED.store(round, Ordering::Release);
             writer.thread().unpark();
-            flush_log(std::process::id());
+            wait_for_queued_log_lines(std::process::id());
             assert_eq!(WRITTEN.load(Ordering::Acquire), round);
         }
     }

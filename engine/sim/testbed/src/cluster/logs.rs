@@ -1,7 +1,7 @@
 //! Access to the log output of a cluster's nodes.
 
 use super::Cluster;
-use super::barrier::flush_log;
+use super::barrier::wait_for_queued_log_lines;
 use crate::wait::wait_for;
 use quorate_raft::NodeId;
 use std::error::Error;
@@ -25,27 +25,31 @@ impl<K> Cluster<K> {
     /// Returns the path of the file that collects a node's log lines across all its starts.
     #[must_use]
     pub fn messages(&self, id: NodeId) -> PathBuf {
-        self.directory.join(format!("{}{id}.log", self.log_prefix))
+        self.directory
+            .join(format!("{}{id}.log", self.log_file_prefix))
     }
 
     /// Returns everything that a node has logged, including the lines that it has only queued.
     #[must_use]
     pub fn log(&self, id: NodeId) -> String {
-        self.log_from(id, 0)
+        self.log_from_position(id, 0)
     }
 
     /// Returns the part of [`Self::log`] that follows the node's most recent start.
     #[doc(hidden)]
     #[must_use]
     pub fn log_since_start(&self, id: NodeId) -> String {
-        self.log_from(id, self.log_starts.get(&id).copied().unwrap_or(0))
+        self.log_from_position(
+            id,
+            self.log_sizes_at_last_start.get(&id).copied().unwrap_or(0),
+        )
     }
 
-    fn log_from(&self, id: NodeId, position: usize) -> String {
+    fn log_from_position(&self, id: NodeId, position: usize) -> String {
         if let Some(pid) = self.process(id) {
-            flush_log(pid);
+            wait_for_queued_log_lines(pid);
         }
-        read_from(&self.messages(id), position)
+        read_from_position(&self.messages(id), position)
     }
 
     /// Waits until a node has logged a line that contains all of `words`.
@@ -70,7 +74,7 @@ impl<K> Cluster<K> {
     /// Always returns that error.
     #[doc(hidden)]
     pub fn fail<T>(&self, what: &str) -> Result<T, Box<dyn Error>> {
-        self.has_reported_logs.store(true, Ordering::Relaxed);
+        self.has_reported_log_tails.store(true, Ordering::Relaxed);
         Err(format!("{what}{}", self.log_tails()).into())
     }
 
@@ -80,19 +84,19 @@ impl<K> Cluster<K> {
         let mut paths = Vec::from_iter(entries.flatten().map(|entry| entry.path()));
         paths.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
         paths.sort();
-        paths.iter().map(|path| tail(path)).collect()
+        paths.iter().map(|path| read_last_lines(path)).collect()
     }
 }
 
-fn tail(path: &Path) -> String {
-    let log = read_from(path, 0);
+fn read_last_lines(path: &Path) -> String {
+    let log = read_from_position(path, 0);
     let lines = Vec::from_iter(log.lines());
     let count = lines.len();
     let shown = lines[count.saturating_sub(TAIL_LINES)..].join("\n");
     format!("\n--- end of {} ({count} lines)\n{shown}", path.display())
 }
 
-fn read_from(path: &Path, position: usize) -> String {
+fn read_from_position(path: &Path, position: usize) -> String {
     let bytes = fs::read(path).unwrap_or_default();
     String::from_utf8_lossy(bytes.get(position..).unwrap_or_default()).into_owned()
 }

@@ -15,27 +15,27 @@ use std::io;
 use std::time::{Duration, UNIX_EPOCH};
 
 pub(super) const IMAGE_NAME: &str = "image";
-const IMAGE: INodeNo = INodeNo(2);
+const IMAGE_INODE: INodeNo = INodeNo(2);
 
 /// How long the kernel may cache file attributes, which never change.
 const ATTRIBUTE_TTL: Duration = Duration::from_secs(86_400);
 
 /// The limit on concurrent FUSE requests, which matches a loop device's queue depth.
-const IN_FLIGHT_MAX: u16 = 128;
+const IN_FLIGHT_REQUESTS_MAX: u16 = 128;
 
 pub(super) struct ImageFile {
     device: Device,
-    bytes: usize,
+    size_bytes: usize,
 }
 
 impl ImageFile {
-    pub(super) fn new(device: Device, bytes: usize) -> Self {
-        Self { device, bytes }
+    pub(super) fn new(device: Device, size_bytes: usize) -> Self {
+        Self { device, size_bytes }
     }
 
     fn attributes(&self, ino: INodeNo) -> FileAttr {
         let (kind, size) = match ino {
-            IMAGE => (FileType::RegularFile, self.bytes as u64),
+            IMAGE_INODE => (FileType::RegularFile, self.size_bytes as u64),
             _ => (FileType::Directory, 0),
         };
         FileAttr {
@@ -61,8 +61,10 @@ impl ImageFile {
 impl Filesystem for ImageFile {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         let overlaps = config.add_capabilities(InitFlags::FUSE_ASYNC_DIO).is_ok()
-            && config.set_max_background(IN_FLIGHT_MAX).is_ok()
-            && config.set_congestion_threshold(IN_FLIGHT_MAX).is_ok();
+            && config.set_max_background(IN_FLIGHT_REQUESTS_MAX).is_ok()
+            && config
+                .set_congestion_threshold(IN_FLIGHT_REQUESTS_MAX)
+                .is_ok();
         // A killed test can hang on I/O to the disk that it was serving. On Linux 6.15 and later,
         // this timeout aborts such requests.
         let _ = config.set_request_timeout(Duration::from_secs(120));
@@ -76,7 +78,7 @@ impl Filesystem for ImageFile {
 
     fn lookup(&self, _: &Request, _: INodeNo, name: &OsStr, reply: ReplyEntry) {
         match name == IMAGE_NAME {
-            true => reply.entry(&ATTRIBUTE_TTL, &self.attributes(IMAGE), Generation(0)),
+            true => reply.entry(&ATTRIBUTE_TTL, &self.attributes(IMAGE_INODE), Generation(0)),
             false => reply.error(Errno::ENOENT),
         }
     }
@@ -86,7 +88,7 @@ impl Filesystem for ImageFile {
     }
 
     fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
-        let handle = FileHandle(self.device.medium().cuts);
+        let handle = FileHandle(self.device.lock_contents().power_cut_count);
         reply.opened(handle, FopenFlags::FOPEN_DIRECT_IO);
     }
 
@@ -101,12 +103,13 @@ impl Filesystem for ImageFile {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        self.device.transfer(length as usize, move |medium| {
-            if medium.cuts != handle.0 {
-                return reply.error(Errno::EIO);
-            }
-            reply.data(medium.read(position as usize, length as usize));
-        });
+        self.device
+            .submit_read_or_write(length as usize, move |medium| {
+                if medium.power_cut_count != handle.0 {
+                    return reply.error(Errno::EIO);
+                }
+                reply.data(medium.read(position as usize, length as usize));
+            });
     }
 
     fn write(
@@ -122,8 +125,8 @@ impl Filesystem for ImageFile {
         reply: ReplyWrite,
     ) {
         let data = data.to_vec();
-        self.device.transfer(data.len(), move |medium| {
-            if medium.cuts != handle.0 {
+        self.device.submit_read_or_write(data.len(), move |medium| {
+            if medium.power_cut_count != handle.0 {
                 return reply.error(Errno::EIO);
             }
             medium.write(position as usize, &data);
@@ -132,9 +135,9 @@ impl Filesystem for ImageFile {
     }
 
     fn fsync(&self, _: &Request, _: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
-        let writes = self.device.medium().counts.writes;
+        let writes = self.device.lock_contents().io_counts.writes;
         self.device.flush(move |medium| {
-            if medium.cuts != handle.0 {
+            if medium.power_cut_count != handle.0 {
                 return reply.error(Errno::EIO);
             }
             medium.flush(writes);

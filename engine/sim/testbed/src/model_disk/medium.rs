@@ -7,7 +7,7 @@ const SECTOR_BYTES: usize = 512;
 
 /// Counters of the I/O requests that a modelled disk has completed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DiskCounts {
+pub struct DiskIoCounts {
     /// The number of read requests.
     pub reads: u64,
     /// The total number of bytes read.
@@ -23,64 +23,65 @@ pub struct DiskCounts {
 /// The undo record of a write that has not been flushed yet.
 struct UnflushedWrite {
     /// The zero-based sequence number of the write.
-    number: u64,
+    sequence_number: u64,
     position: usize,
-    overwritten: Vec<u8>,
+    overwritten_bytes: Vec<u8>,
 }
 
-pub(super) struct Medium {
+pub(super) struct DiskContents {
     /// The disk contents visible to reads, including unflushed writes.
     bytes: Vec<u8>,
-    has_cache: bool,
+    has_write_cache: bool,
     /// The unflushed writes, oldest first.
-    cache: VecDeque<UnflushedWrite>,
+    unflushed_writes: VecDeque<UnflushedWrite>,
     pub(super) ignores_flushes: bool,
     /// The number of power cuts so far.
-    pub(super) cuts: u64,
-    pub(super) counts: DiskCounts,
+    pub(super) power_cut_count: u64,
+    pub(super) io_counts: DiskIoCounts,
 }
 
-impl Medium {
-    pub(super) fn new(bytes: usize, has_cache: bool) -> Self {
+impl DiskContents {
+    pub(super) fn new(bytes: usize, has_write_cache: bool) -> Self {
         Self {
             bytes: vec![0; bytes],
-            has_cache,
-            cache: VecDeque::new(),
+            has_write_cache,
+            unflushed_writes: VecDeque::new(),
             ignores_flushes: false,
-            cuts: 0,
-            counts: DiskCounts::default(),
+            power_cut_count: 0,
+            io_counts: DiskIoCounts::default(),
         }
     }
 
     pub(super) fn read(&mut self, position: usize, length: usize) -> &[u8] {
         let rest = self.bytes.get(position..).unwrap_or_default();
         let read = &rest[..length.min(rest.len())];
-        self.counts.reads += 1;
-        self.counts.read_bytes += read.len() as u64;
+        self.io_counts.reads += 1;
+        self.io_counts.read_bytes += read.len() as u64;
         read
     }
 
     pub(super) fn write(&mut self, position: usize, data: &[u8]) {
         assert!((position | data.len()).is_multiple_of(SECTOR_BYTES));
         let place = &mut self.bytes[position..position + data.len()];
-        if self.has_cache {
-            self.cache.push_back(UnflushedWrite {
-                number: self.counts.writes,
+        if self.has_write_cache {
+            self.unflushed_writes.push_back(UnflushedWrite {
+                sequence_number: self.io_counts.writes,
                 position,
-                overwritten: place.to_vec(),
+                overwritten_bytes: place.to_vec(),
             });
         }
         place.copy_from_slice(data);
-        self.counts.writes += 1;
-        self.counts.written_bytes += data.len() as u64;
+        self.io_counts.writes += 1;
+        self.io_counts.written_bytes += data.len() as u64;
     }
 
     /// Completes a flush. It covers only the first `writes` writes, which are those that had
     /// completed when the flush was submitted.
     pub(super) fn flush(&mut self, writes: u64) {
-        self.counts.flushes += 1;
+        self.io_counts.flushes += 1;
         if !self.ignores_flushes {
-            self.cache.retain(|write| write.number >= writes);
+            self.unflushed_writes
+                .retain(|write| write.sequence_number >= writes);
         }
     }
 
@@ -89,9 +90,9 @@ impl Medium {
     pub(super) fn cut_power(&mut self, mut is_lost: impl FnMut() -> bool) -> u64 {
         let mut kept = BTreeSet::new();
         let mut lost = 0;
-        while let Some(write) = self.cache.pop_back() {
+        while let Some(write) = self.unflushed_writes.pop_back() {
             let positions = (write.position..).step_by(SECTOR_BYTES);
-            for (at, old) in positions.zip(write.overwritten.chunks(SECTOR_BYTES)) {
+            for (at, old) in positions.zip(write.overwritten_bytes.chunks(SECTOR_BYTES)) {
                 if !kept.contains(&at) && is_lost() {
                     self.bytes[at..at + SECTOR_BYTES].copy_from_slice(old);
                     lost += 1;
@@ -101,7 +102,7 @@ impl Medium {
             }
         }
         self.ignores_flushes = false;
-        self.cuts += 1;
+        self.power_cut_count += 1;
         lost
     }
 }
@@ -114,14 +115,14 @@ mod tests {
 
     /// Creates three sectors that were filled with 1, then 2, then 3. Only the first write is
     /// flushed.
-    fn written(has_cache: bool) -> Medium {
-        let mut medium = Medium::new(BYTES, has_cache);
+    fn written(has_cache: bool) -> DiskContents {
+        let mut medium = DiskContents::new(BYTES, has_cache);
         (1..=3).for_each(|value| medium.write(0, &[value; BYTES]));
         medium.flush(1);
         medium
     }
 
-    fn sectors(medium: &Medium) -> Vec<u8> {
+    fn sectors(medium: &DiskContents) -> Vec<u8> {
         medium.bytes.iter().copied().step_by(SECTOR_BYTES).collect()
     }
 

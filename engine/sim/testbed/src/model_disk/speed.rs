@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// The maximum idle time that a disk can accumulate as burst credit against its rate limits.
-const BURST: Duration = Duration::from_millis(50);
+const BURST_CREDIT_MAX: Duration = Duration::from_millis(50);
 
 /// The largest request that counts as one operation against the IOPS limit. Larger requests count
 /// as several, as on cloud volumes.
@@ -33,35 +33,42 @@ impl DiskSpeed {
 }
 
 /// A rate limiter that schedules disk requests in arrival order.
-pub(super) struct Schedule {
+pub(super) struct DiskRateLimiter {
     pub(super) speed: DiskSpeed,
-    requests_used_until: Instant,
-    bytes_used_until: Instant,
+    iops_reserved_until: Instant,
+    bandwidth_reserved_until: Instant,
 }
 
-impl Schedule {
+impl DiskRateLimiter {
     pub(super) fn new(speed: DiskSpeed, now: Instant) -> Self {
         Self {
             speed,
-            requests_used_until: now,
-            bytes_used_until: now,
+            iops_reserved_until: now,
+            bandwidth_reserved_until: now,
         }
     }
 
     /// Charges a read or write arriving at `now` to the rate limits, and returns its completion
     /// time.
-    pub(super) fn end_of_transfer(&mut self, now: Instant, bytes: usize) -> Instant {
+    pub(super) fn reserve_completion_time(&mut self, now: Instant, bytes: usize) -> Instant {
         let charge = |until: &mut Instant, amount: usize, rate: f64| {
-            *until = (now - BURST).max(*until) + Duration::from_secs_f64(amount as f64 / rate);
+            *until = (now - BURST_CREDIT_MAX).max(*until)
+                + Duration::from_secs_f64(amount as f64 / rate);
         };
         let requests = bytes.div_ceil(REQUEST_BYTES_MAX);
         charge(
-            &mut self.requests_used_until,
+            &mut self.iops_reserved_until,
             requests,
             self.speed.requests_per_s,
         );
-        charge(&mut self.bytes_used_until, bytes, self.speed.bytes_per_s);
-        now.max(self.requests_used_until).max(self.bytes_used_until) + self.speed.request
+        charge(
+            &mut self.bandwidth_reserved_until,
+            bytes,
+            self.speed.bytes_per_s,
+        );
+        now.max(self.iops_reserved_until)
+            .max(self.bandwidth_reserved_until)
+            + self.speed.request
     }
 }
 
@@ -79,9 +86,9 @@ mod tests {
         };
         for (count, bytes, expected_ms) in [(50, 512, 2), (150, 512, 102), (30, 100_000, 252)] {
             let start = Instant::now();
-            let mut schedule = Schedule::new(speed, start);
+            let mut schedule = DiskRateLimiter::new(speed, start);
             let now = start + Duration::from_secs(1);
-            let ends = (0..count).map(|_| schedule.end_of_transfer(now, bytes));
+            let ends = (0..count).map(|_| schedule.reserve_completion_time(now, bytes));
             assert_eq!(ends.max(), Some(now + Duration::from_millis(expected_ms)));
         }
     }

@@ -26,8 +26,8 @@ impl Guard {
         if node == self.settings.node_id {
             return self.own_listeners();
         }
-        self.observations()
-            .addresses
+        self.peer_and_file_status()
+            .peer_client_listeners
             .get(&node)
             .cloned()
             .unwrap_or_default()
@@ -38,7 +38,7 @@ impl Guard {
     /// An existing entry is replaced only if `knows_best` is set. Set it when the information comes
     /// from `node` itself or from the leader.
     pub fn learn(&self, node: NodeId, listeners: &[LeaderEndpoint], knows_best: bool) {
-        let addresses = &mut self.observations().addresses;
+        let addresses = &mut self.peer_and_file_status().peer_client_listeners;
         if !listeners.is_empty() && (knows_best || !addresses.contains_key(&node)) {
             addresses.insert(node, listeners.to_vec());
         }
@@ -46,9 +46,9 @@ impl Guard {
 
     /// Stores the client listeners that a node reported for itself, even if the list is empty.
     #[doc(hidden)]
-    pub fn replace_listeners(&self, node: NodeId, listeners: &[LeaderEndpoint]) {
-        self.observations()
-            .addresses
+    pub fn replace_client_listeners(&self, node: NodeId, listeners: &[LeaderEndpoint]) {
+        self.peer_and_file_status()
+            .peer_client_listeners
             .insert(node, listeners.to_vec());
     }
 

@@ -10,20 +10,20 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-pub(super) struct Denials {
-    requests: AtomicU64,
-    logins: AtomicU64,
-    lines: Mutex<Throttle>,
-    backup_lines: Mutex<Throttle>,
+pub(super) struct DenialStats {
+    denied_requests: AtomicU64,
+    failed_logins: AtomicU64,
+    denial_log_throttle: Mutex<Throttle>,
+    backup_log_throttle: Mutex<Throttle>,
 }
 
-impl Default for Denials {
+impl Default for DenialStats {
     fn default() -> Self {
         Self {
-            requests: AtomicU64::new(0),
-            logins: AtomicU64::new(0),
-            lines: Mutex::new(Throttle::new(5, 10_000)),
-            backup_lines: Mutex::new(Throttle::new(1, 10_000)),
+            denied_requests: AtomicU64::new(0),
+            failed_logins: AtomicU64::new(0),
+            denial_log_throttle: Mutex::new(Throttle::new(5, 10_000)),
+            backup_log_throttle: Mutex::new(Throttle::new(1, 10_000)),
         }
     }
 }
@@ -32,31 +32,38 @@ impl Guard {
     /// Returns the numbers of denied requests and failed logins since startup.
     #[doc(hidden)]
     #[must_use]
-    pub fn denials(&self) -> (u64, u64) {
+    pub fn denial_counts(&self) -> (u64, u64) {
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        (count(&self.denials.requests), count(&self.denials.logins))
+        (
+            count(&self.denial_stats.denied_requests),
+            count(&self.denial_stats.failed_logins),
+        )
     }
 
     pub(crate) fn on_login_failed(&self) {
-        self.denials.logins.fetch_add(1, Ordering::Relaxed);
+        self.denial_stats
+            .failed_logins
+            .fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn on_backup_refused(&self, now: Instant, address: IpAddr, reason: &str) {
-        let lines = self.denials.backup_lines.lock();
+        let lines = self.denial_stats.backup_log_throttle.lock();
         if let Some(suppressed) = lines.unwrap_or_else(PoisonError::into_inner).admit(now) {
             tracing::warn!(%address, suppressed, "a backup is refused: {reason}");
         }
     }
 
-    pub(crate) fn on_denied(
+    pub(crate) fn on_request_denied(
         &self,
         now: Instant,
         (user, address): (&Principal, IpAddr),
         api: ApiKey,
         (resource, operation): Right,
     ) {
-        self.denials.requests.fetch_add(1, Ordering::Relaxed);
-        let lines = self.denials.lines.lock();
+        self.denial_stats
+            .denied_requests
+            .fetch_add(1, Ordering::Relaxed);
+        let lines = self.denial_stats.denial_log_throttle.lock();
         if let Some(suppressed) = lines.unwrap_or_else(PoisonError::into_inner).admit(now) {
             let resource = match resource {
                 Resource::Cluster => "cluster",

@@ -1,54 +1,60 @@
 //! Admits connections and computes their permissions, from the files or the log. Once users are
 //! stored in the log, the normal path takes no lock.
 
-use super::tables::Tables;
-use super::view::{LoggedAccess, View};
+use super::tables::AccessTablesView;
+use super::view::{LogAccessView, ReplicatedAccessState};
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
-use crate::login::users::Passwords;
-use crate::node::change::{CLUSTER, TOPIC};
+use crate::login::users::CredentialStore;
+use crate::node::change::{RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_TOPIC};
 use crate::node::guard::Guard;
 use crate::node::principal::{ANONYMOUS, Principal};
-use crate::node::rule_ref::RuleRef;
+use crate::node::rule_ref::AclRuleRef;
 use crate::node::rules::Rights;
-use crate::node::state::{OPEN_CLUSTER, State};
+use crate::node::state::{LoadedSecurityConfig, UNPROTECTED_CLUSTER_WARNING};
 use crate::settings::ListenerSettings;
 use quorate_wire::ListenerKind;
 use quorate_wire::right::{Operation, Resource};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-pub(super) const UNSURE: &str = "this node has not caught up with a leader, so its users and ACLs \
-                                 may be outdated. It admits only nodes and super users until then";
+pub(super) const STALE_ACLS_MESSAGE: &str = "this node has not caught up with a leader, so its \
+    users and ACLs may be outdated. It admits only nodes and super users until then";
 
 impl Guard {
     /// Starts using the given users and ACL rules from the log for authorization. Returns the new
     /// version number of the security state.
     #[doc(hidden)]
-    pub fn follow_log(&self, logged: &LoggedAccess) -> u64 {
-        let view = Arc::new(View::of(logged, &self.settings));
-        let before = self.view.swap(Arc::clone(&view));
-        if view.is_switched() != before.is_switched() {
+    pub fn apply_logged_access(&self, logged: &ReplicatedAccessState) -> u64 {
+        let view = Arc::new(LogAccessView::new(logged, &self.settings));
+        let before = self.log_access_view.swap(Arc::clone(&view));
+        if view.is_migrated_to_log() != before.is_migrated_to_log() {
             self.update_missing_files();
             // Only warn, because the leader may have a newer rule.
-            if let Some(Err(fault)) = view.tables().map(|tables| self.check_node_rights(tables)) {
+            if let Some(Err(fault)) = view
+                .tables()
+                .map(|tables| self.check_voter_permissions(tables))
+            {
                 tracing::warn!("{fault}");
             }
         }
-        if let Some(tables) = view.tables_for_listing().filter(|_| !view.is_unsure)
-            && (before.is_unsure || !before.is_switched())
+        if let Some(tables) = view.tables_for_listing().filter(|_| !view.may_be_stale)
+            && (before.may_be_stale || !before.is_migrated_to_log())
         {
             tracing::info!(
                 "the users and ACLs in the log are in effect: {}",
-                tables.summary()
+                tables.describe_contents()
             );
-        } else if view.is_switched() && view.is_unsure && !before.is_unsure {
-            tracing::warn!("{UNSURE}");
+        } else if view.is_migrated_to_log() && view.may_be_stale && !before.may_be_stale {
+            tracing::warn!("{STALE_ACLS_MESSAGE}");
         }
-        if view.leaves_cluster_open() && !before.leaves_cluster_open() {
-            tracing::warn!("{OPEN_CLUSTER}");
+        if view.is_cluster_unprotected() && !before.is_cluster_unprotected() {
+            tracing::warn!("{UNPROTECTED_CLUSTER_WARNING}");
         }
-        for (code, name) in [(TOPIC, "topic"), (CLUSTER, "cluster")] {
+        for (code, name) in [
+            (RESOURCE_TYPE_TOPIC, "topic"),
+            (RESOURCE_TYPE_CLUSTER, "cluster"),
+        ] {
             let is_new = view.denies_by_default(code) && !before.denies_by_default(code);
             if is_new && self.settings.allows_without_rule {
                 tracing::warn!(
@@ -58,47 +64,48 @@ impl Guard {
                 );
             }
         }
-        self.raise_generation()
+        self.bump_security_generation()
     }
 
-    pub(in crate::node) fn is_switched(&self) -> bool {
-        self.view.load().is_switched()
+    pub(in crate::node) fn is_migrated_to_log(&self) -> bool {
+        self.log_access_view.load().is_migrated_to_log()
     }
 
     /// Returns whether SASL or an authorizer is configured on this node.
     #[doc(hidden)]
     #[must_use]
-    pub fn has_users_or_rules(&self) -> bool {
+    pub fn has_sasl_or_authorizer(&self) -> bool {
         self.settings.has_login() || self.settings.rules_file.is_some()
     }
 
     /// Returns the reason if this node currently admits only nodes and super users.
     #[doc(hidden)]
     #[must_use]
-    pub fn closed_reason(&self) -> Option<&'static str> {
-        (self.view.load().is_unsure && self.has_users_or_rules()).then_some(UNSURE)
+    pub fn restricted_access_reason(&self) -> Option<&'static str> {
+        (self.log_access_view.load().may_be_stale && self.has_sasl_or_authorizer())
+            .then_some(STALE_ACLS_MESSAGE)
     }
 
     /// Returns why this node currently disconnects ordinary users. The text names no other node,
     /// because a client gets it before it has logged in.
     #[doc(hidden)]
     #[must_use]
-    pub fn client_notice(&self) -> Option<&'static str> {
-        self.closed_reason().map(|_| {
+    pub fn client_rejection_notice(&self) -> Option<&'static str> {
+        self.restricted_access_reason().map(|_| {
             "the node has not caught up with a leader, and admits only super users until then. \
              Check that a majority of the voters is running. The node's /readyz reports the cause"
         })
     }
 
     pub(super) fn is_super_user(&self, principal: &Principal) -> bool {
-        (self.settings.super_users.iter()).any(|user| principal.is(user))
+        (self.settings.super_users.iter()).any(|user| principal.matches_name(user))
     }
 
     /// Returns a connection's permissions, or an error if the connection must be closed.
     ///
     /// `since` is the log offset at which the connection's SASL user was created, as recorded at
     /// login.
-    pub(in crate::node) fn admit(
+    pub(in crate::node) fn authorize_connection(
         &self,
         listener: &ListenerSettings,
         (principal, host): (&Principal, IpAddr),
@@ -106,27 +113,28 @@ impl Guard {
     ) -> Result<Rights, SecurityError> {
         let is_client = listener.kind == ListenerKind::Client;
         let has_login = listener.protocol.has_login();
-        if is_client && (self.is_locked() || !self.is_switched()) {
-            self.check_serving(has_login)?;
+        if is_client && (self.is_locked_out() || !self.is_migrated_to_log()) {
+            self.check_may_serve_clients(has_login)?;
         }
-        if self.is_removed(principal, since) {
+        if self.is_user_deleted(principal, since) {
             return Err(SecurityError::new(format!(
                 "user {:?} was removed",
                 principal.name
             )));
         }
-        let rights = self.rights_of(principal, host);
+        let rights = self.principal_permissions(principal, host);
         let is_node = !is_client && rights.has(Resource::Cluster, Operation::ClusterAction);
         let is_guarded = has_login || self.settings.rules_file.is_some();
-        let is_closed = is_guarded && self.view.load().is_unsure;
+        let is_closed = is_guarded && self.log_access_view.load().may_be_stale;
         match is_closed && !is_node && !self.is_super_user(principal) {
-            true if is_client => Err(SecurityError::new(UNSURE)),
+            true if is_client => Err(SecurityError::new(STALE_ACLS_MESSAGE)),
             true if principal.name == ANONYMOUS => Err(SecurityError::new(format!(
-                "{UNSURE}. If User:ANONYMOUS is a node, set ssl.client.auth=required or a login \
-                 for the controller listener"
+                "{STALE_ACLS_MESSAGE}. If User:ANONYMOUS is a node, set ssl.client.auth=required \
+                 or a login for the controller listener"
             ))),
             true => Err(SecurityError::new(format!(
-                "{UNSURE}. If {:?} is a node, allow it CLUSTER_ACTION in this node's acls.txt",
+                "{STALE_ACLS_MESSAGE}. If {:?} is a node, allow it CLUSTER_ACTION in this node's \
+                 acls.txt",
                 principal.name
             ))),
             false => Ok(rights),
@@ -135,119 +143,154 @@ impl Guard {
 
     /// Returns whether the user has been deleted since it logged in. Always `false` while users are
     /// stored in files.
-    fn is_removed(&self, principal: &Principal, since: Option<i64>) -> bool {
-        let view = self.view.load();
-        let state = self.state.load();
+    fn is_user_deleted(&self, principal: &Principal, since: Option<i64>) -> bool {
+        let view = self.log_access_view.load();
+        let state = self.loaded_config.load();
         let name = principal.name.strip_prefix("User:").unwrap_or_default();
-        let Some(tables) = view.newest().filter(|_| since.is_some()) else {
+        let Some(tables) = view.latest_tables_view().filter(|_| since.is_some()) else {
             return false;
         };
-        tables.user_created_offset(name) != since && state.local.passwords(tables, name).is_none()
+        tables.user_created_offset(name) != since
+            && state
+                .node_and_super_user_entries
+                .effective_credentials(tables, name)
+                .is_none()
     }
 
     /// Returns the current permissions of a client that authenticated earlier, possibly on another
     /// node.
-    pub(in crate::node) fn rights_of_sender(
+    pub(in crate::node) fn sender_permissions(
         &self,
         (principal, host): (&Principal, IpAddr),
         since: Option<i64>,
     ) -> Rights {
-        if self.is_removed(principal, since) {
+        if self.is_user_deleted(principal, since) {
             Rights::default()
         } else {
-            self.rights_of(principal, host)
+            self.principal_permissions(principal, host)
         }
     }
 
     /// Returns the permissions that the current ACL rules grant to a principal.
-    fn rights_of(&self, principal: &Principal, host: IpAddr) -> Rights {
-        let view = self.view.load();
-        let state = self.state.load();
-        let Some(newest) = &view.newest else {
-            return self.rights_by_files(principal, host);
+    fn principal_permissions(&self, principal: &Principal, host: IpAddr) -> Rights {
+        let view = self.log_access_view.load();
+        let state = self.loaded_config.load();
+        let Some(newest) = &view.latest_snapshot else {
+            return self.permissions_from_acl_file(principal, host);
         };
         if self.settings.rules_file.is_none() || self.is_super_user(principal) {
             return Rights::ALL;
         }
         let topic = &self.settings.topic;
-        let committed = match &view.committed {
-            _ if view.is_unsure => Rights::default(),
-            Some(committed) => committed.rights(principal, host, topic),
-            None => self.rights_by_files(principal, host),
+        let committed = match &view.committed_snapshot {
+            _ if view.may_be_stale => Rights::default(),
+            Some(committed) => committed.permissions(principal, host, topic),
+            None => self.permissions_from_acl_file(principal, host),
         };
-        let of_nodes = Rights::of(Resource::Cluster, Operation::ClusterAction);
-        let rights = committed.and(newest.rights(principal, host, topic));
-        match state.local.is_node(
-            newest.read().0,
+        let of_nodes = Rights::for_operation(Resource::Cluster, Operation::ClusterAction);
+        let rights = committed.intersection(newest.permissions(principal, host, topic));
+        match state.node_and_super_user_entries.grants_cluster_action(
+            newest.tables_view().0,
             (principal, host),
-            &self.rules_at_switch.load(),
+            &self.node_acls_at_migration.load(),
         ) {
-            true => rights.or(of_nodes),
-            false => rights.without(of_nodes),
+            true => rights.union(of_nodes),
+            false => rights.difference(of_nodes),
         }
     }
 
     /// Returns a snapshot of the credentials accepted on listeners of this kind.
-    pub(in crate::node) fn passwords(&self, kind: ListenerKind) -> Arc<dyn Passwords> {
-        let view = self.view.load_full();
-        let state = self.state();
-        if view.is_switched() || view.is_unsure {
-            Arc::new(Logins { view, state, kind })
+    pub(in crate::node) fn credential_store(
+        &self,
+        listener_kind: ListenerKind,
+    ) -> Arc<dyn CredentialStore> {
+        let log_access_view = self.log_access_view.load_full();
+        let loaded_config = self.loaded_config();
+        if log_access_view.is_migrated_to_log() || log_access_view.may_be_stale {
+            Arc::new(MergedCredentials {
+                log_access_view,
+                loaded_config,
+                listener_kind,
+            })
         } else {
-            state.users()
+            loaded_config.users()
         }
     }
 
     /// Returns whether `name` is a node or a super user, whose credentials are also kept in files.
-    pub(super) fn is_file_user(&self, tables: Tables<'_>, name: &str) -> bool {
-        let principal = Principal::user(name);
-        let gives_right = |rule: RuleRef<'_>| rule.is_for_nodes() && !rule.is_deny;
-        self.state.load().local.has_user(name)
-            || name != "*" && tables.rules_of(&principal.name).any(gives_right)
+    pub(super) fn is_node_or_super_user(&self, tables: AccessTablesView<'_>, name: &str) -> bool {
+        let principal = Principal::from_user_name(name);
+        let gives_right = |rule: AclRuleRef<'_>| rule.is_explicit_cluster_action() && !rule.is_deny;
+        self.loaded_config
+            .load()
+            .node_and_super_user_entries
+            .has_user(name)
+            || name != "*" && tables.principal_rules(&principal.name).any(gives_right)
     }
 }
 
 /// A credential snapshot that combines the users in the log with those in the local file.
-struct Logins {
-    view: Arc<View>,
-    state: Arc<State>,
-    kind: ListenerKind,
+struct MergedCredentials {
+    log_access_view: Arc<LogAccessView>,
+    loaded_config: Arc<LoadedSecurityConfig>,
+    listener_kind: ListenerKind,
 }
 
-impl Passwords for Logins {
-    fn find(&self, name: &str, hash: Hash) -> Option<Credential> {
+impl CredentialStore for MergedCredentials {
+    fn find_credential(&self, name: &str, hash: Hash) -> Option<Credential> {
         // On a controller listener, only its rights tell whether a user is a node.
-        let may_try = !self.view.is_unsure
-            || self.kind == ListenerKind::Controller
-            || self.state.local.has_user(name);
-        let Some(newest) = self.view.newest().filter(|_| may_try) else {
-            return self.state.users().find(name, hash).filter(|_| may_try);
+        let may_try = !self.log_access_view.may_be_stale
+            || self.listener_kind == ListenerKind::Controller
+            || self
+                .loaded_config
+                .node_and_super_user_entries
+                .has_user(name);
+        let Some(newest) = self
+            .log_access_view
+            .latest_tables_view()
+            .filter(|_| may_try)
+        else {
+            return self
+                .loaded_config
+                .users()
+                .find_credential(name, hash)
+                .filter(|_| may_try);
         };
-        if let Some(own) = self.state.local.passwords(newest, name) {
+        if let Some(own) = self
+            .loaded_config
+            .node_and_super_user_entries
+            .effective_credentials(newest, name)
+        {
             return own.get(&hash).cloned();
         }
-        let is_committed =
-            (self.view.tables_for_listing()).is_some_and(|shown| shown.has_password(name, hash));
+        let is_committed = (self.log_access_view.tables_for_listing())
+            .is_some_and(|shown| shown.has_password(name, hash));
         newest.credential(name, hash).filter(|_| is_committed)
     }
 
-    fn decoy(&self, name: &str, hash: Hash) -> Credential {
-        match self.view.newest().and_then(|tables| tables.decoy(hash)) {
-            Some(model) => {
-                Credential::for_unknown_user(&model.secret_for(name).0, name, Some(&model))
-            }
-            None => self.state.users().decoy(name, hash),
+    fn decoy_credential(&self, name: &str, hash: Hash) -> Credential {
+        match self
+            .log_access_view
+            .latest_tables_view()
+            .and_then(|tables| tables.decoy_credential(hash))
+        {
+            Some(model) => Credential::decoy_for_unknown_user(
+                &model.derive_decoy_seed(name).0,
+                name,
+                Some(&model),
+            ),
+            None => self.loaded_config.users().decoy_credential(name, hash),
         }
     }
 
-    fn since(&self, name: &str) -> i64 {
-        let newest = self.view.newest();
+    fn user_created_offset(&self, name: &str) -> i64 {
+        let newest = self.log_access_view.latest_tables_view();
         newest
             .and_then(|tables| tables.user_created_offset(name))
             .unwrap_or(0)
     }
 
-    fn is_unsure(&self) -> bool {
-        self.view.is_unsure
+    fn may_be_stale(&self) -> bool {
+        self.log_access_view.may_be_stale
     }
 }

@@ -1,21 +1,23 @@
 //! Prepares users and ACL rules for a backup, and summarizes those that a backup contains.
 
-use super::editor::Editor;
-use super::tables::{ACCESS_OMITTED_FLAG, HAD_AUTHORIZER_FLAG, IN_USE, Tables};
+use super::editor::AccessTablesEditor;
+use super::tables::{
+    AccessTablesView, HAD_AUTHORIZER_FLAG, IMPORT_COMPLETE_FLAG, OMITTED_FROM_BACKUP_FLAG,
+};
 use crate::SecurityError;
-use crate::node::protection::Protection;
-use quorate_format::AccessTable;
+use crate::node::protection::AccessControlLevel;
+use quorate_format::AccessControlTable;
 use quorate_storage::{
-    AccessTables, FileDisk, open_snapshot, protection_of_backup, state_in_snapshot,
+    AccessTables, FileDisk, derived_state_in_snapshot, open_snapshot, read_backup_access_flags,
 };
 use quorate_wire::describe_user_scram_credentials::AccessStatus;
 use std::fmt::Display;
 use std::path::Path;
 
-impl Tables<'_> {
-    pub(super) fn summary(self) -> String {
-        let users = self.0.row_count(AccessTable::Users);
-        let rules = self.0.entry_count(AccessTable::Rules);
+impl AccessTablesView<'_> {
+    pub(super) fn describe_contents(self) -> String {
+        let users = self.0.row_count(AccessControlTable::Users);
+        let rules = self.0.entry_count(AccessControlTable::Rules);
         format!("{users} users, {rules} rules")
     }
 }
@@ -29,18 +31,20 @@ impl Tables<'_> {
 /// # Errors
 /// Fails if the tables in `status` are malformed.
 #[doc(hidden)]
-pub fn tables_for_backup(status: &AccessStatus) -> Result<Option<AccessTables>, SecurityError> {
+pub fn access_tables_for_backup(
+    status: &AccessStatus,
+) -> Result<Option<AccessTables>, SecurityError> {
     if !status.is_in_log {
         return Ok(None);
     }
     let tables = AccessTables::decode(status.tables.as_deref().unwrap_or_default());
     let tables = tables.ok_or_else(|| SecurityError::new("the leader has sent malformed users"))?;
-    let mut editor = Editor::of(&tables);
-    editor.clear_change_times();
-    editor.set_fact(IN_USE, true);
-    editor.set_fact(HAD_AUTHORIZER_FLAG, status.has_authorizer);
-    editor.set_fact(
-        ACCESS_OMITTED_FLAG,
+    let mut editor = AccessTablesEditor::from_tables(&tables);
+    editor.clear_user_change_times();
+    editor.set_flag(IMPORT_COMPLETE_FLAG, true);
+    editor.set_flag(HAD_AUTHORIZER_FLAG, status.has_authorizer);
+    editor.set_flag(
+        OMITTED_FROM_BACKUP_FLAG,
         status.is_withheld || status.tables.is_none(),
     );
     Ok(Some(editor.tables))
@@ -52,44 +56,47 @@ pub fn tables_for_backup(status: &AccessStatus) -> Result<Option<AccessTables>, 
 /// nothing there, so the leader's status and the command's own login count too.
 #[doc(hidden)]
 #[must_use]
-pub fn protection_for_backup(reported: i8, status: &AccessStatus, has_logged_in: bool) -> u8 {
-    let mut protection = Protection::from_flags(reported.cast_unsigned());
+pub fn backup_access_control_flags(reported: i8, status: &AccessStatus, has_logged_in: bool) -> u8 {
+    let mut protection = AccessControlLevel::from_flags(reported.cast_unsigned());
     protection.has_authorizer |= status.has_authorizer;
-    protection.client_users |= has_logged_in;
-    protection.flags()
+    protection.identifies_clients |= has_logged_in;
+    protection.to_flags()
 }
 
 /// A summary of the users and ACL rules in a snapshot or backup.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-pub struct SavedAccess {
+pub struct BackupAccessSummary {
     /// Whether the quorum stored users and ACL rules in its log.
-    pub is_in_log: bool,
+    pub is_stored_in_log: bool,
     /// Whether the log's users and ACL rules were left out of the backup.
-    pub is_withheld: bool,
+    pub is_omitted_from_backup: bool,
     /// Whether the quorum had ACL rules or an authorizer.
-    pub is_guarded: bool,
+    pub had_acls_or_authorizer: bool,
     /// The user names, sorted.
-    pub users: Vec<String>,
-    pub rules: usize,
-    /// The result of [`protection_for_backup`], or 0 for any other snapshot.
-    pub protection: u8,
+    pub user_names: Vec<String>,
+    pub rule_count: usize,
+    /// The result of [`backup_access_control_flags`], or 0 for any other snapshot.
+    pub access_control_flags: u8,
 }
 
-impl SavedAccess {
+impl BackupAccessSummary {
     #[must_use]
-    pub fn of(tables: Option<&AccessTables>) -> Self {
-        let Some(tables) = tables.map(Tables).filter(|tables| tables.has(IN_USE)) else {
+    pub fn from_tables(tables: Option<&AccessTables>) -> Self {
+        let Some(tables) = tables
+            .map(AccessTablesView)
+            .filter(|tables| tables.has_flag(IMPORT_COMPLETE_FLAG))
+        else {
             return Self::default();
         };
-        let rules = tables.0.entry_count(AccessTable::Rules);
+        let rule_count = tables.0.entry_count(AccessControlTable::Rules);
         Self {
-            is_in_log: true,
-            is_withheld: tables.has(ACCESS_OMITTED_FLAG),
-            is_guarded: tables.has(HAD_AUTHORIZER_FLAG) || rules > 0,
-            users: tables.user_names().map(str::to_owned).collect(),
-            rules,
-            protection: 0,
+            is_stored_in_log: true,
+            is_omitted_from_backup: tables.has_flag(OMITTED_FROM_BACKUP_FLAG),
+            had_acls_or_authorizer: tables.has_flag(HAD_AUTHORIZER_FLAG) || rule_count > 0,
+            user_names: tables.user_names().map(str::to_owned).collect(),
+            rule_count,
+            access_control_flags: 0,
         }
     }
 
@@ -97,22 +104,27 @@ impl SavedAccess {
     ///
     /// # Errors
     /// Fails if the file is not a complete backup.
-    pub fn in_file(path: &Path) -> Result<Self, SecurityError> {
+    pub fn from_backup_file(path: &Path) -> Result<Self, SecurityError> {
         let fault = |error: &dyn Display| SecurityError::new(error.to_string());
         let info = open_snapshot(&FileDisk, path).map_err(|error| fault(&error))?;
-        let state = state_in_snapshot(path, info.id.offset).map_err(|error| fault(&error))?;
+        let state =
+            derived_state_in_snapshot(path, info.id.offset).map_err(|error| fault(&error))?;
         Ok(Self {
-            protection: protection_of_backup(path).map_err(|error| fault(&error))?,
-            ..Self::of(state.and_then(|state| state.access).as_deref())
+            access_control_flags: read_backup_access_flags(path).map_err(|error| fault(&error))?,
+            ..Self::from_tables(state.and_then(|state| state.access_tables).as_deref())
         })
     }
 
     /// Returns a message for the operator that lists the restored users and the number of rules.
     #[must_use]
-    pub fn restored(&self) -> String {
-        let count = self.users.len();
-        let rules = self.rules;
-        let names: Vec<String> = self.users.iter().map(|name| format!("{name:?}")).collect();
+    pub fn restore_message(&self) -> String {
+        let count = self.user_names.len();
+        let rules = self.rule_count;
+        let names: Vec<String> = self
+            .user_names
+            .iter()
+            .map(|name| format!("{name:?}"))
+            .collect();
         let brought = match count {
             0 => format!("restored {rules} rules and no user"),
             _ => format!(
@@ -121,7 +133,7 @@ impl SavedAccess {
                 names.join(", ")
             ),
         };
-        if self.is_withheld {
+        if self.is_omitted_from_backup {
             format!(
                 "{brought}. The backup was saved without its users and rules, so no right is given \
                  by default. As a super user, add them again, or import files with `quorate \

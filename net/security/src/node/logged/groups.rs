@@ -1,6 +1,6 @@
 //! Checks a request against the rules for consumer groups.
 
-use super::view::Version;
+use super::view::AccessSnapshot;
 use crate::node::guard::Guard;
 use crate::node::principal::Principal;
 use quorate_wire::ApiRequest;
@@ -41,24 +41,24 @@ impl Guard {
 
     /// Splits a request about several consumer groups into its allowed and its denied part. Returns
     /// `None` if no group is allowed, or for any other kind of request.
-    pub(in crate::node) fn split_by_group(
+    pub(in crate::node) fn split_by_group_permission(
         &self,
         user: (&Principal, IpAddr),
         request: &ApiRequest,
     ) -> Option<(ApiRequest, ApiRequest)> {
         let allows = |group: &str, operation| self.allows_group(user, group, operation);
         match request {
-            ApiRequest::DeleteGroups(all) => split(
+            ApiRequest::DeleteGroups(all) => partition_request_groups(
                 all,
                 |part| &mut part.groups_names,
                 |group| allows(group, Operation::Delete),
             ),
-            ApiRequest::DescribeGroups(all) => split(
+            ApiRequest::DescribeGroups(all) => partition_request_groups(
                 all,
                 |part| &mut part.groups,
                 |group| allows(group, Operation::Describe),
             ),
-            ApiRequest::OffsetFetch(all) => split(
+            ApiRequest::OffsetFetch(all) => partition_request_groups(
                 all,
                 |part| &mut part.groups,
                 |group| allows(&group.group_id, Operation::Describe),
@@ -73,15 +73,20 @@ impl Guard {
         group: &str,
         operation: Operation,
     ) -> bool {
-        let view = self.view.load();
-        let allows = |version: &Version| version.read().allows_group(user, group, operation);
+        let view = self.log_access_view.load();
+        let allows =
+            |version: &AccessSnapshot| version.tables_view().allows_group(user, group, operation);
         self.settings.rules_file.is_none()
             || self.is_super_user(user.0)
-            || view.newest.iter().chain(&view.committed).all(allows)
+            || view
+                .latest_snapshot
+                .iter()
+                .chain(&view.committed_snapshot)
+                .all(allows)
     }
 }
 
-fn split<R: Clone + Into<ApiRequest>, G>(
+fn partition_request_groups<R: Clone + Into<ApiRequest>, G>(
     request: &R,
     groups: fn(&mut R) -> &mut Vec<G>,
     is_allowed: impl Fn(&G) -> bool,

@@ -11,12 +11,15 @@
 //!
 //! A production node never runs these checks, because its tables come from records and backups.
 
-use super::tables::{GROUP_RESTRICTED_ROW, RETIRED_RULES, Tables, resource_row, retired_key};
+use super::tables::{
+    AccessTablesView, GROUP_RESTRICTED_USERS_ROW, REVOKED_RULES_ROW, resource_type_row_name,
+    revoked_rule_key,
+};
 use crate::login::scram::Hash;
-use crate::node::change::{CLUSTER, TOPIC};
+use crate::node::change::{RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_TOPIC};
 use crate::node::guard::Guard;
-use crate::node::rule_ref::GROUP;
-use quorate_format::AccessTable;
+use crate::node::rule_ref::RESOURCE_TYPE_GROUP;
+use quorate_format::AccessControlTable;
 use quorate_wire::right::Operation;
 
 impl Guard {
@@ -27,14 +30,14 @@ impl Guard {
     /// Panics if an invariant is violated, also in release builds.
     #[doc(hidden)]
     pub fn check_invariants(&self) {
-        let view = self.view.load();
-        for version in view.newest.iter().chain(&view.committed) {
-            version.read().check_invariants();
+        let view = self.log_access_view.load();
+        for version in view.latest_snapshot.iter().chain(&view.committed_snapshot) {
+            version.tables_view().check_invariants();
         }
     }
 }
 
-impl Tables<'_> {
+impl AccessTablesView<'_> {
     /// Panics unless the tables satisfy the invariants listed in the module documentation.
     pub(super) fn check_invariants(self) {
         self.check_sizes();
@@ -43,7 +46,7 @@ impl Tables<'_> {
     }
 
     fn check_sizes(self) {
-        for table in AccessTable::ALL {
+        for table in AccessControlTable::ALL {
             let mut entries = 0;
             for (_, row) in self.0.rows(table) {
                 assert!(!row.is_empty(), "an empty row was not removed");
@@ -51,16 +54,23 @@ impl Tables<'_> {
             }
             assert_eq!(self.0.entry_count(table), entries, "wrong entry count");
         }
-        assert_eq!(self.0.bytes(), self.0.encode().len(), "wrong encoded size");
+        assert_eq!(
+            self.0.encoded_bytes(),
+            self.0.encode().len(),
+            "wrong encoded size"
+        );
     }
 
     fn check_users(self) {
-        for (name, row) in self.0.rows(AccessTable::Users) {
+        for (name, row) in self.0.rows(AccessControlTable::Users) {
             let name = str::from_utf8(name).expect("user names are UTF-8");
             let mut credentials = 0;
             for hash in Hash::ALL {
                 if self.credential(name, hash).is_some() {
-                    assert!(self.decoy(hash).is_some(), "{hash:?} has no decoy");
+                    assert!(
+                        self.decoy_credential(hash).is_some(),
+                        "{hash:?} has no decoy"
+                    );
                     credentials += 1;
                 }
             }
@@ -78,23 +88,27 @@ impl Tables<'_> {
 
     fn check_rules(self) {
         let rules: Vec<_> = self.all_rules().collect();
-        let entries = self.0.entry_count(AccessTable::Rules);
+        let entries = self.0.entry_count(AccessControlTable::Rules);
         assert_eq!(rules.len(), entries, "a rule is malformed");
         for rule in &rules {
-            let is_retired = self.lists(RETIRED_RULES, &retired_key(rule));
+            let is_retired = self.is_set_member(REVOKED_RULES_ROW, &revoked_rule_key(rule));
             assert!(!is_retired, "`{rule}` is both active and retired");
             let reads = [Operation::Read, Operation::All].contains(&rule.operation);
-            if rule.resource == GROUP && !rule.is_deny && reads {
-                let is_limited = self.lists(GROUP_RESTRICTED_ROW, rule.principal.as_bytes());
+            if rule.resource_type == RESOURCE_TYPE_GROUP && !rule.is_deny && reads {
+                let is_limited =
+                    self.is_set_member(GROUP_RESTRICTED_USERS_ROW, rule.principal.as_bytes());
                 assert!(is_limited, "`{rule}` does not restrict its principal");
             }
         }
-        for resource in [CLUSTER, TOPIC] {
-            let count = rules.iter().filter(|it| it.resource == resource).count();
+        for resource in [RESOURCE_TYPE_CLUSTER, RESOURCE_TYPE_TOPIC] {
+            let count = rules
+                .iter()
+                .filter(|it| it.resource_type == resource)
+                .count();
             let bytes = (count as u32).to_be_bytes();
-            let row = resource_row(resource);
+            let row = resource_type_row_name(resource);
             assert_eq!(
-                self.0.get(AccessTable::Resources, &row, &[]),
+                self.0.get(AccessControlTable::Resources, &row, &[]),
                 (count > 0).then_some(&bytes[..]),
                 "wrong rule count for resource type {resource}"
             );

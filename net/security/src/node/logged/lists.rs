@@ -6,22 +6,22 @@ use quorate_wire::{ApiResponse, EncodeError, Writer};
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
-pub(in crate::node) static WORKER: Worker = Worker::named("access-lists");
+pub(in crate::node) static LISTING_WORKER: Worker = Worker::new("access-lists");
 
-type Body = Result<Vec<u8>, EncodeError>;
+type EncodedResponseBody = Result<Vec<u8>, EncodeError>;
 
 /// A handle to a listing of users or ACL rules that is being encoded in the background.
 #[doc(hidden)]
-pub struct Listed(Arc<Mutex<Receiver<Body>>>);
+pub struct PendingListResponse(Arc<Mutex<Receiver<EncodedResponseBody>>>);
 
-impl Listed {
+impl PendingListResponse {
     /// Builds a response on the worker thread. The worker blocks until the result is taken or
     /// dropped, so unread listings cannot accumulate in memory.
-    pub(super) fn by(version: i16, list: impl FnOnce() -> ApiResponse + Send + 'static) -> Self {
+    pub(super) fn spawn(version: i16, list: impl FnOnce() -> ApiResponse + Send + 'static) -> Self {
         let (sender, body) = sync_channel(0);
         let body = Arc::new(Mutex::new(body));
         let waiter = Arc::downgrade(&body);
-        WORKER.queue(move || {
+        LISTING_WORKER.enqueue(move || {
             if waiter.strong_count() > 0 {
                 let mut out = Writer::appending_to(Vec::new());
                 let encoded = list().encode(version, &mut out);
@@ -35,7 +35,7 @@ impl Listed {
     ///
     /// # Errors
     /// Returns `Empty` while the job is pending, and `Disconnected` if the queue was full.
-    pub fn try_recv(&self) -> Result<Body, TryRecvError> {
+    pub fn try_recv(&self) -> Result<EncodedResponseBody, TryRecvError> {
         let body = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         body.try_recv()
     }

@@ -10,47 +10,53 @@
 use crate::SecurityError;
 use crate::login::users::UserChange;
 use crate::node::change::Change;
-use crate::node::rule_ref::RuleRef;
+use crate::node::rule_ref::AclRuleRef;
 use crate::node::rules::{Rule, parse_rules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-pub(in crate::node) const MARKER_NAME: &str = "quorate-switched";
+pub(in crate::node) const MIGRATION_MARKER_FILE_NAME: &str = "quorate-switched";
 
 #[derive(Clone, Default, PartialEq)]
-pub(super) struct Marker {
-    pub local: BTreeSet<String>,
+pub(super) struct MigrationMarker {
+    pub node_and_super_users: BTreeSet<String>,
     /// A checksum of the credentials of each user.
-    pub users: BTreeMap<String, i64>,
+    pub user_checksums: BTreeMap<String, i64>,
     pub rules: BTreeSet<Rule>,
 }
 
-pub(super) fn has_marker(dir: &Path) -> bool {
-    dir.join(MARKER_NAME).symlink_metadata().is_ok()
+pub(super) fn has_migration_marker(dir: &Path) -> bool {
+    dir.join(MIGRATION_MARKER_FILE_NAME)
+        .symlink_metadata()
+        .is_ok()
 }
 
 /// Returns the rules that allowed CLUSTER_ACTION in this node's ACL file when ACL rules moved to
 /// the log. Returns `None` if `dir` has no record of that migration.
-pub(in crate::node) fn rules_at_import(dir: &Path) -> Option<BTreeSet<Rule>> {
-    has_marker(dir).then(|| Marker::read(dir).unwrap_or_default().node_rules())
+pub(in crate::node) fn read_node_acls_at_migration(dir: &Path) -> Option<BTreeSet<Rule>> {
+    has_migration_marker(dir).then(|| {
+        MigrationMarker::read(dir)
+            .unwrap_or_default()
+            .cluster_action_rules()
+    })
 }
 
-impl Marker {
+impl MigrationMarker {
     /// Reads the `quorate-switched` file in `dir`, or returns `None` if it is unreadable or empty.
     ///
     /// Malformed lines are skipped. The user or rule on such a line is later treated as edited.
     pub(super) fn read(dir: &Path) -> Option<Self> {
-        let bytes = fs::read(dir.join(MARKER_NAME)).ok();
+        let bytes = fs::read(dir.join(MIGRATION_MARKER_FILE_NAME)).ok();
         let bytes = bytes.filter(|bytes| !bytes.is_empty())?;
         let mut marker = Self::default();
         for line in String::from_utf8_lossy(&bytes).lines() {
             match line.split_once(' ') {
-                Some(("local", name)) => _ = marker.local.insert(name.to_owned()),
+                Some(("local", name)) => _ = marker.node_and_super_users.insert(name.to_owned()),
                 Some(("user", rest)) => {
                     let (sum, name) = rest.split_once(' ').unwrap_or_default();
                     let user = sum.parse().ok().map(|sum| (name.to_owned(), sum));
-                    marker.users.extend(user);
+                    marker.user_checksums.extend(user);
                 }
                 _ => marker.rules.extend(parse_rules(line).unwrap_or_default()),
             }
@@ -59,14 +65,18 @@ impl Marker {
     }
 
     /// Returns the rules that allow CLUSTER_ACTION.
-    pub(super) fn node_rules(&self) -> BTreeSet<Rule> {
-        let allows = |rule: &&Rule| !rule.is_deny && RuleRef::from(*rule).is_for_nodes();
+    pub(super) fn cluster_action_rules(&self) -> BTreeSet<Rule> {
+        let allows =
+            |rule: &&Rule| !rule.is_deny && AclRuleRef::from(*rule).is_explicit_cluster_action();
         self.rules.iter().filter(allows).cloned().collect()
     }
 
-    pub(super) fn text(&self) -> String {
-        let local = self.local.iter().map(|name| format!("local {name}\n"));
-        let users = (self.users.iter()).map(|(name, sum)| format!("user {sum} {name}\n"));
+    pub(super) fn to_file_text(&self) -> String {
+        let local = self
+            .node_and_super_users
+            .iter()
+            .map(|name| format!("local {name}\n"));
+        let users = (self.user_checksums.iter()).map(|(name, sum)| format!("user {sum} {name}\n"));
         let rules = self.rules.iter().map(|rule| format!("{rule}\n"));
         local.chain(users).chain(rules).collect()
     }
@@ -76,19 +86,24 @@ impl Marker {
 ///
 /// A node ignores most file changes once its log stores the users and rules. `dir` is the node's
 /// data directory.
-pub(in crate::node) fn check_file_is_in_effect(
+pub(in crate::node) fn check_file_change_has_effect(
     dir: &Path,
     change: &Change,
 ) -> Result<(), SecurityError> {
-    let Some(marker) = Marker::read(dir) else {
+    let Some(marker) = MigrationMarker::read(dir) else {
         return Ok(());
     };
     // After a removal, the entry of the log would still count.
     let counts = match change {
-        Change::Users(changes) => (changes.iter())
-            .all(|one| matches!(one, UserChange::Set(name, ..) if marker.local.contains(name))),
+        Change::Users(changes) => (changes.iter()).all(|one| {
+            matches!(one, UserChange::Set(name, ..)
+                if marker.node_and_super_users.contains(name))
+        }),
         Change::Rules(added, removed) => {
-            removed.is_empty() && added.iter().all(|rule| RuleRef::from(rule).is_for_nodes())
+            removed.is_empty()
+                && added
+                    .iter()
+                    .all(|rule| AclRuleRef::from(rule).is_explicit_cluster_action())
         }
     };
     counts.then_some(()).ok_or_else(|| {

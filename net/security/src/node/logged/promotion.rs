@@ -1,13 +1,13 @@
 //! Tells the leader what other voters need in order to admit a node that is to become a voter.
 
-use super::tables::{Tables, allows_cluster_action};
+use super::tables::{AccessTablesView, allows_cluster_action};
 use crate::node::guard::Guard;
 use quorate_raft::NodeId;
 
 /// The source from which a restarted voter would take the right and the password of a node.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AdmittedBy {
+pub enum NodeAuthSource {
     /// Nothing new is needed. Nodes are not told apart, or a voter has the same identity.
     Everyone,
     /// The setting `super.users`.
@@ -26,11 +26,11 @@ impl Guard {
     /// Returns whether a voter could refuse another node for lack of a password or a right.
     #[doc(hidden)]
     #[must_use]
-    pub fn restricts_nodes(&self) -> bool {
-        self.settings.rules_file.is_some() || self.nodes_log_in()
+    pub fn has_peer_access_control(&self) -> bool {
+        self.settings.rules_file.is_some() || self.peers_use_sasl()
     }
 
-    fn nodes_log_in(&self) -> bool {
+    fn peers_use_sasl(&self) -> bool {
         self.settings
             .raft_listener()
             .is_some_and(|listener| listener.protocol.has_login())
@@ -40,39 +40,41 @@ impl Guard {
     /// it has authenticated here.
     #[doc(hidden)]
     #[must_use]
-    pub fn admitted_by(&self, node: NodeId) -> AdmittedBy {
-        let view = self.view.load();
-        let stored = if view.is_switched() {
-            AdmittedBy::Log
+    pub fn node_auth_source(&self, node: NodeId) -> NodeAuthSource {
+        let view = self.log_access_view.load();
+        let stored = if view.is_migrated_to_log() {
+            NodeAuthSource::Log
         } else {
-            AdmittedBy::Files
+            NodeAuthSource::Files
         };
-        let Some((principal, host)) = self.identity_of(node) else {
+        let Some((principal, host)) = self.peer_identity(node) else {
             // Kafka's nodes do not introduce themselves.
-            return if view.is_switched() {
+            return if view.is_migrated_to_log() {
                 stored
             } else {
-                AdmittedBy::Settings
+                NodeAuthSource::Settings
             };
         };
         let needs_rule = self.settings.rules_file.is_some() && !self.is_super_user(&principal);
         // A rule may be limited to one address.
-        let is_shared = self.known_voters().iter().any(|(voter, known, from)| {
+        let is_shared = self.voter_identities().iter().any(|(voter, known, from)| {
             *voter != node && *known == principal && (*from == host || !needs_rule)
         });
-        let is_own = !needs_rule && self.state().listeners.own_principal == principal;
+        let is_own = !needs_rule && self.loaded_config().listeners.own_principal == principal;
         if is_shared || is_own {
-            return AdmittedBy::Everyone;
+            return NodeAuthSource::Everyone;
         }
         let name = principal.name.strip_prefix("User:").unwrap_or_default();
-        let lacks_entry = |tables: Tables<'_>| {
-            (needs_rule && !allows_cluster_action(tables.rules_for(&principal, host)))
-                || (self.nodes_log_in() && tables.user_created_offset(name).is_none())
+        let lacks_entry = |tables: AccessTablesView<'_>| {
+            (needs_rule && !allows_cluster_action(tables.applicable_rules(&principal, host)))
+                || (self.peers_use_sasl() && tables.user_created_offset(name).is_none())
         };
         match needs_rule {
-            _ if view.newest().is_some_and(lacks_entry) => AdmittedBy::OwnFiles,
-            false if self.nodes_log_in() && view.is_switched() => AdmittedBy::SettingsAndLog,
-            false if !self.nodes_log_in() => AdmittedBy::Settings,
+            _ if view.latest_tables_view().is_some_and(lacks_entry) => NodeAuthSource::OwnFiles,
+            false if self.peers_use_sasl() && view.is_migrated_to_log() => {
+                NodeAuthSource::SettingsAndLog
+            }
+            false if !self.peers_use_sasl() => NodeAuthSource::Settings,
             _ => stored,
         }
     }

@@ -1,16 +1,16 @@
 //! Serves queries about the users and ACL rules in the log, and validates changes before they go to
 //! the leader.
 
-use super::admission::UNSURE;
-use super::lists::Listed;
-use super::tables::{ACCESS_OMITTED_FLAG, Tables};
-use super::view::View;
+use super::admission::STALE_ACLS_MESSAGE;
+use super::lists::PendingListResponse;
+use super::tables::{AccessTablesView, OMITTED_FROM_BACKUP_FLAG};
+use super::view::LogAccessView;
 use crate::SecurityError;
-use crate::node::change::is_from_command;
-use crate::node::connection::Pending;
+use crate::node::change::is_from_cli;
+use crate::node::connection::PendingJob;
 use crate::node::guard::Guard;
 use crate::node::principal::{ANONYMOUS, Principal};
-use crate::node::rule_ref::describe;
+use crate::node::rule_ref::describe_acls_response;
 use crate::node::unsecured::answer_without_security;
 use crate::node::user_list::describe_users;
 use crate::tls::channel::Channel;
@@ -23,14 +23,14 @@ use quorate_wire::describe_user_scram_credentials::{
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
 
-const NO_NAME: &str = "without an authorizer, a node lists its users only for clients that \
-                       authenticate with a certificate or a login";
+const ANONYMOUS_DENIED_MESSAGE: &str = "without an authorizer, a node lists its users only for \
+                       clients that authenticate with a certificate or a login";
 
-const BUSY: &str =
+const LIST_QUEUE_FULL_MESSAGE: &str =
     "too many requests to list users or ACLs are pending on this node. Try again later";
 
 /// Returns whether the request lists the effective users or ACL rules.
-fn is_list(request: &ApiRequest) -> bool {
+fn is_list_request(request: &ApiRequest) -> bool {
     match request {
         ApiRequest::DescribeUserScramCredentials(one) => !one.wants_status && !one.wants_files,
         other => matches!(other, ApiRequest::DescribeAcls(_)),
@@ -38,9 +38,11 @@ fn is_list(request: &ApiRequest) -> bool {
 }
 
 /// Builds the response to a request that lists users or ACL rules.
-fn list(tables: Tables<'_>, request: &ApiRequest) -> ApiResponse {
+fn build_list_response(tables: AccessTablesView<'_>, request: &ApiRequest) -> ApiResponse {
     match request {
-        ApiRequest::DescribeAcls(one) => describe(tables.matching(&one.into()).into_iter()),
+        ApiRequest::DescribeAcls(one) => {
+            describe_acls_response(tables.matching_rules(&one.into()).into_iter())
+        }
         ApiRequest::DescribeUserScramCredentials(one) => describe_users(
             one,
             || tables.user_names().collect(),
@@ -53,57 +55,67 @@ fn list(tables: Tables<'_>, request: &ApiRequest) -> ApiResponse {
 /// Schedules `make` on the worker thread. Returns a fallback "busy" response and the pending job.
 fn run_on_worker(
     (request, version): (&ApiRequest, i16),
-    view: Arc<View>,
-    make: impl FnOnce(Tables<'_>) -> ApiResponse + Send + 'static,
-) -> Option<(ApiResponse, Option<Pending>)> {
-    let busy = with_error(request, version, ErrorCode::REQUEST_TIMED_OUT, BUSY)?;
+    view: Arc<LogAccessView>,
+    make: impl FnOnce(AccessTablesView<'_>) -> ApiResponse + Send + 'static,
+) -> Option<(ApiResponse, Option<PendingJob>)> {
+    let busy = with_error(
+        request,
+        version,
+        ErrorCode::REQUEST_TIMED_OUT,
+        LIST_QUEUE_FULL_MESSAGE,
+    )?;
     let work = move || make(view.tables_for_listing().expect("the quorum has switched"));
-    Some((busy, Some(Pending::List(Listed::by(version, work)))))
+    Some((
+        busy,
+        Some(PendingJob::List(PendingListResponse::spawn(version, work))),
+    ))
 }
 
 impl Guard {
     /// Responds to a request about users or ACL rules. Returns `None` if the regular request
     /// handler should process it.
     #[inline]
-    pub(in crate::node) fn respond(
+    pub(in crate::node) fn respond_to_access_request(
         &self,
         (request, version): (&ApiRequest, i16),
         sender: &Principal,
         channel: &Channel,
-    ) -> Option<(ApiResponse, Option<Pending>)> {
-        if !request.api().is_about_access() {
+    ) -> Option<(ApiResponse, Option<PendingJob>)> {
+        if !request.api().is_user_or_acl_api() {
             return None;
         }
-        let view = self.view.load_full();
+        let view = self.log_access_view.load_full();
         let has_name = sender.name != ANONYMOUS;
         let by_files = || {
             let may_copy = has_name && channel.is_encrypted();
-            let (response, written) = self.respond_by_files(request, may_copy)?;
-            Some((response, written.map(Pending::Change)))
+            let (response, written) = self.respond_from_local_files(request, may_copy)?;
+            Some((response, written.map(PendingJob::Change)))
         };
         match request {
             ApiRequest::DescribeUserScramCredentials(one) if one.wants_status => {
                 let may_copy = has_name || self.settings.rules_file.is_some();
-                self.status((request, version), one, may_copy)
+                self.access_status_response((request, version), one, may_copy)
             }
             ApiRequest::DescribeUserScramCredentials(one) if one.wants_files => by_files(),
             _ if view.tables_for_listing().is_none() => by_files(),
-            _ if is_list(request) => {
+            _ if is_list_request(request) => {
                 let asked = request.clone();
-                run_on_worker((request, version), view, move |tables| list(tables, &asked))
+                run_on_worker((request, version), view, move |tables| {
+                    build_list_response(tables, &asked)
+                })
             }
-            _ => Some((self.refuse_change(request, sender)?, None)),
+            _ => Some((self.reject_forbidden_change(request, sender)?, None)),
         }
     }
 
     /// Rejects a listing while this node's users and ACL rules may be stale. The connection is then
     /// closed, so admin clients try another node.
     #[inline]
-    pub(in crate::node) fn check_may_list(
+    pub(in crate::node) fn check_listing_is_current(
         &self,
         request: &ApiRequest,
     ) -> Result<(), SecurityError> {
-        if is_list(request) && self.closed_reason().is_some() {
+        if is_list_request(request) && self.restricted_access_reason().is_some() {
             Err(SecurityError::new(
                 "this node has not caught up with a leader, so it cannot list users or ACLs",
             ))
@@ -114,17 +126,21 @@ impl Guard {
 
     /// Returns an error response for a forbidden change, or `None` if the change may go to the
     /// leader.
-    fn refuse_change(&self, request: &ApiRequest, sender: &Principal) -> Option<ApiResponse> {
+    fn reject_forbidden_change(
+        &self,
+        request: &ApiRequest,
+        sender: &Principal,
+    ) -> Option<ApiResponse> {
         let refuse = |code, text: &str| with_error(request, 0, code, text);
         match request {
             // `quorate acl` writes rules before the authorizer is on, and says that they wait.
             ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_)
-                if self.settings.rules_file.is_none() && !is_from_command(request) =>
+                if self.settings.rules_file.is_none() && !is_from_cli(request) =>
             {
                 Some(answer_without_security(request))
             }
             ApiRequest::AlterUserScramCredentials(one)
-                if is_from_command(request)
+                if is_from_cli(request)
                     && self.changes_super_user_without_permission(one, sender) =>
             {
                 refuse(
@@ -132,24 +148,32 @@ impl Guard {
                     "only a super user may change the password of a super user",
                 )
             }
-            ApiRequest::AlterUserScramCredentials(one) if self.locks_out(one, sender) => refuse(
-                ErrorCode::INVALID_REQUEST,
-                "an administrator cannot remove its own login. Log in as another administrator",
-            ),
+            ApiRequest::AlterUserScramCredentials(one)
+                if self.would_lock_out_sender(one, sender) =>
+            {
+                refuse(
+                    ErrorCode::INVALID_REQUEST,
+                    "an administrator cannot remove its own login. Log in as another administrator",
+                )
+            }
             _ => refuse(
                 ErrorCode::INVALID_REQUEST,
-                &self.check_complete().err()?.to_string(),
+                &self.check_security_config_complete().err()?.to_string(),
             ),
         }
     }
 
-    fn locks_out(&self, request: &AlterUserScramCredentialsRequest, sender: &Principal) -> bool {
+    fn would_lock_out_sender(
+        &self,
+        request: &AlterUserScramCredentialsRequest,
+        sender: &Principal,
+    ) -> bool {
         let mut removed = request
             .deletions
             .iter()
-            .map(|one| Principal::user(&one.name));
+            .map(|one| Principal::from_user_name(&one.name));
         let is_administrator = self.is_super_user(sender) || self.settings.rules_file.is_none();
-        is_administrator && removed.any(|user| sender.is(&user.name))
+        is_administrator && removed.any(|user| sender.matches_name(&user.name))
     }
 
     /// Returns whether an ordinary user is trying to change a super user.
@@ -162,36 +186,42 @@ impl Guard {
         let mut names = removed.chain(request.upsertions.iter().map(|one| &one.name));
         self.settings.rules_file.is_some()
             && !self.is_super_user(sender)
-            && names.any(|name| self.is_super_user(&Principal::user(name)))
+            && names.any(|name| self.is_super_user(&Principal::from_user_name(name)))
     }
 
-    fn status(
+    fn access_status_response(
         &self,
         (request, version): (&ApiRequest, i16),
         asked: &DescribeUserScramCredentialsRequest,
         may_copy: bool,
-    ) -> Option<(ApiResponse, Option<Pending>)> {
-        let view = self.view.load_full();
+    ) -> Option<(ApiResponse, Option<PendingJob>)> {
+        let view = self.log_access_view.load_full();
         let shown = view.tables_for_listing();
         let gives_tables = asked.wants_tables && shown.is_some();
-        let refusal = match (view.is_unsure, may_copy) {
-            (true, _) => Some((ErrorCode::NOT_CONTROLLER, UNSURE)),
-            (_, false) => Some((ErrorCode::CLUSTER_AUTHORIZATION_FAILED, NO_NAME)),
+        let refusal = match (view.may_be_stale, may_copy) {
+            (true, _) => Some((ErrorCode::NOT_CONTROLLER, STALE_ACLS_MESSAGE)),
+            (_, false) => Some((
+                ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+                ANONYMOUS_DENIED_MESSAGE,
+            )),
             _ => None,
         };
         if let Some((code, text)) = refusal.filter(|_| gives_tables) {
             return Some((with_error(request, 0, code, text)?, None));
         }
-        let obstacle = match shown.is_none_or(|tables| tables.has(ACCESS_OMITTED_FLAG)) {
+        let obstacle = match shown.is_none_or(|tables| tables.has_flag(OMITTED_FROM_BACKUP_FLAG)) {
             _ if !asked.wants_obstacle => None,
-            true => self.check_switch().err().map(|error| error.to_string()),
-            false => self.load_fault(),
+            true => self
+                .check_can_migrate_to_log()
+                .err()
+                .map(|error| error.to_string()),
+            false => self.security_file_error(),
         };
         let status = AccessStatus {
             is_in_log: shown.is_some(),
-            is_withheld: shown.is_some_and(|tables| tables.has(ACCESS_OMITTED_FLAG)),
+            is_withheld: shown.is_some_and(|tables| tables.has_flag(OMITTED_FROM_BACKUP_FLAG)),
             has_authorizer: self.settings.rules_file.is_some(),
-            checksum: self.switch_checksum(),
+            checksum: self.migration_checksum(),
             obstacle,
             tables: None,
         };

@@ -4,11 +4,11 @@
 //! effect on commit, and a revocation on append. A new leader has every committed revocation in its
 //! log, and enforces it even before it knows its high watermark.
 
-use super::tables::{IN_USE, Tables};
+use super::tables::{AccessTablesView, IMPORT_COMPLETE_FLAG};
 use crate::node::principal::Principal;
 use crate::node::rules::Rights;
 use crate::settings::NodeSettings;
-use quorate_format::AccessTable;
+use quorate_format::AccessControlTable;
 use quorate_storage::AccessTables;
 use quorate_wire::right::{Operation, Resource};
 use std::net::IpAddr;
@@ -18,25 +18,26 @@ use std::sync::Arc;
 /// publishes this for use in authorization.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-pub struct LoggedAccess {
+pub struct ReplicatedAccessState {
     /// The users and ACL rules as of the end of the log, or `None` if the log does not store them.
-    pub newest: Option<Arc<AccessTables>>,
+    pub latest_tables: Option<Arc<AccessTables>>,
     /// The users and ACL rules as of the high watermark, or shortly before it.
-    pub committed: Option<Arc<AccessTables>>,
+    pub committed_tables: Option<Arc<AccessTables>>,
     /// Whether this node's users and ACL rules may be stale because it has not caught up with a
     /// leader. Only set if the quorum may be storing them in the log.
-    pub is_unsure: bool,
+    pub may_be_stale: bool,
     /// Whether this node has learned that the quorum stores users and ACL rules in the log. The
     /// local log may not contain them yet.
-    pub has_heard_of_switch: bool,
+    pub has_seen_migration: bool,
 }
 
-impl PartialEq for LoggedAccess {
+impl PartialEq for ReplicatedAccessState {
     fn eq(&self, other: &Self) -> bool {
         let places = |one: &Self| {
-            [&one.newest, &one.committed].map(|tables| tables.as_ref().map(Arc::as_ptr))
+            [&one.latest_tables, &one.committed_tables]
+                .map(|tables| tables.as_ref().map(Arc::as_ptr))
         };
-        let flags = |one: &Self| (one.is_unsure, one.has_heard_of_switch);
+        let flags = |one: &Self| (one.may_be_stale, one.has_seen_migration);
         places(self) == places(other) && flags(self) == flags(other)
     }
 }
@@ -44,84 +45,97 @@ impl PartialEq for LoggedAccess {
 /// Returns whether users and ACL rules have been fully imported into `tables` and are in effect.
 #[doc(hidden)]
 #[must_use]
-pub fn is_in_use(tables: &AccessTables) -> bool {
-    Tables(tables).has(IN_USE)
+pub fn is_import_complete(tables: &AccessTables) -> bool {
+    AccessTablesView(tables).has_flag(IMPORT_COMPLETE_FLAG)
 }
 
 /// The users and ACL rules as of one position in the log.
-pub(super) struct Version {
+pub(super) struct AccessSnapshot {
     tables: Arc<AccessTables>,
     /// The permissions that every user has through `allow.everyone.if.no.acl.found`.
-    of_all: Rights,
+    default_permissions: Rights,
 }
 
-impl Version {
-    pub(super) fn read(&self) -> Tables<'_> {
-        Tables(&self.tables)
+impl AccessSnapshot {
+    pub(super) fn tables_view(&self) -> AccessTablesView<'_> {
+        AccessTablesView(&self.tables)
     }
 
-    pub(super) fn rights(&self, principal: &Principal, host: IpAddr, topic: &str) -> Rights {
-        self.read().rights(principal, host, topic).or(self.of_all)
+    pub(super) fn permissions(&self, principal: &Principal, host: IpAddr, topic: &str) -> Rights {
+        self.tables_view()
+            .permissions(principal, host, topic)
+            .union(self.default_permissions)
     }
 }
 
 #[derive(Default)]
-pub(in crate::node) struct View {
+pub(in crate::node) struct LogAccessView {
     /// The users and ACL rules as of the end of the log, or `None` while the node reads them from
     /// files.
-    pub(super) newest: Option<Version>,
-    pub(super) committed: Option<Version>,
-    pub(super) is_unsure: bool,
-    pub(super) has_heard_of_switch: bool,
+    pub(super) latest_snapshot: Option<AccessSnapshot>,
+    pub(super) committed_snapshot: Option<AccessSnapshot>,
+    pub(super) may_be_stale: bool,
+    pub(super) has_seen_migration: bool,
 }
 
-impl View {
-    pub(super) fn of(logged: &LoggedAccess, settings: &NodeSettings) -> Self {
+impl LogAccessView {
+    pub(super) fn new(logged: &ReplicatedAccessState, settings: &NodeSettings) -> Self {
         let version = |tables: &Option<Arc<AccessTables>>| {
             let tables = tables.clone()?;
-            let of_all = if settings.allows_without_rule {
-                Tables(&tables).default_permissions()
+            let default_permissions = if settings.allows_without_rule {
+                AccessTablesView(&tables).default_permissions()
             } else {
                 Rights::default()
             };
-            Some(Version { tables, of_all })
+            Some(AccessSnapshot {
+                tables,
+                default_permissions,
+            })
         };
         Self {
-            newest: version(&logged.newest),
-            committed: version(&logged.committed),
-            is_unsure: logged.is_unsure,
-            has_heard_of_switch: logged.has_heard_of_switch,
+            latest_snapshot: version(&logged.latest_tables),
+            committed_snapshot: version(&logged.committed_tables),
+            may_be_stale: logged.may_be_stale,
+            has_seen_migration: logged.has_seen_migration,
         }
     }
 
-    pub(in crate::node) fn is_switched(&self) -> bool {
-        self.newest.is_some()
+    pub(in crate::node) fn is_migrated_to_log(&self) -> bool {
+        self.latest_snapshot.is_some()
     }
 
     pub(in crate::node) fn tables(&self) -> Option<&AccessTables> {
-        self.newest().map(|tables| tables.0)
+        self.latest_tables_view().map(|tables| tables.0)
     }
 
     /// Returns whether every client has full cluster permissions even though ACL rules exist.
-    pub(super) fn leaves_cluster_open(&self) -> bool {
-        self.committed.as_ref().is_some_and(|version| {
-            version.of_all.has(Resource::Cluster, Operation::Alter)
-                && version.tables.entry_count(AccessTable::Rules) > 0
+    pub(super) fn is_cluster_unprotected(&self) -> bool {
+        self.committed_snapshot.as_ref().is_some_and(|version| {
+            version
+                .default_permissions
+                .has(Resource::Cluster, Operation::Alter)
+                && version.tables.entry_count(AccessControlTable::Rules) > 0
         })
     }
 
     /// Returns whether a resource type has no rules left but still denies access by default.
     pub(super) fn denies_by_default(&self, resource: i8) -> bool {
-        (self.committed.as_ref()).is_some_and(|version| version.read().denies_by_default(resource))
+        (self.committed_snapshot.as_ref())
+            .is_some_and(|version| version.tables_view().denies_by_default(resource))
     }
 
-    pub(super) fn newest(&self) -> Option<Tables<'_>> {
-        self.newest.as_ref().map(Version::read)
+    pub(super) fn latest_tables_view(&self) -> Option<AccessTablesView<'_>> {
+        self.latest_snapshot
+            .as_ref()
+            .map(AccessSnapshot::tables_view)
     }
 
     /// Returns the users and ACL rules to use in listings and backups. This is the committed
     /// version if it is known, and otherwise the newest.
-    pub(super) fn tables_for_listing(&self) -> Option<Tables<'_>> {
-        self.committed.as_ref().map(Version::read).or(self.newest())
+    pub(super) fn tables_for_listing(&self) -> Option<AccessTablesView<'_>> {
+        self.committed_snapshot
+            .as_ref()
+            .map(AccessSnapshot::tables_view)
+            .or(self.latest_tables_view())
     }
 }

@@ -1,50 +1,56 @@
 //! Serves requests about users and ACL rules from this node's files.
 
-use crate::node::change::is_for_this_node;
+use crate::node::change::targets_only_local_files;
 use crate::node::guard::Guard;
-use crate::node::reloader::Written;
-use crate::node::rule_ref::{Filter, RuleRef, describe};
-use crate::node::unsecured::{NO_LOGIN, answer_without_security};
+use crate::node::reloader::PendingFileWrite;
+use crate::node::rule_ref::{AclFilter, AclRuleRef, describe_acls_response};
+use crate::node::unsecured::{NO_SASL_LISTENER_MESSAGE, answer_without_security};
 use crate::node::user_list::describe_users;
 use quorate_raft::ErrorCode;
 use quorate_wire::apis::refusals::with_error;
 use quorate_wire::{ApiRequest, ApiResponse};
 
-const ELSEWHERE: &str = "each node has its own ACL file. Use `quorate acl add` and `quorate acl \
-                         remove`, which change the files of all nodes. Kafka's tools work after \
-                         `quorate security switch`";
-const USERS_ELSEWHERE: &str = "each node has its own user file. Use `quorate user add` and \
+const USE_ACL_CLI_MESSAGE: &str = "each node has its own ACL file. Use `quorate acl add` and \
+                         `quorate acl remove`, which change the files of all nodes. Kafka's tools \
+                         work after `quorate security switch`";
+const USE_USER_CLI_MESSAGE: &str = "each node has its own user file. Use `quorate user add` and \
                                `quorate user remove`, which change the files of all nodes. Kafka's \
                                tools work after `quorate security switch`";
 
 impl Guard {
     /// Responds to a user or ACL request from the local files. `is_private` means that the sender
     /// is authenticated and uses TLS.
-    pub(in crate::node) fn respond_by_files(
+    pub(in crate::node) fn respond_from_local_files(
         &self,
         request: &ApiRequest,
         is_private: bool,
-    ) -> Option<(ApiResponse, Option<Written>)> {
+    ) -> Option<(ApiResponse, Option<PendingFileWrite>)> {
         let invalid = |text: &str| with_error(request, 0, ErrorCode::INVALID_REQUEST, text);
-        let is_own = is_for_this_node(request) && request.sender().is_empty();
-        let state = self.state();
+        let is_own = targets_only_local_files(request) && request.original_sender().is_empty();
+        let state = self.loaded_config();
         let response = match request {
             ApiRequest::DescribeAcls(_) | ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_)
                 if self.settings.rules_file.is_none() =>
             {
                 answer_without_security(request)
             }
-            ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_) if !is_own => invalid(ELSEWHERE)?,
-            ApiRequest::AlterUserScramCredentials(_) if !is_own => invalid(USERS_ELSEWHERE)?,
+            ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_) if !is_own => {
+                invalid(USE_ACL_CLI_MESSAGE)?
+            }
+            ApiRequest::AlterUserScramCredentials(_) if !is_own => invalid(USE_USER_CLI_MESSAGE)?,
             ApiRequest::DescribeAcls(request) => {
-                let filter = Filter::from(request);
+                let filter = AclFilter::from(request);
                 let rules = state.rules().into_iter().flat_map(|rules| &rules.rules);
-                describe(rules.map(RuleRef::from).filter(|rule| filter.covers(rule)))
+                describe_acls_response(
+                    rules
+                        .map(AclRuleRef::from)
+                        .filter(|rule| filter.matches_rule(rule)),
+                )
             }
             ApiRequest::DescribeUserScramCredentials(request) if !request.wants_files => {
                 let users = state.users();
-                if state.has_unread_users {
-                    invalid(NO_LOGIN)?
+                if state.has_unused_users_file {
+                    invalid(NO_SASL_LISTENER_MESSAGE)?
                 } else {
                     describe_users(
                         request,
@@ -53,7 +59,7 @@ impl Guard {
                     )
                 }
             }
-            _ => return self.serve_files(request, is_private),
+            _ => return self.handle_security_file_request(request, is_private),
         };
         Some((response, None))
     }

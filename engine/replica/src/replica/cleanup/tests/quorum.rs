@@ -214,9 +214,9 @@ impl Quorum {
         let replica = self.replica(leader);
         // These replicas do not introduce themselves, so `change_policy` would refuse.
 
-        let written = (replica.raft).repeat_voters(now.instant, false, &mut replica.outputs);
+        let written = (replica.raft).repeat_voters(now.instant, false, &mut replica.raft_outputs);
         written.unwrap();
-        replica.process_outputs_with(now, Some(policy));
+        replica.process_outputs_with_policy(now, Some(policy));
         self.advance_time(STEP_MS);
     }
 
@@ -246,7 +246,7 @@ impl Quorum {
     /// Reads the log as a consumer, starting at `from` or else at the earliest offset.
     pub fn read(&mut self, from: Option<i64>) -> Vec<RecordSummary> {
         let leader = self.leader();
-        let end = self.replica(leader).visible_end().unwrap();
+        let end = self.replica(leader).consumer_high_watermark().unwrap();
         let mut next = from.map_or(self.replica(leader).earliest_offset(), Offset);
         let mut seen = Vec::new();
         while next < end {

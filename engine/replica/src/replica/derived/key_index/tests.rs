@@ -26,15 +26,17 @@ impl IndexedLog {
 
     fn write(&mut self, key: impl AsRef<[u8]>, has_value: bool) {
         let mut batch = BatchKeys::default();
-        batch.record_bytes = RECORD_BYTES as u64;
+        batch.average_record_bytes = RECORD_BYTES as u64;
         batch.push(self.hasher, key.as_ref(), 0, has_value);
-        self.index.apply(self.index.end(), &batch, &batch.changes);
-        self.index.advance(self.index.end());
+        self.index
+            .apply_key_changes(self.index.indexed_end_offset(), &batch, &batch.key_changes);
+        self.index
+            .advance_indexed_end(self.index.indexed_end_offset());
         self.records.push((key.as_ref().to_vec(), has_value));
     }
 
     fn commit(&mut self) {
-        self.index.trim_undo_log(self.index.end());
+        self.index.trim_undo_log(self.index.indexed_end_offset());
     }
 
     fn truncate(&mut self, end: usize) {
@@ -50,9 +52,9 @@ impl IndexedLog {
             let from = Offset(next as i64);
             let slice = self
                 .index
-                .next_slice(from, prefix, records_max * RECORD_BYTES);
-            let start = slice.start.0 as usize;
-            next = start + (slice.bytes / RECORD_BYTES).clamp(1, records_max);
+                .next_slice_to_scan(from, prefix, records_max * RECORD_BYTES);
+            let start = slice.start_offset.0 as usize;
+            next = start + (slice.estimated_bytes / RECORD_BYTES).clamp(1, records_max);
             offsets.extend(start..next.min(self.records.len()));
         }
         offsets
@@ -92,8 +94,8 @@ fn lists_match_a_reference_map_through_truncations_within_the_memory_budget() {
     for seed in 0..3 {
         let mut random = Rng::with_seed(seed);
         let mut log = IndexedLog::new();
-        let fixed_bytes = [FIXED_BYTES, 20_000, 2_000][seed as usize];
-        log.index.parts = LogParts::new(fixed_bytes);
+        let fixed_bytes = [BASE_MEMORY_BUDGET_BYTES, 20_000, 2_000][seed as usize];
+        log.index.log_part_index = LogPartIndex::new(fixed_bytes);
         for _ in 0..50 {
             let committed = log.records.len();
             let value_percent = random.choice([5, 50, 100]).unwrap();
@@ -105,7 +107,9 @@ fn lists_match_a_reference_map_through_truncations_within_the_memory_budget() {
                 log.truncate(random.usize(committed..log.records.len()));
             }
             log.commit();
-            assert!(log.index.parts.memory() <= fixed_bytes + 16 * log.index.count());
+            assert!(
+                log.index.log_part_index.memory_bytes() <= fixed_bytes + 16 * log.index.key_count()
+            );
             for _ in 0..4 {
                 let mut prefix = random_key(&mut random);
                 prefix.truncate(prefix.len().saturating_sub(random.usize(..3)));
@@ -124,7 +128,7 @@ fn lists_match_a_reference_map_through_truncations_within_the_memory_budget() {
 fn list_reads_one_log_part_per_match_despite_a_long_common_key_prefix() {
     let mut random = Rng::with_seed(1);
     let mut log = IndexedLog::new();
-    log.index.parts = LogParts::new(20_000);
+    log.index.log_part_index = LogPartIndex::new(20_000);
     let common = "/registry".repeat(10);
     let prefix = format!("{common}/{:032x}/", random.u128(..));
     for number in 0..50_000 {
@@ -143,7 +147,7 @@ fn list_reads_one_log_part_per_match_despite_a_long_common_key_prefix() {
 fn coarsened_summaries_still_separate_a_rare_prefix_from_deleted_keys() {
     let mut random = Rng::with_seed(1);
     let mut log = IndexedLog::new();
-    log.index.parts = LogParts::new(50_000);
+    log.index.log_part_index = LogPartIndex::new(50_000);
     log.write("app/config/color", true);
     for _ in 0..30_000 {
         let key = format!("app/jobs/{:016x}", random.u64(..));
@@ -151,7 +155,7 @@ fn coarsened_summaries_still_separate_a_rare_prefix_from_deleted_keys() {
         log.write(&key, false);
         log.commit();
     }
-    assert!(log.index.parts.memory() <= 50_016);
+    assert!(log.index.log_part_index.memory_bytes() <= 50_016);
     let offsets = log.offsets_read(b"app/config/", 1024);
     assert!(
         (1..3_000).contains(&offsets.len()),
@@ -169,31 +173,35 @@ fn hash_tables_take_at_most_64_bytes_per_key_while_keys_come_and_go() {
         }
         log.write((step - 200_000).to_be_bytes(), false);
         if step % 1000 == 0 {
-            let count = log.index.count();
+            let count = log.index.key_count();
             let spare = if count < 30_000 {
-                SHARDS * SHARD_BYTES_MIN
+                SHARD_COUNT * SHARD_BYTES_MIN
             } else {
                 0
             };
-            assert!(log.index.table_bytes() <= 64 * count + spare, "at {step}");
+            assert!(
+                log.index.hash_table_bytes() <= 64 * count + spare,
+                "at {step}"
+            );
         }
     }
-    assert_eq!(log.index.count(), 0);
+    assert_eq!(log.index.key_count(), 0);
     assert!(!log.index.truncate(Offset(5)), "that is too far back");
 }
 
 #[test]
 fn list_skips_a_value_only_if_its_overwrite_is_committed() {
     let mut log = IndexedLog::new();
-    let first_read = |log: &IndexedLog| log.index.next_slice(Offset(0), b"", 1).start;
+    let first_read =
+        |log: &IndexedLog| log.index.next_slice_to_scan(Offset(0), b"", 1).start_offset;
     (0..200).for_each(|_| log.write("key", true));
     log.index.trim_undo_log(Offset(128));
     assert_eq!(first_read(&log), Offset(0));
     log.index.trim_undo_log(Offset(129));
     assert_eq!(first_read(&log), Offset(128));
-    (0..UNDO_MAX).for_each(|_| log.write("key", true));
-    assert!(!log.index.may_skip(Offset(199)));
-    assert!(log.index.may_skip(Offset(200)));
+    (0..UNDO_LOG_ENTRIES_MAX).for_each(|_| log.write("key", true));
+    assert!(!log.index.may_skip_log_ranges(Offset(199)));
+    assert!(log.index.may_skip_log_ranges(Offset(200)));
 }
 
 #[test]
@@ -214,5 +222,5 @@ fn truncation_brings_replaced_and_deleted_keys_back() {
     log.index.trim_undo_log(Offset(2));
     log.truncate(2);
     assert_eq!(offsets(&log.index), [Some(0), Some(1), None]);
-    assert_eq!(log.index.count(), 2);
+    assert_eq!(log.index.key_count(), 2);
 }

@@ -1,7 +1,7 @@
 //! Sends 10,000 random and corrupted requests per API version to a node without sockets. Nothing
 //! may panic, every response must be encodable, and no client may cause a leader change.
 
-use quorate_fuzz::{corpus, storm};
+use quorate_fuzz::{corpus, flood_with_requests};
 use quorate_wire::{ApiKey, ListenerKind};
 
 const REQUESTS_EACH: usize = 10_000;
@@ -44,7 +44,8 @@ impl Chance {
 
 /// Returns the request bodies in the corpus for the given listener kind, API and version.
 fn known_bodies(inputs: &[Vec<u8>], kind: ListenerKind, api: ApiKey, version: i16) -> Vec<Vec<u8>> {
-    let of = |input: &&Vec<u8>| quorate_fuzz::addressee(input) == (kind, api, version);
+    let of =
+        |input: &&Vec<u8>| quorate_fuzz::selected_listener_and_api(input) == (kind, api, version);
     let inputs = inputs.iter().filter(|input| input.len() > 3).filter(of);
     inputs.map(|input| input[3..].to_vec()).collect()
 }
@@ -55,7 +56,7 @@ fn withstands(kind: ListenerKind) {
         for version in versions.clone() {
             let known = known_bodies(&inputs, kind, *api, version);
             let mut chance = Chance(api.code().unsigned_abs().into());
-            storm(kind, *api, version, REQUESTS_EACH, || chance.body(&known));
+            flood_with_requests(kind, *api, version, REQUESTS_EACH, || chance.body(&known));
         }
     }
 }
