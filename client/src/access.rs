@@ -322,7 +322,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn access_errors_explain_a_silent_node_and_a_closed_connection() {
+    fn access_error_messages_describe_a_timeout_and_a_closed_connection() {
         let said = |kind: io::ErrorKind| no_response_error(kind.into()).to_string();
         assert_eq!(
             said(io::ErrorKind::WouldBlock),

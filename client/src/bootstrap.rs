@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_entry_is_named_and_not_retried() {
+    fn invalid_address_gives_a_non_retriable_error_that_quotes_the_address() {
         for entry in [
             "a",
             ":1",

@@ -364,7 +364,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn options_keep_an_earlier_deadline_unless_they_set_one() {
+    fn builder_options_with_the_default_deadline_keep_a_previously_set_deadline() {
         let deadline = |options| {
             let builder = ClientBuilder::new("a:1").deadline(Duration::MAX);
             builder.options(options).options.deadline

@@ -75,7 +75,7 @@ mod tests {
     use quorate_raft::Epoch;
 
     #[test]
-    fn records_from_an_offset_on_are_read_and_control_batches_are_skipped() {
+    fn read_records_starts_at_the_given_offset_and_skips_control_batches() {
         let mut records = Vec::new();
         for (base, values) in [(4, ["a", "b"]), (6, ["c", "d"])] {
             let mut batch = batch(values).to_vec();

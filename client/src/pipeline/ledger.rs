@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_blocks_queued_chunks_and_is_reported_after_those_in_flight() {
+    fn append_failure_blocks_queued_chunks_and_is_reported_after_in_flight_chunks_end() {
         let ledger = CommitTracker::new(Arc::new(()));
         let [mut stored, lost, mut late, mut refused] = [(); 4].map(|()| sent(&ledger));
         stored.report_result(Ok(Offset(7)));

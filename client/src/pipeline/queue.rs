@@ -315,7 +315,7 @@ mod tests {
     impl Request<()> for u32 {}
 
     #[test]
-    fn cancelled_calls_behind_a_waiting_one_free_their_slots_and_keep_the_order() {
+    fn cancelling_calls_in_mid_queue_frees_their_slots_and_preserves_queue_order() {
         let queue = Queue::<u32, ()>::new(&Arc::default());
         let mut callers = Vec::new();
         for number in 0..1000 {

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn window_queues_under_half_a_second_on_a_slow_link_and_opens_fully_on_a_fast_one() {
+    fn send_window_bounds_queueing_delay_on_slow_links_and_opens_fully_on_fast_links() {
         assert!(peak_bytes(250_000.0) < 125_000);
         assert!(peak_bytes(1_250_000.0) < 625_000);
         assert!(peak_bytes(1e9) >= WINDOW_BYTES_MAX);

@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn faulty_voter_lists_say_what_is_wrong() {
+    fn invalid_voter_lists_give_specific_errors() {
         for (list, says) in [
             ("1@a:1,1@b:2", "voter 1 is listed twice"),
             ("1@a:1,2@a:1", "a:1 is listed twice"),

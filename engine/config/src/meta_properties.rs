@@ -278,7 +278,7 @@ mod tests {
 
     /// Conformance 1.
     #[test]
-    fn faults_name_the_file_and_the_key() {
+    fn parse_errors_report_the_file_and_the_key() {
         for (from, to, says) in [
             ("version=1\n", "", "has no version"),
             ("version=1", "version=2", "version \"2\""),

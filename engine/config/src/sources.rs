@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_source_replaces_a_key_under_each_of_its_names() {
+    fn later_config_source_overrides_a_key_and_its_aliases() {
         let (mut sources, _file) = over(FILE);
         sources.set("first", "quorum.voters", "1@b:9093");
         sources.set("second", "controller.quorum.voters", "1@c:9093");

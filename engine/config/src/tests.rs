@@ -60,7 +60,7 @@ fn the_minimal_file_has_the_documented_defaults() {
 }
 
 #[test]
-fn defaults_equal_those_of_the_core_and_of_storage() {
+fn config_defaults_match_the_raft_and_storage_defaults() {
     let config = read(MINIMAL).unwrap();
     let endpoint = config.raft_listener().advertised.clone();
     let core =
@@ -105,7 +105,7 @@ fn listeners_not_in_controller_listener_names_serve_clients() {
 }
 
 #[test]
-fn the_first_controller_name_is_the_raft_listener() {
+fn first_controller_listener_carries_raft_traffic() {
     let text = MINIMAL
         .replace("listeners=", "listeners=ADMIN://h:1,")
         .replace("names=", "names=controller, admin\n#");
@@ -120,7 +120,7 @@ fn the_first_controller_name_is_the_raft_listener() {
 }
 
 #[test]
-fn a_listener_on_all_interfaces_is_advertised_by_a_name() {
+fn wildcard_listener_advertises_a_host_name() {
     let config = read(MINIMAL).unwrap();
     assert_eq!(config.raft_listener().advertised.to_string(), "one:9093");
     let client = &config.client_listeners[0];
@@ -143,7 +143,7 @@ fn advertised_listeners_are_used_as_configured() {
 }
 
 #[test]
-fn a_misspelt_key_is_named_with_its_line_and_the_nearest_right_key() {
+fn misspelt_key_error_shows_the_line_number_and_suggests_the_closest_key() {
     let message = message(with("\ncontroller.quorum.electon.timeout.ms=500"));
     for part in [
         "server.properties:8: ",
@@ -319,7 +319,7 @@ fn trailing_spaces_in_values_are_ignored() {
 }
 
 #[test]
-fn a_node_outside_the_voters_or_with_bootstrap_servers_alone_is_an_observer() {
+fn node_is_an_observer_if_the_voter_list_omits_it_or_is_unset() {
     assert!(
         parse_with_line("node.id", "node.id=9")
             .unwrap()
@@ -334,14 +334,14 @@ fn a_node_outside_the_voters_or_with_bootstrap_servers_alone_is_an_observer() {
 }
 
 #[test]
-fn unused_listeners_may_be_mapped_to_anything() {
+fn protocol_map_accepts_any_protocol_for_unused_listeners() {
     let map = "CONTROLLER:PLAINTEXT,CLIENT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL";
     with(&format!("listener.security.protocol.map={map}")).unwrap();
 }
 
 /// Conformance 282.
 #[test]
-fn the_internal_segment_size_overrides_and_may_be_small() {
+fn internal_segment_size_overrides_the_public_setting_and_its_minimum() {
     let config = with("internal.metadata.log.segment.bytes=65536").unwrap();
     assert_eq!(config.segment_bytes, 65536);
 }
@@ -395,7 +395,7 @@ fn config_file_parses_regardless_of_encoding_and_line_endings() {
 }
 
 #[test]
-fn one_message_lists_each_fault_once() {
+fn config_error_message_lists_every_problem_once() {
     let text = MINIMAL
         .replace("node.id=1", "node.id=1 # first")
         .replace("log.dirs", "log.dir");
@@ -418,7 +418,7 @@ fn one_message_lists_each_fault_once() {
 }
 
 #[test]
-fn unknown_key_gets_no_suggestion_with_a_different_meaning() {
+fn unknown_key_error_does_not_suggest_an_unrelated_key() {
     for key in [
         "log.segment.bytes",
         "log.retention.bytes",

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_key_is_in_exactly_one_tier() {
+    fn each_config_key_is_in_exactly_one_doc_section() {
         for key in keys::ALL {
             let listed = DOC_SECTIONS.iter().flat_map(|tier| tier.keys);
             let count = listed.filter(|other| other.name == key.name).count();

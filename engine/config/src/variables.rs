@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn two_variables_of_one_key_must_agree() {
+    fn conflicting_environment_variables_for_one_key_are_rejected() {
         let error = read_all(&[
             ("QUORATE_CORES", "split"),
             ("QUORATE_QUORATE_CORES", "fused"),

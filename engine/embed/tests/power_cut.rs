@@ -12,7 +12,7 @@ use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk, wait_for};
 use quorum::Quorum;
 
 #[test]
-fn the_stored_counters_keep_each_acknowledged_command_once_through_power_cuts() {
+fn stored_counters_apply_acknowledged_commands_exactly_once_across_power_cuts() {
     ModelDisk::check_machine().unwrap();
     let quorum = Quorum::of(3);
     let mut random = fastrand::Rng::with_seed(1);

@@ -313,7 +313,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_disk_is_not_mistaken_for_an_unmeasured_one() {
+    fn zero_free_bytes_is_distinguished_from_unmeasured_disk_space() {
         let counts = BackgroundCounts::default();
         assert_eq!(counts.free_bytes(), None);
         for bytes in [4096, 0] {

@@ -38,7 +38,7 @@ mod tests {
     use super::Rng;
 
     #[test]
-    fn same_seed_gives_the_same_numbers_and_another_seed_others() {
+    fn rng_sequence_is_deterministic_per_seed_and_differs_between_seeds() {
         let numbers = |seed| {
             let mut rng = Rng::new(seed);
             [
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_reach_both_ends_of_the_range_and_stay_inside() {
+    fn random_numbers_cover_the_range_and_never_exceed_it() {
         let mut rng = Rng::new(1);
         let mut seen = [false; 5];
         for _ in 0..200 {

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_changed_file_is_noticed() {
+    fn file_snapshot_differs_after_the_file_changes() {
         let dir = std::env::temp_dir().join(format!("quorate-files-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
         let one = dir.join("one");

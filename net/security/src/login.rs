@@ -313,7 +313,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn login_uses_the_users_as_of_its_first_message() {
+    fn login_snapshots_the_user_list_at_the_first_sasl_message() {
         let of = |password| {
             let credential = Credential::of_password(Hash::Sha256, password);
             Arc::new(Users::parse(&format!("SCRAM-SHA-256 {credential} ann")).unwrap())

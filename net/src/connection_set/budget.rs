@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_are_counted_over_all_loops() {
+    fn connection_limit_is_shared_by_all_event_loops() {
         let count = ConnectionCount::new(2);
         assert!(count.try_add_connection() && count.try_add_connection());
         assert!(!count.try_add_connection());
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn response_budget_becomes_tight_before_it_is_exhausted() {
+    fn response_budget_reaches_the_soft_limit_before_the_hard_limit() {
         let budget = AnswerBudget::new(100);
         budget.charge_bytes(70);
         let mut room = budget.room();

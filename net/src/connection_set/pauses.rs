@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn large_response_sends_one_chunk_per_produce_or_timer_until_appends_stop() {
+    fn large_response_is_paced_chunk_by_chunk_while_clients_produce() {
         let mut one = streaming();
         let mut received = Vec::new();
         let piece = 1..=768 << 10;
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn response_bytes_up_to_the_appended_amount_are_sent_without_a_pause() {
+    fn produced_bytes_earn_credit_to_send_response_chunks_without_pausing() {
         let mut one = streaming();
         let mut received = Vec::new();
         drain(&mut one, &mut received);
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn client_that_leaves_during_a_pause_frees_its_memory() {
+    fn client_disconnect_during_a_send_pause_frees_the_response_memory() {
         let mut one = streaming();
         drain(&mut one, &mut Vec::new());
         one.client.shutdown(std::net::Shutdown::Both).unwrap();

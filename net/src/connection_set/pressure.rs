@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_comes_byte_by_byte_loses_its_connection_after_30_s() {
+    fn connection_that_trickles_a_request_is_closed_after_30_s() {
         let mut one = SingleClientFixture::new();
         assert!(one.survives(1, &start()));
         assert!(one.survives(29, &[0]));
@@ -232,14 +232,14 @@ mod tests {
     }
 
     #[test]
-    fn a_large_request_over_a_slow_link_has_the_time_it_needs() {
+    fn large_request_on_a_slow_link_gets_an_extended_timeout() {
         let mut one = SingleClientFixture::new();
         assert!(one.survives(1, &start()));
         assert!(one.survives(200, &[0; 17 * 1024]));
     }
 
     #[test]
-    fn reserved_memory_does_not_extend_the_request_timeout() {
+    fn preallocated_frame_buffer_does_not_extend_the_request_timeout() {
         let mut one = SingleClientFixture::new();
         assert!(one.survives(1, &start()));
         assert!(one.survives(80, &[0; 16 * 1024]));

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_cannot_redirect_this_nodes_own_clients() {
+    fn peer_report_cannot_overwrite_the_local_client_endpoint() {
         let mut directory = Directory::new(1, Some(endpoint(9092)));
         let told = vec![(1, endpoint(666)), (2, endpoint(9093)), (-2, endpoint(1))];
         directory.learn(3, told);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_own_endpoint_report_overrides_reports_of_other_followers() {
+    fn self_reported_endpoint_overrides_reports_from_other_followers() {
         let mut directory = Directory::new(1, Some(endpoint(9092)));
         directory.learn(2, vec![(2, endpoint(9093)), (3, endpoint(9094))]);
         directory.learn(3, vec![(2, endpoint(9093)), (3, endpoint(9999))]);

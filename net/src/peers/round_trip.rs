@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_frequent_large_responses_count_as_a_longer_round_trip() {
+    fn large_responses_raise_the_round_trip_estimate_only_if_frequent() {
         for (shortest_round_trip_us, large_response_counts, expected_us) in [
             (90, [15, 15], 90),
             (90, [99, 15], 400),

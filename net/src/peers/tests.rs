@@ -135,7 +135,7 @@ fn deaf() -> (OwnedFd, SocketAddr, Vec<TcpStream>) {
 }
 
 #[test]
-fn a_name_is_not_looked_up_again_while_its_look_up_hangs() {
+fn dns_lookup_is_not_repeated_while_one_is_pending() {
     // A resolver that hangs for half a minute must not be asked anew with each retry: the look-ups
     // would pile up without bound, and the good response would come after all of them.
     let mut bench = Bench::new();
@@ -185,7 +185,7 @@ fn unreachable_address_falls_back_to_the_next_one() {
 /// Checks that a connection counts as refused only if all of the peer's addresses refuse it. This
 /// matters because followers take a refusal as a sign that their leader has died.
 #[test]
-fn peer_counts_as_refusing_only_if_all_its_addresses_refuse() {
+fn connection_refused_is_reported_only_if_all_peer_addresses_refuse() {
     let (_nobody, refused) = bound();
     let no_route: SocketAddr = "[fe80::1]:9093".parse().unwrap();
     for (addresses, expected) in [
@@ -209,7 +209,7 @@ fn peer_counts_as_refusing_only_if_all_its_addresses_refuse() {
 }
 
 #[test]
-fn silent_address_falls_back_to_the_next_after_a_second() {
+fn connect_tries_the_next_address_after_a_one_second_timeout() {
     let (_socket, silent, _fill) = deaf();
     let (listener, address) = listen();
     let mut bench = Bench::new();

@@ -164,7 +164,7 @@ fn requests_round_trip_through_the_wire_format() {
 /// INCONSISTENT_CLUSTER_ID (104). A request without a cluster ID is rejected only if
 /// `cluster.id.strict` is set.
 #[test]
-fn foreign_cluster_id_gets_error_104_and_a_strict_node_requires_an_id() {
+fn wrong_cluster_id_is_rejected_and_a_missing_id_only_in_strict_mode() {
     let set_cluster_id = |wire: &mut ApiRequest, id: Option<&str>| {
         let cluster_id = match wire {
             ApiRequest::Vote(request) => &mut request.cluster_id,

@@ -69,7 +69,7 @@ fn unreachable_node_is_skipped() {
 }
 
 #[test]
-fn a_node_that_names_the_wrong_leader_is_not_asked_forever() {
+fn client_stops_asking_a_node_that_reports_the_wrong_leader() {
     let wrong = Port::open();
     let deposed = Port::open();
     let leader = Port::open();
@@ -216,7 +216,7 @@ fn fetch_and_list_offsets_return_the_leaders_response() {
 }
 
 #[test]
-fn controllers_are_found_by_describe_cluster_and_take_no_records() {
+fn client_finds_controllers_by_describe_cluster_but_cannot_produce_to_them() {
     let first = Port::open();
     let second = Port::open();
     let ports = [first.number(), second.number()];

@@ -77,7 +77,7 @@ fn spawned_clients_work_on_all_threads_of_a_tokio_loop() {
 
 /// Checks that a cancelled long poll does not hold up the calls after it.
 #[test]
-fn call_after_a_cancelled_one_gets_its_own_response_on_a_new_connection() {
+fn call_after_a_cancelled_long_poll_succeeds_on_a_new_connection() {
     on_each_loop(async || {
         let port = Port::open();
         let bootstrap = [port.address()];
@@ -132,7 +132,7 @@ fn attempts_at(port: u16) -> usize {
 }
 
 #[test]
-fn connection_attempt_that_times_out_is_given_up_by_the_kernel_as_well() {
+fn connect_timeout_also_aborts_the_kernels_connection_attempt() {
     let port = Port::open();
     let bootstrap = [port.address()];
     port.take_one_connection();

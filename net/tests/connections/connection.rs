@@ -466,7 +466,7 @@ fn each_listener_advertises_its_own_apis() {
 /// Checks that ApiVersions v4 advertises `kraft.version` 0 to 1, and that v3 omits the feature.
 /// Kafka only adds a voter that supports `kraft.version` 1.
 #[test]
-fn kraft_versions_0_and_1_are_advertised_to_clients_that_can_read_level_0() {
+fn kraft_version_feature_is_advertised_only_from_api_versions_v4() {
     let features = |version| {
         let request = ApiVersionsRequest::default();
         let answer = api_versions_response(ListenerKind::Controller, version, &request);
@@ -483,7 +483,7 @@ fn kraft_versions_0_and_1_are_advertised_to_clients_that_can_read_level_0() {
 }
 
 #[test]
-fn cluster_id_without_node_id_is_invalid() {
+fn api_versions_request_with_cluster_id_but_no_node_id_is_invalid() {
     let request = ApiVersionsRequest {
         cluster_id: Some("c".to_owned()),
         ..Default::default()
@@ -499,7 +499,7 @@ fn cluster_id_without_node_id_is_invalid() {
 /// Fetch requests run one at a time, because a thousand 80-byte requests could otherwise demand a
 /// gigabyte of responses at once.
 #[test]
-fn a_fetch_waits_for_the_one_before_it_and_other_requests_do_not() {
+fn fetches_run_one_at_a_time_while_other_requests_are_pipelined() {
     let fetch = |id| request_frame(&FetchRequest::default().into(), 12, id);
     let mut connection = connection(ListenerKind::Client);
     connection.received(&[fetch(0), metadata_frame(1), fetch(2), metadata_frame(3)].concat());
@@ -524,7 +524,7 @@ fn a_fetch_waits_for_the_one_before_it_and_other_requests_do_not() {
 }
 
 #[test]
-fn large_frame_is_refused_by_its_header_unless_it_carries_records() {
+fn large_frame_for_an_api_without_records_is_rejected_before_buffering() {
     let limits = Limits::default();
     let start = |length: usize, api: ApiKey| {
         let length = u32::try_from(length).expect("small").to_be_bytes();

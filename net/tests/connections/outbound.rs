@@ -202,7 +202,7 @@ fn pre_vote_is_not_sent_to_a_peer_that_would_treat_it_as_a_vote() {
 /// Conformance 301. Checks that a request fails locally, as unsupported, if the peer does not
 /// advertise its API.
 #[test]
-fn api_that_the_peer_does_not_serve_is_refused() {
+fn request_fails_locally_if_the_peer_does_not_support_the_api() {
     let (mut outbound, _) = connected_to(serving(ApiKey::Fetch, 4, 18));
     let refused = outbound.enqueue(&vote(false), 1);
     assert_eq!(refused, Err(UnsupportedVersion::Api { api: ApiKey::Vote }));

@@ -101,7 +101,7 @@ fn trusted_certificate_gets_a_warning_before_expiry_unless_renewed() {
 }
 
 #[test]
-fn renewed_certificate_that_other_nodes_would_refuse_is_not_taken() {
+fn reload_rejects_a_certificate_that_peers_would_refuse() {
     let ours = Certificates::new("ours");
     let theirs = Certificates::new("theirs");
     let node = ours.issue("node", &["localhost"], NOW);
@@ -194,7 +194,7 @@ fn openssl_files_load_or_the_error_gives_a_conversion_command() {
 }
 
 #[test]
-fn acls_match_both_the_current_and_the_former_name_of_a_subject() {
+fn acls_match_a_certificate_subject_in_current_and_legacy_format() {
     let user = principal::Principal {
         name: "User:CN=a_b".to_owned(),
         legacy_name: Some("User:2.5.4.3=#1403615f62".to_owned()),
@@ -213,7 +213,7 @@ fn acls_match_both_the_current_and_the_former_name_of_a_subject() {
 }
 
 #[test]
-fn certificate_rules_restrict_what_a_ca_admits() {
+fn name_allowlists_reject_unlisted_certificates_from_a_trusted_ca() {
     let ours = Certificates::new("ours");
     let now = (2020, 2999);
     let stores = |name, hosts| {

@@ -28,7 +28,7 @@ fn with_files(protocol: Protocol, values: &str) -> (TempDir, NodeSettings) {
 }
 
 #[test]
-fn invalid_file_does_not_block_reloading_others_and_a_lost_file_locks_the_node() {
+fn reload_skips_an_invalid_file_and_a_missing_file_locks_out_clients() {
     let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
     let file = |name: &str| dir.path().join(name);
     let guard = Guard::load(settings, Problems::default(), None).unwrap();
@@ -120,7 +120,7 @@ fn a_removed_user_cannot_log_in_again() {
 
 /// The node must not buffer the body of a request that it is going to reject.
 #[test]
-fn a_request_before_the_login_is_refused_at_its_first_bytes() {
+fn unauthenticated_request_is_rejected_before_the_body_is_buffered() {
     let login = Login::new(Mechanism::ALL.into(), Box::new(Arc::default), 0);
     let mut node = Connection::new(ListenerKind::Client, Limits::default()).with_login(Some(login));
     node.received(&[0, 0x50, 0, 0, 0, 0, 0, 9]);
@@ -129,7 +129,7 @@ fn a_request_before_the_login_is_refused_at_its_first_bytes() {
 }
 
 #[test]
-fn entry_that_cannot_be_written_as_one_file_line_is_refused() {
+fn user_or_acl_that_is_not_representable_as_one_line_is_rejected() {
     let upsert = |name: &str, iterations| AlterUserScramCredentialsRequest {
         upsertions: vec![ScramUpsertion {
             name: name.to_owned(),
@@ -222,7 +222,7 @@ fn metadata_reveals_no_topic_name_that_was_not_requested() {
 }
 
 #[test]
-fn no_change_of_a_user_locks_the_nodes_out() {
+fn user_change_that_would_break_peer_authentication_is_rejected() {
     let (_dir, settings) = with_files(Protocol::SaslPlaintext, "");
     let guard = Guard::load(settings, Problems::default(), None).unwrap();
     let remove = |user: &str| UserChange::Remove(user.to_owned(), Hash::Sha256);
@@ -249,7 +249,7 @@ fn no_change_of_a_user_locks_the_nodes_out() {
 }
 
 #[test]
-fn refused_file_is_a_problem_until_it_is_corrected() {
+fn invalid_security_file_is_reported_until_corrected() {
     let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
     let problems = Problems::default();
     let now = Instant(1);
@@ -283,7 +283,7 @@ fn differing_authorizer_settings_are_reported_as_a_problem() {
 }
 
 #[test]
-fn restored_node_that_would_be_unprotected_waits_for_its_acls() {
+fn restored_node_that_would_allow_everyone_refuses_clients_until_acls_exist() {
     let (dir, mut settings) = with_files(Protocol::Plaintext, "");
     settings.allows_without_rule = true;
     fs::remove_file(dir.path().join("acls.txt")).unwrap();
@@ -300,7 +300,7 @@ fn restored_node_that_would_be_unprotected_waits_for_its_acls() {
 }
 
 #[test]
-fn one_of_two_client_listeners_cannot_drop_authentication() {
+fn disabling_authentication_on_one_of_two_client_listeners_is_rejected() {
     let (dir, mut settings) = with_files(Protocol::SaslPlaintext, "");
     let mut second = settings.listeners[1].clone();
     second.name = "SECOND".to_owned();
@@ -320,7 +320,7 @@ fn one_of_two_client_listeners_cannot_drop_authentication() {
 }
 
 #[test]
-fn node_without_its_users_file_rejects_no_login_before_contacting_the_quorum() {
+fn missing_users_file_causes_no_login_error_before_the_quorum_is_contacted() {
     let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
     fs::remove_file(dir.path().join("users.txt")).unwrap();
     let guard = Guard::load(settings, Problems::default(), Some(dir.path().into())).unwrap();
@@ -332,7 +332,7 @@ fn node_without_its_users_file_rejects_no_login_before_contacting_the_quorum() {
 }
 
 #[test]
-fn fetch_that_has_waited_gets_no_records_after_its_rule_is_removed() {
+fn long_poll_fetch_returns_no_records_after_the_read_acl_is_removed() {
     let (dir, mut settings) = with_files(Protocol::Plaintext, "");
     settings.allows_without_rule = true;
     let allow = |user| {
@@ -368,7 +368,7 @@ fn fetch_that_has_waited_gets_no_records_after_its_rule_is_removed() {
 }
 
 #[test]
-fn an_unreadable_file_is_not_taken_for_a_missing_one() {
+fn unreadable_security_file_is_not_treated_as_missing() {
     for name in ["users.txt", "acls.txt", "quorate-switched"] {
         let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
         let path = dir.path().join(name);

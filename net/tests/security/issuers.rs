@@ -82,7 +82,7 @@ fn with_unknown_critical_extension(ca: &mut CertificateParams) {
 }
 
 #[test]
-fn a_trusted_certificate_signs_only_within_its_own_constraints() {
+fn chain_that_violates_the_trust_anchors_constraints_is_rejected() {
     let cases: [(Edit, &str); 8] = [
         (|ca| ca.is_ca = IsCa::ExplicitNoCa, "is not a CA"),
         (|ca| ca.is_ca = IsCa::NoCa, "is not a CA"),
@@ -131,14 +131,14 @@ fn root_ca_restricted_to_servers_admits_no_client() {
 }
 
 #[test]
-fn an_intermediate_needs_the_usage_for_signing_certificates() {
+fn intermediate_ca_without_key_cert_sign_usage_is_rejected() {
     for verdict in verdicts(&[|_| {}], without_cert_sign) {
         assert_error_contains(&verdict, "\"CN=middle\", which may not sign");
     }
 }
 
 #[test]
-fn an_expired_root_does_not_hide_its_renewal() {
+fn renewed_root_ca_is_used_although_the_expired_one_is_still_in_the_store() {
     assert_eq!(verdicts(&[expired, |_| {}], |_| {}), [Ok(()), Ok(())]);
     assert_eq!(verdicts(&[|_| {}, expired], |_| {}), [Ok(()), Ok(())]);
 }

@@ -479,7 +479,7 @@ fn each_unauthorized_request_gets_kafkas_error_code() {
 }
 
 #[test]
-fn metadata_names_no_topic_to_those_who_may_not_see_it() {
+fn metadata_hides_the_topic_from_unauthorized_clients() {
     let (_dir, guard) = guard_with_rules(&format!("{NODE_RULE}allow READ topic * User:alice"));
     let gate = guard.gates(ListenerKind::Client).remove(0);
     let (mut security, _) = ConnectionSecurity::enter(&gate, "10.1.1.1".parse().unwrap()).unwrap();

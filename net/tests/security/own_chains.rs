@@ -84,7 +84,7 @@ fn certificate_file_with_a_valid_chain_works_despite_extra_certificates() {
 }
 
 #[test]
-fn reported_expiry_includes_trusted_cas_unless_renewed_or_retired() {
+fn reported_certificate_expiry_includes_cas_that_are_still_needed() {
     let root = Ca::new("root", 2200, None);
     let renewed = Ca::with_key("root", 2400, None, root.key());
     let namesake = Ca::new("root", 2400, None);
@@ -101,7 +101,7 @@ fn reported_expiry_includes_trusted_cas_unless_renewed_or_retired() {
 }
 
 #[test]
-fn a_missing_trust_store_stops_only_a_listener_that_uses_it() {
+fn missing_trust_store_fails_only_listeners_that_need_one() {
     let ours = Certificates::new("ours");
     let own = ours.issue("node", &["localhost"], (2020, 2999));
     for (client_auth, starts) in [("none", true), ("requested", false), ("required", false)] {

@@ -160,7 +160,7 @@ fn is_served(client: &mut BlockingClient) -> bool {
 }
 
 #[test]
-fn a_removed_ca_ends_its_idle_and_busy_connections_and_no_others() {
+fn removing_a_ca_closes_only_connections_with_certificates_from_that_ca() {
     for kind in [ListenerKind::Client, ListenerKind::Controller] {
         let all = Authorities::new();
         let guard = all.guard(&all.new, "node", "trusted.pem");
@@ -184,7 +184,7 @@ fn a_removed_ca_ends_its_idle_and_busy_connections_and_no_others() {
 }
 
 #[test]
-fn a_certificate_that_has_expired_since_the_handshake_keeps_its_connection() {
+fn connection_stays_open_if_the_certificate_expires_after_the_handshake() {
     let all = Authorities::new();
     let guard = all.guard(&all.new, "node", "trusted.pem");
     let node = Running::start(&guard, ListenerKind::Client);
@@ -246,7 +246,7 @@ fn handshake_begun_before_its_ca_was_removed_gains_no_access() {
 }
 
 #[test]
-fn a_link_ends_when_the_ca_of_its_peer_is_removed() {
+fn peer_connection_closes_when_the_peers_ca_is_removed() {
     let all = Authorities::new();
     let guard = all.guard(&all.new, "node", "trusted.pem");
     let others = [&all.old, &all.new].map(|issuer| all.guard(issuer, "peer", "both.pem"));
@@ -316,7 +316,7 @@ fn a_link_ends_when_the_ca_of_its_peer_is_removed() {
 }
 
 #[test]
-fn clients_of_a_node_pick_up_its_reloaded_trust_store_and_certificate() {
+fn outgoing_connections_use_the_reloaded_trust_store_and_certificate() {
     let all = Authorities::new();
     let guard = all.guard(&all.old, "node", "trusted.pem");
     fs::write(all.new.path("new.pem"), &all.new.ca).unwrap();

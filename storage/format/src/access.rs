@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn edit_round_trips_and_a_truncated_edit_is_refused() {
+    fn access_control_edit_round_trips_and_a_truncated_edit_is_refused() {
         for value in [None, Some(&b"value"[..])] {
             let edit = AccessControlEdit::Set {
                 table: AccessControlTable::Rules,

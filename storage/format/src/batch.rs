@@ -484,7 +484,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn every_changed_bit_under_the_crc_is_noticed() {
+    fn any_flipped_bit_covered_by_the_crc_is_detected() {
         let first = &GOLDEN_LOG[..91];
         for at in CRC_FIELD_POSITION..first.len() {
             for bit in 0..8 {

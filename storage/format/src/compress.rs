@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zstd_frame_names_its_content_size() {
+    fn zstd_frame_header_includes_the_content_size() {
         let frame = compress(Codec::Zstd, &vec![7; 1 << 20]).unwrap();
         let size = zstd::zstd_safe::get_frame_content_size(&frame);
         assert_eq!(size.ok().flatten(), Some(1 << 20));

@@ -84,7 +84,7 @@ mod tests {
     const GOLDEN: &[u8] = include_bytes!("../testdata/leader-epoch-checkpoint");
 
     #[test]
-    fn kafkas_file_is_read_and_written_byte_for_byte() {
+    fn kafka_epoch_checkpoint_round_trips_byte_for_byte() {
         let epochs = decode_epoch_checkpoint(GOLDEN).unwrap();
         assert_eq!(epochs.len(), 1);
         assert_eq!(epochs[0].epoch, Epoch(1));

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn all_records_get_the_timestamp_of_their_batch_and_nothing_else_changes() {
+    fn kraft_rewrite_only_sets_record_timestamps_to_the_batch_timestamp() {
         let times = [1_000, 1_001, 999, 1_700_000_000_000, i64::MAX, 1_000];
         let sent = produced(BatchBuilder::produced().idempotent(7, 3, 40), &times);
         for batch in [sent.clone(), compressed(&sent)] {
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_batch_gets_no_new_checksum() {
+    fn kraft_rewrite_refuses_a_corrupt_batch_instead_of_recomputing_its_crc() {
         let mut batch = produced(BatchBuilder::produced(), &[1, 2]);
         *batch.last_mut().unwrap() ^= 1;
         assert!(matches!(

@@ -616,7 +616,7 @@ mod tests {
     const ID: LogIdentity = LogIdentity([9; 16]);
 
     #[test]
-    fn content_end_is_after_the_last_nonzero_byte() {
+    fn content_length_excludes_trailing_zeros() {
         for bytes in [0, 1, 63, 64, 65, 500] {
             let mut data = vec![0; bytes];
             assert_eq!(len_without_trailing_zeros(&data), 0);
@@ -649,7 +649,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_of_the_smallest_and_largest_write_group_round_trip() {
+    fn recovery_marks_of_the_smallest_and_largest_write_group_round_trip() {
         for blocks in [1, 2, 257, 1000, WRITE_GROUP_BLOCKS_MAX] {
             let mut block = vec![0; MARK_BYTES];
             mark(blocks).encode(ID, &mut block);
@@ -674,7 +674,7 @@ mod tests {
     }
 
     #[test]
-    fn torn_or_foreign_mark_is_not_decoded() {
+    fn recovery_mark_that_is_torn_or_from_another_log_is_not_decoded() {
         let mut block = vec![0; MARK_BYTES];
         mark(3).encode(ID, &mut block);
         assert_eq!(

@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn tagged_fields_lists_and_structs_are_shown() {
+    fn tagged_fields_lists_and_structs_are_rendered_as_json() {
         // RegisterBrokerRecord, version 3, with one endpoint, no rack and one directory.
         let mut value = vec![1, 0, 3, 0, 0, 0, 7, 0];
         value.extend([0; 16]);
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bytes_are_not_decoded_as_a_metadata_record() {
+    fn invalid_bytes_are_not_decoded_as_a_metadata_record() {
         assert_eq!(decode_metadata_record(b"hello"), None);
         for value in values() {
             for end in 0..value.len() {

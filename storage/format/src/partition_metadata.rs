@@ -61,7 +61,7 @@ mod tests {
     const GOLDEN: &[u8] = include_bytes!("../testdata/partition.metadata");
 
     #[test]
-    fn kafkas_file_is_read_and_written_byte_for_byte() {
+    fn kafka_partition_metadata_round_trips_byte_for_byte() {
         let id = decode_partition_metadata(GOLDEN).unwrap();
         assert_eq!(id, [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]);
         assert_eq!(encode_partition_metadata(id), GOLDEN);

@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_setting_is_named_and_changes_nothing() {
+    fn invalid_setting_is_named_in_the_error_and_leaves_the_policy_unchanged() {
         let mut policy = CleanupPolicy::default();
         for (name, value, says) in [
             (

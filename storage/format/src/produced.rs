@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_lies_about_its_lengths_is_refused_despite_a_valid_crc() {
+    fn record_with_wrong_length_fields_is_refused_despite_a_valid_crc() {
         let good = two_records();
         let mut refused = 0;
         for at in 61..good.len() {

@@ -148,7 +148,7 @@ mod tests {
 
     /// Conformance 20. Kafka's `quorum-state` file round-trips unchanged, including its voters.
     #[test]
-    fn kafkas_file_is_read_and_written_byte_for_byte() {
+    fn kafka_quorum_state_file_round_trips_byte_for_byte() {
         let election = decode_quorum_state(GOLDEN).unwrap();
         assert_eq!((election.epoch, election.leader_id), (Epoch(1), Some(1)));
         assert_eq!(election.voted, None);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn no_flipped_bit_changes_a_vote_unnoticed() {
+    fn flipped_bit_never_silently_changes_the_stored_vote() {
         let election = ElectionState {
             epoch: Epoch(19),
             leader_id: Some(2),

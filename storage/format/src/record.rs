@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn no_change_of_a_record_byte_panics_or_runs_past_the_batch() {
+    fn corrupt_record_byte_causes_no_panic_and_no_read_past_the_batch() {
         for at in 57..91 {
             for value in 0..=255 {
                 let mut batch = GOLDEN_LOG[..91].to_vec();

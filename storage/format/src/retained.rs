@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn selected_records_never_take_more_bytes_than_their_batch() {
+    fn filtered_batch_is_never_larger_than_the_original() {
         let select = |batch: &[u8], wanted: &[i64]| {
             let header = BatchHeader::parse(batch).unwrap();
             let mut out = vec![9];

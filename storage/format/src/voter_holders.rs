@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn voter_identities_load_only_in_the_directory_that_stored_them() {
+    fn voter_directory_ids_are_ignored_if_written_by_another_data_directory() {
         let bytes = encode_voter_holders(OWN, &holders());
         assert_eq!(decode_voter_holders(OWN, &bytes), Ok(holders()));
         let copied = decode_voter_holders(DirectoryId([9; 16]), &bytes);

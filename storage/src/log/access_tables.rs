@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_track_edits_and_a_clone_is_unaffected() {
+    fn edits_update_table_counts_and_do_not_affect_an_earlier_clone() {
         let set = |row, key, value| AccessControlEdit::Set {
             table: AccessControlTable::Users,
             row,

@@ -149,7 +149,7 @@ mod tests {
     use crate::sim_disk::SimDisk;
 
     #[test]
-    fn record_age_is_a_tight_lower_bound() {
+    fn estimated_record_age_is_close_to_and_never_above_the_real_age() {
         const AGE_MS: u64 = 6400;
         let mut timeline = OffsetTimeline::default();
         // The offset equals the time.
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn sample_after_a_long_pause_does_not_make_earlier_records_younger() {
+    fn sample_after_a_long_pause_does_not_reduce_the_age_of_earlier_records() {
         let mut timeline = OffsetTimeline::default();
         for (offset, now_ms) in [(1, 0), (2, 1), (3, 6000)] {
             timeline.record_sample(Offset(offset), now_ms, 6400);
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn file_round_trips_and_a_damaged_one_has_no_ages() {
+    fn record_ages_file_round_trips_and_a_corrupt_file_yields_no_ages() {
         let disk = SimDisk::new();
         let dir = Path::new("/log");
         disk.create_dir_all(dir).unwrap();

@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn history_round_trips_and_a_damaged_one_is_an_error() {
+    fn history_file_round_trips_and_a_corrupt_file_is_an_error() {
         let largest = StoredHistory {
             history_id: HistoryId {
                 restore_origin_id: u64::MAX,
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn new_history_replaces_the_old_one() {
+    fn resetting_the_history_id_overwrites_the_stored_history() {
         let dir = tempfile::tempdir().unwrap();
         let read = || read_history(&FileDisk, dir.path()).unwrap();
         assert_eq!(read(), StoredHistory::default());

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn accumulated_slow_reads_bypass_the_idle_thread_for_10_s() {
+    fn idle_priority_thread_is_bypassed_for_10_s_after_repeated_slow_reads() {
         let reads = IdleReads::default();
         assert_eq!(first_starved(&reads, [66; 20]), Some(6));
         assert!(reads.is_thread_bypassed(reads.clock_origin + Duration::from_secs(16)));

@@ -79,7 +79,7 @@ mod tests {
     use quorate_format::FailedCondition;
 
     #[test]
-    fn newest_refusals_are_kept_and_round_trip() {
+    fn newest_refused_batches_are_retained_and_survive_encoding() {
         let mut all = LatestRefusedBatches::default();
         let last = TRACKED_PRODUCERS_MAX as i64;
         for (offset, producer_id) in (0..).zip((0..last).chain([0, -1, last])) {

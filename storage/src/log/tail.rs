@@ -315,7 +315,7 @@ mod tests {
     /// Conformance 154. A cache read returns whole batches up to its size limit, and returns the
     /// first batch even if it exceeds that limit.
     #[test]
-    fn a_read_gives_whole_batches_within_its_bounds_and_at_least_one() {
+    fn cache_read_returns_whole_batches_up_to_the_limit_and_at_least_one() {
         let tail = tail();
         assert_eq!(tail.read(Offset(1), 10, Offset(6)).unwrap().len(), 1);
         assert_eq!(tail.read(Offset(0), 200, Offset(6)).unwrap().len(), 2);

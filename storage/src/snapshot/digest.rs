@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn reordered_content_changes_the_hash_but_not_the_unordered_sum() {
+    fn reordered_bytes_change_the_hash_but_not_the_order_independent_checksum() {
         let first = digest(&["a=1 ", "b=2 "]);
         let reordered = digest(&["b=2 a=1 "]);
         let changed = digest(&["a=1 b=3 "]);
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn unordered_sum_is_stable_across_releases() {
+    fn order_independent_checksum_is_stable_across_releases() {
         assert_eq!(
             digest(&["\0"]).order_independent_checksum,
             0xe220_a839_7b1d_cdaf

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retained_records_are_tracked_by_offset() {
+    fn latest_record_set_reports_membership_and_counts_by_offset() {
         let mut latest = Latest::new(Offset(1000));
         let stays = |offset: i64| offset % 3 == 0;
         (1000..1500)

@@ -69,7 +69,7 @@ mod tests {
     use crate::sim_disk::SimDisk;
 
     #[test]
-    fn vote_write_uses_the_snapshot_reservation_if_the_reserve_file_is_gone() {
+    fn vote_is_persisted_in_reserved_snapshot_space_if_the_reserve_file_is_gone() {
         let disk = SimDisk::new();
         let dir = Path::new("/log");
         disk.create_dir_all(dir).unwrap();

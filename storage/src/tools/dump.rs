@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_refusals_and_fillers_are_named() {
+    fn dump_labels_settings_refusal_and_no_op_control_records() {
         assert_eq!(
             describe_control_batch(&ConditionSettings::default().to_control_batch(0)),
             ["CONDITION_SETTINGS conditions=off conditions.keys.max=16000000"]
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn kafkas_segment_is_listed_with_its_control_record() {
+    fn dump_of_a_kafka_segment_includes_its_control_record() {
         let listed = dump(&testdata("testraftserver-single-node.log"), Listed::Headers).unwrap();
         let batches: Vec<_> = listed.map(Result::unwrap).collect();
         assert_eq!(
@@ -477,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn kafkas_snapshot_is_listed_with_records() {
+    fn dump_of_a_kafka_snapshot_includes_its_records() {
         let path = testdata("bootstrap-standalone-0-0.checkpoint");
         let batches: Vec<_> = dump(&path, Listed::Records)
             .unwrap()

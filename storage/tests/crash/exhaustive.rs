@@ -24,11 +24,11 @@ fn every_crash_point_recovers_across_a_hundred_thousand_disk_images() {
 }
 
 #[test]
-fn log_killed_at_any_operation_is_refused_if_its_newest_records_are_missing() {
+fn recovery_after_a_kill_at_any_operation_fails_if_the_newest_records_are_missing() {
     check_lost_ends(&scripts(12), &Budget::FULL);
 }
 
 #[test]
-fn damage_to_any_byte_is_refused_harmless_or_limited_to_the_last_write_group() {
+fn damage_to_any_byte_is_detected_or_loses_at_most_the_last_write_group() {
     check_damage(1);
 }

@@ -53,7 +53,7 @@ fn sample(last: u64) -> impl Iterator<Item = u64> {
 }
 
 #[test]
-fn nothing_flushed_is_lost_by_a_write_or_a_flush_that_fails() {
+fn failed_write_or_flush_loses_no_flushed_records() {
     for script in scripts() {
         let (writes, flushes, _) = run(&script, None, None).unwrap().disk.sim.counts();
         for nth in sample(writes) {
@@ -91,7 +91,7 @@ fn short_and_interrupted_writes_are_retried() {
 }
 
 #[test]
-fn nothing_flushed_is_lost_on_a_disk_that_fills_up() {
+fn disk_filling_up_loses_no_flushed_records() {
     for script in scripts() {
         let needed = run(&script, None, None).unwrap().disk.sim.used_room() + 262_144;
         let mut ended = 0;
@@ -107,7 +107,7 @@ fn nothing_flushed_is_lost_on_a_disk_that_fills_up() {
 /// Checks recovery on a full disk. If it fails, the error must include the path, and a retry must
 /// succeed once space is freed.
 #[test]
-fn start_on_a_full_disk_names_the_path_and_damages_nothing() {
+fn startup_on_a_full_disk_reports_the_path_and_leaves_the_log_intact() {
     let mut started = 0;
     for script in scripts() {
         let ran = run(&script, None, None).unwrap();

@@ -11,12 +11,12 @@ use crate::common::{all_files, dir};
 use quorate_storage::sim_disk::{FlushFault, WriteFault};
 
 #[test]
-fn damage_is_refused_harmless_or_limited_to_the_last_write_group() {
+fn corruption_is_detected_or_loses_at_most_the_last_write_group() {
     check_damage(311);
 }
 
 #[test]
-fn mutant_that_ignores_recovery_marks_is_detected() {
+fn injected_bug_that_ignores_recovery_marks_is_detected() {
     let mut logs = logs(Some(Mistake::MarksAreIgnored));
     logs.retain(|log| !log.is_closed);
     let silent = damage_all(&logs, 311, &mut Table::new());
@@ -26,7 +26,7 @@ fn mutant_that_ignores_recovery_marks_is_detected() {
 
 /// Overwrites one segment with another, so that the file name and all checksums remain valid.
 #[test]
-fn segment_replaced_by_another_segment_is_refused() {
+fn recovery_refuses_a_segment_overwritten_with_another_segment() {
     for log in logs(None) {
         let files = all_files(&log.disk.sim, &dir());
         let segments: Vec<_> = files

@@ -35,7 +35,7 @@ fn crash_after_any_operation_keeps_flushed_records_and_revives_no_truncated_ones
 }
 
 #[test]
-fn killed_log_is_refused_if_its_newest_records_are_missing() {
+fn recovery_after_a_kill_fails_if_the_newest_records_are_missing() {
     check_lost_ends(&scripts(2), &Budget::SAMPLE);
 }
 
@@ -49,51 +49,51 @@ fn is_found(mistake: Mistake) {
 }
 
 #[test]
-fn mutant_that_skips_file_truncation_is_detected() {
+fn injected_bug_that_skips_file_truncation_is_detected() {
     is_found(Mistake::NothingIsCut);
 }
 
 #[test]
-fn mutant_that_skips_zeroing_a_preallocated_segment_is_detected() {
+fn injected_bug_that_skips_zeroing_a_preallocated_segment_is_detected() {
     is_found(Mistake::NothingIsZeroed);
 }
 
 #[test]
-fn mutant_that_skips_the_directory_flush_is_detected() {
+fn injected_bug_that_skips_the_directory_flush_is_detected() {
     is_found(Mistake::DirectoriesAreNotFlushed);
 }
 
 #[test]
-fn mutant_whose_recovery_reports_undurable_records_is_detected() {
+fn injected_bug_that_recovers_records_without_flushing_them_is_detected() {
     is_found(Mistake::RecoveryDoesNotFlush);
 }
 
 #[test]
-fn mutant_with_concurrent_writes_of_the_tail_block_is_detected() {
+fn injected_bug_with_concurrent_writes_of_the_last_block_is_detected() {
     is_found(Mistake::TailIsWrittenTwice);
 }
 
 #[test]
-fn mutant_whose_flush_overtakes_its_write_is_detected() {
+fn injected_bug_that_flushes_before_the_write_completes_is_detected() {
     is_found(Mistake::FlushOvertakesWrite);
 }
 
 #[test]
-fn mutant_that_credits_a_write_to_an_earlier_flush_is_detected() {
+fn injected_bug_that_treats_a_write_as_covered_by_an_earlier_flush_is_detected() {
     is_found(Mistake::EarlierFlushCounts);
 }
 
 #[test]
-fn mutant_that_overwrites_the_last_durable_recovery_mark_is_detected() {
+fn injected_bug_that_overwrites_the_last_durable_recovery_mark_is_detected() {
     is_found(Mistake::MarksHaveTwoSlots);
 }
 
 #[test]
-fn mutant_whose_recovery_mark_covers_undurable_data_is_detected() {
+fn injected_bug_that_marks_unflushed_data_as_durable_is_detected() {
     is_found(Mistake::MarkVouchesTooEarly);
 }
 
 #[test]
-fn mutant_that_accepts_a_flush_from_before_a_truncation_is_detected() {
+fn injected_bug_that_accepts_a_flush_from_before_a_truncation_is_detected() {
     is_found(Mistake::OldGenerationCounts);
 }

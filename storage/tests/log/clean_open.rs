@@ -267,7 +267,7 @@ fn any_change_since_the_clean_stop_forces_a_full_scan() {
 
 /// The last batch is validated even after a clean shutdown.
 #[test]
-fn a_last_batch_that_is_damaged_is_refused_at_the_start() {
+fn corrupt_last_batch_fails_startup_even_after_a_clean_shutdown() {
     let (disk, _) = closed_log(300);
     for at in 0..1000 {
         let image = disk.duplicate();
@@ -347,7 +347,7 @@ fn read_refuses_a_batch_whose_epoch_contradicts_the_log() {
 }
 
 #[test]
-fn misplaced_batch_is_never_served() {
+fn batch_at_the_wrong_file_position_is_never_served() {
     let (disk, _) = closed_log(300);
     let first = disk.content(&log_path(0)).unwrap();
     disk.edit(&log_path(65), |bytes| *bytes = first);
@@ -368,7 +368,7 @@ fn misplaced_batch_is_never_served() {
 
 /// A corrupt index may slow reads down, but must not change their results.
 #[test]
-fn wrong_index_entries_are_not_trusted() {
+fn corrupt_index_entries_do_not_change_read_results() {
     let (disk, batches) = closed_log(300);
     let mut rng = Rng(5);
     let whole = disk.content(&index_path(65)).unwrap();
@@ -432,7 +432,7 @@ fn producer_state_survives_a_clean_stop() {
 }
 
 #[test]
-fn a_clean_stop_leaves_the_next_segment_ready() {
+fn clean_shutdown_leaves_the_next_segment_preallocated() {
     let disk = SimDisk::new();
     // Zero-filling the spare segment takes eight steps, so it is unfinished when the close begins.
     let mut driver = open(&disk, config(8 << 20)).unwrap();

@@ -44,7 +44,7 @@ fn settle_with_retry(driver: &mut Driver<SimDisk>) -> Result<(), Box<dyn Error>>
 }
 
 #[test]
-fn votes_and_restarts_need_no_free_block() {
+fn votes_and_restarts_succeed_with_no_free_disk_space() {
     let (disk, mut driver) = log_on_full_disk();
     let mut rng = Rng(1);
     // After this roll, there is no spare, and the previous segment lacks its indexes.
@@ -113,7 +113,7 @@ fn trim_on_a_full_disk_waits_for_a_retry_and_then_reports_free_space() {
 
 /// Kills the process at each step of one vote, and cuts the power at each step of the next one.
 #[test]
-fn a_vote_never_overwrites_the_durable_copy() {
+fn persisting_a_vote_never_overwrites_the_durable_quorum_state_file() {
     let mut rng = Rng(2);
     let (prepared, _) = log_on_full_disk();
     for killed_at in 0..10 {
@@ -158,7 +158,7 @@ fn replace_batches(disk: &SimDisk, allowed: &mut (i64, i64)) -> Result<(), Box<d
 }
 
 #[test]
-fn a_crash_during_a_restart_or_a_truncation_loses_nothing_and_revives_nothing() {
+fn crash_in_restart_or_truncation_keeps_flushed_records_and_drops_truncated_ones() {
     let mut rng = Rng(3);
     let (prepared, _) = log_on_full_disk();
     for operations in 0.. {

@@ -98,7 +98,7 @@ fn appends_beyond_the_active_segment_wait_until_space_is_freed() {
 }
 
 #[test]
-fn old_segments_are_removed_while_the_indexes_of_a_segment_wait_for_space() {
+fn old_segments_are_removed_while_an_index_write_waits_for_disk_space() {
     let (disk, mut driver) = nearly_full(0);
     // Also take away the space that sealing the segment will free.
     disk.limit_room(Some(disk.used_room() - RESERVE / 2));
@@ -163,7 +163,7 @@ fn votes_are_repeatedly_persisted_on_a_full_disk_using_the_reserve_file() {
 }
 
 #[test]
-fn without_the_reserve_a_new_epoch_waits_and_begins_when_there_is_space() {
+fn new_epoch_waits_for_disk_space_if_there_is_no_reserve_file() {
     let (disk, mut driver) = nearly_full(0);
     disk.remove(&file("leader-epoch-checkpoint.spare")).unwrap();
     disk.remove(&file("space.reserve")).unwrap();
@@ -234,7 +234,7 @@ fn truncation_into_a_sealed_segment_waits_for_free_space() {
 }
 
 #[test]
-fn a_log_that_waits_for_space_can_be_closed_and_keeps_all_that_is_flushed() {
+fn log_blocked_by_a_full_disk_closes_and_keeps_all_flushed_records() {
     let (disk, mut driver) = nearly_full(16 * 1024);
     roll_once(&mut driver);
     while driver.writer.unflushed_bytes() == 0 {
@@ -261,7 +261,7 @@ fn closed_without_spare() -> (SimDisk, Offset) {
 }
 
 #[test]
-fn start_with_only_the_reserve_file_free_uses_a_small_segment() {
+fn startup_with_only_reserved_space_left_uses_a_small_segment() {
     let (disk, end) = closed_without_spare();
     let opened = open(&disk, config(SEGMENT)).unwrap().opened;
     assert_eq!(opened.log_end, end);

@@ -128,7 +128,7 @@ fn repair_changes_nothing_for_a_mismatched_epoch_or_a_lost_log_tail() {
 }
 
 #[test]
-fn records_removed_by_peers_are_replaced_only_by_a_covering_snapshot() {
+fn corrupt_records_that_peers_have_trimmed_are_repaired_only_from_a_snapshot() {
     let compacted = |count| {
         let mut other = fake_peer(1, count);
         let policy = CleanupPolicy {

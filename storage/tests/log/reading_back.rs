@@ -162,7 +162,7 @@ fn retention_reads_only_from_the_last_checkpoint_even_after_truncations() {
 }
 
 #[test]
-fn state_check_snapshot_reads_only_records_from_before_the_process_start() {
+fn state_hash_snapshot_rereads_only_records_appended_before_startup() {
     let mut log = Log::new();
     let mut rng = Rng(2);
     let mut before = None;
@@ -179,7 +179,7 @@ fn state_check_snapshot_reads_only_records_from_before_the_process_start() {
 }
 
 #[test]
-fn checkpoints_do_not_let_a_record_without_a_timestamp_expire() {
+fn record_without_a_timestamp_does_not_expire_when_retention_uses_checkpoints() {
     let mut log = Log::new();
     let mut rng = Rng(3);
     log.fill(200, &mut rng);
@@ -191,7 +191,7 @@ fn checkpoints_do_not_let_a_record_without_a_timestamp_expire() {
 }
 
 #[test]
-fn compaction_reads_buffered_data_once_and_gives_the_same_result_with_less_memory() {
+fn compaction_reads_buffered_data_once_and_buffer_size_does_not_affect_the_result() {
     let mut log = Log::new();
     log.fill(600, &mut Rng(4));
     let one_pass = log.plan(None, Cleanup::Delete, -1);

@@ -30,7 +30,7 @@ fn read(driver: &Driver<SimDisk>, from: i64, max_bytes: usize, below: i64) -> Ve
 /// Conformance 154. A disk read returns whole batches up to its size limit, and returns the first
 /// batch even if it exceeds that limit.
 #[test]
-fn a_read_gives_whole_batches_from_the_offset_on() {
+fn read_returns_whole_batches_starting_at_the_requested_offset() {
     let (driver, _) = three_segments();
     assert_eq!(read(&driver, 3, 2100, 100), [3, 4, 5]);
     assert_eq!(read(&driver, 3, 2099, 100), [3, 4]);
@@ -47,7 +47,7 @@ fn a_read_gives_whole_batches_from_the_offset_on() {
 }
 
 #[test]
-fn read_of_a_consumer_continues_in_the_next_segment_within_its_limits() {
+fn consumer_read_continues_into_the_next_segment_up_to_its_limits() {
     let (driver, written) = three_segments();
     let mut state = ReadState::default();
     let mut check = |max_bytes, below, go_on, end: usize| {
@@ -107,7 +107,7 @@ fn only_large_consumer_reads_may_be_deferred() {
 }
 
 #[test]
-fn a_read_from_inside_a_batch_gives_that_batch() {
+fn read_from_an_offset_inside_a_batch_returns_the_whole_batch() {
     let mut driver = open(&SimDisk::new(), config(8192)).unwrap();
     let mut builder = BatchBuilder::new(Offset(0), Epoch(1));
     (0..5).for_each(|index| builder.push(NewRecord::value(index, b"x")));
@@ -122,7 +122,7 @@ fn a_read_from_inside_a_batch_gives_that_batch() {
 }
 
 #[test]
-fn a_read_that_was_planned_before_a_truncation_never_gives_other_records() {
+fn read_planned_before_a_truncation_never_mixes_old_and_new_records() {
     for end in [5, 13] {
         let (mut driver, written) = three_segments();
         let plans: Vec<_> = (0..25)

@@ -81,7 +81,7 @@ fn a_new_directory_becomes_an_empty_log() {
 
 /// Simulates a torn write by zeroing a suffix of the last batch.
 #[test]
-fn last_batch_zeroed_from_any_byte_on_is_truncated() {
+fn recovery_truncates_a_last_batch_with_a_zeroed_suffix() {
     let (disk, batches) = crashed_with(&[700, 900, 5000]);
     let start = 1600;
     for length in (0..5000).step_by(7).chain(4990..4999) {
@@ -112,7 +112,7 @@ fn garbage_in_the_last_batch_is_refused() {
 }
 
 #[test]
-fn docs_show_the_real_refusal_of_a_corrupt_log() {
+fn documented_corrupt_log_error_matches_the_real_message() {
     let (disk, _) = crashed_with(&[700, 900, 5000]);
     disk.edit(&log_path(0), |bytes| bytes[1000] ^= 1);
     let error = open(&disk, config(SEGMENT)).map(|_| ()).unwrap_err();
@@ -174,7 +174,7 @@ fn assert_end_lost(image: &SimDisk, file: i64, what: &str) {
 }
 
 #[test]
-fn a_killed_log_whose_last_segment_is_missing_or_empty_is_refused() {
+fn recovery_after_a_kill_fails_if_the_last_segment_is_missing_or_empty() {
     let (disk, _) = crashed_with(&[700, 900]);
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     driver.fill(1, 3, 700);
@@ -218,7 +218,7 @@ fn log_without_an_end_checkpoint_opens_if_its_last_segment_is_sealed() {
 /// Checks that recovery rejects a shortened active segment. A crash cannot cause this, because the
 /// file's full length was made durable before its first use.
 #[test]
-fn a_killed_log_whose_last_segment_is_truncated_anywhere_is_refused() {
+fn recovery_after_a_kill_fails_if_the_last_segment_file_was_shortened() {
     let (disk, batches) = crashed_with(&[700, 900, 5000]);
     for length in (1..5000).step_by(61) {
         let image = disk.duplicate();
@@ -253,7 +253,7 @@ fn completely_full_segment_is_not_mistaken_for_an_empty_one() {
 
 /// Writes sixteen batches as one write group, then overwrites a block inside the third batch.
 #[test]
-fn batches_behind_a_missing_block_of_the_same_group_are_dropped() {
+fn recovery_drops_the_batches_after_a_missing_block_in_a_write_group() {
     let disk = SimDisk::new();
     let big = quorate_storage::LogConfig {
         group_bytes_max: 1 << 20,
@@ -288,7 +288,7 @@ fn batches_behind_a_missing_block_of_the_same_group_are_dropped() {
 /// Checks recovery for every subset of an unflushed write's sectors that a crash could persist,
 /// including the sectors of its recovery metadata.
 #[test]
-fn partly_written_group_recovers_to_a_prefix() {
+fn partly_persisted_write_group_recovers_a_prefix_of_its_batches() {
     let (disk, before) = crashed_with(&[700]);
     let mut driver = open(&disk.duplicate(), config(SEGMENT)).unwrap();
     // Every image below is a separate copy of this log.
@@ -338,7 +338,7 @@ fn a_flipped_bit_in_flushed_bytes_is_refused() {
 
 /// Moves whole batches to wrong positions, which leaves their CRCs valid.
 #[test]
-fn misplaced_batches_are_refused() {
+fn recovery_refuses_batches_at_the_wrong_file_position() {
     let (disk, _) = crashed_with(&[700, 700, 700, 700]);
     disk.edit(&log_path(0), |bytes| {
         let (first, second) = bytes.split_at_mut(1400);
@@ -359,7 +359,7 @@ fn misplaced_batches_are_refused() {
 }
 
 #[test]
-fn a_cleanly_closed_log_must_be_whole_and_end_where_it_was_closed() {
+fn cleanly_closed_log_is_refused_if_incomplete_or_its_end_offset_changed() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(8192)).unwrap();
     let batches = driver.fill(1, 30, 700);
@@ -487,7 +487,7 @@ fn a_directory_of_another_topic_is_refused() {
 }
 
 #[test]
-fn incomplete_state_files_are_refused_and_named() {
+fn truncated_state_file_is_refused_and_named_in_the_error() {
     for name in [
         "leader-epoch-checkpoint",
         "quorate-log",
@@ -539,7 +539,7 @@ fn kafkas_directory() -> SimDisk {
 }
 
 #[test]
-fn a_directory_written_by_kafka_is_taken_over() {
+fn log_directory_written_by_kafka_is_opened_and_adopted() {
     let disk = kafkas_directory();
     let driver = open(&disk, config(SEGMENT)).unwrap();
     assert!(driver.opened.report.is_foreign);
@@ -652,7 +652,7 @@ fn quorate_log_without_its_first_segment_is_refused_despite_any_snapshot() {
 /// Checks that recovery does not mistake a crafted record at the end of a sealed segment for its
 /// own metadata. Valid metadata contains the log's random ID, which clients do not know.
 #[test]
-fn record_that_resembles_a_recovery_mark_does_not_make_its_segment_active() {
+fn record_imitating_a_recovery_mark_is_not_mistaken_for_recovery_metadata() {
     use quorate_format::{LogIdentity, Mark};
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
@@ -671,7 +671,7 @@ fn record_that_resembles_a_recovery_mark_does_not_make_its_segment_active() {
 }
 
 #[test]
-fn start_with_a_write_error_names_the_path_and_succeeds_later() {
+fn startup_write_error_reports_the_path_and_a_retry_succeeds() {
     let (disk, batches) = crashed_with(&[700, 900]);
     let full = disk.duplicate();
     full.fail_write(2, io::ErrorKind::StorageFull);

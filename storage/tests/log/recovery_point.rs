@@ -6,7 +6,7 @@ use quorate_storage::LogCommand;
 use quorate_storage::sim_disk::SimDisk;
 
 #[test]
-fn recovery_point_is_used_at_any_position_in_its_segment() {
+fn recovery_uses_a_recovery_point_at_any_offset_within_a_segment() {
     // A segment holds 11 batches, so the last case puts the recovery point on a segment boundary.
     for batches in 12..=22 {
         let disk = SimDisk::new();

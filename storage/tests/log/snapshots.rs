@@ -200,7 +200,7 @@ fn tombstones_are_kept_for_the_configured_retention() {
 }
 
 #[test]
-fn snapshot_ends_where_the_keys_do_not_fit_into_memory_any_more() {
+fn compaction_ends_the_snapshot_early_when_the_key_map_is_full() {
     let disk = SimDisk::new();
     let mut rng = Rng(7);
     let mut driver = open(&disk, config(64 * 1024)).unwrap();
@@ -324,7 +324,7 @@ fn log_replaced_by_a_snapshot_continues_at_its_end_offset() {
 }
 
 #[test]
-fn every_changed_byte_of_a_snapshot_is_found_before_it_is_used() {
+fn any_corrupt_snapshot_byte_is_detected_before_use() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(16 * 1024)).unwrap();
     update(&mut driver, &mut State::new(), 1, 12, &mut Rng(9));
@@ -489,7 +489,7 @@ fn commit(driver: &mut Driver<SimDisk>, expected: &mut GroupOffsets, rng: &mut R
 }
 
 #[test]
-fn offsets_of_groups_outlive_their_records_under_both_policies() {
+fn consumer_group_offsets_survive_both_retention_and_compaction() {
     for cleanup in [Cleanup::Compact, Cleanup::Delete] {
         let policy = CleanupPolicy {
             cleanup,

@@ -242,7 +242,7 @@ fn each_kind_of_damage_is_reported_with_file_and_position() {
 }
 
 #[test]
-fn lost_tail_of_a_killed_log_is_reported() {
+fn records_missing_from_the_log_end_after_a_kill_are_reported() {
     let (_home, dir) = log(false);
     let last = dir.join("00000000000000000260.log");
     let whole = fs::read(&last).unwrap();
@@ -301,7 +301,7 @@ fn indexes_missing_because_of_a_full_disk_are_tolerated() {
 }
 
 #[test]
-fn progress_is_reported_up_to_the_total() {
+fn verification_progress_reaches_the_total_log_size() {
     let (_home, dir) = log(true);
     let mut told = Vec::new();
     verify_dir(&dir, &mut |_, bytes| told.push(bytes)).unwrap();

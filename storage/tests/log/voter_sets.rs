@@ -96,7 +96,7 @@ fn voter_set_in_a_torn_batch_with_a_wrong_offset_is_ignored() {
 }
 
 #[test]
-fn identity_file_declares_dynamic_voters_before_the_log_contains_them() {
+fn log_format_file_is_upgraded_before_the_first_voters_record_is_written() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     driver.fill(1, 3, 900);

@@ -55,7 +55,7 @@ fn appends_during_an_in_flight_write_form_one_write_group() {
 /// A write group that is not full waits for the previous flush, so that more batches can share its
 /// fsync.
 #[test]
-fn full_group_is_written_during_a_flush_and_a_smaller_group_waits() {
+fn only_a_full_write_group_is_written_during_the_previous_flush() {
     let groups = |driver: &mut common::Driver<SimDisk>| {
         while let Some(io) = driver.writer.poll() {
             driver.in_flight.push(io);
@@ -120,7 +120,7 @@ fn buffered_batches_that_are_truncated_are_never_written() {
 }
 
 #[test]
-fn the_durable_part_of_the_tail_block_is_written_again_unchanged() {
+fn rewriting_the_partial_last_block_preserves_its_durable_bytes() {
     let mut driver = new_log();
     let mut expected = Vec::new();
     for tag in 0..40 {
@@ -265,7 +265,7 @@ fn commands_after_close_are_ignored() {
 }
 
 #[test]
-fn a_batch_larger_than_a_segment_gets_one_of_its_own() {
+fn batch_larger_than_the_segment_size_gets_its_own_segment() {
     let mut driver = open(&SimDisk::new(), config(8192)).unwrap();
     let mut expected = Vec::new();
     for (tag, size) in [700, 30_000, 700, 50_000, 8192, 700]
@@ -306,7 +306,7 @@ fn the_largest_batch_is_written_flushed_and_recovered() {
 }
 
 #[test]
-fn a_truncation_waits_for_the_group_in_flight_and_drops_what_waits_behind_it() {
+fn truncation_waits_for_the_in_flight_write_and_drops_queued_batches() {
     let mut driver = with_group_in_flight();
     let dropped = driver.append(1, 700, 60);
     driver.truncate(1, 7);
@@ -364,7 +364,7 @@ fn truncation_of_unwritten_records_touches_no_file_and_is_reported() {
 }
 
 #[test]
-fn a_truncation_across_segments_keeps_what_is_before_it() {
+fn truncation_across_segments_keeps_all_earlier_records() {
     for end in [0, 1, 10, 11, 12, 21, 22, 24] {
         let mut driver = open(&SimDisk::new(), config(8192)).unwrap();
         let mut batches = driver.fill(1, 20, 700);
@@ -537,7 +537,7 @@ fn zeros_after(driver: &mut common::Driver<SimDisk>, bytes: usize) -> u64 {
 }
 
 #[test]
-fn unzeroed_segment_rolls_early_once_zero_fill_is_enabled_again() {
+fn segment_that_is_not_zero_filled_rolls_early_once_zero_fill_is_reenabled() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(8 << 20)).unwrap();
     driver.writer.set_zero_fill_policy(ZeroFillPolicy::Skip);
@@ -557,7 +557,7 @@ fn unzeroed_segment_rolls_early_once_zero_fill_is_enabled_again() {
 }
 
 #[test]
-fn yielding_zero_fill_stays_just_ahead_of_the_log_end() {
+fn zero_fill_in_yield_mode_is_paced_by_the_appended_bytes() {
     let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
     driver.writer.set_zero_fill_policy(ZeroFillPolicy::Yield);
     let zeros: u64 = (0..40).map(|_| zeros_after(&mut driver, 100_000)).sum();

@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn equals_colon_and_white_space_separate_key_from_value() {
+    fn key_and_value_are_separated_by_equals_sign_colon_or_whitespace() {
         for text in [
             "a=b c",
             "a:b c",
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backslash_at_the_end_continues_the_line_without_its_indent() {
+    fn trailing_backslash_joins_the_next_line_and_strips_its_indent() {
         let text = "voters=1@a:1,\\\n    2@b:2,\\\n    3@c:3\nnext=1";
         assert_eq!(
             pairs(text),
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn an_escaped_backslash_at_the_end_continues_nothing() {
+    fn escaped_trailing_backslash_does_not_continue_the_line() {
         assert_eq!(
             pairs("path=c\\\\\nnext=1"),
             [
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_continued_line_may_begin_like_a_comment() {
+    fn continuation_line_starting_with_a_comment_marker_is_not_a_comment() {
         assert_eq!(parse_single_entry("a=1\\\n#2"), ("a".into(), "1#2".into()));
     }
 
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_unicode_escape_names_its_line() {
+    fn invalid_unicode_escape_error_reports_the_line_number() {
         for text in [
             "\na=\\u12",
             "\na=\\u12g4",
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_given_twice_names_both_lines() {
+    fn duplicate_key_error_reports_both_line_numbers() {
         let fault = PropertiesError::DuplicateKey {
             key: "node.id".into(),
             first_line: 1,

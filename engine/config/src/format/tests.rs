@@ -74,7 +74,7 @@ fn a_formatted_directory_passes_the_startup_check() {
 }
 
 #[test]
-fn without_a_cluster_id_a_random_one_is_made() {
+fn formatting_generates_a_random_cluster_id_if_none_is_given() {
     let dir = tempfile::tempdir().unwrap();
     let first = new(format(&config(&dir.path().join("1"), 1), request(None)));
     let second = new(format(&config(&dir.path().join("2"), 2), request(None)));
@@ -101,7 +101,7 @@ fn formatting_leaves_a_formatted_directory_unchanged() {
 }
 
 #[test]
-fn a_directory_of_another_node_or_cluster_is_refused_with_both_values() {
+fn node_or_cluster_id_mismatch_error_shows_expected_and_actual_id() {
     let dir = tempfile::tempdir().unwrap();
     let own = config(dir.path(), 1);
     let other = config(dir.path(), 2);
@@ -186,7 +186,7 @@ fn startup_refuses_a_log_with_another_topic_id() {
 }
 
 #[test]
-fn cluster_ids_that_would_break_a_line_are_refused() {
+fn empty_overlong_or_malformed_cluster_ids_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let config = config(dir.path(), 1);
     for given in ["", "a b", "a\nb", "ä", &"x".repeat(256)] {

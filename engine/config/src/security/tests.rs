@@ -16,7 +16,7 @@ fn warnings(lines: &str) -> Result<Vec<String>, String> {
 }
 
 #[test]
-fn misspelt_listener_is_refused_and_no_secret_is_shown() {
+fn misspelt_listener_name_is_rejected_without_printing_secrets() {
     let key = "listener.name.client.ssl.key.password";
     for (lines, part) in [
         (
@@ -83,7 +83,7 @@ fn security_setting_without_effect_gets_a_warning() {
 }
 
 #[test]
-fn key_of_a_mapped_listener_that_this_node_lacks_gets_a_warning() {
+fn setting_for_a_listener_found_only_in_the_protocol_map_causes_a_warning() {
     let map = format!("{MAP}=CLIENT:PLAINTEXT,CONTROLLER:PLAINTEXT,OUTSIDE:SSL");
     let said = warnings(&format!(
         "{map}\nlistener.name.outside.ssl.client.auth=required"
@@ -114,7 +114,7 @@ fn unsecured_listener_among_secured_ones_gets_a_warning() {
 }
 
 #[test]
-fn listener_that_is_named_almost_like_a_protocol_is_refused() {
+fn listener_name_that_looks_like_a_misspelt_protocol_is_rejected() {
     let text = NODE.replace("CLIENT", "SASL_SLL");
     let error = ServerConfig::from_properties(Path::new("a"), entries(&text), "a").unwrap_err();
     assert!(
@@ -126,7 +126,7 @@ fn listener_that_is_named_almost_like_a_protocol_is_refused() {
 }
 
 #[test]
-fn controller_listener_without_a_login_gets_a_warning_if_everyone_is_allowed() {
+fn unauthenticated_controller_listener_causes_a_warning_if_acls_allow_everyone() {
     let lines = format!(
         "{MAP}=CLIENT:SASL_SSL,CONTROLLER:SSL\nallow.everyone.if.no.acl.found=true\n\
          authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"

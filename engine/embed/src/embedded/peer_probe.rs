@@ -93,14 +93,14 @@ mod tests {
     }
 
     #[test]
-    fn only_a_peer_that_closes_both_probes_without_a_byte_is_absent() {
+    fn peer_counts_as_down_only_if_both_probes_are_closed_without_a_response() {
         assert!(!probe_server(None));
         assert!(probe_server(Some(API_VERSIONS_REQUEST[0])));
         assert!(probe_server(Some(TLS_HANDSHAKE)));
     }
 
     #[test]
-    fn a_silent_peer_may_be_a_hung_voter() {
+    fn peer_that_accepts_but_never_responds_counts_as_running() {
         assert!(probe(&TcpListener::bind("127.0.0.1:0").unwrap()));
     }
 }

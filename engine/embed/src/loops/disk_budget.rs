@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pause_is_proportional_to_commit_delay_bounded_and_ignores_noise() {
+    fn background_pause_scales_with_commit_delay_up_to_a_cap_and_ignores_noise() {
         let budget = DiskBudget::default();
         let now = Instant(0).plus_ms(1000);
         for delay_ns in [500_000, -500_000].repeat(100) {

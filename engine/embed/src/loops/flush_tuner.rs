@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn dsync_must_halve_the_latency_where_it_doubles_the_flushes() {
+    fn dsync_that_doubles_cache_flushes_is_chosen_only_at_half_the_latency() {
         for (dsync, expected) in [(60, Parallel), (45, Dsync)] {
             let used = write(&mut FlushTuner::new(true), 2_000, disk(dsync, 100));
             assert_eq!(used.last(), Some(&expected));
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn trial_drops_a_slow_flush_method_after_one_block_of_groups() {
+    fn trial_eliminates_a_slow_flush_method_after_one_round() {
         let used = write(&mut FlushTuner::new(false), 50_000, disk(3_000, 100));
         let slow = used.iter().filter(|method| **method == Dsync);
         assert_eq!(slow.count(), CONSECUTIVE_WRITES_PER_METHOD);

@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn only_auto_falls_back_when_io_uring_is_unavailable() {
+    fn only_the_auto_engine_falls_back_to_threads_without_io_uring() {
         let auto = choose_from_probe_result(IoEngine::Auto, unsupported());
         assert_eq!(auto.unwrap(), Engine::Threads);
         let refused = choose_from_probe_result(IoEngine::Uring, unsupported()).unwrap_err();

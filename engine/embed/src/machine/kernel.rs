@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_version_that_is_known_to_have_the_fix_counts_as_fixed() {
+    fn fsfreeze_deadlock_fix_is_assumed_only_for_known_kernel_versions() {
         for (release, build, is_fixed) in [
             ("6.1.0-26-amd64", "#1 SMP Debian 6.1.112-1", false),
             ("6.1.0-60-cloud-amd64", "#1 SMP Debian 6.1.196-1", true),

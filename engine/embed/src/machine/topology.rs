@@ -264,7 +264,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn isolated_cores_come_first_but_only_within_the_affinity() {
+    fn isolated_cores_are_preferred_only_within_the_affinity_mask() {
         assert_eq!(
             picked_with(TWO_SOCKETS, "5,7,13,15", 0..16, 2),
             "[[5, 13], [7, 15]]"
@@ -277,7 +277,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn isolated_cores_with_one_cache_are_picked_on_a_recorded_host() {
+    fn isolated_cores_sharing_a_cache_are_picked_from_the_sysfs_fixture() {
         let sysfs = crate::machine::recorded_sysfs::unpack_sysfs_fixture();
         let root = sysfs.path().join("devices/system/cpu");
         let among = |cpus| pick_dedicated_cores(&root, &Vec::from_iter(0..cpus), 2).unwrap();

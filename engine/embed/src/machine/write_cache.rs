@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stacked_device_flushes_if_any_disk_below_it_does() {
+    fn stacked_device_needs_cache_flushes_if_any_underlying_disk_does() {
         let root = tempfile::tempdir().unwrap();
         let path = |name: &str| root.path().join(name);
         for device in ["dm-0", "md0", "sda", "sdb"] {
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recorded_mirror_flushes_only_if_it_has_a_disk_without_fua() {
+    fn raid_mirror_fixture_needs_cache_flushes_only_if_a_disk_lacks_fua() {
         let sysfs = crate::machine::recorded_sysfs::unpack_sysfs_fixture();
         assert!(!device_needs_cache_flush(&sysfs.path().join("block/md0")));
         assert!(device_needs_cache_flush(&sysfs.path().join("block/md1")));

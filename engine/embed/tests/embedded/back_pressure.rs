@@ -81,7 +81,7 @@ fn fast_follower_is_throttled_to_the_apply_rate_of_a_slow_majority() {
 }
 
 #[test]
-fn one_slow_follower_throttles_nobody_and_its_stale_reads_skip_its_backlog() {
+fn one_slow_follower_does_not_throttle_proposals_or_delay_stale_reads() {
     let quorum = Quorum::of(3);
     let nodes = start(&quorum, [0, 0, 100]);
     when_available(|| nodes[0].transfer_leadership(0)).unwrap();
@@ -97,7 +97,7 @@ fn one_slow_follower_throttles_nobody_and_its_stale_reads_skip_its_backlog() {
 }
 
 #[test]
-fn proposal_window_stays_small_until_the_first_apply_is_timed() {
+fn proposal_window_stays_small_until_apply_latency_is_measured() {
     let quorum = Quorum::of(3);
     let nodes = start(&quorum, [2000, 2000, 2000]);
     let before = nodes[0].status().committed;
@@ -143,7 +143,7 @@ fn shutdown_under_load_does_not_send_proposals_that_it_cannot_finish() {
 }
 
 #[test]
-fn replaying_node_is_not_current_and_transfers_leadership() {
+fn node_replaying_its_log_reports_not_caught_up_and_transfers_leadership() {
     let quorum = Quorum::of(3);
     let mut nodes = start(&quorum, [0, 0, 0]);
     (0..300).for_each(|_| _ = add(&nodes[0]));

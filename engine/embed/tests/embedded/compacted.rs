@@ -47,7 +47,7 @@ fn put(node: &Node<Keys>, key: &str, value: Option<&[u8]>) -> u64 {
 }
 
 #[test]
-fn a_replica_that_missed_an_expired_tombstone_loses_the_key() {
+fn replica_that_missed_an_expired_tombstone_still_deletes_the_key() {
     // Tombstones are kept until all voters have them, so only an observer can miss one.
     let (quorum, network) = Quorum::relayed(1);
     let observer = Config::join(quorum.dir(1), 1, &quorum.address(5), &quorum.address(0));

@@ -5,7 +5,7 @@ use crate::quorum::Quorum;
 use quorate_testbed::wait_for;
 
 #[test]
-fn the_counter_survives_kills_of_each_node_and_of_all() {
+fn counter_example_survives_killing_each_node_and_all_nodes() {
     let quorum = Quorum::of(3);
     let start = |id| Example::start("replicated_counter", &quorum, id);
     let mut nodes = [0, 1, 2].map(start);
@@ -48,7 +48,7 @@ fn the_controller_fences_a_silent_worker_and_keeps_a_live_one() {
 }
 
 #[test]
-fn stored_counters_survive_kills_without_restoring_what_their_files_contain() {
+fn stored_counters_example_survives_kills_without_redundant_snapshot_restores() {
     let quorum = Quorum::of(3);
     let start = |id| Example::start("stored_counters", &quorum, id);
     let mut nodes = [0, 1, 2].map(start);
@@ -85,7 +85,7 @@ fn stored_counters_survive_kills_without_restoring_what_their_files_contain() {
 }
 
 #[test]
-fn a_stored_counter_without_its_file_restores_the_snapshot() {
+fn stored_counters_example_restores_the_snapshot_if_its_database_is_lost() {
     let quorum = Quorum::of(1);
     let mut node = Example::start("stored_counters", &quorum, 0);
     assert_eq!(

@@ -69,7 +69,7 @@ fn a_sole_voter_takes_a_free_port_at_each_start() {
 }
 
 #[test]
-fn unanimous_bootstrap_does_not_create_a_second_quorum() {
+fn bootstrap_requiring_all_voters_does_not_create_a_second_quorum() {
     let quorum = Quorum::of(3).with_bootstrap_wait();
     let start = |id| {
         let config = quorum.config(id).format_if_empty().found_with_all();

@@ -27,7 +27,7 @@ fn a_panic_in_on_request_fails_that_request_and_stops_no_node() {
 }
 
 #[test]
-fn a_panic_in_on_status_of_each_leader_stops_no_node() {
+fn panic_in_the_on_status_callback_of_leaders_stops_no_node() {
     let quorum = Quorum::of(3);
     let nodes = [0, 1, 2].map(|id| quorum.start(id, Some(Flaw::StatusPanics)));
     leader(&nodes);
@@ -35,7 +35,7 @@ fn a_panic_in_on_status_of_each_leader_stops_no_node() {
 }
 
 #[test]
-fn a_panic_in_save_is_a_failed_snapshot_and_the_log_keeps_its_records() {
+fn panic_in_save_fails_the_snapshot_and_keeps_the_log_records() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, Some(Flaw::SavePanics));
     add(&node);

@@ -13,7 +13,7 @@ fn has_name(quorum: &Quorum, id: u16) -> bool {
 }
 
 #[test]
-fn empty_voters_that_list_an_address_of_another_quorum_bootstrap_their_own() {
+fn new_voters_bootstrap_separately_despite_listing_another_quorums_address() {
     let production = Quorum::of(3);
     let staging = Quorum::of(3);
     let nodes = [0, 1, 2].map(|id| start(production.config(id), "production"));
@@ -27,7 +27,7 @@ fn empty_voters_that_list_an_address_of_another_quorum_bootstrap_their_own() {
 }
 
 #[test]
-fn quorum_name_is_stored_for_good_once_all_voters_configure_it() {
+fn quorum_name_becomes_permanent_once_all_voters_configure_it() {
     let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let mut nodes = quorum.start_all();
     nodes.iter().for_each(|node| assert!(add(node) > 0));

@@ -6,7 +6,7 @@ use quorate_testbed::{FailureDetection, wait_for};
 use std::time::Duration;
 
 #[test]
-fn a_read_on_any_node_sees_the_proposal_of_another() {
+fn read_on_any_node_sees_a_proposal_made_on_another_node() {
     let quorum = Quorum::of(3);
     let nodes = quorum.start_all();
     for (turn, expected) in (1..=90).enumerate() {

@@ -20,7 +20,7 @@ fn exported_checks(page: &str) -> Vec<&str> {
 }
 
 #[test]
-fn metrics_export_exactly_the_checks_of_readyz_including_the_state() {
+fn readiness_metrics_match_readyz_including_the_state_machine_check() {
     let quorum = Quorum::of(1).with_admin_listener(0);
     let _nodes = quorum.start_all();
     let page = |path| get(&quorum.admin_address(), path);

@@ -42,7 +42,7 @@ fn leader_with_a_blocked_state_machine_keeps_committing_and_transfers_leadership
 }
 
 #[test]
-fn a_panic_stops_one_node_and_names_the_offset() {
+fn state_machine_panic_stops_one_node_and_reports_the_offset() {
     let quorum = Quorum::of(3);
     let mut sound = quorum.start_all_with(|id| counter((id == 2).then_some(Flaw::Panics)));
     let flawed = sound.pop().unwrap();
@@ -103,7 +103,7 @@ fn copy_of_a_diverged_state_does_not_outvote_the_correct_state() {
 }
 
 #[test]
-fn two_wrong_restores_do_not_outvote_a_node_that_kept_running() {
+fn two_faulty_snapshot_restores_do_not_outvote_the_state_of_a_running_node() {
     let quorum = Quorum::of(3).with_admin_listener(0);
     let mut nodes = quorum.start_all();
     fill_in_lockstep(0, &nodes);
@@ -117,7 +117,7 @@ fn two_wrong_restores_do_not_outvote_a_node_that_kept_running() {
 }
 
 #[test]
-fn a_restart_and_a_new_observer_get_the_whole_state() {
+fn restarted_node_and_new_observer_restore_the_full_state() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
     fill(&node);

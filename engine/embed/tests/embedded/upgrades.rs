@@ -62,7 +62,7 @@ fn old_quorum() -> Quorum {
 }
 
 #[test]
-fn upgraded_leader_stops_no_old_node_and_all_can_downgrade() {
+fn old_nodes_keep_running_under_an_upgraded_leader_and_downgrade_works() {
     let quorum = old_quorum();
     let canary = start::<2>(&quorum, 0);
     let old = start::<1>(&quorum, 1);
@@ -154,7 +154,7 @@ fn state_version_rises_automatically_only_past_versions_that_no_voter_can_write(
 }
 
 #[test]
-fn missing_snapshot_as_method_saves_no_snapshot_and_still_allows_a_downgrade() {
+fn state_machine_that_cannot_write_old_snapshots_saves_none_and_can_downgrade() {
     struct Forgetful(Sum<2>);
     impl StateMachine for Forgetful {
         const NAME: &'static str = "sum";

@@ -6,7 +6,7 @@ use quorate_testbed::{FailureDetection, wait_for};
 use std::time::Duration;
 
 #[tokio::test]
-async fn a_new_voter_gets_the_snapshot_and_replaces_the_first() {
+async fn new_voter_loads_the_snapshot_and_replaces_the_initial_voter() {
     let quorum = Quorum::of(1);
     let first = quorum.start(0, None);
     fill(&first);
@@ -60,7 +60,7 @@ fn wiped_voter_forms_no_majority_with_a_lagging_voter() {
 }
 
 #[test]
-fn lowest_version_rises_when_the_last_voter_upgrades() {
+fn lowest_supported_state_version_rises_when_the_last_voter_upgrades() {
     let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let old = quorum.start_all();
     let mut new = Vec::new();
@@ -80,7 +80,7 @@ fn lowest_version_rises_when_the_last_voter_upgrades() {
 }
 
 #[tokio::test]
-async fn wiped_initial_voter_rejoins_the_quorum_that_grew_from_it() {
+async fn wiped_initial_voter_rejoins_the_expanded_quorum() {
     let quorum = Quorum::of(1);
     let first = quorum.start(0, None);
     let others = [1, 2].map(|id| Node::start(quorum.joining(id), counter(None)).unwrap());
@@ -167,7 +167,7 @@ fn joining_node_does_not_help_an_empty_voter_to_bootstrap() {
 }
 
 #[test]
-fn rolling_restore_bootstraps_one_quorum_and_repeating_it_bootstraps_none() {
+fn rolling_restore_bootstraps_only_one_quorum_even_if_repeated() {
     let quorum = Quorum::of(3).detection(FailureDetection::Default);
     quorate_engine::write_backup(
         &Counter {

@@ -117,7 +117,7 @@ fn needing_a_leader(members: &Members, member: u16) -> Session {
 }
 
 #[test]
-fn a_watch_that_needs_a_leader_outlasts_an_election_and_a_pause_of_its_member() {
+fn require_leader_watch_survives_an_election_and_a_member_pause() {
     // Even several split votes must take less than 3 s.
     let flags = "--quorate controller.quorum.election.timeout.ms=200";
     let mut members = Members::new(3, flags)
@@ -204,7 +204,7 @@ fn a_watch_loses_nothing_when_its_member_loads_a_snapshot() {
 }
 
 #[test]
-fn a_member_that_nobody_added_votes_only_after_a_reassignment() {
+fn member_started_without_member_add_becomes_a_voter_only_after_reassignment() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();

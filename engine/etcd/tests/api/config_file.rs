@@ -104,7 +104,7 @@ fn unsafe_malformed_or_endlessly_expanding_config_file_is_refused() {
 }
 
 #[test]
-fn the_file_wins_over_flags_and_variables_unless_its_value_is_empty() {
+fn non_empty_config_file_values_override_flags_and_environment_variables() {
     let mut members = Members::new(1, "");
     let file = format!(
         "name: file\ndata-dir: ''\nlisten-client-urls: {}\nenable-grpc-gateway: yes\n\

@@ -25,7 +25,7 @@ fn revision(members: &Members) -> u64 {
 }
 
 #[test]
-fn copied_members_wait_for_all_trusted_members_and_recover_the_most_complete_log() {
+fn recovery_from_copied_directories_awaits_all_members_and_picks_the_most_complete_log() {
     let mut members = cluster(3).secured().started();
     let listed = members.wait_for("the members", || list(&members));
     members.session(0).run("until puts a");
@@ -68,7 +68,7 @@ fn copied_members_wait_for_all_trusted_members_and_recover_the_most_complete_log
 }
 
 #[test]
-fn a_recovery_from_copies_keeps_added_members_and_learners_despite_a_kill() {
+fn recovery_from_copied_directories_keeps_added_members_and_learners_despite_a_kill() {
     let mut members = cluster(1).started();
     for member in [1, 2] {
         add(&members, &members.session(0), member, member == 2);
@@ -96,7 +96,7 @@ fn a_recovery_from_copies_keeps_added_members_and_learners_despite_a_kill() {
 }
 
 #[test]
-fn copied_members_wait_while_a_member_unknown_to_them_runs() {
+fn recovery_from_copied_directories_waits_while_an_unknown_member_is_running() {
     let mut members = cluster(2).started();
     members.kill_all();
     members.shell("cp -r m0.etcd/member copy0; cp -r m1.etcd/member copy1");
@@ -112,7 +112,7 @@ fn copied_members_wait_while_a_member_unknown_to_them_runs() {
 }
 
 #[test]
-fn a_clone_of_a_data_directory_stays_refused_while_its_original_is_down() {
+fn cloned_data_directory_is_refused_even_while_the_original_member_is_down() {
     let mut members = cluster(2).secured().started();
     members.pause(0);
     members.shell("cp -a m0.etcd clone");

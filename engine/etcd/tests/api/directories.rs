@@ -29,7 +29,7 @@ fn cluster_with_copy(count: u16) -> Members {
 }
 
 #[test]
-fn copying_the_member_directory_restores_a_sole_member_and_deleting_it_wipes_it() {
+fn sole_member_is_restored_by_a_member_dir_copy_and_wiped_by_member_dir_deletion() {
     let mut members = cluster_with_copy(1);
     for (script, keys) in [
         (PUT_BACK, "[a]"),
@@ -46,7 +46,7 @@ fn copying_the_member_directory_restores_a_sole_member_and_deleting_it_wipes_it(
 }
 
 #[test]
-fn copied_member_of_a_larger_cluster_waits_for_a_leader_and_rejoins_empty() {
+fn copied_directory_in_a_multi_member_cluster_waits_for_a_leader_and_rejoins_empty() {
     let mut members = cluster_with_copy(3);
     for script in [PUT_BACK, PUT_ON_NEW_DISK] {
         members.cluster.kill_all(&[0, 1]).unwrap();
@@ -64,7 +64,7 @@ fn copied_member_of_a_larger_cluster_waits_for_a_leader_and_rejoins_empty() {
 }
 
 #[test]
-fn a_copy_at_another_peer_url_stays_untouched_while_its_member_is_listed() {
+fn copied_directory_at_a_new_peer_url_is_untouched_while_the_original_is_a_member() {
     let mut members = cluster_with_copy(3);
     members.shell("mkdir drill; cp -r copy drill/member");
     let words = members
@@ -79,7 +79,7 @@ fn a_copy_at_another_peer_url_stays_untouched_while_its_member_is_listed() {
 }
 
 #[test]
-fn live_copy_that_raced_with_the_writer_restores_the_earlier_writes() {
+fn directory_copied_during_writes_restores_the_writes_made_before_the_copy() {
     let mut members = Members::new(1, "").started();
     let segment = "wal/__cluster_metadata-0/00000000000000000000.log";
     members.session(0).run("puts a");
@@ -123,7 +123,7 @@ fn directory_copy_taken_before_a_crash_is_detected_as_a_copy() {
 }
 
 #[test]
-fn empty_members_do_not_bootstrap_while_a_copied_member_waits() {
+fn empty_members_do_not_bootstrap_while_a_copied_directory_awaits_recovery() {
     let mut members = cluster_with_copy(3);
     members.kill_all();
     members.shell(&format!("{PUT_ON_NEW_DISK}; rm -r m1.etcd m2.etcd"));
@@ -141,7 +141,7 @@ fn empty_members_do_not_bootstrap_while_a_copied_member_waits() {
 }
 
 #[test]
-fn whole_directory_copies_keep_their_votes_and_a_lone_copy_can_be_forced_to_start() {
+fn full_data_dir_copies_stay_voters_and_a_single_copy_can_be_force_started() {
     let mut members = cluster_with_copy(3);
     members.kill_all();
     members.shell("for dir in m?.etcd; do cp -r $dir moved; rm -r $dir; mv moved $dir; done");
@@ -157,7 +157,7 @@ fn whole_directory_copies_keep_their_votes_and_a_lone_copy_can_be_forced_to_star
 }
 
 #[test]
-fn a_copy_from_before_the_cluster_grew_never_joins_with_its_old_log() {
+fn directory_copied_before_the_cluster_grew_never_joins_with_its_stale_log() {
     let mut members = cluster_with_copy(1);
     for member in [1, 2] {
         add(&members, &members.session(0), member, false);

@@ -170,7 +170,7 @@ fn damaged_backup_error_names_the_position_and_leaves_the_directory_empty() {
 }
 
 #[test]
-fn an_import_names_the_quota_that_a_large_store_needs() {
+fn import_of_a_large_store_reports_the_required_quota() {
     let old = Members::new(1, "--quota-backend-bytes=10000");
     let new = Members::new(1, "");
     let old = old.started();

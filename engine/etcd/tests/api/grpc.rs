@@ -99,7 +99,7 @@ fn a_call_may_have_large_metadata() {
 }
 
 #[test]
-fn the_health_can_be_watched_until_the_member_stops() {
+fn health_watch_stream_stays_open_until_the_member_stops() {
     let mut members = Members::new(1, "").started();
     let session = members.session(0);
     let request = |service: &str| HealthRequest {

@@ -138,7 +138,7 @@ scripts! {
 }
 
 #[test]
-fn r16_only_the_last_part_of_a_stream_has_the_totals() {
+fn r16_only_the_last_range_stream_response_has_the_totals() {
     let members = Members::new(1, "").started();
     let mut session = members.session(0);
     session.run("stream {key: a} => {range_response: {rev: 1, kvs: ~}}");

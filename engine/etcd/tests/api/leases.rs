@@ -49,7 +49,7 @@ fn r50_a_lease_deletes_its_keys_after_its_ttl() {
 }
 
 #[test]
-fn r52_r53_a_deposed_leader_neither_renews_nor_ends_a_lease() {
+fn r52_r53_deposed_leader_neither_renews_nor_expires_leases() {
     let members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .relayed()
@@ -72,7 +72,7 @@ fn r52_r53_a_deposed_leader_neither_renews_nor_ends_a_lease() {
 }
 
 #[test]
-fn a_stall_of_the_leader_ends_no_lease() {
+fn leases_do_not_expire_because_of_a_leader_stall() {
     let members = Members::new(1, "").started();
     let mut session = members.session(0);
     session.run("grant {ID: 1, TTL: 3}");
@@ -85,7 +85,7 @@ fn a_stall_of_the_leader_ends_no_lease() {
 }
 
 #[test]
-fn a_lock_goes_to_the_oldest_claim_that_still_waits() {
+fn lock_is_granted_to_the_oldest_remaining_waiter() {
     let members = Members::new(1, "").started();
     let mut session = members.session(0);
     let mut revision = 1;

@@ -262,7 +262,7 @@ fn failure_tolerance(healthy: usize, voters: usize) -> isize {
 }
 
 #[test]
-fn member_list_and_health_checks_never_overstate_fault_tolerance_and_converge_to_it() {
+fn reported_fault_tolerance_never_exceeds_and_converges_to_the_actual_tolerance() {
     let mut replaced_directories = 0;
     for seed in 0..100 {
         println!("seed {seed}");

@@ -11,7 +11,7 @@ fn curl(members: &Members, words: &str) -> Result<String, String> {
 }
 
 #[test]
-fn unix_sockets_serve_after_a_kill_and_are_removed_at_the_end() {
+fn unix_sockets_are_rebound_after_a_kill_and_removed_on_shutdown() {
     let mut members = Members::new(1, "");
     // The path of a socket has at most 107 bytes.
     let short = tempfile::tempdir().unwrap();

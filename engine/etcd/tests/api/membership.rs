@@ -186,7 +186,7 @@ fn an_added_learner_stays_listed_while_it_is_down() {
 }
 
 #[test]
-fn a_member_keeps_its_id_under_a_new_name_and_takes_an_updated_url() {
+fn renamed_member_keeps_its_id_and_adopts_an_updated_peer_url() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Fixed)
         .started();
@@ -226,7 +226,7 @@ fn a_member_keeps_its_id_under_a_new_name_and_takes_an_updated_url() {
 }
 
 #[test]
-fn sole_member_with_a_wrong_peer_url_is_updated_and_joined_without_a_restart() {
+fn sole_member_accepts_a_joiner_after_a_peer_url_fix_without_a_restart() {
     let mut members = Members::new(1, "").detection(FailureDetection::Fixed);
     let wrong = members.url(100).replace("127.0.0.1", "127.0.0.9");
     members.flags = format!("--initial-advertise-peer-urls={wrong} --initial-cluster=m0={wrong}");
@@ -262,7 +262,7 @@ fn member_that_was_down_does_not_undo_a_peer_url_update() {
 }
 
 #[test]
-fn members_that_all_move_at_once_find_each_other() {
+fn members_reconnect_after_all_peer_urls_change_at_once() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();
@@ -281,7 +281,7 @@ fn members_that_all_move_at_once_find_each_other() {
 }
 
 #[test]
-fn peers_turn_to_https_one_at_a_time() {
+fn peer_urls_can_switch_to_https_one_member_at_a_time() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();
@@ -314,7 +314,7 @@ fn added_member_started_as_an_initial_member_takes_its_assigned_id() {
 }
 
 #[test]
-fn a_refused_removal_does_not_happen_later() {
+fn rejected_member_removal_is_not_applied_later() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Fixed)
         .started();
@@ -362,7 +362,7 @@ fn after_force_new_cluster_old_members_cannot_start_but_running_ones_continue() 
 }
 
 #[test]
-fn a_survivor_forces_a_new_cluster_once_the_others_have_stopped() {
+fn force_new_cluster_succeeds_once_the_other_members_have_stopped() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();

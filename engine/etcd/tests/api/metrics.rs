@@ -114,7 +114,7 @@ fn peer_failure_metrics_distinguish_hung_dead_and_removed_members() {
 }
 
 #[test]
-fn a_metric_names_the_open_peer_port_only_while_auth_is_enabled() {
+fn unauthenticated_peer_port_metric_appears_only_while_auth_is_enabled() {
     let members = Members::new(1, "").started();
     let open = format!("quorate_etcd_open_peer_port{{url={:?}}}", members.url(100));
     let read = || [&*open, "etcd_debugging_auth_revision"].map(|one| value(&members, 0, one));
@@ -129,7 +129,7 @@ fn a_metric_names_the_open_peer_port_only_while_auth_is_enabled() {
 }
 
 #[test]
-fn probes_list_their_checks_and_fail_on_an_alarm_unless_it_is_excluded() {
+fn health_probes_list_their_checks_and_fail_on_a_non_excluded_alarm() {
     let members = Members::new(1, "").started();
     let shows = |cases: &[(&str, &str)]| {
         for (path, page) in cases {
@@ -180,7 +180,7 @@ fn probes_list_their_checks_and_fail_on_an_alarm_unless_it_is_excluded() {
 }
 
 #[test]
-fn without_a_quorum_only_the_linearizable_read_fails_and_the_metrics_are_there() {
+fn quorum_loss_fails_only_the_linearizable_read_check_and_metrics_are_still_served() {
     let mut members = Members::new(3, "").detection(FailureDetection::Default);
     members.start(0);
     let page = members.wait_for("the probe", || {

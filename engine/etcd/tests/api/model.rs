@@ -26,7 +26,7 @@ fn snapshot_bytes(store: &Store) -> Vec<u8> {
 }
 
 #[test]
-fn the_results_sizes_and_snapshots_do_not_depend_on_the_compaction_sweep() {
+fn compaction_sweep_timing_does_not_affect_results_sizes_or_snapshots() {
     for seed in 0..8 {
         let mut random = Random { seed, revision: 1 };
         let [mut eager, mut slow, mut lazy] = [(); 3].map(|()| Store::default());
@@ -158,7 +158,7 @@ fn check_watch(keys: &MvccStore, model: &Model, random: &mut Random, interval: K
 
 /// Uses enough keys to grow the B+ tree to three levels, and then shrinks it again.
 #[test]
-fn lists_counts_and_watches_agree_with_a_plain_model() {
+fn range_count_and_watch_results_match_a_reference_model() {
     for seed in 0..2 {
         let mut keys = MvccStore::default();
         let mut model = Model::default();
@@ -206,7 +206,7 @@ fn lists_counts_and_watches_agree_with_a_plain_model() {
 }
 
 #[test]
-fn a_reply_has_the_same_bytes_in_chunks_of_any_size() {
+fn reply_encoding_is_identical_for_any_chunk_size() {
     let mut random = Random {
         seed: 1,
         revision: 0,

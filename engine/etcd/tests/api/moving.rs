@@ -21,7 +21,7 @@ fn filled_cluster() -> Members {
 }
 
 #[test]
-fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
+fn restore_keeps_all_keys_and_never_reuses_a_revision() {
     let parts = filled_cluster()
         .session(0)
         .download::<SnapshotResponse>("Maintenance/Snapshot", &Empty {})
@@ -77,7 +77,7 @@ fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
 }
 
 #[test]
-fn restores_of_a_backup_ahead_of_the_clock_get_distinct_revisions() {
+fn restores_of_a_backup_beyond_the_clock_derived_revision_get_distinct_revisions() {
     let saved = 3_000_000_000_000_000;
     let offset = 2_125_000_000_000_000;
     let [first, second] = [offset, offset + 4_000_000].map(|offset| {

@@ -27,7 +27,7 @@ fn health_gated_rollout_can_wipe_every_member_in_turn() {
 }
 
 #[test]
-fn listed_voter_that_cannot_be_promoted_is_unhealthy_but_serves() {
+fn pending_voter_that_cannot_be_promoted_is_unhealthy_but_serves_requests() {
     let mut members = Members::new(1, "").started();
     add(&members, &members.session(0), 1, false);
     // The leader gives no vote to a member that it does not reach at its peer URL.
@@ -75,7 +75,7 @@ fn a_voter_that_accepts_no_connections_at_its_peer_url_is_unhealthy_but_serves()
 }
 
 #[test]
-fn a_removed_member_stays_out_whether_or_not_it_had_started() {
+fn removed_member_cannot_rejoin_whether_or_not_it_had_started() {
     let mut members = Members::new(1, "").started();
     let mut session = members.session(0);
     for has_started in [true, false] {
@@ -96,7 +96,7 @@ fn a_removed_member_stays_out_whether_or_not_it_had_started() {
 }
 
 #[test]
-fn member_add_adopts_a_member_that_started_early() {
+fn member_add_accepts_a_member_that_is_already_running() {
     let mut members = Members::new(1, "").started();
     join(&mut members, 1);
     let id = own_id(&members, 1);
@@ -149,7 +149,7 @@ fn a_wiped_voter_is_recognized_by_its_peer_url_under_a_new_name() {
 }
 
 #[test]
-fn a_learner_finds_its_cluster_after_all_others_were_replaced() {
+fn learner_reconnects_after_all_other_members_were_replaced() {
     let mut members = Members::new(1, "").started();
     let first = own_id(&members, 0);
     add(&members, &members.session(0), 1, true);
@@ -169,7 +169,7 @@ fn a_learner_finds_its_cluster_after_all_others_were_replaced() {
 }
 
 #[test]
-fn the_peer_port_lists_the_members_only_for_a_peer_certificate() {
+fn member_list_on_the_peer_port_requires_a_peer_certificate() {
     let members = Members::new(1, "").secured().started();
     let get = |path: &str, flags: &str| {
         let url = members.url(100);
@@ -184,7 +184,7 @@ fn the_peer_port_lists_the_members_only_for_a_peer_certificate() {
 }
 
 #[test]
-fn a_silent_address_blocks_a_forced_start_until_the_operator_overrides_it() {
+fn unresponsive_peer_blocks_force_new_cluster_unless_assume_stopped_is_set() {
     let mut members = three();
     members.session(0).run("puts a");
     members.cluster.kill_all(&[0, 2]).unwrap();

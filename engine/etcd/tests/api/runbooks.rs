@@ -8,7 +8,7 @@ use quorate_testbed::FailureDetection;
 const BEGAN_EMPTY: &str = "has bootstrapped an empty cluster";
 
 #[test]
-fn live_directory_backup_starts_only_with_the_flag_named_in_the_error() {
+fn backup_copied_from_a_running_member_starts_only_with_the_suggested_flag() {
     let mut members = Members::new(1, "").started();
     let segment = "m0.etcd/member/wal/__cluster_metadata-0/00000000000000000000.log";
     members.session(0).run("puts a");
@@ -46,7 +46,7 @@ fn etcd_v2_files_prevent_startup_only_if_there_is_no_newer_data() {
 }
 
 #[test]
-fn a_job_that_copies_the_database_file_fails_also_after_an_upgrade() {
+fn backup_job_that_copies_snap_db_fails_even_after_an_upgrade() {
     let mut members = Members::new(1, "").started();
     // Release 0.5.0 leaves the first layout, and a rollback to it leaves the second.
     for older in ["mv .touch db", "cp -r .touch db"] {
@@ -60,7 +60,7 @@ fn a_job_that_copies_the_database_file_fails_also_after_an_upgrade() {
 }
 
 #[test]
-fn empty_start_in_a_used_directory_is_reported_even_after_a_restart() {
+fn empty_bootstrap_in_a_previously_used_directory_is_reported_even_after_a_restart() {
     let mut members = Members::new(1, "").started();
     members.stop(0);
     assert!(!members.log(0).contains(BEGAN_EMPTY));
@@ -77,7 +77,7 @@ fn empty_start_in_a_used_directory_is_reported_even_after_a_restart() {
 }
 
 #[test]
-fn a_wiped_member_that_rejoins_reports_no_empty_cluster() {
+fn wiped_member_that_rejoins_does_not_warn_of_an_empty_bootstrap() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();

@@ -144,7 +144,7 @@ fn harness_fails_at_once_when_a_member_exits() {
 }
 
 #[test]
-fn a_directory_of_etcd_stays_untouched() {
+fn startup_leaves_an_etcd_data_directory_unmodified() {
     let members = Members::new(1, "");
     fs::create_dir_all(members.path("m0.etcd/member/wal")).unwrap();
     assert_has(
@@ -218,7 +218,7 @@ fn expired_certificate_is_refused_without_blocking_a_ca_change() {
 }
 
 #[test]
-fn sole_member_that_requires_certificates_locks_its_default_peer_port() {
+fn sole_member_with_client_cert_auth_blocks_access_to_its_default_peer_port() {
     let mut members = Members::new(1, "").secured();
     // The engine's listener is overridden so that the test does not bind etcd's default peer port.
     let client = members.url(0);
@@ -238,7 +238,7 @@ fn sole_member_that_requires_certificates_locks_its_default_peer_port() {
 }
 
 #[test]
-fn member_matches_its_initial_cluster_peer_url_in_any_spelling() {
+fn initial_cluster_peer_url_matches_equivalent_forms_of_the_advertised_url() {
     let words = [
         "--listen-peer-urls=http://127.0.0.1:1,http://[::1]:1",
         "--initial-cluster=default=http://[0:0::01]:1",
@@ -249,7 +249,7 @@ fn member_matches_its_initial_cluster_peer_url_in_any_spelling() {
 }
 
 #[test]
-fn the_variables_of_bitnami_start_a_member_and_their_values_stay_out_of_the_log() {
+fn bitnami_environment_variables_are_accepted_and_their_values_are_not_logged() {
     let mut members = Members::new(1, "").secured();
     // Without a CA, an unknown variable with AUTH in its name would stop the start.
     members.flags = "--cert-file cert.pem --key-file key.pem --peer-auto-tls".to_owned();

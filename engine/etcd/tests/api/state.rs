@@ -133,7 +133,7 @@ fn r39_lagging_watch_gets_no_progress_notification() {
 }
 
 #[test]
-fn repacking_moves_each_compacted_key_and_changes_nothing_else() {
+fn heap_defragmentation_reallocates_old_keys_without_changing_the_store() {
     let mut store = filled_store(200);
     let mut random = Random {
         seed: 3,

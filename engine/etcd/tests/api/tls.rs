@@ -157,7 +157,7 @@ fn cipher_suites_limit_tls_1_2_for_clients_and_peers() {
 }
 
 #[test]
-fn self_signed_certificates_form_a_cluster_and_stay_until_they_expire() {
+fn self_signed_certificates_form_a_cluster_and_are_reused_until_expiry() {
     let mut members = Members::new(2, "")
         .detection(FailureDetection::Default)
         .secured();
@@ -235,7 +235,7 @@ fn a_revoked_certificate_is_refused_despite_session_resumption_or_a_damaged_crl(
 }
 
 #[test]
-fn the_log_names_each_cause_of_a_rejected_connection() {
+fn each_cause_of_a_rejected_tls_connection_is_logged() {
     let flags = "--client-cert-allowed-hostname friend.example,127.0.0.1";
     let members = Members::new(1, flags).secured();
     let authority = Authority::of(&members);
@@ -280,7 +280,7 @@ fn the_log_names_each_cause_of_a_rejected_connection() {
 }
 
 #[test]
-fn peers_call_with_their_own_certificate_and_refuse_other_names_and_revoked_ones() {
+fn peers_present_their_client_cert_and_reject_disallowed_names_and_revoked_certs() {
     let mut members = Members::new(2, "")
         .detection(FailureDetection::Fixed)
         .secured();
@@ -318,7 +318,7 @@ fn peers_call_with_their_own_certificate_and_refuse_other_names_and_revoked_ones
 }
 
 #[test]
-fn certificate_name_is_not_a_user_without_client_cert_auth() {
+fn certificate_common_name_does_not_authenticate_without_client_cert_auth() {
     let mut members = Members::new(1, "--bcrypt-cost=4").secured();
     members.flags += " --client-cert-auth=false";
     let root = Authority::of(&members).sign("root", 2, "a", |_| {});
@@ -355,7 +355,7 @@ fn assert_ends(mut stream: impl Read) {
 }
 
 #[test]
-fn a_removed_ca_and_a_revocation_end_their_connections_and_no_others() {
+fn ca_removal_and_certificate_revocation_close_only_the_affected_connections() {
     let members = Members::new(1, "--client-crl-file crl --peer-crl-file crl").secured();
     let [old, new] = old_and_new_authority(&members);
     let members = members.started();

@@ -66,7 +66,7 @@ fn export_renews_its_leases_after_its_token_expires() {
 }
 
 #[test]
-fn json_takes_a_token_with_or_without_bearer() {
+fn json_gateway_accepts_a_token_with_or_without_the_bearer_prefix() {
     let members = with_auth(1, "");
     let session = ann(&members, 0);
     let token = session.client.metadata["token"].to_str().unwrap();
@@ -136,7 +136,7 @@ fn jwt_survives_a_restart_but_not_a_user_change_or_a_new_signing_key() {
 }
 
 #[test]
-fn wrong_options_of_jwt_stop_the_start() {
+fn invalid_jwt_options_prevent_startup() {
     let members = Members::new(1, "");
     write_keys(&members);
     for (options, cause) in [

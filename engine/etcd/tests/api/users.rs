@@ -120,7 +120,7 @@ fn locks_and_elections_need_permission_for_their_keys() {
 }
 
 #[test]
-fn a_txn_is_checked_in_both_branches_at_each_depth() {
+fn txn_permissions_are_checked_in_both_branches_at_every_nesting_depth() {
     let members = with_auth(1, "");
     let mut ann = ann(&members, 0);
     for op in [
@@ -163,7 +163,7 @@ fn lease_calls_neither_reveal_nor_delete_forbidden_keys() {
 }
 
 #[test]
-fn roles_together_cover_an_interval_and_an_empty_permission_is_refused() {
+fn roles_combine_to_cover_a_key_range_and_an_empty_permission_is_rejected() {
     let members = with_auth(1, "");
     let mut ann = ann(&members, 0);
     ann.run(&format!(
@@ -243,7 +243,7 @@ fn lock_checks_permission_for_its_whole_prefix_before_writing() {
 }
 
 #[test]
-fn permissions_of_many_roles_combine_unless_one_key_is_uncovered() {
+fn range_access_through_many_roles_is_denied_if_one_key_is_not_covered() {
     let members = with_auth(1, "");
     let mut root = root(&members, 0);
     let mut ann = ann(&members, 0);
@@ -303,7 +303,7 @@ fn watch_ends_when_its_permission_is_revoked() {
 }
 
 #[test]
-fn rights_are_the_same_after_a_restart_and_after_a_loaded_snapshot() {
+fn permissions_survive_a_restart_and_a_snapshot_load() {
     let flags = "--quorate metadata.log.max.record.bytes.between.snapshots=65536";
     let mut members = start_with_auth(Members::new(3, flags).detection(FailureDetection::Default));
     let [leader, away, _] = members.roles_as(|member| root(&members, member));
@@ -332,7 +332,7 @@ fn rights_are_the_same_after_a_restart_and_after_a_loaded_snapshot() {
 }
 
 #[test]
-fn no_password_or_token_reaches_a_record_or_the_log() {
+fn passwords_and_tokens_never_appear_in_raft_records_or_log_output() {
     let mut members = with_auth(1, "--log-level=debug");
     let mut root = root(&members, 0);
     root.run(
@@ -372,7 +372,7 @@ fn cross_origin_browser_request_cannot_write() {
 
 /// The member can refuse a call between the two frames in which curl sends its head and its body.
 #[test]
-fn curl_receives_each_early_refusal_over_http_2() {
+fn curl_receives_http2_errors_sent_before_the_request_body_arrives() {
     let members = Members::new(1, "").secured().started();
     let words = format!(
         "{PUT} -S --http2 -HOrigin:http://page.example --cacert ca.pem --cert cert.pem \

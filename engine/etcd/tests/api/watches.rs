@@ -76,7 +76,7 @@ scripts! {
 }
 
 #[test]
-fn r34_r38_events_have_no_gap_and_progress_follows_them() {
+fn r34_r38_watch_events_have_no_gaps_and_precede_progress_notifications() {
     let members = Members::new(1, "").started();
     let [mut watcher, writer] = [0, 0].map(|member| members.session(member));
     writer.fill(300, 4000);
@@ -101,7 +101,7 @@ fn r34_r38_events_have_no_gap_and_progress_follows_them() {
 }
 
 #[test]
-fn r36_a_large_revision_is_split_only_on_request() {
+fn r36_large_revision_is_fragmented_only_if_the_watch_requests_fragments() {
     let members = Members::new(1, "").started();
     let [mut whole, mut split] = [0, 0].map(|member| members.session(member));
     whole.fill(7, 1 << 20);

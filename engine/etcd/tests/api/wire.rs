@@ -38,7 +38,7 @@ fn r62_without_auth_a_login_fails_and_a_token_is_ignored() {
 }
 
 #[test]
-fn r65_r66_the_same_port_serves_pages_and_json() {
+fn r65_r66_client_port_also_serves_http_endpoints_and_the_json_gateway() {
     let members = Members::new(1, "").started();
     for (path, body, part) in [
         ("/version", "", r#""etcdcluster":"3.7.0""#),
@@ -80,7 +80,7 @@ fn r65_r66_the_same_port_serves_pages_and_json() {
 }
 
 #[test]
-fn malformed_requests_end_only_their_calls() {
+fn malformed_request_fails_without_affecting_other_calls() {
     let members = Members::new(1, "").started();
     let mut session = members.session(0);
     let many_parts = [&[0, 0, 16, 0, 0][..], &[10, 0].repeat(1 << 19)].concat();
@@ -140,7 +140,7 @@ fn size_limit_also_applies_to_gzip_requests() {
 
 /// The clients etcd3gw and lua-resty-etcd parse each HTTP chunk as one complete message.
 #[test]
-fn a_large_revision_is_one_chunk_of_a_json_watch() {
+fn json_watch_sends_a_large_revision_as_one_http_chunk() {
     let members = Members::new(1, "").started();
     let mut session = members.session(0);
     session.fill(30, 100_000);

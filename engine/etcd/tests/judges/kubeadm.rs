@@ -107,7 +107,7 @@ impl Kubeadm {
 }
 
 #[test]
-fn a_cluster_grows_shrinks_and_takes_its_reset_members_back_without_losing_an_object() {
+fn kubeadm_cluster_grows_shrinks_and_rejoins_reset_members_without_data_loss() {
     let mut cluster = Kubeadm {
         members: Members::new(3, "")
             .detection(FailureDetection::Default)

@@ -94,7 +94,7 @@ pub fn etcdutl_restore(members: &Members, member: u16, file: &str, more: &str) {
 }
 
 #[test]
-fn a_snapshot_of_etcd_keeps_history_leases_and_users() {
+fn restoring_an_etcd_snapshot_keeps_history_leases_and_users() {
     let old = real_etcd().started();
     let mut new = Members::new(1, "");
     fill(&old);
@@ -129,7 +129,7 @@ fn etcd_restores_our_snapshot_and_keeps_serving() {
 }
 
 #[test]
-fn bumped_revision_without_a_key_survives_migration_back_to_etcd() {
+fn revision_bump_with_no_later_write_survives_migration_back_to_etcd() {
     let old = real_etcd().started();
     let ours = Members::new(1, "");
     let new = real_etcd();
@@ -149,7 +149,7 @@ fn bumped_revision_without_a_key_survives_migration_back_to_etcd() {
 }
 
 #[test]
-fn an_import_keeps_users_unless_they_change_or_are_dropped() {
+fn import_copies_users_unless_drop_auth_is_set_and_fails_on_concurrent_auth_changes() {
     let mut old = real_etcd();
     old.flags += " --auth-token-ttl=1";
     let old = old.started();

@@ -117,7 +117,7 @@ fn first_start_killed_after_creating_the_log_starts_over() {
 }
 
 #[test]
-fn a_conversion_continues_after_a_kill_at_each_step() {
+fn restored_directory_conversion_resumes_after_a_kill_at_any_step() {
     let ((_old, [file, _]), mut members) = (snapshots(), Members::new(1, ""));
     etcdutl_restore(&members, 0, &file, "--data-dir fresh");
     // This start fails after the conversion.
@@ -234,7 +234,7 @@ fn empty_or_differently_restored_member_forms_no_majority() {
 }
 
 #[test]
-fn member_restored_from_another_snapshot_never_votes_with_two_matching_ones() {
+fn member_restored_from_a_different_snapshot_than_its_two_peers_never_votes() {
     let (_old, [one, two]) = snapshots();
     let mut members = started_on(&[Some(&one), Some(&one), Some(&two)]);
     members.session(0).run("get {key: a} => {rev: 2}");
@@ -252,7 +252,7 @@ fn empty_member_copies_the_store_of_two_identically_restored_members() {
 }
 
 #[test]
-fn no_order_of_forced_starts_and_restores_leaves_a_watcher_silent() {
+fn resumed_watch_never_hangs_after_any_sequence_of_force_new_cluster_and_restores() {
     let mut members = Members::new(2, "")
         .detection(FailureDetection::Default)
         .started();

@@ -50,7 +50,7 @@ fn verdicts([leaf, intermediate, root]: [Vec<u8>; 3]) -> [Result<(), rustls::Err
 }
 
 #[test]
-fn certificate_chain_verdicts_match_go_except_for_listed_refusals() {
+fn certificate_chain_validation_matches_go_except_for_known_rejections() {
     let mut differences = Vec::new();
     let mut accepted = 0;
     let mut forged = 0;

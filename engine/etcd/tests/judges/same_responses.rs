@@ -104,7 +104,7 @@ impl Pair {
 }
 
 #[test]
-fn random_requests_get_the_responses_of_etcd() {
+fn responses_to_random_requests_match_etcd() {
     for seed in 0..std::env::var("SEEDS").map_or(3, |seeds| seeds.parse().unwrap()) {
         let sides = [real_etcd(), Members::new(1, "")]
             .map(Members::started)

@@ -176,7 +176,7 @@ fn layout_migration_completes_despite_a_kill_at_any_step() {
 }
 
 #[test]
-fn etcd_and_release_0_4_0_refuse_a_new_directory_untouched() {
+fn etcd_and_release_0_4_0_refuse_a_new_layout_directory_without_modifying_it() {
     let mut members = Members::new(1, "").started();
     members.stop(0);
     let list = "find m0.etcd -type d -print -o -printf '%p %s %T@\\n' | sort";

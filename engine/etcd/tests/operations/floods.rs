@@ -82,7 +82,7 @@ fn hits(members: &Members, limit: &str) -> u64 {
 
 /// The Java client jetcd opens a separate stream for each watch, so it can reach the stream limit.
 #[test]
-fn a_flood_of_streams_is_refused_stops_no_other_call_and_leaves_nothing_behind() {
+fn stream_flood_is_rejected_without_blocking_other_calls_or_leaking_resources() {
     let members = Members::new(1, "").started();
     let mut frames = Frames::connect(members.port(0)).unwrap();
     let watch = message::<WatchRequest>("{create_request: {key: a}}");
@@ -111,7 +111,7 @@ fn a_flood_of_streams_is_refused_stops_no_other_call_and_leaves_nothing_behind()
 }
 
 #[test]
-fn no_kind_of_unread_stream_blocks_another_call_of_its_connection() {
+fn unread_streams_do_not_block_other_calls_on_the_same_connection() {
     let members = Members::new(1, "").started();
     let writer = members.session(0);
     writer.fill(600, 2000);
@@ -149,7 +149,7 @@ fn no_kind_of_unread_stream_blocks_another_call_of_its_connection() {
 }
 
 #[test]
-fn unread_leader_and_lease_key_responses_do_not_copy_their_data() {
+fn unread_election_leader_and_lease_key_responses_share_memory_with_the_store() {
     let members = Members::new(1, "").started();
     let mut writer = members.session(0);
     let mut frames = Frames::connect(members.port(0)).unwrap();

@@ -39,7 +39,7 @@ impl Drop for Disk {
 }
 
 #[test]
-fn a_sole_member_refuses_writes_and_serves_reads_also_after_a_restart() {
+fn sole_member_with_a_full_disk_rejects_writes_and_serves_reads_even_after_a_restart() {
     let members = Members::new(1, "");
     let disk = Disk::of(&members, 0);
     let mut members = members.started();
@@ -67,7 +67,7 @@ fn a_sole_member_refuses_writes_and_serves_reads_also_after_a_restart() {
 }
 
 #[test]
-fn a_member_that_cannot_follow_ends_its_watches_and_fails_no_liveness_probe() {
+fn member_stalled_by_a_full_disk_ends_its_watches_but_passes_liveness_probes() {
     let members = Members::new(3, "").detection(FailureDetection::Default);
     let disks = [0, 1, 2].map(|member| Disk::of(&members, member));
     let members = members.started();

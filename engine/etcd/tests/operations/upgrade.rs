@@ -166,7 +166,7 @@ pub fn secured_upgrade_and_downgrade(commit: &str) {
 /// Releases must agree on both values, because members compare hashes of their serialized state,
 /// and each member decides independently whether a write fits the quota.
 #[test]
-fn both_releases_save_the_same_bytes_and_count_the_same_quota() {
+fn old_and_new_release_produce_identical_snapshots_and_quota_usage() {
     let members = mixed_version_cluster("--quota-backend-bytes=40000");
     let sessions = [0, 1].map(|member| members.session(member));
     let mut random = Random {
@@ -239,7 +239,7 @@ fn leases_are_renewed_through_a_leader_of_the_older_release() {
 }
 
 #[test]
-fn new_rpcs_need_the_version_upgrade_which_stops_an_older_observer() {
+fn new_rpcs_require_a_state_version_upgrade_that_stops_old_release_observers() {
     let mut members = mixed_version_cluster("--bcrypt-cost=4");
     let upgrade = format!("upgrade --endpoint {}", members.url(1));
     let session = members.session(1);

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn ca_certificate_without_its_matching_key_signs_nothing() {
+    fn ca_without_a_matching_key_issues_no_certificate() {
         let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let fault = || Authority::open(second.path(), 0).err().unwrap().to_string();
         let foreign = Authority::open(first.path(), 0).unwrap().path();

@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn last_lines_name_the_leader_the_addresses_and_how_to_stop() {
+    fn table_footer_shows_the_leader_addresses_and_stop_hint() {
         let voters = [voter(1), voter(2), voter(3)];
         let lines = format_table(&voters, Some(&status(NOW)), NOW);
         let last = [

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shared_advice_follows_the_last_error_that_it_applies_to() {
+    fn duplicate_advice_is_printed_once_after_the_last_matching_error() {
         let errors = ["a failed. Retry", "b failed. Wait. Retry", "c is down"];
         assert_eq!(
             join_errors(&errors.map(str::to_owned)),

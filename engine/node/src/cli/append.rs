@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn complete_lines_are_passed_on_before_a_read_that_may_block() {
+    fn complete_input_lines_are_forwarded_before_a_blocking_read() {
         let (sender, mut chunks) = channel(100);
         let mut next = || chunks.try_recv().ok().map(Result::unwrap);
         forward_input_lines(&b"1\n2\n3"[..], &sender);

@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_voters_mean_a_lost_majority_except_right_after_an_election() {
+    fn unresponsive_voters_are_reported_as_lost_majority_except_just_after_election() {
         for (fetched_ms, is_lost) in [(-1, false), (9_000, false), (6_000, true)] {
             let mut response = response();
             response.topics[0].partitions[0].current_voters = vec![

@@ -28,7 +28,7 @@ pub fn entries(mapping: &Yaml) -> Vec<(&str, &Yaml)> {
 }
 
 /// Runs each container as a local process, with its own ports and a directory as its volume.
-pub fn the_containers_of_the_example_serve_each_other_and_the_host() -> TestResult {
+pub fn compose_example_is_reachable_from_containers_and_from_the_host() -> TestResult {
     let file = YamlLoader::load_from_str(&fs::read_to_string(deploy("compose.yaml"))?)?.remove(0);
     let mut nodes = Started::new(3)?;
     let services: Vec<_> = (1..).zip(entries(&file["services"])).collect();

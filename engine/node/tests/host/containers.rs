@@ -61,7 +61,7 @@ pub fn start_accepts_a_volatile_overlay_only_with_the_override_setting() -> Test
 }
 
 /// Uses ramfs, which supports neither `O_DIRECT` nor `fallocate` on any kernel.
-pub fn start_fsyncs_without_direct_io_and_fallocate() -> TestResult {
+pub fn node_still_fsyncs_on_a_file_system_without_direct_io_or_fallocate() -> TestResult {
     let dir = scratch_dir();
     let Ok(memory) = Mounted::new("ramfs", "mode=700", dir.path()) else {
         return skip("the right to mount a ramfs");

@@ -410,11 +410,10 @@ fn elects_and_restarts_without_a_free_block(kind: Kind) -> TestResult {
     Ok(voters.append("again\n")?)
 }
 
-pub fn a_quorum_on_ext4_elects_and_restarts_while_another_program_takes_every_block() -> TestResult
-{
+pub fn quorum_elects_and_restarts_while_another_process_keeps_ext4_full() -> TestResult {
     elects_and_restarts_without_a_free_block(Kind::Ext4)
 }
 
-pub fn a_quorum_on_xfs_elects_and_restarts_while_another_program_takes_every_block() -> TestResult {
+pub fn quorum_elects_and_restarts_while_another_process_keeps_xfs_full() -> TestResult {
     elects_and_restarts_without_a_free_block(Kind::Xfs)
 }

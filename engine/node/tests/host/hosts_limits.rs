@@ -93,7 +93,7 @@ pub fn three_unprivileged_servers_run_with_8_mib_of_locked_memory() -> TestResul
 
 /// Emulates a kernel that charges rings to an `RLIMIT_MEMLOCK` of 64 KiB, so that only small rings
 /// can be created. It needs a seccomp filter because not every kernel charges them.
-pub fn a_node_that_may_lock_too_little_memory_runs_on_threads_and_names_the_limit() -> TestResult {
+pub fn low_memlock_limit_is_reported_and_the_node_falls_back_to_threads() -> TestResult {
     let small = 64 << 10;
     let large = 1024;
     let lacks_memory = Filter::forbid_from(libc::SYS_io_uring_setup, large, libc::ENOMEM);
@@ -132,7 +132,7 @@ pub fn a_node_that_may_lock_too_little_memory_runs_on_threads_and_names_the_limi
 }
 
 /// Covers `RLIMIT_FSIZE`, at which the kernel by default kills a process silently with SIGXFSZ.
-pub fn a_file_size_limit_below_a_segment_is_named_and_no_record_is_lost() -> TestResult {
+pub fn file_size_limit_below_the_segment_size_is_reported_without_data_loss() -> TestResult {
     let segment = format!("internal.metadata.log.segment.bytes={SEGMENT}");
     let mut voter = fixed_voter().setting(segment).format()?;
     let config = voter.config(1).to_owned();

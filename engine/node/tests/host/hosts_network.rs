@@ -256,7 +256,7 @@ pub fn hung_dns_resolver_blocks_no_node() -> TestResult {
 
 /// Includes a listener that requires a login, to check that each socket gets the security settings
 /// of its own listener.
-pub fn localhost_listens_on_all_its_addresses_and_the_log_names_them() -> TestResult {
+pub fn localhost_listener_binds_and_logs_every_resolved_address() -> TestResult {
     let dir = scratch_dir();
     let names = match (Names::new(dir.path()), TcpListener::bind("[::1]:0")) {
         (Ok(names), Ok(_)) => names,

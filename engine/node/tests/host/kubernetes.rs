@@ -17,7 +17,7 @@ pub fn secured_example_manifests_match_the_kubernetes_schemas() -> TestResult {
 }
 
 /// The secured manifest is a copy, so it must keep everything that is checked in the basic one.
-pub fn the_secured_example_only_adds_to_the_basic_one() -> TestResult {
+pub fn secured_manifest_is_a_superset_of_the_basic_manifest() -> TestResult {
     let basic = fs::read_to_string(deploy("kubernetes.yaml"))?;
     let secured = fs::read_to_string(deploy("kubernetes-secured.yaml"))?;
     let mut remaining = secured.lines();

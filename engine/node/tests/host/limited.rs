@@ -23,7 +23,7 @@ fn start_with_mount(nodes: &mut Started, source: &Path, target: &str) {
     nodes.spawn(1, command);
 }
 
-pub fn a_node_warns_of_its_memory_limit_and_of_throttling() -> TestResult {
+pub fn node_warns_of_cgroup_memory_limit_and_cpu_throttling() -> TestResult {
     let mut nodes = Started::new(1)?;
     let groups = scratch_dir();
     // The files are those of cgroup v2, and lie where each version of the kernel has a group.
@@ -45,7 +45,7 @@ pub fn a_node_warns_of_its_memory_limit_and_of_throttling() -> TestResult {
     Ok(())
 }
 
-pub fn a_node_whose_name_resolves_to_loopback_says_so() -> TestResult {
+pub fn node_reports_a_host_name_that_resolves_to_loopback() -> TestResult {
     let mut nodes = Started::new(2)?;
     let dir = scratch_dir();
     let hosts = dir.path().join("hosts");

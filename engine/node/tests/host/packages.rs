@@ -78,11 +78,11 @@ pub fn the_debian_package_of_etcd_installs_serves_and_keeps_the_data() -> TestRe
     try_package("debian_etcd", "quorate-etcd")
 }
 
-pub fn the_static_program_serves_without_any_library() -> TestResult {
+pub fn the_static_quorate_binary_runs_without_shared_libraries() -> TestResult {
     try_static("static", "quorate")
 }
 
-pub fn the_static_etcd_serves_without_any_library() -> TestResult {
+pub fn the_static_etcd_binary_runs_without_shared_libraries() -> TestResult {
     try_static("static_etcd", "quorate-etcd")
 }
 

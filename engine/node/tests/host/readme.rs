@@ -70,7 +70,7 @@ fn in_script(line: &str) -> String {
     }
 }
 
-pub fn the_commands_of_the_readme_work_in_their_order() -> TestResult {
+pub fn readme_commands_succeed_in_the_documented_order() -> TestResult {
     let _machine = MachineLock::acquire_alone()?;
     let dir = scratch_dir();
     let isolated = |script: &str| {

@@ -47,11 +47,11 @@ fn run_example(platform: &str, containers: &[String]) -> TestResult {
     Ok(())
 }
 
-pub fn systemd_serves_a_user_and_refuses_anonymous_clients() -> TestResult {
+pub fn systemd_example_accepts_a_login_and_rejects_anonymous_clients() -> TestResult {
     run_example("systemd", &[])
 }
 
-pub fn compose_serves_a_user_and_refuses_anonymous_clients() -> TestResult {
+pub fn compose_example_accepts_a_login_and_rejects_anonymous_clients() -> TestResult {
     let source = fs::read_to_string(deploy("compose-secured.yaml"))?;
     let file = YamlLoader::load_from_str(&source)?.remove(0);
     let image = fs::read_to_string(deploy("Dockerfile"))?;
@@ -73,7 +73,7 @@ pub fn compose_serves_a_user_and_refuses_anonymous_clients() -> TestResult {
     run_example("compose", &containers)
 }
 
-pub fn kubernetes_serves_a_user_and_refuses_anonymous_clients() -> TestResult {
+pub fn kubernetes_example_accepts_a_login_and_rejects_anonymous_clients() -> TestResult {
     let source = fs::read_to_string(deploy("kubernetes-secured.yaml"))?;
     let objects = YamlLoader::load_from_str(&source)?;
     let set = objects.last().expect("the StatefulSet");

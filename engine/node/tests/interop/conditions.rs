@@ -249,71 +249,71 @@ fn count_with(name: &str, client: &Client, producer: Producer) -> TestResult {
 }
 
 #[test]
-fn librdkafka_conditional_counter_is_exact_with_idempotence() -> TestResult {
+fn librdkafka_conditional_increments_apply_once_with_idempotence() -> TestResult {
     count_with_librdkafka(Producer::Idempotent)
 }
 
 #[test]
-fn librdkafka_conditional_counter_is_exact_with_write_ids() -> TestResult {
+fn librdkafka_conditional_increments_apply_once_with_write_ids() -> TestResult {
     count_with_librdkafka(Producer::DefaultsAtLeastOnce)
 }
 
 #[test]
-fn kcat_conditional_counter_is_exact_with_idempotence() -> TestResult {
+fn kcat_conditional_increments_apply_once_with_idempotence() -> TestResult {
     count_with("kcat", &KCAT, Producer::Idempotent)
 }
 
 #[test]
-fn confluent_kafka_conditional_counter_is_exact_with_idempotence() -> TestResult {
+fn confluent_kafka_conditional_increments_apply_once_with_idempotence() -> TestResult {
     count_with("confluent-kafka", &CONFLUENT, Producer::Idempotent)
 }
 
 #[test]
-fn confluent_kafka_conditional_counter_is_exact_with_write_ids() -> TestResult {
+fn confluent_kafka_conditional_increments_apply_once_with_write_ids() -> TestResult {
     count_with("confluent-kafka", &CONFLUENT, Producer::DefaultsAtLeastOnce)
 }
 
 #[test]
-fn kafka_python_conditional_counter_is_exact_with_idempotence() -> TestResult {
+fn kafka_python_conditional_increments_apply_once_with_idempotence() -> TestResult {
     count_with("kafka-python", &KAFKA_PYTHON, Producer::DefaultsOnce)
 }
 
 #[test]
-fn aiokafka_conditional_counter_is_exact_with_idempotence() -> TestResult {
+fn aiokafka_conditional_increments_apply_once_with_idempotence() -> TestResult {
     count_with("aiokafka", &AIOKAFKA, Producer::Idempotent)
 }
 
 #[test]
-fn aiokafka_conditional_counter_is_exact_with_write_ids() -> TestResult {
+fn aiokafka_conditional_increments_apply_once_with_write_ids() -> TestResult {
     count_with("aiokafka", &AIOKAFKA, Producer::DefaultsAtLeastOnce)
 }
 
 #[test]
-fn java_conditional_counter_is_exact_with_idempotence() -> TestResult {
+fn java_conditional_increments_apply_once_with_idempotence() -> TestResult {
     count_with("Java", &JAVA, Producer::DefaultsOnce)
 }
 
 #[test]
-fn franz_go_conditional_counter_is_exact_with_idempotence() -> TestResult {
+fn franz_go_conditional_increments_apply_once_with_idempotence() -> TestResult {
     count_with("franz-go", &FRANZ_GO, Producer::DefaultsOnce)
 }
 
 #[test]
-fn kafka_go_conditional_counter_is_exact_with_write_ids() -> TestResult {
+fn kafka_go_conditional_increments_apply_once_with_write_ids() -> TestResult {
     count_with("kafka-go", &KAFKA_GO, Producer::DefaultsAtLeastOnce)
 }
 
 #[test]
-fn sarama_conditional_counter_is_exact_with_write_ids() -> TestResult {
+fn sarama_conditional_increments_apply_once_with_write_ids() -> TestResult {
     count_with("sarama", &SARAMA, Producer::DefaultsAtLeastOnce)
 }
 
 #[test]
-fn kafkajs_conditional_counter_is_exact_with_idempotence() -> TestResult {
+fn kafkajs_conditional_increments_apply_once_with_idempotence() -> TestResult {
     count_with("kafkajs", &KAFKAJS, Producer::Idempotent)
 }
 
 #[test]
-fn kafkajs_conditional_counter_is_exact_with_write_ids() -> TestResult {
+fn kafkajs_conditional_increments_apply_once_with_write_ids() -> TestResult {
     count_with("kafkajs", &KAFKAJS, Producer::DefaultsAtLeastOnce)
 }

@@ -51,31 +51,31 @@ fn follow_steps(client: &Client, fails_buffered: bool, voter: Voters) -> TestRes
 }
 
 #[test]
-fn confluent_kafka_continues_after_refusals() -> TestResult {
+fn confluent_kafka_keeps_working_after_rejected_records() -> TestResult {
     continue_after_refusals(&CONFLUENT, false)
 }
 
 #[test]
-fn kafka_python_continues_after_refusals() -> TestResult {
+fn kafka_python_keeps_working_after_rejected_records() -> TestResult {
     continue_after_refusals(&KAFKA_PYTHON, false)
 }
 
 #[test]
-fn aiokafka_continues_after_refusals() -> TestResult {
+fn aiokafka_keeps_working_after_rejected_records() -> TestResult {
     continue_after_refusals(&AIOKAFKA, false)
 }
 
 #[test]
-fn java_continues_after_refusals() -> TestResult {
+fn java_keeps_working_after_rejected_records() -> TestResult {
     continue_after_refusals(&JAVA, false)
 }
 
 #[test]
-fn franz_go_continues_after_refusals() -> TestResult {
+fn franz_go_keeps_working_after_rejected_records() -> TestResult {
     continue_after_refusals(&FRANZ_GO, true)
 }
 
 #[test]
-fn kafkajs_continues_after_refusals() -> TestResult {
+fn kafkajs_keeps_working_after_rejected_records() -> TestResult {
     continue_after_refusals(&KAFKAJS, false)
 }

@@ -402,7 +402,7 @@ fn documented_client_versions_match_the_tested_ones() {
 }
 
 #[test]
-fn librdkafkas_admin_client_changes_users_and_rules() -> TestResult {
+fn librdkafka_admin_client_changes_users_and_acls() -> TestResult {
     let python = Toolchain::Python.prepare();
     let secured = Secured::with_access_in_log(3)?;
     let mut command = python.command("admin_confluent.py");

@@ -115,7 +115,7 @@ fn every_alert_has_a_test_that_promtool_passes() -> TestResult {
 }
 
 #[test]
-fn the_dashboard_and_the_alerts_follow_a_quorum_that_loses_its_majority() -> TestResult {
+fn dashboard_and_alerts_reflect_a_lost_majority() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let prometheus = Prometheus::start(&voters)?;
     let dashboard: Value = serde_json::from_slice(&fs::read(packaged_file("dashboard.json"))?)?;

@@ -12,7 +12,7 @@ use crate::interop::{CONFLUENT, GROUP};
 use std::time::Instant;
 
 #[test]
-fn a_waiting_member_continues_at_the_offset_of_a_killed_member() -> TestResult {
+fn standby_consumer_resumes_at_the_offset_of_a_killed_group_member() -> TestResult {
     let python = Toolchain::Python.prepare();
     let voters = voters(3).start()?;
     let bootstrap = voters.bootstrap();

@@ -221,35 +221,35 @@ fn python_put_if_absent_recipe_overwrites_no_value() -> TestResult {
 }
 
 #[test]
-fn rust_counter_is_exact() -> TestResult {
+fn rust_counter_recipe_counts_each_increment_once() -> TestResult {
     check_counter(rust(counter::main)(), "counter")
 }
 
 #[test]
-fn python_counter_is_exact() -> TestResult {
+fn python_counter_recipe_counts_each_increment_once() -> TestResult {
     check_counter(python("counter.py")(), "counter")
 }
 
 #[test]
-fn python_counter_with_write_ids_is_exact() -> TestResult {
+fn python_counter_recipe_with_write_ids_counts_each_increment_once() -> TestResult {
     check_counter(python("counter_write_id.py")(), "counter-with-ids")
 }
 
 #[test]
-fn python_counter_with_write_ids_is_exact_if_each_write_is_retried() -> TestResult {
+fn python_counter_recipe_with_write_ids_counts_retried_increments_once() -> TestResult {
     let mut command = Toolchain::Python.prepare().command("lost_response.py");
     command.arg(format!("{DOCS}/recipes/python/counter_write_id.py"));
     check_counter(command, "counter-with-ids")
 }
 
 #[test]
-fn java_counter_is_exact() -> TestResult {
+fn java_counter_recipe_counts_each_increment_once() -> TestResult {
     let source = format!("{DOCS}/recipes/java/Counter.java");
     check_counter(Toolchain::Java.prepare().command(&source), "counter")
 }
 
 #[test]
-fn go_counter_is_exact() -> TestResult {
+fn go_counter_recipe_counts_each_increment_once() -> TestResult {
     check_counter(Toolchain::GoRecipe.prepare().command("counter"), "counter")
 }
 
@@ -264,13 +264,13 @@ fn python_controller_is_fenced_after_a_pause() -> TestResult {
 }
 
 #[test]
-fn rust_cache_follows_changes_and_lists_again() -> TestResult {
+fn rust_cache_recipe_watches_changes_and_relists() -> TestResult {
     let program = rust(cache::main);
     check_cache(program(), program(), "changed")
 }
 
 #[test]
-fn python_cache_follows_changes_and_lists_again() -> TestResult {
+fn python_cache_recipe_watches_changes_and_relists() -> TestResult {
     let program = python("cache.py");
     check_cache(program(), program(), "listed")
 }
@@ -297,7 +297,7 @@ fn take_leader(copies: &mut Vec<Program>, token: &mut i64) -> Program {
 }
 
 #[test]
-fn three_controllers_regain_one_leader_after_a_kill_a_pause_ctrl_c_and_an_outage() -> TestResult {
+fn controller_recipe_reelects_one_leader_after_kill_pause_sigint_and_outage() -> TestResult {
     let program = rust(election::main);
     let mut voters = voters(3).start()?;
     let mut copies = Vec::from([(); 3].map(|()| start(program(), &voters)));

@@ -27,7 +27,7 @@ fn wait_until_ready_says(address: &str, status: u16, words: &str) -> HttpRespons
 }
 
 #[test]
-fn version_and_metric_name_the_release_and_its_commit() -> TestResult {
+fn version_output_and_metric_show_the_release_and_git_commit() -> TestResult {
     let voters = voter().start()?;
     let version = crate::common::quorate(&["--version"], "", WAIT_TIMEOUT).expect_success();
     let commit = quorate_observe::version::COMMIT;

@@ -75,7 +75,8 @@ async fn batch_is_stored_only_if_all_conditions_on_keys_hold() -> TestResult {
 }
 
 #[tokio::test]
-async fn end_condition_ignores_control_records_and_part_conditions_need_one_batch() -> TestResult {
+async fn log_end_condition_ignores_control_records_and_multipart_writes_need_one_batch()
+-> TestResult {
     let mut voter = voter().start()?;
     set_policy(&voter, &["conditions=end"]).expect_success();
     let client = client_of(&voter).await?;
@@ -116,7 +117,7 @@ async fn end_condition_ignores_control_records_and_part_conditions_need_one_batc
 
 /// Small compressed batches are checked on the event loop, and large ones on a worker thread.
 #[tokio::test]
-async fn condition_is_never_ignored_with_or_without_compression() -> TestResult {
+async fn write_conditions_are_enforced_with_and_without_compression() -> TestResult {
     let mut voter = fixed_voter().start()?;
     let client = client_of(&voter).await?;
     let absent = ("quorate.if.absent", "");
@@ -205,7 +206,7 @@ async fn condition_is_never_ignored_with_or_without_compression() -> TestResult 
 }
 
 #[tokio::test]
-async fn above_the_limit_new_keys_are_refused_and_deletes_work() -> TestResult {
+async fn key_count_limit_rejects_new_keys_but_allows_deletes() -> TestResult {
     let voter = fixed_voter().start()?;
     let client = client_of(&voter).await?;
     client
@@ -233,7 +234,7 @@ async fn above_the_limit_new_keys_are_refused_and_deletes_work() -> TestResult {
 }
 
 #[test]
-fn conditions_on_keys_and_retention_exclude_each_other_in_both_orders() -> TestResult {
+fn key_conditions_and_retention_cannot_both_be_enabled() -> TestResult {
     let voter = voter().start()?;
     let delete = "cleanup.policy=delete";
     assert_refused(&set_policy(&voter, &[delete]), &["exclude each other"]);

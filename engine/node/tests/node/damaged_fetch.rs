@@ -131,7 +131,7 @@ fn intact_batches_are_appended_without_a_corruption_report() {
 }
 
 #[test]
-fn damage_behind_the_first_batch_is_reported_and_not_appended() {
+fn corruption_after_the_first_fetched_batch_is_reported_and_not_appended() {
     let mut flipped = batch(1);
     flipped[65] ^= 1;
     for damaged in [

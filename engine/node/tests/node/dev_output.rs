@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 #[test]
-fn without_a_terminal_dev_names_the_leader_the_addresses_and_how_to_stop() -> TestResult {
+fn dev_without_a_terminal_prints_the_leader_addresses_and_stop_hint() -> TestResult {
     let mut cluster = cluster()?;
     let mut command = Command::new(QUORATE);
     command

@@ -147,7 +147,7 @@ fn every_test_named_in_cases_md_exists() {
 
 /// A test is linked either as a scenario file, or by its name to the source file that defines it.
 #[test]
-fn every_rule_in_the_map_of_kip_595_links_to_its_code_and_test() {
+fn every_documented_kip_595_rule_links_to_its_code_and_test() {
     let page = Page::read("docs/kip-595.md").text;
     let is_rule = |line: &&str| line.starts_with("| ") && !line.starts_with("| **");
     let rows = Vec::from_iter(page.lines().filter(is_rule).skip(1));
@@ -170,7 +170,7 @@ fn every_rule_in_the_map_of_kip_595_links_to_its_code_and_test() {
 
 /// Each row of the table links to source files, and the link text names a test in that file.
 #[test]
-fn every_guarantee_names_a_test() {
+fn every_documented_guarantee_links_to_a_test() {
     let page = Page::read("docs/guarantees.md").text;
     let table = page
         .lines()

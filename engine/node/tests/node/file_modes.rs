@@ -8,7 +8,7 @@ use std::path::PathBuf;
 const WARNING: &str = "each user of this machine can read the records";
 
 #[test]
-fn new_files_are_not_world_accessible_and_startup_warns_of_old_ones_that_are() -> TestResult {
+fn new_files_are_private_and_startup_warns_of_world_readable_files() -> TestResult {
     let mut voter = voter().start()?;
     let dir = voter.data_dir(1);
     let log = voter.log_dir(1);

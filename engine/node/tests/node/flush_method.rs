@@ -101,7 +101,7 @@ fn node_uses_the_configured_flush_method() -> TestResult {
 }
 
 #[tokio::test]
-async fn a_started_node_compares_the_methods_unless_one_is_configured() -> TestResult {
+async fn running_node_benchmarks_flush_methods_unless_one_is_configured() -> TestResult {
     const GROUPS: i64 = 1_400;
     for (setting, compares) in [
         ("quorate.cores=fused", true),

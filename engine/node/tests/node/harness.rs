@@ -39,7 +39,7 @@ fn failed_wait_returns_the_last_log_line_of_every_node() -> TestResult {
 }
 
 #[test]
-fn start_returns_only_after_every_node_has_stored_its_history() -> TestResult {
+fn harness_start_waits_until_every_node_has_stored_its_history_file() -> TestResult {
     for builder in [voters(3).observers(1), fixed_voters(3)] {
         let mut voters = builder.start()?;
         // A kill passes no barrier, so the files show what was stored when `start` returned.

@@ -196,7 +196,7 @@ fn a_node_killed_at_any_moment_starts_again_in_a_later_epoch() -> TestResult {
 
 /// The error shows both the configured value and the stored value.
 #[test]
-fn a_configuration_that_contradicts_the_directory_is_refused_with_both_values() -> TestResult {
+fn config_that_contradicts_the_data_dir_fails_with_an_error_showing_both_values() -> TestResult {
     let mut voter = killed_voter(1)?;
     let text = fs::read_to_string(voter.config(1))?;
     let address = voter.peer_address(1);
@@ -259,7 +259,7 @@ fn a_configuration_that_contradicts_the_directory_is_refused_with_both_values() 
 /// Without `controller.quorum.voters`, a node is an observer. A voter must not become one by
 /// accident, because the quorum would lose its vote and the node would then accept any voter list.
 #[test]
-fn existing_voter_without_a_configured_voter_list_is_refused_and_keeps_its_voters() -> TestResult {
+fn voter_restarted_without_its_voter_list_fails_and_keeps_the_stored_voter_set() -> TestResult {
     let mut voter = killed_voter(1)?;
     let text = fs::read_to_string(voter.config(1))?;
     let bootstrap = "controller.quorum.bootstrap.servers=127.0.0.1:1";

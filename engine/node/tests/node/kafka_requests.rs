@@ -92,7 +92,7 @@ fn fetch_honours_min_bytes_and_max_bytes() -> TestResult {
 }
 
 #[test]
-fn offsets_are_found_by_time_even_if_the_producer_sets_no_largest_timestamp() -> TestResult {
+fn offset_lookup_by_time_works_for_batches_without_max_timestamp() -> TestResult {
     let node = voter().start()?;
     let port = node.port(1);
     let list = |timestamp| {
@@ -150,7 +150,7 @@ fn offsets_are_found_by_time_even_if_the_producer_sets_no_largest_timestamp() ->
 }
 
 #[test]
-fn refused_batches_get_kafkas_errors_and_the_connection_stays() -> TestResult {
+fn rejected_batches_get_kafka_error_codes_and_the_connection_stays_open() -> TestResult {
     let node = voter().start()?;
     let port = node.port(1);
     let mut client = RawClient::connect(&node.address(1))?;

@@ -150,7 +150,7 @@ async fn list_and_watch_receive_only_their_prefix_from_segments_and_snapshots() 
 }
 
 #[tokio::test]
-async fn list_skips_replaced_values_but_no_tombstone() -> TestResult {
+async fn list_filter_skips_overwritten_values_but_keeps_tombstones() -> TestResult {
     let (voter, received) = relayed_voter()?;
     let client = relayed_client(&voter).await?;
     let first = [Write::put("kept", ""), Write::put("gone", "")];
@@ -197,7 +197,7 @@ async fn list_during_writes_returns_a_consistent_snapshot() -> TestResult {
 }
 
 #[tokio::test]
-async fn quiet_watch_advances_even_if_each_call_is_cancelled() -> TestResult {
+async fn watch_without_matching_events_advances_even_if_each_poll_is_cancelled() -> TestResult {
     let voter = voter().start()?;
     let client = client_of(&voter).await?;
     let mut watch = client.watch("quiet/", None).await?;
@@ -212,7 +212,7 @@ async fn quiet_watch_advances_even_if_each_call_is_cancelled() -> TestResult {
 }
 
 #[tokio::test]
-async fn prefix_above_32_kib_finds_the_long_keys_of_other_clients() -> TestResult {
+async fn prefix_longer_than_32_kib_matches_keys_written_by_other_clients() -> TestResult {
     let voter = voter().start()?;
     let client = client_of(&voter).await?;
     let prefix = [7; 40_000];

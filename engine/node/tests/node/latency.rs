@@ -4,7 +4,7 @@ use crate::common::{Started, TestResult, get};
 use serde_json::Value;
 
 #[test]
-fn each_node_names_the_voter_that_does_not_acknowledge() -> TestResult {
+fn latency_report_on_every_node_identifies_the_stalled_voter() -> TestResult {
     let mut nodes = Started::new(3)?;
     (1..=3).for_each(|id| nodes.start_new(id, &[]));
     (1..=3).for_each(|id| nodes.wait_for_bootstrap(id));

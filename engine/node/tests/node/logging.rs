@@ -145,7 +145,7 @@ fn node_keeps_running_when_its_log_pipe_closes() -> TestResult {
 }
 
 #[test]
-fn in_json_every_line_is_an_object_with_level_and_reason() -> TestResult {
+fn json_log_lines_are_objects_with_level_and_reason() -> TestResult {
     let voter = fixed_voter().format()?;
     let (mut piped, mut log) = PipedNode::start(&voter, &["--log-format", "json"]);
     assert!(piped.stop().success());

@@ -28,7 +28,7 @@ const KAFKA_KEYS: [&str; 15] = [
 ];
 
 #[test]
-fn kafka_controller_config_works_after_fixing_what_one_error_lists() -> TestResult {
+fn kafka_controller_config_works_after_fixing_the_problems_in_the_first_error() -> TestResult {
     let mut voter = fixed_voter().configure()?;
     let peer = voter.peer_address(1);
     let client = voter.address(1);
@@ -60,7 +60,7 @@ fn kafka_controller_config_works_after_fixing_what_one_error_lists() -> TestResu
 }
 
 #[test]
-fn a_tilde_is_the_home_directory_and_a_relative_path_gets_a_warning() -> TestResult {
+fn tilde_expands_to_the_home_directory_and_a_relative_path_gets_a_warning() -> TestResult {
     let dir = scratch_dir();
     let mut voter = fixed_voter().configure()?;
     // Release 0.2.0 created directories that were literally named `~`.

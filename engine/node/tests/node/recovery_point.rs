@@ -6,7 +6,7 @@ use std::fs;
 const PRODUCERS: i64 = 5_000;
 
 #[test]
-fn start_from_a_recovery_point_restores_many_producers() -> TestResult {
+fn start_from_a_recovery_point_restores_the_state_of_many_producers() -> TestResult {
     let mut node = voter()
         .setting("internal.metadata.log.segment.bytes=262144")
         .setting("log.unflushed.max.bytes=1048576")

@@ -66,7 +66,7 @@ fn dev_reports_a_busy_port() -> TestResult {
 }
 
 #[test]
-fn second_dev_on_a_directory_is_refused_and_the_first_continues() -> TestResult {
+fn second_dev_quorum_on_a_directory_fails_and_the_first_keeps_running() -> TestResult {
     let dir = scratch_dir();
     let first = Dev::start(dir.path(), 1, |_| ())?;
     let data = dir.path().join("data");
@@ -95,7 +95,7 @@ fn formatting_for_another_cluster_is_refused() -> TestResult {
 }
 
 #[test]
-fn a_voter_of_another_cluster_is_refused_by_its_peers_and_says_so() -> TestResult {
+fn voter_with_a_wrong_cluster_id_is_rejected_and_reports_the_mismatch() -> TestResult {
     let mut voters = fixed_voters(3).start()?;
     let before = voters.leader()?;
     let stranger = 1 + before.leader_id % 3;
@@ -115,7 +115,7 @@ fn a_voter_of_another_cluster_is_refused_by_its_peers_and_says_so() -> TestResul
 }
 
 #[test]
-fn a_misspelt_key_is_named_with_its_line_and_the_nearest_right_one() -> TestResult {
+fn misspelled_config_key_is_reported_with_its_line_and_a_suggestion() -> TestResult {
     let voter = fixed_voter().format()?;
     let text = fs::read_to_string(voter.config(1))?;
     let misspelt = text.replace("controller.quorum.voters", "controler.quorum.voters");
@@ -131,7 +131,7 @@ fn a_misspelt_key_is_named_with_its_line_and_the_nearest_right_one() -> TestResu
 
 /// The node locks the log directory as well as the data directory.
 #[test]
-fn a_second_node_whose_data_directory_leads_to_the_same_log_is_refused() -> TestResult {
+fn second_node_with_a_symlink_to_a_locked_log_fails_to_start() -> TestResult {
     let mut first = fixed_voter().start()?;
     let second = fixed_voter().configure()?;
     fs::create_dir(second.data_dir(1))?;

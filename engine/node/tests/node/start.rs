@@ -88,7 +88,7 @@ fn quorum_bootstraps_only_with_all_voters_and_survives_restarts() -> TestResult 
 }
 
 #[test]
-fn one_wiped_voter_observes_until_it_is_reassigned() -> TestResult {
+fn wiped_voter_stays_an_observer_until_reassigned() -> TestResult {
     let mut nodes = bootstrapped()?;
     nodes.kill(3);
     nodes.empty(1);
@@ -105,7 +105,7 @@ fn one_wiped_voter_observes_until_it_is_reassigned() -> TestResult {
 }
 
 #[test]
-fn a_wiped_majority_begins_no_second_quorum_and_the_survivor_recovers() -> TestResult {
+fn wiped_majority_bootstraps_no_second_quorum_and_the_survivor_recovers() -> TestResult {
     let mut nodes = bootstrapped()?;
     nodes.pause(3);
     nodes.kill(2);
@@ -134,7 +134,7 @@ fn a_wiped_majority_begins_no_second_quorum_and_the_survivor_recovers() -> TestR
 }
 
 #[test]
-fn later_nodes_join_with_voters_or_join_flag_and_a_stale_list_gets_a_warning() -> TestResult {
+fn new_nodes_join_via_voters_or_join_flag_and_warn_of_a_stale_voter_list() -> TestResult {
     let mut nodes = bootstrapped()?;
     let first = nodes.voters.clone();
     let peer = nodes.peer(4);
@@ -268,7 +268,7 @@ fn node_stops_if_its_directory_belongs_to_another_quorum() -> TestResult {
 }
 
 #[test]
-fn voter_trusts_its_log_when_its_voter_list_points_to_another_quorum() -> TestResult {
+fn stored_voter_set_overrides_a_configured_list_pointing_to_another_quorum() -> TestResult {
     let mut nodes = bootstrapped()?;
     let stray = nodes.list(&[8]);
     nodes.start_new(8, &["--voters", &stray]);
@@ -318,7 +318,7 @@ fn set_flag_overrides_environment_which_overrides_the_file() -> TestResult {
 
 /// Switches a quorum from `quorate format` and `quorate server` to `quorate start`.
 #[test]
-fn static_voters_stay_static_and_a_wiped_majority_waits() -> TestResult {
+fn start_command_keeps_static_voters_and_a_wiped_majority_does_not_bootstrap() -> TestResult {
     let mut old = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .start()?;

@@ -6,7 +6,7 @@ use crate::common::{
 use std::fs;
 
 #[test]
-fn dev_names_the_remedy_for_an_unknown_topic_and_keeps_its_data_under_the_new_name() -> TestResult {
+fn dev_prints_a_hint_for_an_unknown_topic_and_keeps_data_after_a_topic_rename() -> TestResult {
     let dir = scratch_dir();
     let ask = |dev: &Dev, words: &[&str]| {
         let server = ["--bootstrap-server", &dev.voters[0].address];

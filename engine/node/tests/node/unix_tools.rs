@@ -48,7 +48,7 @@ fn append_that_cannot_print_its_offsets_exits_with_6() -> TestResult {
 }
 
 #[test]
-fn watch_and_tail_end_when_their_reader_has_gone() -> TestResult {
+fn watch_and_tail_exit_when_the_stdout_pipe_closes() -> TestResult {
     let voter = voter().start()?;
     run(voter.client(&["put", "ready", "yes"]), "", WAIT_TIMEOUT).expect_success();
     for arguments in [["watch", "--from=0"], ["tail", "-fn1"]] {

@@ -5,7 +5,7 @@ use quorate_client::{Client, ClientOptions, ListenerKind};
 use std::fs;
 
 #[test]
-fn log_output_probe_and_client_all_name_the_awaited_voter() -> TestResult {
+fn logs_readyz_and_client_errors_name_the_voter_that_bootstrap_waits_for() -> TestResult {
     let mut nodes = Started::new(2)?;
     nodes.start(1);
     let cause = format!("waiting for {}: ", nodes.list(&[2]));
@@ -32,7 +32,7 @@ fn log_output_probe_and_client_all_name_the_awaited_voter() -> TestResult {
 }
 
 #[test]
-fn nothing_is_formatted_without_the_certificate_or_in_a_directory_of_etcd() -> TestResult {
+fn start_does_not_format_with_a_missing_certificate_or_an_etcd_data_directory() -> TestResult {
     let nodes = Started::new(1)?;
     let tls = "listener.security.protocol.map=CLIENT:SSL,CONTROLLER:PLAINTEXT";
     let refused = nodes.expect_refused_start(

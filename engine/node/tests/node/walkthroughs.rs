@@ -386,7 +386,7 @@ impl Machine {
 }
 
 #[test]
-fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
+fn readme_quick_start_quorum_survives_a_node_kill() -> TestResult {
     let cluster = Arc::new(cluster()?);
     let base = cluster.base_port();
     let servers = (0..3).map(|voter| format!("127.0.0.1:{}", base + voter));

@@ -80,7 +80,7 @@ fn wait_for_problem(voters: &Voters, id: i32, words: &str) {
 }
 
 #[test]
-fn voters_that_all_move_at_once_elect_a_leader_and_the_log_gets_their_addresses() -> TestResult {
+fn voters_that_all_change_address_elect_a_leader_and_store_the_new_addresses() -> TestResult {
     let mut voters = logged_voters(0, FailureDetection::Default)?;
     voters.stop_all()?;
     for id in 1..=3 {
@@ -98,7 +98,7 @@ fn voters_that_all_move_at_once_elect_a_leader_and_the_log_gets_their_addresses(
 }
 
 #[test]
-fn voter_with_a_shorter_log_that_moves_while_the_leader_dies_is_found() -> TestResult {
+fn election_succeeds_if_a_lagging_voter_changes_address_while_the_leader_is_down() -> TestResult {
     let mut voters = logged_voters(0, FailureDetection::Default)?;
     voters.stop(3)?;
     voters.append("a line that 3 lacks\n")?;
@@ -132,7 +132,7 @@ fn wrong_advertised_addresses_are_reported_and_not_written_to_the_log() -> TestR
 }
 
 #[test]
-fn node_with_a_wrong_advertised_address_becomes_a_voter_only_after_its_correction() -> TestResult {
+fn node_is_not_promoted_until_its_wrong_advertised_address_is_fixed() -> TestResult {
     let mut voters = logged_voters(1, FailureDetection::Fixed)?;
     let wrong = advertise_wrongly(&mut voters, 4)?;
     let reassign = ["quorum", "reassign", "--voters", "1,2,3,4"];
@@ -151,7 +151,7 @@ fn node_with_a_wrong_advertised_address_becomes_a_voter_only_after_its_correctio
 }
 
 #[test]
-fn observer_whose_leader_and_only_bootstrap_server_hangs_finds_the_next_leader() -> TestResult {
+fn observer_finds_the_new_leader_when_its_only_bootstrap_server_hangs() -> TestResult {
     let mut voters = logged_voters(1, FailureDetection::Default)?;
     configure(&mut voters, "", &[1])?;
     voters.stop(4)?;
@@ -163,8 +163,7 @@ fn observer_whose_leader_and_only_bootstrap_server_hangs_finds_the_next_leader()
 }
 
 #[test]
-fn voters_configured_with_ids_and_one_bootstrap_address_survive_losing_that_address() -> TestResult
-{
+fn voters_listed_without_addresses_survive_losing_their_only_bootstrap_server() -> TestResult {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .format()?;
@@ -201,7 +200,7 @@ fn voter_ids_without_addresses_require_bootstrap_servers() -> TestResult {
 }
 
 #[test]
-fn client_listener_as_a_bootstrap_server_is_reported() -> TestResult {
+fn using_a_client_listener_as_a_bootstrap_server_is_reported_as_a_problem() -> TestResult {
     let mut voters = voters(1).observers(1).configure()?;
     let client = voters.address(1);
     let servers = format!("controller.quorum.bootstrap.servers={client}");
@@ -234,7 +233,7 @@ fn sole_voter_logs_its_new_address_only_after_verifying_it() -> TestResult {
 }
 
 #[test]
-fn leader_that_was_elected_at_its_start_names_all_nodes_to_clients() -> TestResult {
+fn leader_elected_right_after_a_restart_lists_all_nodes_in_describe_cluster() -> TestResult {
     let mut voters = voters(3).start()?;
     let id = voters.leader()?.leader_id % 3 + 1;
     voters.stop(id)?;

@@ -60,7 +60,7 @@ fn commands_take_the_address_from_the_environment() -> TestResult {
 }
 
 #[test]
-fn commands_take_the_topic_from_the_server() -> TestResult {
+fn cli_commands_learn_the_topic_name_from_the_server() -> TestResult {
     let mut voter = voters(1)
         .setting("quorum.topic.name=settings")
         .configure()?;

@@ -30,7 +30,7 @@ fn ranges(error: &AppendError) -> [Range<u64>; 3] {
 }
 
 #[tokio::test]
-async fn records_keep_their_fields_and_share_batches_with_each_codec() -> TestResult {
+async fn appender_batches_records_and_preserves_their_fields_with_every_codec() -> TestResult {
     let voter = voter().start()?;
     let mut client = client_of(&voter).await?;
     for (compression, codec) in [
@@ -127,7 +127,7 @@ fn allocations_grow_with_batches_and_not_with_records() -> TestResult {
 }
 
 #[tokio::test]
-async fn refused_record_stops_only_its_appender_at_exactly_that_record() -> TestResult {
+async fn rejected_record_stops_its_appender_and_leaves_other_appenders_running() -> TestResult {
     let voter = voter().start()?;
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
     let client = client_of(&voter).await?;
@@ -191,7 +191,7 @@ async fn failed_condition_or_oversized_record_leaves_the_earlier_records_stored(
 }
 
 #[tokio::test]
-async fn push_waits_at_8_mib_and_takes_no_record_if_it_is_cancelled() -> TestResult {
+async fn push_blocks_when_8_mib_are_buffered_and_is_cancel_safe() -> TestResult {
     let voter = voter().start()?;
     let client = client_of(&voter).await?;
     let mut appender = client.appender();

@@ -326,19 +326,19 @@ async fn run(setting: &str) -> TestResult<usize> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn results_and_order_are_right_when_calls_are_dropped_during_faults() -> TestResult {
+async fn append_results_and_order_survive_cancelled_calls_during_faults() -> TestResult {
     assert_eq!(run("").await?, 0, "a failover has caused Unknown");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn results_and_order_are_right_when_the_log_keeps_forgetting_producers() -> TestResult {
+async fn append_results_and_order_stay_correct_when_producer_state_is_evicted() -> TestResult {
     run("producer.ids.max=16\nproducer.id.expiration.ms=50").await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn appender_reports_true_results_during_faults_and_compaction() -> TestResult {
+async fn appender_results_match_the_log_during_faults_and_compaction() -> TestResult {
     let mut scenario = Scenario::start(SMALL).await?;
     wait_for("the new policy", || {
         let finished = set_policy(&scenario.voters, &["cleanup.policy=compact"]);
@@ -353,7 +353,7 @@ async fn appender_reports_true_results_during_faults_and_compaction() -> TestRes
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn appender_reports_true_results_when_a_leader_of_0_5_0_takes_over() -> TestResult {
+async fn appender_results_match_the_log_when_a_leader_of_0_5_0_takes_over() -> TestResult {
     let old = release(FIFTH);
     let mut scenario = Scenario::start("").await?;
     scenario.progress.wait_for_writes();

@@ -73,7 +73,7 @@ fn make_leader(voters: &Voters, id: i32) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lists_match_a_reference_map_through_compaction_truncation_and_restarts() -> TestResult {
+async fn key_listing_stays_correct_across_compaction_truncation_and_restarts() -> TestResult {
     let mut voters = fault_voters(3)
         .network(Network::default())
         .setting("internal.metadata.log.segment.bytes=524288")
@@ -117,7 +117,7 @@ async fn lists_match_a_reference_map_through_compaction_truncation_and_restarts(
 }
 
 #[tokio::test]
-async fn followed_prefix_outlasts_an_outage_and_reports_what_a_restore_changed() -> TestResult {
+async fn prefix_subscription_survives_an_outage_and_reports_restored_keys() -> TestResult {
     let mut voter = with_conditions(fixed_voter().start()?);
     let writer = client_of(&voter).await?;
     let options = ClientOptions {
@@ -167,7 +167,7 @@ async fn followed_prefix_outlasts_an_outage_and_reports_what_a_restore_changed()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn busy_clients_store_nothing_in_a_new_quorum_at_the_same_addresses() -> TestResult {
+async fn clients_do_not_write_to_a_different_cluster_that_reuses_the_addresses() -> TestResult {
     let mut voters = voters(3).start()?;
     let mut writers = Vec::new();
     for _ in 0..10 {

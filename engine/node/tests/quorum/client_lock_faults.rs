@@ -44,7 +44,8 @@ impl OwnerAndWaiter {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lock_owner_and_waiter_continue_after_conditions_were_disabled_for_a_ttl() -> TestResult {
+async fn lock_owner_and_waiter_survive_conditional_writes_being_disabled_for_one_ttl() -> TestResult
+{
     let voter = voter().start()?;
     let users = OwnerAndWaiter::start(&voter).await?;
     let client = client_of(&voter).await?;
@@ -79,7 +80,7 @@ async fn lock_does_not_expire_while_the_quota_refuses_its_heartbeats() -> TestRe
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deleting_the_heartbeat_of_a_long_held_lock_admits_no_waiter() -> TestResult {
+async fn deleting_a_held_locks_heartbeat_key_does_not_let_a_waiter_acquire_it() -> TestResult {
     let voter = voter().start()?;
     let users = OwnerAndWaiter::start(&voter).await?;
     let client = client_of(&voter).await?;
@@ -95,7 +96,7 @@ async fn deleting_the_heartbeat_of_a_long_held_lock_admits_no_waiter() -> TestRe
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waiter_waits_out_the_ttl_of_an_owner_whose_claim_a_restore_lost() -> TestResult {
+async fn lock_waiter_waits_a_full_ttl_after_a_restore_loses_the_owners_record() -> TestResult {
     let mut voter = with_conditions(fixed_voter().start()?);
     let earlier_owner = [
         Write::put("job/lock", "dead"),
@@ -116,7 +117,7 @@ async fn waiter_waits_out_the_ttl_of_an_owner_whose_claim_a_restore_lost() -> Te
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waiters_that_outnumber_the_nodes_connections_all_get_the_lock() -> TestResult {
+async fn all_waiters_acquire_the_lock_even_if_they_exceed_the_connection_limit() -> TestResult {
     let voter = voter().setting("quorate.connections.max=8").start()?;
     let client = client_of(&voter).await?;
     let mut waiters = tokio::task::JoinSet::new();

@@ -50,7 +50,7 @@ async fn deleting_the_lock_key_does_not_give_two_owners() -> TestResult {
 }
 
 #[test]
-fn paused_owner_is_replaced_and_learns_it() -> TestResult {
+fn paused_lock_owner_loses_the_lock_and_is_notified() -> TestResult {
     let voter = voter().start()?;
     // The tasks of such a runtime are paused between its calls of `block_on`.
     let runtime = || Builder::new_current_thread().enable_all().build();
@@ -181,7 +181,8 @@ async fn lock_call_cancelled_every_millisecond_still_acquires_the_lock_also_on_0
 }
 
 #[tokio::test]
-async fn call_does_not_wait_behind_a_cancelled_call_or_dropped_lock_of_its_client() -> TestResult {
+async fn lock_call_is_not_blocked_by_the_same_clients_cancelled_call_or_dropped_lock() -> TestResult
+{
     let voter = voter().start()?;
     let client = client_of(&voter).await?;
     let first = client.lock("job", "first", s(600)).await?;
@@ -195,7 +196,7 @@ async fn call_does_not_wait_behind_a_cancelled_call_or_dropped_lock_of_its_clien
 }
 
 #[test]
-fn waiters_that_exit_do_not_block_each_other_from_a_free_lock() -> TestResult {
+fn exiting_waiters_do_not_prevent_others_from_acquiring_a_free_lock() -> TestResult {
     let voter = voter().start()?;
     let runtime = || Builder::new_current_thread().enable_all().build();
     runtime()?.block_on(async { leave_dead_owner_and_waiters(&client_of(&voter).await?).await })?;

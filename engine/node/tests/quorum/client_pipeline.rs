@@ -47,7 +47,7 @@ fn client_connections(voter: &Voters) -> usize {
 }
 
 #[tokio::test]
-async fn waiting_appends_share_batches_and_one_producer() -> TestResult {
+async fn queued_appends_are_merged_into_batches_under_one_producer_id() -> TestResult {
     let voter = voter().start()?;
     let mut client = quorate_client::connect(voter.bootstrap()).await?;
     let offsets = append_numbers(&client, 2000).await?;
@@ -69,7 +69,7 @@ async fn waiting_appends_share_batches_and_one_producer() -> TestResult {
 }
 
 #[tokio::test]
-async fn refusal_fails_only_its_caller_and_batch_merging_preserves_record_fields() -> TestResult {
+async fn merged_appends_keep_their_fields_and_a_rejected_append_fails_alone() -> TestResult {
     let voter = voter().start()?;
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
     let client = client_of(&voter).await?;
@@ -182,7 +182,7 @@ async fn retry_of_an_evicted_producer_has_an_unknown_outcome_and_is_not_duplicat
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn refusal_of_a_retried_batch_fails_only_its_caller() -> TestResult {
+async fn rejected_append_in_a_retried_batch_does_not_fail_other_appends() -> TestResult {
     let (voter, network) = relayed(voter().configure()?)?;
     let client = client_of(&voter).await?;
     let first = client.put("first", "").await?;
@@ -221,7 +221,7 @@ async fn refusal_of_a_retried_batch_fails_only_its_caller() -> TestResult {
 }
 
 #[tokio::test]
-async fn backlog_that_outlasts_the_deadline_is_committed() -> TestResult {
+async fn append_backlog_commits_even_if_draining_outlasts_the_client_timeout() -> TestResult {
     let (voter, network) = relayed(voter().alone().configure()?)?;
     let client = ClientBuilder::new(voter.bootstrap())
         .deadline(s(3))
@@ -260,7 +260,7 @@ async fn put_overtakes_a_backlog_of_appends() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn client_leaves_a_hung_leader_even_if_every_call_is_cancelled() -> TestResult {
+async fn client_fails_over_from_a_hung_leader_even_if_every_call_is_cancelled() -> TestResult {
     let voters = fault_voters(3).start()?;
     let mut changes = client_of(&voters)
         .await?
@@ -302,7 +302,7 @@ async fn client_leaves_a_hung_leader_even_if_every_call_is_cancelled() -> TestRe
 }
 
 #[tokio::test]
-async fn deadline_of_a_watch_outlives_its_cancelled_calls() -> TestResult {
+async fn watch_times_out_even_if_its_next_calls_keep_being_cancelled() -> TestResult {
     let mut voter = voter().start()?;
     let client = ClientBuilder::new(voter.bootstrap())
         .deadline(s(3))
@@ -320,7 +320,7 @@ async fn deadline_of_a_watch_outlives_its_cancelled_calls() -> TestResult {
 }
 
 #[tokio::test]
-async fn response_that_keeps_arriving_does_not_time_out() -> TestResult {
+async fn slowly_arriving_response_does_not_time_out() -> TestResult {
     let (voter, network) = relayed(voter().configure()?)?;
     let offset = client_of(&voter)
         .await?
@@ -373,7 +373,7 @@ async fn busy_client_with_a_watch_has_three_connections_and_an_idle_one_has_none
 }
 
 #[tokio::test]
-async fn client_above_the_connection_limit_is_told_why_and_commands_get_in() -> TestResult {
+async fn connection_limit_rejects_clients_with_a_reason_but_admits_cli_commands() -> TestResult {
     let voter = voter().setting("quorate.connections.max=2").start()?;
     let _occupants = [(); 2].map(|()| {
         wait_for("a connection within the limit", || {
@@ -439,7 +439,7 @@ async fn odd_arguments_give_errors_instead_of_panics() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn client_works_with_a_quorum_of_0_4_0_and_does_not_merge() -> TestResult {
+async fn client_works_with_a_quorum_of_0_4_0_without_merging_batches() -> TestResult {
     let old = voters_running(release(FOURTH));
     let mut voters = with_conditions(old.start()?);
     let mut client = client_of(&voters).await?;
@@ -518,7 +518,7 @@ fn append_command_keeps_the_order_of_its_lines_across_a_failover() -> TestResult
 }
 
 #[test]
-fn append_command_stores_exactly_the_lines_before_one_that_is_refused() -> TestResult {
+fn append_command_stores_only_the_input_before_the_first_rejected_line() -> TestResult {
     // The node refuses the first size, and the command itself refuses the second.
     for bytes in [100_000, 9 << 20] {
         let voter = voter().setting("quorate.frame.max.bytes=65536").start()?;

@@ -122,7 +122,7 @@ async fn restarted_leader_finds_the_offsets_of_retried_batches_on_disk() -> Test
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn offsets_of_compacted_batches_are_unknown_only_after_a_restart() -> TestResult {
+async fn offsets_of_retried_batches_survive_compaction_until_the_leader_restarts() -> TestResult {
     for (restarts, unknown) in [(false, 0), (true, BATCHES - 5)] {
         let (mut voter, network) = relayed(voter().setting(SMALL).configure()?)?;
         set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
@@ -141,7 +141,7 @@ async fn offsets_of_compacted_batches_are_unknown_only_after_a_restart() -> Test
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leader_of_0_5_0_duplicates_no_batch_with_many_in_flight() -> TestResult {
+async fn leader_of_0_5_0_stores_no_duplicates_when_many_batches_are_in_flight() -> TestResult {
     let old = release(FIFTH);
     let (mut voter, network) = relayed(voter().configure()?)?;
     let client = patient_client(&voter).await?;

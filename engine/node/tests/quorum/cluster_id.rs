@@ -53,7 +53,7 @@ fn first_leader_makes_the_cluster_id_and_later_leaders_keep_it() -> TestResult {
 }
 
 #[test]
-fn voter_and_observer_without_a_cluster_id_take_that_of_the_others() -> TestResult {
+fn nodes_without_a_cluster_id_adopt_the_quorums_cluster_id() -> TestResult {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .observers(1)

@@ -51,7 +51,7 @@ fn each_copied_directory_scenario_behaves_as_documented() -> TestResult {
 }
 
 #[test]
-fn clone_without_a_recorded_address_is_refused_until_it_is_recovered_alone() -> TestResult {
+fn cloned_directory_without_an_address_file_starts_only_after_recovery() -> TestResult {
     let mut nodes = quorum(ALL)?;
     copy_live(&nodes, 2);
     let dir = nodes.dir(2 + ELSEWHERE);
@@ -73,7 +73,7 @@ fn clone_without_a_recorded_address_is_refused_until_it_is_recovered_alone() -> 
 }
 
 #[test]
-fn clone_of_a_sole_voter_is_a_quorum_of_its_own() -> TestResult {
+fn clone_of_a_sole_voter_starts_as_a_separate_quorum() -> TestResult {
     let mut nodes = quorum(&[1])?;
     copy_live(&nodes, 1);
     assert_serves_separately(&mut nodes, 1);
@@ -98,7 +98,7 @@ fn clone_of_an_observer_is_refused() -> TestResult {
 }
 
 #[test]
-fn clone_of_a_sole_voter_is_refused_if_it_knows_another_node() -> TestResult {
+fn clone_of_a_sole_voter_refuses_to_start_with_another_node_as_bootstrap_server() -> TestResult {
     let nodes = quorum(&[1])?;
     copy_live(&nodes, 1);
     let mut command = command_elsewhere(&nodes, 1, ALL);
@@ -111,7 +111,7 @@ fn clone_of_a_sole_voter_is_refused_if_it_knows_another_node() -> TestResult {
 }
 
 #[test]
-fn clone_is_refused_before_it_listens_even_if_its_original_has_moved() -> TestResult {
+fn cloned_node_is_rejected_at_startup_even_if_the_original_changed_address() -> TestResult {
     let mut nodes = quorum(ALL)?;
     move_away(&mut nodes, ONE);
     let moved_to = nodes.peer(2 + ELSEWHERE);
@@ -127,7 +127,7 @@ fn clone_is_refused_before_it_listens_even_if_its_original_has_moved() -> TestRe
 }
 
 #[test]
-fn voters_move_together_although_another_quorum_has_their_old_addresses() -> TestResult {
+fn all_voters_can_change_address_while_another_quorum_uses_the_old_addresses() -> TestResult {
     let mut nodes = quorum(ALL)?;
     for &id in ALL {
         nodes.kill(id);
@@ -147,7 +147,7 @@ fn voters_move_together_although_another_quorum_has_their_old_addresses() -> Tes
 }
 
 #[test]
-fn copy_of_a_sole_voter_stops_when_the_voters_added_since_have_a_leader() -> TestResult {
+fn stale_copy_of_a_sole_voter_exits_if_the_since_expanded_quorum_has_a_leader() -> TestResult {
     // The copy meets a leader of its own epoch, of a later one and of an earlier one.
     for (elections, earlier_starts) in [(1, 0), (3, 0), (1, 3)] {
         let mut nodes = quorum(&[1])?;
@@ -171,7 +171,7 @@ fn copy_of_a_sole_voter_stops_when_the_voters_added_since_have_a_leader() -> Tes
 }
 
 #[test]
-fn copy_of_a_sole_voter_stops_before_restarted_voters_truncate_their_logs() -> TestResult {
+fn stale_copy_of_a_sole_voter_exits_without_truncating_newer_voters_logs() -> TestResult {
     for earlier_starts in [0, 3] {
         let mut nodes = quorum(&[1])?;
         copy_live(&nodes, 1);

@@ -125,7 +125,7 @@ fn leader_with_a_damaged_snapshot_transfers_leadership_and_downloads_a_new_one()
 }
 
 #[test]
-fn two_voters_detect_their_damaged_snapshots_unread_and_wait_for_the_third_voter() -> TestResult {
+fn two_voters_find_snapshot_damage_by_scrubbing_and_repair_from_the_third() -> TestResult {
     let mut voters = compacted_quorum()?;
     voters.stop_all()?;
     for id in [1, 2] {

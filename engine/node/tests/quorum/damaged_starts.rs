@@ -55,7 +55,7 @@ fn damaged_and_missing_segments_are_repaired_but_a_lost_log_tail_is_not() -> Tes
 }
 
 #[test]
-fn snapshot_with_a_damaged_header_and_a_missing_one_are_loaded_again() -> TestResult {
+fn corrupt_or_missing_snapshot_is_downloaded_again_at_startup() -> TestResult {
     let mut voters = compacted_quorum()?;
     voters.kill(1)?;
     for snapshot in files(&voters, 1, "checkpoint") {

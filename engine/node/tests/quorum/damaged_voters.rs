@@ -110,7 +110,7 @@ fn segment_removed_or_emptied_under_a_running_leader_is_repaired() -> TestResult
 }
 
 #[test]
-fn new_leader_repairs_the_batch_that_precedes_its_only_followers_fetch_offset() -> TestResult {
+fn new_leader_repairs_a_corrupt_batch_from_its_lagging_follower() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let append = |voters: &Voters, number: u8| {
         assert_eq!(produce_at_leader(voters, &batch(&[number; 10_000])).0, 0);
@@ -131,7 +131,7 @@ fn new_leader_repairs_the_batch_that_precedes_its_only_followers_fetch_offset() 
 }
 
 #[test]
-fn record_in_the_last_block_is_repaired_while_nobody_writes() -> TestResult {
+fn corrupt_record_in_the_last_block_of_an_idle_log_is_repaired() -> TestResult {
     let mut voters = voters(3).start()?;
     let follower = voters.others(voters.leader()?.leader_id)[0];
     // Recovery at startup checks only the batches after the last index entry.

@@ -193,7 +193,7 @@ fn leader_host(address: &str) -> Option<String> {
 }
 
 #[test]
-fn voter_that_starts_alone_lists_itself_only_to_librdkafka() -> TestResult {
+fn voter_without_a_quorum_lists_itself_in_metadata_only_for_librdkafka() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     voters.leader()?;
     voters.kill_all(&[1, 2, 3])?;

@@ -22,7 +22,7 @@ fn acl_change_fails_while_a_node_has_the_id_of_the_leader() -> TestResult {
 }
 
 #[test]
-fn acl_change_fails_while_a_static_leader_refuses_a_node_with_its_id() -> TestResult {
+fn acl_change_fails_while_a_node_duplicates_the_leaders_id_in_a_static_quorum() -> TestResult {
     let mut secured = Secured::of(
         fixed_voters(2)
             .failure_detection(FailureDetection::Fixed)

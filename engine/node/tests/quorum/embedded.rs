@@ -29,7 +29,7 @@ fn recover(quorum: &Quorum) {
 }
 
 #[test]
-fn clients_see_the_commands_and_append_only_admitted_records() {
+fn clients_read_proposals_and_append_only_records_the_state_machine_accepts() {
     let quorum = Quorum::of(1);
     let [controller, client, admin] = [0, 1, 2].map(|number| quorum.address(number));
     let config = quorum
@@ -152,7 +152,7 @@ fn backup_without_a_snapshot_is_replayed_once_per_restore() {
 }
 
 #[test]
-fn a_recovered_survivor_keeps_the_state() {
+fn state_machine_keeps_its_state_after_recovery_from_one_surviving_voter() {
     let quorum = Quorum::of(3);
     let nodes = quorum.start_all();
     fill(&nodes[0]);
@@ -172,7 +172,7 @@ fn a_recovered_survivor_keeps_the_state() {
 }
 
 #[test]
-fn nodes_propose_over_mutual_tls_and_a_node_without_it_cannot() {
+fn proposals_work_over_mutual_tls_and_fail_from_a_node_without_tls() {
     let quorum = Quorum::of(3);
     let certs = quorum.dir(9).display().to_string();
     run(&format!("certs|--dir={certs}|--node=127.0.0.1"), "").expect_success();

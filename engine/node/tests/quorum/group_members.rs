@@ -194,7 +194,7 @@ fn member_keeps_its_generation_and_assignment_until_it_leaves() -> TestResult {
 }
 
 #[test]
-fn member_that_joins_during_a_leadership_transfer_is_stored() -> TestResult {
+fn consumer_group_join_during_a_leadership_transfer_is_persisted() -> TestResult {
     let mut voters = voters(3)
         .failure_detection(FailureDetection::Fixed)
         .start()?;
@@ -211,7 +211,7 @@ fn member_that_joins_during_a_leadership_transfer_is_stored() -> TestResult {
 }
 
 #[test]
-fn static_member_with_an_id_that_was_never_stored_is_not_fenced() -> TestResult {
+fn static_member_with_a_newer_unpersisted_id_gets_unknown_member_instead_of_fenced() -> TestResult {
     let voters = voters(1).start()?;
     let Member { generation, .. } = Member::join(&voters);
     for (member_id, error) in [

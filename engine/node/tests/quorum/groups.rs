@@ -34,7 +34,7 @@ fn close(consumer: BaseConsumer) {
 }
 
 #[test]
-fn consumer_with_a_group_id_reads_its_assigned_partition_and_closes_soon() -> TestResult {
+fn consumer_with_a_group_id_reads_an_assigned_partition_and_closes_promptly() -> TestResult {
     let voters = voters(3).start()?;
     let bootstrap = voters.bootstrap();
     voters.append("first\nsecond\n")?;
@@ -93,7 +93,7 @@ fn poll(consumer: &BaseConsumer) -> Option<String> {
 }
 
 #[test]
-fn second_member_waits_and_continues_at_the_committed_offset_under_the_next_leader() -> TestResult {
+fn standby_consumer_resumes_at_the_committed_offset_after_a_failover() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     voters.append("first\n")?;
     let epoch = voters.leader()?.leader_epoch;
@@ -138,7 +138,7 @@ fn second_member_waits_and_continues_at_the_committed_offset_under_the_next_lead
 }
 
 #[test]
-fn committed_offset_survives_the_loss_of_each_node_and_a_stop_of_all() -> TestResult {
+fn committed_offset_survives_each_node_failure_and_a_full_restart() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     for id in 1..=3 {
         wait_for("a commit", || {

@@ -184,7 +184,7 @@ fn voter_with_a_new_disk_leads_only_after_its_security_files_are_copied() -> Tes
 }
 
 #[test]
-fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter() -> TestResult {
+fn node_without_an_authorizer_cannot_serve_or_vote_in_a_quorum_with_acls() -> TestResult {
     let mut secured = Secured::of(
         fixed_voters(2)
             .failure_detection(FailureDetection::Fixed)
@@ -225,7 +225,7 @@ fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter()
 }
 
 #[test]
-fn voter_that_drops_its_authorizer_alone_changes_no_user_and_does_not_lead() -> TestResult {
+fn voter_restarted_without_its_authorizer_cannot_change_users_or_lead() -> TestResult {
     let mut secured = Secured::of(fixed_voters(3).failure_detection(FailureDetection::Fixed))?;
     secured.voters.stop(3)?;
     secured.voters.append("without it\n")?;
@@ -285,7 +285,7 @@ fn leader_authorizes_a_forwarded_request_with_its_own_acls() -> TestResult {
 }
 
 #[test]
-fn unprivileged_user_sees_the_cluster_and_a_wrong_password_is_delayed() -> TestResult {
+fn unprivileged_user_can_describe_the_cluster_and_failed_logins_are_delayed() -> TestResult {
     let secured = Secured::start(1)?;
     set_rules(&secured, 1, "")?;
     let response = ask(&secured, 1, DescribeClusterRequest::default().into())?;
@@ -307,7 +307,7 @@ fn unprivileged_user_sees_the_cluster_and_a_wrong_password_is_delayed() -> TestR
 }
 
 #[test]
-fn access_change_applies_when_its_command_returns_and_removing_nothing_fails() -> TestResult {
+fn access_change_is_synchronous_and_removing_a_missing_entry_fails() -> TestResult {
     let secured = Secured::start(1)?;
     let client =
         |arguments: &[&str], input| run(secured.voters.client(arguments), input, WAIT_TIMEOUT);
@@ -350,7 +350,7 @@ fn access_change_applies_when_its_command_returns_and_removing_nothing_fails() -
 }
 
 #[test]
-fn commands_that_change_one_file_at_once_lose_no_rule() -> TestResult {
+fn concurrent_acl_commands_on_one_file_lose_no_rule() -> TestResult {
     let dir = scratch_dir();
     let file = &dir.path().join("acls.txt").display().to_string();
     let acl = |verb, user: u32| {
@@ -405,7 +405,7 @@ fn user_changes_its_own_password() -> TestResult {
 }
 
 #[test]
-fn quiet_node_serves_no_request_after_the_login_has_expired() -> TestResult {
+fn idle_node_rejects_requests_after_the_sasl_session_expires() -> TestResult {
     let mut secured = Secured::start(1)?;
     secured.voters.set(1, "connections.max.reauth.ms=300")?;
     secured.voters.stop(1)?;
@@ -446,7 +446,7 @@ fn acl_list_shows_the_rules_of_the_leader() -> TestResult {
 
 /// Without the name of the topic, the leader does not list its observers.
 #[test]
-fn acl_change_that_may_have_missed_a_node_fails() -> TestResult {
+fn acl_change_fails_if_it_may_not_have_reached_every_node() -> TestResult {
     let secured = Secured::start(1)?;
     let settings = secured.settings_file(AuthMethod::Certificate)?;
     set_rules(&secured, 1, "allow ALTER cluster * alice\n")?;
@@ -485,7 +485,7 @@ fn request_forwarded_to_a_hung_leader_ends_at_the_next_election() -> TestResult 
 }
 
 #[test]
-fn commands_notice_another_node_at_the_address_of_a_voter() -> TestResult {
+fn cli_detects_that_the_wrong_node_answers_at_a_voters_address() -> TestResult {
     let voter = voters(1).start()?;
     let ours = &*voter.cluster_id();
     let address = ("127.0.0.1".to_owned(), voter.port(1));
@@ -516,7 +516,7 @@ fn commands_notice_another_node_at_the_address_of_a_voter() -> TestResult {
 }
 
 #[test]
-fn acl_change_just_after_an_election_reaches_an_observer_that_comes_late() -> TestResult {
+fn acl_change_right_after_an_election_reaches_a_late_reconnecting_observer() -> TestResult {
     // With this timeout, the leader waits for observers much longer than the test pauses one.
     let builder = voters(1)
         .observers(1)
@@ -548,7 +548,7 @@ fn acl_change_just_after_an_election_reaches_an_observer_that_comes_late() -> Te
 
 /// A false success would let the user log in again once the node has a SASL listener.
 #[test]
-fn node_without_sasl_does_not_report_a_user_in_its_file_as_absent() -> TestResult {
+fn node_without_sasl_does_not_treat_a_user_in_its_users_file_as_nonexistent() -> TestResult {
     let rules = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
                  super.users=User:ANONYMOUS\n";
     let mut voter = fixed_voter().setting(rules).format()?;
@@ -574,7 +574,7 @@ fn node_without_sasl_does_not_report_a_user_in_its_file_as_absent() -> TestResul
 
 /// Consumers that wait at the log end share one encoded response, which must not bypass the ACLs.
 #[test]
-fn waiting_consumer_that_lost_permission_gets_no_records_shared_with_others() -> TestResult {
+fn long_polling_consumer_gets_no_records_after_losing_read_permission() -> TestResult {
     let secured = Secured::of(voters(1).setting("quorate.client.loops=0"))?;
     let voters = &secured.voters;
     voters.append("first\n")?;

@@ -44,7 +44,7 @@ pub fn stored_history(voters: &Voters, id: i32) -> u64 {
 }
 
 #[test]
-fn reformatted_initial_voter_is_not_followed() -> TestResult {
+fn voters_do_not_follow_a_reformatted_initial_voter() -> TestResult {
     let mut voters = unformatted()?;
     format_anew(&voters, 1, &["--standalone"]);
     format_anew(&voters, 2, &[]);
@@ -88,7 +88,7 @@ fn reformatted_initial_voter_is_not_followed() -> TestResult {
 }
 
 #[test]
-fn initial_voter_with_a_new_cluster_id_yields_and_both_sides_log_why() -> TestResult {
+fn voter_reformatted_with_a_new_cluster_id_resigns_and_the_mismatch_is_logged() -> TestResult {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .start()?;
@@ -113,7 +113,7 @@ fn initial_voter_with_a_new_cluster_id_yields_and_both_sides_log_why() -> TestRe
 }
 
 #[test]
-fn wiped_voter_with_its_old_directory_id_elects_nobody() -> TestResult {
+fn wiped_voter_reusing_its_directory_id_cannot_elect_a_lagging_voter() -> TestResult {
     let mut voters = unformatted()?;
     let voter = |id| format!("{id}@{}:AAAAAAAAAAAAAAAAAAA{id}AA", voters.peer_address(id));
     let initial = [1, 2, 3].map(voter).join(",");
@@ -149,7 +149,7 @@ fn wiped_voter_with_its_old_directory_id_elects_nobody() -> TestResult {
 }
 
 #[test]
-fn damaged_history_file_stops_the_start_and_can_be_removed() -> TestResult {
+fn corrupt_history_file_prevents_startup_until_it_is_removed() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let history = stored_history(&voters, 2);
     voters.stop(2)?;
@@ -166,7 +166,7 @@ fn damaged_history_file_stops_the_start_and_can_be_removed() -> TestResult {
 }
 
 #[test]
-fn foreign_snapshot_prevents_startup_and_an_own_snapshot_supplies_the_history_id() -> TestResult {
+fn startup_rejects_a_foreign_snapshot_and_reads_the_history_id_from_a_local_one() -> TestResult {
     let [mut own, mut other] = [fixed_voter().start()?, fixed_voter().start()?];
     let snapshots = [&own, &other].map(|one| {
         run_until_success(one, &["quorum", "upgrade"]);

@@ -138,7 +138,7 @@ fn corrupt_frames_of_every_request_type_change_no_state() -> TestResult {
 /// Checks that a node reserves no memory for elements that a request only announces. A small frame
 /// could otherwise allocate gigabytes, as in Kafka's bug KAFKA-2878.
 #[test]
-fn claimed_array_lengths_allocate_no_memory() -> TestResult {
+fn huge_declared_array_lengths_cause_no_allocation() -> TestResult {
     const CONNECTIONS: usize = 900;
     let mut quorum = TestedQuorum::start(1)?;
     let counts: [&[u8]; 7] = [
@@ -521,7 +521,7 @@ fn unusual_describe_quorum_requests_get_a_result_per_partition() -> TestResult {
 }
 
 #[test]
-fn odd_raft_requests_are_refused_and_change_nothing() -> TestResult {
+fn invalid_raft_requests_are_rejected_without_changing_state() -> TestResult {
     let mut quorum = TestedQuorum::start(3)?;
     let mut peer = Stranger::connect(&quorum.address(ListenerKind::Controller));
     let shapes: [(&[&str], &[i32]); 6] = [

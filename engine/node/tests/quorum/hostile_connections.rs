@@ -151,7 +151,7 @@ fn ask_and_leave(door: &Door) {
 }
 
 #[test]
-fn clients_that_disconnect_slow_others_no_more_than_normal_clients() -> TestResult {
+fn disconnecting_clients_add_no_more_latency_than_normal_clients() -> TestResult {
     on_both_listeners(|| voters(1).alone(), vanish)
 }
 
@@ -179,7 +179,7 @@ fn vanish(host: &Host, door: &Door) -> TestResult {
 }
 
 #[test]
-fn malformed_requests_slow_others_no_more_than_valid_ones() -> TestResult {
+fn malformed_requests_add_no_more_latency_than_valid_requests() -> TestResult {
     on_both_listeners(|| voters(1).alone(), send_damaged)
 }
 
@@ -387,7 +387,8 @@ fn ask_behind_waiting_fetches(host: &Host, door: &Door) -> TestResult {
 
 /// 200 consumers each send 100 Fetch requests and never read the responses, which total 20 GB.
 #[test]
-fn consumers_that_do_not_read_are_bounded_and_closed_and_others_are_served() -> TestResult {
+fn stalled_consumers_use_bounded_memory_and_are_disconnected_without_blocking_others() -> TestResult
+{
     let settings =
         format!("quorate.answers.max.bytes={RESPONSES_MAX}\nquorate.connection.idle.ms=3000\n");
     on_both_listeners(|| voters(1).setting(settings.as_str()), read_nothing)
@@ -517,7 +518,7 @@ fn partial_requests_that_exhaust_memory_can_still_complete() -> TestResult {
 }
 
 #[test]
-fn partial_requests_that_exhaust_memory_are_closed_to_serve_others() -> TestResult {
+fn stalled_partial_requests_are_disconnected_when_request_memory_runs_out() -> TestResult {
     on_both_listeners(|| with_small_request_budget(0), send_halves)
 }
 

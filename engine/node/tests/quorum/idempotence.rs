@@ -207,7 +207,7 @@ fn idle_producer_continues_after_its_state_expires() -> TestResult {
 }
 
 #[test]
-fn first_batch_of_a_new_producer_is_not_overtaken_after_producer_evictions() -> TestResult {
+fn new_producers_batches_stay_in_sequence_after_other_producers_were_evicted() -> TestResult {
     let voters = voters(3).setting("producer.ids.max=16").start()?;
     for _ in 0..17 {
         let (voters, id) = (&voters, init(&voters, 1, None).id);

@@ -27,7 +27,7 @@ fn directory_id(data_dir: &Path) -> String {
 
 /// Node 4 runs with a copy of a voter's configuration, including its `node.id`.
 #[test]
-fn process_with_a_copied_configuration_acknowledges_nothing() -> TestResult {
+fn second_process_with_a_voters_config_does_not_count_toward_commits() -> TestResult {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .observers(1)
@@ -161,7 +161,7 @@ fn node_with_another_topic_id_is_reported() -> TestResult {
 }
 
 #[test]
-fn new_disk_takes_the_place_of_a_lost_one() -> TestResult {
+fn voter_with_a_new_disk_rejoins_and_its_old_disk_is_then_rejected() -> TestResult {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .start()?;

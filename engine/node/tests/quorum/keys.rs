@@ -58,7 +58,7 @@ async fn retry_of_a_refused_write_stays_refused_after_255_later_writes_and_a_res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_of_100_writers_wins_and_appends_are_stored_once_across_a_failover() -> TestResult {
+async fn one_of_100_conditional_writes_wins_and_failover_duplicates_no_append() -> TestResult {
     let mut voters = voters(3).start()?;
     let client = client_of(&voters).await?;
     let options = ClientOptions {
@@ -152,7 +152,7 @@ async fn write_without_a_majority_has_an_unknown_outcome_and_an_unsent_write_fai
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_outlive_compaction_and_a_restore_and_a_late_watch_must_list_again() -> TestResult {
+async fn keys_survive_compaction_and_restore_and_a_stale_watch_must_relist() -> TestResult {
     let mut voter = with_conditions(fixed_voter().setting(SMALL).start()?);
     set_compact(&voter, "0");
     let client = client_of(&voter).await?;
@@ -241,7 +241,7 @@ async fn key_reads_work_with_a_login_and_need_read_permission() -> TestResult {
 }
 
 #[tokio::test]
-async fn client_does_not_move_to_another_log_at_its_bootstrap_address() -> TestResult {
+async fn client_rejects_a_different_log_at_its_bootstrap_address() -> TestResult {
     let mut voter = with_conditions(fixed_voter().cluster_id("ours").start()?);
     let options = ClientOptions {
         deadline: s(3),
@@ -347,7 +347,7 @@ async fn watch_that_missed_a_retention_removal_must_list_again() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_later_leader_knows_that_retention_has_removed_a_key() -> TestResult {
+async fn key_removed_by_retention_stays_absent_under_every_later_leader() -> TestResult {
     let voters = voters(3).setting(SMALL).start()?;
     let client = client_of(&voters).await?;
     let offset = client.put("app/old", "1").await?;

@@ -218,7 +218,7 @@ fn first_message(consumer: &BaseConsumer) -> Result<i64, String> {
 }
 
 #[test]
-fn append_tail_and_describe_see_one_log() -> TestResult {
+fn append_tail_and_describe_commands_agree_on_the_log_contents() -> TestResult {
     let voters = voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let at = ["--bootstrap-server", bootstrap.as_str()];

@@ -88,7 +88,7 @@ fn raft_request_on_a_client_listener_closes_the_connection() -> TestResult {
 }
 
 #[test]
-fn a_fetch_in_a_voters_name_on_a_client_listener_moves_no_high_watermark() -> TestResult {
+fn fetch_with_a_voter_id_on_a_client_listener_does_not_advance_the_high_watermark() -> TestResult {
     let mut voters = fixed_voters(3).start()?;
     let before = voters.leader()?;
     let leader = before.leader_id;
@@ -147,7 +147,7 @@ fn replica_fetch_on_a_controller_listener_counts_as_an_acknowledgement() -> Test
 }
 
 #[test]
-fn dev_listens_on_loopback_only() -> TestResult {
+fn dev_command_listens_on_loopback_only() -> TestResult {
     let dir = scratch_dir();
     let dev = Dev::start(dir.path(), 3, |_| ())?;
     let mut seen = 0;

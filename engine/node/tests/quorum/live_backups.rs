@@ -36,7 +36,7 @@ fn with_file(files: &Files, name: &str, bytes: &[u8]) -> Files {
 }
 
 #[test]
-fn live_copy_opens_only_through_recovery_and_other_damage_never_opens() -> TestResult {
+fn copy_of_a_running_node_needs_recovery_to_start_and_corrupt_copies_are_rejected() -> TestResult {
     let mut nodes = Started::new(1)?;
     nodes.start_new(1, &[]);
     nodes.put("color", "blue");

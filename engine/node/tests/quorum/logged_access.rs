@@ -85,7 +85,7 @@ pub fn rules(text: &str) -> Vec<AclCreation> {
 }
 
 #[test]
-fn access_removal_closes_connections_and_applies_on_a_voter_that_missed_it() -> TestResult {
+fn revoking_access_closes_connections_and_reaches_a_voter_that_was_offline() -> TestResult {
     let mut secured = Secured::with_access_in_log(3)?;
     secured.voters.stop(3)?;
     let mut open = [log_in(&secured, 1)?, log_in(&secured, 2)?];
@@ -203,7 +203,7 @@ fn followers_show_an_acl_change_once_acknowledged_despite_concurrent_changes() -
 }
 
 #[test]
-fn failover_ends_no_connection_and_a_lost_quorum_ends_all() -> TestResult {
+fn authenticated_connections_survive_failover_but_close_on_quorum_loss() -> TestResult {
     let mut secured = quorum_with_access_in_log(fault_voters(3))?;
     let old = secured.voters.leader()?.leader_id;
     let others = secured.voters.others(old);
@@ -224,7 +224,7 @@ fn failover_ends_no_connection_and_a_lost_quorum_ends_all() -> TestResult {
 }
 
 #[test]
-fn topic_reader_sees_no_credentials_and_its_backup_grants_no_access() -> TestResult {
+fn credentials_are_hidden_from_consumers_and_from_their_backups() -> TestResult {
     let mut secured =
         quorum_with_access_in_log(voters(1).setting("allow.everyone.if.no.acl.found=false"))?;
     command(&secured, &["acl", "add", "allow READ topic * hidden"], "").expect_success();
@@ -285,7 +285,7 @@ fn topic_reader_sees_no_credentials_and_its_backup_grants_no_access() -> TestRes
 }
 
 #[test]
-fn acl_import_refuses_differing_files_or_locking_out_a_node() -> TestResult {
+fn acl_import_fails_if_files_differ_or_a_node_would_be_locked_out() -> TestResult {
     let mut secured = Secured::format(voters(2).failure_detection(FailureDetection::Fixed))?;
     let write = |secured: &Secured, id: i32, rules: &str| -> TestResult {
         Ok(fs::write(
@@ -433,7 +433,7 @@ fn ticks_of_lists(process: impl Display) -> u64 {
 }
 
 #[test]
-fn full_access_tables_refuse_entries_and_replicate_to_a_new_disk_by_snapshot() -> TestResult {
+fn full_acl_tables_reject_new_entries_and_reach_a_wiped_node_by_snapshot() -> TestResult {
     let mut secured = Secured::format(
         voters(3)
             .failure_detection(FailureDetection::Fixed)
@@ -585,7 +585,7 @@ fn secured_quorum_of_the_third_release_upgrades_and_imports_acls_under_load() ->
 }
 
 #[test]
-fn new_quorum_imports_its_security_files_and_a_new_disk_needs_none() -> TestResult {
+fn new_quorum_imports_security_files_so_a_wiped_node_needs_no_copy() -> TestResult {
     let mut nodes = Started::new(3)?;
     let dir = scratch_dir();
     let path = |name: &str| dir.path().join(name).display().to_string();

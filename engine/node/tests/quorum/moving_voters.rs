@@ -73,7 +73,7 @@ fn run_client(voters: &Voters, arguments: &[&str]) -> TestResult {
 }
 
 #[test]
-fn voters_move_and_return_while_nodes_are_killed_and_no_record_is_lost() -> TestResult {
+fn repeated_voter_reassignment_under_node_kills_loses_no_record() -> TestResult {
     let mut voters = fault_voters(3).observers(3).start()?;
     // The producer is given only the first three nodes, so it must discover the others.
     let first = (1..=3).map(|id| voters.address(id)).collect::<Vec<_>>();

@@ -194,7 +194,7 @@ pub fn embedded_upgrade_and_downgrade(commit: &str) -> TestResult {
 }
 
 #[test]
-fn list_has_the_same_result_if_the_client_or_the_node_is_of_the_third_release() -> TestResult {
+fn key_listing_is_the_same_if_the_client_or_the_node_is_of_the_third_release() -> TestResult {
     let mut voter = with_conditions(fixed_voters(1).start()?);
     for key in ["app/a", "other", "app/b", "app/a", "other"] {
         put(&voter, key, Some(b"value"))?;
@@ -261,7 +261,7 @@ fn voter_set_moves_into_the_log_only_when_no_voter_can_downgrade() -> TestResult
 }
 
 #[test]
-fn older_releases_replicate_group_members_and_drop_them_when_leading() -> TestResult {
+fn older_releases_replicate_consumer_group_membership_but_discard_it_as_leader() -> TestResult {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .start()?;
@@ -308,8 +308,7 @@ fn older_quorum() -> TestResult<Voters> {
 }
 
 #[test]
-fn upgraded_voters_without_a_history_id_do_not_follow_a_first_voter_that_is_formatted_again()
--> TestResult {
+fn upgraded_voters_without_a_history_id_do_not_follow_a_reformatted_voter() -> TestResult {
     let mut voters = older_quorum()?;
     voters.append(&"kept\n".repeat(60))?;
     reformat_first_voter(&mut voters, &[])?;
@@ -349,7 +348,7 @@ fn assert_kept(voters: &mut Voters, records: usize) -> TestResult {
 }
 
 #[test]
-fn restored_voter_does_not_erase_voters_without_a_history_id() -> TestResult {
+fn restored_voter_does_not_overwrite_logs_of_voters_without_a_history_id() -> TestResult {
     let mut voters = older_quorum()?;
     let dir = scratch_dir();
     let backup = dir.path().join("backup").display().to_string();
@@ -361,7 +360,7 @@ fn restored_voter_does_not_erase_voters_without_a_history_id() -> TestResult {
 }
 
 #[test]
-fn new_initial_voter_does_not_merge_with_a_compacted_log_without_a_history_id() -> TestResult {
+fn reformatted_voter_does_not_overwrite_a_compacted_log_without_a_history_id() -> TestResult {
     let mut voters = older_quorum()?;
     run_client(
         &voters,
@@ -382,12 +381,12 @@ fn new_initial_voter_does_not_merge_with_a_compacted_log_without_a_history_id() 
 }
 
 #[test]
-fn wiped_voter_does_not_elect_a_lagging_voter_that_knew_it_in_the_first_release() -> TestResult {
+fn wiped_voter_cannot_elect_a_lagging_voter_upgraded_from_the_first_release() -> TestResult {
     emptied_voter_elects_nobody(&release(FIRST), Path::new(QUORATE))
 }
 
 #[test]
-fn wiped_voter_that_runs_the_first_release_elects_no_lagging_one() -> TestResult {
+fn wiped_voter_running_the_first_release_cannot_elect_a_lagging_voter() -> TestResult {
     emptied_voter_elects_nobody(Path::new(QUORATE), &release(FIRST))
 }
 

@@ -61,7 +61,7 @@ fn change_over(lines: &str, check: impl Fn(&Voters) -> TestResult) -> TestResult
 }
 
 #[test]
-fn voters_switch_to_split_loops_under_load_and_lose_nothing() -> TestResult {
+fn switching_to_separate_raft_and_writer_threads_under_load_loses_no_record() -> TestResult {
     change_over(SPLIT, |voters| {
         for id in 1..=3 {
             let threads = threads(voters.process(id).expect("it runs"));
@@ -104,7 +104,7 @@ fn distant_follower_enables_fetch_pipelining_automatically() -> TestResult {
 }
 
 #[test]
-fn only_the_raft_loop_runs_on_its_cpu() -> TestResult {
+fn pinned_raft_thread_shares_its_cpu_with_no_other_thread() -> TestResult {
     let allowed = sched_getaffinity(None)?;
     let mut cpus = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu));
     let (Some(cpu), Some(_)) = (cpus.next(), cpus.next()) else {

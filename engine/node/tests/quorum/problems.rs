@@ -93,7 +93,7 @@ fn readiness(voters: &Voters, id: i32) -> (bool, String) {
 /// The long fetch timeout leaves a period in which the leader has lost its majority but has not
 /// resigned yet.
 #[test]
-fn a_leader_that_loses_its_majority_is_not_ready_before_it_resigns() -> TestResult {
+fn leader_without_a_majority_fails_readiness_before_it_resigns() -> TestResult {
     let long = "controller.quorum.fetch.timeout.ms=8000";
     let voters = voters(3).setting(long).start()?;
     let leader = voters.leader()?.leader_id;
@@ -119,7 +119,7 @@ fn a_leader_that_loses_its_majority_is_not_ready_before_it_resigns() -> TestResu
 }
 
 #[test]
-fn commands_without_a_leader_say_what_they_wait_for_and_what_each_address_answered() -> TestResult {
+fn cli_without_a_leader_reports_the_wait_reason_and_each_nodes_response() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     voters.kill_all(&[2, 3])?;
     wait_for("the end of the leadership", || {
@@ -179,7 +179,7 @@ fn commands_without_a_leader_say_what_they_wait_for_and_what_each_address_answer
 }
 
 #[test]
-fn lost_majority_is_reported_first_but_one_lost_voter_is_not() -> TestResult {
+fn quorum_loss_is_the_top_problem_and_is_not_reported_for_one_failed_voter() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let first = voters.leader()?.leader_id;
     voters.kill(first)?;
@@ -222,7 +222,7 @@ fn lost_majority_is_reported_first_but_one_lost_voter_is_not() -> TestResult {
 }
 
 #[test]
-fn voters_that_return_with_empty_disks_do_not_hide_a_lost_majority() -> TestResult {
+fn quorum_loss_is_still_reported_after_voters_return_with_empty_disks() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     for id in [2, 3] {
         voters.kill(id)?;

@@ -127,7 +127,7 @@ fn node_is_promoted_only_after_the_remaining_voters_have_its_acl() -> TestResult
 }
 
 #[test]
-fn a_new_super_user_waits_for_a_voter_that_was_down_while_the_setting_changed() -> TestResult {
+fn promoting_a_node_waits_until_every_voter_lists_it_as_a_super_user() -> TestResult {
     let mut quorum = AuthorizedNodes::start(3)?;
     (1..=3).for_each(|id| quorum.nodes.kill(id));
     for id in [1, 2, 4] {
@@ -171,7 +171,7 @@ fn one_of_two_dead_voters_is_replaced_in_a_quorum_of_five() -> TestResult {
 }
 
 #[test]
-fn directory_and_log_each_prevent_a_start_without_the_security_settings() -> TestResult {
+fn node_that_has_enforced_acls_refuses_to_start_without_security_settings() -> TestResult {
     let AuthorizedNodes {
         mut nodes,
         files: _files,
@@ -198,7 +198,7 @@ fn directory_and_log_each_prevent_a_start_without_the_security_settings() -> Tes
 }
 
 #[test]
-fn a_node_without_logins_neither_joins_nor_reopens_a_log_with_users() -> TestResult {
+fn node_without_sasl_cannot_join_or_restart_if_the_log_has_users() -> TestResult {
     let mut nodes = Started::new(1)?;
     fs::create_dir(nodes.dir(1))?;
     let users = nodes.dir(1).join("users.txt").display().to_string();
@@ -322,7 +322,7 @@ fn with_certificates() -> TestResult<(Started, TempDir, String)> {
 }
 
 #[test]
-fn log_protected_only_by_certificates_refuses_an_unsecured_client_or_peer_listener() -> TestResult {
+fn mtls_only_cluster_rejects_an_unsecured_client_or_peer_listener() -> TestResult {
     let (mut nodes, _files, config) = with_certificates()?;
     nodes.kill(1);
     assert_refused(
@@ -393,7 +393,7 @@ fn a_backup_remembers_that_its_quorum_required_certificates() -> TestResult {
 }
 
 #[test]
-fn new_unauthenticated_node_stops_and_records_that_its_quorum_needs_certificates() -> TestResult {
+fn unauthenticated_node_joining_an_mtls_quorum_stops_and_persists_the_requirement() -> TestResult {
     let (nodes, _files, config) = with_certificates()?;
     for (id, listener) in [(2, "client"), (3, "controller")] {
         let leader = nodes.peer(1);
@@ -419,7 +419,7 @@ fn new_unauthenticated_node_stops_and_records_that_its_quorum_needs_certificates
 }
 
 #[test]
-fn a_new_node_with_an_open_peer_port_stops_even_if_it_also_lacks_the_authorizer() -> TestResult {
+fn joining_node_with_an_unsecured_peer_listener_stops_even_without_an_authorizer() -> TestResult {
     let (mut nodes, _files, config) = with_certificates()?;
     nodes.stop(1);
     nodes.start_with(
@@ -454,7 +454,7 @@ fn a_new_node_with_an_open_peer_port_stops_even_if_it_also_lacks_the_authorizer(
 }
 
 #[test]
-fn an_unchanged_node_restarts_after_a_voter_has_closed_its_last_open_listener() -> TestResult {
+fn node_with_an_unsecured_listener_can_restart_after_the_leader_requires_mtls() -> TestResult {
     let (mut nodes, files, config) = with_certificates()?;
     let client = files.path().join("client").display().to_string();
     let leader = nodes.peer(1);
@@ -497,7 +497,7 @@ fn node_without_tls_reports_a_peer_that_uses_tls() -> TestResult {
 }
 
 #[test]
-fn voters_that_refuse_each_other_say_so_in_their_probes_and_to_ordinary_users() -> TestResult {
+fn authorization_failure_between_voters_shows_in_readyz_and_client_errors() -> TestResult {
     let mut quorum = AuthorizedNodes::start(2)?;
     quorum.nodes.kill(1);
     quorum.nodes.kill(2);

@@ -66,7 +66,7 @@ fn reassignment_just_after_a_voter_hangs_leaves_a_working_quorum() -> TestResult
 }
 
 #[test]
-fn wait_fails_if_another_request_cancels_the_reassignment() -> TestResult {
+fn waiting_for_a_reassignment_fails_if_another_request_cancels_it() -> TestResult {
     let mut voters = caught_up(voters(3).observers(1))?;
     voters.kill(4)?;
     quorum(&voters, "reassign --voters 1,2,3,4").expect_success();
@@ -116,7 +116,7 @@ fn wait_fails_if_another_request_cancels_the_reassignment() -> TestResult {
 }
 
 #[test]
-fn lost_disk_is_reported_as_replaced_only_when_the_new_directory_votes() -> TestResult {
+fn disk_replacement_is_reported_done_only_once_the_new_directory_is_a_voter() -> TestResult {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .start()?;

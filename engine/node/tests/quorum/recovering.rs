@@ -162,7 +162,7 @@ fn second_recovery_keeps_a_cleanup_policy_set_after_the_first() -> TestResult {
 }
 
 #[test]
-fn reformatted_directory_does_not_prove_a_recovery_lossless() -> TestResult {
+fn recovery_is_not_declared_lossless_based_on_a_reformatted_directory() -> TestResult {
     for is_logged in [false, true] {
         let mut voters = fixed_voters(3).cluster_id("ours").start()?;
         if is_logged {
@@ -182,7 +182,7 @@ fn reformatted_directory_does_not_prove_a_recovery_lossless() -> TestResult {
 }
 
 #[test]
-fn longer_log_that_lacks_committed_records_does_not_prove_a_recovery_lossless() -> TestResult {
+fn recovery_is_not_declared_lossless_if_the_longest_log_lacks_committed_records() -> TestResult {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .start()?;
@@ -229,7 +229,7 @@ fn longer_log_that_lacks_committed_records_does_not_prove_a_recovery_lossless() 
 }
 
 #[test]
-fn half_of_the_voters_do_not_prove_a_recovery_lossless() -> TestResult {
+fn recovery_from_only_half_of_the_voters_is_not_declared_lossless() -> TestResult {
     let mut voters = voters(2).start()?;
     voters.append("one\n")?;
     voters.stop_all()?;
@@ -239,7 +239,7 @@ fn half_of_the_voters_do_not_prove_a_recovery_lossless() -> TestResult {
 }
 
 #[test]
-fn consumer_that_was_ahead_of_the_survivor_gets_every_new_record() -> TestResult {
+fn consumer_ahead_of_the_recovered_log_receives_every_new_record() -> TestResult {
     let mut voters = fixed_voters(3).start()?;
     let producer = leader_client(&voters)?.init_producer_id(None)?.id;
     let numbered = numbered_batch(b"numbered", producer, 0, 0);
@@ -278,7 +278,7 @@ fn consumer_that_was_ahead_of_the_survivor_gets_every_new_record() -> TestResult
 }
 
 #[test]
-fn compacted_log_keeps_its_records_and_its_policy() -> TestResult {
+fn recovery_keeps_a_compacted_logs_records_and_cleanup_policy() -> TestResult {
     let mut voters = voter()
         .setting("internal.metadata.log.segment.bytes=65536")
         .setting("metadata.log.max.record.bytes.between.snapshots=65536")
@@ -335,7 +335,7 @@ fn recovery_prefers_an_intact_log_to_an_equally_long_damaged_one() -> TestResult
 }
 
 #[test]
-fn running_bootstrap_server_stops_a_recovery() -> TestResult {
+fn recovery_is_refused_while_a_bootstrap_server_is_running() -> TestResult {
     let mut voters = voter().start()?;
     voters.append("kept\n")?;
     voters.stop(1)?;
@@ -352,7 +352,7 @@ fn running_bootstrap_server_stops_a_recovery() -> TestResult {
 }
 
 #[test]
-fn voter_that_lost_its_voter_identity_table_is_not_elected_by_a_wiped_voter() -> TestResult {
+fn wiped_voter_cannot_elect_a_lagging_voter_that_lost_its_voters_file() -> TestResult {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .cluster_id("ours")

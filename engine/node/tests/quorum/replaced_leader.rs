@@ -210,7 +210,7 @@ fn idle_leader_reports_the_latest_offset_while_one_follower_hangs() -> TestResul
 }
 
 #[test]
-fn acl_change_does_not_trust_the_node_list_of_an_unconfirmed_leader() -> TestResult {
+fn acl_change_does_not_trust_the_node_list_of_a_possibly_deposed_leader() -> TestResult {
     let mut secured = Secured::of(
         voters(2)
             .failure_detection(FailureDetection::Fixed)

@@ -23,7 +23,7 @@ fn wait_until_ready(nodes: &Started, id: u16) {
 }
 
 #[test]
-fn a_node_with_logins_restarts_unchanged_while_acls_are_turned_on_and_off() -> TestResult {
+fn sasl_node_restarts_with_the_same_config_while_acls_are_enabled_and_disabled() -> TestResult {
     let mut nodes = Started::new(2)?;
     let users = nodes.dir(1).with_file_name("users").display().to_string();
     let client = format!("{users}.properties");
@@ -75,7 +75,7 @@ fn a_node_with_logins_restarts_unchanged_while_acls_are_turned_on_and_off() -> T
 }
 
 #[test]
-fn a_running_node_reports_a_file_that_would_stop_its_next_start() -> TestResult {
+fn running_node_reports_a_bad_file_that_would_prevent_a_restart() -> TestResult {
     let mut nodes = Started::new(1)?;
     nodes.start_new(1, &[]);
     nodes.put("color", "blue");

@@ -218,7 +218,7 @@ fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
 }
 
 #[test]
-fn static_voters_keep_the_policy_of_their_backup() -> TestResult {
+fn static_quorum_keeps_the_backups_cleanup_policy_after_a_restore() -> TestResult {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .setting(SMALL)
@@ -260,7 +260,7 @@ fn static_voters_keep_the_policy_of_their_backup() -> TestResult {
 }
 
 #[test]
-fn restored_directory_has_the_version_that_the_first_release_refuses() -> TestResult {
+fn restored_directory_has_a_format_version_that_the_first_release_rejects() -> TestResult {
     let mut voters = fixed_voter().start()?;
     let dir = scratch_dir();
     let backup = dir.path().join("backup");
@@ -275,7 +275,7 @@ fn restored_directory_has_the_version_that_the_first_release_refuses() -> TestRe
 }
 
 #[test]
-fn consumer_that_had_read_all_removed_records_continues_after_a_restore() -> TestResult {
+fn caught_up_consumer_continues_after_restoring_a_log_emptied_by_retention() -> TestResult {
     let mut voters = fixed_voter().start()?;
     let dir = scratch_dir();
     let backup = dir.path().join("backup");
@@ -296,7 +296,7 @@ fn consumer_that_had_read_all_removed_records_continues_after_a_restore() -> Tes
 }
 
 #[test]
-fn consumer_that_had_read_all_restored_records_continues_after_they_expire() -> TestResult {
+fn caught_up_consumer_continues_after_the_restored_records_expire() -> TestResult {
     let mut voters = fixed_voter().start()?;
     let dir = scratch_dir();
     let backup = dir.path().join("backup");
@@ -460,7 +460,7 @@ fn backup_of_a_restored_quorum_without_new_records_keeps_the_offset_gap() -> Tes
 }
 
 #[test]
-fn snapshot_save_follows_symlinks_and_avoids_a_file_that_another_save_writes() -> TestResult {
+fn snapshot_save_follows_symlinks_and_rejects_a_concurrent_save_to_the_same_file() -> TestResult {
     let voters = voter().start()?;
     let dir = scratch_dir();
     let [file, link, lock] = ["file", "link", "file.lock"].map(|name| dir.path().join(name));
@@ -486,7 +486,8 @@ fn snapshot_save_follows_symlinks_and_avoids_a_file_that_another_save_writes() -
 
 /// The configuration file that `quorate start` writes for other commands has no security settings.
 #[test]
-fn restored_node_without_its_acls_is_locked_even_if_formatted_without_authorizer() -> TestResult {
+fn node_restored_without_its_acls_denies_access_even_if_formatted_without_authorizer() -> TestResult
+{
     let mut voter = fixed_voter().start()?;
     let dir = scratch_dir();
     voter.append("secret\n")?;

@@ -93,7 +93,7 @@ fn restore_needs_the_same_backup_on_all_voters_and_later_starts_ignore_it() -> T
 }
 
 #[test]
-fn one_wiped_voter_becomes_an_observer_whether_or_not_it_reaches_the_others() -> TestResult {
+fn single_wiped_voter_becomes_an_observer_instead_of_restoring_the_backup() -> TestResult {
     let (mut nodes, backup) = quorum_with_backup()?;
     wipe(&mut nodes, &[3]);
     start_from(&mut nodes, &[3], &backup);
@@ -179,7 +179,7 @@ fn a_log_that_has_lost_its_identity_file_is_not_overwritten() -> TestResult {
 }
 
 #[test]
-fn a_node_with_acls_answers_no_client_while_its_restore_is_tentative() -> TestResult {
+fn node_with_acls_rejects_clients_until_all_voters_agree_on_the_restore() -> TestResult {
     let (mut nodes, backup) = quorum_with_backup()?;
     wipe(&mut nodes, &ALL);
     let flags = [

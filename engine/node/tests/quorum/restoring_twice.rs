@@ -55,7 +55,7 @@ fn later_restore_reuses_no_offset_or_epoch_of_an_earlier_one() -> TestResult {
 }
 
 #[test]
-fn late_voter_adopts_the_offset_gap_of_its_quorum() -> TestResult {
+fn late_starting_voter_adopts_the_offset_gap_of_the_restored_quorum() -> TestResult {
     let mut voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)
         .start()?;
@@ -109,7 +109,7 @@ fn explicit_offset_gap_gives_a_fixed_start_offset_and_epoch() -> TestResult {
 }
 
 #[test]
-fn standby_restored_directory_chooses_its_offset_gap_at_its_first_start() -> TestResult {
+fn restored_directory_chooses_its_offset_gap_at_first_start_not_at_restore_time() -> TestResult {
     let mut voters = fixed_voter().start()?;
     let dir = scratch_dir();
     let backup = dir.path().join("backup");

@@ -122,7 +122,7 @@ fn quiet_log_compacts_and_keeps_only_its_last_tombstone() -> TestResult {
 }
 
 #[test]
-fn tail_ends_with_the_correct_state_when_compaction_overtakes_it() -> TestResult {
+fn tail_command_ends_with_the_correct_state_when_compaction_overtakes_it() -> TestResult {
     let voters = quorum_with(
         voters(3),
         ["cleanup.policy=compact", "delete.retention.ms=600000"],
@@ -157,7 +157,7 @@ fn tail_ends_with_the_correct_state_when_compaction_overtakes_it() -> TestResult
 }
 
 #[test]
-fn uncommitted_policy_is_neither_confirmed_nor_shown() -> TestResult {
+fn uncommitted_cleanup_policy_is_neither_acknowledged_nor_described() -> TestResult {
     let mut voters = quorum_with(
         fault_voters(3),
         ["cleanup.policy=delete", "retention.ms=3600000"],
@@ -173,7 +173,7 @@ fn uncommitted_policy_is_neither_confirmed_nor_shown() -> TestResult {
 }
 
 #[test]
-fn retention_is_raised_although_the_last_leader_is_dead() -> TestResult {
+fn retention_limit_can_be_raised_while_the_previous_leader_is_down() -> TestResult {
     let mut voters = quorum_with(
         fault_voters(3),
         ["cleanup.policy=delete", "retention.ms=600000"],

@@ -418,7 +418,7 @@ fn acls_that_would_lock_out_a_voter_are_refused() -> TestResult {
 }
 
 #[test]
-fn a_secured_quorum_of_one_machine_can_grow() -> TestResult {
+fn secure_dev_cluster_can_add_a_node() -> TestResult {
     let dir = scratch_dir();
     let dev = Dev::start(dir.path(), 3, |command| {
         command.arg("--secure");
@@ -534,7 +534,7 @@ fn command_survives_a_failed_handshake_with_one_bootstrap_server() -> TestResult
 }
 
 #[test]
-fn command_survives_a_follower_that_lacks_an_acl_or_a_user() -> TestResult {
+fn cli_command_succeeds_although_one_follower_lacks_the_acl_or_user() -> TestResult {
     let mut secured = Secured::start(3)?;
     let leader = secured.voters.leader()?.leader_id;
     let follower = leader % 3 + 1;
@@ -556,7 +556,7 @@ fn command_survives_a_follower_that_lacks_an_acl_or_a_user() -> TestResult {
 }
 
 #[tokio::test]
-async fn denied_retry_leaves_the_outcome_of_an_append_unknown() -> TestResult {
+async fn append_outcome_is_unknown_if_its_retry_fails_authorization() -> TestResult {
     let mut secured = Secured::start(1)?;
     let bootstrap = [address(&secured.bootstrap(SCRAM))];
     let client = Client::builder(&bootstrap, ListenerKind::Client);
@@ -593,7 +593,7 @@ async fn denied_retry_leaves_the_outcome_of_an_append_unknown() -> TestResult {
 }
 
 #[test]
-fn command_gets_the_topic_from_the_leader_if_the_first_node_hides_it() -> TestResult {
+fn cli_learns_the_topic_from_the_leader_if_the_bootstrap_node_hides_it() -> TestResult {
     let mut secured =
         Secured::format(voters(1).observers(1).setting("quorum.topic.name=settings"))?;
     fs::write(secured.voters.data_dir(2).join("acls.txt"), "")?;

@@ -17,7 +17,7 @@ fn sighup_is_logged_and_the_node_continues() -> TestResult {
 
 /// The followers are paused, so the leader would keep waiting for a successor.
 #[test]
-fn second_signal_skips_the_transfer_and_closes_the_log_cleanly() -> TestResult {
+fn second_signal_skips_the_leadership_transfer_and_closes_the_log_cleanly() -> TestResult {
     let mut voters = voters(3).start()?;
     voters.append("a line\n")?;
     let leader = voters.leader()?.leader_id;

@@ -54,7 +54,7 @@ async fn each_kind_of_call_fails_over_to_the_new_leader() -> TestResult {
 }
 
 #[test]
-fn jitter_and_one_follower_without_its_link_cause_no_election() -> TestResult {
+fn network_jitter_and_one_partitioned_follower_cause_no_election() -> TestResult {
     let voters = quorum()?;
     let before = voters.leader()?;
     let leader = before.leader_id;

@@ -88,7 +88,7 @@ fn failing_snapshots_are_reported_until_one_succeeds() -> TestResult {
 }
 
 #[test]
-fn download_that_its_leader_cannot_finish_is_removed() -> TestResult {
+fn partial_snapshot_download_is_deleted_if_the_leader_cannot_complete_it() -> TestResult {
     let mut voters = compacted_quorum()?;
     voters.kill(1)?;
     let left = files(&voters, 1, "log").pop().expect("a segment");
@@ -116,7 +116,7 @@ fn download_that_its_leader_cannot_finish_is_removed() -> TestResult {
 }
 
 #[test]
-fn batch_that_crosses_the_log_size_limit_can_be_deleted() -> TestResult {
+fn key_whose_value_exceeds_the_log_quota_can_still_be_deleted() -> TestResult {
     let node = compacted_node("log.max.bytes=500000")?;
     let mut client = RawClient::connect(&node.address(1))?;
     let admin = node.admin_address(1);
@@ -133,7 +133,7 @@ fn batch_that_crosses_the_log_size_limit_can_be_deleted() -> TestResult {
 }
 
 #[test]
-fn states_of_many_producers_do_not_use_up_the_size_limit() -> TestResult {
+fn producer_state_does_not_count_against_the_log_quota() -> TestResult {
     let node = compacted_node("log.max.bytes=100000")?;
     let mut client = RawClient::connect(&node.address(1))?;
     let is_large = || scrape(&node.admin_address(1))["quorate_snapshot_bytes"] > 100_000.0;

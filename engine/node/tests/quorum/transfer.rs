@@ -201,7 +201,7 @@ fn producer_with_acks_0_loses_its_connection_when_the_node_no_longer_leads() -> 
 }
 
 #[test]
-fn metadata_lists_a_new_leader_that_was_absent_a_moment_ago() -> TestResult {
+fn metadata_lists_a_new_leader_that_was_recently_unreachable() -> TestResult {
     let mut voters = voters(3)
         .failure_detection(FailureDetection::Fixed)
         .start()?;

@@ -95,7 +95,7 @@ fn end_of_log(voters: &Voters) -> i64 {
 
 /// Conformance 56, 221, 222, 223, 225, 228, 229, 233, 239, 240, 241, 245, 247, 248, 249, 256, 257.
 #[test]
-fn each_wrong_request_gets_its_error_and_changes_nothing() -> TestResult {
+fn invalid_voter_requests_return_specific_errors_and_change_nothing() -> TestResult {
     let voters = fixed_voters(3).observers(2).start()?;
     wait_for("the observers fetch", || {
         (voters.leader().ok()?.observers.len() == 2).then_some(())
@@ -216,7 +216,7 @@ fn each_wrong_request_gets_its_error_and_changes_nothing() -> TestResult {
 
 /// Conformance 234, 235, 242. No other node responds, so the leader eventually resigns.
 #[test]
-fn change_that_no_majority_confirms_times_out() -> TestResult {
+fn voter_change_times_out_without_a_majority() -> TestResult {
     let voters = voters(3)
         .failure_detection(FailureDetection::Fixed)
         .observers(1)

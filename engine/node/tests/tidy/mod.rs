@@ -327,7 +327,7 @@ fn replica_crate_uses_no_thread_file_socket_or_ring() {
 
 /// The order of the table in docs/ARCHITECTURE.md tells readers which dependencies are allowed.
 #[test]
-fn the_architecture_page_lists_the_packages_in_their_order() {
+fn architecture_doc_lists_the_crates_in_dependency_order() {
     let page = fs::read_to_string(root().join("docs/ARCHITECTURE.md")).unwrap();
     let row = |(dir, name): &(&str, &str)| {
         let at = page.find(&format!("| `{dir}` | {name} |"));
@@ -338,7 +338,7 @@ fn the_architecture_page_lists_the_packages_in_their_order() {
 
 /// Checks the references of the form `file`: `function` in docs/ARCHITECTURE.md.
 #[test]
-fn the_architecture_page_names_functions_that_exist() {
+fn functions_named_in_the_architecture_doc_exist() {
     let page = fs::read_to_string(root().join("docs/ARCHITECTURE.md")).unwrap();
     let parts: Vec<&str> = page.split('`').collect();
     let mut named = 0;
@@ -356,7 +356,7 @@ fn the_architecture_page_names_functions_that_exist() {
 }
 
 #[test]
-fn the_protocol_core_depends_on_nothing() {
+fn raft_core_crate_has_no_dependencies() {
     let manifest = fs::read_to_string(root().join("engine/raft/Cargo.toml")).unwrap();
     assert_eq!(names(&manifest, "dependencies"), Vec::<String>::new());
 }
@@ -421,7 +421,7 @@ fn host_tests_are_registered_with_their_custom_harness() {
 }
 
 #[test]
-fn every_page_has_one_title() {
+fn every_doc_page_has_exactly_one_title() {
     for (path, text) in files("md") {
         let mut fenced = false;
         let mut titles = 0;

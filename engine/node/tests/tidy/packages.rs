@@ -24,7 +24,7 @@ fn every_crate_has_a_description_and_a_license() {
 
 /// A published crate's path dependencies must also specify a version.
 #[test]
-fn packages_depend_on_each_other_by_the_version_of_the_workspace() {
+fn internal_dependencies_specify_the_workspace_version() {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
     let version = manifest.lines().find(|line| line.starts_with("version = "));
     let version = version.expect("a version");

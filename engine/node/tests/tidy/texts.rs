@@ -117,7 +117,7 @@ fn texts() -> Vec<(String, String)> {
 }
 
 #[test]
-fn messages_begin_with_their_subject_and_use_the_usual_terms() {
+fn user_messages_begin_with_their_subject_and_use_standard_terms() {
     let mut faults = Vec::new();
     for (place, text) in texts() {
         let plain = without_placeholders(&text).to_lowercase();
@@ -152,7 +152,7 @@ fn named_pages(text: &str) -> Vec<(&str, Option<&str>)> {
 }
 
 #[test]
-fn pages_and_sections_that_messages_name_exist() {
+fn doc_pages_and_sections_referenced_by_messages_exist() {
     let mut sections = 0;
     for (place, text) in texts() {
         for (page, section) in named_pages(&text) {
@@ -172,7 +172,7 @@ fn pages_and_sections_that_messages_name_exist() {
 
 /// Operators search the manual for the text of an error, so quoted messages must match the code.
 #[test]
-fn messages_that_the_manual_explains_exist() {
+fn messages_quoted_in_the_manual_exist_in_the_code() {
     let read = |name| fs::read_to_string(root().join(name)).expect("the page");
     let page = read("docs/errors.md") + &read("docs/repair.md");
     let rows = page

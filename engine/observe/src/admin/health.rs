@@ -347,7 +347,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn without_a_leader_nobody_is_ready() {
+    fn node_without_a_leader_is_not_ready() {
         for role in [Role::Unattached, Role::Prospective, Role::Candidate] {
             assert_eq!(failed_checks(&status(role, None)), ["leader"]);
             let last = failed_checks(&status(role, Some(2)));

@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn unresponsive_loop_is_awaited_once_and_its_late_response_is_used() {
+    fn status_request_to_a_stuck_raft_loop_blocks_once_and_uses_the_late_response() {
         let (_ring, mut inquirer, mut respondent) = ends();
         assert!(!respondent.is_asked());
         let since = Some(Silence::Since(ms(10)));

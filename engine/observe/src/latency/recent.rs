@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_values_replace_old_ones_and_expire() {
+    fn recent_mean_drops_old_periods_and_expires_when_idle() {
         let mut recent = RecentMean::default();
         let at = |s: u64| Instant(0).plus_ms(s * 1000);
         for (second, value, mean) in [(0, 10, 10), (4, 30, 20), (8, 50, 40), (60, 7, 7)] {

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neither_a_slow_flush_nor_an_idle_fetch_changes_a_pipelined_round_trip() {
+    fn pipelined_round_trip_estimate_excludes_flush_time_and_idle_fetch_waits() {
         let mut link = RoundTripEstimator::default();
         let at = |ms| Instant(0).plus_ms(ms);
         let session = |answers| Some(FetchSession { id: 1, answers });

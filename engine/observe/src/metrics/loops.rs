@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_fractions_cover_only_the_last_two_samples() {
+    fn cpu_usage_ratios_cover_only_the_last_two_samples() {
         let dir = tempfile::tempdir().unwrap();
         let loops = LoopRegistry::default();
         loops.register("raft".into(), None, Instant(0));

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_forgotten_after_two_samples() {
+    fn window_values_expire_after_two_sample_periods() {
         let window = Window::default();
         assert_eq!(window.read(at(5)).count, 0);
         window.record(at(0), 10, 1);

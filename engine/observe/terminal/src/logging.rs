@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_come_out_in_order() {
+    fn queued_log_lines_are_written_in_order() {
         let queue = Queue::new();
         queue.push(b"one\n");
         queue.push(b"two\n");

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn one_input_causes_one_write_or_none_if_nothing_changed() {
+    fn election_state_is_written_once_per_input_and_only_if_changed() {
         let mut out = Vec::new();
         let mut election = ElectionStateWriter::new(voted(1, 2));
         election.set(voted(1, 2));

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_vote_write_raises_the_estimate_at_once_and_fast_writes_lower_it() {
+    fn vote_latency_estimate_jumps_after_a_slow_write_and_decays_after_fast_writes() {
         let mut time = VotePersistLatency::default();
         time.on_write_requested(ms(0), ElectionSeq(1));
         time.on_write_requested(ms(100), ElectionSeq(2));

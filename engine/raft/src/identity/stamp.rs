@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn first_batches_distinguish_logs_without_a_history_id() {
+    fn first_batch_checksum_detects_unrelated_logs_that_have_no_history_id() {
         let first = |epoch, crc, is_committed| SenderMetadata {
             first_batch: Some(FirstBatchFingerprint {
                 epoch: Epoch(epoch),
@@ -526,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn log_without_a_history_id_conflicts_with_a_history_that_developed_without_it() {
+    fn log_without_a_history_id_is_unrelated_if_it_contradicts_a_restore_or_voter_change() {
         let stamp = |log_lineage| SenderMetadata {
             log_lineage,
             ..SenderMetadata::default()
@@ -556,7 +556,7 @@ mod tests {
     }
 
     #[test]
-    fn history_stamps_conflict_only_on_fields_that_both_sides_know() {
+    fn sender_metadata_comparison_ignores_fields_unknown_to_either_side() {
         let unknown = stamp(0, 0, false);
         let named = stamp(0, 5, false);
         let founding = stamp(0, 0, true);

@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn sole_voter_counts_as_alone_since_the_last_removal() {
+    fn sole_voter_since_offset_is_the_offset_of_the_last_voter_removal() {
         let records = [record(1, &[1]), record(5, &[1, 2])].to_vec();
         let mut voters = VoterSetHistory::new(ReplicaKey::of(1), set(&[9]), records);
         assert_eq!(voters.sole_voter_since_offset(), None);

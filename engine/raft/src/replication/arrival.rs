@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn bursts_between_pauses_do_not_count_as_progress() {
+    fn response_bytes_in_isolated_bursts_do_not_count_as_transfer_progress() {
         assert_eq!(good_measures(100_000, 600), 0);
     }
 }

@@ -382,7 +382,7 @@ mod tests {
     /// Conformance 287. Checks that a fetch position diverges if its epoch is not in the log, or if
     /// its offset is beyond the end of that epoch.
     #[test]
-    fn fetch_position_diverges_by_epoch_or_beyond_the_epoch_end() {
+    fn fetch_position_diverges_if_its_epoch_is_unknown_or_its_offset_is_past_the_epoch_end() {
         let log = log(&[(1, 0), (3, 10), (6, 15)], 20);
         assert_eq!(
             log.validate_fetch_position(at(10, 1)),
@@ -468,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn late_flush_of_an_older_generation_acknowledges_nothing() {
+    fn flush_report_from_before_a_truncation_does_not_advance_the_flushed_offset() {
         let mut log = log(&[(1, 0)], 4);
         log.extend_to_offset(Offset(6), Epoch(1));
         let generation = log.truncate_to(Offset(5));

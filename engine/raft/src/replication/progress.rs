@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn replica_that_always_trails_by_three_responses_still_advances_its_caught_up_time() {
+    fn caught_up_time_advances_for_a_replica_with_constant_pipeline_lag() {
         let mut progress = Progress::new(ReplicaKey::of(2));
         for step in 0..=30_i64 {
             progress.on_fetch(ms(step.unsigned_abs()), Offset(step), Offset(step + 3));

@@ -532,7 +532,7 @@ mod tests {
     /// Conformance 155, 284. Checks that a follower drops the fetched batches starting at the first
     /// one whose epoch is newer than its own.
     #[test]
-    fn batches_are_dropped_starting_at_the_first_one_from_a_newer_epoch() {
+    fn follower_drops_fetched_batches_from_an_epoch_newer_than_its_own() {
         let batches = [batch(10, 12, 3), batch(12, 13, 6), batch(13, 14, 6)];
         assert_eq!(accepted(&batches), Some(1));
         assert_eq!(accepted(&batches[1..]), Some(0));

@@ -136,7 +136,7 @@ mod tests {
     use crate::types::Offset;
 
     #[test]
-    fn having_led_with_a_disk_problem_is_remembered_until_all_problems_clear() {
+    fn led_with_disk_problem_flag_stays_set_until_all_disk_problems_clear() {
         let mut eligibility = LeaderEligibility::new();
         eligibility.set_disk_full(true);
         assert!(eligibility.on_log_damaged(OffsetRange {

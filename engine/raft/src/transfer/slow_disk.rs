@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn flush_is_not_late_if_the_commit_waited_for_it() {
+    fn leader_flush_needed_for_the_commit_does_not_count_as_late() {
         let mut flush_lag = FlushLag::new();
         for end in 1..=4 {
             flush_lag.on_commit(ms(0), Offset(end), Offset(end));
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn disk_that_trails_at_the_speed_of_the_others_is_not_slow() {
+    fn leader_disk_with_flush_latency_similar_to_the_followers_is_not_slow() {
         // Each step appends a group, commits one and flushes one. The leader trails by ten.
         let is_too_slow = |commit_steps: i64| {
             let mut flush_lag = FlushLag::new();
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flush_that_does_not_end_is_a_stall() {
+    fn flush_that_never_completes_is_detected_as_a_disk_stall() {
         let mut flush_lag = flush_lag(&[0, 0]);
         assert!(!flush_lag.is_stalled(ms(9_000), Offset(2), 500));
         flush_lag.on_commit(ms(2_000), Offset(3), Offset(2));

@@ -75,7 +75,7 @@ pub(super) fn has_new_leader(cluster: &Cluster, before: Epoch) -> bool {
 /// One voter misses the addition of two new voters. After the other original voters crash, it must
 /// form a majority with the two voters that its log does not list.
 #[test]
-fn voter_that_missed_additions_elects_a_new_voter() {
+fn voter_with_a_stale_voter_set_helps_to_elect_a_newly_added_voter() {
     let mut cluster = start(3);
     let first = leader(&cluster).expect("a leader");
     let [second, third] = other_voters(&cluster, first)[..] else {
@@ -107,7 +107,7 @@ fn voter_that_missed_additions_elects_a_new_voter() {
 /// The leader crashes after appending a removal that only the removed voter could have fetched. The
 /// other two voters still need that voter for a majority.
 #[test]
-fn removed_voter_still_helps_to_elect_a_leader() {
+fn voter_with_an_uncommitted_removal_still_votes_in_elections() {
     let mut cluster = start_with(&[1, 2, 3, 4], 5);
     let first = leader(&cluster).expect("a leader");
     let [removed, second, third] = other_voters(&cluster, first)[..] else {

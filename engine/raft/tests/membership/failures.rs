@@ -61,7 +61,7 @@ fn assert_commits(cluster: &mut Cluster, leader: NodeId) {
 }
 
 #[test]
-fn change_that_needs_a_voter_which_has_just_failed_is_refused() {
+fn voter_change_is_rejected_if_the_new_majority_needs_a_just_failed_voter() {
     for is_reassignment in [false, true] {
         let (mut cluster, first, rest) = in_sync(&[1, 2, 3], 60);
         let removal = VoterChange::Remove(voter(&cluster, rest[0]).key);
@@ -133,7 +133,7 @@ fn reassignment_removes_a_just_failed_voter_first() {
 /// Cancelling the reassignment removes voter 4 again. That step must wait, because the remaining
 /// majority would depend on a voter that has just failed.
 #[test]
-fn cancellation_step_waits_for_a_majority_of_its_voter_set() {
+fn reassignment_rollback_waits_until_the_resulting_voter_set_has_a_live_majority() {
     let (mut cluster, first, rest) = in_sync(&[1, 2], 64);
     lose(&mut cluster, first, 6);
     insist(&mut cluster, |cluster| reassign(cluster, &[1, 2, 4, 6]));

@@ -117,7 +117,7 @@ fn voter_being_removed_does_not_take_over_leadership() {
 /// Interrupts a reassignment after each of its steps with a leader crash, a cancellation or a new
 /// target, and checks the final voter set.
 #[test]
-fn reassignment_survives_a_new_leader_a_cancel_and_a_new_target_at_each_step() {
+fn reassignment_handles_leader_crash_cancellation_and_retargeting_at_every_step() {
     for steps in 1..=6 {
         for what in 0..3 {
             let mut cluster = start(22 + steps);
@@ -324,7 +324,7 @@ fn dead_voter_is_removed_before_new_voters_are_added() {
 }
 
 #[test]
-fn single_change_and_reassignment_exclude_each_other() {
+fn single_voter_change_and_reassignment_cannot_run_concurrently() {
     let mut cluster = start(35);
     let first = leader(&cluster).expect("a leader");
     let second = other_voters(&cluster, first)[0];
@@ -360,7 +360,7 @@ fn upgrade(cluster: &mut Cluster) -> Result<Offset, VoterChangeError> {
 /// Conformance 255. The leader crashes before or after the first voters record is replicated. The
 /// next leader either repeats the upgrade or finds it complete.
 #[test]
-fn voter_set_moves_into_the_log_once_all_voters_are_known_despite_crashes() {
+fn upgrade_from_static_to_dynamic_voters_survives_a_leader_crash() {
     for fetched in 0..6 {
         let mut cluster = start_configured(&[1, 2, 3], 40 + fetched);
         let first = leader(&cluster).expect("a leader");
@@ -432,7 +432,7 @@ fn first_leader_writes_the_voters_that_the_quorum_was_formatted_with() {
 /// Conformance 244. Checks that a leader that restarts at a new address updates its own entry in
 /// the voter set.
 #[test]
-fn leader_corrects_its_own_address() {
+fn leader_at_a_new_address_updates_its_entry_in_the_voter_set() {
     let mut cluster = start_with(&[1], 51);
     cluster.crash(1, 9, 9);
     cluster.moved.insert(1, "elsewhere".to_owned());
@@ -447,7 +447,7 @@ fn leader_corrects_its_own_address() {
 /// A removed voter that raised its epoch by campaigning without pre-votes cannot follow a leader of
 /// an older epoch, so the quorum must eventually move to a newer one.
 #[test]
-fn leader_begins_a_newer_epoch_for_a_removed_voter_that_is_ahead() {
+fn leader_raises_the_epoch_if_a_removed_voter_has_a_higher_epoch() {
     let mut cluster = start_with(&[1, 2, 3, 4], 52);
     let first = leader(&cluster).expect("a leader");
     let removed = other_voters(&cluster, first)[0];
@@ -521,7 +521,7 @@ fn membership_mutants_are_detected() {
 }
 
 #[test]
-fn preferred_voter_that_is_added_later_takes_over() {
+fn newly_added_voter_with_the_highest_priority_becomes_leader() {
     let mut cluster = start_with(&[1], 32);
     cluster.crash(1, 9, 9);
     let hand_over = &mut cluster

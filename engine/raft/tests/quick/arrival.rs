@@ -49,7 +49,7 @@ fn follower_campaigns_when_bytes_arrive_below_the_minimum_rate() {
 }
 
 #[test]
-fn pipelined_fetches_wait_for_a_large_response_before_them() {
+fn pipelined_fetches_do_not_time_out_while_a_large_response_is_arriving() {
     let mut config = config(1, &[1, 2, 3]);
     config.fetch_pipeline_depth = 4;
     let mut follower = Replica::start(config, 3, Some(2), log_state(&[(1, 0)], 2));
@@ -76,7 +76,7 @@ fn pipelined_fetches_wait_for_a_large_response_before_them() {
 /// An error response does not restart the fetch timer. This matches Kafka, which counts only
 /// successful Fetches.
 #[test]
-fn error_response_of_the_leader_restarts_no_timer() {
+fn fetch_error_response_does_not_restart_the_fetch_timer() {
     let mut follower = follower();
     for _ in 0..4 {
         follower.elapse(500);

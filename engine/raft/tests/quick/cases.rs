@@ -108,7 +108,7 @@ fn rejoining_isolated_voter_does_not_disrupt_the_leader() {
 ///
 /// Redpanda 30815: a lagging follower kept requesting votes even though its leader was responding.
 #[test]
-fn follower_that_catches_up_slowly_asks_nobody_for_a_vote() {
+fn slowly_catching_up_follower_starts_no_election() {
     let mut cluster = quorum(3, 1);
     cluster.crash(3, 0, 0);
     // Give voter 3 a log with records that did not come from voter 1.

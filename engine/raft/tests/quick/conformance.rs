@@ -165,7 +165,7 @@ fn up_to_date(page: &str, shown: &BTreeMap<u32, Vec<String>>) -> String {
 }
 
 #[test]
-fn documentation_names_a_test_for_every_situation() {
+fn every_documented_situation_names_a_test() {
     let path = root().join("engine/raft/tests/conformance.md");
     let page = fs::read_to_string(&path).expect("the page");
     let shown = tests_by_situation();

@@ -119,7 +119,7 @@ fn replica_that_loses_its_leader_probes_all_addresses_and_follows_the_new_leader
 }
 
 #[test]
-fn leader_that_responds_only_as_a_bootstrap_server_is_asked_for_its_address() {
+fn leader_address_is_discovered_when_it_is_reachable_only_as_a_bootstrap_server() {
     let mut observer = start(4, Some(1), &[7]);
     let leader = LeaderInfo {
         epoch: Epoch(1),
@@ -169,7 +169,7 @@ fn advertised_address_that_nobody_reaches_is_reported_and_not_used() {
 }
 
 #[test]
-fn clone_or_different_directory_does_not_change_a_voters_address() {
+fn cloned_or_different_data_directory_cannot_change_a_voter_address() {
     let copy = [(2, process(2, 1, 2)), (8, process(2, 2, 8))];
     let mut stray = process(2, 2, 8);
     stray.replica.directory_id = key(9).directory_id;
@@ -181,7 +181,7 @@ fn clone_or_different_directory_does_not_change_a_voters_address() {
 }
 
 #[test]
-fn address_hint_is_used_once_the_voter_responds_there() {
+fn reported_voter_address_is_used_only_after_a_successful_probe() {
     let mut replica = start(1, None, &[]);
     replica.act(|raft, now, _| raft.on_address_hint(now, 2, endpoint(8)));
     live(&mut replica, 2_500, &[(8, process(3, 1, 3))]);

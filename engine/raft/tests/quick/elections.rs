@@ -138,7 +138,7 @@ fn leader_and_follower_give_no_vote_in_their_epoch() {
 }
 
 #[test]
-fn follower_refuses_pre_votes_once_it_has_fetched_and_grants_them_once_the_leader_resigns() {
+fn follower_rejects_pre_votes_after_a_fetch_until_the_leader_resigns() {
     let mut replica = Replica::voter(2, Some(2), 3);
     let request = pre_vote_request(3, 2, at(3, 1));
     assert!(
@@ -164,7 +164,7 @@ fn follower_refuses_pre_votes_once_it_has_fetched_and_grants_them_once_the_leade
 }
 
 #[test]
-fn follower_grants_pre_votes_once_its_leader_says_that_it_does_not_lead() {
+fn follower_grants_pre_votes_after_a_not_leader_error_from_its_leader() {
     let mut replica = Replica::voter(2, Some(2), 3);
     replica.answer_fetch(2, fetch_response(2, 2, None), &[]);
     let resigned = FetchResponse {
@@ -217,7 +217,7 @@ fn lost_election_is_repeated_long_before_the_election_timeout() {
 }
 
 #[test]
-fn maximum_epoch_is_refused_in_responses_too() {
+fn response_with_the_maximum_epoch_is_rejected() {
     let mut replica = Replica::voter(2, Some(2), 3);
     replica.answer_fetch(2, fetch_response(2, i32::MAX, None), &[]);
     assert_eq!(replica.raft.epoch(), Epoch(2));
@@ -295,7 +295,7 @@ fn first_successor_campaigns_at_once_and_others_after_a_backoff() {
 /// Conformance 170. Checks that a follower starts a pre-vote almost immediately if its leader
 /// resigns without naming successors.
 #[test]
-fn restarted_leader_names_no_successor_and_all_campaign_within_the_jitter() {
+fn followers_campaign_promptly_if_the_leader_resigns_without_successors() {
     let mut replica = Replica::voter(2, Some(2), 3);
     assert!(replica.end(2, 2, &[]).error.is_none());
     replica.elapse(10);
@@ -308,7 +308,7 @@ fn restarted_leader_names_no_successor_and_all_campaign_within_the_jitter() {
 /// If only a bare majority is alive, the resigned leader has the only log that can win. Waiting
 /// would waste two election timeouts.
 #[test]
-fn leader_that_lost_its_majority_campaigns_at_once_when_a_shorter_log_seeks_votes() {
+fn resigned_leader_campaigns_at_once_if_a_candidate_has_a_shorter_log() {
     for (asking, role) in [(at(3, 1), Role::Prospective), (at(4, 2), Role::Resigned)] {
         let mut replica = Replica::leader();
         replica.elapse(3_000);
@@ -321,7 +321,7 @@ fn leader_that_lost_its_majority_campaigns_at_once_when_a_shorter_log_seeks_vote
 }
 
 #[test]
-fn successor_entry_with_another_directory_id_does_not_match_this_voter() {
+fn preferred_successor_entry_with_a_different_directory_id_is_ignored() {
     let mut replica = Replica::voter(2, Some(2), 3);
     let token = replica.request(Request::EndQuorumEpoch(EndQuorumEpochRequest {
         leader_id: 2,
@@ -406,7 +406,7 @@ fn voter_with_the_longest_flushed_log_is_the_first_successor() {
 }
 
 #[test]
-fn broken_disk_acknowledges_nothing_more() {
+fn replica_stops_acknowledging_records_after_a_storage_failure() {
     let mut replica = Replica::voter(2, Some(2), 3);
     let (from, id, _) = replica.take_sent().pop().expect("a Fetch");
     replica.act(|raft, now, out| raft.on_storage_failed(now, out));
@@ -457,7 +457,7 @@ fn connection_refusal_at_the_leaders_old_address_does_not_mark_it_dead() {
 /// An emptied directory still takes itself for a configured voter. If a voter lacks pre-votes,
 /// nothing else keeps that directory from deposing each winner of a slow election.
 #[test]
-fn wiped_directory_waits_long_enough_for_a_slow_election() {
+fn wiped_voter_delays_its_campaign_so_that_a_slow_election_can_finish() {
     let mut replica = Replica::voter(3, None, 0);
     let to_lost_directory = |epoch| VoteRequest {
         voter: Some(ReplicaKey { id: 1, ..key(9) }),

@@ -44,7 +44,7 @@ fn fetch_is_validated_in_kafkas_order() {
 /// Conformance 131. Checks that a Fetch counts towards a commit only if it comes from another voter
 /// whose log matches the leader's.
 #[test]
-fn only_a_fetch_that_matches_the_log_acknowledges() {
+fn only_a_voter_fetch_with_a_matching_log_counts_towards_commit() {
     let mut leader = Replica::leader();
     for position in [at(4, 1), at(5, 2), at(i64::MAX, 2), at(4, 0)] {
         let response = leader
@@ -75,7 +75,7 @@ fn only_a_fetch_that_matches_the_log_acknowledges() {
 /// Conformance 127. Checks that the leader accepts a lower fetch offset from a voter without
 /// lowering the high watermark.
 #[test]
-fn lower_acknowledgement_is_accepted_but_the_high_watermark_stays() {
+fn lower_fetch_offset_is_accepted_without_lowering_the_high_watermark() {
     let mut leader = Replica::leader();
     leader.fetch(fetch_request(2, 2, at(4, 2)));
     assert_eq!(leader.raft.high_watermark(), Some(Offset(4)));
@@ -86,7 +86,7 @@ fn lower_acknowledgement_is_accepted_but_the_high_watermark_stays() {
 }
 
 #[test]
-fn records_of_the_leader_are_sent_before_they_are_flushed_and_committed_after() {
+fn leader_replicates_records_before_its_flush_and_commits_them_after_it() {
     let mut leader = Replica::leader();
     let parked = leader.request(Request::Fetch(fetch_request(2, 2, at(4, 2))));
     assert!(
@@ -126,7 +126,7 @@ fn records_of_the_leader_are_sent_before_they_are_flushed_and_committed_after() 
 }
 
 #[test]
-fn caught_up_follower_gets_held_records_only_after_the_group_hold_ends() {
+fn caught_up_follower_gets_no_new_records_while_the_leader_withholds_them() {
     let mut leader = Replica::leader();
     leader.raft.set_withholding_records(true);
     let now = leader.now;
@@ -165,7 +165,7 @@ fn parked_fetch_gets_an_empty_response_at_its_timeout() {
 /// Conformance 153. Checks that a new Fetch is answered immediately if it reports an outdated high
 /// watermark, but not if it omits that field.
 #[test]
-fn new_high_watermark_wakes_only_fetches_that_ask_for_it() {
+fn fetch_is_answered_at_once_only_if_it_reports_an_outdated_high_watermark() {
     let mut leader = Replica::leader();
     let mut silent = fetch_request(7, 2, at(4, 2));
     silent.high_watermark = None;
@@ -213,7 +213,7 @@ fn high_watermark_update_may_wait_to_piggyback_on_records() {
 }
 
 #[test]
-fn parked_fetches_end_with_leadership_and_dropped_ones_get_no_response() {
+fn leadership_loss_answers_parked_fetches_except_those_of_closed_connections() {
     let mut leader = Replica::leader();
     let parked = leader.request(Request::Fetch(fetch_request(2, 2, at(3, 1))));
     assert!(leader.answer(parked).is_some(), "records are there");
@@ -232,7 +232,7 @@ fn parked_fetches_end_with_leadership_and_dropped_ones_get_no_response() {
 /// A Fetch arrives before the leader's election state is durable. The leader must not send even an
 /// empty response until it has appended its first record.
 #[test]
-fn fetch_waits_until_the_leadership_is_durable() {
+fn fetch_response_waits_until_the_leader_has_persisted_its_election_state() {
     let mut leader = Replica::voter(1, None, 3);
     leader.elapse(5_000);
     leader.answer_all(|_| Some(granted_vote(1)));
@@ -378,7 +378,7 @@ fn follower_with_commits() -> Replica {
 /// Conformance 143, 285. Checks that a follower reports a conflict instead of truncating committed
 /// records.
 #[test]
-fn divergence_below_the_high_watermark_keeps_the_log() {
+fn follower_does_not_truncate_on_divergence_below_the_high_watermark() {
     let mut replica = follower_with_commits();
     for (round, diverging) in [at(4, 1), at(0, 0), at(i64::MIN, 1), at(4, -7)]
         .into_iter()
@@ -402,7 +402,7 @@ fn divergence_below_the_high_watermark_keeps_the_log() {
 }
 
 #[test]
-fn divergence_below_the_log_start_keeps_the_log() {
+fn follower_does_not_truncate_on_divergence_below_the_log_start() {
     let log = LogState {
         start_offset: Offset(4),
         end_offset: Offset(9),
@@ -487,7 +487,7 @@ fn invalid_records_are_not_appended_and_are_fetched_again() {
 /// Redpanda 30815: a follower kept starting elections while its leader responded with errors. Here
 /// the follower's pre-votes are rejected, and it resumes fetching without raising the epoch.
 #[test]
-fn follower_that_gets_errors_asks_for_pre_votes_and_goes_back_to_its_leader() {
+fn follower_with_fetch_errors_resumes_following_after_a_rejected_pre_vote() {
     let mut replica = Replica::voter(2, Some(2), 3);
     let error = FetchResponse {
         error: ErrorCode::UNKNOWN_SERVER_ERROR,
@@ -542,7 +542,7 @@ fn late_response_from_an_earlier_role_is_ignored() {
 }
 
 #[test]
-fn node_that_lost_its_disk_does_not_follow_itself() {
+fn wiped_former_leader_does_not_follow_its_own_node_id() {
     let mut replica = Replica::voter(0, None, 0);
     let (from, id, _) = replica.take_sent().pop().expect("a Fetch");
     let response = Response::Fetch(FetchResponse {
@@ -583,7 +583,7 @@ fn flush_report_from_before_a_truncation_is_ignored() {
 }
 
 #[test]
-fn responses_held_for_a_disk_write_are_sent_before_timer_driven_ones() {
+fn responses_awaiting_a_disk_write_are_sent_before_responses_caused_by_timers() {
     let mut replica = Replica::voter(1, None, 3);
     replica.elapse(5_000);
     replica.answer_all(|request| match request {

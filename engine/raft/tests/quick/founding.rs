@@ -123,7 +123,7 @@ fn is_elected_again(
 /// The vote of empty voter 2 counts only in a unanimous election. Its directory may be a copy from
 /// before the bootstrap, while the original has since committed records with voter 3.
 #[test]
-fn empty_bootstrap_voter_elects_a_leader_only_unanimously() {
+fn vote_of_a_voter_with_an_empty_log_counts_only_in_a_unanimous_election() {
     let mut leader = first_leader();
     let empty = newcomer().raft.sender_metadata();
     assert!(!is_elected_again(&mut leader, &[2], empty));
@@ -131,7 +131,7 @@ fn empty_bootstrap_voter_elects_a_leader_only_unanimously() {
 }
 
 #[test]
-fn later_leader_also_waits_for_every_voter_during_bootstrap() {
+fn leader_elected_mid_bootstrap_needs_all_voters_for_the_first_commit() {
     let mut leader = first_leader();
     let stamp = leader.raft.sender_metadata();
     assert!(is_elected_again(&mut leader, &[2], stamp));
@@ -165,7 +165,7 @@ fn bootstrap_ends_when_the_first_commit_is_stored() {
 /// The silent voter may never have started, or may be the only one that still has its disk. Tests
 /// with real nodes can only watch this situation for a few seconds.
 #[test]
-fn an_empty_majority_waits_for_a_silent_voter_however_long_it_takes() {
+fn majority_with_empty_logs_never_bootstraps_while_a_voter_is_unresponsive() {
     const HOUR_MS: u64 = 3_600_000;
     const STEP_MS: u64 = 200;
     let mut node = newcomer();

@@ -119,7 +119,7 @@ fn fetch_for_a_while(leader: &mut Replica, stamps: [Option<SenderMetadata>; 2]) 
 }
 
 #[test]
-fn request_with_another_history_id_changes_nothing() {
+fn request_from_an_unrelated_log_history_changes_no_state() {
     let mut leader = knowing(Replica::leader(), 5, 0);
     let other = Some(stamp(6));
     assert_eq!(
@@ -165,7 +165,7 @@ fn records_with_another_history_id_are_not_appended_even_if_contiguous() {
 }
 
 #[test]
-fn restarted_node_keeps_committed_records_against_a_leader_without_a_history_id() {
+fn leader_without_a_history_id_cannot_truncate_committed_records_after_a_restart() {
     for (committed, truncations) in [(3, 0), (1, 1)] {
         let mut follower = knowing(Replica::voter(2, Some(2), 3), 5, committed);
         let response = FetchResponse {
@@ -247,7 +247,7 @@ fn first_leader_announces_the_history_id_only_once_committed_and_stored() {
 }
 
 #[test]
-fn leader_of_a_legacy_log_generates_a_history_id_only_if_no_voter_can_have_one() {
+fn leader_of_a_legacy_log_generates_a_history_id_only_if_all_voters_lack_an_id() {
     let none = Some(stamp(0));
     let older = Some(SenderMetadata::for_older_release(1));
     for (stamps, id) in [
@@ -263,7 +263,7 @@ fn leader_of_a_legacy_log_generates_a_history_id_only_if_no_voter_can_have_one()
 }
 
 #[test]
-fn log_version_is_requested_when_all_support_it_and_enabled_when_all_stored_it() {
+fn log_version_upgrade_needs_all_voters_to_support_and_then_persist_the_version() {
     let mut leader = knowing(Replica::leader(), 5, 0);
     let upgrade = |leader: &mut Replica| {
         for id in [2, 3] {
@@ -318,7 +318,7 @@ fn log_version_is_requested_when_all_support_it_and_enabled_when_all_stored_it()
 }
 
 #[test]
-fn parked_fetch_of_an_older_observer_ends_before_the_log_version_upgrade() {
+fn parked_fetch_of_an_old_release_observer_is_answered_before_a_log_version_upgrade() {
     let mut leader = knowing(Replica::leader(), 5, 0);
     let stored = Some(SenderMetadata {
         stored_log_version: 1,
@@ -367,7 +367,7 @@ fn parked_fetch_of_an_older_observer_ends_before_the_log_version_upgrade() {
 }
 
 #[test]
-fn static_voter_log_that_begins_with_a_snapshot_locks_out_the_first_release() {
+fn static_voter_log_starting_with_a_snapshot_requires_a_newer_log_version() {
     let restored = LogState {
         start_offset: Offset(5),
         ..log_state(&[], 5)
@@ -410,7 +410,7 @@ fn voter_reports_a_log_version_only_after_persisting_it() {
 }
 
 #[test]
-fn sole_voter_of_a_new_history_does_not_lead_while_former_peers_contact_it() {
+fn reformatted_sole_voter_does_not_lead_while_its_old_quorum_contacts_it() {
     // A history created before this start may be the one that holds the data, so its leader stays.
     for (restore_origin_id, id, role) in [
         (0, 0, Role::Resigned),
@@ -477,7 +477,7 @@ fn observer_votes_for_a_voter_whose_disk_was_replaced() {
 }
 
 #[test]
-fn sole_voter_of_a_legacy_log_waits_for_observers_that_know_the_history_id() {
+fn sole_voter_of_a_legacy_log_waits_to_learn_the_history_id_from_observers() {
     for (observer, id) in [(Some(stamp(5)), 5), (None, DRAWN)] {
         let alone = Replica::start(config(1, &[1]), 1, None, log_state(&[(1, 0)], 3));
         let mut alone = knowing(alone, 0, 0);
@@ -535,7 +535,7 @@ fn epochs_of_a_wiped_voter_do_not_disrupt_an_election() {
 }
 
 #[test]
-fn vote_of_an_empty_voter_counts_unless_the_local_log_is_from_an_older_release() {
+fn vote_from_an_empty_log_is_ignored_only_by_a_candidate_with_a_legacy_log() {
     for (joined_epoch, last_epoch, role) in [
         (1, None, Role::Candidate),
         (0, Some(Epoch(1)), Role::Candidate),
@@ -588,7 +588,7 @@ fn sole_voter_stores_its_history_id_before_its_first_record() {
 }
 
 #[test]
-fn restored_sole_voter_does_not_lead_while_voters_of_its_backup_contact_it() {
+fn restored_sole_voter_does_not_lead_if_a_quorum_from_the_same_backup_contacts_it() {
     let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
     let history = |id| HistoryId {
         restore_origin_id: 9,
@@ -610,7 +610,7 @@ fn restored_sole_voter_does_not_lead_while_voters_of_its_backup_contact_it() {
 }
 
 #[test]
-fn empty_log_takes_records_only_after_it_has_stored_the_epoch_of_its_leader() {
+fn empty_replica_persists_the_leader_epoch_before_accepting_records() {
     let mut follower = knowing(Replica::voter(4, Some(2), 0), 0, 0);
     let serve = |follower: &mut Replica| {
         respond(
@@ -633,7 +633,7 @@ fn empty_log_takes_records_only_after_it_has_stored_the_epoch_of_its_leader() {
 /// A wiped node reuses its old directory id, and restarts after fetching only an old part of the
 /// log that lists it as the sole voter. It must not elect itself.
 #[test]
-fn sole_voter_of_a_voter_set_that_predates_its_join_does_not_lead() {
+fn wiped_node_does_not_elect_itself_from_an_outdated_single_voter_set() {
     for (joined, leads) in [(4, false), (1, true)] {
         let mut replica = Replica::voter(1, None, 3);
         replica.act(|raft, now, out| {
@@ -665,7 +665,7 @@ fn sole_voter_of_a_voter_set_that_predates_its_join_does_not_lead() {
 /// A voter was down while the voter set moved into the log and node 4 was added. It accepts node 4
 /// as candidate and leader only if it has already stored log version 1.
 #[test]
-fn voter_with_the_upgraded_log_version_votes_for_an_unknown_voter() {
+fn voter_votes_for_an_unlisted_candidate_only_after_a_log_version_upgrade() {
     for (log_version, is_heard) in [(0, false), (1, true)] {
         let mut voter = Replica::voter(1, None, 3);
         voter

@@ -96,7 +96,7 @@ fn store_and_answer(replica: &mut Replica) {
 }
 
 #[test]
-fn fetch_with_another_directory_is_refused_and_acknowledges_nothing() {
+fn fetch_with_a_wrong_directory_id_is_rejected_and_not_counted_towards_commit() {
     let mut leader = leader();
     assert_eq!(fetch(&mut leader, &rightful(2), 3), ErrorCode::NONE);
     let stray = process(2, 9, 7);
@@ -117,7 +117,7 @@ fn fetch_with_another_directory_is_refused_and_acknowledges_nothing() {
 }
 
 #[test]
-fn new_directory_replaces_a_silent_one_once_all_other_voters_know_it() {
+fn replacement_disk_of_a_dead_voter_is_accepted_once_all_other_voters_are_notified() {
     let mut leader = leader();
     fetch(&mut leader, &rightful(2), 4);
     fetch(&mut leader, &rightful(3), 4);
@@ -146,7 +146,7 @@ fn new_directory_replaces_a_silent_one_once_all_other_voters_know_it() {
 }
 
 #[test]
-fn new_directory_waits_as_long_as_another_voter_is_not_in_sync() {
+fn replacement_disk_is_not_accepted_while_another_voter_is_out_of_sync() {
     let mut leader = leader();
     fetch(&mut leader, &rightful(2), 4);
     elapse_with(&mut leader, REPLACEMENT_MS + 1_000, &[3]);
@@ -157,7 +157,7 @@ fn new_directory_waits_as_long_as_another_voter_is_not_in_sync() {
 }
 
 #[test]
-fn copied_directory_is_refused_while_the_first_process_lives() {
+fn cloned_data_directory_is_rejected_while_the_original_process_is_alive() {
     let mut leader = leader();
     let copy = process(2, 2, 8);
     fetch(&mut leader, &rightful(2), 4);
@@ -199,7 +199,7 @@ fn restarted_process_that_lost_acknowledged_records_is_refused() {
 }
 
 #[test]
-fn vote_is_bound_to_one_process_start_of_a_directory() {
+fn vote_is_not_granted_again_to_another_process_with_the_same_directory_id() {
     let mut voter = Replica::voter(1, None, 3);
     voter.act(|raft, now, _| raft.identify(now, rightful(1), &[]));
     assert!(vote(&mut voter, &rightful(2), 3).granted);
@@ -284,7 +284,7 @@ fn votes_of_impostors_and_of_processes_with_different_voter_lists_are_ignored() 
 }
 
 #[test]
-fn vote_of_the_known_directory_counts_after_its_restart() {
+fn vote_of_a_restarted_voter_with_an_unchanged_directory_id_counts() {
     let known = Holder {
         id: 2,
         directory_id: DirectoryId([2; 16]),
@@ -362,7 +362,7 @@ fn answer_probes(replica: &mut Replica, process: &Introduction) {
 }
 
 #[test]
-fn second_process_is_a_clone_only_if_the_original_answers_a_later_probe() {
+fn duplicate_process_is_declared_a_clone_only_if_the_original_is_proven_alive() {
     let first = rightful(2);
     let second = process(2, 2, 8);
     for (is_probe_later, responder, expected) in [
@@ -394,7 +394,7 @@ fn second_process_is_a_clone_only_if_the_original_answers_a_later_probe() {
 }
 
 #[test]
-fn leader_of_an_earlier_epoch_cannot_stop_a_process_as_a_clone() {
+fn clone_rejection_from_a_stale_leader_does_not_stop_the_process() {
     for (epoch, is_clone) in [(1, false), (2, true)] {
         let mut follower = Replica::voter(2, Some(3), 3);
         follower.act(|raft, now, _| raft.identify(now, rightful(1), &[]));

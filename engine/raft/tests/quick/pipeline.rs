@@ -148,7 +148,7 @@ fn follower_restarts_its_session_after_a_missing_response_or_an_offset_mismatch(
 }
 
 #[test]
-fn a_broken_connection_ends_the_session_once() {
+fn broken_connection_resets_the_pipelined_fetch_session_only_once() {
     let mut follower = Follower::new(3);
     follower.answer(0, &[], Some(5));
     assert_eq!(follower.acknowledged(), [5, 5, 5]);
@@ -206,7 +206,7 @@ fn sent(leader: &mut Replica, token: RequestToken, end: i64) {
 }
 
 #[test]
-fn leader_continues_from_its_last_response_regardless_of_acknowledgements() {
+fn pipelined_response_starts_at_the_last_sent_offset_and_not_the_fetch_offset() {
     let mut leader = leader_with_session();
     let first = leader.request(session(7, 0, at(4, 2)));
     let second = leader.request(session(7, 1, at(4, 2)));
@@ -229,7 +229,7 @@ fn leader_continues_from_its_last_response_regardless_of_acknowledgements() {
 }
 
 #[test]
-fn new_high_watermark_answers_only_one_fetch_of_a_session() {
+fn high_watermark_update_consumes_only_one_pipelined_fetch() {
     let mut leader = leader_with_session();
     let first = leader.request(session(7, 0, at(4, 2)));
     let others = [4, 4].map(|end| leader.request(session(7, 1, at(end, 2))));
@@ -244,7 +244,7 @@ fn new_high_watermark_answers_only_one_fetch_of_a_session() {
 }
 
 #[test]
-fn fetch_from_an_ended_session_acknowledges_nothing() {
+fn fetch_from_an_ended_pipeline_session_does_not_count_towards_commit() {
     let mut leader = leader_with_session();
     leader.request(session(7, 0, at(4, 2)));
     leader.request(session(8, 0, at(3, 1)));

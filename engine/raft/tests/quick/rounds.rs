@@ -46,7 +46,7 @@ fn deliver_sent(cluster: &mut Cluster) {
 }
 
 #[test]
-fn idle_leader_is_confirmed_by_one_follower_without_a_write() {
+fn one_follower_response_confirms_leadership_without_a_log_append() {
     let mut cluster = quorum();
     let end = cluster.raft(1).log_end_offset();
     let round = begin(&mut cluster);
@@ -57,7 +57,7 @@ fn idle_leader_is_confirmed_by_one_follower_without_a_write() {
 }
 
 #[test]
-fn confirmation_rounds_share_the_next_request_but_never_one_in_flight() {
+fn leadership_confirmations_are_batched_but_never_reuse_an_in_flight_request() {
     let mut cluster = quorum();
     let first = begin(&mut cluster);
     deliver_sent(&mut cluster);
@@ -73,7 +73,7 @@ fn confirmation_rounds_share_the_next_request_but_never_one_in_flight() {
 }
 
 #[test]
-fn acknowledgement_confirms_leadership_only_for_a_record_newer_than_the_round() {
+fn fetch_confirms_leadership_only_by_acking_a_record_appended_after_the_check_began() {
     let mut cluster = quorum();
     assert!(cluster.append(1));
     let round = begin(&mut cluster);
@@ -88,7 +88,7 @@ fn acknowledgement_confirms_leadership_only_for_a_record_newer_than_the_round() 
 }
 
 #[test]
-fn deposed_leader_is_not_confirmed_within_its_lease() {
+fn deposed_leader_fails_leadership_confirmation_despite_an_unexpired_lease() {
     let mut cluster = quorum();
     cluster.cut_off.push(1);
     let is_replaced = |cluster: &Cluster| (2..=3).any(|id| cluster.raft(id).role() == Role::Leader);

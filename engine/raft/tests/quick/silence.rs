@@ -77,19 +77,19 @@ fn follower_requests_short_fetch_waits_and_campaigns_when_the_leader_is_silent()
 }
 
 #[test]
-fn configured_fetch_timeout_is_used_exactly() {
+fn explicit_fetch_timeout_disables_fast_failure_detection() {
     assert_stands_after(&mut follower(false, Some(SenderMetadata::default())), 2_000);
 }
 
 #[test]
-fn older_leader_that_relies_on_its_lease_gets_the_full_fetch_timeout() {
+fn fast_failure_detection_is_off_if_the_leader_runs_an_older_lease_based_release() {
     for stamp in [None, Some(SenderMetadata::for_older_release(1))] {
         assert_stands_after(&mut follower(true, stamp), 2_000);
     }
 }
 
 #[test]
-fn late_responses_extend_failure_detection_up_to_the_fetch_timeout_for_a_minute() {
+fn slow_leader_responses_temporarily_raise_the_failure_detector_timeout() {
     let quiet = [100; 600];
     for (delays, ms) in [
         (vec![300], 950),

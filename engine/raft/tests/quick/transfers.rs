@@ -45,7 +45,7 @@ fn run(leader: &mut Replica, ms: u64, live: &[NodeId], locked: &[NodeId]) -> Opt
 }
 
 #[test]
-fn a_leader_with_a_damaged_log_skips_a_locked_voter() {
+fn leader_with_a_damaged_log_does_not_transfer_to_an_ineligible_voter() {
     let mut leader = voter(&[]).elected();
     assert_eq!(run(&mut leader, STEP_MS, &[2, 3], &[2]), None);
     let range = OffsetRange {
@@ -57,7 +57,7 @@ fn a_leader_with_a_damaged_log_skips_a_locked_voter() {
 }
 
 #[test]
-fn a_leader_with_a_full_disk_stays_until_a_voter_is_unlocked() {
+fn leader_with_a_full_disk_keeps_leading_until_a_successor_is_eligible() {
     let mut leader = voter(&[]).elected();
     leader.act(|raft, now, out| raft.on_disk_room(now, false, out));
     assert_eq!(run(&mut leader, 10_000, &[2, 3], &[2, 3]), None);
@@ -65,7 +65,7 @@ fn a_leader_with_a_full_disk_stays_until_a_voter_is_unlocked() {
 }
 
 #[test]
-fn a_locked_voter_with_the_highest_priority_is_skipped() {
+fn priority_transfer_skips_a_voter_that_is_ineligible_to_lead() {
     let mut leader = voter(&[(2, 9), (3, 5)]).elected();
     assert_eq!(run(&mut leader, 10_000, &[2, 3], &[2]), Some(3));
 }
@@ -76,7 +76,7 @@ fn a_locked_voter_with_the_highest_priority_is_skipped() {
 /// The stall is detected after 2 s. A transfer to a voter that may not lead would then block the
 /// transfer to voter 3 until it times out, 1 s later.
 #[test]
-fn a_leader_with_a_stalled_disk_transfers_as_soon_as_a_voter_is_unlocked() {
+fn leader_with_a_stalled_disk_transfers_as_soon_as_a_successor_is_eligible() {
     let mut stalled = voter(&[]);
     stalled.is_stalled = true;
     let mut leader = stalled.elected();
@@ -102,7 +102,7 @@ fn review_during_transfer() -> (Replica, RequestToken) {
 }
 
 #[test]
-fn a_priority_review_does_not_abort_an_operators_transfer() {
+fn leader_priority_check_does_not_abort_a_manual_leadership_transfer() {
     let (mut leader, token) = review_during_transfer();
     assert_eq!(run(&mut leader, STEP_MS, &[2, 3], &[]), Some(3));
     let Some(Response::EndQuorumEpoch(response)) = leader.answer(token) else {
@@ -112,7 +112,7 @@ fn a_priority_review_does_not_abort_an_operators_transfer() {
 }
 
 #[test]
-fn priorities_are_reviewed_again_after_an_operators_transfer_times_out() {
+fn leader_priority_checks_resume_after_a_manual_transfer_times_out() {
     let (mut leader, _) = review_during_transfer();
     assert!(leader.raft.next_deadline() > Some(leader.now));
     assert_eq!(run(&mut leader, 3_000, &[2], &[]), Some(2));

@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_below_the_log_start_is_missed_and_the_later_ones_are_found() {
+    fn search_finds_retried_batches_except_those_below_the_log_start() {
         let mut search = search_for(&[9_898, 9_900]);
         let log_start = Offset(9_900 * BATCH_RECORDS);
         assert_eq!(run(&mut search, log_start), 100);

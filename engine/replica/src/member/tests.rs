@@ -318,7 +318,7 @@ fn second_signal_skips_the_leadership_transfer_and_still_seals_the_log() {
 }
 
 #[test]
-fn failed_disk_ends_the_member_without_sealing_the_log() {
+fn disk_failure_stops_the_member_without_sealing_the_log() {
     let mut harness = Harness::leader(3);
     harness.produce();
     let error = io::Error::from(io::ErrorKind::Other);

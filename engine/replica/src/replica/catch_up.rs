@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn lagging_replica_is_throttled_for_clients_and_still_catches_up() {
+    fn lagging_replica_is_throttled_under_client_load_and_still_catches_up() {
         let beside_few = sent_in_a_second(100) / MIB;
         assert!((31..=34).contains(&beside_few), "{beside_few} MiB");
         let beside_many = sent_in_a_second(100_000) / MIB;

@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leader_uses_a_time_that_it_and_a_majority_have_reached() {
+    fn agreed_time_is_not_ahead_of_the_leaders_or_a_majoritys_clocks() {
         let of_three = |leads: &[i64]| compare_clocks(100_000, leads.to_vec(), 2);
         assert_eq!(of_three(&[3_000, 4_000]), Agreed(97_000));
         assert_eq!(of_three(&[-3_000, -4_000]), Agreed(100_000));

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_age_excludes_refusals_stalled_writes_and_pauses() {
+    fn commit_age_excludes_time_in_which_the_leader_could_not_commit() {
         let faults: [fn(&mut LeaderSample); 3] = [
             |sample| sample.accepts_writes = false,
             |sample| sample.log_end = Offset(2),
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_ages_over_a_busy_day_are_tight_lower_bounds_in_fixed_memory() {
+    fn commit_age_estimates_stay_accurate_in_bounded_memory_over_a_day_of_writes() {
         let mut ages = new_leader();
         run(&mut ages, 86_400_000, commit_one);
         assert_eq!(ages.commit_timestamps.capacity(), COMMIT_TIMESTAMPS_MAX);

@@ -131,7 +131,7 @@ mod tests {
     use crate::bootstrap::three_voter_scenario;
 
     #[test]
-    fn clones_that_ignore_their_marker_lose_committed_records() {
+    fn committed_records_are_lost_if_detected_clones_keep_running() {
         let loses_records = |seed| {
             let rng = &mut Rng::new(seed);
             let trace = &mut Trace::new(false);

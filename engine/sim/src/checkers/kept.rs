@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn superseded_policy_permits_no_further_removal() {
+    fn replaced_retention_policy_allows_no_further_record_deletion() {
         let delete = policy(Cleanup::Delete, -1, 2_000);
         let keep = policy(Cleanup::Keep, -1, -1);
         let (mut kept, log) = kept(&[delete, None, None, keep, None]);

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn latest_offset_may_hide_control_records_and_nothing_else() {
+    fn reported_latest_offset_may_trail_the_commit_only_by_control_records() {
         let control = Entry {
             is_control: true,
             ..entry(5, 6, 1, 9)

@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn vote_that_was_lost_with_the_disk_is_not_given_again() {
+    fn second_vote_in_an_epoch_after_a_disk_loss_is_detected() {
         let mut votes = Votes::default();
         votes.on_persisted(3, voted(2, 3)).unwrap();
         votes.on_persisted(1, voted(2, 3)).unwrap();
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn replacement_disk_may_campaign_but_not_lead_in_an_epoch_of_the_lost_disk() {
+    fn wiped_node_may_campaign_but_not_lead_in_an_epoch_from_before_the_wipe() {
         let mut votes = Votes::default();
         votes.on_persisted(3, voted(2, 3)).unwrap();
         votes.on_persisted(1, voted(2, 3)).unwrap();
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_that_voted_for_another_is_detected() {
+    fn leader_that_voted_for_another_candidate_in_its_epoch_is_detected() {
         let mut votes = Votes::default();
         votes.on_persisted(3, voted(2, 3)).unwrap();
         votes.on_persisted(1, voted(2, 3)).unwrap();

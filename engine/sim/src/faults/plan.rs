@@ -264,7 +264,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn plans_have_faults_of_every_kind_and_enough_of_them() {
+    fn fault_plans_cover_every_fault_kind_and_reach_the_minimum_count() {
         let mut kinds = BTreeSet::new();
         for seed in 0..100 {
             let plan = generate_fault_plan(&mut Rng::new(seed), 50 * S);

@@ -83,7 +83,7 @@ mod tests {
     use quorate_storage::{DiskFile, OpenMode};
 
     #[test]
-    fn scheduled_crash_allows_exactly_the_operations_before_it() {
+    fn scheduled_power_failure_fires_at_exactly_the_chosen_disk_operation() {
         let disk = SimDisk::new();
         let dir = Path::new("/d");
         disk.create_dir_all(dir).unwrap();

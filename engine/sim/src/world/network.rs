@@ -484,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_request_drops_the_older_one_or_leaves_it_to_be_answered_late() {
+    fn superseded_request_is_either_dropped_or_answered_late() {
         let mut dropped = 0;
         let mut left = 0;
         for _ in 0..100 {

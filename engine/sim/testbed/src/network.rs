@@ -555,7 +555,7 @@ mod tests {
     }
 
     #[test]
-    fn delay_of_a_packet_begins_when_it_is_sent_and_not_when_the_one_before_arrives() {
+    fn delays_of_consecutive_packets_overlap_instead_of_adding_up() {
         let delay = Duration::from_secs(3600);
         let (packets, received) = channel();
         let delivery_thread = thread::spawn(|| Ok(()));
@@ -573,7 +573,7 @@ mod tests {
     }
 
     #[test]
-    fn the_port_of_a_voter_that_is_gone_refuses_connections() {
+    fn relay_port_of_a_stopped_voter_refuses_connections() {
         let (network, listener, address) = relayed();
         network.close(2);
         assert!(TcpStream::connect(address).is_err());

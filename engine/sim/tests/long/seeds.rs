@@ -76,7 +76,7 @@ fn zero_counters(totals: &Stats) -> Vec<&'static str> {
 /// Injects only partitions, so that a node runs for a long time without learning of a revoked
 /// permission.
 #[test]
-fn reads_end_in_time_on_a_node_that_is_cut_off() {
+fn partitioned_node_denies_reads_within_the_deadline_after_an_acl_revocation() {
     let is_checked = |seed: &u64| {
         let mut scenario = Scenario {
             voters: 3,
@@ -223,7 +223,7 @@ fn is_unrepaired(found: &Violation) -> bool {
 /// Injects the exposing fault more often than usual, to save time. `--mutants` uses unmodified
 /// scenarios.
 #[test]
-fn each_fault_exposes_its_mutant_to_the_expected_checker() {
+fn each_mutant_is_detected_by_the_expected_checker_under_its_triggering_fault() {
     for (mutant, fault, is_expected) in PAIRS {
         let is_found = |seed: &u64| {
             let mut scenario = Scenario {
@@ -291,7 +291,7 @@ fn very_slow_vote_writes_stall_only_voters_without_adaptive_timeouts() {
 }
 
 #[test]
-fn endless_group_hold_is_detected_because_commits_stop() {
+fn write_group_held_forever_is_detected_as_a_commit_stall() {
     let violation = |seed, holding| {
         run_with_group_hold_mode(Scenario::of(seed), holding, false)
             .0
@@ -327,7 +327,7 @@ fn assert_found(mutant: Mutant, seeds: u64) {
 /// Runs seeds in which a fault precedes the first commit or corrupts a node without peers. They
 /// were chosen without the group hold, which changes the course of a run.
 #[test]
-fn documented_operator_procedures_resolve_rare_scenarios() {
+fn documented_repair_steps_recover_from_early_faults_and_single_node_corruption() {
     for seed in [
         400_004_858,
         400_006_739,

@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn idle_state_is_snapshotted_after_ten_minutes_or_one_second_per_megabyte() {
+    fn idle_snapshot_delay_is_at_least_ten_minutes_and_grows_with_state_size() {
         let minutes =
             [0, 600, 3_000, 12_000].map(|mb| hash_check_delay_ms(mb * 1_000_000) / 60_000);
         assert_eq!(minutes, [10, 10, 50, 200]);

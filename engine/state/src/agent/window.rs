@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_commits_do_not_keep_the_window_small() {
+    fn flow_control_window_grows_despite_slow_commits() {
         let (applied, _) = flood(400, 100_000);
         assert!(applied > 70_000, "{applied}");
     }

@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     #[cfg(feature = "node")]
-    fn event_loop_logs_in_after_a_worker_thread_hashes_the_password() {
+    fn event_loop_login_succeeds_once_the_worker_has_hashed_the_password() {
         use crate::login::scram::{Credential, Hash, ServerExchange};
         let hash = Hash::Sha256;
         let credential = Credential::of_password(hash, "secret");
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jaas_configuration_names_user_and_password() {
+    fn user_and_password_are_parsed_from_a_jaas_config() {
         let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
         for (options, user, password) in [
             (

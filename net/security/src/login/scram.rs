@@ -523,7 +523,7 @@ mod tests {
     }
 
     #[test]
-    fn a_credential_is_stored_as_kafka_stores_it() {
+    fn stored_credential_format_matches_kafka() {
         let own = Credential::of_password(Hash::Sha512, "secret");
         let read = Credential::parse(&own.to_string()).unwrap();
         assert_eq!(read, own);

@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_address_matches_each_deny_rule_and_no_allowed_address() {
+    fn unknown_client_address_matches_host_deny_rules_but_not_host_allow_rules() {
         let rules = rules(
             "allow READ,WRITE topic * a\ndeny WRITE topic 10.0.0.1 a\nallow ALTER topic 0.0.0.0 a",
         );
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_that_denies_nothing_is_refused() {
+    fn deny_rule_without_any_effect_is_rejected() {
         for text in [
             "deny WRITE topic:lgo * eve",
             "deny WRITE cluster * eve",
@@ -464,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_keeps_comments_and_other_rules() {
+    fn acl_file_edit_preserves_comments_and_other_rules() {
         let text = "# ours\nallow READ,WRITE topic * User:a\n";
         let one = |text| parse_rules(text).unwrap();
         let changed = apply_rule_changes(

@@ -218,7 +218,7 @@ mod tests {
     /// Checks that T61String and BMPString subjects are decoded as in Java 25, and that their older
     /// hex form is still available.
     #[test]
-    fn legacy_asn1_strings_decode_as_text_and_keep_their_former_names() {
+    fn t61_and_bmp_subjects_decode_as_text_and_keep_a_legacy_hex_name() {
         for (value, subject, former) in [
             (
                 DnValue::TeletexString("a_b".try_into().unwrap()),

@@ -85,7 +85,7 @@ impl Bench {
 }
 
 #[test]
-fn forwarded_requests_share_a_link_but_never_queue_behind_a_change_request() {
+fn forwarded_requests_share_a_connection_except_with_slow_change_requests() {
     let mut bench = Bench::new();
     let mut leader = Leader::new();
     let describe = ApiKey::DescribeQuorum;
@@ -125,7 +125,7 @@ fn forwarded_requests_share_a_link_but_never_queue_behind_a_change_request() {
 }
 
 #[test]
-fn link_to_a_leader_that_hangs_is_replaced_and_no_late_request_is_sent() {
+fn connection_to_a_hung_leader_is_replaced_and_expired_requests_are_dropped() {
     let mut bench = Bench::new();
     let mut leader = Leader::new();
     bench.forward(&leader, 1, ApiKey::DescribeQuorum, 0);

@@ -45,7 +45,7 @@ impl Bench {
 }
 
 #[test]
-fn a_link_uses_the_known_address_while_its_lookup_hangs() {
+fn peer_connection_uses_the_cached_address_while_dns_hangs() {
     let (listener, address) = listen();
     let mut bench = Bench::knowing(address);
     bench.send(HOST, PORT, 500);
@@ -56,7 +56,7 @@ fn a_link_uses_the_known_address_while_its_lookup_hangs() {
 }
 
 #[test]
-fn the_address_of_a_voter_outlasts_an_hour_of_failed_lookups() {
+fn cached_voter_address_survives_an_hour_of_dns_failures() {
     let (listener, address) = listen();
     let mut bench = Bench::knowing(address);
     for ms in (10_000..3_600_000).step_by(10_000) {
@@ -70,7 +70,7 @@ fn the_address_of_a_voter_outlasts_an_hour_of_failed_lookups() {
 }
 
 #[test]
-fn a_timely_lookup_replaces_the_known_address() {
+fn fast_dns_result_replaces_the_cached_address() {
     let (_old, old_address) = listen();
     let (new, new_address) = listen();
     let mut bench = Bench::knowing(old_address);
@@ -80,7 +80,7 @@ fn a_timely_lookup_replaces_the_known_address() {
 }
 
 #[test]
-fn the_address_of_a_name_that_no_longer_exists_is_forgotten() {
+fn cached_address_is_dropped_when_dns_reports_host_not_found() {
     let (_listener, address) = listen();
     let mut bench = Bench::knowing(address);
     bench.send(HOST, PORT, 500);

@@ -45,7 +45,7 @@ mod tests {
 
     /// Covers version 6 by hand, because the reference codec only supports up to version 5.
     #[test]
-    fn version_6_has_its_fields_where_kafkas_schema_has_them() {
+    fn version_6_field_layout_matches_the_kafka_schema() {
         let request = InitProducerIdRequest {
             transactional_id: None,
             transaction_timeout_ms: 60_000,

@@ -102,7 +102,7 @@ mod tests {
     use bytes::Bytes;
 
     #[test]
-    fn null_topics_are_read_and_written_only_where_the_version_has_null() {
+    fn null_topic_list_is_accepted_only_in_nullable_versions() {
         let null = Bytes::from_static(&[0xff; 4]);
         let all = MetadataRequest {
             topics: None,
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn strings_above_kafkas_bound_are_neither_written_nor_read() {
+    fn string_over_the_kafka_length_limit_fails_to_encode_and_decode() {
         let long = MetadataTopicRequest {
             name: Some("x".repeat(32_768)),
             ..Default::default()

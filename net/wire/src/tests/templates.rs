@@ -100,7 +100,7 @@ fn decode_response(
 }
 
 #[test]
-fn template_decodes_each_request_like_a_fresh_codec() {
+fn template_and_regular_decoder_agree_on_every_request() {
     let empty = || (RequestHeader::default(), ApiRequest::empty(ApiKey::Vote));
     let mut chance = Chance(1);
     let mut template = MessageTemplate::default();
@@ -147,7 +147,7 @@ fn template_decodes_each_request_like_a_fresh_codec() {
 }
 
 #[test]
-fn template_decodes_each_response_like_a_fresh_codec() {
+fn template_and_regular_decoder_agree_on_every_response() {
     let mut chance = Chance(2);
     let mut last = ApiResponse::empty(ApiKey::Vote);
     let mut hits = 0;
@@ -174,7 +174,7 @@ fn template_decodes_each_response_like_a_fresh_codec() {
 }
 
 #[test]
-fn codec_reads_what_a_template_writes() {
+fn regular_decoder_reads_messages_encoded_from_a_template() {
     let mut chance = Chance(3);
     let mut template = MessageTemplate::default();
     let mut hits = [0; 2];

@@ -81,7 +81,7 @@ fn all_codecs() -> impl Iterator<Item = i16> {
 }
 
 #[test]
-fn good_batches_of_every_codec_pass() {
+fn valid_batches_pass_validation_with_every_codec() {
     let long = b"a value that goes on and on ".repeat(5_000);
     let mut decompressor = Decompressor::new();
     for values in [
@@ -99,7 +99,7 @@ fn good_batches_of_every_codec_pass() {
 }
 
 #[test]
-fn a_stream_that_is_cut_off_anywhere_is_refused() {
+fn compressed_stream_truncated_at_any_byte_is_refused() {
     let batch = plain(&[b"one one one one", b"two two two two", b"three"]);
     for codec in all_codecs() {
         let whole = compressed(codec, &batch);
@@ -127,7 +127,7 @@ fn trailing_bytes_after_the_compressed_stream_are_refused() {
 }
 
 #[test]
-fn no_changed_bit_of_a_stream_panics() {
+fn flipped_bit_in_a_compressed_stream_never_causes_a_panic() {
     let batch = plain(&[b"one one one one", b"two two two two"]);
     for codec in all_codecs() {
         let good = compressed(codec, &batch);
@@ -244,7 +244,7 @@ fn decompressor_is_reusable_after_an_error() {
 }
 
 #[test]
-fn records_are_the_same_compressed_or_not() {
+fn compressed_and_uncompressed_batches_yield_the_same_records() {
     // Decompressed, larger than a batch may be.
     let long = vec![b'x'; 3 << 20];
     let batch = plain(&[b"one", &long, &long, &long, b"five"]);

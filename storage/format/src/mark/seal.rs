@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fast_checksum_of_a_short_mark_equals_that_of_its_whole_block() {
+    fn fast_path_crc_that_skips_zero_padding_equals_the_full_block_crc() {
         let mut block = [0; CRC_FIELD_POSITION + 4];
         for used in 1..2 * CRC_FAST_PATH_BYTES_MAX {
             block[used - 1] = used as u8 | 1;

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn image_behaves_like_a_byte_vector() {
+    fn simulated_file_content_behaves_like_a_byte_vector() {
         let mut image = FileContent::default();
         let mut content: Vec<u8> = Vec::new();
         let mut state = 7_usize;

@@ -27,7 +27,7 @@ fn counter(start: u64) -> impl FnMut() -> u64 {
 }
 
 #[test]
-fn crash_keeps_flushed_data_and_leaves_other_sectors_old_or_new() {
+fn crash_keeps_flushed_data_and_keeps_or_loses_each_unflushed_sector() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..200 {
         let (disk, file) = disk_with_file();
@@ -152,7 +152,7 @@ fn names_after(entries: EntryOrder, keeps_first: bool) -> Vec<String> {
 }
 
 #[test]
-fn directory_entries_survive_a_crash_in_order_or_independently() {
+fn crash_keeps_unflushed_directory_changes_according_to_the_ordering_rule() {
     assert_eq!(names_after(EntryOrder::Journal, false), ["a", "b"]);
     assert_eq!(names_after(EntryOrder::Any, false), ["a"]);
     for order in [EntryOrder::Journal, EntryOrder::Any] {
@@ -183,7 +183,7 @@ fn rename_never_survives_a_crash_without_the_files_creation() {
 }
 
 #[test]
-fn crash_decides_only_about_sectors_that_changed() {
+fn crash_callback_is_invoked_only_for_modified_sectors() {
     let (disk, file) = disk_with_file();
     let mut data = [1; 8192];
     data[600] = 2;
@@ -243,7 +243,7 @@ fn writes_can_be_short_lost_or_misdirected() {
 }
 
 #[test]
-fn an_unreadable_block_fails_its_readers_until_it_is_written() {
+fn reads_of_an_unreadable_block_fail_until_the_block_is_overwritten() {
     let (disk, file) = disk_with_file();
     disk.make_unreadable(&dir().join("f"), 5000);
     assert!(file.read_at(&mut [0; 4096], 0).is_ok());
@@ -274,7 +274,7 @@ fn full_disk_refuses_growth_but_allows_overwrites() {
 }
 
 #[test]
-fn flipped_bit_appears_in_every_crash_image() {
+fn injected_bit_flip_survives_every_crash() {
     let (disk, _) = disk_with_file();
     disk.flip(&dir().join("f"), 17, 0x10);
     for disk in [disk.durable_only(), disk] {

@@ -70,7 +70,7 @@ fn length(file: &File) -> u64 {
 }
 
 #[test]
-fn unused_file_shrinks_in_aligned_steps() {
+fn deleted_file_without_readers_is_truncated_in_aligned_steps() {
     let log = Log::new();
     let file = log.create("old", 2 * MIB + 7);
     log.delete("old");
@@ -81,7 +81,7 @@ fn unused_file_shrinks_in_aligned_steps() {
 }
 
 #[test]
-fn file_is_not_queued_if_its_directory_cannot_be_flushed() {
+fn deleted_file_is_not_queued_for_truncation_if_the_directory_flush_fails() {
     let log = Log::new();
     log.create("old", 3 * MIB);
     let missing = log.path("missing");
@@ -138,7 +138,7 @@ fn mapped_file_is_not_truncated_after_its_descriptor_is_closed() {
 }
 
 #[test]
-fn truncation_begins_when_the_nodes_own_read_has_ended() {
+fn deleted_file_is_truncated_only_after_the_node_finishes_reading_it() {
     let log = Log::new();
     let file = log.create("old", 3 * MIB);
     let read = FileDisk
@@ -153,7 +153,7 @@ fn truncation_begins_when_the_nodes_own_read_has_ended() {
 }
 
 #[test]
-fn low_disk_space_frees_new_and_queued_files_at_once() {
+fn low_disk_space_frees_all_deleted_files_immediately() {
     let log = Log::new();
     log.create("old", 3 * MIB);
     log.create("new", 5 * MIB);
@@ -166,7 +166,7 @@ fn low_disk_space_frees_new_and_queued_files_at_once() {
 }
 
 #[test]
-fn operation_without_space_or_descriptors_succeeds_after_freeing() {
+fn operation_out_of_space_or_descriptors_succeeds_once_deleted_files_are_freed() {
     let log = Log::new();
     for errno in [Errno::NOSPC, Errno::DQUOT, Errno::MFILE, Errno::IO] {
         log.create("old", 3 * MIB);
@@ -191,7 +191,7 @@ fn truncation_steps_grow_with_the_deletion_backlog() {
 }
 
 #[test]
-fn files_beyond_the_descriptor_allowance_are_freed_at_once() {
+fn deleted_files_beyond_the_open_file_limit_are_freed_immediately() {
     let log = Log::new();
     let paths = (0..open_files_max() + 3).map(|number| {
         log.create(&number.to_string(), 2 * MIB);

@@ -95,7 +95,7 @@ fn producer_sequence_must_start_at_0_and_have_no_gap() {
 }
 
 #[test]
-fn duplicates_return_offsets_for_the_last_five_batches_and_older_ones_are_recognised() {
+fn duplicate_batch_is_detected_and_gets_its_offset_only_if_among_the_last_five() {
     let mut log = Log::new(LIMITS);
     for first in (0..14).step_by(2) {
         log.append(batch(7, 0, first, 2));
@@ -115,7 +115,7 @@ fn duplicates_return_offsets_for_the_last_five_batches_and_older_ones_are_recogn
 }
 
 #[test]
-fn batches_before_the_first_seen_one_are_not_reported_as_duplicates() {
+fn sequence_below_the_first_tracked_batch_is_not_reported_as_a_duplicate() {
     let mut log = Log::new(LIMITS);
     log.append(batch(7, 0, 100, 10));
     assert!(log.check(batch(7, 0, 90, 10)).is_err());
@@ -179,7 +179,7 @@ fn future_sequence_is_never_mistaken_for_a_duplicate_after_wraparound() {
 }
 
 #[test]
-fn least_recently_used_producer_is_evicted_and_may_continue() {
+fn least_recently_used_producer_is_evicted_but_can_still_append() {
     let mut log = Log::new(LIMITS);
     for id in [1, 2, 3, 1] {
         let first = if log.states.producers.knows(id) { 1 } else { 0 };
@@ -193,7 +193,7 @@ fn least_recently_used_producer_is_evicted_and_may_continue() {
 }
 
 #[test]
-fn idle_producer_expires_and_may_continue() {
+fn idle_producer_expires_but_can_still_append() {
     let mut log = Log::new(LIMITS);
     log.append_at(10, batch(1, 0, 0, 1));
     log.append_at(60, batch(2, 0, 0, 1));
@@ -373,7 +373,7 @@ proptest! {
 }
 
 #[test]
-fn table_never_claims_to_remember_an_evicted_batch_even_after_a_restart() {
+fn evicted_batch_is_never_reported_as_tracked_even_after_a_restart() {
     let mut log = Log::new(LIMITS);
     let bases = [1, 2, 3, 4, 5].map(|id| Offset(log.append(batch(id, 0, 0, 2))));
     let end = Offset(log.end);

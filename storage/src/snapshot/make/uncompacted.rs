@@ -166,7 +166,7 @@ mod tests {
 
     /// The client's long zstd window finds the repeated value. Ours does not, so the batch grows.
     #[test]
-    fn every_part_of_a_batch_that_recompression_splits_is_read() {
+    fn batch_split_by_recompression_is_read_completely() {
         const ZSTD: u8 = 4;
         let mut value = vec![0; 3 << 20];
         getrandom::fill(&mut value).unwrap();

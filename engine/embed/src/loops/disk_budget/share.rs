@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_pauses_only_while_it_keeps_up_with_the_log() {
+    fn background_job_pauses_only_while_keeping_up_with_log_growth() {
         let budget = Arc::new(DiskBudget::default());
         let snapshot = JobPacer::new(&budget, 2);
         let download = JobPacer::new(&budget, 0);

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn zero_fill_resumes_for_small_groups_a_quiet_log_or_a_faster_disk() {
+    fn zero_fill_resumes_with_small_writes_low_load_or_a_faster_disk() {
         let choice = &mut ZeroFillSelector::default();
         for (groups, bytes) in [(100, 20_000), (5, 200_000), (0, 0)] {
             assert!(skips(choice, 100, 200_000, 8));

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_of_the_host_is_not_reported_as_a_failed_disk() {
+    fn host_resource_limit_is_not_reported_as_a_disk_failure() {
         for (errno, is_disk) in [
             (Errno::IO, true),
             (Errno::ROFS, true),

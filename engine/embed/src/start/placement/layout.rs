@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quota_or_a_cpuset_keeps_the_loops_fused_and_the_unused_cpu_is_named() {
+    fn cpu_quota_or_cpuset_keeps_loops_on_one_thread_and_reports_the_unused_cpu() {
         let fused = "fused [4] reserved=4-7 unused=6";
         assert_eq!(
             layout(&[0, 1, 2], Some(&[4, 6]), |inputs| inputs.parallelism = 2),

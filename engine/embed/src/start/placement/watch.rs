@@ -110,7 +110,7 @@ mod tests {
     use rustix::thread::{gettid, sched_getcpu};
 
     #[test]
-    fn only_the_workers_of_the_given_loop_are_moved() {
+    fn only_io_uring_workers_of_the_given_loop_change_cpu_affinity() {
         let owner = gettid();
         let before = sched_getaffinity(None).unwrap();
         let mut narrowed = CpuSet::new();

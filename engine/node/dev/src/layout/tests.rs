@@ -29,7 +29,7 @@ fn create_quorum(dir: &Path, base_port: u16, count: u8) -> QuorumLayout {
 }
 
 #[test]
-fn voters_have_the_documented_ports_and_one_cluster() {
+fn voters_get_the_documented_ports_and_the_same_cluster_id() {
     let dir = tempfile::tempdir().unwrap();
     let layout = create_quorum(dir.path(), 9092, 3);
     let expected = [
@@ -117,7 +117,7 @@ fn old_config_files_gain_an_admin_listener_unless_edited() {
 }
 
 #[test]
-fn an_edited_file_is_taken_as_it_is_and_never_overwritten() {
+fn edited_config_file_is_used_and_never_overwritten() {
     let dir = tempfile::tempdir().unwrap();
     create_quorum(dir.path(), 9092, 2);
     let path = properties_path(dir.path(), 2);
@@ -202,7 +202,7 @@ fn settings_survive_a_port_change_and_apply_to_an_added_voter() {
 }
 
 #[test]
-fn topic_edited_into_the_files_applies_once_all_voters_have_it() {
+fn topic_edited_in_config_files_applies_once_all_voters_agree() {
     let dir = tempfile::tempdir().unwrap();
     create_quorum(dir.path(), 9092, 2);
     let edit = |id| {

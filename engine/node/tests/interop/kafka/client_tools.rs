@@ -117,7 +117,7 @@ fn the_verifiable_clients_and_the_console_consumer_lose_nothing_in_a_leader_kill
 }
 
 #[test]
-fn a_groups_offset_outlives_the_leader_and_can_be_reset_and_deleted() -> TestResult {
+fn group_offset_survives_leader_loss_and_can_be_reset_and_deleted() -> TestResult {
     // The console producer retries only three times, which may not outlast an election.
     let mut tools = Tools::start(FailureDetection::Fixed)?;
     let producer = tools.command("ConsoleProducer", "--topic TOPIC");
@@ -151,7 +151,7 @@ fn a_groups_offset_outlives_the_leader_and_can_be_reset_and_deleted() -> TestRes
 }
 
 #[test]
-fn tools_measure_describe_and_explain_refusals_after_a_leader_kill() -> TestResult {
+fn kafka_perf_and_admin_tools_work_or_report_errors_after_a_leader_kill() -> TestResult {
     // The expected output names the leader, so it must not change a second time.
     let mut tools = Tools::start(FailureDetection::Fixed)?;
     let leader = tools.kill_leader()?;

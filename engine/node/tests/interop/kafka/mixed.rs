@@ -143,7 +143,7 @@ fn save_examples(examples: &BTreeMap<String, Vec<u8>>) {
 }
 
 #[test]
-fn a_kafka_node_follows_our_leader_as_an_observer() -> TestResult {
+fn kafka_node_follows_a_quorate_leader_as_an_observer() -> TestResult {
     let quorum = Quorum::start_observed(&[Kind::Quorate], &[Kind::Kafka])?;
     let load = Load::start_on(RAFT_TOPIC, &quorum.bootstrap(), 1);
     load.wait_for_acks(500);

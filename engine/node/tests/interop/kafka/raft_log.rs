@@ -92,7 +92,7 @@ fn append(client: &mut RawClient, count: usize) -> i64 {
 }
 
 #[test]
-fn a_log_downgrades_and_forth_between_quorate_and_kafka() -> TestResult {
+fn log_directory_moves_back_and_forth_between_quorate_and_kafka() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let mut voter = small_voter()?;
     let mut end = 0;

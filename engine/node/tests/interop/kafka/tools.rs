@@ -240,7 +240,7 @@ fn kafkas_tool_reads_sealed_segments_their_indexes_and_checkpoints() -> TestResu
 }
 
 #[test]
-fn kafkas_tools_change_the_users_and_rules_in_the_log_through_a_follower() -> TestResult {
+fn kafka_tools_change_replicated_users_and_acls_through_a_follower() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let secured = Secured::with_access_in_log(3)?;
     let follower = secured.voters.others(secured.voters.leader()?.leader_id)[0];

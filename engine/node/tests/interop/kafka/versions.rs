@@ -455,7 +455,7 @@ pub fn hex(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn kafka_understands_and_answers_every_version_that_we_advertise() -> TestResult {
+fn kafka_accepts_every_api_version_that_quorate_advertises() -> TestResult {
     let ports = PortBlock::acquire()?;
     let quick = "group.initial.rebalance.delay.ms=0\noffsets.topic.num.partitions=1\n";
     let kafka = Kafka::start_with(ports.base(), ports.base() + 100, quick);

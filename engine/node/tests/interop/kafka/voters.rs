@@ -42,7 +42,7 @@ fn directory_id(data: &Path) -> String {
 
 /// Creates a topic while both nodes are voters, so that the commit needs the Quorate node.
 #[test]
-fn kafkas_leader_adds_and_removes_our_node() -> TestResult {
+fn kafka_leader_adds_and_removes_a_quorate_voter() -> TestResult {
     let mut nodes = kafka_with_observer()?;
     let kafka = Kafka::start_with_voters_in_log(nodes.port(1), nodes.port(1) + 100);
     let servers = format!(
@@ -193,7 +193,7 @@ fn ids(voters: &Voters) -> TestResult<Vec<i32>> {
 /// Starts with fixed voters, enables voter changes with kafka-features.sh, and then changes the
 /// voters with kafka-reassign-partitions.sh and kafka-metadata-quorum.sh.
 #[test]
-fn kafkas_tools_upgrade_and_reassign_our_quorum() -> TestResult {
+fn kafka_tools_enable_dynamic_voters_and_reassign_a_quorate_quorum() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let voters = fixed_voters(3)
         .failure_detection(FailureDetection::Fixed)

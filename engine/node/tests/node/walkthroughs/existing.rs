@@ -53,7 +53,7 @@ fn quorum_from_config_files_survives_losing_its_first_voter_and_is_restored() ->
 }
 
 #[test]
-fn static_voters_are_restored_moved_into_the_log_and_recovered() -> TestResult {
+fn documented_static_voter_restore_upgrade_and_recovery_steps_work() -> TestResult {
     let cluster = Arc::new(cluster()?);
     let mut voters = machines(&cluster, 4);
     let mut workstation = voters.remove(3);

@@ -80,7 +80,7 @@ fn replace_voter(workstation: &mut Machine, nodes: &mut Vec<Machine>, settings: 
 }
 
 #[test]
-fn the_security_page_sets_up_restores_and_changes_a_secured_quorum() -> TestResult {
+fn documented_steps_set_up_restore_and_change_a_secured_quorum() -> TestResult {
     let cluster = Arc::new(cluster()?);
     let mut nodes = machines(&cluster, 5);
     let mut workstation = nodes.remove(4);
@@ -132,7 +132,7 @@ fn the_security_page_sets_up_restores_and_changes_a_secured_quorum() -> TestResu
 }
 
 #[test]
-fn the_security_page_secures_a_running_quorum() -> TestResult {
+fn documented_steps_enable_security_on_a_running_quorum() -> TestResult {
     let cluster = Arc::new(cluster()?);
     let mut voters = machines(&cluster, 4);
     let mut workstation = voters.remove(3);

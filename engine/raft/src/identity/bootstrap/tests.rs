@@ -301,7 +301,7 @@ fn reachable(rule: BootstrapPolicy) -> BTreeSet<Flags> {
 }
 
 #[test]
-fn self_formatted_directory_reaches_22_of_32_flag_combinations() {
+fn bootstrap_of_a_self_formatted_directory_reaches_only_the_expected_states() {
     let is_possible = |flags: &Flags| {
         let has_joined = flags.knows_of_quorum && flags.is_accepted;
         !flags.is_unadmitted || flags.was_unadmitted && !has_joined
@@ -313,7 +313,7 @@ fn self_formatted_directory_reaches_22_of_32_flag_combinations() {
 }
 
 #[test]
-fn preformatted_directory_never_bootstraps_whatever_its_markers() {
+fn preformatted_directory_never_bootstraps_with_any_marker_files() {
     let expected = all_flags().filter(|flags| !flags.was_unadmitted).collect();
     assert_eq!(reachable(BootstrapPolicy::Ordered), expected);
 }

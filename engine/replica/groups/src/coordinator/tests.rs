@@ -174,7 +174,7 @@ impl Harness {
 }
 
 #[test]
-fn second_member_waits_for_the_first_and_stays_after_that_session_expires() {
+fn group_rebalances_when_a_second_member_joins_and_when_the_first_expires() {
     let mut harness = Harness::new();
     let old = harness.first();
     let second = harness.join("");
@@ -264,7 +264,7 @@ fn restarted_static_member_keeps_its_assignment_and_fences_the_old_process() {
 }
 
 #[test]
-fn joins_outside_the_limits_get_their_errors() {
+fn join_requests_that_exceed_limits_return_specific_errors() {
     let mut harness = Harness::new();
     harness.first();
     let mut error_of = |request| {
@@ -300,7 +300,7 @@ fn joins_outside_the_limits_get_their_errors() {
 }
 
 #[test]
-fn only_members_change_the_offset_of_a_group_with_members() {
+fn non_members_cannot_change_the_offset_of_an_active_group() {
     let mut harness = Harness::new();
     let member = harness.first();
     let outsider = JoinGroupResponse::default();
@@ -356,7 +356,7 @@ fn full_offset_storage_evicts_only_groups_unused_for_a_week() {
 }
 
 #[test]
-fn random_requests_are_each_answered_once_and_leave_nothing_behind() {
+fn random_requests_get_exactly_one_response_and_leak_no_state() {
     for seed in 0..200_u64 {
         let mut state = seed;
         let mut below = |limit: usize| {

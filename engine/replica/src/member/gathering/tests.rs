@@ -111,7 +111,7 @@ fn held_groups(script: &Script) -> usize {
 }
 
 #[test]
-fn two_alternating_write_groups_merge_and_are_released_by_their_last_append() {
+fn two_alternating_write_groups_merge_into_one_group_commit() {
     for count in [2, 16, 64, 128] {
         let groups = run(&clients(count));
         let sizes = [4, 5].map(|index| groups[index].batches as u64);
@@ -124,7 +124,7 @@ fn two_alternating_write_groups_merge_and_are_released_by_their_last_append() {
 }
 
 #[test]
-fn single_client_is_never_held_even_after_an_occasional_writer() {
+fn single_clients_writes_are_never_delayed_even_after_another_client_writes() {
     let mut script = clients(1);
     assert_eq!(held_groups(&script), 0);
     script.independent_us = (1..20).map(|turn| turn * 100_137).collect();
@@ -132,7 +132,7 @@ fn single_client_is_never_held_even_after_an_occasional_writer() {
 }
 
 #[test]
-fn open_loop_appends_are_rarely_held() {
+fn open_loop_appends_are_rarely_delayed_for_group_commit() {
     for mean_us in [25_u32, 100, 300, 700, 1_100, 5_000] {
         let regular = (0..50 * GROUPS as u64).map(|turn| turn * u64::from(mean_us));
         for independent_us in [regular.collect(), random_arrivals(mean_us.into())] {
@@ -152,7 +152,7 @@ fn open_loop_appends_are_rarely_held() {
 }
 
 #[test]
-fn departed_client_delays_one_write_group_by_less_than_a_flush() {
+fn disconnected_client_delays_one_group_commit_by_less_than_the_flush_time() {
     let groups = run(&Script {
         one_leaves_after: Some(100),
         ..clients(16)
@@ -163,7 +163,7 @@ fn departed_client_delays_one_write_group_by_less_than_a_flush() {
 }
 
 #[test]
-fn slow_clients_and_heavy_loads_keep_overlapping_write_groups() {
+fn writes_stay_pipelined_with_slow_clients_or_heavy_load() {
     let slow = Script {
         return_us: 900,
         ..clients(16)
@@ -176,7 +176,7 @@ fn slow_clients_and_heavy_loads_keep_overlapping_write_groups() {
 }
 
 #[test]
-fn group_holds_become_rare_if_they_expire_before_clients_return() {
+fn group_commit_delay_backs_off_if_it_expires_before_clients_append_again() {
     let fast_disk = Script {
         flush_us: 80,
         ..clients(4)
@@ -188,7 +188,7 @@ fn group_holds_become_rare_if_they_expire_before_clients_return() {
 }
 
 #[test]
-fn proposals_that_followers_forward_are_never_held() {
+fn forwarded_proposals_are_never_delayed_for_group_commit() {
     let script = Script {
         is_forwarded: true,
         ..clients(16)

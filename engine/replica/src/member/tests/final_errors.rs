@@ -63,7 +63,7 @@ impl Harness {
 }
 
 #[test]
-fn retry_of_a_refused_batch_gets_the_same_refusal_after_its_cause_has_ended() {
+fn retry_of_a_rejected_batch_gets_the_same_error_even_after_the_cause_is_fixed() {
     let mut harness = Harness::leader(1);
     let end = harness.appended;
     harness.set_full(true);
@@ -115,7 +115,7 @@ fn batch_after_a_refusal_is_accepted_when_resent_on_the_same_connection() {
 }
 
 #[test]
-fn producer_skips_several_refused_batches_and_their_retries_stay_refused() {
+fn producer_continues_past_rejected_batches_whose_retries_stay_rejected() {
     let mut harness = Harness::leader(1);
     harness.set_full(true);
     assert_eq!(harness.produce_and_commit(1, [good(0)]), [FULL]);
@@ -146,7 +146,7 @@ fn producer_continues_with_a_new_epoch_after_a_refusal() {
 }
 
 #[test]
-fn batch_in_the_log_is_a_duplicate_although_new_batches_are_refused() {
+fn retry_of_a_stored_batch_succeeds_even_while_new_batches_are_rejected() {
     let mut harness = Harness::with_open_batch();
     harness.set_full(true);
     assert_eq!(
@@ -156,7 +156,7 @@ fn batch_in_the_log_is_a_duplicate_although_new_batches_are_refused() {
 }
 
 #[test]
-fn final_error_waits_for_the_commit_of_an_earlier_batch() {
+fn non_retriable_error_waits_for_an_earlier_batch_to_commit() {
     let mut harness = Harness::leader(1);
     harness.pipeline(1, [good(0), invalid(1)]);
     assert_eq!(harness.results, []);
@@ -164,7 +164,7 @@ fn final_error_waits_for_the_commit_of_an_earlier_batch() {
 }
 
 #[test]
-fn final_error_is_held_back_if_an_earlier_batch_times_out() {
+fn non_retriable_error_is_withheld_if_an_earlier_batch_times_out() {
     for refused_timeout_ms in [TIMEOUT_MS, 60_000] {
         let mut harness = Harness::leader(1);
         harness.pipeline(1, [good(0)]);
@@ -179,7 +179,7 @@ fn final_error_is_held_back_if_an_earlier_batch_times_out() {
 }
 
 #[test]
-fn final_error_is_held_back_if_the_leader_resigns_before_an_earlier_commit() {
+fn non_retriable_error_is_withheld_if_the_leader_resigns_before_an_earlier_commit() {
     let mut harness = Harness::leader(3);
     harness.pipeline(1, [good(0), invalid(1)]);
     harness.member.fail(harness.now);
@@ -191,7 +191,7 @@ fn final_error_is_held_back_if_the_leader_resigns_before_an_earlier_commit() {
 }
 
 #[test]
-fn success_of_a_later_batch_does_not_resolve_an_earlier_one() {
+fn earlier_batch_still_awaits_its_retry_after_a_later_batch_succeeds() {
     let mut harness = Harness::with_open_batch();
     assert_eq!(
         harness.produce_and_commit(1, [good(1), invalid(2)]),
@@ -205,7 +205,7 @@ fn success_of_a_later_batch_does_not_resolve_an_earlier_one() {
 }
 
 #[test]
-fn sequence_error_does_not_overtake_an_unresolved_batch() {
+fn sequence_error_is_withheld_while_an_earlier_batch_awaits_a_retry() {
     let mut harness = Harness::with_open_batch();
     assert_eq!(harness.produce_and_commit(1, [good(2)]), [RETRIABLE]);
     assert_eq!(
@@ -215,7 +215,7 @@ fn sequence_error_does_not_overtake_an_unresolved_batch() {
 }
 
 #[test]
-fn batch_resolved_elsewhere_delays_a_final_error_only_temporarily() {
+fn withheld_error_is_sent_after_a_timeout_if_the_earlier_batch_is_never_retried() {
     let mut harness = Harness::with_open_batch();
     assert_eq!(harness.produce_and_commit(2, [good(0)]), [OK]);
     harness.advance_time(10_000);
@@ -225,7 +225,7 @@ fn batch_resolved_elsewhere_delays_a_final_error_only_temporarily() {
 }
 
 #[test]
-fn unresolved_batch_that_keeps_failing_delays_a_final_error_indefinitely() {
+fn non_retriable_error_stays_withheld_while_an_earlier_batch_keeps_failing() {
     let mut harness = Harness::leader(1);
     for _ in 0..5 {
         harness.pipeline(1, [good(0)]);

@@ -79,21 +79,21 @@ fn assert_not_held(harness: &Harness) {
 }
 
 #[test]
-fn group_hold_is_disabled_for_drivers_of_the_released_api() {
+fn group_commit_delay_is_disabled_unless_the_driver_enables_it() {
     let harness = leader_that_expects_a_client(false);
     assert_not_held(&harness);
     assert!(harness.appended > harness.flushed);
 }
 
 #[test]
-fn the_expected_append_ends_a_hold() {
+fn group_commit_delay_ends_when_the_expected_append_arrives() {
     let mut harness = holding_leader();
     harness.produce();
     assert_not_held(&harness);
 }
 
 #[test]
-fn the_driver_is_woken_to_end_a_hold_after_three_quarters_of_a_flush() {
+fn group_commit_delay_times_out_after_three_quarters_of_the_flush_time() {
     let mut harness = holding_leader();
     let hold_ms = FLUSH_MS * 3 / 4;
     let deadline = harness.now.instant.plus_ms(hold_ms);
@@ -110,7 +110,7 @@ fn the_driver_is_woken_to_end_a_hold_after_three_quarters_of_a_flush() {
 }
 
 #[test]
-fn a_forwarded_proposal_ends_a_hold() {
+fn group_commit_delay_ends_when_a_proposal_is_forwarded() {
     let mut harness = holding_leader();
     harness.member.on_forwarded_proposal();
     harness.run_iteration();
@@ -118,7 +118,7 @@ fn a_forwarded_proposal_ends_a_hold() {
 }
 
 #[test]
-fn a_leader_that_resigns_ends_its_hold() {
+fn group_commit_delay_ends_when_the_leader_resigns() {
     let mut harness = holding_leader();
     harness.member.stop_at_once(harness.now);
     harness.run_iteration();

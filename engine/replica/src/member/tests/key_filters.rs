@@ -118,7 +118,7 @@ impl Filtering {
 }
 
 #[test]
-fn filtered_readers_share_four_scan_slots_and_a_caught_up_watch_needs_none() {
+fn at_most_four_filtered_scans_run_at_once_and_caught_up_watches_are_exempt() {
     let mut leader = Filtering::new();
     (1..=50).for_each(|connection| leader.fetch(connection, 1, b"app/"));
     leader.fetch(51, 11, b"app/");
@@ -132,7 +132,7 @@ fn filtered_readers_share_four_scan_slots_and_a_caught_up_watch_needs_none() {
 }
 
 #[test]
-fn reader_without_a_scan_slot_gets_a_response_after_a_second() {
+fn queued_filtered_fetch_gets_an_empty_response_after_one_second() {
     let mut leader = Filtering::new();
     (1..=5).for_each(|connection| leader.fetch(connection, 1, b"app/"));
     leader.harness.now.instant = leader.harness.now.instant.plus_ms(1_000);
@@ -166,7 +166,7 @@ fn filter_jobs_of_closed_connections_hold_their_slots_until_they_finish() {
 }
 
 #[test]
-fn former_leader_reports_filter_progress_before_its_error() {
+fn filtered_fetch_returns_its_scan_progress_when_leadership_is_lost() {
     let mut leader = Filtering::new();
     leader.fetch(1, 1, b"app/");
     leader.fetch(2, 11, b"app/");

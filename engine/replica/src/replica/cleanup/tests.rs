@@ -35,7 +35,7 @@ fn holds_without(mutant: InjectedCleanupBug, case: impl Fn(Option<InjectedCleanu
 }
 
 #[test]
-fn tombstone_stays_while_any_voter_could_serve_its_value() {
+fn tombstone_is_kept_while_any_voter_still_serves_the_deleted_value() {
     holds_without(InjectedCleanupBug::DeletionsExpireAlone, |mutant| {
         let mut quorum = Quorum::new(COMPACT);
         let leader = quorum.leader();
@@ -94,7 +94,7 @@ fn idle_log_compacts_and_expires_all_tombstones_except_the_last() {
 
 /// The slow node simulates an offline observer, whose compaction the voters do not wait for.
 #[test]
-fn value_whose_tombstone_is_gone_stays_hidden_under_a_later_policy() {
+fn deleted_value_does_not_reappear_after_tombstone_expiry_and_a_policy_change() {
     for policy in [&["cleanup.policy=keep"], &["cleanup.policy=delete"]] {
         let mut quorum = Quorum::new(COMPACT);
         let leader = quorum.leader();
@@ -133,7 +133,7 @@ fn value_whose_tombstone_is_gone_stays_hidden_under_a_later_policy() {
 }
 
 #[test]
-fn snapshot_older_than_a_running_trim_does_not_replace_a_damaged_one() {
+fn damaged_snapshot_is_not_replaced_by_one_older_than_the_pending_log_start() {
     let mut quorum = Quorum::new(COMPACT);
     let leader = quorum.leader();
     let damaged = quorum.follower();
@@ -227,7 +227,7 @@ fn snapshot_is_cancelled_when_its_policy_is_replaced() {
 }
 
 #[test]
-fn enabling_keys_waits_for_a_former_leader_with_unreported_retention() {
+fn enabling_key_conditions_waits_for_the_old_leaders_retention_report() {
     let mut quorum = Quorum::new(DELETE);
     fill(&mut quorum);
     let first = quorum.leader();
@@ -426,7 +426,7 @@ fn restarts_do_not_stop_retention() {
 }
 
 #[test]
-fn follower_of_an_older_release_leader_mirrors_its_removals() {
+fn follower_applies_the_retention_of_a_leader_running_an_older_release() {
     let mut quorum = Quorum::new(&["cleanup.policy=delete", "retention.bytes=20000"]);
     let leader = quorum.leader();
     let follower = quorum.follower();
@@ -441,7 +441,7 @@ fn follower_of_an_older_release_leader_mirrors_its_removals() {
 }
 
 #[test]
-fn slow_download_pins_its_snapshot_without_accumulating_later_ones() {
+fn slow_download_pins_only_its_own_snapshot() {
     let mut quorum = Quorum::new(COMPACT);
     let leader = quorum.leader();
     let stored = |quorum: &mut Quorum| quorum.replica(leader).snapshots.stored_snapshots().to_vec();
@@ -484,7 +484,7 @@ fn snapshot_after_a_trim_waits_for_its_space_reservation() {
 }
 
 #[test]
-fn trimming_resumes_after_the_leaders_snapshot_has_overtaken_a_trim() {
+fn log_trimming_resumes_after_a_snapshot_install_interrupts_it() {
     let mut quorum = Quorum::new(COMPACT);
     let slow = quorum.follower();
     let log_start = |quorum: &mut Quorum| quorum.replica(slow).raft().log_start_offset();
@@ -508,7 +508,7 @@ fn trimming_resumes_after_the_leaders_snapshot_has_overtaken_a_trim() {
 }
 
 #[test]
-fn compaction_that_the_leaders_snapshot_overtakes_is_no_failure() {
+fn compaction_superseded_by_a_snapshot_install_is_not_counted_as_failed() {
     let mut quorum = Quorum::new(COMPACT);
     let slow = quorum.follower();
     fill(&mut quorum);

@@ -62,18 +62,18 @@ fn outvoted(own: &'static str, others: &'static str) -> DivergenceDetector {
 }
 
 #[test]
-fn node_with_a_different_state_hash_stops_after_its_self_check() {
+fn node_with_a_diverged_state_hash_stops_after_its_determinism_check() {
     assert!(stops(&mut outvoted("a=2", "a=1"), 12, |_| "a=3"));
 }
 
 #[test]
-fn snapshots_that_differ_only_in_byte_order_stop_no_node() {
+fn nondeterministic_snapshot_order_does_not_shut_down_any_node() {
     let mut hashes = outvoted("a=1 b=2 ", "b=2 a=1 ");
     assert!(!stops(&mut hashes, 12, |_| "a=1 b=2 "));
 }
 
 #[test]
-fn timestamp_in_the_snapshot_stops_no_node() {
+fn hash_mismatch_from_a_timestamp_in_the_snapshot_does_not_shut_down_any_node() {
     let mut hashes = outvoted("a=1 at 7", "a=1 at 6");
     let with_clock = |ms| if ms < 1_000 { "a=1 at 8" } else { "a=1 at 9" };
     assert!(!stops(&mut hashes, 12, with_clock));
@@ -83,7 +83,7 @@ fn timestamp_in_the_snapshot_stops_no_node() {
 }
 
 #[test]
-fn voters_of_another_program_version_raise_the_alarm_but_stop_no_node() {
+fn hash_mismatch_between_application_versions_raises_the_alarm_without_a_shutdown() {
     let mut hashes = DivergenceDetector::default();
     let newer = NodeState {
         version: 2,
@@ -117,7 +117,7 @@ fn divergence_alarm_is_cleared_by_the_operator_but_not_by_copied_snapshots() {
 }
 
 #[test]
-fn independently_agreeing_majority_clears_the_divergence_alarm() {
+fn divergence_alarm_clears_when_a_majority_independently_computes_the_same_hash() {
     let mut hashes = DivergenceDetector::default();
     check(
         &mut hashes,

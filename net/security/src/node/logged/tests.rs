@@ -16,7 +16,7 @@ use quorate_wire::right::{Operation, Resource};
 use std::collections::BTreeSet;
 
 #[test]
-fn logged_acls_grant_the_same_permissions_as_a_file_across_edits() {
+fn acls_in_the_log_and_in_a_file_grant_equal_permissions_after_edits() {
     let mut seed = 7_u64;
     let mut below = |count: usize| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -82,7 +82,7 @@ fn logged_acls_grant_the_same_permissions_as_a_file_across_edits() {
 }
 
 #[test]
-fn password_in_a_file_applies_only_if_newer_than_the_log() {
+fn users_file_password_applies_only_if_set_after_the_last_logged_change() {
     let credential = Credential::of_password(Hash::Sha256, "secret");
     let counts = |comment: &str, editor: &AccessTablesEditor| {
         let users = Users::parse(&format!("SCRAM-SHA-256 {credential} root\n{comment}")).unwrap();
@@ -104,7 +104,7 @@ fn password_in_a_file_applies_only_if_newer_than_the_log() {
 }
 
 #[test]
-fn removal_of_one_password_ends_the_logins_of_its_user() {
+fn removing_one_scram_credential_invalidates_the_users_sessions() {
     let mut editor = AccessTablesEditor::from_tables(&AccessTables::default());
     for hash in Hash::ALL {
         let credential = Credential::of_password(hash, "secret");
@@ -123,7 +123,7 @@ fn removal_of_one_password_ends_the_logins_of_its_user() {
 }
 
 #[test]
-fn group_restriction_outlasts_the_last_rule_while_the_user_can_have_permissions() {
+fn user_with_permissions_stays_group_restricted_after_last_group_acl_is_removed() {
     let line = parse_rules("allow READ topic:mine * ann")
         .unwrap()
         .remove(0);
@@ -154,7 +154,7 @@ fn group_restriction_outlasts_the_last_rule_while_the_user_can_have_permissions(
 }
 
 #[test]
-fn only_the_removal_of_a_deny_rule_opens_a_resource_again() {
+fn removing_all_acls_restores_default_allow_only_if_all_were_deny_rules() {
     for (name, resource) in [("topic", Resource::Topic), ("cluster", Resource::Cluster)] {
         for (effects, opens) in [("deny", true), ("allow", false), ("allow deny", false)] {
             let mut editor = AccessTablesEditor::from_tables(&AccessTables::default());
@@ -192,7 +192,7 @@ fn deny_rule_still_applies_after_the_topic_is_renamed() {
 }
 
 #[test]
-fn node_acl_that_was_not_imported_into_the_log_grants_nothing() {
+fn cluster_action_acl_left_out_of_the_log_import_grants_nothing() {
     let rules = parse_rules("allow CLUSTER_ACTION cluster * gone").unwrap();
     let local = LocalFileEntries::from_files(&[], (&Users::default(), &rules), None);
     let gone = Principal::from_user_name("gone");
@@ -207,7 +207,7 @@ fn node_acl_that_was_not_imported_into_the_log_grants_nothing() {
 
 #[test]
 #[should_panic(expected = "wrong rule count")]
-fn missing_rule_count_violates_the_invariants() {
+fn invariant_check_panics_if_the_acl_count_is_missing() {
     let mut editor = AccessTablesEditor::from_tables(&AccessTables::default());
     let rules = parse_rules("allow READ topic * ann").unwrap();
     editor.add_rule(&AclRuleRef::from(&rules[0])).unwrap();

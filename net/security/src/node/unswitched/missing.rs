@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn new_disk_is_locked_once_a_voter_reports_the_missing_security_file() {
+    fn node_on_a_new_disk_refuses_clients_if_it_lacks_a_voters_security_file() {
         let mut missing = without_rules();
         let now = Instant(5);
         missing.on_tick(now, 1, Some(2));
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn new_quorum_serves_during_the_grace_period_for_its_first_acl() {
+    fn node_without_the_first_acl_file_keeps_serving_during_the_grace_period() {
         let mut missing = without_rules();
         let now = Instant(5);
         missing.record_peer_files(now, 2, SecurityFileSet::default());
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn node_without_an_authorizer_is_locked_only_if_a_voter_has_one_at_its_start() {
+    fn missing_authorizer_causes_lockout_only_if_a_voter_reports_one_at_startup() {
         let started = |ever_loaded_files| LockoutTracker {
             lacks_authorizer: true,
             ever_loaded_files,
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_list_of_loaded_files_requires_both_users_and_acls() {
+    fn corrupt_required_files_list_makes_both_users_and_acl_files_required() {
         let dir = tempfile::tempdir().unwrap();
         assert!(SecurityFileSet::read_from_data_dir(dir.path()).is_empty());
         for (text, loaded) in [

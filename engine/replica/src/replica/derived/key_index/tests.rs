@@ -90,7 +90,7 @@ fn random_key(random: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
-fn lists_match_a_reference_map_through_truncations_within_the_memory_budget() {
+fn prefix_listing_stays_correct_and_within_its_memory_budget_across_truncations() {
     for seed in 0..3 {
         let mut random = Rng::with_seed(seed);
         let mut log = IndexedLog::new();
@@ -125,7 +125,7 @@ fn lists_match_a_reference_map_through_truncations_within_the_memory_budget() {
 }
 
 #[test]
-fn list_reads_one_log_part_per_match_despite_a_long_common_key_prefix() {
+fn prefix_listing_reads_only_matching_ranges_despite_a_long_common_key_prefix() {
     let mut random = Rng::with_seed(1);
     let mut log = IndexedLog::new();
     log.index.log_part_index = LogPartIndex::new(20_000);
@@ -144,7 +144,7 @@ fn list_reads_one_log_part_per_match_despite_a_long_common_key_prefix() {
 }
 
 #[test]
-fn coarsened_summaries_still_separate_a_rare_prefix_from_deleted_keys() {
+fn listing_a_rare_prefix_skips_deleted_keys_even_after_the_index_is_shrunk() {
     let mut random = Rng::with_seed(1);
     let mut log = IndexedLog::new();
     log.index.log_part_index = LogPartIndex::new(50_000);
@@ -190,7 +190,7 @@ fn hash_tables_take_at_most_64_bytes_per_key_while_keys_come_and_go() {
 }
 
 #[test]
-fn list_skips_a_value_only_if_its_overwrite_is_committed() {
+fn prefix_listing_skips_an_overwritten_value_only_after_the_overwrite_commits() {
     let mut log = IndexedLog::new();
     let first_read =
         |log: &IndexedLog| log.index.next_slice_to_scan(Offset(0), b"", 1).start_offset;
