@@ -203,7 +203,7 @@ fn run(command: Command) -> Outcome<()> {
         Command::Scale(arguments) => scale::run(&arguments),
         Command::Disturbed(arguments) => disturbed::run(&arguments),
         Command::Echo(arguments) => echo::run(&arguments),
-        Command::EchoServer => systems::echo::serve(),
+        Command::EchoServer => systems::echo::server::serve(),
         Command::Failover(arguments) => failover::run(&arguments),
         Command::Floor(arguments) => floor::run(&arguments),
         Command::KeyIndex(arguments) => key_index::run(&arguments),

@@ -28,15 +28,24 @@ pub(crate) trait Cluster: 'static {
 
     fn process_ids(&self) -> Vec<u32>;
 
+    /// Fails with `what`, followed by the end of each node's log.
+    fn error_with_logs(&self, what: &str) -> Outcome<()>;
+
     /// Pairs the nodes with a `client`. They keep running for as long as the subject exists.
     fn subject(
         self: &Rc<Self>,
         name: &'static str,
         client: impl Fn(&[String], &Plan) -> Outcome<Latencies> + 'static,
-    ) -> Subject<'static> {
+    ) -> Subject<'static>
+    where
+        Self: Sized,
+    {
         let cluster = Rc::clone(self);
         let mut subject = Subject::new(name, move |plan| client(&cluster.servers(), plan));
         subject.cpu.nodes = self.process_ids();
         subject
     }
 }
+
+/// The nodes of a system, and a subject for each of its clients.
+pub(crate) type StartedSystem = (Rc<dyn Cluster>, Vec<Subject<'static>>);

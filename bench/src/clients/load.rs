@@ -72,12 +72,21 @@ pub(crate) fn run(leader: &Leader, plan: &Plan) -> Outcome<Latencies> {
     Ok(latencies_of(&commits(leader, plan)?))
 }
 
-fn latencies_of(commits: &[Commit]) -> Latencies {
-    let mut latencies = Latencies::new();
-    for commit in commits {
-        latencies.record(commit.latency);
+/// Runs `plan` again and again while `condition` holds, and returns all its latencies.
+pub(crate) fn repeat_while(
+    leader: &Leader,
+    plan: &Plan,
+    condition: &dyn Fn() -> bool,
+) -> Outcome<Latencies> {
+    let mut latencies = Latencies::default();
+    while condition() {
+        latencies.add(&run(leader, plan)?);
     }
-    latencies
+    Ok(latencies)
+}
+
+pub(crate) fn latencies_of(commits: &[Commit]) -> Latencies {
+    commits.iter().map(|commit| commit.latency).collect()
 }
 
 /// Runs `plan` on the leader of `topic` among `servers`, and follows the leader if it changes.

@@ -1,14 +1,13 @@
 //! A rate-limited background consumer that reads the log repeatedly from its start, and helpers
 //! that fill the log.
 
+use super::key_calls::connect;
 use crate::measure::Outcome;
-use quorate_client as client;
-use quorate_client::{Client, ClientBuilder, ClientError, ClientOptions, OffsetSpec};
+use crate::measure::tasks::block_on;
+use quorate_client::OffsetSpec;
 use quorate_format::{BatchBuilder, NewRecord, batches};
 use quorate_raft::Offset;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread::{self, JoinHandle};
+use std::thread::{self};
 use std::time::{Duration, Instant};
 
 /// The maximum number of bytes requested in one Fetch.
@@ -17,35 +16,10 @@ const FETCH_BYTES: i32 = 1 << 20;
 /// Size of the records that fill the log.
 const FILL_RECORD_BYTES: usize = 1_000;
 
-/// A consumer that runs until it is stopped.
-pub(crate) struct Reader {
-    stop: Arc<AtomicBool>,
-    bytes: Arc<AtomicU64>,
-    started: Instant,
-    thread: JoinHandle<Result<(), ClientError>>,
-}
-
-async fn connect(servers: &[String], topic: &str) -> Result<Client, ClientError> {
-    let options = ClientOptions {
-        client_id: "quorate-bench".to_owned(),
-        topic: topic.to_owned(),
-        ..ClientOptions::default()
-    };
-    ClientBuilder::new(servers.join(","))
-        .options(options)
-        .connect()
-        .await
-}
-
 /// Appends at least `bytes` bytes to the log, in batches of `records` records.
-pub(crate) fn fill(
-    servers: &[String],
-    topic: &str,
-    bytes: u64,
-    records: usize,
-) -> Result<(), ClientError> {
-    client::run(async {
-        let mut client = connect(servers, topic).await?;
+pub(crate) fn fill(servers: &[String], bytes: u64, records: usize) -> Outcome<()> {
+    block_on(async {
+        let mut client = connect(servers).await?;
         let mut builder = BatchBuilder::produced();
         let value = vec![b'f'; FILL_RECORD_BYTES];
         (0..records).for_each(|_| builder.push(NewRecord::value(1_000, &value)));
@@ -54,18 +28,14 @@ pub(crate) fn fill(
             client.produce(batch.clone()).await?;
         }
         Ok(())
-    })?
+    })
 }
 
 /// Appends one record for each key in `keys`.
-pub(crate) fn fill_keys(
-    servers: &[String],
-    topic: &str,
-    keys: std::ops::Range<u64>,
-) -> Result<(), ClientError> {
+pub(crate) fn fill_keys(servers: &[String], keys: std::ops::Range<u64>) -> Outcome<()> {
     const RECORDS: u64 = 100;
-    client::run(async {
-        let mut client = connect(servers, topic).await?;
+    block_on(async {
+        let mut client = connect(servers).await?;
         let value = vec![b'f'; FILL_RECORD_BYTES];
         for first in keys.clone().step_by(RECORDS as usize) {
             let mut builder = BatchBuilder::produced();
@@ -78,72 +48,33 @@ pub(crate) fn fill_keys(
             client.produce(builder.build().into()).await?;
         }
         Ok(())
-    })?
+    })
 }
 
-impl Reader {
-    /// Spawns a consumer thread that reads at most `bytes_per_s` bytes per second.
-    pub(crate) fn start(servers: &[String], topic: &str, bytes_per_s: u64) -> Self {
-        let stop = Arc::new(AtomicBool::new(false));
-        let bytes = Arc::new(AtomicU64::new(0));
-        let servers = servers.to_vec();
-        let topic = topic.to_owned();
-        let stopped = Arc::clone(&stop);
-        let read = Arc::clone(&bytes);
-        let thread = thread::spawn(move || {
-            client::run(read_until_stopped(
-                &servers,
-                &topic,
-                bytes_per_s,
-                &stopped,
-                &read,
-            ))?
-        });
-        Self {
-            stop,
-            bytes,
-            started: Instant::now(),
-            thread,
-        }
-    }
-
-    /// Stops the consumer and returns its average throughput in bytes per second.
-    pub(crate) fn stop(self) -> Outcome<f64> {
-        let elapsed = self.started.elapsed().as_secs_f64();
-        self.stop.store(true, Ordering::Relaxed);
-        let read = self.bytes.load(Ordering::Relaxed) as f64;
-        self.thread.join().map_err(|_| "the reader panicked")??;
-        Ok(read / elapsed)
-    }
-}
-
-async fn read_until_stopped(
+/// Reads at most `bytes_per_s` while `condition` holds, and returns the rate that it reached.
+pub(crate) async fn read_while(
     servers: &[String],
-    topic: &str,
     bytes_per_s: u64,
-    stop: &AtomicBool,
-    read: &AtomicU64,
-) -> Result<(), ClientError> {
-    let mut client = connect(servers, topic).await?;
+    condition: &dyn Fn() -> bool,
+) -> Outcome<f64> {
+    let mut client = connect(servers).await?;
     let first = client.list_offsets(OffsetSpec::Earliest).await?;
     let end = client.list_offsets(OffsetSpec::Latest).await?;
     let start = Instant::now();
     let mut next = first;
-    while !stop.load(Ordering::Relaxed) {
+    let mut total = 0;
+    while condition() {
         let fetched = client.fetch(next, 100, FETCH_BYTES).await?;
-        let so_far = fetched.records.len() as u64;
-        let total = read.fetch_add(so_far, Ordering::Relaxed) + so_far;
+        total += fetched.records.len();
         let last = batches(&fetched.records).map_while(Result::ok).last();
         next = last.map_or(next, |(header, _)| header.end_offset());
         // Stay in the old part of the log, because the leader serves recent records from memory.
-        if next >= Offset(end.0) || so_far == 0 {
+        if next >= Offset(end.0) || fetched.records.is_empty() {
             next = first;
         }
         let due = Duration::from_secs_f64(total as f64 / bytes_per_s as f64);
-        if let Some(early) = due.checked_sub(start.elapsed()) {
-            // Blocking is fine here, because the thread has no other work.
-            thread::sleep(early);
-        }
+        // Blocking is fine here, because the thread has no other work.
+        thread::sleep(due.saturating_sub(start.elapsed()));
     }
-    Ok(())
+    Ok(total as f64 / start.elapsed().as_secs_f64())
 }

@@ -48,15 +48,14 @@ pub(crate) struct Writers {
 }
 
 impl Writers {
-    /// Starts a client thread for each `(id, address)` in `voters`, producing values of
+    /// Starts a client thread for each of `voters`, whose IDs count from 1, producing values of
     /// `record_size` bytes.
-    pub(crate) fn start(voters: &[(i32, String)], record_size: usize) -> Outcome<Writers> {
-        let addresses: Vec<String> = voters.iter().map(|(_, address)| address.clone()).collect();
-        let topic = leader::find(&addresses, TOPIC)?.topic;
+    pub(crate) fn start(voters: &[String], record_size: usize) -> Outcome<Writers> {
+        let topic = leader::find(voters, TOPIC)?.topic;
         let batch = Bytes::from(batch(record_size)?);
         let (out, commits) = channel();
         let stop = Arc::new(AtomicBool::new(false));
-        for (voter, address) in voters.iter().cloned() {
+        for (voter, address) in (1..).zip(voters.to_vec()) {
             let writer = Writer {
                 voter,
                 address,

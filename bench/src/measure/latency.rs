@@ -19,8 +19,8 @@ pub(crate) struct Latencies {
     last: Duration,
 }
 
-impl Latencies {
-    pub(crate) fn new() -> Latencies {
+impl Default for Latencies {
+    fn default() -> Self {
         let max = LATENCY_MAX.as_nanos() as u64;
         let histogram = Histogram::new_with_max(max, 3).expect("a valid range and precision");
         Latencies {
@@ -28,6 +28,22 @@ impl Latencies {
             first: None,
             last: Duration::ZERO,
         }
+    }
+}
+
+impl FromIterator<Duration> for Latencies {
+    fn from_iter<I: IntoIterator<Item = Duration>>(samples: I) -> Self {
+        let mut all = Self::default();
+        samples.into_iter().for_each(|sample| all.record(sample));
+        all
+    }
+}
+
+impl Latencies {
+    pub(crate) fn merged<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
+        let mut all = Self::default();
+        parts.into_iter().for_each(|part| all.add(part));
+        all
     }
 
     pub(crate) fn record(&mut self, latency: Duration) {
@@ -146,7 +162,7 @@ mod tests {
 
     #[test]
     fn quantiles_are_in_microseconds() {
-        let mut latencies = Latencies::new();
+        let mut latencies = Latencies::default();
         (1..=1000).for_each(|us| latencies.record(Duration::from_micros(us)));
         assert_eq!(latencies.count(), 1000);
         assert!((latencies.quantile_us(0.5) - 500.0).abs() < 1.0);
@@ -164,7 +180,8 @@ mod tests {
         let mut log = HistogramLog::open(Some(file.path())).unwrap();
         assert_eq!(read(), "Tag=old\n");
         for runs in 1..=2 {
-            log.add("new", Duration::ZERO, &Latencies::new()).unwrap();
+            log.add("new", Duration::ZERO, &Latencies::default())
+                .unwrap();
             assert_eq!(read().matches("Tag=new").count(), runs);
             assert!(!read().contains("Tag=old"));
         }
@@ -172,7 +189,7 @@ mod tests {
 
     #[test]
     fn a_latency_above_the_histogram_range_is_clamped_to_its_maximum() {
-        let mut latencies = Latencies::new();
+        let mut latencies = Latencies::default();
         latencies.record(Duration::from_secs(3600));
         assert!(latencies.max_us() > 5.9e7);
     }

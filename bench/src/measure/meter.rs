@@ -2,9 +2,9 @@
 
 use super::Outcome;
 use quorate_engine::start::flush_probe::device_of;
-use serde::Serialize;
 use std::collections::BTreeMap;
-use std::ops::{AddAssign, Mul, Sub};
+use std::fmt::Display;
+use std::ops::Sub;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
@@ -21,11 +21,12 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// A reader of the resource counters of the server processes and their disk.
 pub(crate) struct Meter {
     servers: Vec<u32>,
-    disk: PathBuf,
+    /// The directory of the block device in `/sys`.
+    device: PathBuf,
 }
 
 /// A snapshot of resource counters, or the difference between two snapshots.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Usage {
     pub(crate) servers_cpu_s: f64,
     /// The CPU time used by the load generator (this process), in seconds.
@@ -33,31 +34,39 @@ pub(crate) struct Usage {
     /// The bytes written to the disk by all processes on the machine.
     pub(crate) disk_bytes: f64,
     pub(crate) disk_flushes: f64,
+    /// The reads and writes of the volume, which may be only one partition of the disk.
+    pub(crate) volume_requests: f64,
+    pub(crate) volume_bytes: f64,
 }
 
 impl Meter {
     pub(crate) fn new(servers: Vec<u32>, directory: &Path) -> Outcome<Meter> {
         let device = PathBuf::from("/sys/dev/block").join(device_of(directory)?);
-        // The kernel counts flushes only for the whole disk, not for a partition.
-        let disk = if device.join("partition").exists() {
-            device.join("../stat")
-        } else {
-            device.join("stat")
-        };
-        Ok(Meter { servers, disk })
+        if !device.exists() {
+            let dir = directory.display();
+            return Err(format!("{dir} is on no block device. Use ext4 or XFS").into());
+        }
+        Ok(Meter { servers, device })
     }
 
     pub(crate) fn read(&self) -> Outcome<Usage> {
-        let cpu = |process: &u32| cpu_s(&process.to_string());
-        let stat = fs::read_to_string(&self.disk)?;
-        let stat: Vec<f64> = stat.split_whitespace().flat_map(str::parse).collect();
-        // Documentation/block/stat.rst: write sectors and flush requests.
-        let [sectors, flushes] = [6, 15].map(|index| stat.get(index).copied().unwrap_or_default());
+        // The kernel's Documentation/block/stat.rst explains the columns.
+        let columns = |file| -> io::Result<[f64; 5]> {
+            let stat = fs::read_to_string(self.device.join(file))?;
+            let stat: Vec<f64> = stat.split_whitespace().flat_map(str::parse).collect();
+            Ok([0, 2, 4, 6, 15].map(|index| stat.get(index).copied().unwrap_or_default()))
+        };
+        let [reads, read_sectors, writes, written_sectors, _] = columns("stat")?;
+        // The kernel counts flushes only for the whole disk, not for a partition.
+        let is_partition = self.device.join("partition").exists();
+        let [.., sectors, flushes] = columns(if is_partition { "../stat" } else { "stat" })?;
         Ok(Usage {
-            servers_cpu_s: self.servers.iter().map(cpu).sum::<io::Result<f64>>()?,
+            servers_cpu_s: total_cpu_s(&self.servers)?,
             client_cpu_s: cpu_s("self")?,
             disk_bytes: sectors * SECTOR_BYTES,
             disk_flushes: flushes,
+            volume_requests: reads + writes,
+            volume_bytes: (read_sectors + written_sectors) * SECTOR_BYTES,
         })
     }
 }
@@ -86,14 +95,20 @@ pub(crate) fn wait_until_idle(servers: &[u32]) -> Outcome<()> {
 }
 
 /// Returns the total number of bytes that `processes` have written to storage.
-pub(crate) fn bytes_written(processes: &[u32]) -> io::Result<u64> {
-    let of_one = |process| {
-        let counters = fs::read_to_string(format!("/proc/{process}/io"))?;
-        let mut lines = counters.lines();
-        let written = lines.find_map(|line| line.strip_prefix("write_bytes: "));
-        Ok(written.and_then(|bytes| bytes.parse().ok()).unwrap_or(0))
-    };
-    processes.iter().map(of_one).sum()
+pub(crate) fn bytes_written(processes: &[u32]) -> io::Result<f64> {
+    let written = |id| process_counter(id, "io", "write_bytes:");
+    processes.iter().map(written).sum()
+}
+
+/// Returns the number after `name` in `/proc/<process>/<file>`.
+pub(crate) fn process_counter(process: impl Display, file: &str, name: &str) -> io::Result<f64> {
+    let text = fs::read_to_string(format!("/proc/{process}/{file}"))?;
+    number_after(&text, name)
+}
+
+/// Returns one of the memory sizes of a process, such as `VmRSS:`.
+pub(crate) fn memory_bytes(process: impl Display, name: &str) -> io::Result<f64> {
+    Ok(process_counter(process, "status", name)? * 1024.0)
 }
 
 /// Finds the first line of `text` that starts with `name`, and parses the number that follows.
@@ -105,7 +120,7 @@ pub(crate) fn number_after(text: &str, name: &str) -> io::Result<f64> {
 
 /// Returns the mean resident memory of `processes` in MiB.
 pub(crate) fn resident_mib(processes: &[u32]) -> io::Result<f64> {
-    let kib = |id| number_after(&fs::read_to_string(format!("/proc/{id}/status"))?, "VmRSS:");
+    let kib = |id| process_counter(id, "status", "VmRSS:");
     Ok(processes.iter().map(kib).sum::<io::Result<f64>>()? / 1024.0 / processes.len() as f64)
 }
 
@@ -122,6 +137,10 @@ pub(crate) fn cpu_s(process: &str) -> io::Result<f64> {
     let ticks = fields.split_whitespace().skip(11).take(2);
     let ticks: f64 = ticks.flat_map(str::parse::<f64>).sum();
     Ok(ticks / rustix::param::clock_ticks_per_second() as f64)
+}
+
+pub(crate) fn total_cpu_s(processes: &[u32]) -> io::Result<f64> {
+    processes.iter().map(|id| cpu_s(&id.to_string())).sum()
 }
 
 /// The name and the CPU time in microseconds of each thread, by its directory in `/proc`.
@@ -144,38 +163,25 @@ pub(crate) fn threads_of(process: u32) -> Threads {
     entries.filter_map(|entry| read(entry.path())).collect()
 }
 
+impl Usage {
+    /// Applies `operation` to each pair of counters.
+    pub(crate) fn combine(self, other: Self, operation: impl Fn(f64, f64) -> f64) -> Self {
+        Self {
+            servers_cpu_s: operation(self.servers_cpu_s, other.servers_cpu_s),
+            client_cpu_s: operation(self.client_cpu_s, other.client_cpu_s),
+            disk_bytes: operation(self.disk_bytes, other.disk_bytes),
+            disk_flushes: operation(self.disk_flushes, other.disk_flushes),
+            volume_requests: operation(self.volume_requests, other.volume_requests),
+            volume_bytes: operation(self.volume_bytes, other.volume_bytes),
+        }
+    }
+}
+
 impl Sub for Usage {
     type Output = Usage;
 
     fn sub(self, before: Usage) -> Usage {
-        Usage {
-            servers_cpu_s: self.servers_cpu_s - before.servers_cpu_s,
-            client_cpu_s: self.client_cpu_s - before.client_cpu_s,
-            disk_bytes: self.disk_bytes - before.disk_bytes,
-            disk_flushes: self.disk_flushes - before.disk_flushes,
-        }
-    }
-}
-
-impl AddAssign for Usage {
-    fn add_assign(&mut self, more: Usage) {
-        self.servers_cpu_s += more.servers_cpu_s;
-        self.client_cpu_s += more.client_cpu_s;
-        self.disk_bytes += more.disk_bytes;
-        self.disk_flushes += more.disk_flushes;
-    }
-}
-
-impl Mul<f64> for Usage {
-    type Output = Usage;
-
-    fn mul(self, part: f64) -> Usage {
-        Usage {
-            servers_cpu_s: self.servers_cpu_s * part,
-            client_cpu_s: self.client_cpu_s * part,
-            disk_bytes: self.disk_bytes * part,
-            disk_flushes: self.disk_flushes * part,
-        }
+        self.combine(before, f64::sub)
     }
 }
 

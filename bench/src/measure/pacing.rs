@@ -84,7 +84,7 @@ pub(crate) trait Transport {
 /// Runs `plan`, and returns the latencies of the commits that were due after the warm-up.
 pub(crate) fn run(transport: &mut impl Transport, plan: &Plan) -> Outcome<Latencies> {
     set_current_timer_slack(NonZeroU64::new(1))?;
-    let mut latencies = Latencies::new();
+    let mut latencies = Latencies::default();
     let mut idle = Vec::from_iter(0..plan.clients);
     let mut schedule = Schedule::start(plan);
     let mut last_commit = Instant::now();

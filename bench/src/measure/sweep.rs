@@ -2,18 +2,22 @@
 //!
 //! Every comparison gets its rounds from [`turns`]. A [`Sweep`] repeats them under each load, and
 //! keeps all runs, so that `summary` can give their median and range. Its open loops rise in rate
-//! until each system has fallen behind.
+//! until each system has fallen behind. `compare` and `volumes` are presets that bring their own
+//! plans, and report the [`Totals`] of all rounds.
 
 mod cpu;
 pub(crate) mod summary;
 
 use super::latency::HistogramLog;
+use super::meter::{Meter, Usage, all_are_running, wait_until_idle};
 use super::plan::OPEN_LOOP_CLIENTS;
 use super::statistics::median;
 use super::{Latencies, Outcome, Plan};
 use clap::value_parser;
 use cpu::CpuMeter;
 use serde::{Deserialize, Serialize};
+use std::fs::File;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// The rise in median latency over a system's lowest one at which it counts as saturated.
@@ -44,9 +48,10 @@ pub(crate) fn parse_seconds(text: &str) -> Result<f64, &'static str> {
 }
 
 /// The way in which the order of the systems changes from one round to the next.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) enum Order {
     Fixed,
+    #[default]
     Reversed,
     /// Each round begins one system later. Among three or more, none runs twice in a row.
     Rotated,
@@ -95,6 +100,8 @@ pub(crate) struct Subject<'a> {
     pub(crate) suits: fn(&Plan) -> bool,
     pub(crate) run: Client<'a>,
     pub(crate) cpu: CpuMeter,
+    /// A directory on each disk of the nodes. A sweep flushes them after each run.
+    pub(crate) disks: Vec<PathBuf>,
 }
 
 impl<'a> Subject<'a> {
@@ -108,6 +115,7 @@ impl<'a> Subject<'a> {
             suits: |_| true,
             run: Box::new(run),
             cpu: CpuMeter::default(),
+            disks: Vec::new(),
         }
     }
 
@@ -161,8 +169,25 @@ pub(crate) struct Run {
     pub(crate) client_cpu_us_per_record: Option<f64>,
 }
 
-pub(crate) struct Sweep<'a> {
-    pub(crate) method: &'a Method,
+/// The combined results of all runs of one subject under one load.
+#[derive(Default)]
+pub(crate) struct Totals {
+    pub(crate) latencies: Latencies,
+    pub(crate) seconds: f64,
+    /// The resources used outside of the warm-ups, with the counters of the busiest disk.
+    pub(crate) usage: Usage,
+    /// The median latency of each run.
+    medians_us: Vec<f64>,
+}
+
+#[derive(Default)]
+pub(crate) struct Sweep {
+    rounds: usize,
+    seconds: f64,
+    rates: Vec<u32>,
+    order: Order,
+    /// Whether to measure [`Totals::usage`], which needs block devices.
+    should_meter_usage: bool,
     pub(crate) histograms: HistogramLog,
     pub(crate) runs: Vec<Run>,
     /// The number of rounds on earlier starts of the systems, after which the numbering continues.
@@ -172,14 +197,23 @@ pub(crate) struct Sweep<'a> {
     pub(crate) expects_overload: bool,
 }
 
-impl<'a> Sweep<'a> {
-    pub(crate) fn new(method: &'a Method) -> Self {
+impl Sweep {
+    pub(crate) fn new(method: &Method) -> Self {
         Self {
-            method,
-            histograms: HistogramLog::default(),
-            runs: Vec::new(),
-            earlier_rounds: 0,
-            expects_overload: false,
+            rounds: method.rounds.into(),
+            seconds: method.seconds,
+            rates: method.rates.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns a sweep for [`Self::measure`] that also meters the CPU time and the disks.
+    pub(crate) fn metered(rounds: usize) -> Self {
+        Self {
+            rounds,
+            order: Order::Rotated,
+            should_meter_usage: true,
+            ..Self::default()
         }
     }
 
@@ -200,7 +234,7 @@ impl<'a> Sweep<'a> {
 
     /// Measures open loops at rising rates.
     pub(crate) fn open(&mut self, subjects: &[Subject<'_>], connections: usize) -> Outcome<()> {
-        self.open_at(self.method.rates.clone(), subjects, connections)
+        self.open_at(self.rates.clone(), subjects, connections)
     }
 
     /// Works like [`Self::open`], with `rates` instead of those of the method.
@@ -222,7 +256,8 @@ impl<'a> Sweep<'a> {
                 ..self.plan()
             };
             let subjects = Vec::from_iter(left.iter().map(|(subject, _)| *subject));
-            let mut medians = self.measure(&subjects, &plan)?.into_iter();
+            let totals = self.measure(&subjects, &plan)?;
+            let mut medians = totals.into_iter().map(|totals| median(totals.medians_us));
             left.retain_mut(|(_, lowest)| {
                 medians.next().flatten().is_none_or(|p50| {
                     *lowest = lowest.min(p50);
@@ -234,18 +269,22 @@ impl<'a> Sweep<'a> {
     }
 
     fn plan(&self) -> Plan {
-        let seconds = self.method.seconds;
+        let seconds = self.seconds;
         Plan {
             warm_up: Duration::from_secs_f64(seconds.min(0.25)),
             ..Plan::one_client(seconds)
         }
     }
 
-    /// Runs all rounds of one load, and returns the median latency of each subject.
-    fn measure(&mut self, subjects: &[&Subject<'_>], plan: &Plan) -> Outcome<Vec<Option<f64>>> {
+    /// Runs all rounds of one load, and returns the totals of each subject.
+    pub(crate) fn measure(
+        &mut self,
+        subjects: &[&Subject<'_>],
+        plan: &Plan,
+    ) -> Outcome<Vec<Totals>> {
         let mut takes_part = Vec::from_iter(subjects.iter().map(|subject| (subject.suits)(plan)));
-        let mut medians = vec![Vec::new(); subjects.len()];
-        for (round, index) in turns(subjects.len(), self.method.rounds.into(), Order::Reversed) {
+        let mut totals = Vec::from_iter(subjects.iter().map(|_| Totals::default()));
+        for (round, index) in turns(subjects.len(), self.rounds, self.order) {
             if !takes_part[index] {
                 continue;
             }
@@ -256,25 +295,44 @@ impl<'a> Sweep<'a> {
                 .runs
                 .iter()
                 .any(|run| is_own(run) && run.rate.is_some() && run.rate < rate);
-            match self.run_once(subject, plan, self.earlier_rounds + round) {
-                Ok(run) => {
-                    medians[index].extend(run.p50_us);
-                    self.runs.push(run);
-                }
+            let round = self.earlier_rounds + round;
+            match self.run_once(subject, plan, round, &mut totals[index]) {
+                Ok(run) => self.runs.push(run),
                 Err(error) if self.expects_overload && has_passed => {
                     eprintln!("{error}. The system counts as saturated");
                     self.runs.retain(|run| !is_own(run) || run.rate != rate);
                     takes_part[index] = false;
-                    medians[index] = vec![f64::INFINITY];
+                    totals[index].medians_us = vec![f64::INFINITY];
                 }
                 Err(error) => return Err(error),
             }
         }
 
-        Ok(medians.into_iter().map(median).collect())
+        Ok(totals)
     }
 
-    fn run_once(&mut self, subject: &Subject<'_>, plan: &Plan, round: usize) -> Outcome<Run> {
+    /// Flushes each disk of `subject`, and returns its counters if this sweep meters them.
+    fn flush_and_meter(&self, subject: &Subject<'_>) -> Outcome<Vec<Usage>> {
+        if !all_are_running(&subject.cpu.nodes) {
+            return Err(format!("a node of {} has ended", subject.name()).into());
+        }
+        let mut readings = Vec::new();
+        for dir in &subject.disks {
+            rustix::fs::syncfs(File::open(dir)?)?;
+            if self.should_meter_usage {
+                readings.push(Meter::new(subject.cpu.nodes.clone(), dir)?.read()?);
+            }
+        }
+        Ok(readings)
+    }
+
+    fn run_once(
+        &mut self,
+        subject: &Subject<'_>,
+        plan: &Plan,
+        round: usize,
+        totals: &mut Totals,
+    ) -> Outcome<Run> {
         let load = match plan.rate {
             Some(rate) => format!("{rate} per second"),
             None if plan.connections == 1 => format!("{} in flight", plan.clients),
@@ -284,8 +342,21 @@ impl<'a> Sweep<'a> {
             ),
         };
         let label = format!("{load}, round {round}, {}", subject.name());
+        let before = self.flush_and_meter(subject)?;
         let measured = subject.cpu.during(plan, || (subject.run)(plan));
         let (latencies, cpus) = measured.map_err(|error| format!("{label}: {error}"))?;
+        // Charge this system for its remaining writes, which must not slow down the next one.
+        let mut busiest = Usage::default();
+        for (after, before) in self.flush_and_meter(subject)?.into_iter().zip(before) {
+            busiest = busiest.combine(after - before, f64::max);
+        }
+        wait_until_idle(&subject.cpu.nodes)?;
+        // The meters also cover the warm-up, so scale the usage to the measured interval.
+        let part = plan.duration.div_duration_f64(plan.warm_up + plan.duration);
+        totals.usage = totals.usage.combine(busiest, |sum, used| sum + used * part);
+        totals.seconds += plan.seconds_of(&latencies);
+        totals.latencies.add(&latencies);
+        totals.medians_us.extend(latencies.known_quantile_us(0.5));
         let [p50, p99] = [0.5, 0.99].map(|fraction| latencies.quantile_us(fraction));
         eprintln!(
             "{label}: {} commits, p50 {p50:.0} us, p99 {p99:.0} us",
@@ -295,7 +366,7 @@ impl<'a> Sweep<'a> {
         if latencies.count() == 0 {
             eprintln!("no commit began within that run. Raise --seconds");
         }
-        let seconds = self.method.seconds;
+        let seconds = plan.duration.as_secs_f64();
         let records_per_s = latencies.count() as f64 / plan.seconds_of(&latencies);
         let rounded = |value: f64| (value * 1e3).round() / 1e3;
         Ok(Run {
@@ -327,7 +398,7 @@ mod tests {
     /// Returns a system that takes 1 ms up to `capacity` commits per second, and 1 s above it.
     fn limited(system: &'static str, capacity: f64) -> Subject<'static> {
         Subject::new(system, move |plan| {
-            let mut latencies = Latencies::new();
+            let mut latencies = Latencies::default();
             let millis = if plan.rate > Some(capacity) { 1000 } else { 1 };
             (0..2).for_each(|_| latencies.record(Duration::from_millis(millis)));
             Ok(latencies)

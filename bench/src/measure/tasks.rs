@@ -1,4 +1,4 @@
-//! Runs asynchronous clients on one thread.
+//! Runs asynchronous clients on one thread, and blocking work in the background or with retries.
 
 use super::pacing::{Schedule, TIMEOUT};
 use super::{Latencies, Outcome, Plan};
@@ -8,10 +8,11 @@ use rustix::time::{
 };
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::io;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use std::{io, thread};
 use tokio::io::unix::AsyncFd;
 use tokio::task::{JoinSet, LocalSet, spawn_local};
 use tokio::time::timeout;
@@ -42,7 +43,7 @@ pub(crate) async fn run<C: 'static>(
     call: impl AsyncFn(&mut C) -> Outcome<()> + Copy + 'static,
 ) -> Outcome<(Latencies, Vec<C>)> {
     let mut schedule = Schedule::start(plan);
-    let latencies = Rc::new(RefCell::new(Latencies::new()));
+    let latencies = Rc::new(RefCell::new(Latencies::default()));
     let is_open = plan.rate.is_some();
     let timer = Timer::new()?;
     let mut idle = VecDeque::from(clients);
@@ -80,12 +81,44 @@ pub(crate) async fn run<C: 'static>(
             let limit = plan.warm_up + plan.duration + TIMEOUT;
             match timeout(limit, busy.join_next()).await {
                 Ok(Some(client)) => idle.push_back(client??),
-                Ok(None) => return Ok((latencies.replace(Latencies::new()), idle.into())),
+                Ok(None) => return Ok((latencies.take(), idle.into())),
                 Err(_) => return Err(format!("no response for {TIMEOUT:?}").into()),
             }
         }
         while let Some(client) = busy.try_join_next() {
             idle.push_back(client??);
+        }
+    }
+}
+
+/// Runs `background` on a thread of its own, and `foreground` on this one. Returns both results.
+/// Each gets a function that tells whether the other one is still running.
+pub(crate) fn concurrently<B: Send, F>(
+    background: impl FnOnce(&dyn Fn() -> bool) -> Outcome<B> + Send,
+    foreground: impl FnOnce(&dyn Fn() -> bool) -> Outcome<F>,
+) -> Outcome<(B, F)> {
+    let is_running = AtomicBool::new(true);
+    thread::scope(|scope| {
+        let thread = scope.spawn(|| {
+            background(&|| is_running.load(Ordering::Relaxed)).map_err(|error| error.to_string())
+        });
+        let result = foreground(&|| !thread.is_finished());
+        is_running.store(false, Ordering::Relaxed);
+        Ok((thread.join().map_err(|_| "a thread panicked")??, result?))
+    })
+}
+
+/// Repeats `attempt` after each `pause` until it succeeds. Returns its error once `limit` is over.
+pub(crate) fn retry<T>(
+    limit: Duration,
+    pause: Duration,
+    mut attempt: impl FnMut() -> Outcome<T>,
+) -> Outcome<T> {
+    let end = Instant::now() + limit;
+    loop {
+        match attempt() {
+            Err(_) if Instant::now() < end => thread::sleep(pause),
+            outcome => return outcome,
         }
     }
 }

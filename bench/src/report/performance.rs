@@ -29,14 +29,15 @@ use crate::commands::local_quorum::{disturbed, reading, scale, settings};
 use crate::commands::own_hosts::flame;
 use crate::commands::own_hosts::soak::Interval;
 use crate::measure::table::{self, fixed};
+use crate::measure::tasks::concurrently;
 use crate::measure::{Outcome, Plan};
 use crate::systems::quorate::{Quorum, Setup, flush_method};
 use clap::ValueEnum;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::{fs, thread};
 
 /// The number of clients while flamegraphs are recorded.
 const FLAME_CLIENTS: usize = 16;
@@ -275,32 +276,20 @@ fn others(directory: &Path) -> String {
 
 /// Writes flamegraphs of the leader and a follower under load.
 fn flames(report: &Report<'_>) -> Outcome<()> {
-    let quorum = Quorum::start(&Setup::new(None, &report.arguments.dir))?;
+    let quorum = Quorum::start(Setup::new(None, &report.arguments.dir))?;
     let leading = quorum.wait_until_quiet()?;
     let leader = quorum.leader()?;
     let plan = Plan {
         warm_up: Duration::from_secs(1),
         ..Plan::closed(FLAME_CLIENTS, FLAME_SECONDS as f64)
     };
-    let roles = [
-        ("leader", quorum.process(leading)?),
-        ("follower", quorum.process(leading % 3 + 1)?),
-    ];
-    thread::scope(|scope| {
-        let recorded = roles.map(|(role, process)| {
-            scope.spawn(move || {
-                let path = report.file_path(role, "svg");
-                let title = format!("{role}, {FLAME_CLIENTS} clients");
-                flame::profile_process(process, FLAME_SECONDS as f64, &report.arguments.dir)
-                    .and_then(|stacks| flame::render(&stacks, &title, &path))
-                    .map_err(|error| error.to_string())
-            })
-        });
-        load::run(&leader, &plan).map_err(|error| error.to_string())?;
-        for drawn in recorded {
-            drawn.join().map_err(|_| "drawing panicked")??;
-        }
-        Ok::<_, String>(())
-    })?;
-    Ok(())
+    let draw = |role, id| {
+        let process = quorum.process(id)?;
+        let stacks = flame::profile_process(process, FLAME_SECONDS as f64, &report.arguments.dir)?;
+        let title = format!("{role}, {FLAME_CLIENTS} clients");
+        flame::render(&stacks, &title, &report.file_path(role, "svg"))
+    };
+    let follower = leading % 3 + 1;
+    let draw_both = || concurrently(|_| draw("leader", leading), |_| draw("follower", follower));
+    concurrently(|_| draw_both(), |_| load::run(&leader, &plan)).map(drop)
 }

@@ -1,12 +1,11 @@
 //! Starts three nodes of Aeron Cluster and their client. `bench/peers/aeron` has the settings.
 
-use super::Cluster;
 use super::java::{self, Generator};
 use super::processes::Processes;
 use super::site::Site;
+use super::{Cluster, StartedSystem};
 use crate::measure::Outcome;
 use crate::measure::names::{AERON, AERON_PACKED};
-use crate::measure::sweep::Subject;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -22,11 +21,7 @@ const FLAGS: [&str; 4] = [
 const SPIN_TIME: Duration = Duration::from_millis(200);
 
 /// Starts the cluster. `with_packing` adds subjects whose client packs records into messages.
-pub(crate) fn start(
-    peers: &Path,
-    site: &Site,
-    with_packing: bool,
-) -> Outcome<(Rc<Processes>, Vec<Subject<'static>>)> {
+pub(crate) fn start(peers: &Path, site: &Site, with_packing: bool) -> Outcome<StartedSystem> {
     let shared_memory = TempDir::with_prefix_in("quorate-bench-", "/dev/shm")?;
     let mut nodes = Processes::new(&site.parent)?;
     let base_port = nodes.cluster.base_port().to_string();

@@ -1,11 +1,8 @@
-//! Three volumes, real or modelled, and their traffic.
+//! Three volumes, real or modelled.
 
 use super::site::Site;
 use crate::measure::Outcome;
-use quorate_engine::start::flush_probe::device_of;
 use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk};
-use rustix::fs::syncfs;
-use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -60,13 +57,6 @@ pub(crate) struct Volumes {
     _modelled: Vec<ModelDisk>,
 }
 
-/// The cumulative I/O counters of a block device, with reads and writes combined.
-#[derive(Clone, Copy)]
-pub(crate) struct Traffic {
-    pub requests: f64,
-    pub bytes: f64,
-}
-
 impl Volumes {
     /// Prepares the volumes that `choice` selects. Modelled volumes are mounted under `parent`.
     pub(crate) fn new(choice: &VolumeArguments, parent: &Path) -> Outcome<Self> {
@@ -101,25 +91,5 @@ impl Volumes {
             volumes: self.dirs.iter().map(|dir| dir.path().into()).collect(),
             delay: Duration::from_micros(round_trip_us) / 2,
         }
-    }
-
-    /// Flushes each volume's dirty pages and returns its I/O counters.
-    pub(crate) fn traffic(&self) -> Outcome<Vec<Traffic>> {
-        let of_one = |dir: &TempDir| {
-            syncfs(File::open(dir)?)?;
-            let path = format!("/sys/dev/block/{}/stat", device_of(dir.path())?);
-            let stat = fs::read_to_string(path).unwrap_or_default();
-            let stat: Vec<f64> = stat.split_whitespace().flat_map(str::parse).collect();
-            // The kernel's Documentation/block/stat.rst.
-            let [reads, _, read_sectors, _, writes, _, written_sectors, ..] = stat[..] else {
-                let dir = dir.path().display();
-                return Err(format!("{dir} is on no block device. Use ext4 or XFS").into());
-            };
-            Ok(Traffic {
-                requests: reads + writes,
-                bytes: 512.0 * (read_sectors + written_sectors),
-            })
-        };
-        self.dirs.iter().map(of_one).collect()
     }
 }

@@ -18,15 +18,16 @@ pub(crate) mod pipelined;
 mod quorum;
 pub(crate) mod way;
 
+use super::processes::spawn_server;
 use super::site::Site;
 use crate::measure::sweep::Subject;
 use crate::measure::{Latencies, Outcome, Plan, names};
 use quorate_testbed::Process;
 use std::error::Error;
-use std::io::{self, BufRead, BufReader, ErrorKind};
+use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpStream};
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 pub(crate) use way::Engine;
 use way::Way;
@@ -110,7 +111,7 @@ pub(crate) fn measure(
         None => Plan::one_client(seconds),
     };
     plan.warm_up = WARM_UP;
-    client::measure(members[0].address, way, &plan)
+    client::measure(members[0].1, way, &plan)
 }
 
 /// Returns a floor that starts new, unpinned members for each run.
@@ -122,71 +123,26 @@ pub(crate) fn subject(engine: Engine, site: &Site) -> Subject<'static> {
     };
     Subject::new(names::FLOOR, move |plan| {
         let members = start_members(&way, &site)?;
-        pipelined::run(TcpStream::connect(members[0].address)?, plan)
+        pipelined::run(TcpStream::connect(members[0].1)?, plan)
     })
 }
 
 /// Starts the three members, and returns the leader first.
-fn start_members(way: &Way, site: &Site) -> Outcome<[Member; 3]> {
-    let follower = |index| {
-        Member::start(
-            way,
-            way.placement.followers,
-            site.dir(index, &site.parent),
-            &[],
-        )
-    };
-    let first = follower(1)?;
-    let second = follower(2)?;
-    let addresses = [
-        site.peer_address(first.address.port())?,
-        site.peer_address(second.address.port())?,
-    ];
-    let leader = Member::start(
-        way,
-        way.placement.leader,
-        site.dir(0, &site.parent),
-        &addresses,
-    )?;
-    Ok([leader, first, second])
-}
-
-/// A leader or follower process, which is killed on drop.
-struct Member {
-    _process: Process,
-    address: SocketAddr,
-}
-
-impl Member {
-    fn start(
-        way: &Way,
-        cpu: Option<usize>,
-        dir: &Path,
-        followers: &[SocketAddr],
-    ) -> Outcome<Member> {
+fn start_members(way: &Way, site: &Site) -> Outcome<[(Process, SocketAddr); 3]> {
+    let start = |index, cpu: Option<usize>, followers: &[SocketAddr]| {
         let mut command = Command::new(std::env::current_exe()?);
-        command.arg("floor-member").arg("--dir").arg(dir);
-        command.arg("--engine").arg(way.engine.to_string());
+        command.args(["floor-member", "--engine", &way.engine.to_string()]);
+        command.arg("--dir").arg(site.dir(index, &site.parent));
         command.args(way.spin.then_some("--spin"));
         command.args(cpu.map(|cpu| format!("--cpu={cpu}")));
-        command.args(
-            followers
-                .iter()
-                .map(|address| format!("--follower={address}")),
-        );
-        let mut child = Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
-        let mut line = String::new();
-        let stdout = child.stdout.take().expect("piped above");
-        BufReader::new(stdout).read_line(&mut line)?;
-        match line.trim().parse() {
-            Ok(address) => Ok(Member {
-                _process: child,
-                address,
-            }),
-            Err(_) => {
-                let status = child.wait()?;
-                Err(format!("a member of the floor did not start ({status})").into())
-            }
+        for follower in followers {
+            let address = site.peer_address(follower.port())?;
+            command.arg(format!("--follower={address}"));
         }
-    }
+        spawn_server(&mut command)
+    };
+    let first = start(1, way.placement.followers, &[])?;
+    let second = start(2, way.placement.followers, &[])?;
+    let leader = start(0, way.placement.leader, &[first.1, second.1])?;
+    Ok([leader, first, second])
 }

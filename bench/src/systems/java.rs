@@ -77,7 +77,7 @@ impl Generator {
         let response = self.0.borrow_mut().ask(0, &request.join(" "))?;
         let numbers: Result<Vec<u64>, _> = response.split_whitespace().map(str::parse).collect();
         let numbers = numbers.map_err(|_| format!("the load generator printed: {response}"))?;
-        let mut latencies = Latencies::new();
+        let mut latencies = Latencies::default();
         for [nanos, count] in numbers.as_chunks().0 {
             latencies.record_many(*nanos, *count);
         }

@@ -2,9 +2,10 @@
 
 use super::Cluster;
 use crate::measure::Outcome;
-use quorate_testbed::poll_until;
+use quorate_testbed::{Process, poll_until};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -75,6 +76,10 @@ impl Processes {
 }
 
 impl Cluster for Processes {
+    fn error_with_logs(&self, what: &str) -> Outcome<()> {
+        self.cluster.fail(what)
+    }
+
     fn servers(&self) -> Vec<String> {
         self.servers.clone()
     }
@@ -131,5 +136,16 @@ pub(crate) fn peer_file(peers: &Path, name: &str) -> Outcome<PathBuf> {
             peers.display()
         )
         .into())
+    }
+}
+
+/// Starts a server whose first line of output is its address, and waits for that line.
+pub(crate) fn spawn_server(command: &mut Command) -> Outcome<(Process, SocketAddr)> {
+    let mut server = Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
+    let mut line = String::new();
+    BufReader::new(server.stdout.take().expect("piped above")).read_line(&mut line)?;
+    match line.trim().parse() {
+        Ok(address) => Ok((server, address)),
+        Err(_) => Err(format!("{command:?} did not start ({})", server.wait()?).into()),
     }
 }

@@ -5,9 +5,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tempfile::TempDir;
 
 /// The disks of a system's nodes and the network delay between them.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Site {
     /// The directory for the nodes' messages, and for their data unless they have volumes.
     pub(crate) parent: PathBuf,
@@ -22,8 +23,7 @@ impl Site {
     pub(crate) fn shared(parent: &Path) -> Self {
         Self {
             parent: parent.to_owned(),
-            volumes: Vec::new(),
-            delay: Duration::ZERO,
+            ..Self::default()
         }
     }
 
@@ -35,11 +35,29 @@ impl Site {
     /// Returns the address that peers should use for the local `port`, starting a relay if a delay
     /// is configured.
     pub(crate) fn peer_address(&self, port: u16) -> io::Result<SocketAddr> {
-        let port = if self.delay.is_zero() {
-            port
-        } else {
-            Network::delayed_port(port, self.delay)?
-        };
-        Ok(([127, 0, 0, 1], port).into())
+        delayed_address(port, self.delay)
     }
+
+    /// Returns a directory on each disk that the nodes write to.
+    pub(crate) fn disks(&self) -> Vec<PathBuf> {
+        if self.volumes.is_empty() {
+            return vec![self.parent.clone()];
+        }
+        self.volumes.clone()
+    }
+}
+
+/// Returns an address that leads to the local `port` with a one-way `delay`.
+pub(super) fn delayed_address(mut port: u16, delay: Duration) -> io::Result<SocketAddr> {
+    if !delay.is_zero() {
+        port = Network::delayed_port(port, delay)?;
+    }
+    Ok(([127, 0, 0, 1], port).into())
+}
+
+/// Creates a uniquely named directory under `parent`, which is deleted on drop.
+pub(crate) fn scratch_dir(parent: &Path) -> Result<TempDir, String> {
+    std::fs::create_dir_all(parent)
+        .and_then(|()| TempDir::with_prefix_in("quorate-bench-", parent))
+        .map_err(|error| format!("{}: {error}", parent.display()))
 }

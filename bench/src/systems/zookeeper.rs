@@ -1,12 +1,11 @@
 //! Starts three ZooKeeper servers and their client.
 
-use super::Cluster;
 use super::java::{self, Generator, START_POLL};
 use super::processes::Processes;
 use super::site::Site;
+use super::{Cluster, StartedSystem};
 use crate::measure::Outcome;
 use crate::measure::names::ZOOKEEPER;
-use crate::measure::sweep::Subject;
 use std::fs;
 use std::io::{self, Write};
 use std::net::TcpStream;
@@ -33,7 +32,7 @@ metricsProvider.className=org.apache.zookeeper.metrics.impl.NullMetricsProvider
 ";
 const SERVER_CLASS: &str = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
 
-pub(crate) fn start(peers: &Path, site: &Site) -> Outcome<(Rc<Processes>, Vec<Subject<'static>>)> {
+pub(crate) fn start(peers: &Path, site: &Site) -> Outcome<StartedSystem> {
     let mut nodes = Processes::new(&site.parent)?;
     // Each server has a port for clients, one for its followers, and one for elections.
     let ports = [0, 3, 6].map(|offset| nodes.cluster.base_port() + offset);

@@ -8,9 +8,12 @@
 mod driver;
 
 use crate::clients::load;
-use crate::measure::meter::number_after;
+use crate::measure::meter::{number_after, threads_of};
+use crate::measure::table::fixed;
 use crate::measure::{Outcome, Plan, output};
+use crate::systems::processes::output_of;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::site::scratch_dir;
 use driver::Load;
 use quorate_testbed::own_quorate;
 use rustix::process::{Pid, Signal, kill_process};
@@ -68,7 +71,7 @@ pub(crate) struct Arguments {
 }
 
 /// The average cost of one commit on the leader or a follower.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Row {
     pub(crate) role: String,
     /// The number of `io_uring_enter` calls per commit.
@@ -87,44 +90,25 @@ pub(crate) struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let settings = &[&SLOW_SETTINGS.map(str::to_owned)[..], &arguments.set].concat();
-    let setup = Setup {
-        settings,
-        ..arguments.voters.setup()
-    };
-    let mut rows = count(&setup, arguments)?;
+    let setup = arguments.voters.setup().with_settings(&SLOW_SETTINGS);
+    let setup = setup.with_settings(&arguments.set);
+    let mut rows = count(setup.clone(), arguments)?;
     if valgrind_version() >= Some((3, 27)) {
-        let own = setup
-            .parent
-            .join(format!("quorate-bench-{}-profiles", std::process::id()));
-        let dir = path::absolute(arguments.profiles.as_ref().unwrap_or(&own))?;
-        let profiled = profile(&setup, arguments, &dir, &mut rows);
-        let _ = fs::remove_dir_all(own);
-        profiled?;
+        let scratch = scratch_dir(&arguments.voters.dir)?;
+        let dir = path::absolute(arguments.profiles.as_deref().unwrap_or(scratch.path()))?;
+        profile(setup, arguments, &dir, &mut rows)?;
     } else {
         eprintln!("instructions and allocations are not counted. Install valgrind 3.27 or later");
     }
     for row in &rows {
-        let known =
-            |count: Option<f64>| count.map_or("-".to_owned(), |count| format!("{count:.1}"));
-        let instructions = known(row.instructions);
-        let allocations = known(row.allocations);
-        let all_calls = known(row.all_calls);
-        let Row {
-            role,
-            calls,
-            switches,
-            cpu_us,
-            ..
-        } = row;
-        output::print_line(
-            arguments.json,
-            format!(
-                "{role:8}: {calls:.2} calls ({all_calls} of all threads), {switches:.2} switches, \
-                 {cpu_us:.0} us of CPU, \
-             {allocations} allocations, {instructions} instructions"
-            ),
+        let [all_calls, allocations, instructions] =
+            [row.all_calls, row.allocations, row.instructions].map(|count| fixed(count, 1));
+        let text = format!(
+            "{:8}: {:.2} calls ({all_calls} of all threads), {:.2} switches, {:.0} us of CPU, \
+             {allocations} allocations, {instructions} instructions",
+            row.role, row.calls, row.switches, row.cpu_us
         );
+        output::print_line(arguments.json, text);
     }
     output::finish(arguments.json, &rows)
 }
@@ -139,14 +123,14 @@ fn valgrind_version() -> Option<(u32, u32)> {
 }
 
 /// Starts and warms up a quorum. Returns it with the IDs of the leader and one follower.
-fn start(setup: &Setup<'_>) -> Outcome<(Quorum, [i32; 2])> {
+fn start(setup: Setup) -> Outcome<(Quorum, [i32; 2])> {
     let quorum = Quorum::start(setup)?;
     let leader = quorum.wait_until_quiet()?;
     load::run(&quorum.leader()?, &Plan::one_client(0.5))?;
     Ok((quorum, [leader, leader % 3 + 1]))
 }
 
-fn count(setup: &Setup<'_>, arguments: &Arguments) -> Outcome<Vec<Row>> {
+fn count(setup: Setup, arguments: &Arguments) -> Outcome<Vec<Row>> {
     let (quorum, ids) = start(setup)?;
     let mut load = Load::new(&quorum, arguments)?;
     let before = ids.map(|id| counters(&quorum, id));
@@ -161,10 +145,7 @@ fn count(setup: &Setup<'_>, arguments: &Arguments) -> Outcome<Vec<Row>> {
             calls,
             switches,
             cpu_us,
-            all_calls: None,
-            instructions: None,
-            allocations: None,
-            marginal_allocations: None,
+            ..Row::default()
         })
     });
     let mut rows = rows.collect::<Outcome<Vec<_>>>()?;
@@ -195,51 +176,30 @@ fn all_calls(process: u32, load: &mut Load) -> Option<f64> {
 /// raft thread.
 fn counters(quorum: &Quorum, id: i32) -> Outcome<[f64; 3]> {
     let calls = number_after(&quorum.metrics(id)?, "quorate_ring_enters_total ")?;
-    let mut threads = fs::read_dir(format!("/proc/{}/task", quorum.process(id)?))?
-        .flatten()
-        .map(|one| one.path());
-    let is_raft =
-        |thread: &PathBuf| fs::read(thread.join("comm")).is_ok_and(|name| name == b"raft\n");
-    let thread = threads.find(is_raft).ok_or("the node has no raft thread")?;
+    let mut threads = threads_of(quorum.process(id)?).into_iter();
+    let raft = threads.find(|(_, (name, _))| name == "raft");
+    let (thread, (_, cpu_us)) = raft.ok_or("the node has no raft thread")?;
     let status = fs::read_to_string(thread.join("status"))?;
     let switches = number_after(&status, "voluntary_ctxt_switches:")?
         + number_after(&status, "nonvoluntary_ctxt_switches:")?;
-    let cpu_ns = number_after(&fs::read_to_string(thread.join("schedstat"))?, "")?;
-    Ok([calls, switches, cpu_ns / 1e3])
+    Ok([calls, switches, cpu_us])
 }
 
-fn profile(setup: &Setup<'_>, arguments: &Arguments, dir: &Path, rows: &mut [Row]) -> Outcome<()> {
+fn profile(mut setup: Setup, arguments: &Arguments, dir: &Path, rows: &mut [Row]) -> Outcome<()> {
     fs::create_dir_all(dir)?;
-    let program = setup
-        .program
-        .map_or_else(own_quorate, |path| Ok(path.into()))?;
+    let program = setup.program.map_or_else(own_quorate, Ok)?;
     let link = dir.join("program");
     let wrapper = dir.join("wrapper");
     let _ = fs::remove_file(&link);
     std::os::unix::fs::symlink(path::absolute(program)?, link)?;
     fs::write(&wrapper, WRAPPER)?;
     fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755))?;
-    let (quorum, ids) = start(&Setup {
-        program: Some(&wrapper),
-        ..*setup
-    })?;
+    setup.program = Some(wrapper);
+    let (quorum, ids) = start(setup)?;
     let processes = [quorum.process(ids[0])?, quorum.process(ids[1])?];
     let order = |what: &str| {
         processes.iter().try_for_each(|process| {
-            let done = Command::new("vgdb")
-                .arg(format!("--pid={process}"))
-                .arg(what)
-                .output()?;
-            let error = || {
-                format!(
-                    "vgdb {what} failed: {}",
-                    String::from_utf8_lossy(&done.stderr)
-                )
-            };
-            done.status
-                .success()
-                .then_some(())
-                .ok_or_else(|| std::io::Error::other(error()))
+            output_of(Command::new("vgdb").args([&format!("--pid={process}"), what])).map(drop)
         })
     };
     let mut load = Load::new(&quorum, arguments)?;

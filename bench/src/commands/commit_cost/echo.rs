@@ -1,10 +1,9 @@
 //! The `echo` benchmark, which runs the load generator against a server without consensus or a
 //! disk. It uses the same connections, requests and codecs as `commit`.
 
-use crate::clients::load;
 use crate::commands::own_hosts::commit;
 use crate::measure::{Outcome, Plan};
-use crate::systems::echo::Echo;
+use crate::systems::echo;
 use std::time::Duration;
 
 #[derive(clap::Args)]
@@ -25,16 +24,12 @@ pub(crate) struct Arguments {
 
 /// Runs the benchmark for each number of clients and prints the results.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let echo = Echo::start()?;
+    let echo = echo::start()?;
     let plans = arguments.clients.iter().map(|&clients| Plan {
         record_size: arguments.record_size,
         warm_up: Duration::from_millis(500),
         ..Plan::closed(clients, arguments.seconds)
     });
-    commit::measure_all(
-        "an echo server on this machine",
-        |plan| load::run(&echo.leader(), plan),
-        plans,
-        arguments.json,
-    )
+    let target = "an echo server on this machine";
+    commit::measure_all(target, echo.run, plans, arguments.json)
 }

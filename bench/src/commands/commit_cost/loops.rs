@@ -6,9 +6,8 @@ use crate::measure::meter::threads_of;
 use crate::measure::sweep::parse_seconds;
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{QuorumArguments, Setup, start_with_defaults};
+use crate::systems::quorate::{Quorum, QuorumArguments};
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
 
 const LAYOUTS: [(&str, &[&str]); 3] = [
     ("fused", &["quorate.cores=fused"]),
@@ -50,12 +49,8 @@ pub(crate) struct Row {
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut rows = Vec::new();
     for (layout, settings) in LAYOUTS {
-        let settings = &Vec::from_iter(settings.iter().map(ToString::to_string));
-        let setup = Setup {
-            settings,
-            ..arguments.voters.setup()
-        };
-        let quorum = start_with_defaults(&setup, Duration::ZERO, None)?;
+        let setup = arguments.voters.setup().with_settings(settings);
+        let quorum = Quorum::start(setup.like_production())?;
         let servers = quorum.servers();
         for in_flight in IN_FLIGHT {
             let leader = leader::find(&servers, TOPIC)?.index();

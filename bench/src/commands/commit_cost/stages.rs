@@ -53,7 +53,7 @@ type Stages = BTreeMap<String, Histogram>;
 
 /// Measures each number of clients and prints the stages.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let quorum = Quorum::start(&arguments.voters.setup())?;
+    let quorum = Quorum::start(arguments.voters.setup())?;
     let leading = quorum.wait_until_quiet()?;
     let leader = quorum.leader()?;
     let mut rows = Vec::new();
@@ -86,7 +86,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 /// Scrapes the stage histograms, and returns the leader's and the sum of the followers'.
 fn read(quorum: &Quorum, leading: i32) -> Outcome<[Stages; 2]> {
     let mut roles = [Stages::new(), Stages::new()];
-    for (id, _) in quorum.processes() {
+    for id in 1..=3 {
         let stages = &mut roles[usize::from(id != leading)];
         parse(&quorum.metrics(id)?, stages);
     }

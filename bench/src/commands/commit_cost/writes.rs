@@ -125,7 +125,7 @@ fn measure(logs: usize, rounds: usize, dir: &Path) -> Outcome<Vec<Latencies>> {
     let together = Barrier::new(logs);
     let one = |log: usize| -> Result<Vec<Latencies>, String> {
         let name = format!("quorate-bench-writes-{}-{log}.tmp", std::process::id());
-        let mut latencies: Vec<_> = WAYS.iter().map(|_| Latencies::new()).collect();
+        let mut latencies: Vec<_> = WAYS.iter().map(|_| Latencies::default()).collect();
         let disk = Disk::open(&dir.join(name));
         in_lockstep(&together, rounds * WAYS.len(), disk, |disk, step| {
             let index = step % WAYS.len();
@@ -139,7 +139,7 @@ fn measure(logs: usize, rounds: usize, dir: &Path) -> Outcome<Vec<Latencies>> {
         .map_err(|error| error.to_string())?;
         Ok(latencies)
     };
-    let mut all: Vec<_> = WAYS.iter().map(|_| Latencies::new()).collect();
+    let mut all: Vec<_> = WAYS.iter().map(|_| Latencies::default()).collect();
     thread::scope(|scope| {
         let threads: Vec<_> = (0..logs).map(|log| scope.spawn(move || one(log))).collect();
         for thread in threads {

@@ -4,20 +4,19 @@
 //! systems alternate in short runs, called *blocks*, so that drift in the machine's speed affects
 //! them equally.
 //!
-//! `systems` pairs each system with its client.
+//! This is a preset of the sweep. `systems` pairs each system with its client.
 
 mod kafka_raft;
 mod sustained;
 mod systems;
 
-use crate::measure::meter::{Meter, Usage, wait_until_idle};
-use crate::measure::sweep::{Order, Subject, turns};
+use crate::measure::meter::Usage;
+use crate::measure::sweep::{Subject, Sweep, Totals};
 use crate::measure::table::nan_if_null;
-use crate::measure::{Latencies, Outcome, Plan, output};
+use crate::measure::{Outcome, Plan, output};
+use crate::systems::quorate::QuorumArguments;
 use clap::ValueEnum;
-use rustix::fs::syncfs;
 use serde::{Deserialize, Serialize};
-use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 use systems::runs_all_loads;
@@ -61,12 +60,8 @@ pub(crate) struct Arguments {
     /// Directory in which `bench/peers/get` stored the other systems
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
-    /// Directory for the data of all systems, on the disk to measure
-    #[arg(long, default_value = ".")]
-    dir: PathBuf,
-    /// Program of the Quorate voters. Default: `quorate` beside this program, built if necessary
-    #[arg(long, value_name = "PATH")]
-    quorate: Option<PathBuf>,
+    #[command(flatten)]
+    voters: QuorumArguments,
     /// Leave out the quorum whose voters are pinned to CPUs
     #[arg(long)]
     unpinned: bool,
@@ -88,16 +83,6 @@ enum Peer {
     Kafka,
     /// Three raft servers of Kafka, which create their own load
     KafkaRaft,
-}
-
-/// The way in which the load generator paces commits.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Loop {
-    /// A closed loop that keeps this many commits in flight.
-    Closed(usize),
-    /// An open loop that starts this many commits per second.
-    Open(f64),
 }
 
 /// The results of one system for one load and record size. A percentile is `None` if there are too
@@ -128,13 +113,6 @@ pub(crate) struct Row {
     pub(crate) disk_flushes_per_commit: f64,
 }
 
-/// The accumulated measurements of one system for one load and record size.
-struct Cell {
-    latencies: Latencies,
-    usage: Usage,
-    seconds: f64,
-}
-
 /// Measures every system under every load and prints the results.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 || arguments.in_flight.contains(&0) {
@@ -142,29 +120,39 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     }
     let subjects = systems::start(arguments)?;
     let mut rows = Vec::new();
+    let closed = |clients, record_size| Plan {
+        record_size,
+        warm_up: Duration::from_secs_f64(arguments.seconds / 4.0),
+        ..Plan::closed(clients, arguments.seconds)
+    };
     for (rank, &record_size) in arguments.record_size.iter().enumerate() {
         // The JVM keeps getting faster as it warms up, so the single-client load runs last.
         for &in_flight in arguments.in_flight.iter().rev() {
             let chosen = subjects.iter();
             let chosen = chosen.filter(|one| rank == 0 || runs_all_loads(one));
-            let cell = measure(arguments, chosen, Loop::Closed(in_flight), record_size)?;
+            let cell = measure(arguments.rounds, chosen, &closed(in_flight, record_size))?;
             report(&mut rows, cell, arguments.json);
         }
     }
     let record_size = arguments.record_size.first().copied().unwrap_or(256);
+    let open = |rate| Plan {
+        rate: Some(rate),
+        ..closed(OPEN_LOOP_CLIENTS, record_size)
+    };
     for &rate in &arguments.rate {
         let chosen = subjects.iter();
         let chosen = chosen.filter(|one| runs_all_loads(one) && best(&rows, one) > HEADROOM * rate);
-        let cell = measure(arguments, chosen, Loop::Open(rate), record_size)?;
+        let cell = measure(arguments.rounds, chosen, &open(rate))?;
         report(&mut rows, cell, arguments.json);
     }
     if arguments.peers.contains(&Peer::KafkaRaft) {
-        let ours = |rate| {
-            let ours = subjects.iter().take(1);
-            measure(arguments, ours, Loop::Open(rate), record_size)
-        };
-        let cell = kafka_raft::run(arguments, record_size, ours)?;
-        report(&mut rows, cell, arguments.json);
+        let plan = open(kafka_raft::RATE);
+        for linger in kafka_raft::LINGERS_MS {
+            // Each run of Kafka follows one of Quorate at the same rate.
+            let mut cell = measure(arguments.rounds, &subjects[..1], &plan)?;
+            cell.push(kafka_raft::measure(arguments, &plan, linger)?);
+            report(&mut rows, cell, arguments.json);
+        }
     }
     if let Some(seconds) = arguments.sustain {
         sustained::measure(arguments, subjects, seconds, &mut rows)?;
@@ -180,30 +168,28 @@ fn best(rows: &[Row], one: &Subject<'static>) -> f64 {
 
 /// Measures the chosen systems under one load, alternating between them for several rounds.
 fn measure<'a>(
-    arguments: &Arguments,
-    chosen: impl Iterator<Item = &'a Subject<'static>>,
-    load: Loop,
-    record_size: usize,
+    rounds: usize,
+    chosen: impl IntoIterator<Item = &'a Subject<'static>>,
+    plan: &Plan,
 ) -> Outcome<Vec<Row>> {
-    let (clients, rate) = match load {
-        Loop::Closed(clients) => (clients, None),
-        Loop::Open(rate) => (OPEN_LOOP_CLIENTS, Some(rate)),
+    let chosen = Vec::from_iter(chosen);
+    let totals = Sweep::metered(rounds).measure(&chosen, plan)?;
+    let row = |(subject, totals): (&Subject<'_>, Totals)| {
+        let commits = totals.latencies.count() as f64;
+        let quantile = |fraction| totals.latencies.known_quantile_us(fraction);
+        Row {
+            p50_us: quantile(0.5),
+            p75_us: quantile(0.75),
+            p90_us: quantile(0.9),
+            p99_us: quantile(0.99),
+            p999_us: quantile(0.999),
+            p9999_us: quantile(0.9999),
+            max_us: (commits > 0.0).then(|| totals.latencies.max_us()),
+            commits_per_s: (commits / totals.seconds).round(),
+            ..Row::from_usage(subject.system, plan, totals.usage, commits)
+        }
     };
-    let plan = Plan {
-        rate,
-        record_size,
-        warm_up: Duration::from_secs_f64(arguments.seconds / 4.0),
-        ..Plan::closed(clients, arguments.seconds)
-    };
-    let chosen: Vec<&Subject<'static>> = chosen.collect();
-    let mut cells: Vec<Cell> = chosen.iter().map(|_| Cell::new()).collect();
-    for (_, index) in turns(chosen.len(), arguments.rounds, Order::Rotated) {
-        cells[index].add_block(arguments, chosen[index], &plan)?;
-    }
-    let rows = chosen.iter().zip(&cells);
-    Ok(rows
-        .map(|(one, cell)| cell.row(one.system, load, record_size))
-        .collect())
+    Ok(chosen.into_iter().zip(totals).map(row).collect())
 }
 
 fn report(rows: &mut Vec<Row>, more: Vec<Row>, json: bool) {
@@ -213,75 +199,22 @@ fn report(rows: &mut Vec<Row>, more: Vec<Row>, json: bool) {
     }
 }
 
-impl Cell {
-    fn new() -> Cell {
-        Cell {
-            latencies: Latencies::new(),
-            usage: Usage::default(),
-            seconds: 0.0,
-        }
-    }
-
-    fn add_block(
-        &mut self,
-        arguments: &Arguments,
-        one: &Subject<'static>,
-        plan: &Plan,
-    ) -> Outcome<()> {
-        let meter = Meter::new(one.cpu.nodes.clone(), &arguments.dir)?;
-        let before = meter.read()?;
-        let latencies = one.measure(plan)?;
-        // Charge this system for its dirty pages, and keep them from slowing down the next system.
-        syncfs(File::open(&arguments.dir)?)?;
-        // The meter also covers the warm-up, so scale the usage to the measured interval.
-        let part = plan.duration.div_duration_f64(plan.warm_up + plan.duration);
-        self.usage += (meter.read()? - before) * part;
-        self.seconds += plan.seconds_of(&latencies);
-        self.latencies.add(&latencies);
-        wait_until_idle(&one.cpu.nodes)
-    }
-
-    fn row(&self, name: &str, load: Loop, record_size: usize) -> Row {
-        let commits = self.latencies.count() as f64;
-        let quantile = |fraction| self.latencies.known_quantile_us(fraction);
-        Row {
-            name: name.to_owned(),
-            kind: load.name().to_owned(),
-            load: load.value(),
-            record_size,
-            p50_us: quantile(0.5),
-            p75_us: quantile(0.75),
-            p90_us: quantile(0.9),
-            p99_us: quantile(0.99),
-            p999_us: quantile(0.999),
-            p9999_us: quantile(0.9999),
-            max_us: (commits > 0.0).then(|| self.latencies.max_us()),
-            commits_per_s: (commits / self.seconds).round(),
-            servers_cpu_s_per_million: self.usage.servers_cpu_s / commits * 1e6,
-            client_cpu_s_per_million: self.usage.client_cpu_s / commits * 1e6,
-            disk_bytes_per_commit: self.usage.disk_bytes / commits,
-            disk_flushes_per_commit: self.usage.disk_flushes / commits,
-        }
-    }
-}
-
-impl Loop {
-    fn name(self) -> &'static str {
-        match self {
-            Loop::Closed(_) => "closed",
-            Loop::Open(_) => "open",
-        }
-    }
-
-    fn value(self) -> f64 {
-        match self {
-            Loop::Closed(clients) => clients as f64,
-            Loop::Open(rate) => rate,
-        }
-    }
-}
-
 impl Row {
+    /// Returns a row with the load and its costs, but without latencies or a rate.
+    fn from_usage(name: &str, plan: &Plan, usage: Usage, commits: f64) -> Self {
+        Self {
+            name: name.to_owned(),
+            kind: plan.rate.map_or("closed", |_| "open").to_owned(),
+            load: plan.rate.unwrap_or(plan.clients as f64),
+            record_size: plan.record_size,
+            servers_cpu_s_per_million: usage.servers_cpu_s / commits * 1e6,
+            client_cpu_s_per_million: usage.client_cpu_s / commits * 1e6,
+            disk_bytes_per_commit: usage.disk_bytes / commits,
+            disk_flushes_per_commit: usage.disk_flushes / commits,
+            ..Self::default()
+        }
+    }
+
     fn text(&self) -> String {
         let us = |latency: Option<f64>| latency.map_or_else(|| "-".into(), |us| format!("{us:.0}"));
         let load = match self.kind.as_str() {

@@ -9,7 +9,6 @@ use crate::measure::sweep::{Order, Subject, take_turns};
 use crate::measure::tasks::block_on;
 use crate::measure::{Outcome, Plan, names, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
-use crate::systems::site::Site;
 use crate::systems::{Cluster, etcd, nats};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -61,9 +60,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 || duration.is_zero() {
         return Err("--rounds and --seconds must be above 0".into());
     }
-    let setup = arguments.voters.setup();
     eprintln!("starting etcd, NATS and two quorums");
-    let subjects = start(&arguments.peers_dir, &setup.unpinned())?;
+    let subjects = start(&arguments.peers_dir, arguments.voters.setup().unpinned())?;
     let results = take_turns(&subjects, arguments.rounds, Order::Rotated, |subject| {
         let name = subject.system;
         let block = |clients| {
@@ -76,7 +74,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let p50 = block(1)?.known_quantile_us(0.5);
         let p50 = p50.ok_or_else(|| format!("{name}: too few calls. Raise --seconds"))?;
         let rate = block(IN_FLIGHT)?.count() as f64 / seconds;
-        settle(&subject.cpu.nodes, setup.parent)?;
+        settle(&subject.cpu.nodes, &arguments.voters.dir)?;
         eprintln!("{}", text(name, p50, rate));
         Ok((p50, rate))
     })?;
@@ -100,12 +98,10 @@ fn text(name: &str, p50: f64, rate: f64) -> String {
 }
 
 /// Starts all systems, and returns a subject for each call.
-fn start(peers: &Path, setup: &Setup<'_>) -> Outcome<[Subject<'static>; 8]> {
-    let site = Site::shared(setup.parent);
-    let etcd = Rc::new(etcd::start(names::ETCD, peers, &site)?);
-    let nats = nats::start(peers, &site, &nats_keys::BUCKET)?;
-    let off = Rc::new(Quorum::start(setup)?);
-    off.wait_until_quiet()?;
+fn start(peers: &Path, setup: Setup) -> Outcome<[Subject<'static>; 8]> {
+    let etcd = Rc::new(etcd::start(names::ETCD, peers, &setup.site)?);
+    let nats = nats::start(peers, &setup.site, &nats_keys::BUCKET)?;
+    let off = Rc::new(Quorum::start_and_settle(setup.clone())?);
     let on = Rc::new(Quorum::start(setup)?);
     on.enable_conditions()?;
     on.wait_until_quiet()?;

@@ -51,22 +51,20 @@ struct Library {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let setup = arguments.voters.setup();
     let own = std::env::current_exe()?;
     let [ours, openraft, dragonboat, socket, control] = SYSTEMS;
     let peer = |name| {
         let program = peer_file(&arguments.peers_dir, &format!("{name}-node"))?;
-        Library::start(name, &program, None, setup.parent)
+        Library::start(name, &program, None, &arguments.voters.dir)
     };
-    let embedded = |name| Library::start(name, &own, Some("library-node"), setup.parent);
+    let embedded = |name| Library::start(name, &own, Some("library-node"), &arguments.voters.dir);
     let mut libraries = [
         embedded(ours)?,
         peer(openraft)?,
         embedded(control)?,
         peer(dragonboat)?,
     ];
-    let servers = Quorum::start(&setup.unpinned())?;
-    servers.wait_until_quiet()?;
+    let servers = Quorum::start_and_settle(arguments.voters.setup().unpinned())?;
     let mut rounds = Rounds::default();
     // The last turn is that of the servers.
     for (round, index) in turns(libraries.len() + 1, arguments.rounds, Order::Rotated) {

@@ -131,9 +131,9 @@ fn start(arguments: &Arguments) -> Outcome<Running> {
     let mut running = Running::default();
     for system in &arguments.systems {
         let site = if arguments.on_volumes {
-            running.add_volumes(&arguments.volumes, &sources.dir)?
+            running.add_volumes(&arguments.volumes, &sources.voters.dir)?
         } else {
-            Site::shared(&sources.dir)
+            Site::shared(&sources.voters.dir)
         };
         running.start(*system, sources, &site, arguments.warmup_seconds.into())?;
     }
@@ -144,7 +144,7 @@ fn start(arguments: &Arguments) -> Outcome<Running> {
 }
 
 /// Runs all rounds of all loads on one start of the systems.
-fn measure(arguments: &Arguments, running: &Running, sweep: &mut Sweep<'_>) -> Outcome<()> {
+fn measure(arguments: &Arguments, running: &Running, sweep: &mut Sweep) -> Outcome<()> {
     let connections = arguments.connections.into();
     if arguments.measure == Measure::Commits {
         let all = loads::all(&arguments.method.rates, connections);

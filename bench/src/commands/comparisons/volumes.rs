@@ -1,15 +1,15 @@
 //! The `volumes` benchmark, which models a real deployment with one volume per node and network
 //! delay between the nodes.
 //!
-//! The systems run one after another.
+//! This is a preset of the sweep with one round, in which the systems run one after another.
 
 use crate::clients::{Batching, FIVE_BATCHES, TOPIC, grpc, leader, librdkafka, load, nats};
-use crate::measure::sweep::Subject;
+use crate::measure::sweep::{Subject, Sweep};
 use crate::measure::{Latencies, Outcome, Plan, names, output};
 use crate::systems::disks::{VolumeArguments, Volumes};
 use crate::systems::floor::{self, bandwidth};
 use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::quorate::{Quorum, QuorumArguments};
 use crate::systems::site::Site;
 use crate::systems::{self, Cluster, etcd};
 use serde::{Deserialize, Serialize};
@@ -127,15 +127,16 @@ pub(crate) struct Row {
 
 /// Measures all systems and prints the figures.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let dir = arguments.voters.setup().parent;
+    let dir = &arguments.voters.dir;
     let seconds = f64::from(arguments.seconds);
     let mut rows = Vec::new();
     for &system in &arguments.systems {
         let volumes = Volumes::new(&arguments.volumes, dir)?;
         let site = volumes.site(dir, arguments.round_trip_us);
-        let subject = start(system, arguments, site)?;
+        let mut subject = start(system, arguments, site.clone())?;
+        subject.disks = site.disks();
         for &load in arguments.loads.iter().filter(|load| load.suits(system)) {
-            let row = measure(system, &subject, load, seconds, &volumes)
+            let row = measure(system, &subject, load, seconds)
                 .map_err(|error| format!("{system:?}, {load:?}: {error}"))?;
             output::print_line(arguments.json, row.text());
             rows.push(row);
@@ -144,26 +145,15 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     output::finish(arguments.json, &rows)
 }
 
-fn measure(
-    system: System,
-    subject: &Subject<'_>,
-    load: Load,
-    seconds: f64,
-    volumes: &Volumes,
-) -> Outcome<Row> {
+fn measure(system: System, subject: &Subject<'_>, load: Load, seconds: f64) -> Outcome<Row> {
     // The floor fills new files for each run. It needs no warm-up, and its counts mean nothing.
     let is_server = !matches!(system, System::Floor);
     if is_server {
         (subject.run)(&load.plan(seconds / 4.0))?;
     }
-    let before = volumes.traffic()?;
-    let latencies = (subject.run)(&load.plan(seconds))?;
-    let mut requests = 0.0_f64;
-    let mut bytes = 0.0_f64;
-    for (after, before) in volumes.traffic()?.into_iter().zip(before) {
-        requests = requests.max(after.requests - before.requests);
-        bytes = bytes.max(after.bytes - before.bytes);
-    }
+    let totals = Sweep::metered(1).measure(&[subject], &load.plan(seconds))?;
+    let latencies = &totals[0].latencies;
+    let usage = totals[0].usage;
     let commits = latencies.count() as f64;
     let values = commits * load.plan(seconds).record_size as f64;
     // The batched load includes its own warm-up, which would distort the disk counts.
@@ -175,8 +165,8 @@ fn measure(
         p99_us: latencies.quantile_us(0.99),
         commits_per_s: commits / seconds,
         mb_per_s: values / seconds / 1e6,
-        requests_per_commit: is_counted.then_some(requests / commits),
-        traffic: is_counted.then_some(bytes / values),
+        requests_per_commit: is_counted.then_some(usage.volume_requests / commits),
+        traffic: is_counted.then_some(usage.volume_bytes / values),
     })
 }
 
@@ -206,7 +196,7 @@ fn run_floor(site: &Site, plan: &Plan) -> Outcome<Latencies> {
         ..plan.clone()
     };
     let groups = bandwidth::run(site, &grouped)?;
-    let mut records = Latencies::new();
+    let mut records = Latencies::default();
     (0..in_group).for_each(|_| records.add(&groups));
     Ok(records)
 }
@@ -225,21 +215,11 @@ fn start_kafka(peers: &Path, site: &Site, topic: &'static str) -> Outcome<Subjec
 }
 
 fn start_quorate(arguments: &Arguments, site: &Site) -> Outcome<Subject<'static>> {
-    let is_relayed = !site.delay.is_zero();
-    let quorum = Quorum::start(&Setup {
-        settings: &arguments.set,
-        volumes: &site.volumes,
-        is_relayed,
-        is_unpinned: true,
-        ..arguments.voters.setup()
-    })?;
-    if is_relayed {
-        quorum.delay(site.delay);
-    }
-    quorum.wait_until_quiet()?;
-    quorum.change(&["upgrade"])?;
-    let retention = "--set=retention.bytes=134217728";
-    quorum.change(&["policy", "--set=cleanup.policy=delete", retention])?;
+    let mut setup = arguments.voters.setup().with_settings(&arguments.set);
+    setup.site = site.clone();
+    let quorum = Quorum::start_and_settle(setup.unpinned())?;
+    quorum.change("upgrade")?;
+    quorum.change("policy --set=cleanup.policy=delete --set=retention.bytes=134217728")?;
     let leader = quorum.leader()?;
     let client = move |servers: &[String], plan: &Plan| match plan.clients {
         BATCHED_CLIENTS => librdkafka::run(servers, TOPIC, Batching::Linger, plan),

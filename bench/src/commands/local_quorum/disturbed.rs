@@ -5,15 +5,14 @@
 //! result is the ratio of their 99th percentiles. Segment rolls happen on their own, so commits
 //! just after a roll are compared with later commits of the same run.
 
-use crate::clients::TOPIC;
-use crate::clients::leader::Leader;
-use crate::clients::load::{self, Commit};
-use crate::clients::reader::{self, Reader};
+use crate::clients::load::{self};
+use crate::clients::reader;
 use crate::measure::statistics::median;
 use crate::measure::table::nan_if_null;
+use crate::measure::tasks::{block_on, concurrently};
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::quorate::{Quorum, QuorumArguments, SPARE_NODE, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
@@ -112,10 +111,6 @@ pub(crate) struct Figures {
     pub(crate) reader_mb_per_s: Option<f64>,
 }
 
-/// The latencies of each round, as `[undisturbed, disturbed]`.
-#[derive(Default)]
-struct Rounds(Vec<[Latencies; 2]>);
-
 /// Measures each disturbance and prints the figures.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 || arguments.reader_rate == 0 {
@@ -123,155 +118,27 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     }
     let mut all = Vec::new();
     for &by in &arguments.by {
-        let figures = match by {
-            Disturbance::Nothing => undisturbed(arguments)?,
-            Disturbance::Roll => rolls(arguments)?,
-            Disturbance::Reader => with_reader(arguments)?,
-            Disturbance::CatchUp => catch_up(arguments)?,
-            Disturbance::Join => join(arguments)?,
-            Disturbance::Snapshot => snapshots(arguments)?,
-            Disturbance::Load => load_snapshot(arguments)?,
+        let mut trial = Trial {
+            setup: arguments.voters.setup(),
+            plan: Plan::one_client(arguments.seconds),
+            round_count: arguments.rounds,
+            rounds: Vec::new(),
+            roll_count: None,
+            reader_mb_per_s: None,
         };
+        match by {
+            Disturbance::Nothing => trial.measure_undisturbed()?,
+            Disturbance::Roll => trial.measure_rolls()?,
+            Disturbance::Reader => trial.measure_reader(arguments.reader_rate * 1_000_000)?,
+            Disturbance::CatchUp => trial.measure_catch_up()?,
+            Disturbance::Join | Disturbance::Load => trial.measure_join(by)?,
+            Disturbance::Snapshot => trial.measure_snapshots()?,
+        }
+        let figures = trial.figures(by);
         output::print_line(arguments.json, figures.text());
         all.push(figures);
     }
     output::finish(arguments.json, &all)
-}
-
-fn plan(seconds: f64, record_size: usize) -> Plan {
-    Plan {
-        record_size,
-        ..Plan::one_client(seconds)
-    }
-}
-
-fn undisturbed(arguments: &Arguments) -> Outcome<Figures> {
-    let quorum = start(arguments, &[])?;
-    quorum.wait_until_quiet()?;
-    let leader = quorum.leader()?;
-    let plan = plan(arguments.seconds, 256);
-    let mut rounds = Rounds::default();
-    for _ in 0..arguments.rounds {
-        rounds
-            .0
-            .push([load::run(&leader, &plan)?, load::run(&leader, &plan)?]);
-    }
-    Ok(rounds.figures(Disturbance::Nothing, arguments.rounds))
-}
-
-fn start(arguments: &Arguments, settings: &[String]) -> Outcome<Quorum> {
-    Quorum::start(&Setup {
-        settings,
-        ..arguments.voters.setup()
-    })
-}
-
-fn rolls(arguments: &Arguments) -> Outcome<Figures> {
-    let quorum = start(arguments, &[ROLL_SETTING.to_owned()])?;
-    let leader = quorum.wait_until_quiet()?;
-    let plan = plan(arguments.seconds, ROLL_RECORD_BYTES);
-    let mut rounds = Rounds::default();
-    let mut count = 0;
-    for _ in 0..arguments.rounds {
-        let commits = load::commits(&quorum.leader()?, &plan)?;
-        let segments = quorum.segments(leader)?;
-        let rolls = segments.iter().filter_map(|first| {
-            let at = commits.binary_search_by_key(first, |commit| commit.base_offset);
-            Some(commits[at.ok()?].start)
-        });
-        let rolls: Vec<Instant> = rolls.collect();
-        count += rolls.len();
-        rounds.add_partitioned(&commits, |commit| {
-            let last = rolls.iter().filter(|roll| **roll <= commit.start).max()?;
-            match commit.start - *last {
-                since if since < ROLL => Some(true),
-                since if since >= QUIET_AFTER => Some(false),
-                _ => None,
-            }
-        });
-    }
-    Ok(rounds.figures(Disturbance::Roll, count))
-}
-
-fn with_reader(arguments: &Arguments) -> Outcome<Figures> {
-    let quorum = start(arguments, &[])?;
-    let leader = quorum.leader()?;
-    let servers = quorum.servers();
-    reader::fill(&servers, TOPIC, FILL_BYTES, USUAL_BATCH)?;
-    quorum.wait_until_quiet()?;
-    let plan = plan(arguments.seconds, 256);
-    let mut rounds = Rounds::default();
-    let mut rates = Vec::new();
-    for _ in 0..arguments.rounds {
-        let quiet = load::run(&leader, &plan)?;
-        let reader = Reader::start(&servers, TOPIC, arguments.reader_rate * 1_000_000);
-        let disturbed = load::run(&leader, &plan)?;
-        rates.push(reader.stop()? / 1e6);
-        rounds.0.push([quiet, disturbed]);
-    }
-    Ok(Figures {
-        reader_mb_per_s: Some(rounded_median(rates)),
-        ..rounds.figures(Disturbance::Reader, arguments.rounds)
-    })
-}
-
-fn catch_up(arguments: &Arguments) -> Outcome<Figures> {
-    let mut quorum = start(arguments, &[])?;
-    let plan = plan(arguments.seconds, 256);
-    let mut rounds = Rounds::default();
-    for _ in 0..arguments.rounds {
-        let leading = quorum.wait_until_quiet()?;
-        let leader = quorum.leader()?;
-        let quiet = load::run(&leader, &plan)?;
-        let follower = leading % 3 + 1;
-        quorum.signal(follower, Signal::TERM)?;
-        reader::fill(&quorum.servers(), TOPIC, MISSED_BYTES, LARGE_BATCH)?;
-        quorum.repair(follower)?;
-        let commits = commits_until_caught_up(&quorum, &leader, follower, &plan)?;
-        let mut disturbed = Latencies::new();
-        commits
-            .iter()
-            .for_each(|commit| disturbed.record(commit.latency));
-        rounds.0.push([quiet, disturbed]);
-    }
-    Ok(rounds.figures(Disturbance::CatchUp, arguments.rounds))
-}
-
-/// Measures commit latency before and while a new voter fetches the log. Each round uses a fresh
-/// quorum.
-fn join(arguments: &Arguments) -> Outcome<Figures> {
-    let mut rounds = Rounds::default();
-    for _ in 0..arguments.rounds {
-        let mut quorum = Quorum::start(&Setup {
-            has_spare_node: true,
-            ..arguments.voters.setup()
-        })?;
-        quorum.wait_until_quiet()?;
-        quorum.change(&["upgrade"])?;
-        reader::fill(&quorum.servers(), TOPIC, JOINED_BYTES, LARGE_BATCH)?;
-        quorum.wait_until_quiet()?;
-        let leader = quorum.leader()?;
-        let quiet = load::run(&leader, &plan(arguments.seconds, 256))?;
-        quorum.start_spare_node()?;
-        let disturbed = load_until_added(&quorum, &leader, &plan(0.5, 256))?;
-        rounds.0.push([quiet, disturbed]);
-    }
-    Ok(rounds.figures(Disturbance::Join, arguments.rounds))
-}
-
-/// Starts a quorum with a compacted log of [`STATE_KEYS`] keys, and waits for its snapshots to
-/// finish.
-fn start_compacted(arguments: &Arguments) -> Outcome<Quorum> {
-    let quorum = Quorum::start(&Setup {
-        has_spare_node: true,
-        ..arguments.voters.setup()
-    })?;
-    quorum.wait_until_quiet()?;
-    quorum.change(&["upgrade"])?;
-    quorum.change(&["policy", "--set", "cleanup.policy=compact"])?;
-    reader::fill_keys(&quorum.servers(), TOPIC, 0..STATE_KEYS)?;
-    wait_for_snapshots(&quorum)?;
-    Ok(quorum)
 }
 
 fn is_making_snapshot(quorum: &Quorum, id: i32) -> Outcome<bool> {
@@ -294,148 +161,180 @@ fn wait_for_snapshots(quorum: &Quorum) -> Outcome<()> {
     }
 }
 
-fn snapshots(arguments: &Arguments) -> Outcome<Figures> {
-    let quorum = start_compacted(arguments)?;
-    let plan = Plan {
-        key: Some(b"key"),
-        ..plan(arguments.seconds, 256)
-    };
-    let mut rounds = Rounds::default();
-    for _ in 0..arguments.rounds {
-        let leader = quorum.leader()?;
-        let quiet = load::run(&leader, &plan)?;
-        // Overwriting half of the keys triggers a snapshot, which must outlast the measurement.
-        let leading = quorum.wait_until_quiet()?;
-        let mut first = 0;
-        while !is_making_snapshot(&quorum, leading)? {
-            reader::fill_keys(&quorum.servers(), TOPIC, first..first + STEP_KEYS)?;
-            first = (first + STEP_KEYS) % STATE_KEYS;
+/// The measurement of one disturbance.
+struct Trial {
+    setup: Setup,
+    plan: Plan,
+    round_count: usize,
+    /// The latencies of each round, as `[undisturbed, disturbed]`.
+    rounds: Vec<[Latencies; 2]>,
+    roll_count: Option<usize>,
+    reader_mb_per_s: Option<f64>,
+}
+
+impl Trial {
+    fn measure_undisturbed(&mut self) -> Outcome<()> {
+        let quorum = Quorum::start_and_settle(self.setup.clone())?;
+        for _ in 0..self.round_count {
+            self.rounds.push([self.run(&quorum)?, self.run(&quorum)?]);
         }
-        let disturbed = load::run(&leader, &plan)?;
-        if !is_making_snapshot(&quorum, leading)? {
-            return Err(
-                "the snapshot was there before the commits were. Use less --seconds".into(),
-            );
-        }
-        rounds.0.push([quiet, disturbed]);
-        wait_for_snapshots(&quorum)?;
+        Ok(())
     }
-    Ok(rounds.figures(Disturbance::Snapshot, arguments.rounds))
-}
 
-fn load_snapshot(arguments: &Arguments) -> Outcome<Figures> {
-    let mut rounds = Rounds::default();
-    let key: Option<&'static [u8]> = Some(b"key");
-    for _ in 0..arguments.rounds {
-        let mut quorum = start_compacted(arguments)?;
-        let leader = quorum.leader()?;
-        let quiet = load::run(
-            &leader,
-            &Plan {
-                key,
-                ..plan(arguments.seconds, 256)
-            },
-        )?;
-        quorum.start_spare_node()?;
-        let disturbed = load_until_added(
-            &quorum,
-            &leader,
-            &Plan {
-                key,
-                ..plan(0.5, 256)
-            },
-        )?;
-        rounds.0.push([quiet, disturbed]);
+    fn run(&self, quorum: &Quorum) -> Outcome<Latencies> {
+        load::run(&quorum.leader()?, &self.plan)
     }
-    Ok(rounds.figures(Disturbance::Load, arguments.rounds))
-}
 
-/// Adds the spare node as a voter, and returns the latencies of the commits made in the meantime.
-fn load_until_added(quorum: &Quorum, leader: &Leader, plan: &Plan) -> Outcome<Latencies> {
-    let mut disturbed = Latencies::new();
-    let end = Instant::now() + JOIN_TIMEOUT;
-    thread::scope(|scope| -> Outcome<()> {
-        let added = scope.spawn(|| {
-            quorum
-                .add_spare_node(end)
-                .map_err(|error| error.to_string())
-        });
-        while !added.is_finished() {
-            disturbed.add(&load::run(leader, plan)?);
-        }
-        Ok(added.join().map_err(|_| "adding the voter panicked")??)
-    })?;
-    Ok(disturbed)
-}
-
-/// Runs `plan` and returns the commits that started before `follower` caught up.
-fn commits_until_caught_up(
-    quorum: &Quorum,
-    leader: &Leader,
-    follower: i32,
-    plan: &Plan,
-) -> Outcome<Vec<Commit>> {
-    let end = Instant::now() + plan.warm_up + plan.duration;
-    thread::scope(|scope| {
-        let caught_up = scope.spawn(|| {
-            while Instant::now() < end && !quorum.has_caught_up(follower) {
-                thread::sleep(PAUSE);
+    fn measure_rolls(&mut self) -> Outcome<()> {
+        let quorum = Quorum::start(self.setup.clone().with_settings(&[ROLL_SETTING]))?;
+        let leader = quorum.wait_until_quiet()?;
+        self.plan.record_size = ROLL_RECORD_BYTES;
+        for _ in 0..self.round_count {
+            let commits = load::commits(&quorum.leader()?, &self.plan)?;
+            let segments = quorum.segments(leader)?;
+            let roll_count = self.roll_count.get_or_insert(0);
+            let [mut quiet, mut disturbed] = <[Latencies; 2]>::default();
+            let mut last_roll = None;
+            for commit in commits {
+                if segments.contains(&commit.base_offset) {
+                    last_roll = Some(commit.start);
+                    *roll_count += 1;
+                }
+                match last_roll.map(|roll| commit.start - roll) {
+                    Some(since) if since < ROLL => disturbed.record(commit.latency),
+                    Some(since) if since >= QUIET_AFTER => quiet.record(commit.latency),
+                    _ => {}
+                }
             }
-            Instant::now()
-        });
-        let mut commits = load::commits(leader, plan)?;
-        let caught_up = caught_up
-            .join()
-            .map_err(|_| "watching the follower panicked")?;
-        commits.retain(|commit| commit.start < caught_up);
-        if commits.is_empty() {
-            Err("the follower caught up before anything was measured".into())
+            if quiet.count() > 0 && disturbed.count() > 0 {
+                self.rounds.push([quiet, disturbed]);
+            }
+        }
+        Ok(())
+    }
+
+    fn measure_reader(&mut self, bytes_per_s: u64) -> Outcome<()> {
+        let quorum = Quorum::start_and_settle(self.setup.clone())?;
+        let servers = quorum.servers();
+        reader::fill(&servers, FILL_BYTES, USUAL_BATCH)?;
+        quorum.wait_until_quiet()?;
+        let mut rates = Vec::new();
+        for _ in 0..self.round_count {
+            let quiet = self.run(&quorum)?;
+            let (rate, disturbed) = concurrently(
+                |is_committing| block_on(reader::read_while(&servers, bytes_per_s, is_committing)),
+                |_| self.run(&quorum),
+            )?;
+            rates.push(rate / 1e6);
+            self.rounds.push([quiet, disturbed]);
+        }
+        self.reader_mb_per_s = Some(rounded_median(rates));
+        Ok(())
+    }
+
+    /// Measures the commits that start before a restarted follower has caught up.
+    fn measure_catch_up(&mut self) -> Outcome<()> {
+        let mut quorum = Quorum::start(self.setup.clone())?;
+        for _ in 0..self.round_count {
+            let follower = quorum.wait_until_quiet()? % 3 + 1;
+            let leader = quorum.leader()?;
+            let quiet = self.run(&quorum)?;
+            quorum.signal(follower, Signal::TERM)?;
+            reader::fill(&quorum.servers(), MISSED_BYTES, LARGE_BATCH)?;
+            quorum.repair(follower)?;
+            let (caught_up, mut commits) = concurrently(
+                |is_committing| {
+                    while is_committing() && !quorum.has_caught_up(follower) {
+                        thread::sleep(PAUSE);
+                    }
+                    Ok(Instant::now())
+                },
+                |_| load::commits(&leader, &self.plan),
+            )?;
+            commits.retain(|commit| commit.start < caught_up);
+            if commits.is_empty() {
+                return Err("the follower caught up before anything was measured".into());
+            }
+            self.rounds.push([quiet, load::latencies_of(&commits)]);
+        }
+        Ok(())
+    }
+
+    /// Starts a quorum with a spare node. It gets a long log for [`Disturbance::Join`], and
+    /// otherwise a compacted log of [`STATE_KEYS`] keys whose snapshots have finished.
+    fn start_filled_quorum(&mut self, by: Disturbance) -> Outcome<Quorum> {
+        self.setup.has_spare_node = true;
+        let quorum = Quorum::start_and_settle(self.setup.clone())?;
+        quorum.change("upgrade")?;
+        if by == Disturbance::Join {
+            reader::fill(&quorum.servers(), JOINED_BYTES, LARGE_BATCH)?;
+            quorum.wait_until_quiet()?;
         } else {
-            Ok(commits)
+            self.plan.key = Some(b"key");
+            quorum.change("policy --set cleanup.policy=compact")?;
+            reader::fill_keys(&quorum.servers(), 0..STATE_KEYS)?;
+            wait_for_snapshots(&quorum)?;
         }
-    })
-}
-
-impl Rounds {
-    /// Adds a round by splitting `commits` into disturbed and undisturbed ones. Commits for which
-    /// `is_disturbed` returns `None` are ignored.
-    fn add_partitioned(
-        &mut self,
-        commits: &[Commit],
-        is_disturbed: impl Fn(&Commit) -> Option<bool>,
-    ) {
-        let mut round = [Latencies::new(), Latencies::new()];
-        for commit in commits {
-            if let Some(disturbed) = is_disturbed(commit) {
-                round[usize::from(disturbed)].record(commit.latency);
-            }
-        }
-        if round.iter().all(|part| part.count() > 0) {
-            self.0.push(round);
-        }
+        Ok(quorum)
     }
 
-    fn figures(&self, by: Disturbance, times: usize) -> Figures {
-        let mut all = [Latencies::new(), Latencies::new()];
-        for round in &self.0 {
-            all.iter_mut()
-                .zip(round)
-                .for_each(|(all, one)| all.add(one));
+    /// Measures commit latency before and while a new voter fetches the log or its snapshot. Each
+    /// round uses a fresh quorum.
+    fn measure_join(&mut self, by: Disturbance) -> Outcome<()> {
+        for _ in 0..self.round_count {
+            let mut quorum = self.start_filled_quorum(by)?;
+            let leader = quorum.leader()?;
+            let quiet = self.run(&quorum)?;
+            quorum.run(SPARE_NODE)?;
+            let mut short_plan = self.plan.clone();
+            short_plan.duration = Duration::from_millis(500);
+            let ((), disturbed) = concurrently(
+                |_| quorum.add_spare_node(JOIN_TIMEOUT),
+                |is_joining| load::repeat_while(&leader, &short_plan, is_joining),
+            )?;
+            self.rounds.push([quiet, disturbed]);
         }
-        let ratios = self.0.iter();
+        Ok(())
+    }
+
+    fn measure_snapshots(&mut self) -> Outcome<()> {
+        let quorum = self.start_filled_quorum(Disturbance::Snapshot)?;
+        for _ in 0..self.round_count {
+            let quiet = self.run(&quorum)?;
+            // Overwriting half of the keys triggers a snapshot, which must outlast the measurement.
+            let leader = quorum.wait_until_quiet()?;
+            let mut first = 0;
+            while !is_making_snapshot(&quorum, leader)? {
+                reader::fill_keys(&quorum.servers(), first..first + STEP_KEYS)?;
+                first = (first + STEP_KEYS) % STATE_KEYS;
+            }
+            let disturbed = self.run(&quorum)?;
+            if !is_making_snapshot(&quorum, leader)? {
+                return Err("the snapshot finished before the commits did. Lower --seconds".into());
+            }
+            self.rounds.push([quiet, disturbed]);
+            wait_for_snapshots(&quorum)?;
+        }
+        Ok(())
+    }
+
+    fn figures(&self, by: Disturbance) -> Figures {
+        let all =
+            [0, 1].map(|side| Latencies::merged(self.rounds.iter().map(|round| &round[side])));
+        let ratios = self.rounds.iter();
         let ratios =
             ratios.map(|[quiet, disturbed]| disturbed.quantile_us(0.99) / quiet.quantile_us(0.99));
         let [quiet, disturbed] = &all;
         Figures {
             by,
-            times,
+            times: self.roll_count.unwrap_or(self.round_count),
             quiet_p50_us: quiet.quantile_us(0.5),
             quiet_p99_us: quiet.quantile_us(0.99),
             p50_us: disturbed.quantile_us(0.5),
             p99_us: disturbed.quantile_us(0.99),
             max_us: disturbed.max_us(),
             p99_ratio: rounded_median(ratios.collect()),
-            reader_mb_per_s: None,
+            reader_mb_per_s: self.reader_mb_per_s,
         }
     }
 }

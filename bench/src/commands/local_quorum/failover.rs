@@ -99,11 +99,11 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 }
 
 fn measure(arguments: &Arguments, fault: Fault) -> Outcome<Latencies> {
-    let mut latencies = Latencies::new();
+    let mut latencies = Latencies::default();
     for round in 1..=arguments.rounds {
         // Use relays only for partitions, because a relay would accept connections for a dead
         // voter.
-        let mut quorum = Quorum::start(&Setup {
+        let mut quorum = Quorum::start(Setup {
             is_relayed: fault == Fault::Partition,
             is_kept: arguments.keep,
             ..arguments.voters.setup()
@@ -141,7 +141,7 @@ fn inject_fault(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Insta
 }
 
 fn time_with_bare_connections(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Duration> {
-    let mut writers = Writers::start(&quorum.addresses(), RECORD_BYTES)?;
+    let mut writers = Writers::start(&quorum.servers(), RECORD_BYTES)?;
     writers.wait_for_commit_of(leader)?;
     let mut start = inject_fault(quorum, leader, fault)?;
     let change = writers.next_change_from(leader, start)?;

@@ -10,13 +10,14 @@
 
 use crate::clients::consumer::Consumer;
 use crate::clients::leader::Leader;
+use crate::clients::load;
 use crate::clients::reader::fill;
-use crate::clients::{TOPIC, load};
 use crate::measure::statistics::median;
 use crate::measure::table::nan_if_null;
+use crate::measure::tasks::concurrently;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::quorate::{Quorum, QuorumArguments};
 use quorate_ring::{AlignedBuf, run_only_when_idle};
 use quorate_storage::{Disk, DiskFile, FileDisk, OpenMode};
 use rustix::fs::{Advice, fadvise};
@@ -70,13 +71,10 @@ pub(crate) struct Row {
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // As in production, the thread that reads may use another CPU than the raft thread.
-    let quorum = Quorum::start(&Setup {
-        is_unpinned: true,
-        ..arguments.voters.setup()
-    })?;
+    let quorum = Quorum::start(arguments.voters.setup().unpinned())?;
     quorum.wait_until_stable()?;
     let bytes = arguments.megabytes * 1_000_000;
-    fill(&quorum.servers(), TOPIC, bytes, 500)?;
+    fill(&quorum.servers(), bytes, 500)?;
     let files = fs::read_dir(quorum.log_dir(quorum.wait_until_quiet()?))?
         .flatten()
         .map(|file| file.path());
@@ -149,33 +147,23 @@ fn read_during_commits(
     leader: &Leader,
     read: impl FnOnce() -> io::Result<f64> + Send,
 ) -> Outcome<(f64, Latencies, Latencies)> {
-    let mut quiet = Latencies::new();
-    let mut beside = Latencies::new();
-    let mut measure_quiet = || (0..8).try_for_each(|_| commit(leader, &mut quiet));
+    // A short warm-up excludes connection setup.
+    let mut plan = Plan::one_client(0.25);
+    plan.warm_up = Duration::from_millis(2);
+    let mut quiet = Latencies::default();
+    let mut measure_quiet =
+        || (0..8).try_for_each(|_| load::run(leader, &plan).map(|run| quiet.add(&run)));
     measure_quiet()?;
-    let speed = thread::scope(|scope| -> Outcome<f64> {
-        let reading = scope.spawn(|| {
+    let (speed, disturbed) = concurrently(
+        |_| {
             // In production, the consumer has a machine of its own.
             run_only_when_idle();
-            read()
-        });
-        while !reading.is_finished() {
-            commit(leader, &mut beside)?;
-        }
-        Ok(reading.join().map_err(|_| "the reader panicked")??)
-    })?;
+            Ok(read()?)
+        },
+        |is_reading| load::repeat_while(leader, &plan, is_reading),
+    )?;
     measure_quiet()?;
-    Ok((speed, quiet, beside))
-}
-
-/// Records commit latencies for 250 ms, after a short warm-up that excludes connection setup.
-fn commit(leader: &Leader, latencies: &mut Latencies) -> Outcome<()> {
-    let plan = Plan {
-        warm_up: Duration::from_millis(2),
-        ..Plan::one_client(0.25)
-    };
-    latencies.add(&load::run(leader, &plan)?);
-    Ok(())
+    Ok((speed, quiet, disturbed))
 }
 
 pub(crate) fn evict_from_cache(files: &[PathBuf]) -> io::Result<()> {

@@ -2,10 +2,11 @@
 //! connections or log size. Each size uses a fresh quorum.
 
 use crate::clients::consumer::Consumer;
+use crate::clients::load;
 use crate::clients::reader::{fill, fill_keys};
-use crate::clients::{TOPIC, load};
-use crate::measure::meter::{cpu_s, number_after};
+use crate::measure::meter::{cpu_s, memory_bytes};
 use crate::measure::table::nan_if_null;
+use crate::measure::tasks::{concurrently, retry};
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments};
@@ -14,9 +15,8 @@ use rustix::buffer::spare_capacity;
 use rustix::event::epoll;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
-use std::{fs, io, thread};
+use std::time::Duration;
+use std::{fs, io};
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -107,23 +107,20 @@ fn measure(arguments: &Arguments, work: Work, size: u32) -> Outcome<Row> {
     let mut settings = Vec::new();
     let mut plan = Plan::one_client(arguments.seconds).without_warm_up();
     match work {
-        Work::Connections | Work::Consumers => {
-            settings.push("quorate.connections.max=11000".to_owned())
-        }
+        Work::Connections | Work::Consumers => settings.push("quorate.connections.max=11000"),
         Work::Observers => setup.observers = u16::try_from(size)?,
         Work::Voters => setup.voters = u16::try_from(size)?,
         Work::RecordBytes => plan.record_size = size as usize,
         Work::LogMegabytes => setup.voters = 1,
         Work::Keys => {
             (setup.voters, plan.key) = (1, Some(&b"key"[..]));
-            settings.push("metadata.log.max.record.bytes.between.snapshots=8000000".to_owned());
+            settings.push("metadata.log.max.record.bytes.between.snapshots=8000000");
         }
     }
-    setup.settings = &settings;
-    let quorum = Quorum::start(&setup)?;
+    let quorum = Quorum::start(setup.with_settings(&settings))?;
     quorum.wait_until_stable()?;
     match work {
-        Work::LogMegabytes => fill(&quorum.servers(), TOPIC, u64::from(size) * 1_000_000, 1000)?,
+        Work::LogMegabytes => fill(&quorum.servers(), u64::from(size) * 1_000_000, 1000)?,
         Work::Keys => make_snapshot(&quorum, size)?,
         _ => {}
     }
@@ -143,51 +140,37 @@ fn measure(arguments: &Arguments, work: Work, size: u32) -> Outcome<Row> {
     };
     let _idle = connect(Work::Connections)?;
     let consumers = connect(Work::Consumers)?;
-    let stop = AtomicBool::new(false);
     let timed = || -> Outcome<Row> {
         let before = cpu_s(&process)?;
         let latencies = load::run(&leader, &plan)?;
-        let status = fs::read_to_string(format!("/proc/{process}/status"))?;
         Ok(Row {
             work,
             size,
             cpu_us: (cpu_s(&process)? - before) * 1e6 / latencies.count() as f64,
-            memory_mb: number_after(&status, "VmHWM:")? * 1024.0 / 1e6,
+            memory_mb: memory_bytes(&process, "VmHWM:")? / 1e6,
             p50_us: latencies.quantile_us(0.5),
             p99_us: latencies.quantile_us(0.99),
         })
     };
-    thread::scope(|scope| {
-        let following = scope.spawn(|| follow(consumers, &stop));
-        let row = timed();
-        stop.store(true, Ordering::Relaxed);
-        following.join().map_err(|_| "the consumers panicked")??;
-        row
-    })
+    let ((), row) = concurrently(|is_timing| follow(consumers, is_timing), |_| timed())?;
+    Ok(row)
 }
 
 /// Appends the keys, and waits until the only voter has a snapshot of them.
 fn make_snapshot(quorum: &Quorum, keys: u32) -> Outcome<()> {
-    fill_keys(&quorum.servers(), TOPIC, 0..keys.into())?;
-    quorum.change(&["upgrade"])?;
-    quorum.change(&["policy", "--set", "cleanup.policy=compact"])?;
-    let end = Instant::now() + Duration::from_secs(120);
-    while Instant::now() < end {
+    fill_keys(&quorum.servers(), 0..keys.into())?;
+    quorum.change("upgrade")?;
+    quorum.change("policy --set cleanup.policy=compact")?;
+    retry(Duration::from_secs(120), Duration::from_millis(100), || {
         let mut files = fs::read_dir(quorum.log_dir(1))?.flatten();
-        if files.any(|file| {
-            file.path()
-                .extension()
-                .is_some_and(|end| end == "checkpoint")
-        }) {
-            return Ok(());
-        }
-        thread::sleep(Duration::from_millis(100));
-    }
-    Err("the voter made no snapshot within two minutes".into())
+        let snapshot = files.find(|file| file.path().extension() == Some("checkpoint".as_ref()));
+        snapshot.ok_or("the voter made no snapshot within two minutes")?;
+        Ok(())
+    })
 }
 
-/// Tails the log with all `consumers` until `stop` is set.
-fn follow(mut consumers: Vec<Consumer>, stop: &AtomicBool) -> io::Result<()> {
+/// Tails the log with all `consumers` while `condition` holds.
+fn follow(mut consumers: Vec<Consumer>, condition: &dyn Fn() -> bool) -> Outcome<()> {
     let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
     for (number, consumer) in (0..).zip(&mut consumers) {
         epoll::add(
@@ -199,7 +182,7 @@ fn follow(mut consumers: Vec<Consumer>, stop: &AtomicBool) -> io::Result<()> {
         consumer.request()?;
     }
     let mut events = Vec::with_capacity(64);
-    while !consumers.is_empty() && !stop.load(Ordering::Relaxed) {
+    while !consumers.is_empty() && condition() {
         epoll::wait(&poll, spare_capacity(&mut events), None)?;
         for event in events.drain(..) {
             let consumer = &mut consumers[event.data.u64() as usize];

@@ -2,7 +2,7 @@
 //! listener of one quorum.
 
 use crate::clients::leader::Leader;
-use crate::clients::{TOPIC, load, reader};
+use crate::clients::{load, reader};
 use crate::measure::statistics::{median, ratios};
 use crate::measure::sweep::{Order, take_turns};
 use crate::measure::table::nan_if_null;
@@ -82,11 +82,10 @@ async fn read(leader: &Leader, seconds: f64) -> Result<f64, ClientError> {
 type Measure = fn(&Leader, f64) -> Outcome<f64>;
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let quorum = Quorum::start(&Setup {
+    let quorum = Quorum::start_and_settle(Setup {
         is_encrypted: true,
         ..arguments.voters.setup()
     })?;
-    quorum.wait_until_quiet()?;
     let measures: [(&str, Measure); 3] = [
         ("p50 of one client, in us", latency_us),
         ("commits per second, 256 in flight", commits_per_s),
@@ -95,7 +94,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut rows = Vec::new();
     for (what, measure) in measures {
         if what.starts_with("MB") {
-            reader::fill(&quorum.servers(), TOPIC, FILL_BYTES, 16)?;
+            reader::fill(&quorum.servers(), FILL_BYTES, 16)?;
         }
         let leading = quorum.wait_until_quiet()?;
         let (addresses, security) = quorum.encrypted()?;

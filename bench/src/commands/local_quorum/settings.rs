@@ -12,7 +12,7 @@ use crate::measure::statistics::Spread;
 use crate::measure::sweep::{Order, take_turns};
 use crate::measure::table::nan_if_null;
 use crate::measure::{Latencies, Outcome, Plan, output};
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::quorate::{Quorum, QuorumArguments};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -132,16 +132,12 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 impl Trial {
     fn start(arguments: &Arguments, setting: &str, is_relayed: bool) -> Outcome<Trial> {
         let settings = setting.split(',').filter(|one| one.contains('='));
-        let settings: Vec<String> = settings.map(str::to_owned).collect();
-        let setup = arguments.voters.setup();
-        let before = arguments.before.as_deref().filter(|_| setting == BEFORE);
-        let quorum = Quorum::start(&Setup {
-            program: before.or(setup.program),
-            settings: &settings,
-            is_relayed,
-            ..setup
-        });
-        let quorum = quorum.map_err(|error| format!("{setting}: {error}"))?;
+        let mut setup = arguments.voters.setup();
+        setup.settings = settings.map(str::to_owned).collect();
+        setup.is_relayed = is_relayed;
+        let before = arguments.before.clone().filter(|_| setting == BEFORE);
+        setup.program = before.or(setup.program);
+        let quorum = Quorum::start(setup).map_err(|error| format!("{setting}: {error}"))?;
         // Voters are pinned by their ids. With two CPUs, only voter 2 has one of its own.
         quorum.make_leader(2)?;
         quorum
@@ -211,8 +207,7 @@ fn row(setting: &str, plan: &Plan, own: &[Latencies], defaults: &[Latencies]) ->
         Spread::of(ratios.collect()).expect("there is at least one round")
     };
     let p50 = ratios(&|block| block.quantile_us(0.5));
-    let mut all = Latencies::new();
-    own.iter().for_each(|block| all.add(block));
+    let all = Latencies::merged(own);
     let seconds: f64 = own.iter().map(|block| plan.seconds_of(block)).sum();
     Row {
         setting: setting.to_owned(),
@@ -261,9 +256,7 @@ mod tests {
     use super::*;
 
     fn block(latency_us: u64) -> Latencies {
-        let mut block = Latencies::new();
-        (0..100).for_each(|_| block.record(Duration::from_micros(latency_us)));
-        block
+        Latencies::from_iter([Duration::from_micros(latency_us); 100])
     }
 
     #[test]

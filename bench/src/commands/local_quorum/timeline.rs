@@ -7,7 +7,8 @@
 
 use crate::clients::writers::{Commit, Writers};
 use crate::measure::Outcome;
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::Cluster;
+use crate::systems::quorate::{Quorum, QuorumArguments};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use std::thread;
@@ -52,13 +53,9 @@ pub(crate) struct Event {
 
 /// Runs the scenario and prints its timeline.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let settings = [SETTING.to_owned()];
-    let mut quorum = Quorum::start(&Setup {
-        settings: &settings,
-        ..arguments.voters.setup()
-    })?;
+    let mut quorum = Quorum::start(arguments.voters.setup().with_settings(&[SETTING]))?;
     let leader = quorum.wait_until_stable()?;
-    let writers = Writers::start(&quorum.addresses(), RECORD_BYTES)?;
+    let writers = Writers::start(&quorum.servers(), RECORD_BYTES)?;
     let seconds = Duration::from_secs_f64(arguments.seconds);
     thread::sleep(seconds);
     let handed_over = Instant::now();

@@ -21,7 +21,7 @@ use crate::measure::plan::CONNECTIONS_MAX;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::floor::bandwidth;
-use crate::systems::quorate::{Quorum, Setup};
+use crate::systems::quorate::{Quorum, QuorumArguments};
 use crate::systems::site::Site;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -69,12 +69,8 @@ pub(crate) struct Arguments {
     /// Time that the thread of a client spins before it sleeps
     #[arg(long, default_value_t = 0, value_name = "MICROSECONDS")]
     spin_us: u64,
-    /// Directory for the data of these voters, on the disk to measure
-    #[arg(long, default_value = ".")]
-    dir: PathBuf,
-    /// Program of the voters. Default: `quorate` beside this program, built if necessary
-    #[arg(long, value_name = "PATH")]
-    quorate: Option<PathBuf>,
+    #[command(flatten)]
+    voters: QuorumArguments,
     /// Additional setting for the voters that the command starts. Can be repeated
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "bootstrap_server")]
     set: Vec<String>,
@@ -125,15 +121,11 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         .clients
         .iter()
         .map(|&clients| plan(arguments, clients));
-    let dir = std::path::absolute(&arguments.dir)?;
+    let dir = std::path::absolute(&arguments.voters.dir)?;
     if arguments.floor {
         let target = format!("the floor, without a quorum, in {}", dir.display());
-        return measure_all(
-            &target,
-            |plan| bandwidth::run(&Site::shared(&arguments.dir), plan),
-            plans,
-            arguments.json,
-        );
+        let run = |plan: &Plan| bandwidth::run(&Site::shared(&dir), plan);
+        return measure_all(&target, run, plans, arguments.json);
     }
     let plans = Vec::from_iter(plans);
     let mut histograms = HistogramLog::open(arguments.histograms.as_deref())?;
@@ -168,11 +160,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
              quorum, add --bootstrap-server {named}"
         );
     }
-    let quorum = Quorum::start(&Setup {
-        settings: &arguments.set,
-        ..Setup::new(arguments.quorate.as_deref(), &arguments.dir)
-    })?;
-    quorum.wait_until_quiet()?;
+    let quorum = Quorum::start_and_settle(arguments.voters.setup().with_settings(&arguments.set))?;
     let target = Target::own(arguments, quorum.servers());
     measure(&|plan| target.run(plan))
 }

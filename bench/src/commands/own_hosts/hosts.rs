@@ -15,14 +15,15 @@ mod remote;
 mod survey;
 
 use super::flame;
-use crate::clients::load;
 use crate::clients::writers::Writers;
+use crate::clients::{TOPIC, leader, load};
 use crate::measure::latency::HistogramLog;
 use crate::measure::names::{FLOOR, QUORATE};
 use crate::measure::output::duration;
 use crate::measure::statistics::{Spread, rounded};
 use crate::measure::sweep::summary::{Figure, Load, Summary};
 use crate::measure::sweep::{Method, Subject, Sweep};
+use crate::measure::tasks::concurrently;
 use crate::measure::{Outcome, Plan, table};
 use clap::value_parser;
 use fleet::{Fleet, ScratchQuorum};
@@ -30,11 +31,10 @@ use page::Page;
 use quorate_testbed::own_quorate;
 use remote::{Remote, Target};
 use serde_json::json;
+use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
-use std::{fs, thread};
 use survey::Survey;
 
 const FLAME_CLIENTS: usize = 64;
@@ -306,8 +306,7 @@ impl Session<'_> {
     fn failover(&mut self, quorum: &ScratchQuorum<'_>) -> Outcome<()> {
         let mut pauses = Vec::new();
         for round in 1..=self.arguments.method.rounds {
-            let voters = Vec::from_iter((1..).zip(quorum.addresses.servers()));
-            let mut writers = Writers::start(&voters, 256)?;
+            let mut writers = Writers::start(&quorum.servers(), 256)?;
             writers.wait_for_commit_of(1)?;
             let start = Instant::now();
             quorum.kill(0)?;
@@ -337,29 +336,15 @@ impl Session<'_> {
     }
 
     fn flamegraphs(&mut self, quorum: &ScratchQuorum<'_>) -> Outcome<()> {
-        let leader = quorum.addresses.leader()?;
+        let leader = leader::find(&quorum.servers(), TOPIC)?;
+        let plan = Plan::closed(FLAME_CLIENTS, 0.7);
+        let seconds = (2.0 * self.arguments.method.seconds).clamp(1.0, 10.0);
         for (index, role) in ["leader", "follower"].into_iter().enumerate() {
-            let is_done = AtomicBool::new(false);
-            let stacks = thread::scope(|scope| {
-                let generator = scope.spawn(|| {
-                    let plan = Plan::closed(FLAME_CLIENTS, 0.7);
-                    while !is_done.load(Ordering::Relaxed) {
-                        load::run(&leader, &plan).map_err(|error| error.to_string())?;
-                    }
-                    Ok::<_, String>(())
-                });
-                let stacks = quorum.profile(
-                    index,
-                    (2.0 * self.arguments.method.seconds).clamp(1.0, 10.0),
-                );
-                is_done.store(true, Ordering::Relaxed);
-                generator
-                    .join()
-                    .map_err(|_| "the load generator panicked")??;
-                stacks
-            });
-            match stacks {
-                Ok(stacks) => {
+            match concurrently(
+                |is_profiling| load::repeat_while(&leader, &plan, is_profiling),
+                |_| quorum.profile(index, seconds),
+            ) {
+                Ok((_, stacks)) => {
                     let file = format!("{role}.svg");
                     let title = format!("The {role}, with {FLAME_CLIENTS} commits in flight");
                     let path = self.arguments.out.join(&file);

@@ -5,10 +5,10 @@ use crate::clients::{TOPIC, leader, load};
 use crate::measure::latency::HistogramLog;
 use crate::measure::meter::resident_mib;
 use crate::measure::sweep::parse_seconds;
+use crate::measure::tasks::concurrently;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
-use crate::systems::processes::Processes;
-use crate::systems::quorate::{QuorumArguments, start_with_defaults};
+use crate::systems::quorate::{Quorum, QuorumArguments, retention_command};
 use clap::value_parser;
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::MetadataExt;
@@ -56,8 +56,8 @@ pub(crate) struct Interval {
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // Fail now, and not after the run.
     let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
-    let setup = arguments.voters.setup();
-    let quorum = start_with_defaults(&setup, Duration::ZERO, Some(arguments.retention))?;
+    let quorum = Quorum::start(arguments.voters.setup().like_production())?;
+    quorum.change(&retention_command(arguments.retention))?;
     let plan = Plan {
         connections: 1,
         ..Plan::open(arguments.rate.into(), arguments.seconds)
@@ -67,7 +67,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let servers = quorum.servers();
     // The load has its own thread, so that reading the sizes delays no commit.
     let generate = move || {
-        let mut latencies = Latencies::new();
+        let mut latencies = Latencies::default();
         let mut end = None;
         let outcome = load::stream(&|| leader::find(&servers, TOPIC), &plan, &mut |commit| {
             if !commit.is_measured {
@@ -76,31 +76,28 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             let end = end.get_or_insert(commit.start + length);
             while commit.start >= *end {
                 *end += length;
-                let _ = finished.send(std::mem::replace(&mut latencies, Latencies::new()));
+                let _ = finished.send(std::mem::take(&mut latencies));
             }
             latencies.record(commit.latency);
         });
         let _ = finished.send(latencies);
-        outcome.map_err(|error| error.to_string())
+        outcome
     };
-    std::thread::scope(|scope| {
-        let generator = scope.spawn(generate);
-        let rows = observe(arguments, &quorum, length, intervals, histograms)?;
-        generator
-            .join()
-            .map_err(|_| "the load generator panicked")??;
-        output::finish(arguments.json, &rows)
-    })
+    let ((), rows) = concurrently(
+        |_| generate(),
+        |_| observe(arguments, &quorum, length, intervals, histograms),
+    )?;
+    output::finish(arguments.json, &rows)
 }
 
 fn observe(
     arguments: &Arguments,
-    quorum: &Processes,
+    quorum: &Quorum,
     length: Duration,
     intervals: Receiver<Latencies>,
     mut histograms: HistogramLog,
 ) -> Outcome<Vec<Interval>> {
-    let data_dirs = [0, 1, 2].map(|index| arguments.voters.setup().data_dir(quorum, index));
+    let data_dirs = [1, 2, 3].map(|id| quorum.data_dir(id));
     let mut rows = Vec::new();
     for (number, latencies) in (1..).zip(intervals) {
         histograms.add("soak", length, &latencies)?;

@@ -3,7 +3,7 @@
 
 use crate::clients::key_calls::connect;
 use crate::commands::local_quorum::reading::evict_from_cache;
-use crate::measure::meter::number_after;
+use crate::measure::meter::{number_after, process_counter, resident_mib};
 use crate::measure::statistics::median;
 use crate::measure::tasks::{block_on, join_all};
 use crate::measure::{Latencies, Outcome, output};
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::net::TcpStream;
 use std::ops::Range;
 use std::time::{Duration, Instant};
-use std::{fs, io, thread};
+use std::{io, thread};
 
 const VOTER: i32 = 1;
 
@@ -63,7 +63,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if !arguments.keys.is_sorted() || arguments.keys.first() < Some(&BATCH) {
         return Err(format!("--keys: ascending numbers of at least {BATCH}").into());
     }
-    let mut quorum = Quorum::start(&Setup {
+    let mut quorum = Quorum::start(Setup {
         voters: 1,
         is_unpinned: true,
         ..arguments.voters.setup()
@@ -122,13 +122,13 @@ fn measure(quorum: &mut Quorum, keys: usize, rounds: usize) -> Outcome<Row> {
     if indexed != keys as f64 {
         return Err(format!("the index has {indexed} keys, but {keys} were written").into());
     }
-    let loaded_mib = of_process(quorum, "status", "VmRSS:")? / 1024.0;
+    let loaded_mib = resident_mib(&quorum.process_ids())?;
     let start_s = median_of(rounds, "start", || restart(quorum, keys - 1))?;
     quorum.wait_until_quiet()?;
-    let started_mib = of_process(quorum, "status", "VmRSS:")? / 1024.0;
-    let read_before = of_process(quorum, "io", "read_bytes:")?;
+    let started_mib = resident_mib(&quorum.process_ids())?;
+    let read_before = process_counter(quorum.process(VOTER)?, "io", "read_bytes:")?;
     let get_p50_us = block_on(cold_gets(quorum, keys))?;
-    let read = of_process(quorum, "io", "read_bytes:")? - read_before;
+    let read = process_counter(quorum.process(VOTER)?, "io", "read_bytes:")? - read_before;
     Ok(Row {
         keys,
         index_bytes_per_key: number_after(&metrics, "quorate_key_index_bytes ")? / indexed,
@@ -154,11 +154,6 @@ fn median_of(
         times.push(seconds);
     }
     Ok(median(times).ok_or("--rounds: at least 1")?)
-}
-
-fn of_process(quorum: &Quorum, file: &str, name: &str) -> Outcome<f64> {
-    let text = fs::read_to_string(format!("/proc/{}/{file}", quorum.process(VOTER)?))?;
-    Ok(number_after(&text, name)?)
 }
 
 /// Removes the segments from the page cache.
@@ -194,7 +189,7 @@ fn restart(quorum: &mut Quorum, number: usize) -> Outcome<Duration> {
 /// Returns the median latency of uncached gets from the older half of the keys, in microseconds.
 async fn cold_gets(quorum: &Quorum, keys: usize) -> Outcome<f64> {
     let client = connect(&quorum.servers()).await?;
-    let mut latencies = Latencies::new();
+    let mut latencies = Latencies::default();
     // A large prime scatters the keys over the batches, and within them.
     for number in (1..=GETS).map(|get| get * 15_485_863 % (keys / 2)) {
         evict_log(quorum)?;

@@ -1,10 +1,10 @@
 //! The `start` benchmark, which measures how soon a killed node accepts appends again, by log size.
 
-use crate::clients::{TOPIC, reader};
+use crate::clients::reader;
 use crate::measure::statistics::median;
 use crate::measure::{Outcome, output};
-use crate::systems::quorate::QuorumArguments;
-use quorate_testbed::Voters;
+use crate::systems::Cluster;
+use crate::systems::quorate::{Quorum, QuorumArguments};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::time::{Duration, Instant};
@@ -38,19 +38,15 @@ pub(crate) struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let setup = arguments.voters.setup();
-    let mut voter = Voters::of(1);
-    if let Some(program) = setup.program {
-        voter = voter.program(program);
-    }
-    let directory = create_scratch_dir(setup.parent)?;
-    let mut voter = voter.directory(&directory).start()?;
-    let servers = [voter.address(1)];
+    let mut setup = arguments.voters.setup().unpinned();
+    setup.voters = 1;
+    let mut voter = Quorum::start_and_settle(setup.with_settings(&["log.flush.method=parallel"]))?;
+    let servers = voter.servers();
     let mut rows = Vec::new();
     let mut filled = 0;
     for &mb in &arguments.mb {
         eprintln!("filling the log to {mb} MB");
-        reader::fill(&servers, TOPIC, (mb - filled) * 1_000_000, BATCH)?;
+        reader::fill(&servers, (mb - filled) * 1_000_000, BATCH)?;
         filled = mb;
         let mut times = Vec::new();
         let mut is_cold = true;
@@ -60,8 +56,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             voter.kill(1)?;
             is_cold &= fs::write("/proc/sys/vm/drop_caches", "3").is_ok();
             let started = Instant::now();
-            voter.start(1)?;
-            reader::fill(&servers, TOPIC, 1, 1)?;
+            voter.run(1)?;
+            reader::fill(&servers, 1, 1)?;
             times.push(started.elapsed().as_secs_f64());
         }
         let longest_s = times.iter().copied().fold(0.0, f64::max);
@@ -78,15 +74,5 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         );
         rows.push(row);
     }
-    drop(voter);
-    fs::remove_dir_all(&directory)?;
     output::finish(arguments.json, &rows)
-}
-
-/// Creates a directory under `parent` that is unique to this process.
-fn create_scratch_dir(parent: &std::path::Path) -> Outcome<std::path::PathBuf> {
-    let name = format!("quorate-bench-start-{}", std::process::id());
-    let directory = std::path::absolute(parent)?.join(name);
-    fs::create_dir_all(&directory)?;
-    Ok(directory)
 }

@@ -6,7 +6,7 @@
 //! This process also serves the modelled volumes and the relays. So a client in this process is
 //! charged only for the thread that runs the load, and for the threads of its library.
 
-use crate::measure::meter::{cpu_s, threads_of};
+use crate::measure::meter::{cpu_s, threads_of, total_cpu_s};
 use crate::measure::{Outcome, Plan};
 use std::sync::mpsc;
 use std::time::Instant;
@@ -67,10 +67,9 @@ impl CpuMeter {
     }
 
     fn read(&self, load_thread: &str) -> io::Result<Reading> {
-        let nodes = self.nodes.iter().map(|node| cpu_s(&node.to_string()));
         Ok(Reading {
             at: Instant::now(),
-            nodes_s: nodes.sum::<io::Result<f64>>()?,
+            nodes_s: total_cpu_s(&self.nodes)?,
             client_s: match self.client {
                 Some(process) => cpu_s(&process.to_string())?,
                 None => own_client_s(load_thread),

@@ -69,7 +69,7 @@ pub(crate) fn run(site: &Site, plan: &Plan) -> Outcome<Latencies> {
     let mut begun = VecDeque::new();
     let mut flushed = [0_u64; 3];
     let mut committed = 0;
-    let mut latencies = Latencies::new();
+    let mut latencies = Latencies::default();
     loop {
         while begun.len() < plan.clients
             && let Some(start) = schedule.take_due(Instant::now())

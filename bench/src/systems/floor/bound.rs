@@ -36,7 +36,7 @@ pub(crate) fn flushes(dir: &Path, writers: usize) -> Outcome<Latencies> {
             file.sync_data()
         })
     };
-    let mut all = Latencies::new();
+    let mut all = Latencies::default();
     thread::scope(|scope| {
         let writers: Vec<_> = (files.iter())
             .map(|file| scope.spawn(move || write(file)))
@@ -76,7 +76,7 @@ pub(crate) fn round_trips(mut client: TcpStream) -> io::Result<Latencies> {
 }
 
 fn repeat(mut step: impl FnMut(u64) -> io::Result<()>) -> io::Result<Latencies> {
-    let mut latencies = Latencies::new();
+    let mut latencies = Latencies::default();
     let end = Instant::now() + MEASURED;
     for number in 0.. {
         let start = Instant::now();

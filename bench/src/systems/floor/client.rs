@@ -27,7 +27,7 @@ fn run(address: SocketAddr, way: &Way, plan: &Plan) -> io::Result<Latencies> {
         return pipelined::run(stream, plan).map_err(|error| io::Error::other(error.to_string()));
     }
     stream.set_nonblocking(way.spin)?;
-    let mut latencies = Latencies::new();
+    let mut latencies = Latencies::default();
     let mut schedule = Schedule::start(plan);
     let mut now = Instant::now();
     let mut number = 0;

@@ -4,9 +4,9 @@
 //! latency in whole milliseconds. The latency therefore excludes the client's round trip, which
 //! favours Kafka.
 
-use super::{Arguments, Loop, Row};
-use crate::measure::Outcome;
+use super::{Arguments, Row};
 use crate::measure::meter::Meter;
+use crate::measure::{Outcome, Plan};
 use crate::systems::Cluster;
 use crate::systems::kafka::java;
 use crate::systems::processes::Processes;
@@ -14,11 +14,11 @@ use std::time::Duration;
 use std::{fs, thread};
 
 /// The number of records that Kafka's leader appends per second.
-const RATE: f64 = 1000.0;
+pub(super) const RATE: f64 = 1000.0;
 
 /// The values of `controller.quorum.append.linger.ms` to measure (the default and zero), with their
 /// display names.
-const LINGERS_MS: [(u32, &str); 2] = [
+pub(super) const LINGERS_MS: [(u32, &str); 2] = [
     (25, "kafka-raft (linger 25 ms)"),
     (0, "kafka-raft (linger 0)"),
 ];
@@ -43,28 +43,14 @@ struct ReportedStats {
     p999_ms: f64,
 }
 
-/// Measures Kafka's Raft layer with each linger setting. Before each run, calls `ours` to measure
-/// Quorate at the same rate.
-pub(super) fn run(
-    arguments: &Arguments,
-    record_size: usize,
-    mut ours: impl FnMut(f64) -> Outcome<Vec<Row>>,
-) -> Outcome<Vec<Row>> {
-    let mut rows = Vec::new();
-    for linger in LINGERS_MS {
-        rows.extend(ours(RATE)?);
-        rows.push(measure(arguments, record_size, linger)?);
-    }
-    Ok(rows)
-}
-
 /// Runs the test servers with one linger setting and returns the leader's last reported statistics.
-fn measure(
+pub(super) fn measure(
     arguments: &Arguments,
-    record_size: usize,
+    plan: &Plan,
     (linger_ms, name): (u32, &str),
 ) -> Outcome<Row> {
-    let mut processes = Processes::new(&arguments.dir)?;
+    let record_size = plan.record_size;
+    let mut processes = Processes::new(&arguments.voters.dir)?;
     let ports = BASE_PORT..BASE_PORT + NODES;
     let voters = (1..)
         .zip(ports.clone())
@@ -92,7 +78,7 @@ fn measure(
         processes.start(server)?;
     }
     thread::sleep(WARM_UP);
-    let meter = Meter::new(processes.process_ids(), &arguments.dir)?;
+    let meter = Meter::new(processes.process_ids(), &arguments.voters.dir)?;
     let before = meter.read()?;
     thread::sleep(MEASURED);
     let usage = meter.read()? - before;
@@ -100,21 +86,13 @@ fn measure(
     let stats =
         last_stats(&output).ok_or_else(|| format!("{name} printed no figures: {output}"))?;
     let commits = RATE * MEASURED.as_secs_f64();
-    let load = Loop::Open(RATE);
     Ok(Row {
-        name: name.to_owned(),
-        kind: load.name().to_owned(),
-        load: load.value(),
-        record_size,
         p75_us: Some(stats.p75_ms * 1e3),
         p99_us: Some(stats.p99_ms * 1e3),
         p999_us: Some(stats.p999_ms * 1e3),
         commits_per_s: (stats.bytes_per_s / record_size as f64).round(),
-        servers_cpu_s_per_million: usage.servers_cpu_s / commits * 1e6,
         client_cpu_s_per_million: 0.0,
-        disk_bytes_per_commit: usage.disk_bytes / commits,
-        disk_flushes_per_commit: usage.disk_flushes / commits,
-        ..Row::default()
+        ..Row::from_usage(name, plan, usage, commits)
     })
 }
 

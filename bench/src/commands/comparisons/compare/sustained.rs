@@ -4,7 +4,7 @@
 use super::systems::{
     BATCHED_FLUSHED, BATCHED_UNFLUSHED, KAFKA_FLUSHED, KAFKA_UNFLUSHED, NATS, QUORATE,
 };
-use super::{Arguments, Cell, Loop, Row, report};
+use super::{Arguments, Row, report};
 use crate::measure::sweep::Subject;
 use crate::measure::{Outcome, Plan, names};
 use crate::systems::floor::bandwidth;
@@ -34,8 +34,9 @@ pub(super) fn measure(
     seconds: f64,
     rows: &mut Vec<Row>,
 ) -> Outcome<()> {
-    let site = Site::shared(&arguments.dir);
-    let floor = Subject::new("floor", move |plan| bandwidth::run(&site, plan));
+    let site = Site::shared(&arguments.voters.dir);
+    let mut floor = Subject::new("floor", move |plan| bandwidth::run(&site, plan));
+    floor.disks.push(arguments.voters.dir.clone());
     subjects.insert(1, floor);
     subjects.retain(|subject| !loads_of(subject.system).is_empty());
     while let Some(nodes) = subjects.last().map(|last| last.cpu.nodes.clone()) {
@@ -48,18 +49,19 @@ pub(super) fn measure(
             };
             let takes_part = |subject: &&Subject<'_>| loads_of(subject.system).contains(&load);
             for subject in system.iter().filter(takes_part) {
-                let mut cell = Cell::new();
-                if let Err(error) = cell.add_block(arguments, subject, &plan) {
-                    eprintln!("not measured with records of {record_size} bytes: {error}");
-                    continue;
+                match super::measure(1, [subject], &plan) {
+                    Ok(mut cell) => {
+                        cell[0].kind = "sustained".to_owned();
+                        report(rows, cell, arguments.json);
+                    }
+                    Err(error) => {
+                        eprintln!("not measured with records of {record_size} bytes: {error}")
+                    }
                 }
-                let mut row = cell.row(subject.system, Loop::Closed(clients), record_size);
-                row.kind = "sustained".to_owned();
-                report(rows, vec![row], arguments.json);
             }
         }
         drop(system);
-        syncfs(File::open(&arguments.dir)?)?;
+        syncfs(File::open(&arguments.voters.dir)?)?;
     }
     Ok(())
 }

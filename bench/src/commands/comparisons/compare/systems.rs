@@ -4,9 +4,8 @@ use super::{Arguments, Peer};
 use crate::clients::{FIVE_BATCHES, TOPIC, grpc, leader, librdkafka, load, nats, require_peers};
 use crate::measure::sweep::Subject;
 use crate::measure::{Outcome, Plan, names};
-use crate::systems::echo::Echo;
 use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
-use crate::systems::quorate::{Quorum, Setup};
+use crate::systems::quorate::Quorum;
 use crate::systems::site::Site;
 use crate::systems::{self, Cluster, etcd};
 use std::rc::Rc;
@@ -29,13 +28,11 @@ pub(super) fn runs_all_loads(subject: &Subject<'_>) -> bool {
 /// Starts and warms up the chosen systems. Quorate comes first.
 pub(super) fn start(arguments: &Arguments) -> Outcome<Vec<Subject<'static>>> {
     let peers = &arguments.peers_dir;
-    let site = &Site::shared(&arguments.dir);
+    let site = &Site::shared(&arguments.voters.dir);
     let start_quorum = |is_unpinned| {
-        let quorum = Quorum::start(&Setup {
-            is_unpinned,
-            ..Setup::new(arguments.quorate.as_deref(), &arguments.dir)
-        })?;
-        quorum.wait_until_quiet().map(|_| Rc::new(quorum))
+        let mut setup = arguments.voters.setup();
+        setup.is_unpinned = is_unpinned;
+        Quorum::start_and_settle(setup).map(Rc::new)
     };
     let requests = |topic| {
         move |servers: &[String], plan: &Plan| load::run(&leader::find(servers, topic)?, plan)
@@ -50,11 +47,7 @@ pub(super) fn start(arguments: &Arguments) -> Outcome<Vec<Subject<'static>>> {
     }
     for peer in &arguments.peers {
         match peer {
-            Peer::Echo => {
-                let echo = Rc::new(Echo::start()?);
-                let leader = echo.leader();
-                subjects.push(echo.subject("echo", move |_, plan| load::run(&leader, plan)));
-            }
+            Peer::Echo => subjects.push(systems::echo::start()?),
             Peer::Etcd => {
                 let nodes = Rc::new(etcd::start(names::ETCD, peers, site)?);
                 subjects.push(nodes.subject(names::ETCD, grpc::run));
@@ -77,7 +70,8 @@ pub(super) fn start(arguments: &Arguments) -> Outcome<Vec<Subject<'static>>> {
             Peer::KafkaRaft => require_peers()?,
         }
     }
-    for subject in &subjects {
+    for subject in &mut subjects {
+        subject.disks = site.disks();
         // Kafka's commits take ten times as long until the JIT compiler has run.
         let is_java = subject.system.starts_with("kafka");
         let seconds = if is_java { 10.0 } else { 1.0 };

@@ -253,7 +253,7 @@ async fn watch_delays(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
     let connections = connect_to_leader(endpoints, plan).await?;
     let start = Instant::now();
     let seen = spawn_local(async move {
-        let mut delays = Latencies::new();
+        let mut delays = Latencies::default();
         while let Some(WatchResponse { events, .. }) = stream.next().await? {
             for kv in events.into_iter().flat_map(|event| event.kv) {
                 let Some(sent) = kv.value.first_chunk() else {

@@ -53,7 +53,7 @@ pub(super) struct Record {
 
 /// Returns the p50, p99 and maximum duration of `spans`, in milliseconds.
 pub(super) fn spread<'a>(spans: impl IntoIterator<Item = &'a Span>) -> [Option<f64>; 3] {
-    let mut latencies = Latencies::new();
+    let mut latencies = Latencies::default();
     let mut max = Duration::ZERO;
     for span in spans {
         latencies.record(span.length());

@@ -37,7 +37,7 @@ pub(super) fn run(topic: &Topic, plan: &Plan) -> Outcome<Latencies> {
         let last = commits.as_ref().ok().and_then(|commits| commits.last());
         last_offset.store(last.map_or(-1, |last| last.base_offset), Ordering::Relaxed);
         let arrivals = reader.join().map_err(|_| "the consumer panicked")??;
-        let mut latencies = Latencies::new();
+        let mut latencies = Latencies::default();
         for commit in commits? {
             let (_, arrival) =
                 arrivals[arrivals.partition_point(|(end, _)| *end <= commit.base_offset)];

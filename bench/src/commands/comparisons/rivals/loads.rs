@@ -38,7 +38,7 @@ pub(super) fn all(rates: &[u32], connections: usize) -> Vec<Load> {
 
 /// Measures `loads`. Neighbouring open loops form one series of rising rates on `connections`.
 pub(super) fn run(
-    sweep: &mut Sweep<'_>,
+    sweep: &mut Sweep,
     subjects: &[Subject<'_>],
     loads: &[Load],
     connections: usize,

@@ -1,17 +1,15 @@
 //! Starts the compared systems, and pairs each with its clients.
 
 use crate::clients::{Batching, TOPIC, appender, grpc, librdkafka, load, nats};
-use crate::measure::meter::wait_until_idle;
 use crate::measure::sweep::Subject;
 use crate::measure::{Outcome, Plan, names};
 use crate::systems::disks::{VolumeArguments, Volumes};
 use crate::systems::floor::{self, Engine};
 use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
 use crate::systems::processes::Processes;
-use crate::systems::quorate::{Setup, start_with_defaults};
+use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use crate::systems::site::Site;
-use crate::systems::{self, Cluster, aeron, etcd, zookeeper};
-use std::fs::File;
+use crate::systems::{self, Cluster, StartedSystem, aeron, etcd, zookeeper};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -46,12 +44,8 @@ pub(super) struct Sources {
     /// Directory in which `bench/peers/get` stored the other systems
     #[arg(long, default_value = "target/peers")]
     pub(super) peers_dir: PathBuf,
-    /// Directory for the data of all systems, on the disk to measure
-    #[arg(long, default_value = ".")]
-    pub(super) dir: PathBuf,
-    /// Program of the voters. Default: `quorate` beside this program, built if necessary
-    #[arg(long, value_name = "PATH")]
-    quorate: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) voters: QuorumArguments,
     /// Another build of `quorate`, such as the last release
     #[arg(long, value_name = "PATH")]
     baseline: Option<PathBuf>,
@@ -84,8 +78,6 @@ pub(super) struct Running {
     volumes: Vec<Volumes>,
 }
 
-type Started = Outcome<(Rc<Processes>, Vec<Subject<'static>>)>;
-
 impl Running {
     /// Prepares three volumes for one system, and keeps them for as long as the systems run.
     pub(super) fn add_volumes(&mut self, choice: &VolumeArguments, parent: &Path) -> Outcome<Site> {
@@ -105,12 +97,12 @@ impl Running {
     ) -> Outcome<()> {
         eprintln!("starting and warming up {system:?}");
         let peers = &sources.peers_dir;
-        let start_etcd = |name| -> Started {
+        let start_etcd = |name| -> Outcome<StartedSystem> {
             let nodes = Rc::new(etcd::start(name, peers, site)?);
             let subject = nodes.subject(name, grpc::run);
             Ok((nodes, vec![subject]))
         };
-        let (nodes, subjects) = match system {
+        let (nodes, subjects): StartedSystem = match system {
             System::Floor => {
                 let subjects = vec![
                     floor::subject(Engine::Blocking, site)
@@ -121,7 +113,7 @@ impl Running {
             }
             System::Quorate => {
                 let names = [names::QUORATE, names::QUORATE_REQUESTS];
-                self.quorate(names, sources.quorate.as_deref(), sources, site)?
+                self.quorate(names, sources.voters.setup(), sources, site)?
             }
             System::Baseline => {
                 let program = sources
@@ -129,7 +121,12 @@ impl Running {
                     .as_ref()
                     .ok_or("the baseline needs --baseline")?;
                 let names = [names::BASELINE, names::BASELINE_REQUESTS];
-                self.quorate(names, Some(program), sources, site)?
+                self.quorate(
+                    names,
+                    Setup::new(Some(program), &site.parent),
+                    sources,
+                    site,
+                )?
             }
             System::Aeron => aeron::start(peers, site, sources.aeron_packed)?,
             System::Zookeeper => zookeeper::start(peers, site)?,
@@ -146,9 +143,10 @@ impl Running {
             System::Aeron | System::Kafka | System::Zookeeper => java_warm_up_s,
             _ => java_warm_up_s / 10.0,
         };
-        warm_up(&subjects, seconds).or_else(|error| nodes.cluster.fail(&error.to_string()))?;
-        for subject in subjects {
-            self.subjects.push(settling(subject, site));
+        warm_up(&subjects, seconds).or_else(|error| nodes.error_with_logs(&error.to_string()))?;
+        for mut subject in subjects {
+            subject.disks = site.disks();
+            self.subjects.push(subject);
         }
         Ok(())
     }
@@ -157,16 +155,13 @@ impl Running {
     fn quorate(
         &mut self,
         [system, with_requests]: [&'static str; 2],
-        program: Option<&Path>,
+        mut setup: Setup,
         sources: &Sources,
         site: &Site,
-    ) -> Started {
-        let setup = Setup {
-            volumes: &site.volumes,
-            ..Setup::new(program, &sources.dir)
-        };
-        let delay = Duration::from_micros(sources.client_round_trip_us) / 2;
-        let nodes = start_with_defaults(&setup, delay, None)?;
+    ) -> Outcome<StartedSystem> {
+        setup.site = site.clone();
+        setup.client_delay = Duration::from_micros(sources.client_round_trip_us) / 2;
+        let nodes = Rc::new(Quorum::start(setup.like_production())?);
         self.topics.push(Topic {
             system,
             servers: nodes.servers(),
@@ -186,7 +181,7 @@ impl Running {
 
     /// Starts Kafka. A broker handles one request of a connection at a time, so under load it needs
     /// a client that combines records into batches.
-    fn kafka(&mut self, peers: &Path, site: &Site) -> Started {
+    fn kafka(&mut self, peers: &Path, site: &Site) -> Outcome<StartedSystem> {
         let nodes = kafka::start(peers, site, &[FLUSHED, UNFLUSHED])?;
         let mut subjects = Vec::new();
         for (system, name) in [(names::KAFKA, FLUSHED), (names::KAFKA_UNFLUSHED, UNFLUSHED)] {
@@ -235,26 +230,4 @@ fn warm_up(subjects: &[Subject<'_>], seconds: f64) -> Outcome<()> {
     let runs = runs.filter(|(subject, plan)| (subject.suits)(plan)).cycle();
     runs.take((2.0 * seconds) as usize)
         .try_for_each(|(subject, plan)| (subject.run)(plan).map(drop))
-}
-
-/// Makes each run wait for the system's remaining writes, which would slow the next system down.
-/// That also fails if a node has ended.
-fn settling(subject: Subject<'static>, site: &Site) -> Subject<'static> {
-    let ids = subject.cpu.nodes.clone();
-    let mut dirs = site.volumes.clone();
-    if dirs.is_empty() {
-        dirs.push(site.parent.clone());
-    }
-    let run = Box::new(move |plan: &Plan| {
-        let latencies = (subject.run)(plan)?;
-        if !crate::measure::meter::all_are_running(&ids) {
-            return Err("a node has ended".into());
-        }
-        for dir in &dirs {
-            rustix::fs::syncfs(File::open(dir)?)?;
-        }
-        wait_until_idle(&ids)?;
-        Ok(latencies)
-    });
-    Subject { run, ..subject }
 }

@@ -211,7 +211,7 @@ fn an_open_loop_that_falls_behind_reports_the_rate_that_it_achieved() {
         ..Plan::one_client(1.0)
     };
     // A commit is due every millisecond, but the server finishes one every 10 ms.
-    let mut latencies = crate::measure::Latencies::new();
+    let mut latencies = crate::measure::Latencies::default();
     (0..1000).for_each(|number| latencies.record(Duration::from_millis(10 + 9 * number)));
     assert_eq!(super::figures("", &plan, &latencies).commits_per_s, 100.0);
 }

@@ -5,12 +5,12 @@ use super::survey::Timing;
 use crate::commands::own_hosts::flame;
 use crate::measure::{Outcome, machine};
 use crate::systems::floor::bound;
-use crate::systems::processes::output_of;
+use crate::systems::processes::{output_of, spawn_server};
 use quorate_testbed::{Process, poll_until};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -215,14 +215,8 @@ impl Agent {
             .args(["floor-member", "--dir"])
             .arg(std::env::current_dir()?)
             .args(arguments);
-        let member = self.floor.insert(Process::spawn(
-            command.stdin(Stdio::null()).stdout(Stdio::piped()),
-        )?);
-        let output = member.stdout.take().expect("the output is piped");
-        match BufReader::new(output).read_line(&mut String::new())? {
-            0 => Err("the floor's member did not start, for the reason above".into()),
-            _ => Ok(()),
-        }
+        self.floor = Some(spawn_server(&mut command)?.0);
+        Ok(())
     }
 
     fn check(&mut self) -> Outcome<()> {

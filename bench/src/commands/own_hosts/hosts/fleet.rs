@@ -6,17 +6,19 @@
 use super::agent::{CONNECT_TIMEOUT, Request, connect_to_all, time_round_trip};
 use super::remote::Remote;
 use super::survey::{LINKS, Survey, Timing};
-use crate::clients::{TOPIC, load};
+use crate::clients::{TOPIC, leader, load};
 use crate::measure::{Latencies, Outcome, Plan};
 use crate::systems::floor;
 use crate::systems::processes::poll_with_pause;
-use crate::systems::quorate::Addresses;
+use crate::systems::quorate::{retention_command, start_arguments};
 use std::error::Error;
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 pub(super) const RETENTION_BYTES: u64 = 256 << 20;
 const PORTS_PER_HOST: u16 = 5;
+const CLIENT_PORT: u16 = 0;
+const PEER_PORT: u16 = 1;
 const FLOOR_PORT: u16 = 4;
 const RETRY_LIMIT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -124,23 +126,18 @@ impl Fleet {
             settings.retain(|other| other.split('=').next() != setting.split('=').next());
             settings.push(setting.to_owned());
         }
-        let addresses = Addresses([0, 1, 2].map(|host| self.address(host, 2 * slot)));
         let quorum = ScratchQuorum {
             fleet: self,
             slot,
             settings,
-            addresses,
         };
         (0..self.hosts.len()).try_for_each(|host| quorum.start(host))?;
         self.retry(
             &self.hosts[0],
-            &Request::Connect(quorum.addresses.0.to_vec()),
+            &Request::Connect(quorum.addresses(CLIENT_PORT)),
         )?;
         quorum.lead_from_first_host()?;
-        self.retry(
-            &self.hosts[0],
-            &Request::Run(quorum.addresses.retention_arguments(RETENTION_BYTES)),
-        )?;
+        quorum.run_quorum_command(&retention_command(RETENTION_BYTES))?;
         // The voters choose their flush method during their first commits.
         quorum.run(&Plan::one_client(0.5))?;
         Ok(quorum)
@@ -162,24 +159,39 @@ pub(super) struct ScratchQuorum<'a> {
     fleet: &'a Fleet,
     slot: u16,
     settings: Vec<String>,
-    pub(super) addresses: Addresses,
 }
 
 impl ScratchQuorum<'_> {
+    /// Returns the address of each voter for [`CLIENT_PORT`] or [`PEER_PORT`].
+    fn addresses(&self, port: u16) -> Vec<SocketAddr> {
+        Vec::from([0, 1, 2].map(|host| self.fleet.address(host, 2 * self.slot + port)))
+    }
+
+    pub(super) fn servers(&self) -> Vec<String> {
+        Vec::from_iter(self.addresses(CLIENT_PORT).iter().map(ToString::to_string))
+    }
+
+    fn peers(&self) -> Vec<String> {
+        Vec::from_iter(self.addresses(PEER_PORT).iter().map(ToString::to_string))
+    }
+
     pub(super) fn start(&self, index: usize) -> Outcome<()> {
         let host = &self.fleet.hosts[index];
-        let client = self.addresses.0[index];
         // The ring of a killed voter keeps its listeners open for a moment.
-        let peer = self.addresses.peer(index);
-        self.fleet
-            .retry(host, &Request::Listen(vec![client, peer]))?;
+        let listeners = [CLIENT_PORT, PEER_PORT].map(|port| self.addresses(port)[index]);
+        self.fleet.retry(host, &Request::Listen(listeners.into()))?;
         host.ask(&Request::Listen(Vec::new()))?;
-        let arguments = self.addresses.start_arguments(index, &self.settings);
-        host.ask(&Request::StartVoter {
-            slot: self.slot,
-            arguments,
-        })
-        .map(drop)
+        let id = index as i32 + 1;
+        let arguments = start_arguments(id, &self.servers()[index], &self.peers(), &self.settings);
+        let slot = self.slot;
+        host.ask(&Request::StartVoter { slot, arguments }).map(drop)
+    }
+
+    fn run_quorum_command(&self, words: &str) -> Outcome<()> {
+        let peers = self.peers().join(",");
+        let line = format!("quorum {words} --bootstrap-controller={peers}");
+        let request = Request::Run(line.split(' ').map(str::to_owned).collect());
+        self.fleet.retry(&self.fleet.hosts[0], &request)
     }
 
     pub(super) fn kill(&self, host: usize) -> Outcome<()> {
@@ -189,16 +201,15 @@ impl ScratchQuorum<'_> {
     }
 
     pub(super) fn lead_from_first_host(&self) -> Outcome<()> {
-        let transfer = Request::Run(self.addresses.quorum_arguments("transfer --to=1"));
-        self.fleet.retry(&self.fleet.hosts[0], &transfer)
+        self.run_quorum_command("transfer --to=1")
     }
 
     pub(super) fn run(&self, plan: &Plan) -> Outcome<Latencies> {
         self.fleet.check()?;
-        if self.addresses.leader()?.index() != 0 {
+        if leader::find(&self.servers(), TOPIC)?.index() != 0 {
             self.lead_from_first_host()?;
         }
-        load::run_on(&self.addresses.servers(), TOPIC, plan)
+        load::run_on(&self.servers(), TOPIC, plan)
     }
 
     pub(super) fn profile(&self, host: usize, seconds: f64) -> Outcome<String> {

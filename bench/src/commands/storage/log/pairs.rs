@@ -52,7 +52,7 @@ struct Timings {
 
 impl Timings {
     fn block(&mut self, mut times: Vec<Duration>, total: Duration) {
-        let all = self.all.get_or_insert_with(Latencies::new);
+        let all = self.all.get_or_insert_with(Latencies::default);
         times.iter().for_each(|time| all.record(*time));
         times.sort_unstable();
         self.medians.push(times[times.len() / 2]);

@@ -54,10 +54,10 @@ pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<Ro
         ..shape::ONE_RECORD
     };
     let batch = shape.batch();
-    let mut quiet = Latencies::new();
-    let mut preparing = Latencies::new();
+    let mut quiet = Latencies::default();
+    let mut preparing = Latencies::default();
     let mut first = Vec::new();
-    let mut segments = [Latencies::new(), Latencies::new()];
+    let mut segments = [Latencies::default(), Latencies::default()];
     let mut ratios = Vec::new();
     while (first.len() as u64) < count {
         let rolls = log.rolls();
@@ -77,8 +77,8 @@ pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<Ro
             first.push(took);
             if !is_quiet {
                 ratios.push(preparing_one.quantile_us(0.999) / quiet_one.quantile_us(0.999));
-                quiet.add(&std::mem::replace(quiet_one, Latencies::new()));
-                preparing.add(&std::mem::replace(preparing_one, Latencies::new()));
+                quiet.add(&std::mem::take(quiet_one));
+                preparing.add(&std::mem::take(preparing_one));
             }
         } else if is_quiet {
             quiet_one.record(took);
