@@ -30,6 +30,9 @@ use crate::measure::Outcome;
 #[cfg(not(feature = "peers"))]
 pub(crate) use not_built::{etcd_keys, grpc, librdkafka};
 pub(crate) use quorate_testbed::TOPIC;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use std::net::TcpStream;
+use std::time::Duration;
 
 /// A function that commits one record and blocks until it is acknowledged.
 pub(crate) type CommitOne = Box<dyn FnMut() -> Outcome<()>>;
@@ -59,4 +62,15 @@ pub(crate) fn require_peers() -> Outcome<()> {
     } else {
         Err(NOT_BUILT.into())
     }
+}
+
+/// Waits until any of `sockets` has input or `timeout` expires. Returns which of them have input.
+pub(crate) fn wait_until_readable<'a>(
+    sockets: impl Iterator<Item = &'a TcpStream>,
+    timeout: Option<Duration>,
+) -> Outcome<Vec<bool>> {
+    let mut polled = Vec::from_iter(sockets.map(|socket| PollFd::new(socket, PollFlags::IN)));
+    let timeout = timeout.map(Timespec::try_from).transpose()?;
+    poll(&mut polled, timeout.as_ref())?;
+    Ok(polled.iter().map(|fd| !fd.revents().is_empty()).collect())
 }

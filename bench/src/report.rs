@@ -225,17 +225,21 @@ impl Report<'_> {
         self.measure_with(line, &[])
     }
 
-    /// Runs this program with the words of `line`, and with `flags`, which may contain spaces.
-    fn measure_with<T: DeserializeOwned>(&self, line: &str, flags: &[String]) -> Outcome<T> {
+    /// Prepares this program with the words of `line`, and with `flags`, which may contain spaces.
+    fn subcommand(&self, line: &str, flags: &[String]) -> Outcome<Command> {
         eprintln!("quorate-bench {line} {}", flags.join(" "));
         let mut command = Command::new(std::env::current_exe()?);
         command.args(line.split_whitespace()).args(flags);
-        command.arg("--json").arg("--dir");
+        command.args(["--json", "--dir"]).arg(&self.arguments.dir);
+        command.stderr(Stdio::inherit());
+        Ok(command)
+    }
+
+    /// Runs a [`Self::subcommand`], and parses its output.
+    fn measure_with<T: DeserializeOwned>(&self, line: &str, flags: &[String]) -> Outcome<T> {
+        let mut command = self.subcommand(line, flags)?;
         command.env(FLUSH_METHOD, flush_method(&self.arguments.dir)?);
-        let output = command
-            .arg(&self.arguments.dir)
-            .stderr(Stdio::inherit())
-            .output()?;
+        let output = command.output()?;
         if !output.status.success() {
             return Err(format!("{line} failed: {}", output.status).into());
         }

@@ -5,20 +5,20 @@
 //! their pushes, so a queue is enough to tell whose record has been committed.
 
 use crate::measure::pacing::{self, Transport};
-use crate::measure::tasks::Timer;
+use crate::measure::tasks::{Timer, new_runtime};
 use crate::measure::{Latencies, Outcome, Plan};
 use quorate_client::{Appender, Client, ClientBuilder, Offset};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Runtime;
 
 const NO_RESULT: &str = "the appender has no result for a record that was pushed";
 
 /// Runs `plan`, and returns the latencies of the records that were due after the warm-up.
 pub(crate) fn run(servers: &[String], plan: &Plan) -> Outcome<Latencies> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let runtime = new_runtime()?;
     let _context = runtime.enter();
     let value = Vec::from_iter((0..plan.record_size).map(|at| at as u8));
     let mut connections = Vec::new();

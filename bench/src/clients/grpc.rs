@@ -3,14 +3,13 @@
 //! It runs on one epoll thread and uses as many connections as the other load generators. It
 //! competes with the members for CPU time, so its own cost affects the results.
 
-use crate::measure::tasks::{self, block_on};
+use crate::measure::tasks::{self, block_on, retry};
 use crate::measure::{Latencies, Outcome, Plan};
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::client::SendRequest;
 use http::{HeaderMap, Method, Request, Version};
 use prost::Message;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
@@ -52,14 +51,9 @@ struct Response {
 /// Blocks until one of the members is the leader. Fails if there is still no leader after
 /// `TIMEOUT`.
 pub(crate) fn wait_for_leader(endpoints: &[String]) -> Outcome<()> {
-    let end = Instant::now() + TIMEOUT;
-    loop {
-        match block_on(leader(endpoints)) {
-            Ok(_) => return Ok(()),
-            Err(error) if Instant::now() > end => return Err(format!("etcd: {error}").into()),
-            Err(_) => thread::sleep(Duration::from_millis(200)),
-        }
-    }
+    let find = || block_on(leader(endpoints)).map(drop);
+    Ok(retry(TIMEOUT, Duration::from_millis(200), find)
+        .map_err(|error| format!("etcd: {error}"))?)
 }
 
 /// Runs `plan` against the etcd leader and returns the put latencies.

@@ -106,13 +106,16 @@ pub(crate) async fn run(stores: &[impl Store], call: Call, plan: &Plan) -> Outco
     Ok(latencies)
 }
 
-pub(crate) async fn connect(servers: &[String]) -> Outcome<Client> {
+pub(crate) fn client_builder(servers: &[String], topic: &str) -> ClientBuilder {
     let options = ClientOptions {
-        topic: TOPIC.to_owned(),
+        topic: topic.to_owned(),
         ..ClientOptions::default()
     };
-    let builder = ClientBuilder::new(servers.join(","));
-    Ok(builder.options(options).connect().await?)
+    ClientBuilder::new(servers.join(",")).options(options)
+}
+
+pub(crate) async fn connect(servers: &[String]) -> Outcome<Client> {
+    Ok(client_builder(servers, TOPIC).connect().await?)
 }
 
 impl Store for Client {

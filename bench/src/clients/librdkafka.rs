@@ -2,6 +2,7 @@
 
 use super::{Batching, CommitOne, TOPIC};
 use crate::measure::pacing::{self, Transport};
+use crate::measure::tasks::{new_runtime, retry};
 use crate::measure::{Latencies, Outcome, Plan};
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::{ClientContext, DefaultClientContext};
@@ -10,8 +11,7 @@ use rdkafka::error::KafkaError;
 use rdkafka::message::DeliveryResult;
 use rdkafka::producer::{BaseRecord, ProducerContext, ThreadedProducer};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The maximum time to keep retrying topic creation while Kafka starts.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -56,26 +56,21 @@ pub(crate) fn create_topic(
     flush_messages: Option<&str>,
 ) -> Outcome<()> {
     let admin: AdminClient<DefaultClientContext> = config(servers).create()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+    let runtime = new_runtime()?;
     let mut topic = NewTopic::new(name, 1, TopicReplication::Fixed(3));
     if let Some(count) = flush_messages {
         topic = topic.set("flush.messages", count);
     }
-    let end = Instant::now() + TIMEOUT;
-    loop {
-        let created = admin.create_topics([&topic], &AdminOptions::new());
-        let problem = match runtime.block_on(created) {
-            Ok(results) => match results.into_iter().next() {
-                Some(Err((_, code))) => code.to_string(),
-                _ => return Ok(()),
-            },
-            Err(error) => error.to_string(),
-        };
-        if Instant::now() > end {
-            return Err(format!("Kafka does not create the topic {name}: {problem}").into());
+    let created = retry(TIMEOUT, Duration::from_millis(500), || {
+        match runtime
+            .block_on(admin.create_topics([&topic], &AdminOptions::new()))?
+            .pop()
+        {
+            Some(Err((_, code))) => Err(code.into()),
+            _ => Ok(()),
         }
-        thread::sleep(Duration::from_millis(500));
-    }
+    });
+    Ok(created.map_err(|error| format!("Kafka does not create the topic {name}: {error}"))?)
 }
 
 /// Runs `plan` against `topic`.

@@ -5,12 +5,13 @@
 
 use super::leader::{self, Leader, split_address};
 use super::session::{Committed, ResponseError, Session};
+use crate::measure::machine::new_ring;
 use crate::measure::pacing::Schedule;
 use crate::measure::{Latencies, Outcome, Plan};
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_raft::ErrorCode;
-use quorate_ring::{Completion, CompletionKind, Ring, RingConfig, Wait};
+use quorate_ring::{Completion, CompletionKind, Ring, Wait};
 use quorate_security::Channel;
 use rustix::thread::set_current_timer_slack;
 use std::error::Error;
@@ -28,6 +29,7 @@ const RECEIVE_BYTES: usize = 64 << 10;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The silence after which a load that follows elections looks for another leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+const RING_ENTRIES: u32 = 64;
 const RECONNECT_PAUSE: Duration = Duration::from_millis(10);
 
 type FindLeader<'a> = &'a dyn Fn() -> Outcome<Leader>;
@@ -98,9 +100,7 @@ pub(crate) fn run_on(servers: &[String], topic: &str, plan: &Plan) -> Outcome<La
 pub(crate) fn run_through_elections(find: FindLeader<'_>, plan: &Plan) -> Outcome<Latencies> {
     let mut commits = Vec::new();
     stream(find, plan, &mut |commit| commits.push(commit))?;
-    check_unique_offsets(&mut commits)?;
-    commits.retain(|commit| commit.is_measured);
-    Ok(latencies_of(&commits))
+    Ok(latencies_of(&check_and_drop_warm_up(commits)?))
 }
 
 /// Runs `plan` through any elections, and reports each commit, including those of the warm-up.
@@ -122,7 +122,7 @@ pub(crate) fn stream(
             outcome => return Ok(outcome.map_err(|error| format!("{}: {error}", leader.address))?),
         }
         // A new ring drops the completions of the old connections.
-        load.ring = new_ring()?;
+        load.ring = new_ring(RING_ENTRIES)?;
         std::thread::sleep(RECONNECT_PAUSE);
         leader = find()?;
     }
@@ -141,28 +141,15 @@ fn is_leader_lost(error: &(dyn Error + 'static)) -> bool {
     }
 }
 
-fn new_ring() -> Outcome<Ring> {
-    Ok(Ring::new(&RingConfig {
-        entries: 64,
-        ..RingConfig::available()
-    })?)
-}
-
 /// Runs `plan` against the leader and returns every commit started after the warm-up, sorted by
 /// offset.
 pub(crate) fn commits(leader: &Leader, plan: &Plan) -> Outcome<Vec<Commit>> {
     let mut commits = Vec::new();
     Load::new(plan, &mut |commit| commits.push(commit))?.run(leader, TIMEOUT)?;
-    check_unique_offsets(&mut commits)?;
-    commits.retain(|commit| commit.is_measured);
-    Ok(commits)
+    check_and_drop_warm_up(commits)
 }
 
 /// Builds a batch of one record whose value has `record_size` bytes.
-pub(crate) fn batch(record_size: usize) -> Outcome<Vec<u8>> {
-    batch_with(None, record_size)
-}
-
 pub(crate) fn batch_with(key: Option<&[u8]>, record_size: usize) -> Outcome<Vec<u8>> {
     let now = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?;
     let value: Vec<u8> = (0..record_size).map(|at| at as u8).collect();
@@ -194,14 +181,15 @@ fn connect(leader: &Leader, batch: &Bytes) -> Outcome<Connection> {
     })
 }
 
-/// Sorts `commits` by offset, and returns an error if two of them have the same offset.
-fn check_unique_offsets(commits: &mut [Commit]) -> Outcome<()> {
+/// Returns the measured `commits`, sorted by offset. Fails if any two have the same offset.
+fn check_and_drop_warm_up(mut commits: Vec<Commit>) -> Outcome<Vec<Commit>> {
     commits.sort_unstable_by_key(|commit| commit.base_offset);
     let mut pairs = commits.windows(2);
-    match pairs.find(|pair| pair[0].base_offset == pair[1].base_offset) {
-        Some(pair) => Err(format!("two commits got offset {}", pair[0].base_offset).into()),
-        None => Ok(()),
+    if let Some(pair) = pairs.find(|pair| pair[0].base_offset == pair[1].base_offset) {
+        return Err(format!("two commits got offset {}", pair[0].base_offset).into());
     }
+    commits.retain(|commit| commit.is_measured);
+    Ok(commits)
 }
 
 impl<'a> Load<'a> {
@@ -210,7 +198,7 @@ impl<'a> Load<'a> {
         set_current_timer_slack(NonZeroU64::new(1))?;
         Ok(Load {
             plan,
-            ring: new_ring()?,
+            ring: new_ring(RING_ENTRIES)?,
             connections: Vec::new(),
             started: vec![None; plan.clients],
             schedule: Schedule::start(plan),

@@ -1,13 +1,13 @@
 //! A minimal client for NATS JetStream.
 
+use super::wait_until_readable;
 use crate::measure::pacing::{self, Transport};
+use crate::measure::tasks::retry;
 use crate::measure::{Latencies, Outcome, Plan};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, BufWriter, Write};
 use std::net::TcpStream;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The client ports of the servers. Each server is named after its port.
 pub(crate) const PORTS: [u16; 3] = [32_422, 32_423, 32_424];
@@ -35,13 +35,7 @@ pub(crate) fn leader_port(stream: &Stream) -> Outcome<u16> {
             .ok_or_else(|| format!("NATS has no leader: {info}"))?
             .parse()?)
     };
-    let end = Instant::now() + TIMEOUT;
-    loop {
-        match create() {
-            Err(_) if Instant::now() < end => thread::sleep(Duration::from_millis(200)),
-            found => return found,
-        }
-    }
+    retry(TIMEOUT, Duration::from_millis(200), create)
 }
 
 pub(crate) struct Connection {
@@ -190,16 +184,8 @@ impl<M: Messages> Transport for Publisher<'_, M> {
         self.connections
             .iter_mut()
             .try_for_each(|one| one.output.flush())?;
-        let mut sockets: Vec<_> = self
-            .connections
-            .iter()
-            .map(|one| PollFd::new(one.input.get_ref(), PollFlags::IN))
-            .collect();
-        poll(&mut sockets, Some(&Timespec::try_from(timeout)?))?;
-        let ready: Vec<_> = sockets
-            .iter()
-            .map(|one| !one.revents().is_empty())
-            .collect();
+        let sockets = self.connections.iter().map(|one| one.input.get_ref());
+        let ready = wait_until_readable(sockets, Some(timeout))?;
         for (connection, mut has_more) in self.connections.iter_mut().zip(ready) {
             while has_more {
                 let reply = connection.next_reply()?;

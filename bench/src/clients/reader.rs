@@ -4,7 +4,7 @@
 use super::key_calls::connect;
 use crate::measure::Outcome;
 use crate::measure::tasks::block_on;
-use quorate_client::OffsetSpec;
+use quorate_client::{ClientBuilder, OffsetSpec};
 use quorate_format::{BatchBuilder, NewRecord, batches};
 use quorate_raft::Offset;
 use std::thread::{self};
@@ -53,11 +53,11 @@ pub(crate) fn fill_keys(servers: &[String], keys: std::ops::Range<u64>) -> Outco
 
 /// Reads at most `bytes_per_s` while `condition` holds, and returns the rate that it reached.
 pub(crate) async fn read_while(
-    servers: &[String],
-    bytes_per_s: u64,
+    client: ClientBuilder,
+    bytes_per_s: f64,
     condition: &dyn Fn() -> bool,
 ) -> Outcome<f64> {
-    let mut client = connect(servers).await?;
+    let mut client = client.connect().await?;
     let first = client.list_offsets(OffsetSpec::Earliest).await?;
     let end = client.list_offsets(OffsetSpec::Latest).await?;
     let start = Instant::now();
@@ -72,7 +72,7 @@ pub(crate) async fn read_while(
         if next >= Offset(end.0) || fetched.records.is_empty() {
             next = first;
         }
-        let due = Duration::from_secs_f64(total as f64 / bytes_per_s as f64);
+        let due = Duration::from_secs_f64(total as f64 / bytes_per_s);
         // Blocking is fine here, because the thread has no other work.
         thread::sleep(due.saturating_sub(start.elapsed()));
     }

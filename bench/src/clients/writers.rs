@@ -1,6 +1,6 @@
 //! One continuously producing client per voter, used to detect when a new leader starts to commit.
 
-use super::load::batch;
+use super::load::batch_with;
 use super::session::{ResponseError, Session, Topic};
 use super::{TOPIC, leader};
 use crate::measure::Outcome;
@@ -52,7 +52,7 @@ impl Writers {
     /// `record_size` bytes.
     pub(crate) fn start(voters: &[String], record_size: usize) -> Outcome<Writers> {
         let topic = leader::find(voters, TOPIC)?.topic;
-        let batch = Bytes::from(batch(record_size)?);
+        let batch = Bytes::from(batch_with(None, record_size)?);
         let (out, commits) = channel();
         let stop = Arc::new(AtomicBool::new(false));
         for (voter, address) in (1..).zip(voters.to_vec()) {

@@ -152,7 +152,7 @@ fn write_error(path: &Path, error: &io::Error) -> String {
 }
 
 /// Converts nanoseconds to microseconds, rounded to one decimal because further digits are noise.
-fn micros(nanos: u64) -> f64 {
+pub(crate) fn micros(nanos: u64) -> f64 {
     (nanos as f64 / 100.0).round() / 10.0
 }
 

@@ -1,8 +1,9 @@
 //! Describes the machine on which a measurement runs.
 
 use super::Outcome;
+use super::meter::number_after;
 use quorate_engine::start::flush_probe::device_of;
-use quorate_ring::{Engine, RingConfig};
+use quorate_ring::{Engine, Ring, RingConfig};
 use quorate_storage::check_data_dir;
 use std::fs;
 use std::path::Path;
@@ -12,6 +13,13 @@ use std::sync::LazyLock;
 pub(crate) fn io_engine() -> Engine {
     static ENGINE: LazyLock<Engine> = LazyLock::new(|| RingConfig::available().engine);
     *ENGINE
+}
+
+/// Creates a ring of that engine with room for `entries` submissions.
+pub(crate) fn new_ring(entries: u32) -> Outcome<Ring> {
+    let mut config = RingConfig::available();
+    config.entries = entries;
+    Ok(Ring::new(&config)?)
 }
 
 pub(crate) fn has_uring() -> bool {
@@ -86,10 +94,8 @@ fn field<'a>(text: &'a str, key: &str) -> Option<&'a str> {
 }
 
 fn memory_gib() -> Option<u64> {
-    let meminfo = read("/proc/meminfo")?;
-    let total = field(&meminfo, "MemTotal")?;
-    let kib: u64 = total.split_whitespace().next()?.parse().ok()?;
-    Some(kib.div_ceil(1 << 20))
+    let kib = number_after(&read("/proc/meminfo")?, "MemTotal:").ok()?;
+    Some((kib as u64).div_ceil(1 << 20))
 }
 
 #[cfg(test)]

@@ -120,6 +120,26 @@ pub(crate) fn run(transport: &mut impl Transport, plan: &Plan) -> Outcome<Latenc
     }
 }
 
+/// Runs a closed loop with one blocking `commit` at a time, which gets its number and start time.
+pub(crate) fn run_blocking(
+    plan: &Plan,
+    mut commit: impl FnMut(u64, Instant) -> std::io::Result<()>,
+) -> Outcome<Latencies> {
+    let mut latencies = Latencies::default();
+    let mut schedule = Schedule::start(plan);
+    let mut now = Instant::now();
+    let mut number = 0;
+    while let Some(start) = schedule.take_due(now) {
+        number += 1;
+        commit(number, start)?;
+        now = Instant::now();
+        if schedule.is_measured(start) {
+            latencies.record(now - start);
+        }
+    }
+    Ok(latencies)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

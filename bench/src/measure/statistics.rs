@@ -1,9 +1,23 @@
 //! Summarizes repeated measurements.
 
+use std::time::Duration;
+
 /// Returns the median, or `None` if `values` is empty.
 pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_unstable_by(f64::total_cmp);
     values.get(values.len() / 2).copied()
+}
+
+/// Returns the median of `times` in microseconds with one decimal, or NaN if there are none.
+pub(crate) fn median_us(times: &[Duration]) -> f64 {
+    let tenths = times.iter().map(|time| time.as_nanos() as f64 / 100.0);
+    median(tenths.collect()).unwrap_or(f64::NAN).round() / 10.0
+}
+
+/// Returns the median of each figure over all `rounds`, or NaN if there are none.
+pub(crate) fn medians<const N: usize>(rounds: &[[f64; N]]) -> [f64; N] {
+    let column = |index: usize| rounds.iter().map(|round| round[index]).collect();
+    std::array::from_fn(|index| median(column(index)).unwrap_or(f64::NAN))
 }
 
 /// Divides the results of one system by those of another in the same rounds.

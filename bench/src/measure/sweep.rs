@@ -16,6 +16,7 @@ use super::{Latencies, Outcome, Plan};
 use clap::value_parser;
 use cpu::CpuMeter;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -24,7 +25,7 @@ use std::time::Duration;
 const SATURATED_US: f64 = 50_000.0;
 const RATES: &str = "500,2000,5000,10000,25000,50000,100000,200000,400000,800000,1600000";
 
-#[derive(clap::Args, Clone)]
+#[derive(clap::Args)]
 pub(crate) struct Method {
     /// Number of runs of each system under each load
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
@@ -184,7 +185,6 @@ pub(crate) struct Totals {
 pub(crate) struct Sweep {
     rounds: usize,
     seconds: f64,
-    rates: Vec<u32>,
     order: Order,
     /// Whether to measure [`Totals::usage`], which needs block devices.
     should_meter_usage: bool,
@@ -198,11 +198,10 @@ pub(crate) struct Sweep {
 }
 
 impl Sweep {
-    pub(crate) fn new(method: &Method) -> Self {
+    pub(crate) fn new(rounds: u16, seconds: f64) -> Self {
         Self {
-            rounds: method.rounds.into(),
-            seconds: method.seconds,
-            rates: method.rates.clone(),
+            rounds: rounds.into(),
+            seconds,
             ..Self::default()
         }
     }
@@ -233,22 +232,15 @@ impl Sweep {
     }
 
     /// Measures open loops at rising rates.
-    pub(crate) fn open(&mut self, subjects: &[Subject<'_>], connections: usize) -> Outcome<()> {
-        self.open_at(self.rates.clone(), subjects, connections)
-    }
-
-    /// Works like [`Self::open`], with `rates` instead of those of the method.
-    pub(crate) fn open_at(
+    pub(crate) fn open(
         &mut self,
-        mut rates: Vec<u32>,
+        rates: &[u32],
         subjects: &[Subject<'_>],
         connections: usize,
     ) -> Outcome<()> {
-        rates.sort_unstable();
-        rates.dedup();
         // The subjects that still keep up, each with its lowest median latency.
         let mut left = Vec::from_iter(subjects.iter().map(|subject| (subject, f64::MAX)));
-        for rate in rates {
+        for &rate in BTreeSet::from_iter(rates) {
             let plan = Plan {
                 clients: OPEN_LOOP_CLIENTS,
                 connections,
@@ -414,11 +406,6 @@ mod tests {
 
     #[test]
     fn a_system_that_fails_under_overload_skips_higher_rates_while_others_continue() {
-        let method = Method {
-            rounds: 1,
-            seconds: 1.0,
-            rates: vec![10, 20, 30],
-        };
         let failing = Subject::new("a", |plan| {
             if plan.rate == Some(20.0) {
                 Err("no leader".into())
@@ -426,9 +413,11 @@ mod tests {
                 (limited("a", 99.0).run)(plan)
             }
         });
-        let mut sweep = Sweep::new(&method);
+        let mut sweep = Sweep::new(1, 1.0);
         sweep.expects_overload = true;
-        sweep.open(&[failing, limited("b", 99.0)], 1).unwrap();
+        sweep
+            .open(&[10, 20, 30], &[failing, limited("b", 99.0)], 1)
+            .unwrap();
         assert_eq!(
             String::from_iter(sweep.runs.iter().map(|run| &*run.system)),
             "abbb"
@@ -437,14 +426,13 @@ mod tests {
 
     #[test]
     fn systems_alternate_and_leave_after_their_first_saturated_rate() {
-        let method = Method {
-            rounds: 2,
-            seconds: 1.0,
-            rates: vec![40, 30, 20, 10],
-        };
-        let mut sweep = Sweep::new(&method);
+        let mut sweep = Sweep::new(2, 1.0);
         sweep
-            .open(&[limited("a", 10.0), limited("b", 20.0)], 1)
+            .open(
+                &[40, 30, 20, 10],
+                &[limited("a", 10.0), limited("b", 20.0)],
+                1,
+            )
             .unwrap();
         let order = String::from_iter(sweep.runs.iter().map(|run| &*run.system));
         assert_eq!(order, ["abba", "abba", "bb"].concat());

@@ -110,6 +110,11 @@ pub(crate) fn compared(all: &Rounds, systems: &[&str]) -> String {
     )
 }
 
+/// Returns the cells of a table that has only its `headings` so far.
+pub(crate) fn with_headings(headings: &[&str]) -> Vec<Vec<String>> {
+    vec![headings.iter().map(ToString::to_string).collect()]
+}
+
 /// Formats a Markdown table whose first row has the headings.
 pub(crate) fn markdown(rows: &[Vec<String>]) -> String {
     header(&rows[0]) + &String::from_iter(rows[1..].iter().map(|row| line(row)))

@@ -14,14 +14,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 use tokio::io::unix::AsyncFd;
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::{JoinSet, LocalSet, spawn_local};
 use tokio::time::timeout;
 
+pub(crate) fn new_runtime() -> io::Result<Runtime> {
+    Builder::new_current_thread().enable_all().build()
+}
+
 pub(crate) fn block_on<T>(work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    LocalSet::new().block_on(&runtime, work)
+    LocalSet::new().block_on(&new_runtime()?, work)
 }
 
 /// Runs the futures concurrently, and returns their results in order.
@@ -105,6 +107,20 @@ pub(crate) fn concurrently<B: Send, F>(
         let result = foreground(&|| !thread.is_finished());
         is_running.store(false, Ordering::Relaxed);
         Ok((thread.join().map_err(|_| "a thread panicked")??, result?))
+    })
+}
+
+/// Runs `work` on a thread for each of `inputs`, and returns the results in order.
+pub(crate) fn in_parallel<I: Send, T: Send>(
+    inputs: impl IntoIterator<Item = I>,
+    work: impl Fn(I) -> Outcome<T> + Sync,
+) -> Outcome<Vec<T>> {
+    thread::scope(|scope| {
+        let spawn = |input| scope.spawn(|| work(input).map_err(|error| error.to_string()));
+        let threads = Vec::from_iter(inputs.into_iter().map(spawn)).into_iter();
+        threads
+            .map(|thread| Ok(thread.join().map_err(|_| "a thread panicked")??))
+            .collect()
     })
 }
 

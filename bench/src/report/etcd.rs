@@ -1,7 +1,7 @@
 //! Generates the benchmark report that compares `quorate-etcd` with etcd.
 
 use super::Report;
-use super::origin::{Origin, command, versions};
+use super::origin::{Origin, command, etcd_version};
 use crate::commands::comparisons::etcd_api::SYSTEMS;
 use crate::measure::{Outcome, table};
 
@@ -35,12 +35,8 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let figures = report.measure_rounds(&format!(
         "etcd --rounds {rounds} --millis {ms} --keys {keys}"
     ))?;
-    let others = versions(&report.arguments.peers_dir)
-        .into_iter()
-        .filter(|one| one.starts_with("etcd"))
-        .collect();
     let origin = Origin {
-        others,
+        others: etcd_version(&report.arguments.peers_dir).unwrap_or_default(),
         ..Origin::now(report, "etcd")?
     };
     Ok(format!(

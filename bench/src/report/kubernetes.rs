@@ -6,7 +6,7 @@ mod page;
 pub(super) mod parts;
 
 use super::Report;
-use super::origin::{Origin, versions};
+use super::origin::{Origin, etcd_version};
 use crate::commands::comparisons::kubernetes::arguments::System;
 use crate::commands::comparisons::kubernetes::figures::Figures;
 use crate::measure::Outcome;
@@ -15,7 +15,6 @@ use crate::systems::etcd;
 use clap::ValueEnum;
 use parts::{Part, SYSTEMS};
 use std::fs;
-use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// The pause before each run. A virtual machine can stall for seconds after the previous run has
@@ -25,8 +24,7 @@ const PAUSE_BEFORE_RUN: Duration = Duration::from_secs(20);
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let arguments = report.arguments;
     let start = Instant::now();
-    let origins_path = report.file_path("parts", "csv");
-    let mut origins: Vec<Origin> = read_rows(&origins_path)?;
+    let mut origins: Vec<Origin> = read_rows(&report.file_path("parts", "csv"))?;
     let is_wanted = |part: &Part| {
         let named = &arguments.kubernetes_part;
         !arguments.redraw
@@ -47,15 +45,9 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
             _ => measure(report, part, system, ""),
         });
         write_rows(&report.file_path(&part.name(), "csv"), &rows.concat())?;
-        let mut others = versions(&arguments.peers_dir).into_iter();
-        origins.retain(|origin| origin.part != part.name());
-        origins.push(Origin {
-            others: others
-                .find(|one| one.starts_with("etcd"))
-                .unwrap_or_default(),
-            ..Origin::now(report, &part.name())?
-        });
-        write_rows(&origins_path, &origins)?;
+        let mut origin = Origin::now(report, &part.name())?;
+        origin.others = etcd_version(&arguments.peers_dir).unwrap_or_default();
+        origin.save(report, &mut origins)?;
         eprintln!(
             "{}: done after {} s",
             part.name(),
@@ -104,20 +96,18 @@ fn measure(report: &Report<'_>, part: Part, system: System, more_flags: &str) ->
             "kubernetes --system {} {flags}{own}{more_flags}",
             system.name()
         );
-        eprintln!("quorate-bench {words} --limit-seconds {limit_seconds}");
         let out = report.file_path(&name, "svg");
         // A run that fails early must not show the plot of an earlier one.
         let _ = (
             fs::remove_file(&out),
             fs::remove_file(out.with_extension("csv")),
         );
-        let mut command = Command::new(std::env::current_exe()?);
-        command.args(words.split_whitespace()).arg("--json");
-        command.arg(format!("--limit-seconds={limit_seconds}"));
-        command.arg("--out").arg(out.with_extension(""));
-        command.arg("--dir").arg(&arguments.dir);
-        command.arg("--peers-dir").arg(&arguments.peers_dir);
-        let output = command.stderr(Stdio::inherit()).output()?;
+        let flags = [
+            format!("--limit-seconds={limit_seconds}"),
+            format!("--out={}", out.with_extension("").display()),
+            report.peers_flag(),
+        ];
+        let output = report.subcommand(&words, &flags)?.output()?;
         let rows = serde_json::from_slice(&output.stdout);
         Ok(rows.map_err(|_| format!("the run has ended without figures ({})", output.status))?)
     };

@@ -2,6 +2,7 @@
 
 use super::Report;
 use crate::measure::Outcome;
+use crate::measure::table::write_rows;
 use crate::systems::processes::output_of;
 use quorate_testbed::own_quorate;
 use serde::{Deserialize, Serialize};
@@ -35,6 +36,13 @@ impl Origin {
             flush_method: String::new(),
             machine: crate::measure::machine::describe(&report.arguments.dir)?,
         })
+    }
+
+    /// Replaces the earlier origin of this part in `origins` and in their CSV file.
+    pub(super) fn save(self, report: &Report<'_>, origins: &mut Vec<Self>) -> Outcome<()> {
+        origins.retain(|origin| origin.part != self.part);
+        origins.push(self);
+        write_rows(&report.file_path("parts", "csv"), origins)
     }
 
     /// Returns a Markdown code block with the command that reproduces the report.
@@ -111,18 +119,16 @@ pub(super) fn paragraphs(origins: &[Origin]) -> String {
 
 /// Returns the names and versions of the etcd and NATS binaries in `directory`.
 pub(super) fn versions(directory: &Path) -> Vec<String> {
-    let programs = [
-        ("etcd", "etcd", "etcd Version: "),
-        ("NATS", "nats-server", "nats-server: v"),
-    ];
-    let programs = programs.into_iter().filter_map(|(name, file, prefix)| {
-        let output = Command::new(directory.join(file))
-            .arg("--version")
-            .output()
-            .ok()?;
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        let version = text.lines().next()?.strip_prefix(prefix)?;
-        Some(format!("{name} {version}"))
-    });
-    programs.collect()
+    let nats = program_version(&directory.join("nats-server"), "nats-server: v", "NATS");
+    etcd_version(directory).into_iter().chain(nats).collect()
+}
+
+pub(super) fn etcd_version(directory: &Path) -> Option<String> {
+    program_version(&directory.join("etcd"), "etcd Version: ", "etcd")
+}
+
+fn program_version(program: &Path, prefix: &str, name: &str) -> Option<String> {
+    let text = output_of(Command::new(program).arg("--version")).ok()?;
+    let version = text.lines().next()?.strip_prefix(prefix)?;
+    Some(format!("{name} {version}"))
 }

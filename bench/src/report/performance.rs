@@ -28,8 +28,9 @@ use crate::commands::comparisons::compare;
 use crate::commands::local_quorum::{disturbed, reading, scale, settings};
 use crate::commands::own_hosts::flame;
 use crate::commands::own_hosts::soak::Interval;
+use crate::measure::names::cli_name;
 use crate::measure::table::{self, fixed};
-use crate::measure::tasks::concurrently;
+use crate::measure::tasks::{concurrently, in_parallel};
 use crate::measure::{Outcome, Plan};
 use crate::systems::quorate::{Quorum, Setup, flush_method};
 use clap::ValueEnum;
@@ -109,15 +110,9 @@ pub(crate) enum Part {
     Batches,
 }
 
-/// Returns the name of `value` on the command line.
-fn name_of(value: &impl ValueEnum) -> String {
-    let value = value.to_possible_value().expect("no value is skipped");
-    value.get_name().to_owned()
-}
-
 impl Part {
     fn path(self, report: &Report<'_>, extension: &str) -> PathBuf {
-        report.file_path(&name_of(&self), extension)
+        report.file_path(&cli_name(&self), extension)
     }
 
     /// Returns the stored rows, which are empty if this part was never measured.
@@ -175,13 +170,13 @@ pub(super) fn write(report: &Report<'_>, missed: &mut Vec<String>) -> Outcome<St
     };
     let mut origins = table::read_rows(&report.file_path("parts", "csv"))?;
     for part in chosen {
-        if report.has_measured(&origins, &name_of(part)) {
+        if report.has_measured(&origins, &cli_name(part)) {
             continue;
         }
         match measure(report, *part) {
-            Ok(()) => record_origin(report, &mut origins, &name_of(part))?,
+            Ok(()) => record_origin(report, &mut origins, &cli_name(part))?,
             // Keep this part's previous results and continue with the other parts.
-            Err(error) => missed.push(format!("{} ({error})", name_of(part))),
+            Err(error) => missed.push(format!("{} ({error})", cli_name(part))),
         }
     }
     rivals::write(report, &origins)?;
@@ -249,9 +244,7 @@ fn record_origin(report: &Report<'_>, origins: &mut Vec<Origin>, part: &str) -> 
     let mut origin = Origin::now(report, part)?;
     flush_method(&report.arguments.dir)?.clone_into(&mut origin.flush_method);
     origin.others = others(&report.arguments.peers_dir);
-    origins.retain(|origin| origin.part != part);
-    origins.push(origin);
-    table::write_rows(&report.file_path("parts", "csv"), origins)
+    origin.save(report, origins)
 }
 
 /// Returns the versions of the other systems that are installed in `directory`.
@@ -283,13 +276,12 @@ fn flames(report: &Report<'_>) -> Outcome<()> {
         warm_up: Duration::from_secs(1),
         ..Plan::closed(FLAME_CLIENTS, FLAME_SECONDS as f64)
     };
-    let draw = |role, id| {
+    let draw = |(role, id)| {
         let process = quorum.process(id)?;
         let stacks = flame::profile_process(process, FLAME_SECONDS as f64, &report.arguments.dir)?;
         let title = format!("{role}, {FLAME_CLIENTS} clients");
         flame::render(&stacks, &title, &report.file_path(role, "svg"))
     };
-    let follower = leading % 3 + 1;
-    let draw_both = || concurrently(|_| draw("leader", leading), |_| draw("follower", follower));
-    concurrently(|_| draw_both(), |_| load::run(&leader, &plan)).map(drop)
+    let roles = [("leader", leading), ("follower", leading % 3 + 1)];
+    concurrently(|_| in_parallel(roles, draw), |_| load::run(&leader, &plan)).map(drop)
 }

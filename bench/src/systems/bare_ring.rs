@@ -5,68 +5,134 @@ use crate::measure::Outcome;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, Wait};
 use std::fs::{File, OpenOptions};
 use std::io;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
+use std::sync::Arc;
 
 /// The completion tag of a data write.
-pub(crate) const DATA: u64 = 1;
+const DATA: u64 = 1;
 /// The completion tag of a write of a mark (the checksum block of a write group).
-pub(crate) const MARK: u64 = 2;
+const MARK: u64 = 2;
 /// The completion tag of a flush.
-pub(crate) const FLUSH: u64 = 3;
+const FLUSH: u64 = 3;
 
-/// An I/O ring with the data and mark buffers of one write group. A buffer is `None` while its
-/// write is in flight.
+pub(crate) const BLOCK: u64 = 4096;
+
+/// The way in which a write relates to its flush.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum WriteMode {
+    Plain,
+    /// The next operation starts only after this write.
+    Linked,
+    /// The write flushes itself, with `RWF_DSYNC`.
+    Dsync,
+}
+
+/// A ring and a file, with the data and mark buffers of one write group. A buffer is `None` while
+/// its write is in flight.
 pub(crate) struct BareRing {
-    pub(crate) ring: Ring,
+    ring: Ring,
+    file: Arc<OwnedFd>,
+    pub(crate) is_flushing: bool,
     data: Option<AlignedBuf>,
     mark: Option<AlignedBuf>,
     done: Vec<Completion>,
 }
 
 impl BareRing {
-    pub(crate) fn new(ring: Ring, data: AlignedBuf, mark: AlignedBuf) -> BareRing {
-        BareRing {
+    /// Creates a zero-filled file of `file_bytes` at `path`.
+    pub(crate) fn open(
+        ring: Ring,
+        path: &Path,
+        file_bytes: u64,
+        data: AlignedBuf,
+    ) -> Outcome<Self> {
+        Ok(Self {
             ring,
+            file: Arc::new(zeroed(path, file_bytes)?.into()),
+            is_flushing: false,
             data: Some(data),
-            mark: Some(mark),
+            mark: Some(AlignedBuf::zeroed(BLOCK as usize)),
             done: Vec::new(),
+        })
+    }
+
+    /// Registers the file and the data buffer with the ring, as the storage engine does.
+    pub(crate) fn registered(mut self) -> Outcome<Self> {
+        self.ring.register_file(&self.file)?;
+        let data = self.data.as_mut().expect("no data is being written");
+        self.ring.register_buffers(&mut [data])?;
+        Ok(self)
+    }
+
+    pub(crate) fn data_mut(&mut self) -> &mut AlignedBuf {
+        self.data.as_mut().expect("no data is being written")
+    }
+
+    /// Queues a write of the data buffer, and one of the mark if it has a position.
+    pub(crate) fn queue_writes(&mut self, data_at: u64, mark_at: Option<u64>, mode: WriteMode) {
+        let Self { ring, file, .. } = self;
+        let data = (DATA, data_at, &mut self.data);
+        let mark = mark_at.map(|at| (MARK, at, &mut self.mark));
+        for (tag, at, buffer) in [data].into_iter().chain(mark) {
+            let buffer = buffer.take().expect("the previous write has completed");
+            match mode {
+                WriteMode::Dsync => ring.write_dsync(file, at, buffer, tag, false),
+                _ => ring.write(file, at, buffer, tag, mode == WriteMode::Linked),
+            }
         }
     }
 
-    /// Takes the data buffer. `wait_for` puts it back when its write completes.
-    pub(crate) fn take_data(&mut self) -> AlignedBuf {
-        self.data.take().expect("no data is being written")
+    pub(crate) fn queue_flush(&mut self) {
+        self.ring.fdatasync(&self.file, FLUSH);
+        self.is_flushing = true;
     }
 
-    /// Takes the mark buffer. `wait_for` puts it back when its write completes.
-    pub(crate) fn take_mark(&mut self) -> AlignedBuf {
-        self.mark.take().expect("no mark is being written")
+    pub(crate) fn is_writing(&self) -> bool {
+        self.data.is_none() || self.mark.is_none()
     }
 
-    /// Blocks until at least `count` operations have completed.
-    pub(crate) fn wait_for(&mut self, count: usize) -> Outcome<()> {
-        let mut ended = 0;
-        while ended < count {
-            let Self { ring, done, .. } = self;
-            ring.turn(Wait::Until { timeout: None }, done)?;
-            for Completion { user, kind } in done.drain(..) {
-                ended += 1;
-                match kind {
-                    CompletionKind::Wrote { buf, result } => {
-                        if result? != buf.len() {
-                            return Err("a short write".into());
-                        }
-                        let place = if user == DATA {
-                            &mut self.data
-                        } else {
-                            &mut self.mark
-                        };
-                        *place = Some(buf);
+    /// Works like [`Self::queue_writes`], and blocks until the writes are durable.
+    pub(crate) fn write_durably(
+        &mut self,
+        data_at: u64,
+        mark_at: Option<u64>,
+        mode: WriteMode,
+    ) -> Outcome<()> {
+        self.queue_writes(data_at, mark_at, mode);
+        while mode == WriteMode::Plain && self.is_writing() {
+            self.wait_for_completions()?;
+        }
+        if mode != WriteMode::Dsync {
+            self.queue_flush();
+        }
+        while self.is_writing() || self.is_flushing {
+            self.wait_for_completions()?;
+        }
+        Ok(())
+    }
+
+    /// Submits the queued operations, and blocks until any operation has completed.
+    pub(crate) fn wait_for_completions(&mut self) -> Outcome<()> {
+        let Self { ring, done, .. } = self;
+        ring.turn(Wait::Until { timeout: None }, done)?;
+        for Completion { user, kind } in done.drain(..) {
+            match kind {
+                CompletionKind::Wrote { buf, result } => {
+                    if result? != buf.len() {
+                        return Err("a short write".into());
                     }
-                    CompletionKind::Flushed(result) => result?,
-                    other => return Err(format!("never asked for: {other:?}").into()),
+                    match user {
+                        DATA => self.data = Some(buf),
+                        _ => self.mark = Some(buf),
+                    }
                 }
+                CompletionKind::Flushed(result) => {
+                    result?;
+                    self.is_flushing = false;
+                }
+                other => return Err(format!("never asked for: {other:?}").into()),
             }
         }
         Ok(())

@@ -131,7 +131,7 @@ pub(crate) fn subject(engine: Engine, site: &Site) -> Subject<'static> {
 fn start_members(way: &Way, site: &Site) -> Outcome<[(Process, SocketAddr); 3]> {
     let start = |index, cpu: Option<usize>, followers: &[SocketAddr]| {
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(["floor-member", "--engine", &way.engine.to_string()]);
+        command.args(["floor-member", "--engine", &names::cli_name(&way.engine)]);
         command.arg("--dir").arg(site.dir(index, &site.parent));
         command.args(way.spin.then_some("--spin"));
         command.args(cpu.map(|cpu| format!("--cpu={cpu}")));

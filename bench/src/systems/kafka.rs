@@ -5,7 +5,7 @@ use super::site::Site;
 use crate::clients::{librdkafka, require_peers};
 use crate::measure::Outcome;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::rc::Rc;
 
@@ -45,32 +45,23 @@ pub(crate) fn start(peers: &Path, site: &Site, topics: &[&str]) -> Outcome<Rc<Pr
     require_peers()?;
     let mut processes = Processes::new(&site.parent)?;
     let ports = BASE_PORT..BASE_PORT + NODES;
-    let voters = (1..).zip(ports.clone()).map(|(id, port)| {
-        let port = port + CONTROLLER_DISTANCE;
-        format!("{id}@127.0.0.1:{port}")
-    });
-    let voters = voters.collect::<Vec<_>>().join(",");
+    let controllers = ports.clone().map(|port| port + CONTROLLER_DISTANCE);
     for (id, port) in (1..).zip(ports.clone()) {
-        let data = site
-            .dir(id - 1, processes.directory())
-            .join(format!("node-{id}"));
-        fs::create_dir(&data)?;
-        let config = data.with_extension("properties");
         let replica = port + REPLICA_DISTANCE;
         let advertised = site.peer_address(replica)?;
         let text = format!(
-            "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={voters}\n\
+            "process.roles=broker,controller\n\
              listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{},\
              REPLICA://127.0.0.1:{replica}\n\
              advertised.listeners=PLAINTEXT://127.0.0.1:{port},REPLICA://{advertised}\n\
-             controller.listener.names=CONTROLLER\ninter.broker.listener.name=REPLICA\n\
+             inter.broker.listener.name=REPLICA\n\
              listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
              REPLICA:PLAINTEXT\n\
-             log.dirs={}\nmin.insync.replicas=2\noffsets.topic.replication.factor=1\n",
+             min.insync.replicas=2\noffsets.topic.replication.factor=1\n",
             port + CONTROLLER_DISTANCE,
-            data.display(),
         );
-        fs::write(&config, text)?;
+        let parent = site.dir(id - 1, processes.directory());
+        let config = write_config(parent, id, controllers.clone(), &text)?;
         let mut format = java(peers, HEAP, "kafka.tools.StorageTool")?;
         format.args(["format", "-t", CLUSTER_ID, "-c"]).arg(&config);
         output_of(&mut format).map_err(|error| format!("Kafka's storage tool: {error}"))?;
@@ -84,4 +75,25 @@ pub(crate) fn start(peers: &Path, site: &Site, topics: &[&str]) -> Outcome<Rc<Pr
         librdkafka::create_topic(&processes.servers, topic, flush_messages)?;
     }
     Ok(Rc::new(processes))
+}
+
+/// Creates the data directory of node `id` under `parent`, and returns its configuration file.
+pub(crate) fn write_config(
+    parent: &Path,
+    id: usize,
+    controller_ports: impl Iterator<Item = u16>,
+    settings: &str,
+) -> Outcome<PathBuf> {
+    let voter = |(id, port)| format!("{id}@127.0.0.1:{port}");
+    let voters = Vec::from_iter((1..).zip(controller_ports).map(voter)).join(",");
+    let data = parent.join(format!("node-{id}"));
+    fs::create_dir(&data)?;
+    let config = data.with_extension("properties");
+    let text = format!(
+        "node.id={id}\ncontroller.quorum.voters={voters}\ncontroller.listener.names=CONTROLLER\n\
+         log.dirs={}\n{settings}",
+        data.display()
+    );
+    fs::write(&config, text)?;
+    Ok(config)
 }

@@ -17,7 +17,6 @@ use quorate_dev::certs::Authority;
 use quorate_engine::start::flush_probe::{MEASURED, probe};
 use quorate_security::ClientSecurity;
 use quorate_testbed::{Network, Process, Voters, Way, poll_until};
-use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use rustix::process::{Pid, Signal};
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -51,24 +50,6 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The environment variable that presets the result of [`flush_method`], skipping the disk probe.
 pub(crate) const FLUSH_METHOD: &str = "QUORATE_BENCH_FLUSH_METHOD";
-
-/// Where a command starts its voters, and what it starts.
-#[derive(clap::Args)]
-pub(crate) struct QuorumArguments {
-    /// Directory for the data of all nodes, on the disk to measure
-    #[arg(long, default_value = ".")]
-    pub(crate) dir: PathBuf,
-    /// Program of the voters. Default: `quorate` beside this program, built if necessary
-    #[arg(long, value_name = "PATH")]
-    quorate: Option<PathBuf>,
-}
-
-impl QuorumArguments {
-    /// Returns a default quorum setup that uses this directory and binary.
-    pub(crate) fn setup(&self) -> Setup {
-        Setup::new(self.quorate.as_deref(), &self.dir)
-    }
-}
 
 /// The options for starting a benchmark quorum.
 #[derive(Clone, Debug, Default)]
@@ -169,8 +150,6 @@ pub(crate) struct Quorum {
     client_addresses: Vec<String>,
     /// The running `quorate quorum transfer` command, if any.
     transfer: Option<Process>,
-    /// Whether the last signal sent to a voter was SIGTERM or SIGKILL.
-    expects_exit: bool,
 }
 
 impl Quorum {
@@ -192,7 +171,6 @@ impl Quorum {
             directory,
             setup,
             transfer: None,
-            expects_exit: false,
         };
         for id in 1..=quorum.setup.voters + quorum.setup.observers {
             quorum.run(id.into())?;
@@ -265,9 +243,7 @@ impl Quorum {
         let mut stream = TcpStream::connect(("127.0.0.1", port))?;
         stream
             .write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response)?;
-        Ok(response)
+        io::read_to_string(stream)
     }
 
     /// Returns the process ID of a node, or an error if it is not running.
@@ -284,7 +260,7 @@ impl Quorum {
         self.voters.log_dir(id)
     }
 
-    /// Returns the base offsets of a voter's segments, in no particular order.
+    /// Returns the base offsets of a voter's segments, in ascending order.
     pub(crate) fn segments(&self, id: i32) -> io::Result<Vec<i64>> {
         let mut base_offsets = Vec::new();
         for entry in fs::read_dir(self.voters.log_dir(id))? {
@@ -292,7 +268,14 @@ impl Quorum {
             let first = name.to_str().and_then(|name| name.strip_suffix(".log"));
             base_offsets.extend(first.and_then(|first| first.parse::<i64>().ok()));
         }
+        base_offsets.sort_unstable();
         Ok(base_offsets)
+    }
+
+    pub(crate) fn segment_files(&self, id: i32) -> io::Result<Vec<PathBuf>> {
+        let dir = self.log_dir(id);
+        let path = |base_offset| dir.join(format!("{base_offset:020}.log"));
+        Ok(self.segments(id)?.into_iter().map(path).collect())
     }
 
     /// Sets the one-way network delay between all voters.
@@ -312,7 +295,7 @@ impl Quorum {
     pub(crate) fn wait_until_stable(&self) -> Outcome<i32> {
         let mut caught_up_since: Option<(i32, Instant)> = None;
         let leader = poll_with_pause(TIMEOUT, PAUSE, || {
-            caught_up_since = match (self.leader_if_all_caught_up(), caught_up_since) {
+            caught_up_since = match (self.leader_if_caught_up(|_| true), caught_up_since) {
                 (Some(leader), Some((before, since))) if leader == before => {
                     if since.elapsed() >= STABLE_PERIOD {
                         return Some(leader);
@@ -344,33 +327,21 @@ impl Quorum {
 
     /// Returns whether voter `id` is within [`LAG_MAX`] records of the end of the log.
     pub(crate) fn has_caught_up(&self, id: i32) -> bool {
-        let Some(response) = self.describe_latest_epoch() else {
-            return false;
-        };
-        let ends = response.current_voters.iter();
-        let end = ends.clone().map(|voter| voter.log_end_offset.0).max();
-        let own = ends.clone().find(|voter| voter.replica_id == id);
-        own.zip(end)
-            .is_some_and(|(own, end)| end - own.log_end_offset.0 <= LAG_MAX)
+        self.leader_if_caught_up(|voter| voter == id).is_some()
     }
 
-    fn describe_latest_epoch(&self) -> Option<DescribeQuorumPartitionResponse> {
-        let voters = &self.voters;
-        let responses = voters.ids().filter_map(|id| voters.describe(id));
-        responses.max_by_key(|response| response.leader_epoch)
-    }
-
-    fn leader_if_all_caught_up(&self) -> Option<i32> {
-        let newest = self.describe_latest_epoch()?;
-        let ends = newest.current_voters.iter();
-        let ends: Vec<i64> = ends.map(|voter| voter.log_end_offset.0).collect();
-        let end = ends.iter().max()?;
-        let are_caught_up = ends.iter().all(|one| *one >= 0 && end - one <= LAG_MAX);
+    /// Returns the newest leader, if it reports that all selected voters have caught up.
+    fn leader_if_caught_up(&self, is_selected: impl Fn(i32) -> bool) -> Option<i32> {
+        let responses = self.voters.ids().filter_map(|id| self.voters.describe(id));
+        let newest = responses.max_by_key(|response| response.leader_epoch)?;
+        let voters = newest.current_voters.iter();
+        let end = voters.clone().map(|voter| voter.log_end_offset.0).max()?;
+        let mut selected = voters.filter(|voter| is_selected(voter.replica_id));
+        let are_caught_up = selected.all(|voter| voter.log_end_offset.0 >= (end - LAG_MAX).max(0));
         are_caught_up.then_some(newest.leader_id)
     }
 
-    pub(crate) fn signal(&mut self, id: i32, signal: Signal) -> Outcome<()> {
-        self.expects_exit = matches!(signal, Signal::TERM | Signal::KILL);
+    pub(crate) fn signal(&self, id: i32, signal: Signal) -> Outcome<()> {
         self.voters.signal(id, signal)
     }
 
@@ -421,35 +392,19 @@ impl Quorum {
             .cut_off(id, voters.ids().filter(|other| *other != id));
     }
 
-    /// Recovers from the last fault. Waits for a pending leadership transfer, or else heals the
-    /// network and resumes or restarts voter `id`.
-    pub(crate) fn repair(&mut self, id: i32) -> Outcome<()> {
-        if let Some(mut transfer) = self.transfer.take() {
-            return match transfer.wait()? {
-                status if status.success() => Ok(()),
-                status => Err(format!("quorate quorum transfer ended with {status}").into()),
-            };
+    /// Waits for the command of [`Self::start_transfer`], and fails if that has failed.
+    pub(crate) fn finish_transfer(&mut self) -> Outcome<()> {
+        match self.transfer.take().ok_or("no transfer runs")?.wait()? {
+            status if status.success() => Ok(()),
+            status => Err(format!("quorate quorum transfer ended with {status}").into()),
         }
-        if self.setup.has_relays() {
-            self.voters.network().heal();
-        }
-        self.voters.signal(id, Signal::CONT)?;
-        if self.wait_for_exit(id)? {
-            self.run(id)?;
-        }
-        Ok(())
     }
 
-    /// Waits a limited time for voter `id` to exit, and returns whether it did.
-    fn wait_for_exit(&mut self, id: i32) -> io::Result<bool> {
-        let expects_exit = std::mem::take(&mut self.expects_exit);
-        let limit = if expects_exit {
-            EXIT_TIMEOUT
-        } else {
-            STABLE_PERIOD
-        };
-        let status = poll_until(limit, || self.voters.ended(id).transpose());
-        Ok(status.transpose()?.is_some())
+    /// Waits for a voter that was told to stop, and starts it again.
+    pub(crate) fn restart_after_exit(&mut self, id: i32) -> Outcome<()> {
+        let status = poll_until(EXIT_TIMEOUT, || self.voters.ended(id).transpose());
+        status.ok_or_else(|| format!("voter {id} has not stopped within {EXIT_TIMEOUT:?}"))??;
+        Ok(self.run(id)?)
     }
 }
 

@@ -8,11 +8,12 @@
 mod driver;
 
 use crate::clients::load;
+use crate::commands::CommonArguments;
 use crate::measure::meter::{number_after, threads_of};
 use crate::measure::table::fixed;
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::processes::output_of;
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::quorate::{Quorum, Setup};
 use crate::systems::site::scratch_dir;
 use driver::Load;
 use quorate_testbed::own_quorate;
@@ -64,10 +65,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 /// The average cost of one commit on the leader or a follower.
@@ -90,11 +88,11 @@ pub(crate) struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let setup = arguments.voters.setup().with_settings(&SLOW_SETTINGS);
+    let setup = arguments.common.setup().with_settings(&SLOW_SETTINGS);
     let setup = setup.with_settings(&arguments.set);
     let mut rows = count(setup.clone(), arguments)?;
     if valgrind_version() >= Some((3, 27)) {
-        let scratch = scratch_dir(&arguments.voters.dir)?;
+        let scratch = scratch_dir(&arguments.common.dir)?;
         let dir = path::absolute(arguments.profiles.as_deref().unwrap_or(scratch.path()))?;
         profile(setup, arguments, &dir, &mut rows)?;
     } else {
@@ -108,9 +106,9 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
              {allocations} allocations, {instructions} instructions",
             row.role, row.calls, row.switches, row.cpu_us
         );
-        output::print_line(arguments.json, text);
+        output::print_line(arguments.common.json, text);
     }
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }
 
 /// Returns the installed valgrind's major and minor version. Old versions such as 3.19 are

@@ -2,11 +2,12 @@
 //! commit. With a core for each loop, the busiest loop limits the rate.
 
 use crate::clients::{TOPIC, leader, load};
+use crate::commands::CommonArguments;
 use crate::measure::meter::threads_of;
 use crate::measure::sweep::parse_seconds;
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments};
+use crate::systems::quorate::Quorum;
 use serde::{Deserialize, Serialize};
 
 const LAYOUTS: [(&str, &[&str]); 3] = [
@@ -25,10 +26,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3.0, value_parser = parse_seconds)]
     seconds: f64,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 /// The CPU time of a voter's threads per commit, in user space and in the kernel.
@@ -49,7 +47,7 @@ pub(crate) struct Row {
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut rows = Vec::new();
     for (layout, settings) in LAYOUTS {
-        let setup = arguments.voters.setup().with_settings(settings);
+        let setup = arguments.common.setup().with_settings(settings);
         let quorum = Quorum::start(setup.like_production())?;
         let servers = quorum.servers();
         for in_flight in IN_FLIGHT {
@@ -75,12 +73,12 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
                     let earlier = before.get(&thread).map_or(0.0, |(_, micros)| *micros);
                     row.add(&name, (micros - earlier) / commits.max(1.0));
                 }
-                output::print_line(arguments.json, row.text());
+                output::print_line(arguments.common.json, row.text());
                 rows.push(row);
             }
         }
     }
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }
 
 impl Row {

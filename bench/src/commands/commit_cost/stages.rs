@@ -5,8 +5,9 @@
 //! the leader does.
 
 use crate::clients::load;
+use crate::commands::CommonArguments;
 use crate::measure::{Outcome, Plan, output};
-use crate::systems::quorate::{Quorum, QuorumArguments};
+use crate::systems::quorate::Quorum;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -22,10 +23,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 /// The latency of one commit stage under one load.
@@ -53,7 +51,7 @@ type Stages = BTreeMap<String, Histogram>;
 
 /// Measures each number of clients and prints the stages.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let quorum = Quorum::start(arguments.voters.setup())?;
+    let quorum = Quorum::start(arguments.common.setup())?;
     let leading = quorum.wait_until_quiet()?;
     let leader = quorum.leader()?;
     let mut rows = Vec::new();
@@ -76,11 +74,11 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
                 row.mean_us,
                 p99.unwrap_or_default()
             );
-            output::print_line(arguments.json, text);
+            output::print_line(arguments.common.json, text);
         }
         rows.extend(more);
     }
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }
 
 /// Scrapes the stage histograms, and returns the leader's and the sum of the followers'.
@@ -96,18 +94,9 @@ fn read(quorum: &Quorum, leading: i32) -> Outcome<[Stages; 2]> {
 /// Parses Prometheus text and adds its stage histograms to `stages`.
 fn parse(exposition: &str, stages: &mut Stages) {
     for line in exposition.lines() {
-        let Some((name, rest)) = line.split_once(FAMILY) else {
+        let Some((rest, stage, value)) = parse_sample(line) else {
             continue;
         };
-        let (Some(stage), Some((_, value))) = (label(rest, "stage"), rest.rsplit_once(' ')) else {
-            continue;
-        };
-        let Ok(value) = value.parse::<f64>() else {
-            continue;
-        };
-        if name.starts_with('#') {
-            continue;
-        }
         let histogram = stages.entry(stage.to_owned()).or_default();
         if rest.starts_with("_sum") {
             histogram.sum += value;
@@ -121,6 +110,13 @@ fn parse(exposition: &str, stages: &mut Stages) {
             }
         }
     }
+}
+
+/// Returns the text after [`FAMILY`], the stage and the value, if `line` is a sample of a stage.
+fn parse_sample(line: &str) -> Option<(&str, &str, f64)> {
+    let (_, rest) = line.split_once(FAMILY)?;
+    let value = rest.rsplit_once(' ')?.1.parse().ok()?;
+    Some((rest, label(rest, "stage")?, value))
 }
 
 fn label<'a>(sample: &'a str, name: &str) -> Option<&'a str> {

@@ -5,15 +5,17 @@
 //! alternative would be safe: without a mark, recovery cannot tell a torn write from corruption,
 //! and the previous group's mark must survive the next write.
 
+use crate::commands::at_least_one;
+use crate::measure::machine::new_ring;
+use crate::measure::tasks::in_parallel;
 use crate::measure::{Latencies, Outcome, output};
-use crate::systems::bare_ring::{BareRing, DATA, FLUSH, MARK, zeroed};
-use quorate_ring::{AlignedBuf, Ring, RingConfig};
+use crate::systems::bare_ring::{BareRing, WriteMode};
+use clap::ValueEnum;
+use quorate_ring::AlignedBuf;
 use serde::{Deserialize, Serialize};
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Barrier};
+use std::sync::Barrier;
 use std::time::Instant;
-use std::{fmt, thread};
 
 const FILE_BYTES: u64 = 64 << 20;
 const BLOCK: usize = 4096;
@@ -25,9 +27,10 @@ const TURN: usize = 100;
 pub(crate) struct Arguments {
     /// Logs that are written at the same time, each measured in turn
     #[arg(long, value_delimiter = ',', default_value = "1,3")]
+    #[arg(value_parser = at_least_one)]
     logs: Vec<usize>,
     /// Turns of each way
-    #[arg(long, default_value_t = 30)]
+    #[arg(long, default_value_t = 30, value_parser = at_least_one)]
     rounds: usize,
     /// Where they are; must be on the disk that is meant
     #[arg(long, default_value = ".")]
@@ -38,7 +41,7 @@ pub(crate) struct Arguments {
 }
 
 /// An I/O pattern that makes a commit smaller than one block durable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 enum Way {
     /// Separate writes for the data and its checksum mark, followed by fdatasync, as in the real
@@ -55,20 +58,9 @@ enum Way {
     WindowDsync,
 }
 
-const WAYS: [Way; 8] = [
-    Way::ApartThenFlush,
-    Way::TogetherThenFlush,
-    Way::AloneThenFlush,
-    Way::TogetherDsync,
-    Way::AloneDsync,
-    Way::ApartDsync,
-    Way::WindowThenFlush,
-    Way::WindowDsync,
-];
-
-impl fmt::Display for Way {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+impl Way {
+    fn description(self) -> &'static str {
+        match self {
             Way::ApartThenFlush => "data and mark apart, then fdatasync (the log)",
             Way::TogetherThenFlush => "data and mark in one write, then fdatasync",
             Way::AloneThenFlush => "data without a mark, then fdatasync",
@@ -77,7 +69,7 @@ impl fmt::Display for Way {
             Way::WindowThenFlush => "one write to a mark in 16 KiB, then fdatasync",
             Way::WindowDsync => "one write to a mark in 16 KiB, RWF_DSYNC",
             Way::AloneDsync => "data without a mark, RWF_DSYNC",
-        })
+        }
     }
 }
 
@@ -93,17 +85,15 @@ pub(crate) struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    if arguments.logs.contains(&0) || arguments.rounds == 0 {
-        return Err("--logs and --rounds: at least 1".into());
-    }
     let mut rows = Vec::new();
     for &logs in &arguments.logs {
         let all = measure(logs, arguments.rounds, &arguments.dir)?;
-        for (way, latencies) in WAYS.into_iter().zip(all) {
+        for (&way, latencies) in Way::value_variants().iter().zip(all) {
+            let what = way.description();
             let row = Row {
                 logs,
                 way: Some(way),
-                what: way.to_string(),
+                what: what.to_owned(),
                 p50_us: latencies.quantile_us(0.5),
                 p99_us: latencies.quantile_us(0.99),
             };
@@ -111,7 +101,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             let p99 = row.p99_us;
             output::print_line(
                 arguments.json,
-                format!("{logs} at once, {way:50} p50 {p50:6.1} us, p99 {p99:7.1} us"),
+                format!("{logs} at once, {what} p50 {p50:6.1} us, p99 {p99:7.1} us"),
             );
             rows.push(row);
         }
@@ -122,34 +112,33 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 /// Returns the latencies of each I/O pattern, merged over `logs` threads that switch patterns in
 /// lockstep.
 fn measure(logs: usize, rounds: usize, dir: &Path) -> Outcome<Vec<Latencies>> {
+    let ways = Way::value_variants();
     let together = Barrier::new(logs);
-    let one = |log: usize| -> Result<Vec<Latencies>, String> {
+    let one = |log: usize| -> Outcome<Vec<Latencies>> {
         let name = format!("quorate-bench-writes-{}-{log}.tmp", std::process::id());
-        let mut latencies: Vec<_> = WAYS.iter().map(|_| Latencies::default()).collect();
-        let disk = Disk::open(&dir.join(name));
-        in_lockstep(&together, rounds * WAYS.len(), disk, |disk, step| {
-            let index = step % WAYS.len();
-            for _ in 0..TURN {
+        let mut latencies: Vec<_> = ways.iter().map(|_| Latencies::default()).collect();
+        let disk = new_ring(8).and_then(|ring| {
+            BareRing::open(
+                ring,
+                &dir.join(name),
+                FILE_BYTES,
+                AlignedBuf::zeroed(WINDOW),
+            )
+        });
+        in_lockstep(&together, rounds * ways.len(), disk, |disk, step| {
+            let index = step % ways.len();
+            for number in 1..=TURN {
                 let start = Instant::now();
-                disk.commit(WAYS[index])?;
+                commit(disk, ways[index], (step * TURN + number) as u64)?;
                 latencies[index].record(start.elapsed());
             }
             Ok(())
-        })
-        .map_err(|error| error.to_string())?;
+        })?;
         Ok(latencies)
     };
-    let mut all: Vec<_> = WAYS.iter().map(|_| Latencies::default()).collect();
-    thread::scope(|scope| {
-        let threads: Vec<_> = (0..logs).map(|log| scope.spawn(move || one(log))).collect();
-        for thread in threads {
-            let measured = thread.join().map_err(|_| "a log panicked")??;
-            all.iter_mut()
-                .zip(&measured)
-                .for_each(|(all, one)| all.add(one));
-        }
-        Ok(all)
-    })
+    let by_log = in_parallel(0..logs, one)?;
+    let merged = |index: usize| Latencies::merged(by_log.iter().map(|log| &log[index]));
+    Ok((0..ways.len()).map(merged).collect())
 }
 
 /// Runs `steps` steps on `state`, and meets the other threads at `barrier` before each one.
@@ -168,73 +157,33 @@ fn in_lockstep<S, E>(
     state
 }
 
-/// A zero-filled file and the ring that writes to it.
-struct Disk {
-    bare: BareRing,
-    file: Arc<OwnedFd>,
-    commits: u64,
-}
-
-impl Disk {
-    fn open(path: &Path) -> Outcome<Disk> {
-        let ring = Ring::new(&RingConfig {
-            entries: 8,
-            ..RingConfig::available()
-        })?;
-        let data = AlignedBuf::zeroed(WINDOW);
-        let mark = AlignedBuf::zeroed(BLOCK);
-        Ok(Disk {
-            bare: BareRing::new(ring, data, mark),
-            file: Arc::new(zeroed(path, FILE_BYTES)?.into()),
-            commits: 0,
-        })
-    }
-
-    fn commit(&mut self, way: Way) -> Outcome<()> {
-        self.commits += 1;
-        // Some commits share a block, as batches of some hundred bytes do.
-        let data_at = self.commits / 12 * BLOCK as u64 % (FILE_BYTES / 2);
-        let mark_at = FILE_BYTES - (self.commits % 4 + 1) * BLOCK as u64;
-        let mut data = self.bare.take_data();
-        data.set_len(match way {
-            Way::TogetherThenFlush | Way::TogetherDsync => 2 * BLOCK,
-            Way::WindowThenFlush | Way::WindowDsync => WINDOW - data_at as usize % WINDOW,
-            _ => BLOCK,
-        });
-        data[..8].copy_from_slice(&self.commits.to_ne_bytes());
-        if way == Way::ApartDsync {
-            let mark = self.bare.take_mark();
-            self.bare
-                .ring
-                .write_dsync(&self.file, data_at, data, DATA, false);
-            self.bare
-                .ring
-                .write_dsync(&self.file, mark_at, mark, MARK, false);
-            return self.bare.wait_for(2);
+/// Makes the commit `number` durable with one I/O pattern.
+fn commit(disk: &mut BareRing, way: Way, number: u64) -> Outcome<()> {
+    // Some commits share a block, as batches of some hundred bytes do.
+    let data_at = number / 12 * BLOCK as u64 % (FILE_BYTES / 2);
+    let mark_at = FILE_BYTES - (number % 4 + 1) * BLOCK as u64;
+    let (length, mark_at) = match way {
+        Way::ApartThenFlush | Way::ApartDsync => (BLOCK, Some(mark_at)),
+        Way::AloneThenFlush | Way::AloneDsync => (BLOCK, None),
+        Way::TogetherThenFlush | Way::TogetherDsync => (2 * BLOCK, None),
+        Way::WindowThenFlush | Way::WindowDsync => (WINDOW - data_at as usize % WINDOW, None),
+    };
+    let mode = match way {
+        Way::TogetherDsync | Way::AloneDsync | Way::ApartDsync | Way::WindowDsync => {
+            WriteMode::Dsync
         }
-        let ring = &mut self.bare.ring;
-        if matches!(way, Way::TogetherDsync | Way::AloneDsync | Way::WindowDsync) {
-            ring.write_dsync(&self.file, data_at, data, DATA, false);
-            return self.bare.wait_for(1);
-        }
-        ring.write(&self.file, data_at, data, DATA, false);
-        if way == Way::ApartThenFlush {
-            let mark = self.bare.take_mark();
-            let ring = &mut self.bare.ring;
-            ring.write(&self.file, mark_at, mark, MARK, false);
-            self.bare.wait_for(2)?;
-        } else {
-            self.bare.wait_for(1)?;
-        }
-        self.bare.ring.fdatasync(&self.file, FLUSH);
-        self.bare.wait_for(1)
-    }
+        _ => WriteMode::Plain,
+    };
+    disk.data_mut().set_len(length);
+    disk.data_mut()[..8].copy_from_slice(&number.to_ne_bytes());
+    disk.write_durably(data_at, mark_at, mode)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use quorate_testbed::wait_for;
+    use std::thread;
 
     #[test]
     fn a_log_that_fails_does_not_block_the_others() {

@@ -10,11 +10,11 @@ mod kafka_raft;
 mod sustained;
 mod systems;
 
+use crate::commands::{CommonArguments, at_least_one};
 use crate::measure::meter::Usage;
 use crate::measure::sweep::{Subject, Sweep, Totals};
 use crate::measure::table::nan_if_null;
 use crate::measure::{Outcome, Plan, output};
-use crate::systems::quorate::QuorumArguments;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -39,6 +39,7 @@ pub(crate) struct Arguments {
     peers: Vec<Peer>,
     /// Numbers of commits in flight (closed loop), over at most 16 connections
     #[arg(long, value_delimiter = ',', default_value = "1,4,16,64,256,1024")]
+    #[arg(value_parser = at_least_one)]
     in_flight: Vec<usize>,
     /// Sizes of a record's value, in bytes
     #[arg(long, value_delimiter = ',', default_value = "256,1024,16384")]
@@ -51,7 +52,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 0.5)]
     seconds: f64,
     /// Number of blocks of each cell
-    #[arg(long, default_value_t = 2)]
+    #[arg(long, default_value_t = 2, value_parser = at_least_one)]
     rounds: usize,
     /// At the end, measure the throughput of each system for this long without a pause. Quorate
     /// alone can write 2 GB in each second
@@ -61,13 +62,10 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     #[command(flatten)]
-    voters: QuorumArguments,
+    common: CommonArguments,
     /// Leave out the quorum whose voters are pinned to CPUs
     #[arg(long)]
     unpinned: bool,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
 }
 
 /// A system that Quorate can be compared with.
@@ -115,9 +113,6 @@ pub(crate) struct Row {
 
 /// Measures every system under every load and prints the results.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    if arguments.rounds == 0 || arguments.in_flight.contains(&0) {
-        return Err("--rounds and --in-flight: at least 1".into());
-    }
     let subjects = systems::start(arguments)?;
     let mut rows = Vec::new();
     let closed = |clients, record_size| Plan {
@@ -131,7 +126,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             let chosen = subjects.iter();
             let chosen = chosen.filter(|one| rank == 0 || runs_all_loads(one));
             let cell = measure(arguments.rounds, chosen, &closed(in_flight, record_size))?;
-            report(&mut rows, cell, arguments.json);
+            report(&mut rows, cell, arguments.common.json);
         }
     }
     let record_size = arguments.record_size.first().copied().unwrap_or(256);
@@ -143,7 +138,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let chosen = subjects.iter();
         let chosen = chosen.filter(|one| runs_all_loads(one) && best(&rows, one) > HEADROOM * rate);
         let cell = measure(arguments.rounds, chosen, &open(rate))?;
-        report(&mut rows, cell, arguments.json);
+        report(&mut rows, cell, arguments.common.json);
     }
     if arguments.peers.contains(&Peer::KafkaRaft) {
         let plan = open(kafka_raft::RATE);
@@ -151,13 +146,13 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             // Each run of Kafka follows one of Quorate at the same rate.
             let mut cell = measure(arguments.rounds, &subjects[..1], &plan)?;
             cell.push(kafka_raft::measure(arguments, &plan, linger)?);
-            report(&mut rows, cell, arguments.json);
+            report(&mut rows, cell, arguments.common.json);
         }
     }
     if let Some(seconds) = arguments.sustain {
         sustained::measure(arguments, subjects, seconds, &mut rows)?;
     }
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }
 
 /// Returns the highest throughput measured so far for a system, in commits per second.

@@ -3,12 +3,13 @@
 
 use crate::clients::key_calls::{self, Call, connect};
 use crate::clients::{etcd_keys, nats_keys};
+use crate::commands::CommonArguments;
 use crate::measure::meter::settle;
 use crate::measure::statistics::median;
 use crate::measure::sweep::{Order, Subject, take_turns};
 use crate::measure::tasks::block_on;
 use crate::measure::{Outcome, Plan, names, output};
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::quorate::{Quorum, Setup};
 use crate::systems::{Cluster, etcd, nats};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -38,10 +39,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 /// The per-round results of one operation on one system.
@@ -61,7 +59,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         return Err("--rounds and --seconds must be above 0".into());
     }
     eprintln!("starting etcd, NATS and two quorums");
-    let subjects = start(&arguments.peers_dir, arguments.voters.setup().unpinned())?;
+    let subjects = start(&arguments.peers_dir, arguments.common.setup().unpinned())?;
     let results = take_turns(&subjects, arguments.rounds, Order::Rotated, |subject| {
         let name = subject.system;
         let block = |clients| {
@@ -74,7 +72,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let p50 = block(1)?.known_quantile_us(0.5);
         let p50 = p50.ok_or_else(|| format!("{name}: too few calls. Raise --seconds"))?;
         let rate = block(IN_FLIGHT)?.count() as f64 / seconds;
-        settle(&subject.cpu.nodes, &arguments.voters.dir)?;
+        settle(&subject.cpu.nodes, &arguments.common.dir)?;
         eprintln!("{}", text(name, p50, rate));
         Ok((p50, rate))
     })?;
@@ -83,14 +81,14 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let (p50_us, calls_per_s): (Vec<_>, Vec<_>) = rounds.into_iter().unzip();
         let p50 = median(p50_us.clone()).unwrap_or_default();
         let rate = median(calls_per_s.clone()).unwrap_or_default();
-        output::print_line(arguments.json, text(subject.system, p50, rate));
+        output::print_line(arguments.common.json, text(subject.system, p50, rate));
         rows.push(Row {
             name: subject.name(),
             p50_us,
             calls_per_s,
         });
     }
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }
 
 fn text(name: &str, p50: f64, rate: f64) -> String {

@@ -4,13 +4,14 @@
 pub(crate) mod node;
 
 use crate::clients::load;
+use crate::commands::CommonArguments;
 use crate::measure::meter::{Meter, resident_mib, settle};
 use crate::measure::rounds::Rounds;
 use crate::measure::sweep::{Order, turns};
 use crate::measure::{Outcome, Plan};
 use crate::systems::Cluster;
 use crate::systems::processes::{Processes, peer_file, poll_with_pause};
-use crate::systems::quorate::{Quorum, QuorumArguments};
+use crate::systems::quorate::Quorum;
 use node::Block;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -37,10 +38,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 /// A three-node cluster built on one Raft library. The leader's process generates the load.
@@ -55,16 +53,16 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let [ours, openraft, dragonboat, socket, control] = SYSTEMS;
     let peer = |name| {
         let program = peer_file(&arguments.peers_dir, &format!("{name}-node"))?;
-        Library::start(name, &program, None, &arguments.voters.dir)
+        Library::start(name, &program, None, &arguments.common.dir)
     };
-    let embedded = |name| Library::start(name, &own, Some("library-node"), &arguments.voters.dir);
+    let embedded = |name| Library::start(name, &own, Some("library-node"), &arguments.common.dir);
     let mut libraries = [
         embedded(ours)?,
         peer(openraft)?,
         embedded(control)?,
         peer(dragonboat)?,
     ];
-    let servers = Quorum::start_and_settle(arguments.voters.setup().unpinned())?;
+    let servers = Quorum::start_and_settle(arguments.common.setup().unpinned())?;
     let mut rounds = Rounds::default();
     // The last turn is that of the servers.
     for (round, index) in turns(libraries.len() + 1, arguments.rounds, Order::Rotated) {
@@ -83,7 +81,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         rounds.add(socket, P50, commits.quantile_us(0.5));
         rounds.add(socket, P99, commits.quantile_us(0.99));
     }
-    rounds.print(arguments.json)
+    rounds.print(arguments.common.json)
 }
 
 impl Library {

@@ -57,9 +57,6 @@ pub(crate) struct Arguments {
     on_volumes: bool,
     #[command(flatten)]
     volumes: VolumeArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
@@ -97,8 +94,8 @@ impl Arguments {
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     arguments.check()?;
-    let json = arguments.json;
-    let mut sweep = Sweep::new(&arguments.method);
+    let json = arguments.sources.common.json;
+    let mut sweep = Sweep::new(arguments.method.rounds, arguments.method.seconds);
     // Fail now, and not after the run.
     sweep.histograms = HistogramLog::open(arguments.histograms.as_deref())?;
     sweep.expects_overload = true;
@@ -131,9 +128,9 @@ fn start(arguments: &Arguments) -> Outcome<Running> {
     let mut running = Running::default();
     for system in &arguments.systems {
         let site = if arguments.on_volumes {
-            running.add_volumes(&arguments.volumes, &sources.voters.dir)?
+            running.add_volumes(&arguments.volumes, &sources.common.dir)?
         } else {
-            Site::shared(&sources.voters.dir)
+            Site::shared(&sources.common.dir)
         };
         running.start(*system, sources, &site, arguments.warmup_seconds.into())?;
     }
@@ -157,10 +154,7 @@ fn measure(arguments: &Arguments, running: &Running, sweep: &mut Sweep) -> Outco
         .map(|topic| Subject::new(topic.system, |plan| delivery::run(topic, plan)));
     let subjects = Vec::from_iter(subjects);
     // A discarded pass warms up the path to the consumer.
-    let once = Method {
-        rounds: 1,
-        ..arguments.method.clone()
-    };
-    Sweep::new(&once).open(&subjects, connections)?;
-    sweep.open(&subjects, connections)
+    let rates = &arguments.method.rates;
+    Sweep::new(1, arguments.method.seconds).open(rates, &subjects, connections)?;
+    sweep.open(rates, &subjects, connections)
 }

@@ -4,12 +4,13 @@
 //! This is a preset of the sweep with one round, in which the systems run one after another.
 
 use crate::clients::{Batching, FIVE_BATCHES, TOPIC, grpc, leader, librdkafka, load, nats};
+use crate::commands::CommonArguments;
 use crate::measure::sweep::{Subject, Sweep};
 use crate::measure::{Latencies, Outcome, Plan, names, output};
 use crate::systems::disks::{VolumeArguments, Volumes};
 use crate::systems::floor::{self, bandwidth};
 use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
-use crate::systems::quorate::{Quorum, QuorumArguments};
+use crate::systems::quorate::Quorum;
 use crate::systems::site::Site;
 use crate::systems::{self, Cluster, etcd};
 use serde::{Deserialize, Serialize};
@@ -49,10 +50,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum, Serialize, Deserialize)]
@@ -127,7 +125,7 @@ pub(crate) struct Row {
 
 /// Measures all systems and prints the figures.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let dir = &arguments.voters.dir;
+    let dir = &arguments.common.dir;
     let seconds = f64::from(arguments.seconds);
     let mut rows = Vec::new();
     for &system in &arguments.systems {
@@ -138,11 +136,11 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         for &load in arguments.loads.iter().filter(|load| load.suits(system)) {
             let row = measure(system, &subject, load, seconds)
                 .map_err(|error| format!("{system:?}, {load:?}: {error}"))?;
-            output::print_line(arguments.json, row.text());
+            output::print_line(arguments.common.json, row.text());
             rows.push(row);
         }
     }
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }
 
 fn measure(system: System, subject: &Subject<'_>, load: Load, seconds: f64) -> Outcome<Row> {
@@ -215,7 +213,7 @@ fn start_kafka(peers: &Path, site: &Site, topic: &'static str) -> Outcome<Subjec
 }
 
 fn start_quorate(arguments: &Arguments, site: &Site) -> Outcome<Subject<'static>> {
-    let mut setup = arguments.voters.setup().with_settings(&arguments.set);
+    let mut setup = arguments.common.setup().with_settings(&arguments.set);
     setup.site = site.clone();
     let quorum = Quorum::start_and_settle(setup.unpinned())?;
     quorum.change("upgrade")?;

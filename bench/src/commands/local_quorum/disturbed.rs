@@ -5,14 +5,16 @@
 //! result is the ratio of their 99th percentiles. Segment rolls happen on their own, so commits
 //! just after a roll are compared with later commits of the same run.
 
+use crate::clients::key_calls::client_builder;
 use crate::clients::load::{self};
-use crate::clients::reader;
+use crate::clients::{TOPIC, reader};
+use crate::commands::{CommonArguments, at_least_one};
 use crate::measure::statistics::median;
 use crate::measure::table::nan_if_null;
 use crate::measure::tasks::{block_on, concurrently};
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments, SPARE_NODE, Setup};
+use crate::systems::quorate::{Quorum, SPARE_NODE, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
@@ -58,19 +60,17 @@ pub(crate) struct Arguments {
     #[arg(long, value_delimiter = ',', default_value = "roll,reader,catch-up")]
     by: Vec<Disturbance>,
     /// Number of blocks with the disturbance, and of blocks without it
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 5, value_parser = at_least_one)]
     rounds: usize,
     /// Duration of one block
     #[arg(long, default_value_t = 2.0)]
     seconds: f64,
     /// Rate of the reader
     #[arg(long, default_value_t = 50, value_name = "MB_PER_S")]
-    reader_rate: u64,
+    #[arg(value_parser = at_least_one)]
+    reader_rate: usize,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
@@ -113,13 +113,10 @@ pub(crate) struct Figures {
 
 /// Measures each disturbance and prints the figures.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    if arguments.rounds == 0 || arguments.reader_rate == 0 {
-        return Err("--rounds and --reader-rate: at least 1".into());
-    }
     let mut all = Vec::new();
     for &by in &arguments.by {
         let mut trial = Trial {
-            setup: arguments.voters.setup(),
+            setup: arguments.common.setup(),
             plan: Plan::one_client(arguments.seconds),
             round_count: arguments.rounds,
             rounds: Vec::new(),
@@ -129,16 +126,16 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         match by {
             Disturbance::Nothing => trial.measure_undisturbed()?,
             Disturbance::Roll => trial.measure_rolls()?,
-            Disturbance::Reader => trial.measure_reader(arguments.reader_rate * 1_000_000)?,
+            Disturbance::Reader => trial.measure_reader(arguments.reader_rate as f64 * 1e6)?,
             Disturbance::CatchUp => trial.measure_catch_up()?,
             Disturbance::Join | Disturbance::Load => trial.measure_join(by)?,
             Disturbance::Snapshot => trial.measure_snapshots()?,
         }
         let figures = trial.figures(by);
-        output::print_line(arguments.json, figures.text());
+        output::print_line(arguments.common.json, figures.text());
         all.push(figures);
     }
-    output::finish(arguments.json, &all)
+    output::finish(arguments.common.json, &all)
 }
 
 fn is_making_snapshot(quorum: &Quorum, id: i32) -> Outcome<bool> {
@@ -213,7 +210,7 @@ impl Trial {
         Ok(())
     }
 
-    fn measure_reader(&mut self, bytes_per_s: u64) -> Outcome<()> {
+    fn measure_reader(&mut self, bytes_per_s: f64) -> Outcome<()> {
         let quorum = Quorum::start_and_settle(self.setup.clone())?;
         let servers = quorum.servers();
         reader::fill(&servers, FILL_BYTES, USUAL_BATCH)?;
@@ -221,8 +218,9 @@ impl Trial {
         let mut rates = Vec::new();
         for _ in 0..self.round_count {
             let quiet = self.run(&quorum)?;
+            let client = client_builder(&servers, TOPIC);
             let (rate, disturbed) = concurrently(
-                |is_committing| block_on(reader::read_while(&servers, bytes_per_s, is_committing)),
+                |is_committing| block_on(reader::read_while(client, bytes_per_s, is_committing)),
                 |_| self.run(&quorum),
             )?;
             rates.push(rate / 1e6);
@@ -241,7 +239,7 @@ impl Trial {
             let quiet = self.run(&quorum)?;
             quorum.signal(follower, Signal::TERM)?;
             reader::fill(&quorum.servers(), MISSED_BYTES, LARGE_BATCH)?;
-            quorum.repair(follower)?;
+            quorum.restart_after_exit(follower)?;
             let (caught_up, mut commits) = concurrently(
                 |is_committing| {
                     while is_committing() && !quorum.has_caught_up(follower) {

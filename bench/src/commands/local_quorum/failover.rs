@@ -7,12 +7,14 @@
 //! lengthen their timeout after several leaders have gone silent.
 
 use crate::clients::key_calls::connect;
-use crate::clients::load::batch;
+use crate::clients::load::batch_with;
 use crate::clients::writers::Writers;
 use crate::clients::{CommitOne, librdkafka};
+use crate::commands::{CommonArguments, at_least_one};
+use crate::measure::tasks::new_runtime;
 use crate::measure::{Latencies, Outcome, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::quorate::{Quorum, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
@@ -31,7 +33,7 @@ pub(crate) struct Arguments {
     )]
     fault: Vec<Fault>,
     /// Number of rounds for each fault
-    #[arg(long, default_value_t = 50)]
+    #[arg(long, default_value_t = 50, value_parser = at_least_one)]
     rounds: usize,
     /// The client that commits. Real clients take only the faults kill, stop and partition
     #[arg(long, default_value = "each")]
@@ -40,13 +42,10 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "KEY=VALUE")]
     client_set: Vec<String>,
     #[command(flatten)]
-    voters: QuorumArguments,
+    common: CommonArguments,
     /// Keep the data and logs of the voters
     #[arg(long)]
     keep: bool,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
@@ -86,16 +85,13 @@ pub(crate) struct Figures {
 
 /// Measures each fault and prints the figures.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    if arguments.rounds == 0 {
-        return Err("--rounds: at least 1".into());
-    }
     let mut all = Vec::new();
     for &fault in &arguments.fault {
         let figures = Figures::of(fault, &measure(arguments, fault)?);
-        output::print_line(arguments.json, figures.text());
+        output::print_line(arguments.common.json, figures.text());
         all.push(figures);
     }
-    output::finish(arguments.json, &all)
+    output::finish(arguments.common.json, &all)
 }
 
 fn measure(arguments: &Arguments, fault: Fault) -> Outcome<Latencies> {
@@ -106,18 +102,16 @@ fn measure(arguments: &Arguments, fault: Fault) -> Outcome<Latencies> {
         let mut quorum = Quorum::start(Setup {
             is_relayed: fault == Fault::Partition,
             is_kept: arguments.keep,
-            ..arguments.voters.setup()
+            ..arguments.common.setup()
         })?;
         let leader = quorum.wait_until_quiet()?;
         let latency = match arguments.client {
             Caller::Each => time_with_bare_connections(&mut quorum, leader, fault),
             Caller::Quorate => time_with_client(own_client(&quorum)?, &mut quorum, leader, fault),
-            Caller::Librdkafka => time_with_client(
-                librdkafka::producer(&quorum.servers(), &arguments.client_set)?,
-                &mut quorum,
-                leader,
-                fault,
-            ),
+            Caller::Librdkafka => {
+                let commit = librdkafka::producer(&quorum.servers(), &arguments.client_set)?;
+                time_with_client(commit, &mut quorum, leader, fault)
+            }
         }?;
         latencies.record(latency);
         eprintln!(
@@ -147,7 +141,7 @@ fn time_with_bare_connections(quorum: &mut Quorum, leader: i32, fault: Fault) ->
     let change = writers.next_change_from(leader, start)?;
     if fault == Fault::Transfer {
         start = change.last_before;
-        quorum.repair(leader)?;
+        quorum.finish_transfer()?;
     }
     Ok(change.at - start)
 }
@@ -170,12 +164,10 @@ fn time_with_client(
 }
 
 fn own_client(quorum: &Quorum) -> Outcome<CommitOne> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
+    let runtime = new_runtime()?;
     let mut client = runtime.block_on(connect(&quorum.servers()))?;
     Ok(Box::new(move || {
-        runtime.block_on(client.produce(batch(RECORD_BYTES)?.into()))?;
+        runtime.block_on(client.produce(batch_with(None, RECORD_BYTES)?.into()))?;
         Ok(())
     }))
 }
@@ -193,13 +185,9 @@ impl Figures {
     }
 
     fn text(&self) -> String {
-        let Self {
-            fault,
-            rounds,
-            p50_ms,
-            p99_ms,
-            max_ms,
-        } = self;
-        format!("{fault:?}, {rounds} rounds: p50 {p50_ms} ms, p99 {p99_ms} ms, max {max_ms} ms")
+        format!(
+            "{:?}, {} rounds: p50 {} ms, p99 {} ms, max {} ms",
+            self.fault, self.rounds, self.p50_ms, self.p99_ms, self.max_ms
+        )
     }
 }

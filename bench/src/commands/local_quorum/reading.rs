@@ -12,17 +12,18 @@ use crate::clients::consumer::Consumer;
 use crate::clients::leader::Leader;
 use crate::clients::load;
 use crate::clients::reader::fill;
-use crate::measure::statistics::median;
+use crate::commands::CommonArguments;
+use crate::measure::statistics::medians;
 use crate::measure::table::nan_if_null;
 use crate::measure::tasks::concurrently;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments};
+use crate::systems::quorate::Quorum;
 use quorate_ring::{AlignedBuf, run_only_when_idle};
 use quorate_storage::{Disk, DiskFile, FileDisk, OpenMode};
 use rustix::fs::{Advice, fadvise};
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
@@ -44,10 +45,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 /// The results for one reader, as medians over all rounds.
@@ -71,17 +69,11 @@ pub(crate) struct Row {
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // As in production, the thread that reads may use another CPU than the raft thread.
-    let quorum = Quorum::start(arguments.voters.setup().unpinned())?;
+    let quorum = Quorum::start(arguments.common.setup().unpinned())?;
     quorum.wait_until_stable()?;
     let bytes = arguments.megabytes * 1_000_000;
     fill(&quorum.servers(), bytes, 500)?;
-    let files = fs::read_dir(quorum.log_dir(quorum.wait_until_quiet()?))?
-        .flatten()
-        .map(|file| file.path());
-    let mut files: Vec<_> = files
-        .filter(|path| path.extension().is_some_and(|end| end == "log"))
-        .collect();
-    files.sort();
+    let files = quorum.segment_files(quorum.wait_until_quiet()?)?;
     let leader = quorum.leader()?;
     let trips = arguments.round_trip_ms.iter().copied();
     let readers: Vec<_> = trips.map(Some).chain([None]).collect();
@@ -103,42 +95,32 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             let [p50, p98, p99] =
                 [0.5, 0.98, 0.99].map(|share| beside.quantile_us(share) / quiet.quantile_us(share));
             let [quiet, beside] = [quiet, beside].map(|latencies| latencies.quantile_us(0.99));
-            rounds.push([
-                speed,
-                disk,
-                direct,
-                speed / disk,
-                quiet,
-                beside,
-                p99,
-                p50,
-                p98,
-            ]);
+            let ratio = speed / disk;
+            rounds.push([speed, disk, direct, ratio, quiet, beside, p99, p50, p98]);
             let who = reader.map_or("floor".to_owned(), |ms| format!("consumer, {ms} ms"));
             let line = format!(
                 "{who}: {speed:.0} of {disk:.0} MB/s; commits relative to quiet ones: \
                  p50 {p50:.2}, p98 {p98:.2}, p99 {p99:.2} ({beside} us)"
             );
-            output::print_line(arguments.json, line);
+            output::print_line(arguments.common.json, line);
         }
     }
     let rows = readers.iter().zip(rounds).map(|(ms, rounds)| {
-        let figure =
-            |at: usize| median(rounds.iter().map(|round| round[at]).collect()).unwrap_or(f64::NAN);
+        let [speed, disk, direct, ratio, quiet, beside, p99, p50, p98] = medians(&rounds);
         Row {
             round_trip_ms: *ms,
-            mb_per_s: figure(0),
-            disk_mb_per_s: figure(1),
-            direct_mb_per_s: figure(2),
-            speed_ratio: figure(3),
-            quiet_p99_us: figure(4),
-            p99_us: figure(5),
-            p99_ratio: figure(6),
-            p50_ratio: figure(7),
-            p98_ratio: figure(8),
+            mb_per_s: speed,
+            disk_mb_per_s: disk,
+            direct_mb_per_s: direct,
+            speed_ratio: ratio,
+            quiet_p99_us: quiet,
+            p99_us: beside,
+            p99_ratio: p99,
+            p50_ratio: p50,
+            p98_ratio: p98,
         }
     });
-    output::finish(arguments.json, &rows.collect::<Vec<_>>())
+    output::finish(arguments.common.json, &rows.collect::<Vec<_>>())
 }
 
 /// Runs `read` concurrently with commits. Returns its speed, the commit latencies before and after

@@ -4,12 +4,13 @@
 use crate::clients::consumer::Consumer;
 use crate::clients::load;
 use crate::clients::reader::{fill, fill_keys};
+use crate::commands::CommonArguments;
 use crate::measure::meter::{cpu_s, memory_bytes};
 use crate::measure::table::nan_if_null;
 use crate::measure::tasks::{concurrently, retry};
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments};
+use crate::systems::quorate::Quorum;
 use clap::ValueEnum;
 use rustix::buffer::spare_capacity;
 use rustix::event::epoll;
@@ -30,10 +31,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 2.0)]
     seconds: f64,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ValueEnum)]
@@ -90,7 +88,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             let row = measure(arguments, work, size)
                 .map_err(|error| format!("{work:?} {size}: {error}"))?;
             output::print_line(
-                arguments.json,
+                arguments.common.json,
                 format!(
                     "{work:?} {size}: {:.0} us of CPU, {:.0} MB, p50 {} us, p99 {} us",
                     row.cpu_us, row.memory_mb, row.p50_us, row.p99_us
@@ -99,11 +97,11 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             rows.push(row);
         }
     }
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }
 
 fn measure(arguments: &Arguments, work: Work, size: u32) -> Outcome<Row> {
-    let mut setup = arguments.voters.setup();
+    let mut setup = arguments.common.setup();
     let mut settings = Vec::new();
     let mut plan = Plan::one_client(arguments.seconds).without_warm_up();
     match work {

@@ -3,17 +3,17 @@
 
 use crate::clients::leader::Leader;
 use crate::clients::{load, reader};
+use crate::commands::CommonArguments;
 use crate::measure::statistics::{median, ratios};
 use crate::measure::sweep::{Order, take_turns};
 use crate::measure::table::nan_if_null;
+use crate::measure::tasks::block_on;
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
-use quorate_client as client;
-use quorate_client::{ClientBuilder, ClientError};
-use quorate_format::batches;
-use quorate_raft::Offset;
+use crate::systems::quorate::{Quorum, Setup};
+use quorate_client::ClientBuilder;
 use serde::{Deserialize, Serialize};
+use std::cell::LazyCell;
 use std::time::Instant;
 
 /// The number of commits in flight when measuring throughput.
@@ -21,7 +21,6 @@ const CLIENTS: usize = 256;
 
 /// The number of bytes appended before read throughput is measured.
 const FILL_BYTES: u64 = 256_000_000;
-const FETCH_BYTES: i32 = 1 << 20;
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -32,10 +31,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 2.0)]
     seconds: f64,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -60,23 +56,11 @@ fn commits_per_s(leader: &Leader, seconds: f64) -> Outcome<f64> {
 }
 
 fn read_mb_per_s(leader: &Leader, seconds: f64) -> Outcome<f64> {
-    Ok(client::run(read(leader, seconds))??)
-}
-
-/// Reads the log repeatedly for `seconds`, and returns the throughput in MB/s.
-async fn read(leader: &Leader, seconds: f64) -> Result<f64, ClientError> {
-    let builder = ClientBuilder::new(leader.address.clone()).security(leader.security.clone());
-    let mut client = builder.connect().await?;
-    let start = Instant::now();
-    let mut next = Offset(0);
-    let mut bytes = 0;
-    while start.elapsed().as_secs_f64() < seconds {
-        let fetched = client.fetch(next, 0, FETCH_BYTES).await?;
-        bytes += fetched.records.len();
-        let last = batches(&fetched.records).map_while(Result::ok).last();
-        next = last.map_or(Offset(0), |(header, _)| header.end_offset());
-    }
-    Ok(bytes as f64 / 1e6 / start.elapsed().as_secs_f64())
+    let client = ClientBuilder::new(leader.address.clone()).security(leader.security.clone());
+    // The time begins with the first Fetch, so that it excludes the TLS handshake.
+    let start = LazyCell::new(Instant::now);
+    let has_time_left = || start.elapsed().as_secs_f64() < seconds;
+    Ok(block_on(reader::read_while(client, f64::INFINITY, &has_time_left))? / 1e6)
 }
 
 type Measure = fn(&Leader, f64) -> Outcome<f64>;
@@ -84,7 +68,7 @@ type Measure = fn(&Leader, f64) -> Outcome<f64>;
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let quorum = Quorum::start_and_settle(Setup {
         is_encrypted: true,
-        ..arguments.voters.setup()
+        ..arguments.common.setup()
     })?;
     let measures: [(&str, Measure); 3] = [
         ("p50 of one client, in us", latency_us),
@@ -112,7 +96,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let encrypted = median(results[1].clone()).unwrap_or_default();
         let ratio = median(ratios(&results[1], &results[0])).unwrap_or_default();
         output::print_line(
-            arguments.json,
+            arguments.common.json,
             format!("{what}: plain {plain:.0}, encrypted {encrypted:.0}, ratio {ratio:.2}"),
         );
         rows.push(Row {
@@ -123,5 +107,5 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             control,
         });
     }
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }

@@ -8,11 +8,12 @@
 //! is measured too, to show the relays' own overhead.
 
 use crate::clients::load;
+use crate::commands::{CommonArguments, at_least_one};
 use crate::measure::statistics::Spread;
 use crate::measure::sweep::{Order, take_turns};
 use crate::measure::table::nan_if_null;
 use crate::measure::{Latencies, Outcome, Plan, output};
-use crate::systems::quorate::{Quorum, QuorumArguments};
+use crate::systems::quorate::Quorum;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -38,6 +39,7 @@ pub(crate) struct Arguments {
     delay_ms: Vec<f64>,
     /// Numbers of commits in flight (closed loop), measured in turn
     #[arg(long, value_delimiter = ',', default_value = "1,64")]
+    #[arg(value_parser = at_least_one)]
     clients: Vec<usize>,
     /// Also measure at fixed rates (open loop): these shares of the highest rate that all reach
     #[arg(long, value_delimiter = ',', value_name = "PART")]
@@ -49,13 +51,10 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 1.0)]
     seconds: f64,
     /// Number of blocks for each setting
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 5, value_parser = at_least_one)]
     rounds: usize,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 /// A running quorum and the setting that it tests.
@@ -91,9 +90,6 @@ pub(crate) struct Row {
 
 /// Measures all settings and prints the figures.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    if arguments.rounds == 0 || arguments.clients.contains(&0) {
-        return Err("--rounds and --clients: at least 1".into());
-    }
     let is_relayed = !arguments.delay_ms.is_empty();
     let mut trials = vec![Trial::start(arguments, DEFAULTS, is_relayed)?];
     for setting in &arguments.set {
@@ -126,13 +122,13 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if !is_relayed {
         measure(arguments, &trials, None, &mut rows)?;
     }
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }
 
 impl Trial {
     fn start(arguments: &Arguments, setting: &str, is_relayed: bool) -> Outcome<Trial> {
         let settings = setting.split(',').filter(|one| one.contains('='));
-        let mut setup = arguments.voters.setup();
+        let mut setup = arguments.common.setup();
         setup.settings = settings.map(str::to_owned).collect();
         setup.is_relayed = is_relayed;
         let before = arguments.before.clone().filter(|_| setting == BEFORE);
@@ -193,7 +189,7 @@ fn measure(
         for (trial, own) in trials.iter().zip(&blocks) {
             let mut row = row(&trial.setting, plan, own, &blocks[0]);
             row.delay_ms = delay_ms;
-            output::print_line(arguments.json, row.text());
+            output::print_line(arguments.common.json, row.text());
             rows.push(row);
         }
     }

@@ -6,9 +6,10 @@
 //! is the outage that clients saw.
 
 use crate::clients::writers::{Commit, Writers};
+use crate::commands::CommonArguments;
 use crate::measure::Outcome;
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments};
+use crate::systems::quorate::Quorum;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use std::thread;
@@ -19,16 +20,14 @@ const SETTING: &str = "metadata.log.segment.bytes=8388608";
 const RECORD_BYTES: usize = 4096;
 
 #[derive(clap::Args)]
+#[command(mut_arg("json", |flag| flag.help("Print one JSON object with every commit")))]
 pub(crate) struct Arguments {
     /// How long there is nothing but commits and rolls; the hand-over and the kill follow, with
     /// half as long after each
     #[arg(long, default_value_t = 6.0)]
     seconds: f64,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON object with every commit
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 /// All commits and events of a run, timed in milliseconds since the first commit.
@@ -53,7 +52,7 @@ pub(crate) struct Event {
 
 /// Runs the scenario and prints its timeline.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let mut quorum = Quorum::start(arguments.voters.setup().with_settings(&[SETTING]))?;
+    let mut quorum = Quorum::start(arguments.common.setup().with_settings(&[SETTING]))?;
     let leader = quorum.wait_until_stable()?;
     let writers = Writers::start(&quorum.servers(), RECORD_BYTES)?;
     let seconds = Duration::from_secs_f64(arguments.seconds);
@@ -61,7 +60,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let handed_over = Instant::now();
     quorum.start_transfer(leader)?;
     thread::sleep(seconds / 2);
-    quorum.repair(leader)?;
+    quorum.finish_transfer()?;
     let next = quorum.wait_until_stable()?;
     let killed = Instant::now();
     quorum.signal(next, Signal::KILL)?;
@@ -78,7 +77,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let what = what.to_owned();
         timeline.events.push(Event { at_ms, what });
     }
-    if arguments.json {
+    if arguments.common.json {
         println!("{}", serde_json::to_string(&timeline)?);
     } else {
         timeline.print();

@@ -16,12 +16,13 @@ mod target;
 mod tests;
 
 use crate::clients::library;
+use crate::commands::{CommonArguments, at_least_one};
 use crate::measure::latency::HistogramLog;
 use crate::measure::plan::CONNECTIONS_MAX;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::floor::bandwidth;
-use crate::systems::quorate::{Quorum, QuorumArguments};
+use crate::systems::quorate::Quorum;
 use crate::systems::site::Site;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -32,9 +33,11 @@ use target::Target;
 pub(crate) struct Arguments {
     /// Numbers of clients, measured in turn
     #[arg(long, value_delimiter = ',', default_value = "1,16,128")]
+    #[arg(value_parser = at_least_one)]
     clients: Vec<usize>,
     /// Greatest number of connections that the clients share
     #[arg(long, default_value_t = CONNECTIONS_MAX, conflicts_with_all = ["floor", "library"])]
+    #[arg(value_parser = at_least_one)]
     connections: usize,
     /// Size of a record's value, in bytes
     #[arg(long, default_value_t = 256, value_name = "BYTES")]
@@ -70,7 +73,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 0, value_name = "MICROSECONDS")]
     spin_us: u64,
     #[command(flatten)]
-    voters: QuorumArguments,
+    common: CommonArguments,
     /// Additional setting for the voters that the command starts. Can be repeated
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "bootstrap_server")]
     set: Vec<String>,
@@ -81,9 +84,6 @@ pub(crate) struct Arguments {
     /// of --clients
     #[arg(long, value_name = "CALL", conflicts_with_all = ["floor", "rate", "spin_us"])]
     library: Option<library::Call>,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
 }
 
 /// The latency and throughput measured with one number of clients.
@@ -105,12 +105,6 @@ struct Figures {
 
 /// Runs the benchmark for each number of clients and prints the results.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    if arguments.clients.contains(&0) {
-        return Err("--clients: at least 1".into());
-    }
-    if arguments.connections == 0 {
-        return Err("--connections: at least 1".into());
-    }
     if arguments
         .rate
         .is_some_and(|rate| rate <= 0.0 || !rate.is_finite())
@@ -121,11 +115,11 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         .clients
         .iter()
         .map(|&clients| plan(arguments, clients));
-    let dir = std::path::absolute(&arguments.voters.dir)?;
+    let dir = std::path::absolute(&arguments.common.dir)?;
     if arguments.floor {
         let target = format!("the floor, without a quorum, in {}", dir.display());
         let run = |plan: &Plan| bandwidth::run(&Site::shared(&dir), plan);
-        return measure_all(&target, run, plans, arguments.json);
+        return measure_all(&target, run, plans, arguments.common.json);
     }
     let plans = Vec::from_iter(plans);
     let mut histograms = HistogramLog::open(arguments.histograms.as_deref())?;
@@ -146,7 +140,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             &description,
             run_and_keep,
             plans.iter().cloned(),
-            arguments.json,
+            arguments.common.json,
         )
     };
     if !arguments.bootstrap_server.is_empty() {
@@ -160,7 +154,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
              quorum, add --bootstrap-server {named}"
         );
     }
-    let quorum = Quorum::start_and_settle(arguments.voters.setup().with_settings(&arguments.set))?;
+    let quorum = Quorum::start_and_settle(arguments.common.setup().with_settings(&arguments.set))?;
     let target = Target::own(arguments, quorum.servers());
     measure(&|plan| target.run(plan))
 }
@@ -184,19 +178,17 @@ pub(crate) fn measure_all(
 
 fn plan(arguments: &Arguments, clients: usize) -> Plan {
     Plan {
-        key: None,
-        budget: Default::default(),
-        clients,
         connections: arguments.connections,
         rate: arguments.rate,
         record_size: arguments.record_size,
         warm_up: Duration::from_secs_f64(arguments.warmup_seconds),
-        duration: Duration::from_secs_f64(arguments.seconds),
         spin: Duration::from_micros(arguments.spin_us),
+        ..Plan::closed(clients, arguments.seconds)
     }
 }
 
 fn figures(target: &str, plan: &Plan, latencies: &Latencies) -> Figures {
+    let commits_per_s = latencies.count() as f64 / plan.seconds_of(latencies);
     Figures {
         version: env!("CARGO_PKG_VERSION"),
         target: target.to_owned(),
@@ -206,36 +198,18 @@ fn figures(target: &str, plan: &Plan, latencies: &Latencies) -> Figures {
         p99_us: latencies.quantile_us(0.99),
         p999_us: latencies.quantile_us(0.999),
         max_us: latencies.max_us(),
-        mb_per_s: (latencies.count() as f64 * plan.record_size as f64
-            / 1e5
-            / plan.seconds_of(latencies))
-        .round()
-            / 10.0,
-        commits_per_s: (latencies.count() as f64 / plan.seconds_of(latencies)).round(),
+        mb_per_s: (commits_per_s * plan.record_size as f64 / 1e5).round() / 10.0,
+        commits_per_s: commits_per_s.round(),
     }
 }
 
-fn text(figures: &Figures) -> String {
-    let Figures {
-        clients,
-        commits_per_s,
-        mb_per_s,
-        ..
-    } = figures;
-    let [p50, p99, p999, max] = [
-        figures.p50_us,
-        figures.p99_us,
-        figures.p999_us,
-        figures.max_us,
-    ]
-    .map(output::duration);
-    let noun = if *clients == 1 {
-        "client: "
-    } else {
-        "clients:"
-    };
+fn text(row: &Figures) -> String {
+    let [p50, p99, p999, max] =
+        [row.p50_us, row.p99_us, row.p999_us, row.max_us].map(output::duration);
+    let clients = row.clients;
+    let noun = if clients == 1 { "client: " } else { "clients:" };
     format!(
-        "{clients:5} {noun} p50 {p50}, p99 {p99}, p99.9 {p999}, max {max}, \
-         {commits_per_s} commits/s, {mb_per_s} MB/s"
+        "{clients:5} {noun} p50 {p50}, p99 {p99}, p99.9 {p999}, max {max}, {} commits/s, {} MB/s",
+        row.commits_per_s, row.mb_per_s
     )
 }

@@ -77,26 +77,23 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             tried,
         };
         println!("{}", serde_json::to_string(&report)?);
-    } else if let Some(rate) = arguments.rate {
-        println!(
-            "floor at {rate} commits/s: p50 {} us, p99 {} us, p99.9 {} us ({})",
-            best.p50_us, best.p99_us, best.p999_us, best.method
-        );
+        return Ok(());
+    }
+    let result = format!(
+        "p50 {} us, p99 {} us, p99.9 {} us ({})",
+        best.p50_us, best.p99_us, best.p999_us, best.method
+    );
+    let verdict = if best.p50_us > bound_us {
+        "the result is not a floor"
     } else {
-        println!(
-            "floor: p50 {} us, p99 {} us, p99.9 {} us ({}); {} us for three flushes at once and \
-             two round trips: {}",
-            best.p50_us,
-            best.p99_us,
-            best.p999_us,
-            best.method,
-            bound_us.round(),
-            if best.p50_us > bound_us {
-                "the result is not a floor"
-            } else {
-                "a floor"
-            }
-        );
+        "a floor"
+    };
+    match arguments.rate {
+        Some(rate) => println!("floor at {rate} commits/s: {result}"),
+        None => println!(
+            "floor: {result}; {} us for three flushes at once and two round trips: {verdict}",
+            bound_us.round()
+        ),
     }
     Ok(())
 }

@@ -135,7 +135,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         fleet: &fleet,
         survey: Survey::measure_with_retries(|| fleet.survey(names.clone()))?,
         conclusions: Vec::new(),
-        page: Page::new(),
+        page: Page::default(),
     };
     for finding in session.survey.findings() {
         eprintln!("{finding}");
@@ -251,7 +251,7 @@ impl Session<'_> {
 
     /// Replaces the page atomically with the conclusion, the steps so far and the method.
     fn save(&self, unfinished: Option<&str>) -> Outcome<()> {
-        let mut page = Page::new();
+        let mut page = Page::default();
         page.heading("Conclusion");
         let findings = self.survey.findings();
         for finding in &findings {
@@ -281,13 +281,14 @@ impl Session<'_> {
 
     fn sweep(&mut self, file: &str, subjects: &[Subject<'_>]) -> Outcome<()> {
         let path = |extension| self.arguments.out.join(file).with_extension(extension);
-        let mut sweep = Sweep::new(&self.arguments.method);
+        let method = &self.arguments.method;
+        let mut sweep = Sweep::new(method.rounds, method.seconds);
         sweep.histograms = HistogramLog::open(Some(&path("hlog")))?;
         sweep.closed(subjects, 1, 1)?;
         sweep.closed(subjects, BUSY_CLIENTS, 1)?;
         let closed = Summary(&sweep.runs).table();
         let closed_runs = sweep.runs.len();
-        sweep.open(subjects, 1)?;
+        sweep.open(&method.rates, subjects, 1)?;
         self.fleet.check()?;
         table::write_rows(&path("csv"), &sweep.runs)?;
         let open = Summary(&sweep.runs[closed_runs..]);
@@ -368,11 +369,7 @@ impl Session<'_> {
         } = self.arguments.method;
         let hosts = &self.fleet.hosts;
         page.heading("Hosts and method");
-        let mut table = vec![
-            ["host", "address", "directory", "I/O", "machine"]
-                .map(str::to_owned)
-                .to_vec(),
-        ];
+        let mut table = table::with_headings(&["host", "address", "directory", "I/O", "machine"]);
         for (host, target) in hosts.iter().zip(&self.arguments.targets) {
             let engine = if host.facts.has_uring {
                 "io_uring"

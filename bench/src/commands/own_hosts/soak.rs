@@ -2,13 +2,14 @@
 //! over time.
 
 use crate::clients::{TOPIC, leader, load};
+use crate::commands::CommonArguments;
 use crate::measure::latency::HistogramLog;
 use crate::measure::meter::resident_mib;
 use crate::measure::sweep::parse_seconds;
 use crate::measure::tasks::concurrently;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments, retention_command};
+use crate::systems::quorate::{Quorum, retention_command};
 use clap::value_parser;
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::MetadataExt;
@@ -34,10 +35,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE")]
     histograms: Option<PathBuf>,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 /// The commits that were due in one interval, and the largest voter at its end.
@@ -56,7 +54,7 @@ pub(crate) struct Interval {
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // Fail now, and not after the run.
     let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
-    let quorum = Quorum::start(arguments.voters.setup().like_production())?;
+    let quorum = Quorum::start(arguments.common.setup().like_production())?;
     quorum.change(&retention_command(arguments.retention))?;
     let plan = Plan {
         connections: 1,
@@ -87,7 +85,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         |_| generate(),
         |_| observe(arguments, &quorum, length, intervals, histograms),
     )?;
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }
 
 fn observe(
@@ -127,7 +125,7 @@ fn observe(
         } = row;
         let sizes = format!("{memory_mib} MiB of memory, {disk_mib} MiB on disk");
         output::print_line(
-            arguments.json,
+            arguments.common.json,
             format!("{end_s:6.0} s: p50 {p50_us} us, p99 {p99_us} us, {sizes}"),
         );
         rows.push(row);

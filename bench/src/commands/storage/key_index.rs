@@ -2,13 +2,14 @@
 //! list times grow with the number of keys.
 
 use crate::clients::key_calls::connect;
+use crate::commands::CommonArguments;
 use crate::commands::local_quorum::reading::evict_from_cache;
 use crate::measure::meter::{number_after, process_counter, resident_mib};
 use crate::measure::statistics::median;
 use crate::measure::tasks::{block_on, join_all};
 use crate::measure::{Latencies, Outcome, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::quorate::{Quorum, Setup};
 use quorate_client::{Condition, Write};
 use serde::{Deserialize, Serialize};
 use std::net::TcpStream;
@@ -39,10 +40,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -66,7 +64,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut quorum = Quorum::start(Setup {
         voters: 1,
         is_unpinned: true,
-        ..arguments.voters.setup()
+        ..arguments.common.setup()
     })?;
     quorum.enable_conditions()?;
     let mut rows = Vec::new();
@@ -81,10 +79,10 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
              list {:.2} s",
             row.index_bytes_per_key, row.loaded_mib, row.start_s, row.get_p50_us, row.list_s
         );
-        output::print_line(arguments.json, text);
+        output::print_line(arguments.common.json, text);
         rows.push(row);
     }
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }
 
 fn key(number: usize) -> String {
@@ -158,12 +156,7 @@ fn median_of(
 
 /// Removes the segments from the page cache.
 fn evict_log(quorum: &Quorum) -> io::Result<()> {
-    let directory = quorum.log_dir(VOTER);
-    let firsts = quorum.segments(VOTER)?;
-    let paths = firsts
-        .iter()
-        .map(|first| directory.join(format!("{first:020}.log")));
-    evict_from_cache(&paths.collect::<Vec<_>>())
+    evict_from_cache(&quorum.segment_files(VOTER)?)
 }
 
 /// Kills and restarts the voter, and returns the time from the restart until a conditional put

@@ -14,7 +14,9 @@ mod raw;
 pub(crate) mod rolls;
 mod shape;
 
+use crate::commands::at_least_one;
 use crate::measure::Outcome;
+use crate::systems::site::scratch_dir;
 use overlap::Overlap;
 use pairs::Comparison;
 use quorate_ring::pin_to_cpu;
@@ -22,8 +24,7 @@ use quorate_storage::disk_io::FlushMethod;
 use rolls::Rolls;
 use serde::{Deserialize, Serialize};
 use shape::Shape;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -64,11 +65,6 @@ fn method(name: &str) -> Result<FlushMethod, String> {
     })
 }
 
-fn at_least_one(text: &str) -> Result<usize, String> {
-    let number = text.parse().map_err(|error| format!("{error}"))?;
-    (number > 0).then_some(number).ok_or("at least 1".into())
-}
-
 fn rolls(text: &str) -> Result<u64, String> {
     let number: u64 = text.parse().map_err(|error| format!("{error}"))?;
     let is_even = number.is_multiple_of(2);
@@ -95,7 +91,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if let Some(cpu) = arguments.cpu {
         pin_to_cpu(cpu)?;
     }
-    let scratch = Scratch::create_in(&arguments.dir)?;
+    let scratch = scratch_dir(&arguments.dir)?;
     let mut rows = Vec::new();
     let shapes = shape::all()
         .into_iter()
@@ -103,7 +99,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let shapes: Vec<Shape> = shapes.collect();
     for (number, shape) in (1..).zip(&shapes) {
         eprintln!("group {number} of {}: {shape}", shapes.len());
-        let row = pairs::compare(shape, arguments, &scratch.0)?;
+        let row = pairs::compare(shape, arguments, scratch.path())?;
         eprintln!("{row}");
         rows.push(row);
     }
@@ -111,12 +107,16 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         0 => None,
         count => {
             eprintln!("{count} segment rolls, of a few seconds each");
-            Some(rolls::measure(count, arguments.flush_method, &scratch.0)?)
+            Some(rolls::measure(
+                count,
+                arguments.flush_method,
+                scratch.path(),
+            )?)
         }
     };
     let overlap = match arguments.overlap {
         0 => Vec::new(),
-        blocks => overlap::measure(blocks, arguments.block, &scratch.0)?,
+        blocks => overlap::measure(blocks, arguments.block, scratch.path())?,
     };
     overlap.iter().for_each(|row| eprintln!("{row}"));
     let ratio_of = |shape: Shape| {
@@ -148,22 +148,5 @@ fn print(report: &Report) {
     }
     if let Some(ratio) = report.bandwidth_ratio_to_raw {
         println!("bandwidth_ratio_to_raw {ratio:.3} (full groups; goal: at least 0.90)");
-    }
-}
-
-/// A temporary directory that is deleted on drop.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn create_in(dir: &Path) -> Outcome<Self> {
-        let path = dir.join(format!("quorate-bench-log-{}.tmp", std::process::id()));
-        fs::create_dir(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-        Ok(Self(path))
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }

@@ -5,9 +5,12 @@
 //! sequential reads of the same files, and medians are reported. When run as root, the benchmark
 //! drops the file system caches before each clean open.
 
+use crate::commands::at_least_one;
 use crate::measure::machine::io_engine;
-use crate::measure::statistics::median;
+use crate::measure::meter::memory_bytes;
+use crate::measure::statistics::medians;
 use crate::measure::{Outcome, output};
+use crate::systems::site::scratch_dir;
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_raft::{Epoch, Offset};
@@ -39,7 +42,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 4096)]
     batch_bytes: usize,
     /// Number of rounds
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 5, value_parser = at_least_one)]
     rounds: usize,
     /// Print one JSON object
     #[arg(long)]
@@ -64,15 +67,10 @@ pub(crate) struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    if arguments.rounds == 0 {
-        return Err("--rounds: at least 1".into());
-    }
     let mut rows = Vec::new();
     for mib in &arguments.mib {
-        let dir = arguments.dir.join(format!("quorate-bench-open-{mib}"));
-        let row = measure(arguments, &dir, mib * MIB);
-        fs::remove_dir_all(&dir)?;
-        let row = row?;
+        let scratch = scratch_dir(&arguments.dir)?;
+        let row = measure(arguments, &scratch.path().join("log"), mib * MIB)?;
         if !arguments.json {
             print_row(&row);
         }
@@ -105,16 +103,15 @@ fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Outcome<Row> {
     eprintln!("writing {} MiB to {}", bytes / MIB, dir.display());
     write(open()?, bytes, arguments.batch_bytes)?;
     let mut clean = Vec::new();
-    let mut resident = Vec::new();
     let mut segments = 0;
     let mut is_cold = true;
     for _ in 0..arguments.rounds {
         is_cold &= fs::write("/proc/sys/vm/drop_caches", "3").is_ok();
-        let before = resident_bytes()?;
+        let before = memory_bytes("self", "VmRSS:")?;
         let started = Instant::now();
         let log = open()?;
-        clean.push(started.elapsed().as_secs_f64() * 1e3);
-        resident.push((resident_bytes()? - before) as f64);
+        let open_ms = started.elapsed().as_secs_f64() * 1e3;
+        clean.push([open_ms, memory_bytes("self", "VmRSS:")? - before]);
         if !log.report().is_clean || log.report().batches.is_some() {
             return Err("the log was opened without its clean-shutdown marker".into());
         }
@@ -122,8 +119,6 @@ fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Outcome<Row> {
         log.close()?;
     }
     let mut scans = Vec::new();
-    let mut raws = Vec::new();
-    let mut ratios = Vec::new();
     for _ in 0..arguments.rounds {
         let raw = bytes as f64 / read_all(dir)?;
         fs::remove_file(dir.join(".quorate_cleanshutdown"))?;
@@ -131,21 +126,23 @@ fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Outcome<Row> {
         let log = open()?;
         let scan = log.report().bytes as f64 / started.elapsed().as_secs_f64();
         log.close()?;
-        scans.push(scan);
-        raws.push(raw);
-        ratios.push(scan / raw);
+        scans.push([scan, raw, scan / raw]);
     }
-    let longest = clean.iter().copied().fold(0.0, f64::max);
-    let median = |values| median(values).expect("at least one round");
+    let longest = clean
+        .iter()
+        .map(|[open_ms, _]| *open_ms)
+        .fold(0.0, f64::max);
+    let [open_ms, resident] = medians(&clean);
+    let [scan, raw, ratio] = medians(&scans);
     Ok(Row {
         log_bytes: bytes,
         segments,
-        clean_open_ms: [median(clean), longest],
+        clean_open_ms: [open_ms, longest],
         is_cold,
-        resident_bytes: median(resident) as i64,
-        recovery_bytes_per_second: median(scans),
-        raw_bytes_per_second: median(raws),
-        scan_ratio_to_raw: median(ratios),
+        resident_bytes: resident as i64,
+        recovery_bytes_per_second: scan,
+        raw_bytes_per_second: raw,
+        scan_ratio_to_raw: ratio,
     })
 }
 
@@ -178,21 +175,9 @@ fn read_all(dir: &Path) -> Outcome<f64> {
         }
         let file = FileDisk.open(&dir.join(name), OpenMode::Direct)?;
         let mut at = 0;
-        loop {
-            let count = file.read_at(&mut buf, at)? as u64;
-            at += count;
-            if count < READ_BYTES as u64 {
-                break;
-            }
+        while file.read_at(&mut buf, at)? == READ_BYTES {
+            at += READ_BYTES as u64;
         }
     }
     Ok(started.elapsed().as_secs_f64())
-}
-
-fn resident_bytes() -> Outcome<i64> {
-    let status = fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kib = line.and_then(|line| line.trim().strip_suffix(" kB"));
-    let kib: i64 = kib.ok_or("no VmRSS")?.parse()?;
-    Ok(kib * 1024)
 }

@@ -3,9 +3,11 @@
 //!
 //! The log has one record per key, so the whole state is new. The log is deleted at the end.
 
+use crate::commands::at_least_one;
 use crate::measure::machine::io_engine;
-use crate::measure::statistics::median;
-use crate::measure::{Outcome, output};
+use crate::measure::statistics::medians;
+use crate::measure::{Outcome, meter, output};
+use crate::systems::site::scratch_dir;
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, Cleanup, CleanupPolicy, NewRecord};
 use quorate_raft::{Epoch, Offset};
@@ -33,7 +35,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 200)]
     value_bytes: usize,
     /// Number of rounds
-    #[arg(long, default_value_t = 3)]
+    #[arg(long, default_value_t = 3, value_parser = at_least_one)]
     rounds: usize,
     /// Print one JSON array
     #[arg(long)]
@@ -56,15 +58,10 @@ pub(crate) struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    if arguments.rounds == 0 {
-        return Err("--rounds: at least 1".into());
-    }
     let mut rows = Vec::new();
     for keys in &arguments.keys {
-        let dir = arguments.dir.join(format!("quorate-bench-snapshot-{keys}"));
-        let row = measure(arguments, &dir, *keys);
-        fs::remove_dir_all(&dir)?;
-        let row = row?;
+        let scratch = scratch_dir(&arguments.dir)?;
+        let row = measure(arguments, &scratch.path().join("log"), *keys)?;
         output::print_line(
             arguments.json,
             format!(
@@ -96,37 +93,32 @@ fn measure(arguments: &Arguments, dir: &Path, keys: u64) -> Outcome<Row> {
         ..CleanupPolicy::default()
     };
     let limits = ProducerLimits::default();
-    let mut times = Vec::new();
-    let mut disks = Vec::new();
-    let mut ratios = Vec::new();
+    let mut rounds = Vec::new();
     let mut snapshot_bytes = 0;
     let mut memory_bytes = 0;
     for _ in 0..arguments.rounds {
         let plan = SnapshotPlan::new(index, None, index.flushed_end(), policy, None, limits, 0);
-        let before = memory("VmRSS:")?;
+        let before = meter::memory_bytes("self", "VmRSS:")?;
         reset_peak_memory()?;
         let started = Instant::now();
         let made = plan.run(&FileDisk, &mut |_| true)?;
         let took = started.elapsed().as_secs_f64();
         let made = made.ok_or("the log has nothing for a snapshot")?;
-        memory_bytes = memory_bytes.max(memory("VmHWM:")?.saturating_sub(before));
+        memory_bytes = memory_bytes.max((meter::memory_bytes("self", "VmHWM:")? - before) as u64);
         snapshot_bytes = made.bytes;
         fs::remove_file(made.path(dir))?;
         let plain = time_sequential_write(&dir.join("plain"), made.bytes)?;
-        times.push(took);
-        disks.push(made.bytes as f64 / MB / plain);
-        ratios.push(plain / took);
+        rounds.push([took, made.bytes as f64 / MB / plain, plain / took]);
     }
-    let median = |values| median(values).expect("at least one round");
-    let seconds = median(times);
+    let [seconds, disk_mb_per_s, ratio_to_disk] = medians(&rounds);
     Ok(Row {
         keys,
         log_bytes: index.bytes(),
         snapshot_bytes,
         seconds,
         mb_per_s: snapshot_bytes as f64 / MB / seconds,
-        disk_mb_per_s: median(disks),
-        ratio_to_disk: median(ratios),
+        disk_mb_per_s,
+        ratio_to_disk,
         memory_bytes,
     })
 }
@@ -176,12 +168,4 @@ fn time_sequential_write(path: &Path, bytes: u64) -> Outcome<f64> {
 /// Resets the kernel's record of this process's peak resident memory (`VmHWM`).
 fn reset_peak_memory() -> Outcome<()> {
     Ok(fs::write("/proc/self/clear_refs", "5")?)
-}
-
-fn memory(what: &str) -> Outcome<u64> {
-    let status = fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix(what));
-    let kib = line.and_then(|line| line.trim().strip_suffix(" kB"));
-    let kib: u64 = kib.ok_or("the kernel does not say it")?.parse()?;
-    Ok(kib * 1024)
 }

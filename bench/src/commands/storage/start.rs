@@ -1,10 +1,11 @@
 //! The `start` benchmark, which measures how soon a killed node accepts appends again, by log size.
 
 use crate::clients::reader;
+use crate::commands::CommonArguments;
 use crate::measure::statistics::median;
 use crate::measure::{Outcome, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, QuorumArguments};
+use crate::systems::quorate::Quorum;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::time::{Duration, Instant};
@@ -21,10 +22,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     #[command(flatten)]
-    voters: QuorumArguments,
-    /// Print one JSON array
-    #[arg(long)]
-    json: bool,
+    common: CommonArguments,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -38,7 +36,7 @@ pub(crate) struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let mut setup = arguments.voters.setup().unpinned();
+    let mut setup = arguments.common.setup().unpinned();
     setup.voters = 1;
     let mut voter = Quorum::start_and_settle(setup.with_settings(&["log.flush.method=parallel"]))?;
     let servers = voter.servers();
@@ -69,10 +67,10 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         };
         let Row { seconds, .. } = row;
         output::print_line(
-            arguments.json,
+            arguments.common.json,
             format!("a log of {mb} MB: {seconds:.2} s, at most {longest_s:.2} s"),
         );
         rows.push(row);
     }
-    output::finish(arguments.json, &rows)
+    output::finish(arguments.common.json, &rows)
 }

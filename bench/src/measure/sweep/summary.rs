@@ -4,7 +4,7 @@ use super::{Run, SATURATED_US};
 use crate::measure::Outcome;
 use crate::measure::plot::{self, Labels};
 use crate::measure::statistics::{Spread, rounded};
-use crate::measure::table::distinct;
+use crate::measure::table::{distinct, with_headings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -123,8 +123,7 @@ impl Summary<'_> {
     /// Returns a table with a row for each load and figure, and a column for each system.
     pub(crate) fn table(&self) -> Table {
         let systems = self.systems();
-        let headings = ["load", "figure"].iter().chain(&systems);
-        let mut table = vec![headings.map(ToString::to_string).collect()];
+        let mut table = with_headings(&[&["load", "figure"], &systems[..]].concat());
         for cell @ (load, figure) in self.cells() {
             let mut row = vec![load.text(), figure.text().to_owned()];
             row.extend(
@@ -144,14 +143,13 @@ impl Summary<'_> {
             let name = format!("{} {}", run.system, run.variant);
             groups.entry((Load::of(run), name)).or_default().push(run);
         }
-        let headings = [
+        let mut table = with_headings(&[
             "load",
             "system",
             "nodes: CPUs",
             "client: CPUs",
             "client: us per record",
-        ];
-        let mut table = vec![headings.map(str::to_owned).to_vec()];
+        ]);
         for ((load, name), runs) in groups {
             let cell = |figure: fn(&Run) -> Option<f64>| {
                 Spread::cell(Spread::of(
@@ -191,11 +189,7 @@ impl Summary<'_> {
 
     /// Returns a table of each cell in which one of `rivals` has a better median than `ours`.
     pub(crate) fn losses(&self, ours: &str, rivals: &[&str]) -> Table {
-        let mut table = vec![
-            ["load", "figure", "faster system", "its result", ours]
-                .map(str::to_owned)
-                .to_vec(),
-        ];
+        let mut table = with_headings(&["load", "figure", "faster system", "its result", ours]);
         for cell @ (load, figure) in self.cells() {
             let own = self.spread(ours, cell);
             for rival in rivals {

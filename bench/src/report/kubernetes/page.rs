@@ -58,82 +58,55 @@ fn searches(parts: &Parts) -> impl Iterator<Item = (Part, System, Vec<&Figures>)
 
 /// Renders each long run, and the plot of each system's last one.
 fn held(report: &Report<'_>, parts: &Parts) -> String {
-    let mut text = table::header(&[
-        "system",
-        "nodes",
-        "holds",
-        "seconds",
-        "Compacts",
-        "writes a second",
-        "writes: p99 ms",
-        "watch delay: p99 ms",
-        "memory: MiB",
-        "snapshot cycles",
-        DISK_RATIO,
-    ]);
-    let mut plots = String::new();
+    let runs = SYSTEMS.map(|system| rows(parts, Part::Hold, system));
+    let mut text = table::of(runs.concat(), |run| {
+        let verdict = if run.holds() {
+            "**yes**".to_owned()
+        } else {
+            format!("no ({})", shortfall(run))
+        };
+        let cycles = run.snapshot_cycles.map(|count| count as f64);
+        [
+            ("system", run.system.clone()),
+            ("nodes", run.nodes.to_string()),
+            ("holds", verdict),
+            ("seconds", format_figure(run.seconds)),
+            ("Compacts", run.compacts.to_string()),
+            ("writes a second", format_figure(run.writes_per_s)),
+            ("writes: p99 ms", format_figure(run.write_p99_ms)),
+            ("watch delay: p99 ms", format_figure(run.watch_p99_ms)),
+            ("memory: MiB", format_figure(run.memory_mib)),
+            ("snapshot cycles", table::fixed(cycles, 0)),
+            (DISK_RATIO, format_figure(run.disk_ratio)),
+        ]
+    });
     for system in SYSTEMS {
-        for run in rows(parts, Part::Hold, system) {
-            text += &table::line(&[
-                run.system.clone(),
-                run.nodes.to_string(),
-                if run.holds() {
-                    "**yes**".to_owned()
-                } else {
-                    format!("no ({})", shortfall(run))
-                },
-                format_figure(run.seconds),
-                run.compacts.to_string(),
-                format_figure(run.writes_per_s),
-                format_figure(run.write_p99_ms),
-                format_figure(run.watch_p99_ms),
-                format_figure(run.memory_mib),
-                run.snapshot_cycles
-                    .map_or(format_figure(None), |count| count.to_string()),
-                format_figure(run.disk_ratio),
-            ]);
-        }
         let course = Part::Hold.name_with(system);
         if report.file_path(&course, "svg").exists() {
-            plots += &format!(
-                "\n![{} over time]({})\n",
-                system.name(),
-                report.name(&course, "svg")
-            );
+            let link = report.name(&course, "svg");
+            text += &format!("\n![{} over time]({link})\n", system.name());
         }
     }
-    text + &plots
+    text
 }
 
 fn largest(parts: &Parts) -> String {
-    let mut text = table::header(&[
-        "disk",
-        "system",
-        "largest cluster: nodes",
-        "writes a second",
-        "writes: p99 ms",
-        "watch delay: p99 ms",
-        "memory: MiB",
-        "end of the search",
-    ]);
-    for (part, system, steps) in searches(parts) {
+    table::of(searches(parts), |(part, system, steps)| {
         let best = steps.iter().rfind(|step| step.holds());
-        let of_best =
-            |figure: fn(&Figures) -> Option<f64>| format_figure(best.and_then(|b| figure(b)));
-        text += &table::line(&[
-            part.title().to_owned(),
-            system.name().to_owned(),
-            best.map_or("none".to_owned(), |best| best.nodes.to_string()),
-            of_best(|best| best.writes_per_s),
-            of_best(|best| best.write_p99_ms),
-            of_best(|best| best.watch_p99_ms),
-            of_best(|best| best.memory_mib),
-            steps
-                .last()
-                .map_or("not measured".to_owned(), |last| ending(last)),
-        ]);
-    }
-    text
+        let nodes = best.map_or("none".to_owned(), |best| best.nodes.to_string());
+        let best = best.copied().cloned().unwrap_or_default();
+        let end = steps.last().copied().map(ending);
+        [
+            ("disk", part.title().to_owned()),
+            ("system", system.name().to_owned()),
+            ("largest cluster: nodes", nodes),
+            ("writes a second", format_figure(best.writes_per_s)),
+            ("writes: p99 ms", format_figure(best.write_p99_ms)),
+            ("watch delay: p99 ms", format_figure(best.watch_p99_ms)),
+            ("memory: MiB", format_figure(best.memory_mib)),
+            ("end of the search", end.unwrap_or("not measured".into())),
+        ]
+    })
 }
 
 /// Describes why the search for the largest cluster stopped at the step `last`.

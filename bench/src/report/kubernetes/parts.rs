@@ -1,6 +1,7 @@
 //! The parts of the report on the load of Kubernetes, with their sizes and their time.
 
 use crate::commands::comparisons::kubernetes::arguments::System;
+use crate::measure::names::cli_name;
 use clap::ValueEnum;
 
 pub(super) const SYSTEMS: [System; 2] = [System::QuorateEtcd, System::Etcd];
@@ -31,8 +32,7 @@ pub(in crate::report) enum Part {
 
 impl Part {
     pub(super) fn name(self) -> String {
-        let value = self.to_possible_value().expect("no part is hidden");
-        value.get_name().to_owned()
+        cli_name(&self)
     }
 
     /// Returns the base name of the timeline files for this part and `system`.

@@ -1,9 +1,10 @@
 //! The report sections for the `costs`, `scale` and `reading` benchmarks.
 
-use super::{Part, name_of, section};
+use super::{Part, section};
 use crate::commands::commit_cost::costs;
 use crate::commands::local_quorum::{reading, scale};
 use crate::measure::Outcome;
+use crate::measure::names::cli_name;
 use crate::measure::table::{self, fixed};
 use crate::report::Report;
 use serde::Deserialize;
@@ -84,7 +85,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     });
     let scale = table::of(Part::Scale.rows::<scale::Row>(report)?, |row| {
         [
-            ("work", name_of(&row.work).replace('-', " ")),
+            ("work", cli_name(&row.work).replace('-', " ")),
             ("size", row.size.to_string()),
             ("CPU us", fixed(row.cpu_us, 0)),
             ("memory MB", fixed(row.memory_mb, 0)),

@@ -32,13 +32,7 @@ pub(super) fn write(mut rows: Vec<Row>) -> String {
 /// Lists every load and percentile at which another system has lower latency than Quorate.
 fn losses(rows: &[Row]) -> String {
     let mut text = String::new();
-    let load = |row: &Row| {
-        let unit = match row.kind.as_str() {
-            "open" => "commits/s",
-            _ => "in flight",
-        };
-        format!("{:.0} {unit}, {} bytes", row.load, row.record_size)
-    };
+    let load = |row: &Row| format!("{:.0} commits/s, {} bytes", row.load, row.record_size);
     for (index, other) in rows.iter().enumerate() {
         let name = other.name.as_str();
         if matches!(name, "quorate" | "echo") {
@@ -73,7 +67,6 @@ mod tests {
     fn each_percentile_at_which_a_rival_beats_quorate_is_listed() {
         let row = |name: &str, load, p50_us, p99_us| Row {
             name: name.to_owned(),
-            kind: "closed".to_owned(),
             load,
             record_size: 256,
             p50_us: Some(p50_us),
@@ -91,8 +84,8 @@ mod tests {
         let text = losses(&rows);
         let listed: Vec<&str> = text.lines().filter(|line| line.starts_with('-')).collect();
         let expected = [
-            "- etcd, 1 in flight, 256 bytes: p99 800 us, Quorate 900 us",
-            "- kafka-raft, 1 in flight, 256 bytes: p99 2000 us, Quorate 5000 us",
+            "- etcd, 1 commits/s, 256 bytes: p99 800 us, Quorate 900 us",
+            "- kafka-raft, 1 commits/s, 256 bytes: p99 2000 us, Quorate 5000 us",
         ];
         assert_eq!(listed, expected);
     }

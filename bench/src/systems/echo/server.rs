@@ -99,7 +99,7 @@ impl Server {
             let response = match inbound.request {
                 ApiRequest::Produce(request) => {
                     self.next_offset += 1;
-                    produced(request, Offset(self.next_offset)).into()
+                    produced(request, ErrorCode::NONE, Offset(self.next_offset)).into()
                 }
                 ApiRequest::ApiVersions(request) => {
                     let version = inbound.header.api_version;
@@ -123,14 +123,18 @@ impl Server {
     }
 }
 
-/// Builds a successful response to `request` with the given base offset.
-fn produced(request: ProduceRequest, base_offset: Offset) -> ProduceResponse {
+/// Builds the response to `request`, with the same result for each topic.
+pub(crate) fn produced(
+    request: ProduceRequest,
+    error_code: ErrorCode,
+    base_offset: Offset,
+) -> ProduceResponse {
     let topics = request.topic_data.into_iter();
     let responses = topics.map(|topic| ProduceTopicResponse {
         name: topic.name,
         topic_id: topic.topic_id,
         partition_responses: [ProducePartitionResponse {
-            error_code: ErrorCode::NONE,
+            error_code,
             base_offset,
             ..ProducePartitionResponse::default()
         }]

@@ -3,16 +3,16 @@
 //! valid baseline. `hosts` uses the same two measurements to compare its hosts.
 
 use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
-use crate::measure::{Latencies, Outcome};
+use crate::measure::tasks::in_parallel;
+use crate::measure::{Latencies, Outcome, Plan, pacing};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::thread;
-use std::time::{Duration, Instant};
 
 /// The duration of the flush measurement and of the round-trip measurement.
-const MEASURED: Duration = Duration::from_millis(700);
+const MEASURED: f64 = 0.7;
 
 const WRITERS: usize = 3;
 
@@ -36,16 +36,7 @@ pub(crate) fn flushes(dir: &Path, writers: usize) -> Outcome<Latencies> {
             file.sync_data()
         })
     };
-    let mut all = Latencies::default();
-    thread::scope(|scope| {
-        let writers: Vec<_> = (files.iter())
-            .map(|file| scope.spawn(move || write(file)))
-            .collect();
-        for writer in writers {
-            all.add(&writer.join().map_err(|_| "a writer panicked")??);
-        }
-        Ok(all)
-    })
+    Ok(Latencies::merged(&in_parallel(&files, write)?))
 }
 
 /// Starts a thread that responds to the frames of one connection, and returns its address.
@@ -66,7 +57,7 @@ pub(crate) fn start_echo(address: SocketAddr) -> io::Result<SocketAddr> {
 }
 
 /// Measures the round-trip time of a frame, on a connection to a thread of [`start_echo`].
-pub(crate) fn round_trips(mut client: TcpStream) -> io::Result<Latencies> {
+pub(crate) fn round_trips(mut client: TcpStream) -> Outcome<Latencies> {
     client.set_nodelay(true)?;
     client.set_read_timeout(Some(super::TIMEOUT))?;
     repeat(|_| {
@@ -75,16 +66,7 @@ pub(crate) fn round_trips(mut client: TcpStream) -> io::Result<Latencies> {
     })
 }
 
-fn repeat(mut step: impl FnMut(u64) -> io::Result<()>) -> io::Result<Latencies> {
-    let mut latencies = Latencies::default();
-    let end = Instant::now() + MEASURED;
-    for number in 0.. {
-        let start = Instant::now();
-        if start >= end {
-            break;
-        }
-        step(number)?;
-        latencies.record(start.elapsed());
-    }
-    Ok(latencies)
+fn repeat(mut step: impl FnMut(u64) -> io::Result<()>) -> Outcome<Latencies> {
+    let plan = Plan::one_client(MEASURED).without_warm_up();
+    pacing::run_blocking(&plan, |number, _| step(number))
 }

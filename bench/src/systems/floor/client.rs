@@ -2,21 +2,20 @@
 
 use super::way::Way;
 use super::{FRAME_BYTES, RESPONSE_BYTES, TIMEOUT, pipelined};
-use crate::measure::pacing::Schedule;
+use crate::measure::pacing::run_blocking;
+use crate::measure::tasks::in_parallel;
 use crate::measure::{Latencies, Outcome, Plan};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::thread;
 use std::time::Instant;
 
 /// Runs `plan` against the leader at `address`. A closed loop has one client.
 pub(super) fn measure(address: SocketAddr, way: &Way, plan: &Plan) -> Outcome<Latencies> {
     // Use a new thread, so that its CPU pinning does not carry over to the next configuration.
-    let joined = thread::scope(|scope| scope.spawn(|| run(address, way, plan)).join());
-    Ok(joined.map_err(|_| "the floor's client panicked")??)
+    Ok(in_parallel([address], |address| run(address, way, plan))?.remove(0))
 }
 
-fn run(address: SocketAddr, way: &Way, plan: &Plan) -> io::Result<Latencies> {
+fn run(address: SocketAddr, way: &Way, plan: &Plan) -> Outcome<Latencies> {
     if let Some(cpu) = way.placement.client {
         quorate_ring::pin_to_cpu(cpu)?;
     }
@@ -24,22 +23,12 @@ fn run(address: SocketAddr, way: &Way, plan: &Plan) -> io::Result<Latencies> {
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     if plan.rate.is_some() {
-        return pipelined::run(stream, plan).map_err(|error| io::Error::other(error.to_string()));
+        return pipelined::run(stream, plan);
     }
     stream.set_nonblocking(way.spin)?;
-    let mut latencies = Latencies::default();
-    let mut schedule = Schedule::start(plan);
-    let mut now = Instant::now();
-    let mut number = 0;
-    while let Some(start) = schedule.take_due(now) {
-        number += 1;
-        commit(&mut stream, number, start + TIMEOUT)?;
-        now = Instant::now();
-        if schedule.is_measured(start) {
-            latencies.record(now - start);
-        }
-    }
-    Ok(latencies)
+    run_blocking(plan, |number, start| {
+        commit(&mut stream, number, start + TIMEOUT)
+    })
 }
 
 fn commit(stream: &mut TcpStream, number: u64, deadline: Instant) -> io::Result<()> {

@@ -5,8 +5,8 @@
 
 use super::quorum::Quorum;
 use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
+use crate::clients::wait_until_readable;
 use crate::measure::Outcome;
-use rustix::event::{PollFd, PollFlags, poll};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
@@ -68,17 +68,8 @@ pub(crate) fn serve(sockets: Sockets, dir: &Path) -> Outcome<()> {
 
 /// Waits for responses and takes one from each follower that has sent any.
 fn read_answers(followers: &mut [TcpStream], quorum: &mut Quorum) -> Outcome<()> {
-    let mut polled: Vec<_> = followers
-        .iter()
-        .map(|stream| PollFd::new(stream, PollFlags::IN))
-        .collect();
-    poll(&mut polled, None)?;
-    let readable: Vec<_> = polled.iter().map(|fd| !fd.revents().is_empty()).collect();
-    for (index, _) in readable
-        .iter()
-        .enumerate()
-        .filter(|(_, readable)| **readable)
-    {
+    let is_readable = wait_until_readable(followers.iter(), None)?;
+    for index in (0..followers.len()).filter(|index| is_readable[*index]) {
         let mut response = [0; RESPONSE_BYTES];
         followers[index].read_exact(&mut response)?;
         quorum.on_flushed(1 + index, u64::from_le_bytes(response));

@@ -5,7 +5,8 @@ use super::member_blocking::Sockets;
 use super::quorum::Quorum;
 use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
 use crate::measure::Outcome;
-use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, RingConfig, Wait};
+use crate::measure::machine::new_ring;
+use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, Wait};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -48,10 +49,7 @@ struct Member {
 
 /// Serves until the upstream closes.
 pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool) -> Outcome<()> {
-    let ring = Ring::new(&RingConfig {
-        entries: 32,
-        ..RingConfig::available()
-    })?;
+    let ring = new_ring(32)?;
     let file = Arc::new(disk::prepare(dir)?.into());
     let mut peers: Vec<Arc<OwnedFd>> = vec![Arc::new(sockets.accept()?.into())];
     peers.extend(
@@ -60,23 +58,18 @@ pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool) -> Outcome<()> {
             .into_iter()
             .map(|stream| Arc::new(stream.into())),
     );
-    let quorum = Quorum::new(peers.len());
-    let received = 0;
-    let in_disk = None;
-    let answered = 0;
-    let upstream_closed = false;
     let mut member = Member {
+        quorum: Quorum::new(peers.len()),
         outboxes: vec![Outbox::default(); peers.len()],
         blocks: Some(AlignedBuf::zeroed(WRITE_BYTES_MAX)),
         position: 0,
         ring,
         peers,
         file,
-        quorum,
-        received,
-        in_disk,
-        answered,
-        upstream_closed,
+        received: 0,
+        in_disk: None,
+        answered: 0,
+        upstream_closed: false,
     };
     member.run(spin)
 }

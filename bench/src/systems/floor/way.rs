@@ -1,6 +1,7 @@
 //! The configurations that the `floor` benchmark tries: I/O engine, wait strategy and CPU
 //! placement.
 
+use crate::measure::names::cli_name;
 use clap::ValueEnum;
 use std::fmt;
 
@@ -11,15 +12,6 @@ pub(crate) enum Engine {
     Blocking,
     /// One io_uring, a write linked to its flush.
     Ring,
-}
-
-impl fmt::Display for Engine {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Engine::Blocking => "blocking",
-            Engine::Ring => "ring",
-        })
-    }
 }
 
 /// The CPU to which each role is pinned. `None` leaves the placement to the scheduler.
@@ -48,7 +40,7 @@ impl fmt::Display for Way {
             followers,
         } = self.placement;
         let wait = if self.spin { "spin" } else { "sleep" };
-        write!(f, "{}, {wait}, cpu of ", self.engine)?;
+        write!(f, "{}, {wait}, cpu of ", cli_name(&self.engine))?;
         write!(f, "client {}, leader {}, ", cpu(client), cpu(leader))?;
         write!(f, "followers {}", cpu(followers))
     }

@@ -3,7 +3,7 @@
 
 use super::Arguments;
 use crate::clients::consumer::Consumer;
-use crate::clients::load::batch;
+use crate::clients::load::batch_with;
 use crate::clients::session::Session;
 use crate::clients::writers::{committed, open};
 use crate::measure::Outcome;
@@ -24,7 +24,7 @@ pub(super) struct Load {
 impl Load {
     pub(super) fn new(quorum: &Quorum, arguments: &Arguments) -> Outcome<Self> {
         let leader = quorum.leader()?;
-        let mut session = Session::new(&leader.topic, batch(256)?.into());
+        let mut session = Session::new(&leader.topic, batch_with(None, 256)?.into());
         let consumers =
             (0..arguments.consumers).map(|_| Consumer::connect(&leader.address, 8 << 20));
         let mut load = Self {

@@ -8,10 +8,10 @@ use super::{Arguments, Row};
 use crate::measure::meter::Meter;
 use crate::measure::{Outcome, Plan};
 use crate::systems::Cluster;
-use crate::systems::kafka::java;
+use crate::systems::kafka::{java, write_config};
 use crate::systems::processes::Processes;
+use std::thread;
 use std::time::Duration;
-use std::{fs, thread};
 
 /// The number of records that Kafka's leader appends per second.
 pub(super) const RATE: f64 = 1000.0;
@@ -50,24 +50,15 @@ pub(super) fn measure(
     (linger_ms, name): (u32, &str),
 ) -> Outcome<Row> {
     let record_size = plan.record_size;
-    let mut processes = Processes::new(&arguments.voters.dir)?;
+    let mut processes = Processes::new(&arguments.common.dir)?;
     let ports = BASE_PORT..BASE_PORT + NODES;
-    let voters = (1..)
-        .zip(ports.clone())
-        .map(|(id, port)| format!("{id}@127.0.0.1:{port}"));
-    let voters = voters.collect::<Vec<_>>().join(",");
-    for (id, port) in (1..).zip(ports) {
-        let data = processes.directory().join(format!("node-{id}"));
-        fs::create_dir(&data)?;
-        let config = data.with_extension("properties");
+    for (id, port) in (1..).zip(ports.clone()) {
         let text = format!(
-            "process.roles=controller\nnode.id={id}\ncontroller.quorum.voters={voters}\n\
-             listeners=CONTROLLER://127.0.0.1:{port}\ncontroller.listener.names=CONTROLLER\n\
-             listener.security.protocol.map=CONTROLLER:PLAINTEXT\nlog.dirs={}\n\
-             controller.quorum.append.linger.ms={linger_ms}\n",
-            data.display()
+            "process.roles=controller\nlisteners=CONTROLLER://127.0.0.1:{port}\n\
+             listener.security.protocol.map=CONTROLLER:PLAINTEXT\n\
+             controller.quorum.append.linger.ms={linger_ms}\n"
         );
-        fs::write(&config, text)?;
+        let config = write_config(processes.directory(), id, ports.clone(), &text)?;
         let class = "kafka.tools.TestRaftServer";
         let mut server = java(&arguments.peers_dir, "-Xmx512m", class)?;
         server.arg("--config").arg(&config);
@@ -78,7 +69,7 @@ pub(super) fn measure(
         processes.start(server)?;
     }
     thread::sleep(WARM_UP);
-    let meter = Meter::new(processes.process_ids(), &arguments.voters.dir)?;
+    let meter = Meter::new(processes.process_ids(), &arguments.common.dir)?;
     let before = meter.read()?;
     thread::sleep(MEASURED);
     let usage = meter.read()? - before;

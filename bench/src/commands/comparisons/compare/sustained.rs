@@ -34,9 +34,9 @@ pub(super) fn measure(
     seconds: f64,
     rows: &mut Vec<Row>,
 ) -> Outcome<()> {
-    let site = Site::shared(&arguments.voters.dir);
+    let site = Site::shared(&arguments.common.dir);
     let mut floor = Subject::new("floor", move |plan| bandwidth::run(&site, plan));
-    floor.disks.push(arguments.voters.dir.clone());
+    floor.disks.push(arguments.common.dir.clone());
     subjects.insert(1, floor);
     subjects.retain(|subject| !loads_of(subject.system).is_empty());
     while let Some(nodes) = subjects.last().map(|last| last.cpu.nodes.clone()) {
@@ -52,7 +52,7 @@ pub(super) fn measure(
                 match super::measure(1, [subject], &plan) {
                     Ok(mut cell) => {
                         cell[0].kind = "sustained".to_owned();
-                        report(rows, cell, arguments.json);
+                        report(rows, cell, arguments.common.json);
                     }
                     Err(error) => {
                         eprintln!("not measured with records of {record_size} bytes: {error}")
@@ -61,7 +61,7 @@ pub(super) fn measure(
             }
         }
         drop(system);
-        syncfs(File::open(&arguments.voters.dir)?)?;
+        syncfs(File::open(&arguments.common.dir)?)?;
     }
     Ok(())
 }

@@ -28,9 +28,9 @@ pub(super) fn runs_all_loads(subject: &Subject<'_>) -> bool {
 /// Starts and warms up the chosen systems. Quorate comes first.
 pub(super) fn start(arguments: &Arguments) -> Outcome<Vec<Subject<'static>>> {
     let peers = &arguments.peers_dir;
-    let site = &Site::shared(&arguments.voters.dir);
+    let site = &Site::shared(&arguments.common.dir);
     let start_quorum = |is_unpinned| {
-        let mut setup = arguments.voters.setup();
+        let mut setup = arguments.common.setup();
         setup.is_unpinned = is_unpinned;
         Quorum::start_and_settle(setup).map(Rc::new)
     };

@@ -10,6 +10,14 @@ pub(super) struct Counts {
     pub(super) written: f64,
 }
 
+impl Counts {
+    /// Returns the disk bytes for each byte written since `first`, if any was written.
+    pub(super) fn ratio_since(self, first: Self) -> Option<f64> {
+        let written = self.written - first.written;
+        (written > 0.0).then(|| (self.disk - first.disk) / written)
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Cycles {
     /// The name of the newest snapshot at the last sample, which is empty if there was none.
@@ -32,10 +40,7 @@ impl Cycles {
 
     /// Returns the disk bytes for each written byte, or `None` before a cycle is complete.
     pub(super) fn ratio(&self) -> Option<f64> {
-        let first = self.ends.first()?;
-        let last = self.ends.last()?;
-        (last.written > first.written)
-            .then(|| (last.disk - first.disk) / (last.written - first.written))
+        self.ends.last()?.ratio_since(*self.ends.first()?)
     }
 }
 

@@ -4,7 +4,7 @@ use super::arguments::{ClusterArguments, ETCD_SETTINGS, System};
 use super::link::{Endpoints, connect_with_status, member_id};
 use crate::clients::grpc;
 use crate::measure::Outcome;
-use crate::measure::meter::{Meter, number_after, wait_until_idle};
+use crate::measure::meter::{Meter, memory_bytes, number_after, wait_until_idle};
 use crate::systems::Cluster;
 use crate::systems::disks::Volumes;
 use crate::systems::etcd::{self, Member};
@@ -222,15 +222,14 @@ impl Members {
         let mut largest = [0.0_f64; 2];
         let ids = processes.process_ids();
         for member in self.running() {
-            let status =
-                fs::read_to_string(format!("/proc/{}/status", ids[member.number as usize]))?;
+            let process = ids[member.number as usize];
             for (largest, name) in largest.iter_mut().zip(["VmRSS:", "RssAnon:"]) {
-                let Ok(kib) = number_after(&status, name) else {
+                let Ok(bytes) = memory_bytes(process, name) else {
                     return processes
                         .cluster
                         .fail(&format!("member {} has ended", member.name()));
                 };
-                *largest = largest.max(kib / 1024.0);
+                *largest = largest.max(bytes / f64::from(1 << 20));
             }
         }
         let memory = number_after(&fs::read_to_string("/proc/meminfo")?, "MemAvailable:")? * 1024.0;

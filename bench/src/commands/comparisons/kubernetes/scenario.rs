@@ -344,10 +344,9 @@ impl Scenario<'_> {
                 figures.compacts += 1;
             }
             if let Some(members) = &self.members
-                && let Some(disk) = members.disk_bytes()
+                && let Some(counts) = self.byte_counts(traffic)
             {
-                let written = traffic.record.borrow().written_bytes as f64;
-                cycles.sample(members.newest_snapshot(), Counts { disk, written });
+                cycles.sample(members.newest_snapshot(), counts);
                 (figures.snapshot_cycles, figures.disk_ratio) =
                     (Some(cycles.count()), cycles.ratio());
                 end = WARM_UP + length * if cycles.count() == 0 { 3 } else { 1 };
@@ -355,6 +354,12 @@ impl Scenario<'_> {
             sleep(TICK).await;
         }
         Ok(())
+    }
+
+    fn byte_counts(&self, traffic: &Traffic) -> Option<Counts> {
+        let disk = self.members.as_ref()?.disk_bytes()?;
+        let written = traffic.record.borrow().written_bytes as f64;
+        Some(Counts { disk, written })
     }
 
     fn phase_length(&self) -> Duration {
@@ -380,13 +385,9 @@ impl Scenario<'_> {
     }
 
     async fn phases(&self, traffic: &Traffic, figures: &mut Figures) -> Outcome<()> {
-        let disk = || {
-            let written = traffic.record.borrow().written_bytes as f64;
-            Some((self.members.as_ref()?.disk_bytes()?, written))
-        };
         self.phase.set("warm-up");
         traffic.wait_until(WARM_UP).await;
-        let disk_before = disk();
+        let counts_before = self.byte_counts(traffic);
         let link = Link::new(&self.endpoints, 0);
         let mut mark = self.revision(&link).await?;
         self.phase(traffic, "steady", async { Ok(()) }).await?;
@@ -406,10 +407,8 @@ impl Scenario<'_> {
                 (figures.backup_mb, figures.backup_s) = (Some(bytes as f64 / 1e6), seconds);
             }
         }
-        let ratio = |(after, before): ((f64, f64), (f64, f64))| {
-            (after.1 > before.1).then(|| (after.0 - before.0) / (after.1 - before.1))
-        };
-        figures.disk_ratio = disk().zip(disk_before).and_then(ratio);
+        let counts = self.byte_counts(traffic).zip(counts_before);
+        figures.disk_ratio = counts.and_then(|(after, before)| after.ratio_since(before));
         let Some(members) = self.quorum() else {
             return Ok(());
         };

@@ -3,11 +3,11 @@
 use super::systems::Topic;
 use crate::clients::consumer::Consumer;
 use crate::clients::{leader, load};
+use crate::measure::tasks::concurrently;
 use crate::measure::{Latencies, Outcome, Plan};
 use quorate_raft::Offset;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Instant;
-use std::{io, thread};
 
 pub(super) fn run(topic: &Topic, plan: &Plan) -> Outcome<Latencies> {
     let leader = leader::find(&topic.servers, topic.name)?;
@@ -22,27 +22,27 @@ pub(super) fn run(topic: &Topic, plan: &Plan) -> Outcome<Latencies> {
     );
     consumer.wait_ms = 100;
     let last_offset = AtomicI64::new(i64::MAX);
-    thread::scope(|scope| {
-        let reader = scope.spawn(|| {
-            // The end offset of each response, with the time of its arrival.
-            let mut arrivals = Vec::new();
-            while consumer.next.0 <= last_offset.load(Ordering::Relaxed) {
-                consumer.request()?;
-                consumer.receive()?;
-                arrivals.push((consumer.next.0, Instant::now()));
-            }
-            io::Result::Ok(arrivals)
-        });
+    let mut consume = || {
+        // The end offset of each response, with the time of its arrival.
+        let mut arrivals = Vec::new();
+        while consumer.next.0 <= last_offset.load(Ordering::Relaxed) {
+            consumer.request()?;
+            consumer.receive()?;
+            arrivals.push((consumer.next.0, Instant::now()));
+        }
+        Ok(arrivals)
+    };
+    let produce = || {
         let commits = load::commits(&leader, plan);
         let last = commits.as_ref().ok().and_then(|commits| commits.last());
         last_offset.store(last.map_or(-1, |last| last.base_offset), Ordering::Relaxed);
-        let arrivals = reader.join().map_err(|_| "the consumer panicked")??;
-        let mut latencies = Latencies::default();
-        for commit in commits? {
-            let (_, arrival) =
-                arrivals[arrivals.partition_point(|(end, _)| *end <= commit.base_offset)];
-            latencies.record(arrival - commit.start);
-        }
-        Ok(latencies)
-    })
+        commits
+    };
+    let (arrivals, commits) = concurrently(|_| consume(), |_| produce())?;
+    let latencies = commits.iter().map(|commit| {
+        let (_, arrival) =
+            arrivals[arrivals.partition_point(|(end, _)| *end <= commit.base_offset)];
+        arrival - commit.start
+    });
+    Ok(latencies.collect())
 }

@@ -35,11 +35,11 @@ pub(super) fn run(systems: &[System], sources: &Sources, json: bool) -> Outcome<
     ModelDisk::check_machine().map_err(|lack| format!("a modelled disk {lack}"))?;
     let mut rows = Vec::new();
     for system in systems {
-        let disks = (0..3).map(|_| ModelDisk::new(&sources.voters.dir, MODEL));
+        let disks = (0..3).map(|_| ModelDisk::new(&sources.common.dir, MODEL));
         let disks = disks.collect::<Result<Vec<_>, _>>()?;
         let site = Site {
             volumes: disks.iter().map(ModelDisk::path).collect(),
-            ..Site::shared(&sources.voters.dir)
+            ..Site::shared(&sources.common.dir)
         };
         let mut running = Running::default();
         running.start(*system, sources, &site, JAVA_WARM_UP_S)?;

@@ -48,12 +48,12 @@ pub(super) fn run(
         match *load {
             Load::Open(rate) => rates.push(rate),
             Load::Closed(clients, own_connections) => {
-                sweep.open_at(std::mem::take(&mut rates), subjects, connections)?;
+                sweep.open(&std::mem::take(&mut rates), subjects, connections)?;
                 sweep.closed(subjects, clients, own_connections)?;
             }
         }
     }
-    sweep.open_at(rates, subjects, connections)
+    sweep.open(&rates, subjects, connections)
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
 //! Starts the compared systems, and pairs each with its clients.
 
 use crate::clients::{Batching, TOPIC, appender, grpc, librdkafka, load, nats};
+use crate::commands::CommonArguments;
 use crate::measure::sweep::Subject;
 use crate::measure::{Outcome, Plan, names};
 use crate::systems::disks::{VolumeArguments, Volumes};
 use crate::systems::floor::{self, Engine};
 use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
 use crate::systems::processes::Processes;
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::quorate::{Quorum, Setup};
 use crate::systems::site::Site;
 use crate::systems::{self, Cluster, StartedSystem, aeron, etcd, zookeeper};
 use std::path::{Path, PathBuf};
@@ -45,7 +46,7 @@ pub(super) struct Sources {
     #[arg(long, default_value = "target/peers")]
     pub(super) peers_dir: PathBuf,
     #[command(flatten)]
-    pub(super) voters: QuorumArguments,
+    pub(super) common: CommonArguments,
     /// Another build of `quorate`, such as the last release
     #[arg(long, value_name = "PATH")]
     baseline: Option<PathBuf>,
@@ -113,7 +114,7 @@ impl Running {
             }
             System::Quorate => {
                 let names = [names::QUORATE, names::QUORATE_REQUESTS];
-                self.quorate(names, sources.voters.setup(), sources, site)?
+                self.quorate(names, sources.common.setup(), sources, site)?
             }
             System::Baseline => {
                 let program = sources

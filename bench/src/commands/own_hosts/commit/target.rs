@@ -1,12 +1,13 @@
 //! The quorum that the `commit` command measures, and the ways to reach it.
 
 use super::Arguments;
+use crate::clients::key_calls::client_builder;
 use crate::clients::leader::{self, Leader};
 use crate::clients::library::{self, Call};
 use crate::clients::{TOPIC, load};
 use crate::measure::tasks::block_on;
 use crate::measure::{Latencies, Outcome, Plan};
-use quorate_client::{ClientBuilder, ClientOptions};
+use quorate_client::ClientBuilder;
 use quorate_security::ClientSecurity;
 
 pub(super) struct Target {
@@ -33,18 +34,13 @@ impl Target {
 
     /// Describes the quorum of `--bootstrap-server`. Without `--topic`, it asks for the log's name.
     pub(super) fn existing(arguments: &Arguments) -> Outcome<Self> {
-        let security = match &arguments.command_config {
-            Some(path) => ClientSecurity::from_file(path)?,
-            None => ClientSecurity::default(),
-        };
-        let mut target = Self {
-            servers: arguments.bootstrap_server.clone(),
-            topic: arguments.topic.clone().unwrap_or_default(),
-            security,
-            call: arguments.library,
-            is_own: false,
-        };
+        let mut target = Self::own(arguments, arguments.bootstrap_server.clone());
+        target.is_own = false;
+        if let Some(path) = &arguments.command_config {
+            target.security = ClientSecurity::from_file(path)?;
+        }
         if arguments.topic.is_none() {
+            target.topic.clear();
             let client = target.client();
             target.topic = block_on(async { Ok(client.connect().await?.topic().to_owned()) })?;
         }
@@ -52,13 +48,7 @@ impl Target {
     }
 
     pub(super) fn client(&self) -> ClientBuilder {
-        let options = ClientOptions {
-            topic: self.topic.clone(),
-            ..ClientOptions::default()
-        };
-        ClientBuilder::new(self.servers.join(","))
-            .options(options)
-            .security(self.security.clone())
+        client_builder(&self.servers, &self.topic).security(self.security.clone())
     }
 
     pub(super) fn find_leader(&self) -> Outcome<Leader> {

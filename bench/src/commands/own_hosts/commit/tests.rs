@@ -3,16 +3,14 @@
 use super::limits::Headroom;
 use crate::clients::leader::Leader;
 use crate::clients::load;
-use crate::clients::session::Topic;
 use crate::measure::Plan;
 use crate::measure::plan::Budget;
+use crate::systems::echo::as_leader;
+use crate::systems::echo::server::produced;
 use quorate_net::connection::{Connection, Limits};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::apis::api_versions_response;
-use quorate_wire::produce::{
-    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
-};
-use quorate_wire::{ApiKey, ApiRequest, ListenerKind, Uuid};
+use quorate_wire::{ApiKey, ApiRequest, ListenerKind};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -36,16 +34,7 @@ fn start_server(response: Answer) -> Leader {
             thread::spawn(move || serve(stream, &count, response));
         }
     });
-    let topic = Topic {
-        name: "t".to_owned(),
-        id: Uuid([7; 16]),
-    };
-    Leader {
-        id: 1,
-        address,
-        topic,
-        security: Default::default(),
-    }
+    as_leader(address)
 }
 
 fn serve(mut stream: TcpStream, count: &AtomicI64, answer: Answer) {
@@ -58,7 +47,9 @@ fn serve(mut stream: TcpStream, count: &AtomicI64, answer: Answer) {
         while let Some(inbound) = connection.next_request().unwrap() {
             let response = match inbound.request {
                 ApiRequest::Produce(request) => {
-                    produced(&request, answer(count.fetch_add(1, Ordering::SeqCst))).into()
+                    assert_eq!(request.acks, -1);
+                    let (error_code, offset) = answer(count.fetch_add(1, Ordering::SeqCst));
+                    produced(request, error_code, offset).into()
                 }
                 ApiRequest::ApiVersions(request) => {
                     let version = inbound.header.api_version;
@@ -76,26 +67,6 @@ fn serve(mut stream: TcpStream, count: &AtomicI64, answer: Answer) {
         while let Some(output) = connection.take_output() {
             let _ = stream.write_all(&output);
         }
-    }
-}
-
-fn produced(request: &ProduceRequest, response: (ErrorCode, Offset)) -> ProduceResponse {
-    assert_eq!(request.acks, -1);
-    let topic = &request.topic_data[0];
-    let (error_code, base_offset) = response;
-    let partition = ProducePartitionResponse {
-        error_code,
-        base_offset,
-        ..ProducePartitionResponse::default()
-    };
-    let topic = ProduceTopicResponse {
-        name: topic.name.clone(),
-        topic_id: topic.topic_id,
-        partition_responses: [partition].into(),
-    };
-    ProduceResponse {
-        responses: [topic].into(),
-        ..ProduceResponse::default()
     }
 }
 

@@ -31,6 +31,7 @@ pub(super) fn is_unfinished(html: &str) -> bool {
         .is_some_and(|body| body.starts_with(UNFINISHED))
 }
 
+#[derive(Default)]
 pub(super) struct Page {
     body: String,
 }
@@ -42,12 +43,6 @@ fn escape(text: &str) -> String {
 }
 
 impl Page {
-    pub(super) fn new() -> Self {
-        Self {
-            body: String::new(),
-        }
-    }
-
     fn element(&mut self, tag: &str, text: &str) {
         self.body += &format!("<{tag}>{}</{tag}>\n", escape(text));
     }

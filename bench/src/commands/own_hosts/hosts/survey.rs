@@ -5,6 +5,7 @@
 
 use crate::measure::output::duration;
 use crate::measure::sweep::summary::Table;
+use crate::measure::table::with_headings;
 use crate::measure::{Latencies, Outcome};
 use serde::{Deserialize, Serialize};
 
@@ -124,11 +125,7 @@ impl Survey {
             let p99 = timing.p99_us.map_or_else(|| "-".to_owned(), duration);
             vec![what.to_owned(), place, duration(timing.p50_us), p99]
         };
-        let mut table = vec![
-            ["measurement", "where", "p50", "p99"]
-                .map(str::to_owned)
-                .to_vec(),
-        ];
+        let mut table = with_headings(&["measurement", "where", "p50", "p99"]);
         for (name, timing) in self.names.iter().zip(self.fsyncs) {
             table.push(row("write and fsync of 4 KiB", name.clone(), timing));
         }

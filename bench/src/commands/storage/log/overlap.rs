@@ -6,20 +6,16 @@
 //! therefore half the interval between groups plus the latency of one group.
 
 use crate::measure::Outcome;
-use crate::systems::bare_ring::zeroed;
-use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, RingConfig, Wait};
+use crate::measure::machine::new_ring;
+use crate::measure::statistics::median_us;
+use crate::systems::bare_ring::{BLOCK, BareRing, WriteMode};
+use quorate_ring::AlignedBuf;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::os::fd::OwnedFd;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-const BLOCK: u64 = 4096;
 const FILE_BYTES: u64 = 64 << 20;
-const DATA: u64 = 1;
-const MARK: u64 = 2;
-const FLUSH: u64 = 3;
 
 /// The results of serial and overlapped writing for one write group size.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,7 +41,13 @@ pub(crate) fn measure(blocks: usize, groups: usize, dir: &Path) -> Outcome<Vec<O
 }
 
 fn measure_group_size(bytes: u64, blocks: usize, groups: usize, dir: &Path) -> Outcome<Overlap> {
-    let mut disk = Disk::open(bytes, dir)?;
+    let data = AlignedBuf::contiguous(bytes as usize);
+    let bare = BareRing::open(new_ring(16)?, &dir.join("overlap"), FILE_BYTES, data)?;
+    let mut disk = Disk {
+        bare: bare.registered()?,
+        bytes,
+        groups: 0,
+    };
     let groups = groups.min((64 << 20) / bytes as usize).max(16);
     let mut serial = Way::default();
     let mut overlapped = Way::default();
@@ -56,10 +58,10 @@ fn measure_group_size(bytes: u64, blocks: usize, groups: usize, dir: &Path) -> O
     Ok(Overlap {
         group_bytes: bytes,
         serial_groups_per_s: serial.per_s(),
-        serial_p50_us: serial.p50_us(),
+        serial_p50_us: median_us(&serial.times),
         serial_commit_us: serial.commit_us(),
         overlapped_groups_per_s: overlapped.per_s(),
-        overlapped_p50_us: overlapped.p50_us(),
+        overlapped_p50_us: median_us(&overlapped.times),
         overlapped_commit_us: overlapped.commit_us(),
     })
 }
@@ -76,68 +78,27 @@ impl Way {
         (self.times.len() as f64 / self.total.as_secs_f64()).round()
     }
 
-    fn p50_us(&self) -> f64 {
-        let mut times = self.times.clone();
-        times.sort_unstable();
-        (times[times.len() / 2].as_nanos() as f64 / 100.0).round() / 10.0
-    }
-
     fn commit_us(&self) -> f64 {
         let distance = 1e6 / self.per_s();
-        ((distance / 2.0 + self.p50_us()) * 10.0).round() / 10.0
+        ((distance / 2.0 + median_us(&self.times)) * 10.0).round() / 10.0
     }
 }
 
 struct Disk {
-    ring: Ring,
-    file: Arc<OwnedFd>,
-    /// The data buffer, or `None` while its write is in flight.
-    data: Option<AlignedBuf>,
-    mark: Option<AlignedBuf>,
+    bare: BareRing,
     bytes: u64,
-    position: u64,
     groups: u64,
-    done: Vec<Completion>,
 }
 
 impl Disk {
-    fn open(bytes: u64, dir: &Path) -> Outcome<Self> {
-        let mut ring = Ring::new(&RingConfig {
-            entries: 16,
-            ..RingConfig::available()
-        })?;
-        let file: Arc<OwnedFd> = Arc::new(zeroed(&dir.join("overlap"), FILE_BYTES)?.into());
-        let mut data = AlignedBuf::contiguous(bytes as usize);
-        ring.register_file(&file)?;
-        ring.register_buffers(&mut [&mut data])?;
-        Ok(Self {
-            ring,
-            file,
-            data: Some(data),
-            mark: Some(AlignedBuf::zeroed(BLOCK as usize)),
-            bytes,
-            position: 0,
-            groups: 0,
-            done: Vec::new(),
-        })
-    }
-
     /// Submits the data write and the mark write of the next write group.
-    fn write(&mut self) -> Outcome<()> {
+    fn write(&mut self) {
         let data_bytes = FILE_BYTES - 4 * BLOCK;
-        if self.position + self.bytes > data_bytes {
-            self.position = 0;
-        }
-        let data = self.data.take().ok_or("two groups are written together")?;
-        let mark = self.mark.take().ok_or("two groups are written together")?;
+        let data_at = self.groups % (data_bytes / self.bytes) * self.bytes;
         // Overlapping needs a third slot, because two marks can be unflushed at once.
-        let mark_at = data_bytes + self.groups % 3 * BLOCK;
-        self.ring
-            .write(&self.file, self.position, data, DATA, false);
-        self.ring.write(&self.file, mark_at, mark, MARK, false);
-        self.position += self.bytes;
+        let mark_at = Some(data_bytes + self.groups % 3 * BLOCK);
+        self.bare.queue_writes(data_at, mark_at, WriteMode::Plain);
         self.groups += 1;
-        Ok(())
     }
 
     /// Writes and flushes `groups` write groups back to back. With `overlaps`, each is written
@@ -145,50 +106,22 @@ impl Disk {
     /// time.
     fn block(&mut self, groups: usize, overlaps: bool, way: &mut Way) -> Outcome<()> {
         let begin = Instant::now();
-        let mut starts = std::collections::VecDeque::new();
-        let mut started = 0;
-        let mut ended = 0;
-        let mut writing = 0;
-        let mut written = false;
-        let mut flushing = false;
-        while ended < groups {
-            if writing == 0 && !written && (overlaps || !flushing) && started < groups {
-                starts.push_back(Instant::now());
-                self.write()?;
-                writing = 2;
-                started += 1;
+        // The start times of the group that awaits its flush, and of the one that is being flushed.
+        let mut writing = None;
+        let mut flushing = None;
+        let end = self.groups + groups as u64;
+        while self.groups < end || writing.or(flushing).is_some() {
+            if flushing.is_none() && writing.is_some() && !self.bare.is_writing() {
+                self.bare.queue_flush();
+                flushing = writing.take();
             }
-            if written && !flushing {
-                self.ring.fdatasync(&self.file, FLUSH);
-                (written, flushing) = (false, true);
-                if overlaps {
-                    continue;
-                }
+            if writing.is_none() && (overlaps || flushing.is_none()) && self.groups < end {
+                writing = Some(Instant::now());
+                self.write();
             }
-            self.ring
-                .turn(Wait::Until { timeout: None }, &mut self.done)?;
-            for Completion { user, kind } in std::mem::take(&mut self.done) {
-                match kind {
-                    CompletionKind::Wrote { buf, result } => {
-                        result?;
-                        let place = if user == DATA {
-                            &mut self.data
-                        } else {
-                            &mut self.mark
-                        };
-                        *place = Some(buf);
-                        writing -= 1;
-                        written = writing == 0;
-                    }
-                    CompletionKind::Flushed(result) => {
-                        result?;
-                        flushing = false;
-                        ended += 1;
-                        let start = starts.pop_front().ok_or("a flush of nothing")?;
-                        way.times.push(start.elapsed());
-                    }
-                    other => return Err(format!("never asked for: {other:?}").into()),
-                }
+            self.bare.wait_for_completions()?;
+            if let Some(start) = flushing.take_if(|_| !self.bare.is_flushing) {
+                way.times.push(start.elapsed());
             }
         }
         way.total += begin.elapsed();

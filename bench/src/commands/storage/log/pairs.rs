@@ -4,7 +4,7 @@ use super::Arguments;
 use super::raw::BareLog;
 use super::shape::Shape;
 use crate::measure::machine::io_engine;
-use crate::measure::statistics::median;
+use crate::measure::statistics::{median, ratios};
 use crate::measure::{Latencies, Outcome};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_ring::Wait;
@@ -44,25 +44,18 @@ pub(crate) struct Comparison {
 /// The timings collected for either the engine or the bare ring.
 #[derive(Default)]
 struct Timings {
-    all: Option<Latencies>,
-    /// The median write group latency of each run.
-    medians: Vec<Duration>,
-    totals: Vec<Duration>,
+    all: Latencies,
+    /// The seconds of each run: its total if groups follow back to back, or else its median.
+    run_seconds: Vec<f64>,
 }
 
 impl Timings {
-    fn block(&mut self, mut times: Vec<Duration>, total: Duration) {
-        let all = self.all.get_or_insert_with(Latencies::default);
-        times.iter().for_each(|time| all.record(*time));
+    fn block(&mut self, shape: &Shape, (mut times, total): (Vec<Duration>, Duration)) {
+        times.iter().for_each(|time| self.all.record(*time));
         times.sort_unstable();
-        self.medians.push(times[times.len() / 2]);
-        self.totals.push(total);
-    }
-
-    fn us(&self, fraction: f64) -> f64 {
-        self.all
-            .as_ref()
-            .map_or(0.0, |all| all.quantile_us(fraction))
+        let median = times[times.len() / 2];
+        let compared = if shape.is_busy { total } else { median };
+        self.run_seconds.push(compared.as_secs_f64());
     }
 }
 
@@ -72,10 +65,7 @@ pub(crate) fn compare(shape: &Shape, arguments: &Arguments, dir: &Path) -> Outco
     let batch = shape.batch();
     let group_bytes = (batch.len() * shape.records) as u64;
     let blocks = arguments.pairs as u64 + 1;
-    let log_dir = dir.join(format!(
-        "{}x{}-{}",
-        shape.records, shape.record_bytes, shape.is_busy
-    ));
+    let log_dir = dir.join("engine");
     let mut config = LogConfig::new(log_dir.clone(), [1; 16]);
     // Avoid segment rolls, which are measured separately.
     config.segment_bytes = (blocks * block as u64 * group_bytes + (8 << 20)).min(1 << 30);
@@ -90,53 +80,41 @@ pub(crate) fn compare(shape: &Shape, arguments: &Arguments, dir: &Path) -> Outco
     let mut enters = 0;
     for pair in 0..blocks {
         let before = engine.counters().enters;
-        let (times, total) = engine_block(&mut engine, shape, &batch, block)?;
+        let engine_run = engine_block(&mut engine, shape, &batch, block)?;
         enters += engine.counters().enters - before;
-        let (raw_times, raw_total) = raw_block(&mut raw, group_bytes, block, shape.is_busy)?;
+        let raw_run = raw_block(&mut raw, group_bytes, block, shape.is_busy)?;
         // The first pair warms up.
         if pair > 0 {
-            by_engine.block(times, total);
-            by_raw.block(raw_times, raw_total);
+            by_engine.block(shape, engine_run);
+            by_raw.block(shape, raw_run);
         }
     }
     let pairs = arguments.pairs;
-    let mut ratios: Vec<f64> = (0..pairs)
-        .map(|pair| {
-            if shape.is_busy {
-                ratio(by_raw.totals[pair], by_engine.totals[pair])
-            } else {
-                ratio(by_engine.medians[pair], by_raw.medians[pair])
-            }
-        })
-        .collect();
+    let own = &by_engine.run_seconds;
+    let control = median(ratios(&own[1..], own));
+    let mut ratios = if shape.is_busy {
+        ratios(&by_raw.run_seconds, own)
+    } else {
+        ratios(own, &by_raw.run_seconds)
+    };
     ratios.sort_unstable_by(f64::total_cmp);
     let (low, high) = median_interval(pairs);
-    let own = if shape.is_busy {
-        &by_engine.totals
-    } else {
-        &by_engine.medians
-    };
-    let control = median(own.windows(2).map(|two| ratio(two[1], two[0])).collect());
     engine.close()?;
     std::fs::remove_dir_all(&log_dir)?;
     Ok(Comparison {
         shape: shape.to_string(),
         group_bytes,
         pairs,
-        engine_p50_us: by_engine.us(0.5),
-        engine_p99_us: by_engine.us(0.99),
-        raw_p50_us: by_raw.us(0.5),
-        raw_p99_us: by_raw.us(0.99),
+        engine_p50_us: by_engine.all.quantile_us(0.5),
+        engine_p99_us: by_engine.all.quantile_us(0.99),
+        raw_p50_us: by_raw.all.quantile_us(0.5),
+        raw_p99_us: by_raw.all.quantile_us(0.99),
         ratio: ratios[pairs / 2],
         control,
         ratio_low: ratios[low],
         ratio_high: ratios[high],
         enters_per_group: enters as f64 / (blocks * block as u64) as f64,
     })
-}
-
-fn ratio(a: Duration, b: Duration) -> f64 {
-    a.as_secs_f64() / b.as_secs_f64()
 }
 
 /// Returns the indexes that bound the 95% confidence interval of the median of `count` sorted

@@ -2,8 +2,9 @@
 //! the next segment on other appends.
 
 use super::shape;
+use crate::measure::latency::micros;
 use crate::measure::machine::io_engine;
-use crate::measure::statistics::median;
+use crate::measure::statistics::{median, median_us};
 use crate::measure::{Latencies, Outcome};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_storage::LogConfig;
@@ -11,7 +12,7 @@ use quorate_storage::disk_io::FlushMethod;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// The segment size, kept small to cause many rolls. The preallocation cost per byte does not
 /// depend on it.
@@ -88,9 +89,7 @@ pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<Ro
     }
     log.close()?;
     std::fs::remove_dir_all(&log_dir)?;
-    first.sort_unstable();
-    let us = |time: Duration| (time.as_nanos() as f64 / 100.0).round() / 10.0;
-    let first_p50_us = us(first[first.len() / 2]);
+    let first_p50_us = median_us(&first);
     let quiet_p99_us = quiet.quantile_us(0.99);
     Ok(Rolls {
         rolls: count,
@@ -104,7 +103,7 @@ pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<Ro
         preparing_p999_us: preparing.quantile_us(0.999),
         preparing_p999_ratio: median(ratios).unwrap_or(f64::NAN),
         first_p50_us,
-        first_max_us: us(first[first.len() - 1]),
+        first_max_us: micros(first.into_iter().max().unwrap_or_default().as_nanos() as u64),
         first_over_quiet_p99_us: first_p50_us - quiet_p99_us,
     })
 }
