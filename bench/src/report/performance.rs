@@ -23,9 +23,9 @@ use super::Report;
 use super::origin::Origin;
 use crate::clients::load;
 use crate::commands::commit_cost::loops::Row as LoopRow;
-use crate::commands::commit_cost::{stages, writes};
+use crate::commands::commit_cost::stages;
 use crate::commands::comparisons::compare;
-use crate::commands::local_quorum::{disturbed, reading, scale, settings};
+use crate::commands::local_quorum::{scale, settings};
 use crate::commands::own_hosts::flame;
 use crate::commands::own_hosts::soak::Interval;
 use crate::measure::names::cli_name;
@@ -131,12 +131,17 @@ impl Part {
         table::write_rows(&self.path(report, "csv"), &rows)
     }
 
+    /// Works like [`Self::record`], but stores only the comma-separated `columns`, in that order.
+    fn record_columns(self, report: &Report<'_>, line: &str, columns: &str) -> Outcome<()> {
+        table::write(&self.path(report, "csv"), columns, &report.measure(line)?)
+    }
+
     /// Works like [`Self::record`] for `settings`, whose rows have optional fields and a range.
     fn record_settings(self, report: &Report<'_>, line: &str, settings: &[&str]) -> Outcome<()> {
         let columns = "setting,delay_ms,clients,rate,p50_us,p99_us,commits_per_s,p50_ratio,\
                        p50_ratio_range,p99_ratio,commits_ratio";
-        let rows = report.measure(&format!("{line} --set {}", settings.join(" --set ")))?;
-        table::write(&self.path(report, "csv"), columns, &rows)
+        let line = format!("{line} --set {}", settings.join(" --set "));
+        self.record_columns(report, &line, columns)
     }
 
     fn histograms_flag(self, report: &Report<'_>) -> String {
@@ -203,7 +208,8 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
             part.record::<stages::Row>(report, &line("stages --seconds", "3", "0.5"), &[])
         }
         Part::Writes => {
-            part.record::<writes::Row>(report, &line("writes --rounds", "30", "5"), &[])
+            let line = line("writes --rounds", "30", "5");
+            part.record_columns(report, &line, "logs,what,p50_us,p99_us")
         }
         Part::Scale => {
             part.record::<scale::Row>(report, &line("scale --seconds 1 --sizes", "5", "1"), &[])
@@ -214,7 +220,9 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
         }
         Part::Reading => {
             let line = line("reading --megabytes", "2000 --rounds 3", "200 --rounds 1");
-            part.record::<reading::Row>(report, &line, &[])
+            let columns = "round_trip_ms,mb_per_s,disk_mb_per_s,direct_mb_per_s,speed_ratio,\
+                           p50_ratio,p98_ratio,quiet_p99_us,p99_us,p99_ratio";
+            part.record_columns(report, &line, columns)
         }
         Part::Compare => {
             let start = "compare --unpinned --peers=echo,nats,kafka,kafka-raft --in-flight=1,256 \
@@ -224,7 +232,8 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
         }
         Part::Disturbed => {
             let start = "disturbed --by nothing,roll,reader,catch-up --seconds 1.2 --rounds";
-            part.record::<disturbed::Figures>(report, &line(start, "3", "2"), &[])
+            let columns = "by,times,quiet_p50_us,quiet_p99_us,p50_us,p99_us,max_us,p99_ratio";
+            part.record_columns(report, &line(start, "3", "2"), columns)
         }
         Part::Settings => {
             let line = line("settings --clients 1,64 --seconds 0.2 --rounds", "15", "1");
