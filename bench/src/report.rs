@@ -1,5 +1,5 @@
-//! The `report` subcommand, which runs benchmarks and writes Markdown pages with CSV files and
-//! plots.
+//! The `report` subcommand, which runs benchmarks and writes Markdown pages with their raw data in
+//! `data/` and their plots in `plots/`.
 //!
 //! Most measurements run this binary again with `--json`. Each topic has a module that turns the
 //! output into a page. `origin` records where and when results were measured.
@@ -133,7 +133,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 }
 
 fn write(report: Report<'_>) -> Outcome<()> {
-    fs::create_dir_all(report.out())?;
+    fs::create_dir_all(report.out().join("data"))?;
+    fs::create_dir_all(report.out().join("plots"))?;
     let path = report.out().join(format!("{}.md", report.page()));
     let has_parts = matches!(report.page(), "performance" | "kubernetes");
     let is_current =
@@ -141,6 +142,9 @@ fn write(report: Report<'_>) -> Outcome<()> {
     if !has_parts && (report.arguments.redraw || report.arguments.resume && is_current()) {
         eprintln!("{} keeps its figures", path.display());
         return Ok(());
+    }
+    if has_parts {
+        report.move_attachments_to_subdirectories()?;
     }
     let mut missed = Vec::new();
     let text = match report.page() {
@@ -194,9 +198,25 @@ impl Report<'_> {
         self.arguments.out.as_deref().unwrap_or(Path::new(default))
     }
 
-    /// Returns the name of one of the page's attachments, for use in links.
+    /// Returns the relative path of one of the page's attachments, for use in links.
     fn name(&self, what: &str, extension: &str) -> String {
-        format!("{}-{what}.{extension}", self.page())
+        let subdirectory = if extension == "svg" { "plots" } else { "data" };
+        format!("{subdirectory}/{}-{what}.{extension}", self.page())
+    }
+
+    /// Moves the attachments that lie next to the page, where earlier releases and the `kubernetes`
+    /// command write them. An attachment that is already in its subdirectory is never replaced.
+    fn move_attachments_to_subdirectories(&self) -> Outcome<()> {
+        for file in fs::read_dir(self.out())?.flatten() {
+            let name = file.file_name().to_string_lossy().into_owned();
+            if let Some(rest) = name.strip_prefix(&format!("{}-", self.page()))
+                && let Some((what, extension @ ("csv" | "hlog" | "svg"))) = rest.rsplit_once('.')
+                && !self.file_path(what, extension).exists()
+            {
+                fs::rename(file.path(), self.file_path(what, extension))?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the path of one of the page's attachments, such as a CSV file or plot.

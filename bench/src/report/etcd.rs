@@ -42,7 +42,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     Ok(format!(
         "{INTRODUCTION}{}\n## Method\n\n{origin}\n\n\
          Run `bench/peers/get` and `cargo build --release -p quorate-etcd` first.\n\n{}\n\
-         The systems take turns, in [{rounds} rounds](etcd-rounds.json) with \
+         The systems take turns, in [{rounds} rounds](data/etcd-rounds.json) with \
          blocks of {ms} ms.\n\n{METHOD}",
         table::compared(&figures, &SYSTEMS),
         command(&format!(

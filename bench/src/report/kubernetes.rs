@@ -96,18 +96,16 @@ fn measure(report: &Report<'_>, part: Part, system: System, more_flags: &str) ->
             "kubernetes --system {} {flags}{own}{more_flags}",
             system.name()
         );
-        let out = report.file_path(&name, "svg");
+        let out = report.out().join(format!("kubernetes-{name}"));
         // A run that fails early must not show the plot of an earlier one.
-        let _ = (
-            fs::remove_file(&out),
-            fs::remove_file(out.with_extension("csv")),
-        );
+        let _ = ["svg", "csv"].map(|extension| fs::remove_file(report.file_path(&name, extension)));
         let flags = [
             format!("--limit-seconds={limit_seconds}"),
-            format!("--out={}", out.with_extension("").display()),
+            format!("--out={}", out.display()),
             report.peers_flag(),
         ];
         let output = report.subcommand(&words, &flags)?.output()?;
+        report.move_attachments_to_subdirectories()?;
         let rows = serde_json::from_slice(&output.stdout);
         Ok(rows.map_err(|_| format!("the run has ended without figures ({})", output.status))?)
     };

@@ -40,7 +40,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     };
     Ok(format!(
         "{INTRODUCTION}{}\n## Method\n\n{origin}\n\nRun `bench/peers/get` first.\n\n{}\n\
-         The systems take turns, in [{rounds} rounds](libraries-rounds.json) with \
+         The systems take turns, in [{rounds} rounds](data/libraries-rounds.json) with \
          blocks of {ms} ms.\n\n{METHOD}",
         table::compared(&figures, &SYSTEMS),
         command(&format!("-- report libraries --date {}", origin.date)),

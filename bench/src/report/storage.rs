@@ -53,7 +53,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     text += &groups(&log);
     text += REASONS;
     text += &format!(
-        "[{0}]({0}) also has the 99th percentiles.\n\n",
+        "[storage-groups.csv]({}) also has the 99th percentiles.\n\n",
         report.name("groups", "csv")
     );
     text += &rolls(log.rolls.as_ref().ok_or("no roll was measured")?);

@@ -10,4 +10,5 @@ mod hosts;
 mod kubernetes;
 mod layout;
 mod load;
+mod report;
 mod rivals;

@@ -13,7 +13,7 @@ const INTRODUCTION: &str = "\
 
 This page shows where Quorate spends its time. [The comparison](comparison.md#method) names the
 machine and the commit. A ratio compares figures of one run, in which both sides take turns. The
-files `performance-*.csv` have all figures. Except in the sections on loops and on Kafka, each
+files `data/performance-*.csv` have all figures. Except in the sections on loops and on Kafka, each
 voter is pinned to one CPU, as `quorate dev` does on a small machine.\n";
 
 const STAGES: &str = "
