@@ -94,25 +94,25 @@ struct Log {
 }
 
 /// The number of prebuilt batches. The log is recreated when they run out.
-const PREPARED: i64 = 1 << 15;
+const PREBUILT_BATCHES: i64 = 1 << 15;
 
 impl Log {
     fn new() -> Self {
         let mut config = LogConfig::new("/log".into(), [1; 16]);
         config.segment_bytes = 32 << 20;
         let opened = open_log(SimDisk::new(), config, Epoch(1)).expect("an empty disk");
-        let batches = (0..PREPARED).map(|offset| batch(Offset(offset)));
+        let batches = (0..PREBUILT_BATCHES).map(|offset| batch(Offset(offset)));
         let mut log = Self {
             writer: opened.writer,
             batches: batches.collect(),
         };
-        log.settle();
+        log.complete_io();
         log
     }
 
     /// Appends and flushes `count` batches, and returns the new end offset of the log.
-    fn group(&mut self, count: i64) -> Offset {
-        if self.writer.appended_end().0 + count > PREPARED {
+    fn write_group(&mut self, count: i64) -> Offset {
+        if self.writer.appended_end().0 + count > PREBUILT_BATCHES {
             *self = Self::new();
         }
         for _ in 0..count {
@@ -124,10 +124,10 @@ impl Log {
                 epoch: Epoch(1),
             });
         }
-        self.settle()
+        self.complete_io()
     }
 
-    fn settle(&mut self) -> Offset {
+    fn complete_io(&mut self) -> Offset {
         while let Some(io) = self.writer.poll() {
             let event = match io {
                 Io::Group(group) => self.writer.on_group_done(group, Ok(())),
@@ -143,12 +143,12 @@ impl Log {
 
 fn log_writer(criterion: &mut Criterion) {
     let mut log = Log::new();
-    assert_eq!(log.group(3), Offset(3));
+    assert_eq!(log.write_group(3), Offset(3));
     let mut group = criterion.benchmark_group("log writer");
     for count in [1, 16, 128] {
         group.throughput(Throughput::Elements(count as u64));
         group.bench_function(format!("group of {count} batches"), |bencher| {
-            bencher.iter(|| log.group(count));
+            bencher.iter(|| log.write_group(count));
         });
     }
     group.finish();

@@ -15,7 +15,7 @@ use std::io::Write;
 const MIB: usize = 1024 * 1024;
 
 /// Builds a 1 MiB batch of repetitive JSON records that resemble cluster metadata.
-fn usual() -> Vec<u8> {
+fn json_batch() -> Vec<u8> {
     let mut builder = BatchBuilder::produced();
     let mut word = 1_u32;
     while builder.size() < MIB {
@@ -31,7 +31,7 @@ fn usual() -> Vec<u8> {
 }
 
 /// Builds a 1 MiB batch of records that have neither a key nor a value.
-fn smallest() -> Vec<u8> {
+fn empty_records_batch() -> Vec<u8> {
     let mut builder = BatchBuilder::produced();
     while builder.size() < MIB {
         builder.push(NewRecord::default());
@@ -61,7 +61,7 @@ fn compress(codec: i16, bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Returns a copy of `batch` with its records compressed by `codec`.
-fn compressed(batch: &[u8], codec: i16) -> Vec<u8> {
+fn compress_batch(batch: &[u8], codec: i16) -> Vec<u8> {
     let records = compress(codec, &batch[BATCH_HEADER_BYTES..]);
     let mut batch = [&batch[..BATCH_HEADER_BYTES], &records].concat();
     let length = i32::try_from(batch.len() - 12).expect("a small batch");
@@ -74,7 +74,10 @@ fn compressed(batch: &[u8], codec: i16) -> Vec<u8> {
 
 fn check_compressed(criterion: &mut Criterion) {
     let mut decompressor = Decompressor::new();
-    for (what, plain) in [("usual records", usual()), ("smallest records", smallest())] {
+    for (what, plain) in [
+        ("usual records", json_batch()),
+        ("smallest records", empty_records_batch()),
+    ] {
         let mut group = criterion.benchmark_group(format!("check a MiB of {what}"));
         let bytes = (plain.len() - BATCH_HEADER_BYTES) as u64;
         group.throughput(Throughput::Bytes(bytes));
@@ -82,7 +85,7 @@ fn check_compressed(criterion: &mut Criterion) {
             bencher.iter(|| check_produced(black_box(&plain)).is_ok());
         });
         for (codec, name) in [(1, "gzip"), (2, "snappy"), (3, "lz4"), (4, "zstd")] {
-            let batch = compressed(&plain, codec);
+            let batch = compress_batch(&plain, codec);
             assert!(check_produced(&batch).is_ok());
             assert_eq!(decompressor.check(&batch, bytes), Ok(bytes), "{name}");
             group.bench_function(name, |bencher| {

@@ -16,7 +16,7 @@ use std::hint::black_box;
 
 const RECORD: [u8; 256] = [7; 256];
 
-fn batch_of(records: usize) -> Vec<u8> {
+fn build_batch(records: usize) -> Vec<u8> {
     let mut builder = BatchBuilder::produced();
     (0..records).for_each(|_| builder.push(NewRecord::value(1_000, &RECORD)));
     builder.build()
@@ -25,14 +25,14 @@ fn batch_of(records: usize) -> Vec<u8> {
 fn encode_batches(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("batch encode");
     for records in [1, 16, 128] {
-        let batch = batch_of(records);
+        let batch = build_batch(records);
         assert_eq!(
             check_produced(&batch).map(|info| info.count),
             Ok(records as i32)
         );
         group.throughput(Throughput::Bytes(batch.len() as u64));
         group.bench_function(format!("{records} records of 256 bytes"), |bencher| {
-            bencher.iter(|| batch_of(black_box(records)));
+            bencher.iter(|| build_batch(black_box(records)));
         });
     }
     group.finish();
@@ -41,7 +41,7 @@ fn encode_batches(criterion: &mut Criterion) {
 fn check_batches(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("produced batch check");
     for records in [1, 128] {
-        let batch = batch_of(records);
+        let batch = build_batch(records);
         group.throughput(Throughput::Bytes(batch.len() as u64));
         group.bench_function(format!("{records} records of 256 bytes"), |bencher| {
             bencher.iter(|| check_produced(black_box(&batch)).is_ok());
@@ -69,7 +69,7 @@ fn segment(count: i64) -> Vec<u8> {
     let mut bytes = Vec::new();
     for offset in 0..count {
         let start = bytes.len();
-        bytes.extend_from_slice(&batch_of(1));
+        bytes.extend_from_slice(&build_batch(1));
         stamp(&mut bytes[start..], Offset(offset), Epoch(3));
     }
     bytes
@@ -148,7 +148,7 @@ impl Leader {
                 return leader;
             }
             for output in std::mem::take(&mut leader.out) {
-                leader.carry_out(output);
+                leader.execute_output(output);
             }
             if leader.raft.role() != Role::Leader {
                 leader.now = leader.now.plus_ms(100);
@@ -158,7 +158,7 @@ impl Leader {
         panic!("not elected: {:?}", leader.raft.role());
     }
 
-    fn carry_out(&mut self, output: Output) {
+    fn execute_output(&mut self, output: Output) {
         let Leader { raft, now, out, .. } = self;
         match output {
             Output::PersistElection { seq, .. } => raft.on_election_persisted(*now, seq, out),

@@ -18,7 +18,7 @@ use std::sync::Arc;
 const BATCH: [u8; 326] = [7; 326];
 const VERSION: i16 = 18;
 
-fn tail(criterion: &mut Criterion) {
+fn bench_tail(criterion: &mut Criterion) {
     let (mut tail, mut end_offset, epoch) = (Tail::new(Offset(0), 32 << 20), Offset(0), Epoch(1));
     criterion.bench_function("tail: append, read and evict one batch", |bencher| {
         bencher.iter(|| {
@@ -39,15 +39,16 @@ fn tail(criterion: &mut Criterion) {
     });
 }
 
-fn only<T: Default>(list: &mut Vec<T>) -> &mut T {
+fn sole_entry<T: Default>(list: &mut Vec<T>) -> &mut T {
     list.push(T::default());
     &mut list[0]
 }
 
-fn fetch(criterion: &mut Criterion) {
+fn bench_fetch(criterion: &mut Criterion) {
     let (mut request, mut response) = (FetchRequest::default(), FetchResponse::default());
-    only(&mut only(&mut request.topics).partitions).high_watermark = Offset(1);
-    only(&mut only(&mut response.responses).partitions).records = vec![Bytes::from_static(&BATCH)];
+    sole_entry(&mut sole_entry(&mut request.topics).partitions).high_watermark = Offset(1);
+    sole_entry(&mut sole_entry(&mut response.responses).partitions).records =
+        vec![Bytes::from_static(&BATCH)];
     let (request, response) = (ApiRequest::from(request), ApiResponse::from(response));
     let encode = |mut bytes: Vec<u8>| {
         bytes.clear();
@@ -78,7 +79,7 @@ fn fetch(criterion: &mut Criterion) {
     });
 }
 
-fn ring(criterion: &mut Criterion) {
+fn bench_ring(criterion: &mut Criterion) {
     let mut ring = Ring::new(&RingConfig::available()).unwrap();
     let [near, far] =
         <[_; 2]>::from(UnixStream::pair().unwrap()).map(|end| Arc::new(OwnedFd::from(end)));
@@ -103,5 +104,5 @@ fn ring(criterion: &mut Criterion) {
     });
 }
 
-criterion_group!(replication, tail, fetch, ring);
+criterion_group!(replication, bench_tail, bench_fetch, bench_ring);
 criterion_main!(replication);

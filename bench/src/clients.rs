@@ -35,7 +35,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 /// A function that commits one record and blocks until it is acknowledged.
-pub(crate) type CommitOne = Box<dyn FnMut() -> Outcome<()>>;
+pub(crate) type BlockingCommit = Box<dyn FnMut() -> Outcome<()>>;
 
 /// The way in which librdkafka combines records into batches.
 #[derive(Clone, Copy)]
@@ -51,7 +51,7 @@ pub(crate) enum Batching {
 /// The limit of Kafka's Java client.
 pub(crate) const FIVE_BATCHES: Batching = Batching::InFlight(5);
 
-pub(crate) const NOT_BUILT: &str = "\
+pub(crate) const NO_PEERS_ERROR: &str = "\
     this program was built without the clients of other systems. Build it \
     with `cargo build --release -p quorate-bench --features peers`";
 
@@ -60,7 +60,7 @@ pub(crate) fn require_peers() -> Outcome<()> {
     if cfg!(feature = "peers") {
         Ok(())
     } else {
-        Err(NOT_BUILT.into())
+        Err(NO_PEERS_ERROR.into())
     }
 }
 

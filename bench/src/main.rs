@@ -228,7 +228,7 @@ fn run(command: Command) -> Outcome<()> {
 }
 
 fn main() -> ExitCode {
-    let matches = help::with_groups(Arguments::command()).get_matches();
+    let matches = help::group_subcommands(Arguments::command()).get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match run(arguments.command) {
         Ok(()) => ExitCode::SUCCESS,

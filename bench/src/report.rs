@@ -17,9 +17,9 @@ mod snapshots;
 mod storage;
 
 use crate::measure::Outcome;
-use crate::measure::rounds::Rounds;
-use crate::systems::quorate::{FLUSH_METHOD, flush_method};
-use origin::Origin;
+use crate::measure::rounds::RoundResults;
+use crate::systems::quorate::{FLUSH_METHOD_ENV, flush_method};
+use origin::Provenance;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fs;
@@ -28,8 +28,8 @@ use std::process::{Command, Stdio};
 
 /// The default output directory. Quick reports use another one, so that they do not overwrite
 /// published results.
-const PUBLISHED: &str = "perf-reports";
-const QUICK: &str = "target/perf-reports";
+const PUBLISHED_DIR: &str = "perf-reports";
+const QUICK_REPORT_DIR: &str = "target/perf-reports";
 
 /// The published pages.
 const PAGES: [&str; 9] = [
@@ -133,12 +133,13 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 }
 
 fn write(report: Report<'_>) -> Outcome<()> {
-    fs::create_dir_all(report.out().join("data"))?;
-    fs::create_dir_all(report.out().join("plots"))?;
-    let path = report.out().join(format!("{}.md", report.page()));
-    let has_parts = matches!(report.page(), "performance" | "kubernetes");
-    let is_current =
-        || fs::read_to_string(&path).is_ok_and(|page| page.contains(&origin::build_name()));
+    fs::create_dir_all(report.out_dir().join("data"))?;
+    fs::create_dir_all(report.out_dir().join("plots"))?;
+    let path = report.out_dir().join(format!("{}.md", report.page_name()));
+    let has_parts = matches!(report.page_name(), "performance" | "kubernetes");
+    let is_current = || {
+        fs::read_to_string(&path).is_ok_and(|page| page.contains(&origin::current_build_phrase()))
+    };
     if !has_parts && (report.arguments.redraw || report.arguments.resume && is_current()) {
         eprintln!("{} keeps its figures", path.display());
         return Ok(());
@@ -147,7 +148,7 @@ fn write(report: Report<'_>) -> Outcome<()> {
         report.move_attachments_to_subdirectories()?;
     }
     let mut missed = Vec::new();
-    let text = match report.page() {
+    let text = match report.page_name() {
         "performance" => performance::write(&report, &mut missed)?,
         "storage" => storage::write(&report)?,
         "functions" => functions::write(&report)?,
@@ -174,7 +175,7 @@ struct Report<'a> {
 }
 
 impl Report<'_> {
-    fn page(&self) -> &str {
+    fn page_name(&self) -> &str {
         match self.topic {
             "scale" | "peers" => "performance",
             topic => topic,
@@ -182,34 +183,34 @@ impl Report<'_> {
     }
 
     /// Returns whether a resumed report already has `part`.
-    fn has_measured(&self, origins: &[Origin], part: &str) -> bool {
+    fn has_measured(&self, origins: &[Provenance], part: &str) -> bool {
         self.arguments.resume
             && origins
                 .iter()
-                .any(|origin| origin.part == part && origin.commit == origin::commit())
+                .any(|origin| origin.part == part && origin.commit == origin::git_commit())
     }
 
-    fn out(&self) -> &Path {
+    fn out_dir(&self) -> &Path {
         let default = if self.arguments.quick {
-            QUICK
+            QUICK_REPORT_DIR
         } else {
-            PUBLISHED
+            PUBLISHED_DIR
         };
         self.arguments.out.as_deref().unwrap_or(Path::new(default))
     }
 
     /// Returns the relative path of one of the page's attachments, for use in links.
-    fn name(&self, what: &str, extension: &str) -> String {
+    fn file_link(&self, what: &str, extension: &str) -> String {
         let subdirectory = if extension == "svg" { "plots" } else { "data" };
-        format!("{subdirectory}/{}-{what}.{extension}", self.page())
+        format!("{subdirectory}/{}-{what}.{extension}", self.page_name())
     }
 
     /// Moves the attachments that lie next to the page, where earlier releases and the `kubernetes`
     /// command write them. An attachment that is already in its subdirectory is never replaced.
     fn move_attachments_to_subdirectories(&self) -> Outcome<()> {
-        for file in fs::read_dir(self.out())?.flatten() {
+        for file in fs::read_dir(self.out_dir())?.flatten() {
             let name = file.file_name().to_string_lossy().into_owned();
-            if let Some(rest) = name.strip_prefix(&format!("{}-", self.page()))
+            if let Some(rest) = name.strip_prefix(&format!("{}-", self.page_name()))
                 && let Some((what, extension @ ("csv" | "hlog" | "svg"))) = rest.rsplit_once('.')
                 && !self.file_path(what, extension).exists()
             {
@@ -221,7 +222,7 @@ impl Report<'_> {
 
     /// Returns the path of one of the page's attachments, such as a CSV file or plot.
     fn file_path(&self, what: &str, extension: &str) -> PathBuf {
-        self.out().join(self.name(what, extension))
+        self.out_dir().join(self.file_link(what, extension))
     }
 
     /// Returns `short` for a `--quick` report, and `long` otherwise.
@@ -230,8 +231,8 @@ impl Report<'_> {
     }
 
     /// Runs a comparison with other systems, and keeps its output as the page's raw data.
-    fn measure_rounds(&self, line: &str) -> Outcome<Rounds> {
-        let figures: Value = self.measure_with(line, &[self.peers_flag()])?;
+    fn measure_rounds(&self, line: &str) -> Outcome<RoundResults> {
+        let figures: Value = self.run_json(line, &[self.peers_flag()])?;
         fs::write(self.file_path("rounds", "json"), format!("{figures:#}\n"))?;
         Ok(serde_json::from_value(figures)?)
     }
@@ -242,7 +243,7 @@ impl Report<'_> {
 
     /// Runs this program with the words of `line`, and returns its rows.
     fn measure<T: DeserializeOwned>(&self, line: &str) -> Outcome<Vec<T>> {
-        self.measure_with(line, &[])
+        self.run_json(line, &[])
     }
 
     /// Prepares this program with the words of `line`, and with `flags`, which may contain spaces.
@@ -256,9 +257,9 @@ impl Report<'_> {
     }
 
     /// Runs a [`Self::subcommand`], and parses its output.
-    fn measure_with<T: DeserializeOwned>(&self, line: &str, flags: &[String]) -> Outcome<T> {
+    fn run_json<T: DeserializeOwned>(&self, line: &str, flags: &[String]) -> Outcome<T> {
         let mut command = self.subcommand(line, flags)?;
-        command.env(FLUSH_METHOD, flush_method(&self.arguments.dir)?);
+        command.env(FLUSH_METHOD_ENV, flush_method(&self.arguments.dir)?);
         let output = command.output()?;
         if !output.status.success() {
             return Err(format!("{line} failed: {}", output.status).into());

@@ -42,7 +42,7 @@ pub(crate) trait Cluster: 'static {
     {
         let cluster = Rc::clone(self);
         let mut subject = Subject::new(name, move |plan| client(&cluster.servers(), plan));
-        subject.cpu.nodes = self.process_ids();
+        subject.cpu_meter.node_pids = self.process_ids();
         subject
     }
 }

@@ -14,7 +14,7 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
-const NO_RESULT: &str = "the appender has no result for a record that was pushed";
+const NO_RESULT_ERROR: &str = "the appender has no result for a record that was pushed";
 
 /// Runs `plan`, and returns the latencies of the records that were due after the warm-up.
 pub(crate) fn run(servers: &[String], plan: &Plan) -> Outcome<Latencies> {
@@ -26,39 +26,39 @@ pub(crate) fn run(servers: &[String], plan: &Plan) -> Outcome<Latencies> {
         connections.push(runtime.block_on(Connection::open(servers, &value))?);
     }
 
-    let mut load = Load {
+    let mut load = AppenderLoad {
         runtime: &runtime,
         connections,
         value,
-        due: Vec::new(),
+        due_clients: Vec::new(),
         timer: Timer::new()?,
     };
     pacing::run(&mut load, plan)
 }
 
-struct Load<'a> {
+struct AppenderLoad<'a> {
     runtime: &'a Runtime,
     connections: Vec<Connection>,
     value: Vec<u8>,
     /// The clients of the plan whose records have not been pushed yet.
-    due: Vec<usize>,
+    due_clients: Vec<usize>,
     timer: Timer,
 }
 
-impl Transport for Load<'_> {
+impl Transport for AppenderLoad<'_> {
     fn send(&mut self, client: usize) -> Outcome<()> {
-        self.due.push(client);
+        self.due_clients.push(client);
         Ok(())
     }
 
     fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Outcome<()> {
         self.timer.set(timeout)?;
         self.runtime.block_on(async {
-            for client in self.due.drain(..) {
+            for client in self.due_clients.drain(..) {
                 let index = client % self.connections.len();
                 let connection = &mut self.connections[index];
                 connection.appender.push(&self.value[..]).await?;
-                connection.waiting.push_back(client);
+                connection.waiting_clients.push_back(client);
             }
             tokio::select! {
                 biased;
@@ -74,8 +74,9 @@ impl Transport for Load<'_> {
 async fn next_commits(connections: &mut [Connection], done: &mut Vec<usize>) -> Outcome<()> {
     let busy = connections
         .iter_mut()
-        .filter(|connection| !connection.waiting.is_empty());
-    let mut commits = Vec::from_iter(busy.map(|connection| Box::pin(connection.committed())));
+        .filter(|connection| !connection.waiting_clients.is_empty());
+    let mut commits =
+        Vec::from_iter(busy.map(|connection| Box::pin(connection.wait_for_commits())));
     poll_fn(|cx| {
         let mut progress = Poll::Pending;
         for commit in &mut commits {
@@ -93,9 +94,9 @@ struct Connection {
     appender: Appender,
     _client: Client,
     /// The clients of the plan whose records are in flight, in the order of their pushes.
-    waiting: VecDeque<usize>,
+    waiting_clients: VecDeque<usize>,
     /// The offset after the last committed record.
-    end: Offset,
+    end_offset: Offset,
 }
 
 impl Connection {
@@ -104,23 +105,28 @@ impl Connection {
         let client = ClientBuilder::new(servers.join(",")).connect().await?;
         let mut appender = client.appender();
         appender.push(value).await?;
-        let first = appender.committed().await?.ok_or(NO_RESULT)?;
+        let first = appender.committed().await?.ok_or(NO_RESULT_ERROR)?;
         Ok(Self {
             appender,
             _client: client,
-            waiting: VecDeque::new(),
-            end: first.offsets.end,
+            waiting_clients: VecDeque::new(),
+            end_offset: first.offsets.end,
         })
     }
 
     /// Waits for the next committed records, and returns their clients.
-    async fn committed(&mut self) -> Outcome<impl Iterator<Item = usize>> {
-        let offsets = self.appender.committed().await?.ok_or(NO_RESULT)?.offsets;
+    async fn wait_for_commits(&mut self) -> Outcome<impl Iterator<Item = usize>> {
+        let offsets = self
+            .appender
+            .committed()
+            .await?
+            .ok_or(NO_RESULT_ERROR)?
+            .offsets;
         let count = usize::try_from(offsets.end.0 - offsets.start.0)?;
-        if offsets.start < self.end || count > self.waiting.len() {
+        if offsets.start < self.end_offset || count > self.waiting_clients.len() {
             return Err(format!("the appender reported the unexpected offsets {offsets:?}").into());
         }
-        self.end = offsets.end;
-        Ok(self.waiting.drain(..count))
+        self.end_offset = offsets.end;
+        Ok(self.waiting_clients.drain(..count))
     }
 }

@@ -13,19 +13,19 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
 /// The Fetch version used. In this version, the records start at a fixed position in the response.
-const VERSION: i16 = 4;
+const FETCH_VERSION: i16 = 4;
 /// The byte position of the partition's error code in a response, without the topic's name.
-const ERROR_AT: usize = 26;
-const RECORDS_AT: usize = ERROR_AT + 26;
+const ERROR_POSITION: usize = 26;
+const RECORDS_POSITION: usize = ERROR_POSITION + 26;
 
 pub(crate) struct Consumer {
     stream: BufReader<TcpStream>,
     fetch_bytes: i32,
     pub(crate) topic: &'static str,
     /// The next offset to read.
-    pub(crate) next: Offset,
+    pub(crate) next_offset: Offset,
     /// The maximum time for which the leader holds a Fetch while it has no new records.
-    pub(crate) wait_ms: i32,
+    pub(crate) max_wait_ms: i32,
 }
 
 impl Consumer {
@@ -39,8 +39,8 @@ impl Consumer {
             stream: BufReader::with_capacity(buffer, stream),
             fetch_bytes,
             topic: TOPIC,
-            next: Offset(0),
-            wait_ms: 500,
+            next_offset: Offset(0),
+            max_wait_ms: 500,
         })
     }
 
@@ -49,9 +49,9 @@ impl Consumer {
     }
 
     /// Sends the next Fetch.
-    pub(crate) fn request(&mut self) -> io::Result<()> {
+    pub(crate) fn send_fetch(&mut self) -> io::Result<()> {
         let partition = FetchPartition {
-            fetch_offset: self.next,
+            fetch_offset: self.next_offset,
             partition_max_bytes: self.fetch_bytes,
             ..Default::default()
         };
@@ -61,21 +61,21 @@ impl Consumer {
             ..Default::default()
         };
         let request = FetchRequest {
-            max_wait_ms: self.wait_ms,
+            max_wait_ms: self.max_wait_ms,
             min_bytes: 1,
             topics: vec![topic],
             ..Default::default()
         };
         let header = RequestHeader {
             api_key: ApiKey::Fetch.code(),
-            api_version: VERSION,
+            api_version: FETCH_VERSION,
             correlation_id: 0,
             client_id: None,
         };
         let mut out = Writer::new();
         let written = write_frame(&mut out, |out| {
             header.encode(ApiKey::Fetch, out)?;
-            request.encode(VERSION, out)
+            request.encode(FETCH_VERSION, out)
         });
         written.map_err(io::Error::other)?;
         self.stream.get_mut().write_all(out.as_bytes())
@@ -83,12 +83,12 @@ impl Consumer {
 
     /// Reads a Fetch response and checks that its offsets are contiguous. Returns the size of its
     /// records in bytes.
-    pub(crate) fn receive(&mut self) -> io::Result<usize> {
+    pub(crate) fn read_response(&mut self) -> io::Result<usize> {
         // Nothing before the error code is needed, so these bytes can stand for the name.
-        self.skip(self.topic.len())?;
-        let mut start = [0; RECORDS_AT];
+        self.skip_bytes(self.topic.len())?;
+        let mut start = [0; RECORDS_POSITION];
         self.stream.read_exact(&mut start)?;
-        let error = i16::from_be_bytes([start[ERROR_AT], start[ERROR_AT + 1]]);
+        let error = i16::from_be_bytes([start[ERROR_POSITION], start[ERROR_POSITION + 1]]);
         if error != 0 {
             return Err(io::Error::other(format!(
                 "a Fetch failed with error {error}"
@@ -101,16 +101,19 @@ impl Consumer {
             let mut header = [0; BATCH_HEADER_BYTES];
             self.stream.read_exact(&mut header)?;
             let header = BatchHeader::parse(&header).map_err(io::Error::other)?;
-            if header.base_offset != self.next {
-                return Err(io::Error::other(format!("offset {} is missing", self.next)));
+            if header.base_offset != self.next_offset {
+                return Err(io::Error::other(format!(
+                    "offset {} is missing",
+                    self.next_offset
+                )));
             }
-            self.skip(header.size - BATCH_HEADER_BYTES)?;
-            (self.next, read) = (header.end_offset(), read + header.size);
+            self.skip_bytes(header.size - BATCH_HEADER_BYTES)?;
+            (self.next_offset, read) = (header.end_offset(), read + header.size);
         }
         Ok(bytes)
     }
 
-    fn skip(&mut self, mut bytes: usize) -> io::Result<()> {
+    fn skip_bytes(&mut self, mut bytes: usize) -> io::Result<()> {
         while bytes > 0 {
             let there = self.stream.fill_buf()?.len().min(bytes);
             if there == 0 {

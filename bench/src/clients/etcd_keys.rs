@@ -1,7 +1,7 @@
 //! A client for etcd's Txn and Range calls. The messages declare only the `rpc.proto` fields that
 //! the benchmark uses.
 
-use super::grpc::{PutRequest, ResponseHeader, ask, connect_to_leader};
+use super::grpc::{PutRequest, ResponseHeader, call_unary, connect_to_leader};
 use super::key_calls::{self, Call, Store};
 use crate::measure::tasks::block_on;
 use crate::measure::{Latencies, Outcome, Plan};
@@ -9,11 +9,11 @@ use bytes::Bytes;
 use h2::client::SendRequest;
 use prost::Message;
 
-pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
-const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(crate) const TXN_PATH: &str = "/etcdserverpb.KV/Txn";
+const RANGE_PATH: &str = "/etcdserverpb.KV/Range";
 
 /// The value of `Compare::target` that selects a key's `mod_revision`.
-const MOD: i32 = 2;
+const TARGET_MOD_REVISION: i32 = 2;
 
 /// A condition of an etcd transaction. The operator is omitted, so it defaults to equality.
 #[derive(Message)]
@@ -86,18 +86,19 @@ impl Store for SendRequest<Bytes> {
         };
         let request = TxnRequest {
             compare: expected.map(|revision| Compare {
-                target: MOD,
+                target: TARGET_MOD_REVISION,
                 key: key.clone(),
                 mod_revision: Some(revision),
             }),
             success: RequestOp { put },
         };
-        let response: TxnResponse = ask(self, TXN, &request).await?;
+        let response: TxnResponse = call_unary(self, TXN_PATH, &request).await?;
         Ok(response.succeeded.then_some(response.header.revision))
     }
 
     async fn load(&self, key: &Bytes) -> Outcome<Option<(i64, Bytes)>> {
-        let response: RangeResponse = ask(self, RANGE, &RangeRequest { key: key.clone() }).await?;
+        let response: RangeResponse =
+            call_unary(self, RANGE_PATH, &RangeRequest { key: key.clone() }).await?;
         Ok(response.found.map(|one| (one.mod_revision, one.value)))
     }
 }

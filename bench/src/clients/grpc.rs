@@ -13,14 +13,14 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
-pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
-const STATUS: &str = "/etcdserverpb.Maintenance/Status";
+pub(crate) const PUT_PATH: &str = "/etcdserverpb.KV/Put";
+const STATUS_PATH: &str = "/etcdserverpb.Maintenance/Status";
 
 /// The number of keys that each client cycles through.
-const KEYS: usize = 10_000;
+const KEYS_PER_CLIENT: usize = 10_000;
 
 /// The maximum time to wait for a leader election.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Message)]
 pub(crate) struct PutRequest {
@@ -49,10 +49,10 @@ struct Response {
 }
 
 /// Blocks until one of the members is the leader. Fails if there is still no leader after
-/// `TIMEOUT`.
+/// `ELECTION_TIMEOUT`.
 pub(crate) fn wait_for_leader(endpoints: &[String]) -> Outcome<()> {
-    let find = || block_on(leader(endpoints)).map(drop);
-    Ok(retry(TIMEOUT, Duration::from_millis(200), find)
+    let find = || block_on(find_leader(endpoints)).map(drop);
+    Ok(retry(ELECTION_TIMEOUT, Duration::from_millis(200), find)
         .map_err(|error| format!("etcd: {error}"))?)
 }
 
@@ -61,10 +61,10 @@ pub(crate) fn run(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
     block_on(async {
         let connections = connect_to_leader(endpoints, plan).await?;
         let value = Bytes::from(vec![b'v'; plan.record_size]);
-        let writers = (0..plan.clients).map(|number| Writer {
-            connection: connections[number % connections.len()].clone(),
-            number,
-            puts: 0,
+        let writers = (0..plan.clients).map(|index| Writer {
+            connection: connections[index % connections.len()].clone(),
+            index,
+            put_count: 0,
             value: value.clone(),
         });
         let (latencies, _) = tasks::run(plan, writers.collect(), Writer::put).await?;
@@ -75,19 +75,19 @@ pub(crate) fn run(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
 /// A client that cycles through its own keys.
 struct Writer {
     connection: SendRequest<Bytes>,
-    number: usize,
-    puts: usize,
+    index: usize,
+    put_count: usize,
     value: Bytes,
 }
 
 impl Writer {
     async fn put(&mut self) -> Outcome<()> {
         let put = PutRequest {
-            key: format!("{}-{}", self.number, self.puts % KEYS).into(),
+            key: format!("{}-{}", self.index, self.put_count % KEYS_PER_CLIENT).into(),
             value: self.value.clone(),
         };
-        self.puts += 1;
-        let response: Response = ask(&self.connection, PUT, &put).await?;
+        self.put_count += 1;
+        let response: Response = call_unary(&self.connection, PUT_PATH, &put).await?;
         if response.header.is_none_or(|header| header.revision == 0) {
             return Err("the response to a put has no revision".into());
         }
@@ -99,7 +99,7 @@ pub(crate) async fn connect_to_leader(
     endpoints: &[String],
     plan: &Plan,
 ) -> Outcome<Vec<SendRequest<Bytes>>> {
-    let leader = leader(endpoints).await?;
+    let leader = find_leader(endpoints).await?;
     let mut connections = Vec::new();
     for _ in 0..plan.clients.min(plan.connections) {
         connections.push(connect(leader).await?);
@@ -108,9 +108,9 @@ pub(crate) async fn connect_to_leader(
 }
 
 /// Returns the endpoint of the current leader.
-pub(crate) async fn leader(endpoints: &[String]) -> Outcome<&str> {
+pub(crate) async fn find_leader(endpoints: &[String]) -> Outcome<&str> {
     for endpoint in endpoints {
-        let status: Response = ask(&connect(endpoint).await?, STATUS, &()).await?;
+        let status: Response = call_unary(&connect(endpoint).await?, STATUS_PATH, &()).await?;
         if status.leader != 0
             && status
                 .header
@@ -138,7 +138,7 @@ pub(crate) async fn connect(endpoint: &str) -> Outcome<SendRequest<Bytes>> {
 }
 
 /// Makes a unary gRPC call to `path` and decodes the response.
-pub(crate) async fn ask<R: Message + Default>(
+pub(crate) async fn call_unary<R: Message + Default>(
     connection: &SendRequest<Bytes>,
     path: &str,
     message: &impl Message,
@@ -159,7 +159,7 @@ pub(crate) async fn ask<R: Message + Default>(
     message.encode(&mut framed)?;
     body.send_data(framed.freeze(), true)?;
     let response = response.await?;
-    check(response.headers())?;
+    check_status(response.headers())?;
     let mut stream = response.into_body();
     let mut answer = BytesMut::new();
     while let Some(data) = stream.data().await {
@@ -168,14 +168,14 @@ pub(crate) async fn ask<R: Message + Default>(
         answer.extend_from_slice(&data);
     }
     if let Some(trailers) = stream.trailers().await? {
-        check(&trailers)?;
+        check_status(&trailers)?;
     }
     Ok(R::decode(answer.get(5..).unwrap_or_default())?)
 }
 
 /// Returns an error if `headers` contain a nonzero gRPC status. The status is in the trailers, or
 /// in the headers if the response has no body.
-fn check(headers: &HeaderMap) -> Outcome<()> {
+fn check_status(headers: &HeaderMap) -> Outcome<()> {
     match headers.get("grpc-status") {
         Some(status) if status != "0" => {
             let message = headers.get("grpc-message").map(|text| text.as_bytes());

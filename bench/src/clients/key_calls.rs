@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorate_client::{Client, ClientBuilder, ClientOptions, Condition, KeyError, Offset, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub(crate) const STALE_STORED: &str = "a put with an outdated condition was not refused";
+pub(crate) const STALE_PUT_ERROR: &str = "a put with an outdated condition was not refused";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Call {
@@ -43,15 +43,15 @@ pub(crate) fn client_key(prefix: &[u8], number: usize) -> Bytes {
 }
 
 /// A client that is the only writer of its key, and therefore knows the key's current version.
-struct Owner<S> {
+struct KeyOwner<S> {
     store: S,
     key: Bytes,
     value: Bytes,
     version: i64,
 }
 
-impl<S: Store> Owner<S> {
-    async fn call(&mut self, call: Call) -> Outcome<()> {
+impl<S: Store> KeyOwner<S> {
+    async fn call_and_verify(&mut self, call: Call) -> Outcome<()> {
         let Self {
             store,
             key,
@@ -74,12 +74,12 @@ impl<S: Store> Owner<S> {
 
     /// Checks that the store rejects a put with a stale version. A server that ignored conditions
     /// would pass all other checks.
-    async fn check_refusal(mut self) -> Outcome<()> {
+    async fn check_stale_put_fails(mut self) -> Outcome<()> {
         let outdated = Some(self.version);
-        self.call(Call::ConditionalPut).await?;
+        self.call_and_verify(Call::ConditionalPut).await?;
         match self.store.store(&self.key, &self.value, outdated).await? {
-            Some(_) => Err(STALE_STORED.into()),
-            None => self.call(Call::Get).await,
+            Some(_) => Err(STALE_PUT_ERROR.into()),
+            None => self.call_and_verify(Call::Get).await,
         }
     }
 }
@@ -87,7 +87,7 @@ impl<S: Store> Owner<S> {
 /// Creates the keys, then runs the plan. The clients share the `stores`.
 pub(crate) async fn run(stores: &[impl Store], call: Call, plan: &Plan) -> Outcome<Latencies> {
     let clients = (0..plan.clients).zip(stores.iter().cycle());
-    let owners = clients.map(|(number, store)| Owner {
+    let owners = clients.map(|(number, store)| KeyOwner {
         store: store.clone(),
         key: match plan.key {
             Some(prefix) => client_key(prefix, number),
@@ -96,12 +96,15 @@ pub(crate) async fn run(stores: &[impl Store], call: Call, plan: &Plan) -> Outco
         value: vec![b'v'; plan.record_size].into(),
         version: -1,
     });
-    let created = owners.map(|mut one| async move { one.call(Call::Put).await.map(|()| one) });
+    let created =
+        owners.map(|mut one| async move { one.call_and_verify(Call::Put).await.map(|()| one) });
     let owners = join_all(created).await?;
-    let (latencies, owners) =
-        tasks::run(plan, owners, async move |owner| owner.call(call).await).await?;
+    let (latencies, owners) = tasks::run(plan, owners, async move |owner| {
+        owner.call_and_verify(call).await
+    })
+    .await?;
     if call == Call::ConditionalPut {
-        join_all(owners.into_iter().map(Owner::check_refusal)).await?;
+        join_all(owners.into_iter().map(KeyOwner::check_stale_put_fails)).await?;
     }
     Ok(latencies)
 }

@@ -11,11 +11,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The maximum time to wait for the quorum to elect a leader.
-const TIMEOUT: Duration = Duration::from_secs(20);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 const WARN_AFTER: Duration = Duration::from_secs(2);
 /// The delay before the servers are asked for the leader again.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// The maximum time to wait for one response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,18 +32,18 @@ pub(crate) struct Leader {
 
 impl Leader {
     /// Returns the leader's position among voters whose IDs count from 1.
-    pub(crate) fn index(&self) -> usize {
+    pub(crate) fn voter_index(&self) -> usize {
         self.id as usize - 1
     }
 }
 
 /// Polls `servers` until one of them reports the leader of `topic`, or a timeout expires.
 pub(crate) fn find(servers: &[String], topic: &str) -> Outcome<Leader> {
-    find_with(servers, topic, &ClientSecurity::default())
+    find_with_security(servers, topic, &ClientSecurity::default())
 }
 
 /// Works like [`find`], with TLS or a login.
-pub(crate) fn find_with(
+pub(crate) fn find_with_security(
     servers: &[String],
     topic: &str,
     security: &ClientSecurity,
@@ -54,26 +54,26 @@ pub(crate) fn find_with(
     let start = Instant::now();
     let mut has_warned = false;
     loop {
-        let errors = match ask_all(servers, topic, security) {
+        let errors = match query_all_servers(servers, topic, security) {
             Ok(leader) => return Ok(leader),
             Err(errors) => errors.join("; "),
         };
-        if start.elapsed() >= TIMEOUT {
+        if start.elapsed() >= DISCOVERY_TIMEOUT {
             return Err(format!(
                 "no leader found: {errors}. List all voters, and check that most run"
             )
             .into());
         }
         if start.elapsed() >= WARN_AFTER && !std::mem::replace(&mut has_warned, true) {
-            eprintln!("{errors}. Trying again for up to {TIMEOUT:?}");
+            eprintln!("{errors}. Trying again for up to {DISCOVERY_TIMEOUT:?}");
         }
-        thread::sleep(PAUSE);
+        thread::sleep(RETRY_PAUSE);
     }
 }
 
 /// Asks all servers at once, so that one that hangs causes no delay. Returns the first leader that
 /// any of them names, or else the error of each.
-fn ask_all(
+fn query_all_servers(
     servers: &[String],
     topic: &str,
     security: &ClientSecurity,
@@ -85,8 +85,8 @@ fn ask_all(
         let sender = sender.clone();
         let security = security.clone();
         thread::spawn(move || {
-            let leader = ask(&server, &topic, &security)
-                .and_then(|response| leader_of(&response, &topic, &security));
+            let leader = fetch_metadata(&server, &topic, &security)
+                .and_then(|response| parse_leader(&response, &topic, &security));
             let _ = sender.send(leader.map_err(|error| format!("{server}: {error}")));
         });
     }
@@ -112,7 +112,11 @@ pub(crate) fn connect(server: &str, security: &ClientSecurity) -> Outcome<Blocki
     Ok(client?)
 }
 
-fn ask(server: &str, topic: &str, security: &ClientSecurity) -> Outcome<MetadataResponse> {
+fn fetch_metadata(
+    server: &str,
+    topic: &str,
+    security: &ClientSecurity,
+) -> Outcome<MetadataResponse> {
     let mut client = connect(server, security)?;
     let request = MetadataRequest {
         topics: Some(vec![MetadataTopicRequest {
@@ -127,7 +131,7 @@ fn ask(server: &str, topic: &str, security: &ClientSecurity) -> Outcome<Metadata
     }
 }
 
-fn leader_of(
+fn parse_leader(
     response: &MetadataResponse,
     topic: &str,
     security: &ClientSecurity,

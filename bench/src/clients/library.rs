@@ -1,7 +1,7 @@
 //! A closed-loop load through `quorate-client`, as an application would send it from one thread.
 
 use super::key_calls;
-use super::load::batch_with;
+use super::load::build_batch;
 use crate::measure::tasks::{self, block_on};
 use crate::measure::{Latencies, Outcome, Plan};
 use bytes::Bytes;
@@ -39,11 +39,11 @@ pub(crate) fn run(
 }
 
 async fn append(client: &Client, plan: &Plan) -> Outcome<Latencies> {
-    let keyed = plan.key.map(|key| batch_with(Some(key), plan.record_size));
+    let keyed = plan.key.map(|key| build_batch(Some(key), plan.record_size));
     let writer = Writer {
         client: client.clone(),
         value: vec![b'v'; plan.record_size],
-        keyed: keyed.transpose()?.map(Bytes::from),
+        keyed_batch: keyed.transpose()?.map(Bytes::from),
         offsets: Vec::new(),
     };
     let (latencies, writers) = tasks::run(plan, vec![writer; plan.clients], Writer::append).await?;
@@ -60,13 +60,16 @@ struct Writer {
     client: Client,
     value: Vec<u8>,
     /// The prebuilt batch of a plan that has a key.
-    keyed: Option<Bytes>,
+    keyed_batch: Option<Bytes>,
     offsets: Vec<Offset>,
 }
 
 impl Writer {
     async fn append(&mut self) -> Outcome<()> {
-        let batch = self.keyed.clone().unwrap_or_else(|| batch([&self.value]));
+        let batch = self
+            .keyed_batch
+            .clone()
+            .unwrap_or_else(|| batch([&self.value]));
         self.offsets.push(self.client.append(batch).await?);
         Ok(())
     }

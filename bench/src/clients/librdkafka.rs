@@ -1,6 +1,6 @@
 //! A load generator built on librdkafka, used against both Kafka and Quorate.
 
-use super::{Batching, CommitOne, TOPIC};
+use super::{Batching, BlockingCommit, TOPIC};
 use crate::measure::pacing::{self, Transport};
 use crate::measure::tasks::{new_runtime, retry};
 use crate::measure::{Latencies, Outcome, Plan};
@@ -14,7 +14,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 /// The maximum time to keep retrying topic creation while Kafka starts.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The maximum time to wait for one delivery report.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(70);
@@ -41,7 +41,7 @@ fn config(servers: &[String]) -> ClientConfig {
 }
 
 /// Returns a producer configuration that sends records immediately. `acks` defaults to `all`.
-fn without_linger(servers: &[String]) -> ClientConfig {
+fn config_without_linger(servers: &[String]) -> ClientConfig {
     let mut config = config(servers);
     config.set("linger.ms", "0");
     config.set("socket.nagle.disable", "true");
@@ -61,15 +61,17 @@ pub(crate) fn create_topic(
     if let Some(count) = flush_messages {
         topic = topic.set("flush.messages", count);
     }
-    let created = retry(TIMEOUT, Duration::from_millis(500), || {
-        match runtime
+    let created = retry(
+        STARTUP_TIMEOUT,
+        Duration::from_millis(500),
+        || match runtime
             .block_on(admin.create_topics([&topic], &AdminOptions::new()))?
             .pop()
         {
             Some(Err((_, code))) => Err(code.into()),
             _ => Ok(()),
-        }
-    });
+        },
+    );
     Ok(created.map_err(|error| format!("Kafka does not create the topic {name}: {error}"))?)
 }
 
@@ -83,12 +85,12 @@ pub(crate) fn run(
     let config = match batching {
         Batching::Linger => config(servers),
         Batching::InFlight(requests) => {
-            let mut config = without_linger(servers);
+            let mut config = config_without_linger(servers);
             config.set("max.in.flight", requests.to_string());
             config
         }
     };
-    let mut load = Load::new(&config, topic, plan.record_size)?;
+    let mut load = ProducerLoad::new(&config, topic, plan.record_size)?;
     // The first record also pays for connecting and leader discovery, so it is not measured.
     load.commit()?;
     pacing::run(&mut load, plan)
@@ -96,32 +98,32 @@ pub(crate) fn run(
 
 /// Returns a function that commits one record through librdkafka. `settings` are additional
 /// `KEY=VALUE` client settings.
-pub(crate) fn producer(servers: &[String], settings: &[String]) -> Outcome<CommitOne> {
-    let mut config = without_linger(servers);
+pub(crate) fn producer(servers: &[String], settings: &[String]) -> Outcome<BlockingCommit> {
+    let mut config = config_without_linger(servers);
     for setting in settings {
         let (key, value) = setting
             .split_once('=')
             .ok_or("--client-set needs KEY=VALUE")?;
         config.set(key, value);
     }
-    let mut load = Load::new(&config, TOPIC, 256)?;
+    let mut load = ProducerLoad::new(&config, TOPIC, 256)?;
     Ok(Box::new(move || load.commit()))
 }
 
-struct Load<'a> {
+struct ProducerLoad<'a> {
     producer: ThreadedProducer<DeliveryReports>,
-    delivered: Receiver<(usize, Option<KafkaError>)>,
+    reports: Receiver<(usize, Option<KafkaError>)>,
     topic: &'a str,
     value: Vec<u8>,
 }
 
-impl<'a> Load<'a> {
+impl<'a> ProducerLoad<'a> {
     fn new(config: &ClientConfig, topic: &'a str, record_size: usize) -> Result<Self, KafkaError> {
-        let (sender, delivered) = channel();
+        let (sender, reports) = channel();
         let producer: ThreadedProducer<_> = config.create_with_context(DeliveryReports(sender))?;
         Ok(Self {
             producer,
-            delivered,
+            reports,
             topic,
             value: vec![b'v'; record_size],
         })
@@ -140,7 +142,7 @@ impl<'a> Load<'a> {
     }
 }
 
-impl Transport for Load<'_> {
+impl Transport for ProducerLoad<'_> {
     fn send(&mut self, client: usize) -> Outcome<()> {
         let record = BaseRecord::<(), _, _>::with_opaque_to(self.topic, client);
         let sent = self.producer.send(record.partition(0).payload(&self.value));
@@ -148,8 +150,8 @@ impl Transport for Load<'_> {
     }
 
     fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Outcome<()> {
-        let first = self.delivered.recv_timeout(timeout);
-        for (client, error) in first.into_iter().chain(self.delivered.try_iter()) {
+        let first = self.reports.recv_timeout(timeout);
+        for (client, error) in first.into_iter().chain(self.reports.try_iter()) {
             error.map_or(Ok(()), Err)?;
             done.push(client);
         }

@@ -4,7 +4,7 @@
 //! latency includes the election.
 
 use super::leader::{self, Leader, split_address};
-use super::session::{Committed, ResponseError, Session};
+use super::session::{ProduceAck, ResponseError, Session};
 use crate::measure::machine::new_ring;
 use crate::measure::pacing::Schedule;
 use crate::measure::{Latencies, Outcome, Plan};
@@ -26,7 +26,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 const RECEIVE_BYTES: usize = 64 << 10;
 
 /// The maximum time without any I/O completion before the run fails.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The silence after which a load that follows elections looks for another leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 const RING_ENTRIES: u32 = 64;
@@ -38,23 +38,23 @@ struct Connection {
     socket: Arc<OwnedFd>,
     channel: Channel,
     session: Session,
-    sending: bool,
+    is_sending: bool,
     /// The number of bytes of the current output buffer that have been sent.
-    sent: usize,
+    sent_bytes: usize,
 }
 
-struct Load<'a> {
+struct Generator<'a> {
     plan: &'a Plan,
     ring: Ring,
     connections: Vec<Connection>,
     /// The start time of each client's outstanding request, or `None` if the client is idle.
-    started: Vec<Option<Instant>>,
+    start_times: Vec<Option<Instant>>,
     schedule: Schedule,
     /// The clients of an open loop that have no request in flight.
-    idle: Vec<usize>,
+    idle_clients: Vec<usize>,
     /// The callback for each commit, including those of the warm-up.
     on_commit: &'a mut dyn FnMut(Commit),
-    last_commit: Instant,
+    last_commit_at: Instant,
 }
 
 /// The offset and timing of one commit, as observed by the client.
@@ -71,7 +71,7 @@ pub(crate) struct Commit {
 /// Runs `plan` against the leader and returns the latencies of the commits started after the
 /// warm-up.
 pub(crate) fn run(leader: &Leader, plan: &Plan) -> Outcome<Latencies> {
-    Ok(latencies_of(&commits(leader, plan)?))
+    Ok(to_latencies(&collect_commits(leader, plan)?))
 }
 
 /// Runs `plan` again and again while `condition` holds, and returns all its latencies.
@@ -82,40 +82,42 @@ pub(crate) fn repeat_while(
 ) -> Outcome<Latencies> {
     let mut latencies = Latencies::default();
     while condition() {
-        latencies.add(&run(leader, plan)?);
+        latencies.merge(&run(leader, plan)?);
     }
     Ok(latencies)
 }
 
-pub(crate) fn latencies_of(commits: &[Commit]) -> Latencies {
+pub(crate) fn to_latencies(commits: &[Commit]) -> Latencies {
     commits.iter().map(|commit| commit.latency).collect()
 }
 
 /// Runs `plan` on the leader of `topic` among `servers`, and follows the leader if it changes.
-pub(crate) fn run_on(servers: &[String], topic: &str, plan: &Plan) -> Outcome<Latencies> {
+pub(crate) fn run_on_servers(servers: &[String], topic: &str, plan: &Plan) -> Outcome<Latencies> {
     run_through_elections(&|| leader::find(servers, topic), plan)
 }
 
 /// Works like [`run`], but calls `find` again whenever the leader is lost.
 pub(crate) fn run_through_elections(find: FindLeader<'_>, plan: &Plan) -> Outcome<Latencies> {
     let mut commits = Vec::new();
-    stream(find, plan, &mut |commit| commits.push(commit))?;
-    Ok(latencies_of(&check_and_drop_warm_up(commits)?))
+    stream_commits(find, plan, &mut |commit| commits.push(commit))?;
+    Ok(to_latencies(&check_and_drop_warm_up(commits)?))
 }
 
 /// Runs `plan` through any elections, and reports each commit, including those of the warm-up.
-pub(crate) fn stream(
+pub(crate) fn stream_commits(
     find: FindLeader<'_>,
     plan: &Plan,
     on_commit: &mut dyn FnMut(Commit),
 ) -> Outcome<()> {
     let mut leader = find()?;
-    let mut load = Load::new(plan, on_commit)?;
+    let mut load = Generator::new(plan, on_commit)?;
     let mut reported_at = None;
     loop {
         match load.run(&leader, LEADER_TIMEOUT) {
-            Err(error) if is_leader_lost(&*error) && load.last_commit.elapsed() < TIMEOUT => {
-                if reported_at.replace(load.last_commit) != Some(load.last_commit) {
+            Err(error)
+                if is_leader_lost(&*error) && load.last_commit_at.elapsed() < STALL_TIMEOUT =>
+            {
+                if reported_at.replace(load.last_commit_at) != Some(load.last_commit_at) {
                     eprintln!("{}: {error}. Looking for the leader again", leader.address);
                 }
             }
@@ -143,14 +145,14 @@ fn is_leader_lost(error: &(dyn Error + 'static)) -> bool {
 
 /// Runs `plan` against the leader and returns every commit started after the warm-up, sorted by
 /// offset.
-pub(crate) fn commits(leader: &Leader, plan: &Plan) -> Outcome<Vec<Commit>> {
+pub(crate) fn collect_commits(leader: &Leader, plan: &Plan) -> Outcome<Vec<Commit>> {
     let mut commits = Vec::new();
-    Load::new(plan, &mut |commit| commits.push(commit))?.run(leader, TIMEOUT)?;
+    Generator::new(plan, &mut |commit| commits.push(commit))?.run(leader, STALL_TIMEOUT)?;
     check_and_drop_warm_up(commits)
 }
 
 /// Builds a batch of one record whose value has `record_size` bytes.
-pub(crate) fn batch_with(key: Option<&[u8]>, record_size: usize) -> Outcome<Vec<u8>> {
+pub(crate) fn build_batch(key: Option<&[u8]>, record_size: usize) -> Outcome<Vec<u8>> {
     let now = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?;
     let value: Vec<u8> = (0..record_size).map(|at| at as u8).collect();
     let mut builder = BatchBuilder::produced();
@@ -176,8 +178,8 @@ fn connect(leader: &Leader, batch: &Bytes) -> Outcome<Connection> {
         socket: Arc::new(stream.into()),
         channel: channel?,
         session,
-        sending: false,
-        sent: 0,
+        is_sending: false,
+        sent_bytes: 0,
     })
 }
 
@@ -192,43 +194,43 @@ fn check_and_drop_warm_up(mut commits: Vec<Commit>) -> Outcome<Vec<Commit>> {
     Ok(commits)
 }
 
-impl<'a> Load<'a> {
+impl<'a> Generator<'a> {
     fn new(plan: &'a Plan, on_commit: &'a mut dyn FnMut(Commit)) -> Outcome<Self> {
         // The default timer slack would start scheduled commits up to 50 us late.
         set_current_timer_slack(NonZeroU64::new(1))?;
-        Ok(Load {
+        Ok(Generator {
             plan,
             ring: new_ring(RING_ENTRIES)?,
             connections: Vec::new(),
-            started: vec![None; plan.clients],
+            start_times: vec![None; plan.clients],
             schedule: Schedule::start(plan),
-            idle: Vec::new(),
+            idle_clients: Vec::new(),
             on_commit,
-            last_commit: Instant::now(),
+            last_commit_at: Instant::now(),
         })
     }
 
     /// Connects to `leader`, and runs the rest of the plan unless it is silent for `silence_max`.
     fn run(&mut self, leader: &Leader, silence_max: Duration) -> Outcome<()> {
         let plan = self.plan;
-        let batch = Bytes::from(batch_with(plan.key, plan.record_size)?);
+        let batch = Bytes::from(build_batch(plan.key, plan.record_size)?);
         let connections = (0..plan.clients.min(plan.connections)).map(|_| connect(leader, &batch));
         self.connections = connections.collect::<Result<_, _>>()?;
         // Each client becomes idle again when its new connection is ready.
-        self.idle.clear();
+        self.idle_clients.clear();
         for index in 0..self.connections.len() {
             self.receive(index, Vec::with_capacity(RECEIVE_BYTES));
             self.send(index);
         }
         let mut done = Vec::new();
         let mut last_completion = Instant::now();
-        while !self.is_over() {
-            let timeout = Some(self.begin_due()?.min(silence_max / 30));
-            let wait = if plan.spin.is_zero() {
+        while !self.is_finished() {
+            let timeout = Some(self.start_due_commits()?.min(silence_max / 30));
+            let wait = if plan.spin_time.is_zero() {
                 Wait::Until { timeout }
             } else {
                 Wait::Spin {
-                    for_: plan.spin,
+                    for_: plan.spin_time,
                     timeout,
                 }
             };
@@ -236,7 +238,7 @@ impl<'a> Load<'a> {
             let now = Instant::now();
             if !done.is_empty() {
                 last_completion = now;
-            } else if now - last_completion >= silence_max + self.plan.interval() {
+            } else if now - last_completion >= silence_max + self.plan.commit_interval() {
                 return Err(io::Error::other(format!("no response for {silence_max:?}")).into());
             }
             for completion in done.drain(..) {
@@ -248,23 +250,26 @@ impl<'a> Load<'a> {
 
     /// Returns whether the measurement interval has ended and every request has received its
     /// response.
-    fn is_over(&self) -> bool {
-        self.schedule.has_ended(Instant::now()) && self.started.iter().all(Option::is_none)
+    fn is_finished(&self) -> bool {
+        self.schedule.has_ended(Instant::now()) && self.start_times.iter().all(Option::is_none)
     }
 
     /// Starts the open-loop commits that are due, and returns how long the caller may sleep.
-    fn begin_due(&mut self) -> Outcome<Duration> {
-        while let Some(&client) = self.idle.last()
-            && let Some(start) = self.schedule.take_due(Instant::now())
+    fn start_due_commits(&mut self) -> Outcome<Duration> {
+        while let Some(&client) = self.idle_clients.last()
+            && let Some(start) = self.schedule.take_due_commit(Instant::now())
         {
-            self.idle.pop();
+            self.idle_clients.pop();
             self.produce(client, start)?;
         }
         if self.plan.rate.is_some() {
             (0..self.connections.len()).for_each(|index| self.send(index));
         }
-        let pause = self.schedule.pause().filter(|_| !self.idle.is_empty());
-        Ok(pause.unwrap_or(TIMEOUT))
+        let pause = self
+            .schedule
+            .sleep_time()
+            .filter(|_| !self.idle_clients.is_empty());
+        Ok(pause.unwrap_or(STALL_TIMEOUT))
     }
 
     fn receive(&mut self, index: usize, buf: Vec<u8>) {
@@ -275,12 +280,12 @@ impl<'a> Load<'a> {
     /// Sends the pending output of connection `index`, unless a send is already in flight.
     fn send(&mut self, index: usize) {
         let connection = &mut self.connections[index];
-        if connection.sending {
+        if connection.is_sending {
             return;
         }
         if let Some(output) = connection.channel.take_output(&mut connection.session) {
-            connection.sending = true;
-            connection.sent = 0;
+            connection.is_sending = true;
+            connection.sent_bytes = 0;
             self.ring
                 .send_quietly(&connection.socket, output, index as u64);
         }
@@ -299,14 +304,14 @@ impl<'a> Load<'a> {
             }
             CompletionKind::Sent { buf, result } => {
                 let connection = &mut self.connections[index];
-                connection.sent += result?;
-                if connection.sent < buf.len() {
+                connection.sent_bytes += result?;
+                if connection.sent_bytes < buf.len() {
                     let socket = &connection.socket;
-                    let from = connection.sent;
+                    let from = connection.sent_bytes;
                     self.ring.send(socket, buf, from, index as u64);
                     return Ok(());
                 }
-                connection.sending = false;
+                connection.is_sending = false;
                 connection.channel.recycle(buf, &mut connection.session);
             }
             other => panic!("never asked for: {other:?}"),
@@ -321,27 +326,27 @@ impl<'a> Load<'a> {
         connection
             .channel
             .received(bytes, &mut connection.session)?;
-        while let Some(committed) = self.connections[index].session.next_committed()? {
+        while let Some(committed) = self.connections[index].session.next_ack()? {
             self.on_committed(committed, now)?;
         }
         if !was_ready && self.connections[index].session.is_ready() {
-            let first_of_each = index..self.started.len();
+            let first_of_each = index..self.start_times.len();
             for client in first_of_each.step_by(self.connections.len()) {
-                match self.started[client] {
+                match self.start_times[client] {
                     Some(start) => self.produce(client, start)?,
                     None => self.on_client_idle(client)?,
                 }
             }
             // Neighbouring clients have different connections, so concurrent commits spread out.
-            self.idle.sort_unstable();
+            self.idle_clients.sort_unstable();
         }
         Ok(())
     }
 
-    fn on_committed(&mut self, done: Committed, now: Instant) -> Outcome<()> {
-        let start = self.started.get_mut(done.client).and_then(Option::take);
+    fn on_committed(&mut self, done: ProduceAck, now: Instant) -> Outcome<()> {
+        let start = self.start_times.get_mut(done.client).and_then(Option::take);
         let start = start.ok_or("a response for a client without a pending request")?;
-        self.last_commit = now;
+        self.last_commit_at = now;
         (self.on_commit)(Commit {
             base_offset: done.base_offset,
             start,
@@ -354,8 +359,8 @@ impl<'a> Load<'a> {
     /// Queues an idle client of an open loop, or starts its next commit in a closed loop.
     fn on_client_idle(&mut self, client: usize) -> Outcome<()> {
         if self.plan.rate.is_some() {
-            self.idle.push(client);
-        } else if let Some(start) = self.schedule.take_due(Instant::now()) {
+            self.idle_clients.push(client);
+        } else if let Some(start) = self.schedule.take_due_commit(Instant::now()) {
             self.produce(client, start)?;
         }
         Ok(())
@@ -363,7 +368,7 @@ impl<'a> Load<'a> {
 
     fn produce(&mut self, client: usize, start: Instant) -> Outcome<()> {
         let index = client % self.connections.len();
-        self.started[client] = Some(start);
+        self.start_times[client] = Some(start);
         self.connections[index].session.produce(client)
     }
 }

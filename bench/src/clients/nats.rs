@@ -18,7 +18,7 @@ pub(crate) struct Stream {
     pub(crate) config: &'static str,
 }
 
-pub(crate) const LOG: Stream = Stream {
+pub(crate) const LOG_STREAM: Stream = Stream {
     name: "log",
     config: r#"{"name":"log","subjects":["log"],"storage":"file","num_replicas":3}"#,
 };
@@ -74,7 +74,7 @@ impl Connection {
         Ok(self.output.write_all(b"\r\n")?)
     }
 
-    pub(crate) fn publish_with(
+    pub(crate) fn publish_with_headers(
         &mut self,
         headers: &str,
         subject: &str,
@@ -101,7 +101,7 @@ impl Connection {
         }
     }
 
-    fn line(&mut self) -> Outcome<String> {
+    fn read_line(&mut self) -> Outcome<String> {
         let mut line = String::new();
         match self.input.read_line(&mut line)? {
             0 => Err("NATS closed the connection".into()),
@@ -111,10 +111,10 @@ impl Connection {
 
     /// Reads one protocol message. If it is a reply, returns the client index and the payload.
     fn next_reply(&mut self) -> Outcome<Option<(usize, String)>> {
-        let line = self.line()?;
+        let line = self.read_line()?;
         let mut words = line.trim_end().split([' ', '.']);
         match (words.next(), words.nth(1)) {
-            (Some("MSG"), Some(client)) => return Ok(Some((client.parse()?, self.line()?))),
+            (Some("MSG"), Some(client)) => return Ok(Some((client.parse()?, self.read_line()?))),
             (Some("PING"), _) => self.output.write_all(b"PONG\r\n")?,
             (Some("-ERR"), _) => return Err(line.into()),
             _ => {}
@@ -124,7 +124,7 @@ impl Connection {
 }
 
 /// A workload that defines what each client publishes.
-pub(crate) trait Messages {
+pub(crate) trait Workload {
     fn send(&self, connection: &mut Connection, client: usize) -> Outcome<()>;
 
     fn on_ack(&mut self, _client: usize, _text: &str) -> Outcome<()> {
@@ -132,19 +132,23 @@ pub(crate) trait Messages {
     }
 }
 
-/// A workload that repeatedly appends one value to [`LOG`].
-struct Appends(Vec<u8>);
+/// A workload that repeatedly appends one value to [`LOG_STREAM`].
+struct AppendWorkload(Vec<u8>);
 
-impl Messages for Appends {
+impl Workload for AppendWorkload {
     fn send(&self, connection: &mut Connection, client: usize) -> Outcome<()> {
         connection.publish("log", client, &self.0)
     }
 }
 
-/// Runs an append load against the leader of [`LOG`].
+/// Runs an append load against the leader of [`LOG_STREAM`].
 pub(crate) fn run(plan: &Plan) -> Outcome<Latencies> {
-    let mut appends = Appends(vec![b'v'; plan.record_size]);
-    publish(&mut connect_to_leader(&LOG, plan)?, plan, &mut appends)
+    let mut appends = AppendWorkload(vec![b'v'; plan.record_size]);
+    publish(
+        &mut connect_to_leader(&LOG_STREAM, plan)?,
+        plan,
+        &mut appends,
+    )
 }
 
 pub(crate) fn connect_to_leader(stream: &Stream, plan: &Plan) -> Outcome<Vec<Connection>> {
@@ -158,12 +162,12 @@ pub(crate) fn connect_to_leader(stream: &Stream, plan: &Plan) -> Outcome<Vec<Con
 pub(crate) fn publish(
     connections: &mut [Connection],
     plan: &Plan,
-    messages: &mut impl Messages,
+    workload: &mut impl Workload,
 ) -> Outcome<Latencies> {
     pacing::run(
         &mut Publisher {
             connections,
-            messages,
+            workload,
         },
         plan,
     )
@@ -171,13 +175,13 @@ pub(crate) fn publish(
 
 struct Publisher<'a, M> {
     connections: &'a mut [Connection],
-    messages: &'a mut M,
+    workload: &'a mut M,
 }
 
-impl<M: Messages> Transport for Publisher<'_, M> {
+impl<M: Workload> Transport for Publisher<'_, M> {
     fn send(&mut self, client: usize) -> Outcome<()> {
         let index = client % self.connections.len();
-        self.messages.send(&mut self.connections[index], client)
+        self.workload.send(&mut self.connections[index], client)
     }
 
     fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Outcome<()> {
@@ -196,7 +200,7 @@ impl<M: Messages> Transport for Publisher<'_, M> {
                 if text.contains("error") || !text.contains("seq") {
                     return Err(format!("NATS refused a record: {text}").into());
                 }
-                self.messages.on_ack(client, &text)?;
+                self.workload.on_ack(client, &text)?;
                 done.push(client);
             }
         }

@@ -1,8 +1,8 @@
 //! Conditional updates of a NATS key-value bucket. Each message carries the expected last sequence
 //! number of its subject.
 
-use super::key_calls::{STALE_STORED, new_key};
-use super::nats::{Connection, Messages, Stream, connect_to_leader, publish};
+use super::key_calls::{STALE_PUT_ERROR, new_key};
+use super::nats::{Connection, Stream, Workload, connect_to_leader, publish};
 use crate::measure::{Latencies, Outcome, Plan};
 use serde::Deserialize;
 
@@ -21,7 +21,7 @@ struct Ack {
     seq: u64,
 }
 
-struct Updates {
+struct UpdateWorkload {
     /// The two subjects of each client with their last sequence numbers (0 for an absent key).
     ///
     /// A client alternates between two keys, because NATS acknowledges an update before it unlocks
@@ -30,12 +30,12 @@ struct Updates {
     value: Vec<u8>,
 }
 
-impl Messages for Updates {
+impl Workload for UpdateWorkload {
     fn send(&self, connection: &mut Connection, client: usize) -> Outcome<()> {
         let (subject, sequence) = &self.keys[client][0];
         let headers =
             format!("NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: {sequence}\r\n\r\n");
-        connection.publish_with(&headers, subject, client, &self.value)
+        connection.publish_with_headers(&headers, subject, client, &self.value)
     }
 
     fn on_ack(&mut self, client: usize, text: &str) -> Outcome<()> {
@@ -53,7 +53,7 @@ pub(crate) fn run(plan: &Plan) -> Outcome<Latencies> {
     let mut connections = connect_to_leader(&BUCKET, plan)?;
     let keys =
         (0..plan.clients).map(|_| [new_key(), new_key()].map(|key| (format!("$KV.keys.{key}"), 0)));
-    let mut updates = Updates {
+    let mut updates = UpdateWorkload {
         keys: keys.collect(),
         value: vec![b'v'; plan.record_size],
     };
@@ -73,6 +73,6 @@ pub(crate) fn run(plan: &Plan) -> Outcome<Latencies> {
     if text.contains("wrong last sequence: ") {
         Ok(latencies)
     } else {
-        Err(format!("{STALE_STORED}: {text}").into())
+        Err(format!("{STALE_PUT_ERROR}: {text}").into())
     }
 }

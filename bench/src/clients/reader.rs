@@ -17,7 +17,7 @@ const FETCH_BYTES: i32 = 1 << 20;
 const FILL_RECORD_BYTES: usize = 1_000;
 
 /// Appends at least `bytes` bytes to the log, in batches of `records` records.
-pub(crate) fn fill(servers: &[String], bytes: u64, records: usize) -> Outcome<()> {
+pub(crate) fn fill_log(servers: &[String], bytes: u64, records: usize) -> Outcome<()> {
     block_on(async {
         let mut client = connect(servers).await?;
         let mut builder = BatchBuilder::produced();
@@ -52,7 +52,7 @@ pub(crate) fn fill_keys(servers: &[String], keys: std::ops::Range<u64>) -> Outco
 }
 
 /// Reads at most `bytes_per_s` while `condition` holds, and returns the rate that it reached.
-pub(crate) async fn read_while(
+pub(crate) async fn read_log_repeatedly(
     client: ClientBuilder,
     bytes_per_s: f64,
     condition: &dyn Fn() -> bool,

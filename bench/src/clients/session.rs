@@ -19,7 +19,7 @@ const TIMEOUT_MS: i32 = 30_000;
 /// The reason why a Produce response failed validation.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ResponseError {
-    #[error("the response to a Produce has error {0}{advice}", advice = advice_for(*.0))]
+    #[error("the response to a Produce has error {0}{advice}", advice = error_advice(*.0))]
     Refused(ErrorCode),
     #[error(
         "the response to a Produce has base offset {got}, although an earlier one on the same \
@@ -32,7 +32,7 @@ pub(crate) enum ResponseError {
     OtherApi,
 }
 
-fn advice_for(code: ErrorCode) -> &'static str {
+fn error_advice(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::TOPIC_AUTHORIZATION_FAILED => ". Allow this user to WRITE to the topic",
         ErrorCode::MESSAGE_TOO_LARGE => ". Lower --record-size",
@@ -43,7 +43,7 @@ fn advice_for(code: ErrorCode) -> &'static str {
 
 /// A commit acknowledged by a Produce response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Committed {
+pub(crate) struct ProduceAck {
     pub(crate) client: usize,
     pub(crate) base_offset: i64,
 }
@@ -107,7 +107,7 @@ impl Session {
     }
 
     /// Validates the next response and returns its commit, or `None` if no response has arrived.
-    pub(crate) fn next_committed(&mut self) -> Outcome<Option<Committed>> {
+    pub(crate) fn next_ack(&mut self) -> Outcome<Option<ProduceAck>> {
         let Some((client, response)) = self.outbound.next_response()? else {
             return Ok(None);
         };
@@ -121,7 +121,7 @@ impl Session {
             .into());
         }
         self.last_offset = base_offset;
-        Ok(Some(Committed {
+        Ok(Some(ProduceAck {
             client: client as usize,
             base_offset,
         }))

@@ -1,6 +1,6 @@
 //! One continuously producing client per voter, used to detect when a new leader starts to commit.
 
-use super::load::batch_with;
+use super::load::build_batch;
 use super::session::{ResponseError, Session, Topic};
 use super::{TOPIC, leader};
 use crate::measure::Outcome;
@@ -16,10 +16,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The delay between a client's requests, which leaves CPU time for the election.
-const PAUSE: Duration = Duration::from_millis(1);
+const REQUEST_PAUSE: Duration = Duration::from_millis(1);
 
 /// The maximum time to wait for an expected commit.
-const TIMEOUT: Duration = Duration::from_secs(20);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// An acknowledged commit, as observed by the client.
 #[derive(Clone, Copy, Debug)]
@@ -28,23 +28,23 @@ pub(crate) struct Commit {
     pub(crate) voter: i32,
     pub(crate) base_offset: i64,
     /// The time at which the request was sent.
-    pub(crate) start: Instant,
+    pub(crate) sent_at: Instant,
     /// The time at which the response arrived.
-    pub(crate) at: Instant,
+    pub(crate) acked_at: Instant,
 }
 
 /// A change of leader, as observed by the clients.
-pub(crate) struct Change {
+pub(crate) struct LeaderChange {
     /// The time of the new leader's first commit.
-    pub(crate) at: Instant,
+    pub(crate) resumed_at: Instant,
     /// The time of the old leader's last commit, or the start of the observation if it made none.
-    pub(crate) last_before: Instant,
+    pub(crate) paused_at: Instant,
 }
 
 /// A handle to the client threads, which stop when it is dropped.
 pub(crate) struct Writers {
     commits: Receiver<Commit>,
-    stop: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
 }
 
 impl Writers {
@@ -52,9 +52,9 @@ impl Writers {
     /// `record_size` bytes.
     pub(crate) fn start(voters: &[String], record_size: usize) -> Outcome<Writers> {
         let topic = leader::find(voters, TOPIC)?.topic;
-        let batch = Bytes::from(batch_with(None, record_size)?);
+        let batch = Bytes::from(build_batch(None, record_size)?);
         let (out, commits) = channel();
-        let stop = Arc::new(AtomicBool::new(false));
+        let should_stop = Arc::new(AtomicBool::new(false));
         for (voter, address) in (1..).zip(voters.to_vec()) {
             let writer = Writer {
                 voter,
@@ -62,47 +62,55 @@ impl Writers {
                 topic: topic.clone(),
                 batch: batch.clone(),
                 commits: out.clone(),
-                stop: Arc::clone(&stop),
+                should_stop: Arc::clone(&should_stop),
             };
             thread::spawn(move || writer.run());
         }
-        Ok(Writers { commits, stop })
+        Ok(Writers {
+            commits,
+            should_stop,
+        })
     }
 
     /// Blocks until `voter` acknowledges a new commit.
-    pub(crate) fn wait_for_commit_of(&mut self, voter: i32) -> Outcome<()> {
+    pub(crate) fn wait_for_commit(&mut self, voter: i32) -> Outcome<()> {
         let now = Instant::now();
-        self.next_commit(|commit| commit.voter == voter && commit.at > now)?;
+        self.next_commit(|commit| commit.voter == voter && commit.acked_at > now)?;
         Ok(())
     }
 
     /// Waits for the first commit after `start` that is acknowledged by a voter other than
     /// `leader`.
-    pub(crate) fn next_change_from(&mut self, leader: i32, start: Instant) -> Outcome<Change> {
-        let mut last_before = start;
+    pub(crate) fn wait_for_new_leader(
+        &mut self,
+        leader: i32,
+        start: Instant,
+    ) -> Outcome<LeaderChange> {
+        let mut paused_at = start;
         loop {
-            let commit = self.next_commit(|commit| commit.at > start)?;
+            let commit = self.next_commit(|commit| commit.acked_at > start)?;
             if commit.voter != leader {
-                return Ok(Change {
-                    at: commit.at,
-                    last_before,
+                return Ok(LeaderChange {
+                    resumed_at: commit.acked_at,
+                    paused_at,
                 });
             }
-            last_before = commit.at;
+            paused_at = commit.acked_at;
         }
     }
 
     /// Removes and returns all queued commits, without blocking.
-    pub(crate) fn drain(&self) -> Vec<Commit> {
+    pub(crate) fn drain_commits(&self) -> Vec<Commit> {
         self.commits.try_iter().collect()
     }
 
     fn next_commit(&mut self, matches: impl Fn(&Commit) -> bool) -> Outcome<Commit> {
-        let end = Instant::now() + TIMEOUT;
+        let end = Instant::now() + COMMIT_TIMEOUT;
         loop {
             let left = end.saturating_duration_since(Instant::now());
             let commit = self.commits.recv_timeout(left);
-            let commit = commit.map_err(|_| format!("no matching commit within {TIMEOUT:?}"))?;
+            let commit =
+                commit.map_err(|_| format!("no matching commit within {COMMIT_TIMEOUT:?}"))?;
             if matches(&commit) {
                 return Ok(commit);
             }
@@ -112,7 +120,7 @@ impl Writers {
 
 impl Drop for Writers {
     fn drop(&mut self) {
-        self.stop.store(true, Ordering::Release);
+        self.should_stop.store(true, Ordering::Release);
     }
 }
 
@@ -122,56 +130,56 @@ struct Writer {
     topic: Topic,
     batch: Bytes,
     commits: Sender<Commit>,
-    stop: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
 }
 
 impl Writer {
     /// Produces records until stopped, reconnecting whenever the connection fails.
     fn run(&self) {
-        while !self.stop.load(Ordering::Acquire) {
+        while !self.should_stop.load(Ordering::Acquire) {
             // Every error is handled by reconnecting.
             let _ = self.write_until_disconnected();
-            thread::sleep(PAUSE);
+            thread::sleep(REQUEST_PAUSE);
         }
     }
 
     fn write_until_disconnected(&self) -> Outcome<()> {
         let mut session = Session::new(&self.topic, self.batch.clone());
-        let mut stream = open(&self.address, &mut session)?;
-        while !self.stop.load(Ordering::Acquire) {
-            let start = Instant::now();
+        let mut stream = open_session(&self.address, &mut session)?;
+        while !self.should_stop.load(Ordering::Acquire) {
+            let sent_at = Instant::now();
             session.produce(0)?;
-            if let Some(base_offset) = committed(&mut stream, &mut session)? {
+            if let Some(base_offset) = wait_for_ack(&mut stream, &mut session)? {
                 self.commits.send(Commit {
                     voter: self.voter,
                     base_offset,
-                    start,
-                    at: Instant::now(),
+                    sent_at,
+                    acked_at: Instant::now(),
                 })?;
             }
-            thread::sleep(PAUSE);
+            thread::sleep(REQUEST_PAUSE);
         }
         Ok(())
     }
 }
 
 /// Connects, and waits until the session is ready.
-pub(crate) fn open(address: &str, session: &mut Session) -> Outcome<TcpStream> {
+pub(crate) fn open_session(address: &str, session: &mut Session) -> Outcome<TcpStream> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
-    while session.next_committed()?.is_none() && !session.is_ready() {
-        exchange(&mut stream, session)?;
+    while session.next_ack()?.is_none() && !session.is_ready() {
+        write_and_read(&mut stream, session)?;
     }
     Ok(stream)
 }
 
 /// Waits for a Produce response and returns its base offset, or `None` if the server is not the
 /// leader.
-pub(crate) fn committed(stream: &mut TcpStream, session: &mut Session) -> Outcome<Option<i64>> {
+pub(crate) fn wait_for_ack(stream: &mut TcpStream, session: &mut Session) -> Outcome<Option<i64>> {
     loop {
-        match session.next_committed() {
+        match session.next_ack() {
             Ok(Some(committed)) => return Ok(Some(committed.base_offset)),
-            Ok(None) => exchange(stream, session)?,
+            Ok(None) => write_and_read(stream, session)?,
             Err(error) => {
                 let refusal = error.downcast::<ResponseError>()?;
                 return match *refusal {
@@ -184,7 +192,7 @@ pub(crate) fn committed(stream: &mut TcpStream, session: &mut Session) -> Outcom
 }
 
 /// Writes any pending output to `stream`, then blocks for one read.
-fn exchange(stream: &mut TcpStream, session: &mut Session) -> Outcome<()> {
+fn write_and_read(stream: &mut TcpStream, session: &mut Session) -> Outcome<()> {
     if let Some(output) = session.take_output() {
         stream.write_all(&output)?;
         session.recycle(output);

@@ -2,7 +2,7 @@
 
 use clap::Command;
 
-const GROUPS: [(&str, &[&str]); 5] = [
+const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
     (
         "Measure your own hosts",
         &["hosts", "commit", "flamegraph", "floor", "soak"],
@@ -42,9 +42,9 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ),
 ];
 
-pub(crate) fn with_groups(command: Command) -> Command {
+pub(crate) fn group_subcommands(command: Command) -> Command {
     let mut template = "{about}\n\n{usage-heading} {usage}\n".to_owned();
-    for (heading, names) in GROUPS {
+    for (heading, names) in COMMAND_GROUPS {
         template += &format!("\n{heading}:\n");
         for name in names {
             let about = command.find_subcommand(name).and_then(Command::get_about);
@@ -52,7 +52,7 @@ pub(crate) fn with_groups(command: Command) -> Command {
         }
     }
     let visible = command.get_subcommands().filter(|one| !one.is_hide_set());
-    let grouped = GROUPS.iter().flat_map(|(_, names)| *names);
+    let grouped = COMMAND_GROUPS.iter().flat_map(|(_, names)| *names);
     assert_eq!(
         visible.count(),
         grouped.count(),

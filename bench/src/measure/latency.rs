@@ -15,8 +15,8 @@ const LATENCY_MAX: Duration = Duration::from_secs(60);
 /// A histogram of latencies, kept in nanoseconds with three significant digits.
 pub(crate) struct Latencies {
     histogram: Histogram<u64>,
-    first: Option<Duration>,
-    last: Duration,
+    first_sample: Option<Duration>,
+    last_sample: Duration,
 }
 
 impl Default for Latencies {
@@ -25,8 +25,8 @@ impl Default for Latencies {
         let histogram = Histogram::new_with_max(max, 3).expect("a valid range and precision");
         Latencies {
             histogram,
-            first: None,
-            last: Duration::ZERO,
+            first_sample: None,
+            last_sample: Duration::ZERO,
         }
     }
 }
@@ -42,20 +42,21 @@ impl FromIterator<Duration> for Latencies {
 impl Latencies {
     pub(crate) fn merged<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
         let mut all = Self::default();
-        parts.into_iter().for_each(|part| all.add(part));
+        parts.into_iter().for_each(|part| all.merge(part));
         all
     }
 
     pub(crate) fn record(&mut self, latency: Duration) {
         let nanos = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX);
         self.histogram.saturating_record(nanos);
-        self.first.get_or_insert(latency);
-        self.last = latency;
+        self.first_sample.get_or_insert(latency);
+        self.last_sample = latency;
     }
 
     /// Returns by how much the last latency given to [`Self::record`] exceeds the first one.
-    pub(crate) fn growth(&self) -> Duration {
-        self.last.saturating_sub(self.first.unwrap_or_default())
+    pub(crate) fn last_minus_first(&self) -> Duration {
+        self.last_sample
+            .saturating_sub(self.first_sample.unwrap_or_default())
     }
 
     pub(crate) fn mean(&self) -> Option<Duration> {
@@ -67,7 +68,7 @@ impl Latencies {
     }
 
     /// Merges all samples of `other` into this histogram.
-    pub(crate) fn add(&mut self, other: &Latencies) {
+    pub(crate) fn merge(&mut self, other: &Latencies) {
         self.histogram
             .add(&other.histogram)
             .expect("histograms of the same range");
@@ -79,18 +80,18 @@ impl Latencies {
 
     /// Returns the latency at quantile `fraction` (0 to 1), in microseconds.
     pub(crate) fn quantile_us(&self, fraction: f64) -> f64 {
-        micros(self.histogram.value_at_quantile(fraction))
+        nanos_to_us(self.histogram.value_at_quantile(fraction))
     }
 
     /// Returns the latency at quantile `fraction` in microseconds, or `None` if there are too few
     /// samples to estimate it.
-    pub(crate) fn known_quantile_us(&self, fraction: f64) -> Option<f64> {
+    pub(crate) fn try_quantile_us(&self, fraction: f64) -> Option<f64> {
         let above = self.count() as f64 * (1.0 - fraction);
         (above >= 0.999).then(|| self.quantile_us(fraction))
     }
 
     pub(crate) fn max_us(&self) -> f64 {
-        micros(self.histogram.max())
+        nanos_to_us(self.histogram.max())
     }
 }
 
@@ -152,7 +153,7 @@ fn write_error(path: &Path, error: &io::Error) -> String {
 }
 
 /// Converts nanoseconds to microseconds, rounded to one decimal because further digits are noise.
-pub(crate) fn micros(nanos: u64) -> f64 {
+pub(crate) fn nanos_to_us(nanos: u64) -> f64 {
     (nanos as f64 / 100.0).round() / 10.0
 }
 
@@ -168,12 +169,12 @@ mod tests {
         assert!((latencies.quantile_us(0.5) - 500.0).abs() < 1.0);
         assert!((latencies.quantile_us(0.99) - 990.0).abs() < 1.0);
         assert!((latencies.max_us() - 1000.0).abs() < 1.0);
-        assert!(latencies.known_quantile_us(0.999).is_some());
-        assert_eq!(latencies.known_quantile_us(0.9999), None);
+        assert!(latencies.try_quantile_us(0.999).is_some());
+        assert_eq!(latencies.try_quantile_us(0.9999), None);
     }
 
     #[test]
-    fn a_log_replaces_the_old_file_with_its_first_run_and_writes_each_run_at_once() {
+    fn a_histogram_log_truncates_its_file_on_the_first_write_and_then_appends() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let read = || fs::read_to_string(file.path()).unwrap();
         fs::write(file.path(), "Tag=old\n").unwrap();

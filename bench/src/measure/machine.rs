@@ -1,7 +1,7 @@
 //! Describes the machine on which a measurement runs.
 
 use super::Outcome;
-use super::meter::number_after;
+use super::meter::parse_field;
 use quorate_engine::start::flush_probe::device_of;
 use quorate_ring::{Engine, Ring, RingConfig};
 use quorate_storage::check_data_dir;
@@ -33,13 +33,13 @@ pub(crate) fn describe(dir: &Path) -> Outcome<String> {
         let path = format!("/sys/dev/block/{device}/queue/{name}");
         // A partition has the queue of its disk.
         let of_disk = format!("/sys/dev/block/{device}/../queue/{name}");
-        read(&path)
-            .or_else(|| read(&of_disk))
+        read_trimmed(&path)
+            .or_else(|| read_trimmed(&of_disk))
             .unwrap_or("unknown".into())
     };
     let name = fs::canonicalize(format!("/sys/dev/block/{device}")).unwrap_or_default();
     let name = name.file_name().unwrap_or_default().display();
-    let journal = match read(&format!("/sys/fs/ext4/{name}/journal_task")).as_deref() {
+    let journal = match read_trimmed(&format!("/sys/fs/ext4/{name}/journal_task")).as_deref() {
         Some("<none>") => " without a journal",
         Some(_) => " with a journal",
         None => "",
@@ -47,9 +47,9 @@ pub(crate) fn describe(dir: &Path) -> Outcome<String> {
     Ok(format!(
         "{} CPUs ({}), {} GiB, Linux {}; {}{journal}, write cache {}, FUA {}, scheduler {}",
         std::thread::available_parallelism()?.get(),
-        processor(&read("/proc/cpuinfo").unwrap_or_default()),
+        describe_cpu(&read_trimmed("/proc/cpuinfo").unwrap_or_default()),
         memory_gib().unwrap_or_default(),
-        read("/proc/sys/kernel/osrelease").unwrap_or("unknown".into()),
+        read_trimmed("/proc/sys/kernel/osrelease").unwrap_or("unknown".into()),
         check_data_dir(dir).map_or("an unsupported file system".into(), |found| found
             .fs_kind
             .to_string()),
@@ -61,9 +61,9 @@ pub(crate) fn describe(dir: &Path) -> Outcome<String> {
 
 /// Describes the CPU with its numeric ids, because one name can cover several generations. Linux
 /// reports only such ids on arm64.
-fn processor(cpuinfo: &str) -> String {
-    let value = |name| field(cpuinfo, name).unwrap_or("unknown");
-    if let Some(part) = field(cpuinfo, "CPU part") {
+fn describe_cpu(cpuinfo: &str) -> String {
+    let value = |name| cpuinfo_field(cpuinfo, name).unwrap_or("unknown");
+    if let Some(part) = cpuinfo_field(cpuinfo, "CPU part") {
         return format!(
             "Arm, implementer {} part {part} variant {} revision {}",
             value("CPU implementer"),
@@ -80,21 +80,21 @@ fn processor(cpuinfo: &str) -> String {
     )
 }
 
-fn read(path: &str) -> Option<String> {
+fn read_trimmed(path: &str) -> Option<String> {
     fs::read_to_string(path)
         .ok()
         .map(|text| text.trim().to_owned())
 }
 
 /// Returns the first value of `key` in a text of `key : value` lines.
-fn field<'a>(text: &'a str, key: &str) -> Option<&'a str> {
+fn cpuinfo_field<'a>(text: &'a str, key: &str) -> Option<&'a str> {
     let mut fields = text.lines().filter_map(|line| line.split_once(':'));
     let (_, value) = fields.find(|(name, _)| name.trim() == key)?;
     Some(value.trim())
 }
 
 fn memory_gib() -> Option<u64> {
-    let kib = number_after(&read("/proc/meminfo")?, "MemTotal:").ok()?;
+    let kib = parse_field(&read_trimmed("/proc/meminfo")?, "MemTotal:").ok()?;
     Some((kib as u64).div_ceil(1 << 20))
 }
 
@@ -105,11 +105,11 @@ mod tests {
     #[test]
     fn a_processor_is_described_by_the_fields_of_its_architecture() {
         let x86 = "cpu family\t: 6\nmodel\t\t: 85\nmodel name\t: Xeon\nstepping\t: 7\n";
-        assert_eq!(processor(x86), "Xeon, family 6 model 85 stepping 7");
+        assert_eq!(describe_cpu(x86), "Xeon, family 6 model 85 stepping 7");
         let arm = "CPU implementer\t: 0x41\nCPU variant\t: 0x3\nCPU part\t: 0xd0c\n\
                    CPU revision\t: 1\n";
         assert_eq!(
-            processor(arm),
+            describe_cpu(arm),
             "Arm, implementer 0x41 part 0xd0c variant 0x3 revision 1"
         );
     }

@@ -16,11 +16,11 @@ const SECTOR_BYTES: f64 = 512.0;
 const IDLE_PERIOD: Duration = Duration::from_millis(60);
 
 /// The maximum time to wait for the servers to become idle, because some never stop writing.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A reader of the resource counters of the server processes and their disk.
 pub(crate) struct Meter {
-    servers: Vec<u32>,
+    server_pids: Vec<u32>,
     /// The directory of the block device in `/sys`.
     device: PathBuf,
 }
@@ -40,13 +40,16 @@ pub(crate) struct Usage {
 }
 
 impl Meter {
-    pub(crate) fn new(servers: Vec<u32>, directory: &Path) -> Outcome<Meter> {
+    pub(crate) fn new(server_pids: Vec<u32>, directory: &Path) -> Outcome<Meter> {
         let device = PathBuf::from("/sys/dev/block").join(device_of(directory)?);
         if !device.exists() {
             let dir = directory.display();
             return Err(format!("{dir} is on no block device. Use ext4 or XFS").into());
         }
-        Ok(Meter { servers, device })
+        Ok(Meter {
+            server_pids,
+            device,
+        })
     }
 
     pub(crate) fn read(&self) -> Outcome<Usage> {
@@ -61,8 +64,8 @@ impl Meter {
         let is_partition = self.device.join("partition").exists();
         let [.., sectors, flushes] = columns(if is_partition { "../stat" } else { "stat" })?;
         Ok(Usage {
-            servers_cpu_s: total_cpu_s(&self.servers)?,
-            client_cpu_s: cpu_s("self")?,
+            servers_cpu_s: total_cpu_seconds(&self.server_pids)?,
+            client_cpu_s: cpu_seconds("self")?,
             disk_bytes: sectors * SECTOR_BYTES,
             disk_flushes: flushes,
             volume_requests: reads + writes,
@@ -73,7 +76,7 @@ impl Meter {
 
 /// Flushes the file system of `dir` and waits for `servers` to become idle, so that their late
 /// writes do not disturb the next run.
-pub(crate) fn settle(servers: &[u32], dir: &Path) -> Outcome<()> {
+pub(crate) fn sync_and_wait_idle(servers: &[u32], dir: &Path) -> Outcome<()> {
     rustix::fs::syncfs(fs::File::open(dir)?)?;
     wait_until_idle(servers)
 }
@@ -82,7 +85,7 @@ pub(crate) fn settle(servers: &[u32], dir: &Path) -> Outcome<()> {
 /// does not affect the next measurement.
 pub(crate) fn wait_until_idle(servers: &[u32]) -> Outcome<()> {
     let written = || bytes_written(servers);
-    let end = Instant::now() + TIMEOUT;
+    let end = Instant::now() + IDLE_TIMEOUT;
     let mut before = written()?;
     loop {
         thread::sleep(IDLE_PERIOD);
@@ -103,7 +106,7 @@ pub(crate) fn bytes_written(processes: &[u32]) -> io::Result<f64> {
 /// Returns the number after `name` in `/proc/<process>/<file>`.
 pub(crate) fn process_counter(process: impl Display, file: &str, name: &str) -> io::Result<f64> {
     let text = fs::read_to_string(format!("/proc/{process}/{file}"))?;
-    number_after(&text, name)
+    parse_field(&text, name)
 }
 
 /// Returns one of the memory sizes of a process, such as `VmRSS:`.
@@ -112,7 +115,7 @@ pub(crate) fn memory_bytes(process: impl Display, name: &str) -> io::Result<f64>
 }
 
 /// Finds the first line of `text` that starts with `name`, and parses the number that follows.
-pub(crate) fn number_after(text: &str, name: &str) -> io::Result<f64> {
+pub(crate) fn parse_field(text: &str, name: &str) -> io::Result<f64> {
     let rest = text.lines().find_map(|line| line.strip_prefix(name));
     let number = rest.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
     number.ok_or_else(|| io::Error::other(format!("the figure {name} is missing")))
@@ -130,7 +133,7 @@ pub(crate) fn all_are_running(processes: &[u32]) -> bool {
 }
 
 /// Returns the user and system CPU time of `/proc/<process>`, in seconds.
-pub(crate) fn cpu_s(process: &str) -> io::Result<f64> {
+pub(crate) fn cpu_seconds(process: &str) -> io::Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
     // Skip the command name, which may contain spaces.
     let fields = stat.rsplit_once(')').map_or("", |(_, fields)| fields);
@@ -139,21 +142,24 @@ pub(crate) fn cpu_s(process: &str) -> io::Result<f64> {
     Ok(ticks / rustix::param::clock_ticks_per_second() as f64)
 }
 
-pub(crate) fn total_cpu_s(processes: &[u32]) -> io::Result<f64> {
-    processes.iter().map(|id| cpu_s(&id.to_string())).sum()
+pub(crate) fn total_cpu_seconds(processes: &[u32]) -> io::Result<f64> {
+    processes
+        .iter()
+        .map(|id| cpu_seconds(&id.to_string()))
+        .sum()
 }
 
 /// The name and the CPU time in microseconds of each thread, by its directory in `/proc`.
-pub(crate) type Threads = BTreeMap<PathBuf, (String, f64)>;
+pub(crate) type ThreadCpuTimes = BTreeMap<PathBuf, (String, f64)>;
 
 /// Reads the name and CPU time of each running thread of `process`.
-pub(crate) fn threads_of(process: u32) -> Threads {
+pub(crate) fn thread_cpu_times(process: u32) -> ThreadCpuTimes {
     let read = |thread: PathBuf| {
         let name = fs::read_to_string(thread.join("comm"))
             .ok()?
             .trim_end()
             .to_owned();
-        let nanos = number_after(&fs::read_to_string(thread.join("schedstat")).ok()?, "").ok()?;
+        let nanos = parse_field(&fs::read_to_string(thread.join("schedstat")).ok()?, "").ok()?;
         Some((thread, (name, nanos / 1e3)))
     };
     let entries = fs::read_dir(format!("/proc/{process}/task"))

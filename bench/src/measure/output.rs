@@ -15,7 +15,7 @@ pub(crate) fn print_line(is_json: bool, words: impl Display) {
 }
 
 /// Prints all results as a JSON array if `is_json` is set.
-pub(crate) fn finish<T: Serialize>(is_json: bool, all: &[T]) -> Outcome<()> {
+pub(crate) fn print_json<T: Serialize>(is_json: bool, all: &[T]) -> Outcome<()> {
     if is_json {
         println!("{}", serde_json::to_string(all)?);
     }
@@ -36,7 +36,7 @@ pub(crate) fn show_progress() {
 }
 
 /// Formats microseconds with about three significant digits, in a unit that suits them.
-pub(crate) fn duration(micros: f64) -> String {
+pub(crate) fn format_us(micros: f64) -> String {
     match micros {
         ..999.5 => format!("{micros:.0} us"),
         ..9_995.0 => format!("{:.2} ms", micros / 1e3),

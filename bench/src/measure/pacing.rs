@@ -8,25 +8,25 @@
 //! Every client asks a [`Schedule`], either from its own event loop, through [`run`], or through
 //! `tasks`. `bench/peers/Generator.java` repeats the rules for clients in Java.
 
-use super::plan::Budget;
+use super::plan::CommitBudget;
 use super::{Latencies, Outcome, Plan};
 use rustix::thread::set_current_timer_slack;
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-pub(super) const TIMEOUT: Duration = Duration::from_secs(70);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(70);
 /// The shortest sleep. At high rates, one wake-up per commit would take CPU time from the servers.
-const TICK: Duration = Duration::from_micros(50);
+const SLEEP_MIN: Duration = Duration::from_micros(50);
 
 /// The start times of the commits of one run.
 #[derive(Clone)]
 pub(crate) struct Schedule {
-    measured: Range<Instant>,
+    measured_window: Range<Instant>,
     /// The time at which the next commit of an open loop is due, or `None` for a closed loop.
-    due: Option<Instant>,
+    next_due_at: Option<Instant>,
     interval: Duration,
-    budget: Budget,
+    budget: CommitBudget,
 }
 
 impl Schedule {
@@ -35,39 +35,39 @@ impl Schedule {
         let now = Instant::now();
         let start = now + plan.warm_up;
         Self {
-            measured: start..start + plan.duration,
-            due: plan.rate.map(|_| now),
-            interval: plan.interval(),
+            measured_window: start..start + plan.duration,
+            next_due_at: plan.rate.map(|_| now),
+            interval: plan.commit_interval(),
             budget: plan.budget.clone(),
         }
     }
 
     /// Takes a commit for an idle client, if one is due. Returns the start of its latency.
-    pub(crate) fn take_due(&mut self, now: Instant) -> Option<Instant> {
+    pub(crate) fn take_due_commit(&mut self, now: Instant) -> Option<Instant> {
         if self.has_ended(now) {
             return None;
         }
-        match self.due {
-            None => self.budget.take().then_some(now),
-            Some(due) if due <= now => self.due.replace(due + self.interval),
+        match self.next_due_at {
+            None => self.budget.try_take().then_some(now),
+            Some(due) if due <= now => self.next_due_at.replace(due + self.interval),
             Some(_) => None,
         }
     }
 
     /// Returns how long an idle client should sleep, or `None` if no later commit is scheduled.
-    pub(crate) fn pause(&self) -> Option<Duration> {
-        let due = self.due.filter(|due| !self.has_ended(*due))?;
-        Some(TICK.max(due.saturating_duration_since(Instant::now())))
+    pub(crate) fn sleep_time(&self) -> Option<Duration> {
+        let due = self.next_due_at.filter(|due| !self.has_ended(*due))?;
+        Some(SLEEP_MIN.max(due.saturating_duration_since(Instant::now())))
     }
 
     /// Returns whether no further commit will start.
     pub(crate) fn has_ended(&self, now: Instant) -> bool {
-        self.due.unwrap_or(now) >= self.measured.end || self.budget.is_exhausted()
+        self.next_due_at.unwrap_or(now) >= self.measured_window.end || self.budget.is_exhausted()
     }
 
     /// Returns whether a commit that started at `start` counts, and is not part of the warm-up.
     pub(crate) fn is_measured(&self, start: Instant) -> bool {
-        self.measured.contains(&start)
+        self.measured_window.contains(&start)
     }
 }
 
@@ -92,7 +92,7 @@ pub(crate) fn run(transport: &mut impl Transport, plan: &Plan) -> Outcome<Latenc
     loop {
         let now = Instant::now();
         while let Some(&client) = idle.last()
-            && let Some(start) = schedule.take_due(now)
+            && let Some(start) = schedule.take_due_commit(now)
         {
             idle.pop();
             started[client] = start;
@@ -102,9 +102,9 @@ pub(crate) fn run(transport: &mut impl Transport, plan: &Plan) -> Outcome<Latenc
             return Ok(latencies);
         }
         let timeout = schedule
-            .pause()
+            .sleep_time()
             .filter(|_| !idle.is_empty())
-            .unwrap_or(TIMEOUT);
+            .unwrap_or(STALL_TIMEOUT);
         let idle_before = idle.len();
         transport.receive(timeout, &mut idle)?;
         let now = Instant::now();
@@ -114,8 +114,8 @@ pub(crate) fn run(transport: &mut impl Transport, plan: &Plan) -> Outcome<Latenc
                 latencies.record(now - started[*client]);
             }
         }
-        if now - last_commit >= TIMEOUT {
-            return Err(format!("no response for {TIMEOUT:?}").into());
+        if now - last_commit >= STALL_TIMEOUT {
+            return Err(format!("no response for {STALL_TIMEOUT:?}").into());
         }
     }
 }
@@ -129,7 +129,7 @@ pub(crate) fn run_blocking(
     let mut schedule = Schedule::start(plan);
     let mut now = Instant::now();
     let mut number = 0;
-    while let Some(start) = schedule.take_due(now) {
+    while let Some(start) = schedule.take_due_commit(now) {
         number += 1;
         commit(number, start)?;
         now = Instant::now();
@@ -146,12 +146,12 @@ mod tests {
 
     /// A server that stalls for 200 ms on its first commit, and answers all others at once.
     #[derive(Default)]
-    struct Stalling {
+    struct StallingServer {
         queued: Vec<usize>,
         has_stalled: bool,
     }
 
-    impl Transport for Stalling {
+    impl Transport for StallingServer {
         fn send(&mut self, client: usize) -> Outcome<()> {
             self.queued.push(client);
             Ok(())
@@ -172,7 +172,7 @@ mod tests {
             rate: Some(1000.0),
             ..Plan::one_client(0.2).without_warm_up()
         };
-        let latencies = run(&mut Stalling::default(), &plan).unwrap();
+        let latencies = run(&mut StallingServer::default(), &plan).unwrap();
         assert_eq!(latencies.count(), 200);
         assert!(latencies.quantile_us(0.5) >= 99_000.0);
     }

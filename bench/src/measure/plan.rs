@@ -17,7 +17,7 @@ pub(crate) struct Plan {
     /// prefix of their keys.
     pub(crate) key: Option<&'static [u8]>,
     /// The limit at which a run of the `commit` benchmark ends early.
-    pub(crate) budget: Budget,
+    pub(crate) budget: CommitBudget,
     /// The maximum number of commits in flight.
     pub(crate) clients: usize,
     /// The maximum number of connections to a Quorate leader.
@@ -28,20 +28,20 @@ pub(crate) struct Plan {
     pub(crate) record_size: usize,
     pub(crate) warm_up: Duration,
     pub(crate) duration: Duration,
-    pub(crate) spin: Duration,
+    pub(crate) spin_time: Duration,
 }
 
 impl Plan {
     /// Returns the time between two commits of an open loop, or zero for a closed loop.
-    pub(crate) fn interval(&self) -> Duration {
+    pub(crate) fn commit_interval(&self) -> Duration {
         self.rate
             .map_or(Duration::ZERO, |rate| Duration::from_secs_f64(1.0 / rate))
     }
 
     /// Returns the time that the commits of one run took. An open loop that falls behind takes
     /// longer than planned, by as much as its latency grows.
-    pub(crate) fn seconds_of(&self, run: &Latencies) -> f64 {
-        let overrun = self.rate.map_or(Duration::ZERO, |_| run.growth());
+    pub(crate) fn actual_seconds(&self, run: &Latencies) -> f64 {
+        let overrun = self.rate.map_or(Duration::ZERO, |_| run.last_minus_first());
         (self.duration + overrun).as_secs_f64()
     }
 
@@ -50,19 +50,19 @@ impl Plan {
     }
 
     pub(crate) fn one_client(seconds: f64) -> Self {
-        Self::closed(1, seconds)
+        Self::closed_loop(1, seconds)
     }
 
     /// Returns an open loop that starts `rate` commits per second.
-    pub(crate) fn open(rate: f64, seconds: f64) -> Self {
+    pub(crate) fn open_loop(rate: f64, seconds: f64) -> Self {
         Self {
             rate: Some(rate),
-            ..Self::closed(OPEN_LOOP_CLIENTS, seconds)
+            ..Self::closed_loop(OPEN_LOOP_CLIENTS, seconds)
         }
     }
 
     /// Returns a closed loop with `clients` commits of 256 bytes in flight, and a short warm-up.
-    pub(crate) fn closed(clients: usize, seconds: f64) -> Self {
+    pub(crate) fn closed_loop(clients: usize, seconds: f64) -> Self {
         Self {
             key: None,
             budget: Default::default(),
@@ -72,7 +72,7 @@ impl Plan {
             record_size: 256,
             warm_up: Duration::from_millis(300),
             duration: Duration::from_secs_f64(seconds),
-            spin: Duration::ZERO,
+            spin_time: Duration::ZERO,
         }
     }
 
@@ -85,10 +85,10 @@ impl Plan {
 /// The number of commits that closed loops may still begin. Clones share that number, and the
 /// default is unlimited.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Budget(Option<Arc<AtomicI64>>);
+pub(crate) struct CommitBudget(Option<Arc<AtomicI64>>);
 
-impl Budget {
-    pub(crate) fn of(commits: i64) -> Self {
+impl CommitBudget {
+    pub(crate) fn new(commits: i64) -> Self {
         Self(Some(Arc::new(commits.into())))
     }
 
@@ -104,7 +104,7 @@ impl Budget {
     }
 
     /// Takes one commit from the budget, and returns false if none was left.
-    pub(crate) fn take(&self) -> bool {
+    pub(crate) fn try_take(&self) -> bool {
         let left = self.0.as_ref();
         left.is_none_or(|left| left.fetch_sub(1, Ordering::Relaxed) > 0)
     }

@@ -17,7 +17,7 @@ const MARGIN: i32 = 14;
 const Y_LABELS_WIDTH: i32 = 60;
 /// The space to the right of a chart for the label of its last event.
 const EVENT_MARGIN: i32 = 80;
-const LANE_HEIGHT: i32 = 17;
+const LABEL_ROW_HEIGHT: i32 = 17;
 /// The number of points above which a series over time is drawn as dots.
 const LINE_POINTS_MAX: usize = 500;
 const FONT: (&str, u32) = ("sans-serif", 16);
@@ -62,7 +62,7 @@ pub(crate) type Series = (String, Vec<(f64, f64)>);
 
 /// Draws side-by-side bar charts, each with one bar per entry of `names`. All bars start at zero.
 /// A panel whose caption ends in "/s" shows a rate, and any other shows a time.
-pub(crate) fn bars(
+pub(crate) fn bar_chart(
     path: &Path,
     caption: &str,
     names: &[&str],
@@ -70,7 +70,7 @@ pub(crate) fn bars(
 ) -> Outcome<()> {
     const NAMES_WIDTH: i32 = 220;
     const PANEL_WIDTH: i32 = 260;
-    let root = sheet(path, 110 + 36 * names.len() as u32, caption)?;
+    let root = new_canvas(path, 110 + 36 * names.len() as u32, caption)?;
     let write = |text: &str, at| root.draw(&Text::new(text, at, FONT));
     let tops = || (96..).step_by(36);
     for (name, top) in names.iter().zip(tops()) {
@@ -92,7 +92,7 @@ pub(crate) fn bars(
         for ((figure, top), pen) in figures.iter().zip(tops()).zip(&pens) {
             let Some(figure) = figure else { continue };
             let right = left + (figure / largest * f64::from(PANEL_WIDTH - 80)) as i32;
-            let colour = pen.colour.mix(if pen.is_variant { 0.7 } else { 1.0 });
+            let colour = pen.colour.mix(if pen.is_dashed { 0.7 } else { 1.0 });
             root.draw(&Rectangle::new(
                 [(left, top), (right, top + 24)],
                 colour.filled(),
@@ -104,13 +104,13 @@ pub(crate) fn bars(
 }
 
 /// Draws a line chart with logarithmic axes, on which lower is better.
-pub(crate) fn lines(path: &Path, labels: &Labels<'_>, series: &[Series]) -> Outcome<()> {
-    panels(path, labels, &[(labels.y, series.to_vec())])
+pub(crate) fn line_chart(path: &Path, labels: &Labels<'_>, series: &[Series]) -> Outcome<()> {
+    line_charts(path, labels, &[(labels.y, series.to_vec())])
 }
 
 /// Draws line charts side by side, with the same logarithmic axes and the same series. Each panel
 /// has its own label for the y axis.
-pub(crate) fn panels(
+pub(crate) fn line_charts(
     path: &Path,
     labels: &Labels<'_>,
     panels: &[(&str, Vec<Series>)],
@@ -123,15 +123,15 @@ pub(crate) fn panels(
     };
     let x = padded_range(points().map(|(x, _)| *x));
     let y = padded_range(points().map(|(_, y)| *y));
-    let (root, pens) = sheet_with_legend(path, labels, &panels[0].1)?;
+    let (root, pens) = canvas_with_legend(path, labels, &panels[0].1)?;
     for (area, (y_label, series)) in root.split_evenly((1, panels.len())).iter().zip(panels) {
-        let mut chart =
-            builder(area).build_cartesian_2d(log_axis(&x, 14 / panels.len()), log_axis(&y, 11))?;
+        let mut chart = chart_builder(area)
+            .build_cartesian_2d(log_axis(&x, 14 / panels.len()), log_axis(&y, 11))?;
         draw_axes(&mut chart, labels.x, y_label)?;
         let mut lines = Vec::from_iter(series.iter().zip(&pens));
         lines.sort_by_key(|(_, pen)| pen.is_emphasized());
         for ((_, points), pen) in lines {
-            let points = on_screen(&chart, points);
+            let points = to_pixels(&chart, points);
             draw_line(&root, &points, *pen)?;
             draw_dots(&root, &points, 3, *pen)?;
         }
@@ -140,7 +140,7 @@ pub(crate) fn panels(
 }
 
 /// Draws a chart over time on which lower is better, with a labelled vertical line for each event.
-pub(crate) fn lines_over_time(
+pub(crate) fn time_chart(
     path: &Path,
     labels: &Labels<'_>,
     series: &[Series],
@@ -152,10 +152,10 @@ pub(crate) fn lines_over_time(
         .chain(events.iter().map(|(at, _)| *at))
         .fold(1.0, f64::max);
     let y = padded_range(points().map(|(_, y)| y));
-    let (root, pens) = sheet_with_legend(path, labels, series)?;
-    let lanes = lanes_of(events, end);
-    let mut chart = builder(&root)
-        .margin_top(8 + LANE_HEIGHT * lanes.iter().flatten().max().map_or(0, |top| top + 1))
+    let (root, pens) = canvas_with_legend(path, labels, series)?;
+    let lanes = event_label_rows(events, end);
+    let mut chart = chart_builder(&root)
+        .margin_top(8 + LABEL_ROW_HEIGHT * lanes.iter().flatten().max().map_or(0, |top| top + 1))
         .margin_right(if events.is_empty() {
             MARGIN
         } else {
@@ -166,14 +166,14 @@ pub(crate) fn lines_over_time(
     let screen = root.use_screen_coord();
     for ((at, name), lane) in events.iter().zip(lanes) {
         let [bottom, (x, top)] = [y.start, y.end].map(|y| chart.backend_coord(&(*at, y)));
-        let top = top - lane.map_or(0, |lane| (lane + 1) * LANE_HEIGHT);
+        let top = top - lane.map_or(0, |lane| (lane + 1) * LABEL_ROW_HEIGHT);
         screen.draw(&PathElement::new([bottom, (x, top)], BLACK.mix(0.3)))?;
         if lane.is_some() {
             screen.draw(&Text::new(name.as_str(), (x + 3, top), FONT))?;
         }
     }
     for ((_, points), pen) in series.iter().zip(pens) {
-        match on_screen(&chart, points) {
+        match to_pixels(&chart, points) {
             points if points.len() > LINE_POINTS_MAX => draw_dots(&root, &points, 1, pen)?,
             points => draw_line(&root, &points, pen)?,
         }
@@ -183,7 +183,7 @@ pub(crate) fn lines_over_time(
 
 /// Returns the row of each event's label above the chart. A label lies above all later labels that
 /// it would reach, so neither those nor their lines cross it. A repeated name gets no label.
-fn lanes_of(events: &[(f64, String)], end: f64) -> Vec<Option<i32>> {
+fn event_label_rows(events: &[(f64, String)], end: f64) -> Vec<Option<i32>> {
     let pixels_per_unit = f64::from(WIDTH - Y_LABELS_WIDTH - MARGIN - EVENT_MARGIN) / end;
     let mut lanes = vec![None; events.len()];
     for (index, (at, name)) in events.iter().enumerate().rev() {
@@ -207,7 +207,7 @@ fn text_width(text: &str) -> i32 {
     8 * text.len() as i32 + 8
 }
 
-fn sheet<'a>(path: &'a Path, height: u32, caption: &str) -> Outcome<Area<'a>> {
+fn new_canvas<'a>(path: &'a Path, height: u32, caption: &str) -> Outcome<Area<'a>> {
     let root = SVGBackend::new(path, (WIDTH as u32, height)).into_drawing_area();
     root.fill(&WHITE)?;
     root.draw(&Text::new(caption, (MARGIN, 14), TITLE_FONT))?;
@@ -215,12 +215,12 @@ fn sheet<'a>(path: &'a Path, height: u32, caption: &str) -> Outcome<Area<'a>> {
 }
 
 /// Draws the title and the legend. Returns the area below them, and the pen of each series.
-fn sheet_with_legend<'a>(
+fn canvas_with_legend<'a>(
     path: &'a Path,
     labels: &Labels<'_>,
     series: &[Series],
 ) -> Outcome<(Area<'a>, Vec<Pen>)> {
-    let root = sheet(
+    let root = new_canvas(
         path,
         HEIGHT,
         &format!("{} {LOWER_IS_BETTER}", labels.caption),
@@ -240,7 +240,7 @@ fn sheet_with_legend<'a>(
     Ok((root.margin(top + 10, 0, 0, 0), pens))
 }
 
-fn builder<'a, 'b>(area: &'a Area<'b>) -> ChartBuilder<'a, 'static, SVGBackend<'b>> {
+fn chart_builder<'a, 'b>(area: &'a Area<'b>) -> ChartBuilder<'a, 'static, SVGBackend<'b>> {
     let mut builder = ChartBuilder::on(area);
     builder
         .margin(MARGIN)
@@ -267,7 +267,7 @@ where
 }
 
 /// Converts points to pixels. Skips those that a logarithmic axis cannot show.
-fn on_screen<X: Ranged<ValueType = f64>>(
+fn to_pixels<X: Ranged<ValueType = f64>>(
     chart: &Chart<'_, '_, X>,
     points: &[(f64, f64)],
 ) -> Vec<(i32, i32)> {
@@ -279,7 +279,7 @@ fn draw_line(area: &Area<'_>, pixels: &[(i32, i32)], pen: Pen) -> Outcome<()> {
     let screen = area.use_screen_coord();
     let width = if pen.is_emphasized() { 4 } else { 2 };
     let style = pen.colour.stroke_width(width);
-    if pen.is_variant {
+    if pen.is_dashed {
         screen.draw(&DashedPathElement::new(pixels.to_vec(), 6, 4, style))?
     } else {
         screen.draw(&PathElement::new(pixels, style))?

@@ -12,9 +12,9 @@ pub(crate) struct Series {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Rounds(pub(crate) Vec<Series>);
+pub(crate) struct RoundResults(pub(crate) Vec<Series>);
 
-impl Rounds {
+impl RoundResults {
     pub(crate) fn add(&mut self, system: &str, figure: &str, value: f64) {
         match self
             .0
@@ -30,7 +30,7 @@ impl Rounds {
         }
     }
 
-    pub(crate) fn of(&self, system: &str, figure: &str) -> &[f64] {
+    pub(crate) fn values(&self, system: &str, figure: &str) -> &[f64] {
         let series = self
             .0
             .iter()
@@ -48,6 +48,6 @@ impl Rounds {
             let median = median(rounds.clone()).unwrap_or_default();
             output::print_line(json, format!("{system:20} {figure:50} {median:10.1}"));
         }
-        output::finish(json, &self.0)
+        output::print_json(json, &self.0)
     }
 }

@@ -35,7 +35,7 @@ pub(crate) struct Spread {
 }
 
 impl Spread {
-    pub(crate) fn of(values: Vec<f64>) -> Option<Self> {
+    pub(crate) fn new(values: Vec<f64>) -> Option<Self> {
         Some(Self {
             lowest: values.iter().copied().reduce(f64::min)?,
             highest: values.iter().copied().reduce(f64::max)?,
@@ -44,10 +44,10 @@ impl Spread {
     }
 
     /// Formats a table cell, which is a dash if nothing was measured.
-    pub(crate) fn cell(spread: Option<Self>) -> String {
+    pub(crate) fn table_cell(spread: Option<Self>) -> String {
         spread.map_or("-".to_owned(), |spread| {
             let [median, lowest, highest] =
-                [spread.median, spread.lowest, spread.highest].map(|value| rounded(value, 3));
+                [spread.median, spread.lowest, spread.highest].map(|value| format_number(value, 3));
             if lowest == highest {
                 median
             } else {
@@ -59,7 +59,7 @@ impl Spread {
 
 /// Formats a number with thousands separators, at most `digits` significant digits, and at most
 /// two decimals.
-pub(crate) fn rounded(value: f64, digits: i32) -> String {
+pub(crate) fn format_number(value: f64, digits: i32) -> String {
     let decimals = (digits - 1 - value.max(1.0).log10().floor() as i32).min(2);
     let scale = 10_f64.powi(decimals.abs());
     let value = match decimals {
@@ -79,7 +79,7 @@ pub(crate) fn rounded(value: f64, digits: i32) -> String {
 pub(crate) fn median_and_range(mut values: Vec<f64>, digits: usize) -> String {
     values.retain(|value| value.is_finite());
     let step = 0.1_f64.powi(digits as i32);
-    match Spread::of(values) {
+    match Spread::new(values) {
         None => "-".to_owned(),
         Some(all) if all.highest > 0.0 && all.highest < step / 2.0 => {
             format!("below {step:.digits$}")

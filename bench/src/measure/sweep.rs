@@ -1,9 +1,9 @@
 //! Lets running systems take turns, so that drift in the machine's speed affects all of them.
 //!
-//! Every comparison gets its rounds from [`turns`]. A [`Sweep`] repeats them under each load, and
-//! keeps all runs, so that `summary` can give their median and range. Its open loops rise in rate
-//! until each system has fallen behind. `compare` and `volumes` are presets that bring their own
-//! plans, and report the [`Totals`] of all rounds.
+//! Every comparison gets its rounds from [`run_sequence`]. A [`Sweep`] repeats them under each
+//! load, and keeps all runs, so that `summary` can give their median and range. Its open loops rise
+//! in rate until each system has fallen behind. `compare` and `volumes` are presets that bring
+//! their own plans, and report the [`Totals`] of all rounds.
 
 mod cpu;
 pub(crate) mod summary;
@@ -22,11 +22,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The rise in median latency over a system's lowest one at which it counts as saturated.
-const SATURATED_US: f64 = 50_000.0;
-const RATES: &str = "500,2000,5000,10000,25000,50000,100000,200000,400000,800000,1600000";
+const SATURATION_RISE_US: f64 = 50_000.0;
+const DEFAULT_RATES: &str = "500,2000,5000,10000,25000,50000,100000,200000,400000,800000,1600000";
 
 #[derive(clap::Args)]
-pub(crate) struct Method {
+pub(crate) struct SweepArguments {
     /// Number of runs of each system under each load
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
     pub(crate) rounds: u16,
@@ -35,7 +35,7 @@ pub(crate) struct Method {
     pub(crate) seconds: f64,
     /// Offered loads in commits per second. A system that falls behind skips the higher ones.
     /// Closed loops with up to 1,024 commits in flight run as well
-    #[arg(long, value_delimiter = ',', default_value = RATES)]
+    #[arg(long, value_delimiter = ',', default_value = DEFAULT_RATES)]
     #[arg(value_parser = value_parser!(u32).range(1..=10_000_000))]
     pub(crate) rates: Vec<u32>,
 }
@@ -50,7 +50,7 @@ pub(crate) fn parse_seconds(text: &str) -> Result<f64, &'static str> {
 
 /// The way in which the order of the systems changes from one round to the next.
 #[derive(Clone, Copy, Default)]
-pub(crate) enum Order {
+pub(crate) enum RunOrder {
     Fixed,
     #[default]
     Reversed,
@@ -59,14 +59,14 @@ pub(crate) enum Order {
 }
 
 /// Returns the round, counted from 1, and the index of the system for each run.
-pub(crate) fn turns(systems: usize, rounds: usize, order: Order) -> Vec<(usize, usize)> {
+pub(crate) fn run_sequence(systems: usize, rounds: usize, order: RunOrder) -> Vec<(usize, usize)> {
     let mut indexes = Vec::from_iter(0..systems);
     let mut turns = Vec::new();
     for round in 1..=rounds {
         turns.extend(indexes.iter().map(|index| (round, *index)));
         match order {
-            Order::Reversed => indexes.reverse(),
-            Order::Rotated if systems > 0 => indexes.rotate_left(1),
+            RunOrder::Reversed => indexes.reverse(),
+            RunOrder::Rotated if systems > 0 => indexes.rotate_left(1),
             _ => {}
         }
     }
@@ -74,14 +74,14 @@ pub(crate) fn turns(systems: usize, rounds: usize, order: Order) -> Vec<(usize, 
 }
 
 /// Calls `run` for each turn, and returns the results of each system in the order of the rounds.
-pub(crate) fn take_turns<S, T>(
+pub(crate) fn run_interleaved<S, T>(
     systems: &[S],
     rounds: usize,
-    order: Order,
+    order: RunOrder,
     mut run: impl FnMut(&S) -> Outcome<T>,
 ) -> Outcome<Vec<Vec<T>>> {
     let mut results = Vec::from_iter(systems.iter().map(|_| Vec::new()));
-    for (round, index) in turns(systems.len(), rounds, order) {
+    for (round, index) in run_sequence(systems.len(), rounds, order) {
         if results.iter().all(|own| own.len() < round) {
             eprintln!("round {round} of {rounds}");
         }
@@ -90,7 +90,7 @@ pub(crate) fn take_turns<S, T>(
     Ok(results)
 }
 
-type Client<'a> = Box<dyn Fn(&Plan) -> Outcome<Latencies> + 'a>;
+type RunPlanFn<'a> = Box<dyn Fn(&Plan) -> Outcome<Latencies> + 'a>;
 
 /// A running system with one way to load it.
 pub(crate) struct Subject<'a> {
@@ -98,9 +98,9 @@ pub(crate) struct Subject<'a> {
     /// The name of this way, if the system has several. Summaries show the best one for each cell.
     pub(crate) variant: &'static str,
     /// Returns whether this way suits a load.
-    pub(crate) suits: fn(&Plan) -> bool,
-    pub(crate) run: Client<'a>,
-    pub(crate) cpu: CpuMeter,
+    pub(crate) supports_plan: fn(&Plan) -> bool,
+    pub(crate) run: RunPlanFn<'a>,
+    pub(crate) cpu_meter: CpuMeter,
     /// A directory on each disk of the nodes. A sweep flushes them after each run.
     pub(crate) disks: Vec<PathBuf>,
 }
@@ -113,9 +113,9 @@ impl<'a> Subject<'a> {
         Self {
             system,
             variant: "",
-            suits: |_| true,
+            supports_plan: |_| true,
             run: Box::new(run),
-            cpu: CpuMeter::default(),
+            cpu_meter: CpuMeter::default(),
             disks: Vec::new(),
         }
     }
@@ -134,14 +134,18 @@ impl<'a> Subject<'a> {
 
     /// Names the process that generates the load, for a client that does not run in this one.
     pub(crate) fn with_client_process(mut self, process: u32) -> Self {
-        self.cpu.client = Some(process);
+        self.cpu_meter.client_pid = Some(process);
         self
     }
 
-    pub(crate) fn variant(self, variant: &'static str, suits: fn(&Plan) -> bool) -> Self {
+    pub(crate) fn with_variant(
+        self,
+        variant: &'static str,
+        supports_plan: fn(&Plan) -> bool,
+    ) -> Self {
         Self {
             variant,
-            suits,
+            supports_plan,
             ..self
         }
     }
@@ -149,7 +153,7 @@ impl<'a> Subject<'a> {
 
 /// The result of one run. A percentile is `None` if the run had too few commits for it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Run {
+pub(crate) struct RunResult {
     pub(crate) system: String,
     pub(crate) variant: String,
     pub(crate) in_flight: usize,
@@ -185,16 +189,16 @@ pub(crate) struct Totals {
 pub(crate) struct Sweep {
     rounds: usize,
     seconds: f64,
-    order: Order,
+    order: RunOrder,
     /// Whether to measure [`Totals::usage`], which needs block devices.
     should_meter_usage: bool,
     pub(crate) histograms: HistogramLog,
-    pub(crate) runs: Vec<Run>,
+    pub(crate) runs: Vec<RunResult>,
     /// The number of rounds on earlier starts of the systems, after which the numbering continues.
     pub(crate) earlier_rounds: usize,
     /// Whether a system that fails under an offered load counts as saturated, instead of ending the
     /// sweep. This applies only once the system has passed a lower load.
-    pub(crate) expects_overload: bool,
+    pub(crate) tolerates_overload: bool,
 }
 
 impl Sweep {
@@ -207,17 +211,17 @@ impl Sweep {
     }
 
     /// Returns a sweep for [`Self::measure`] that also meters the CPU time and the disks.
-    pub(crate) fn metered(rounds: usize) -> Self {
+    pub(crate) fn with_metering(rounds: usize) -> Self {
         Self {
             rounds,
-            order: Order::Rotated,
+            order: RunOrder::Rotated,
             should_meter_usage: true,
             ..Self::default()
         }
     }
 
     /// Measures a closed loop with `clients` commits in flight.
-    pub(crate) fn closed(
+    pub(crate) fn run_closed_loop(
         &mut self,
         subjects: &[Subject<'_>],
         clients: usize,
@@ -226,13 +230,13 @@ impl Sweep {
         let plan = Plan {
             clients,
             connections,
-            ..self.plan()
+            ..self.base_plan()
         };
         self.measure(&Vec::from_iter(subjects), &plan).map(drop)
     }
 
     /// Measures open loops at rising rates.
-    pub(crate) fn open(
+    pub(crate) fn run_open_loops(
         &mut self,
         rates: &[u32],
         subjects: &[Subject<'_>],
@@ -245,7 +249,7 @@ impl Sweep {
                 clients: OPEN_LOOP_CLIENTS,
                 connections,
                 rate: Some(rate.into()),
-                ..self.plan()
+                ..self.base_plan()
             };
             let subjects = Vec::from_iter(left.iter().map(|(subject, _)| *subject));
             let totals = self.measure(&subjects, &plan)?;
@@ -253,14 +257,14 @@ impl Sweep {
             left.retain_mut(|(_, lowest)| {
                 medians.next().flatten().is_none_or(|p50| {
                     *lowest = lowest.min(p50);
-                    p50 < *lowest + SATURATED_US
+                    p50 < *lowest + SATURATION_RISE_US
                 })
             });
         }
         Ok(())
     }
 
-    fn plan(&self) -> Plan {
+    fn base_plan(&self) -> Plan {
         let seconds = self.seconds;
         Plan {
             warm_up: Duration::from_secs_f64(seconds.min(0.25)),
@@ -274,14 +278,16 @@ impl Sweep {
         subjects: &[&Subject<'_>],
         plan: &Plan,
     ) -> Outcome<Vec<Totals>> {
-        let mut takes_part = Vec::from_iter(subjects.iter().map(|subject| (subject.suits)(plan)));
+        let mut takes_part =
+            Vec::from_iter(subjects.iter().map(|subject| (subject.supports_plan)(plan)));
         let mut totals = Vec::from_iter(subjects.iter().map(|_| Totals::default()));
-        for (round, index) in turns(subjects.len(), self.rounds, self.order) {
+        for (round, index) in run_sequence(subjects.len(), self.rounds, self.order) {
             if !takes_part[index] {
                 continue;
             }
             let subject = subjects[index];
-            let is_own = |run: &Run| run.system == subject.system && run.variant == subject.variant;
+            let is_own =
+                |run: &RunResult| run.system == subject.system && run.variant == subject.variant;
             let rate = plan.rate.map(|rate| rate as u32);
             let has_passed = self
                 .runs
@@ -290,7 +296,7 @@ impl Sweep {
             let round = self.earlier_rounds + round;
             match self.run_once(subject, plan, round, &mut totals[index]) {
                 Ok(run) => self.runs.push(run),
-                Err(error) if self.expects_overload && has_passed => {
+                Err(error) if self.tolerates_overload && has_passed => {
                     eprintln!("{error}. The system counts as saturated");
                     self.runs.retain(|run| !is_own(run) || run.rate != rate);
                     takes_part[index] = false;
@@ -305,14 +311,14 @@ impl Sweep {
 
     /// Flushes each disk of `subject`, and returns its counters if this sweep meters them.
     fn flush_and_meter(&self, subject: &Subject<'_>) -> Outcome<Vec<Usage>> {
-        if !all_are_running(&subject.cpu.nodes) {
+        if !all_are_running(&subject.cpu_meter.node_pids) {
             return Err(format!("a node of {} has ended", subject.name()).into());
         }
         let mut readings = Vec::new();
         for dir in &subject.disks {
             rustix::fs::syncfs(File::open(dir)?)?;
             if self.should_meter_usage {
-                readings.push(Meter::new(subject.cpu.nodes.clone(), dir)?.read()?);
+                readings.push(Meter::new(subject.cpu_meter.node_pids.clone(), dir)?.read()?);
             }
         }
         Ok(readings)
@@ -324,7 +330,7 @@ impl Sweep {
         plan: &Plan,
         round: usize,
         totals: &mut Totals,
-    ) -> Outcome<Run> {
+    ) -> Outcome<RunResult> {
         let load = match plan.rate {
             Some(rate) => format!("{rate} per second"),
             None if plan.connections == 1 => format!("{} in flight", plan.clients),
@@ -335,20 +341,20 @@ impl Sweep {
         };
         let label = format!("{load}, round {round}, {}", subject.name());
         let before = self.flush_and_meter(subject)?;
-        let measured = subject.cpu.during(plan, || (subject.run)(plan));
+        let measured = subject.cpu_meter.measure_run(plan, || (subject.run)(plan));
         let (latencies, cpus) = measured.map_err(|error| format!("{label}: {error}"))?;
         // Charge this system for its remaining writes, which must not slow down the next one.
         let mut busiest = Usage::default();
         for (after, before) in self.flush_and_meter(subject)?.into_iter().zip(before) {
             busiest = busiest.combine(after - before, f64::max);
         }
-        wait_until_idle(&subject.cpu.nodes)?;
+        wait_until_idle(&subject.cpu_meter.node_pids)?;
         // The meters also cover the warm-up, so scale the usage to the measured interval.
         let part = plan.duration.div_duration_f64(plan.warm_up + plan.duration);
         totals.usage = totals.usage.combine(busiest, |sum, used| sum + used * part);
-        totals.seconds += plan.seconds_of(&latencies);
-        totals.latencies.add(&latencies);
-        totals.medians_us.extend(latencies.known_quantile_us(0.5));
+        totals.seconds += plan.actual_seconds(&latencies);
+        totals.latencies.merge(&latencies);
+        totals.medians_us.extend(latencies.try_quantile_us(0.5));
         let [p50, p99] = [0.5, 0.99].map(|fraction| latencies.quantile_us(fraction));
         eprintln!(
             "{label}: {} commits, p50 {p50:.0} us, p99 {p99:.0} us",
@@ -359,9 +365,9 @@ impl Sweep {
             eprintln!("no commit began within that run. Raise --seconds");
         }
         let seconds = plan.duration.as_secs_f64();
-        let records_per_s = latencies.count() as f64 / plan.seconds_of(&latencies);
+        let records_per_s = latencies.count() as f64 / plan.actual_seconds(&latencies);
         let rounded = |value: f64| (value * 1e3).round() / 1e3;
-        Ok(Run {
+        Ok(RunResult {
             system: subject.system.to_owned(),
             variant: subject.variant.to_owned(),
             in_flight: plan.clients,
@@ -371,9 +377,9 @@ impl Sweep {
             seconds,
             commits_per_s: (plan.rate.is_none() && latencies.count() > 0)
                 .then(|| (latencies.count() as f64 / seconds).round()),
-            p50_us: latencies.known_quantile_us(0.5),
-            p99_us: latencies.known_quantile_us(0.99),
-            p999_us: latencies.known_quantile_us(0.999),
+            p50_us: latencies.try_quantile_us(0.5),
+            p99_us: latencies.try_quantile_us(0.99),
+            p999_us: latencies.try_quantile_us(0.999),
             nodes_cpus: cpus.map(|cpus| rounded(cpus.nodes)),
             client_cpus: cpus.map(|cpus| rounded(cpus.client)),
             client_cpu_us_per_record: cpus
@@ -388,7 +394,7 @@ mod tests {
     use super::*;
 
     /// Returns a system that takes 1 ms up to `capacity` commits per second, and 1 s above it.
-    fn limited(system: &'static str, capacity: f64) -> Subject<'static> {
+    fn system_with_capacity(system: &'static str, capacity: f64) -> Subject<'static> {
         Subject::new(system, move |plan| {
             let mut latencies = Latencies::default();
             let millis = if plan.rate > Some(capacity) { 1000 } else { 1 };
@@ -400,8 +406,8 @@ mod tests {
     #[test]
     fn each_rotated_round_begins_one_system_later() {
         let expected = [(1, 0), (1, 1), (1, 2), (2, 1), (2, 2), (2, 0)];
-        assert_eq!(turns(3, 2, Order::Rotated), expected);
-        assert_eq!(turns(0, 2, Order::Rotated), []);
+        assert_eq!(run_sequence(3, 2, RunOrder::Rotated), expected);
+        assert_eq!(run_sequence(0, 2, RunOrder::Rotated), []);
     }
 
     #[test]
@@ -410,13 +416,17 @@ mod tests {
             if plan.rate == Some(20.0) {
                 Err("no leader".into())
             } else {
-                (limited("a", 99.0).run)(plan)
+                (system_with_capacity("a", 99.0).run)(plan)
             }
         });
         let mut sweep = Sweep::new(1, 1.0);
-        sweep.expects_overload = true;
+        sweep.tolerates_overload = true;
         sweep
-            .open(&[10, 20, 30], &[failing, limited("b", 99.0)], 1)
+            .run_open_loops(
+                &[10, 20, 30],
+                &[failing, system_with_capacity("b", 99.0)],
+                1,
+            )
             .unwrap();
         assert_eq!(
             String::from_iter(sweep.runs.iter().map(|run| &*run.system)),
@@ -425,12 +435,15 @@ mod tests {
     }
 
     #[test]
-    fn systems_alternate_and_leave_after_their_first_saturated_rate() {
+    fn systems_run_alternately_and_skip_the_rates_above_their_saturation() {
         let mut sweep = Sweep::new(2, 1.0);
         sweep
-            .open(
+            .run_open_loops(
                 &[40, 30, 20, 10],
-                &[limited("a", 10.0), limited("b", 20.0)],
+                &[
+                    system_with_capacity("a", 10.0),
+                    system_with_capacity("b", 20.0),
+                ],
                 1,
             )
             .unwrap();

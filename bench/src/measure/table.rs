@@ -1,7 +1,7 @@
 //! Stores result tables as CSV files and renders them as Markdown.
 
 use super::Outcome;
-use super::rounds::Rounds;
+use super::rounds::RoundResults;
 use super::statistics::{self, median_and_range};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -9,11 +9,11 @@ use serde_json::Value;
 use std::path::Path;
 
 /// Writes the comma-separated `columns` of `rows` to a CSV file.
-pub(crate) fn write(path: &Path, columns: &str, rows: &[Value]) -> Outcome<()> {
+pub(crate) fn write_columns(path: &Path, columns: &str, rows: &[Value]) -> Outcome<()> {
     let mut file = csv::Writer::from_path(path)?;
     file.write_record(columns.split(','))?;
     for row in rows {
-        file.write_record(columns.split(',').map(|column| cell(&row[column])))?;
+        file.write_record(columns.split(',').map(|column| csv_cell(&row[column])))?;
     }
     Ok(file.flush()?)
 }
@@ -42,7 +42,7 @@ pub(crate) fn nan_if_null<'de, D: Deserializer<'de>>(input: D) -> Result<f64, D:
 }
 
 /// Formats `value` with `digits` decimals, or as "-" if it is unknown.
-pub(crate) fn fixed(value: impl Into<Option<f64>>, digits: usize) -> String {
+pub(crate) fn decimal(value: impl Into<Option<f64>>, digits: usize) -> String {
     let value = value.into().filter(|value| value.is_finite());
     value.map_or("-".into(), |value| format!("{value:.digits$}"))
 }
@@ -60,7 +60,7 @@ pub(crate) fn distinct<T: PartialEq>(values: impl Iterator<Item = T>) -> Vec<T> 
 
 /// Formats a Markdown table, which is empty without `rows`. `columns` returns the heading and the
 /// text of each cell in a row.
-pub(crate) fn of<R, const N: usize>(
+pub(crate) fn from_rows<R, const N: usize>(
     rows: impl IntoIterator<Item = R>,
     columns: impl Fn(R) -> [(&'static str, String); N],
 ) -> String {
@@ -69,29 +69,32 @@ pub(crate) fn of<R, const N: usize>(
         if text.is_empty() {
             text = header(&cells.each_ref().map(|(heading, _)| heading));
         }
-        text += &line(&cells.map(|(_, cell)| cell));
+        text += &format_row(&cells.map(|(_, cell)| cell));
     }
     text
 }
 
-fn cell(value: &Value) -> String {
+fn csv_cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
-        Value::Array(range) => range.iter().map(cell).collect::<Vec<_>>().join(" to "),
+        Value::Array(range) => Vec::from_iter(range.iter().map(csv_cell)).join(" to "),
         number => number.to_string(),
     }
 }
 
 /// Renders two tables: the ratios of the first system to each other system, and the absolute
 /// results.
-pub(crate) fn compared(all: &Rounds, systems: &[&str]) -> String {
+pub(crate) fn comparison_tables(all: &RoundResults, systems: &[&str]) -> String {
     let mut ratios = header(&[&[&*format!("{} relative to", systems[0])], &systems[1..]].concat());
     let mut figures = header(&[&["figure"], systems].concat());
     for ours in all.0.iter().filter(|series| series.system == systems[0]) {
         let mut relative = vec![ours.figure.clone()];
         let mut own = vec![ours.figure.clone()];
-        for rounds in systems.iter().map(|system| all.of(system, &ours.figure)) {
+        for rounds in systems
+            .iter()
+            .map(|system| all.values(system, &ours.figure))
+        {
             let digits = usize::from(ours.rounds[0] < 30.0);
             relative.push(median_and_range(
                 statistics::ratios(&ours.rounds, rounds),
@@ -100,8 +103,8 @@ pub(crate) fn compared(all: &Rounds, systems: &[&str]) -> String {
             own.push(median_and_range(rounds.to_vec(), digits));
         }
         relative.remove(1);
-        ratios += &line(&relative);
-        figures += &line(&own);
+        ratios += &format_row(&relative);
+        figures += &format_row(&own);
     }
     format!(
         "{ratios}\nBelow 1, a ratio of rates is a loss, and each other ratio is a gain. Ratios are \
@@ -117,16 +120,16 @@ pub(crate) fn with_headings(headings: &[&str]) -> Vec<Vec<String>> {
 
 /// Formats a Markdown table whose first row has the headings.
 pub(crate) fn markdown(rows: &[Vec<String>]) -> String {
-    header(&rows[0]) + &String::from_iter(rows[1..].iter().map(|row| line(row)))
+    header(&rows[0]) + &String::from_iter(rows[1..].iter().map(|row| format_row(row)))
 }
 
 /// Formats the header and separator rows of a Markdown table.
 pub(crate) fn header<T: AsRef<str>>(columns: &[T]) -> String {
-    line(columns) + "|" + &"---|".repeat(columns.len()) + "\n"
+    format_row(columns) + "|" + &"---|".repeat(columns.len()) + "\n"
 }
 
 /// Formats one row of a Markdown table.
-pub(crate) fn line<T: AsRef<str>>(cells: &[T]) -> String {
+pub(crate) fn format_row<T: AsRef<str>>(cells: &[T]) -> String {
     let cells = cells.iter().map(|cell| format!(" {} |", cell.as_ref()));
     format!("|{}\n", cells.collect::<String>())
 }
@@ -143,14 +146,14 @@ mod tests {
     }
 
     #[test]
-    fn table_that_is_written_and_read_has_the_same_figures() {
+    fn rows_survive_a_round_trip_through_a_csv_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("table.csv");
         let rows = [
             json!({"name": "kafka (flushed), librdkafka", "load": 1.0, "p50_us": 2955.4}),
             json!({"name": "echo", "load": 16, "p50_us": null}),
         ];
-        write(&path, "name,load,p50_us", &rows).unwrap();
+        write_columns(&path, "name,load,p50_us", &rows).unwrap();
         let read = |path: &Path| read_rows::<(String, f64, Option<f64>)>(path);
         let expected = [
             ("kafka (flushed), librdkafka".to_owned(), 1.0, Some(2955.4)),
@@ -162,6 +165,6 @@ mod tests {
 
     #[test]
     fn a_range_is_written_as_one_csv_cell() {
-        assert_eq!(cell(&json!([0.9, 1.25])), "0.9 to 1.25");
+        assert_eq!(csv_cell(&json!([0.9, 1.25])), "0.9 to 1.25");
     }
 }

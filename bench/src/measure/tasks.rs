@@ -1,6 +1,6 @@
 //! Runs asynchronous clients on one thread, and blocking work in the background or with retries.
 
-use super::pacing::{Schedule, TIMEOUT};
+use super::pacing::{STALL_TIMEOUT, Schedule};
 use super::{Latencies, Outcome, Plan};
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
@@ -52,7 +52,7 @@ pub(crate) async fn run<C: 'static>(
     let mut busy = JoinSet::new();
     loop {
         while !idle.is_empty()
-            && let Some(first) = schedule.take_due(Instant::now())
+            && let Some(first) = schedule.take_due_commit(Instant::now())
         {
             let mut client = idle.pop_front().expect("a client is idle");
             let mut schedule = schedule.clone();
@@ -69,22 +69,22 @@ pub(crate) async fn run<C: 'static>(
                     if is_open {
                         break;
                     }
-                    next = schedule.take_due(now);
+                    next = schedule.take_due_commit(now);
                 }
                 Outcome::Ok(client)
             });
         }
         if !idle.is_empty()
-            && let Some(pause) = schedule.pause()
+            && let Some(pause) = schedule.sleep_time()
         {
             timer.set(pause)?;
             timer.expired().await?;
         } else {
-            let limit = plan.warm_up + plan.duration + TIMEOUT;
+            let limit = plan.warm_up + plan.duration + STALL_TIMEOUT;
             match timeout(limit, busy.join_next()).await {
                 Ok(Some(client)) => idle.push_back(client??),
                 Ok(None) => return Ok((latencies.take(), idle.into())),
-                Err(_) => return Err(format!("no response for {TIMEOUT:?}").into()),
+                Err(_) => return Err(format!("no response for {STALL_TIMEOUT:?}").into()),
             }
         }
         while let Some(client) = busy.try_join_next() {
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn an_open_loop_makes_every_due_call_and_counts_the_wait_for_an_idle_client() {
-        let plan = Plan::open(1000.0, 0.02).without_warm_up();
+        let plan = Plan::open_loop(1000.0, 0.02).without_warm_up();
         let call = async |(): &mut ()| {
             tokio::time::sleep(Duration::from_millis(5)).await;
             Ok(())

@@ -1,7 +1,7 @@
 //! Generates the benchmark report that compares `quorate-etcd` with etcd.
 
 use super::Report;
-use super::origin::{Origin, command, etcd_version};
+use super::origin::{Provenance, cargo_command, etcd_version};
 use crate::commands::comparisons::etcd_api::SYSTEMS;
 use crate::measure::{Outcome, table};
 
@@ -35,17 +35,17 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let figures = report.measure_rounds(&format!(
         "etcd --rounds {rounds} --millis {ms} --keys {keys}"
     ))?;
-    let origin = Origin {
+    let origin = Provenance {
         others: etcd_version(&report.arguments.peers_dir).unwrap_or_default(),
-        ..Origin::now(report, "etcd")?
+        ..Provenance::now(report, "etcd")?
     };
     Ok(format!(
         "{INTRODUCTION}{}\n## Method\n\n{origin}\n\n\
          Run `bench/peers/get` and `cargo build --release -p quorate-etcd` first.\n\n{}\n\
          The systems take turns, in [{rounds} rounds](data/etcd-rounds.json) with \
          blocks of {ms} ms.\n\n{METHOD}",
-        table::compared(&figures, &SYSTEMS),
-        command(&format!(
+        table::comparison_tables(&figures, &SYSTEMS),
+        cargo_command(&format!(
             "--features peers -- report etcd --date {}",
             origin.date
         )),

@@ -1,8 +1,8 @@
 //! The failover report: how long clients wait for the next leader.
 
 use super::Report;
-use super::origin::{Origin, command};
-use crate::commands::local_quorum::failover::{Fault, Figures};
+use super::origin::{Provenance, cargo_command};
+use crate::commands::local_quorum::failover::{FailoverTimes, Fault};
 use crate::measure::{Outcome, table};
 
 const INTRODUCTION: &str = "\
@@ -49,25 +49,27 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
             continue;
         }
         let rounds = report.full_or_quick(rounds, "1");
-        for row in report.measure::<Figures>(&format!("failover --rounds {rounds} {arguments}"))? {
-            text += &table::line(&[
+        for row in
+            report.measure::<FailoverTimes>(&format!("failover --rounds {rounds} {arguments}"))?
+        {
+            text += &table::format_row(&[
                 client,
-                describe(row.fault),
+                describe_fault(row.fault),
                 &row.rounds.to_string(),
-                &time(row.p50_ms),
-                &time(row.max_ms),
+                &format_ms(row.p50_ms),
+                &format_ms(row.max_ms),
             ]);
         }
     }
-    let origin = Origin::now(report, "failover")?;
+    let origin = Provenance::now(report, "failover")?;
     Ok(format!(
         "{text}{METHOD}{origin}\n\n{}",
-        command("--features peers -- report failover")
+        cargo_command("--features peers -- report failover")
     ))
 }
 
 /// Returns the human-readable description of a `--fault` value.
-fn describe(fault: Fault) -> &'static str {
+fn describe_fault(fault: Fault) -> &'static str {
     match fault {
         Fault::Kill => "SIGKILL: the process of the leader dies",
         Fault::Term => "SIGTERM: the leader hands over and stops",
@@ -77,7 +79,7 @@ fn describe(fault: Fault) -> &'static str {
     }
 }
 
-fn time(ms: f64) -> String {
+fn format_ms(ms: f64) -> String {
     if ms >= 1e3 {
         format!("{:.2} s", ms / 1e3)
     } else {

@@ -1,7 +1,7 @@
 //! The report on single functions: the micro-benchmarks as a table.
 
 use super::Report;
-use super::origin::Origin;
+use super::origin::Provenance;
 use crate::measure::{Outcome, table};
 use serde_json::Value;
 use std::fs;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The cargo arguments that run the microbenchmarks. Short runs suffice for a median.
-const COMMAND: &str = "bench -p quorate-bench --bench * -- --noplot --warm-up-time 0.5 \
+const CARGO_ARGUMENTS: &str = "bench -p quorate-bench --bench * -- --noplot --warm-up-time 0.5 \
                        --measurement-time 1.5";
 
 /// Criterion's results for one microbenchmark.
@@ -30,16 +30,16 @@ after the change.\n\n";
 
 /// Runs the benchmarks and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
-    let origin = Origin::now(report, "functions")?;
+    let origin = Provenance::now(report, "functions")?;
     let mut text = format!("{INTRODUCTION}{origin}\n\n");
-    text += &origin.command("functions");
-    Ok(text + "\n" + &table()?)
+    text += &origin.rerun_command("functions");
+    Ok(text + "\n" + &run_microbenchmarks()?)
 }
 
 /// Runs `cargo bench` and formats the results as a Markdown table. Requires the source tree.
-fn table() -> Outcome<String> {
+fn run_microbenchmarks() -> Outcome<String> {
     let status = Command::new("cargo")
-        .args(COMMAND.split_whitespace())
+        .args(CARGO_ARGUMENTS.split_whitespace())
         .status()
         .map_err(|error| format!("cargo: {error}"))?;
     if !status.success() {
@@ -47,11 +47,11 @@ fn table() -> Outcome<String> {
     }
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or("target".into(), PathBuf::from);
     let mut rows = Vec::new();
-    collect(&target.join("criterion"), &mut rows)?;
+    collect_results(&target.join("criterion"), &mut rows)?;
     rows.sort_by(|a, b| a.name.cmp(&b.name));
     let mut out = table::header(&["function", "median", "95 % interval", "throughput"]);
     for row in rows {
-        let [low, high] = row.interval_ns.map(time);
+        let [low, high] = row.interval_ns.map(format_ns);
         let throughput = row.throughput.map_or("-".into(), |(count, unit)| {
             let per_s = count / row.median_ns * 1e9;
             match unit {
@@ -59,13 +59,13 @@ fn table() -> Outcome<String> {
                 _ => format!("{:.1} M/s", per_s / 1e6),
             }
         });
-        let median = time(row.median_ns);
-        out += &table::line(&[row.name, median, format!("{low} to {high}"), throughput]);
+        let median = format_ns(row.median_ns);
+        out += &table::format_row(&[row.name, median, format!("{low} to {high}"), throughput]);
     }
     Ok(out)
 }
 
-fn time(ns: f64) -> String {
+fn format_ns(ns: f64) -> String {
     match ns {
         ns if ns < 1e3 => format!("{ns:.1} ns"),
         ns if ns < 1e6 => format!("{:.2} us", ns / 1e3),
@@ -74,19 +74,19 @@ fn time(ns: f64) -> String {
 }
 
 /// Recursively collects Criterion's latest results from `dir` into `rows`.
-fn collect(dir: &Path, rows: &mut Vec<Row>) -> Outcome<()> {
+fn collect_results(dir: &Path, rows: &mut Vec<Row>) -> Outcome<()> {
     for entry in fs::read_dir(dir).map_err(|error| format!("{}: {error}", dir.display()))? {
         let path = entry?.path();
         if path.file_name().is_some_and(|name| name == "new") {
-            rows.push(row(&path)?);
+            rows.push(read_result(&path)?);
         } else if path.is_dir() {
-            collect(&path, rows)?;
+            collect_results(&path, rows)?;
         }
     }
     Ok(())
 }
 
-fn row(dir: &Path) -> Outcome<Row> {
+fn read_result(dir: &Path) -> Outcome<Row> {
     let read = |name| -> Outcome<Value> { Ok(serde_json::from_slice(&fs::read(dir.join(name))?)?) };
     let what = read("benchmark.json")?;
     let estimates = read("estimates.json")?;

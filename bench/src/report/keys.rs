@@ -1,14 +1,15 @@
 //! The report on conditional puts and reads by key.
 
 use super::Report;
-use super::origin::{Origin, command, versions};
+use super::origin::{Provenance, cargo_command, rival_versions};
 use crate::commands::comparisons::keys::{
-    CONDITIONAL_PUT, CONTROL, GET, PUT_OFF, PUT_ON, RANGE, Row, TXN, UPDATE,
+    CONDITIONAL_PUT, ETCD_RANGE, ETCD_TXN, NATS_UPDATE, NOISE_CONTROL, PUT_CONDITIONS_OFF,
+    PUT_CONDITIONS_ON, QUORATE_GET, Row,
 };
 use crate::commands::storage::key_index;
 use crate::measure::Outcome;
 use crate::measure::statistics::{median_and_range, ratios};
-use crate::measure::table::{self, fixed};
+use crate::measure::table::{self, decimal};
 use crate::systems::quorate::flush_method;
 
 const INTRODUCTION: &str = "\
@@ -20,7 +21,7 @@ loss. The protocols and features differ here: etcd also pays for gRPC and an ord
 revisions. [etcd.md](etcd.md) compares both through the same API, where the ratios are much
 smaller.\n\n";
 
-const CALLS_METHOD: &str = "\
+const CALLS_METHOD_TEXT: &str = "\
 A figure is the median of the rounds, with the lowest and the highest one. A ratio is the median of
 the ratios within each round. The calls take turns, and each round starts one call later.
 
@@ -37,7 +38,7 @@ the ratios within each round. The calls take turns, and each round starts one ca
 - Each write must return a higher version, and each get the last version and its value. After each
   block of conditional writes, the system must refuse an outdated condition.\n";
 
-const INDEX_METHOD: &str = "\
+const INDEX_METHOD_TEXT: &str = "\
 One voter gets keys and values of 16 bytes each, in batches of 1,000. The log is removed from the
 page cache before each start, get and list.
 
@@ -48,13 +49,13 @@ page cache before each start, get and list.
   batch of each key.
 - **List** returns 100 keys. The node reads and filters the log for it.\n";
 
-const RATIOS: [(&str, &str); 6] = [
-    (CONDITIONAL_PUT, TXN),
-    (CONDITIONAL_PUT, UPDATE),
-    (GET, RANGE),
-    (CONDITIONAL_PUT, PUT_OFF),
-    (PUT_ON, PUT_OFF),
-    (CONTROL, PUT_OFF),
+const COMPARED_CALLS: [(&str, &str); 6] = [
+    (CONDITIONAL_PUT, ETCD_TXN),
+    (CONDITIONAL_PUT, NATS_UPDATE),
+    (QUORATE_GET, ETCD_RANGE),
+    (CONDITIONAL_PUT, PUT_CONDITIONS_OFF),
+    (PUT_CONDITIONS_ON, PUT_CONDITIONS_OFF),
+    (NOISE_CONTROL, PUT_CONDITIONS_OFF),
 ];
 
 /// Measures everything and returns the page.
@@ -66,25 +67,25 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let seconds = report.full_or_quick("0.6", "0.3");
     let line = format!("keys --rounds {rounds} --seconds {seconds}");
     let flags = [&program[..], &[report.peers_flag()]].concat();
-    let calls: Vec<Row> = report.measure_with(&line, &flags)?;
+    let calls: Vec<Row> = report.run_json(&line, &flags)?;
     let keys = report.full_or_quick("100000,1000000,10000000", "10000,100000");
     let starts = report.full_or_quick("3", "1");
     let line = format!("key-index --keys {keys} --rounds {starts}");
-    let index: Vec<key_index::Row> = report.measure_with(&line, &program)?;
-    let origin = Origin {
-        others: versions(&arguments.peers_dir).join(", "),
+    let index: Vec<key_index::Row> = report.run_json(&line, &program)?;
+    let origin = Provenance {
+        others: rival_versions(&arguments.peers_dir).join(", "),
         flush_method: flush_method(&arguments.dir)?.to_owned(),
-        ..Origin::now(report, "keys")?
+        ..Provenance::now(report, "keys")?
     };
-    let command = command(&format!(
+    let command = cargo_command(&format!(
         "--features peers -- report keys --date {}",
         origin.date
     ));
     Ok(format!(
         "{INTRODUCTION}{}\n{origin}\n\nRun `bench/peers/get` first.\n\n{command}\n\
          ## Calls\n\n{}\nEach figure has {rounds} rounds of {seconds} s, each after a warm-up.\n\
-         {CALLS_METHOD}\n## Many keys\n\n{}\n\
-         The times of start and list are medians of {starts} rounds.\n{INDEX_METHOD}",
+         {CALLS_METHOD_TEXT}\n## Many keys\n\n{}\n\
+         The times of start and list are medians of {starts} rounds.\n{INDEX_METHOD_TEXT}",
         ratio_table(&calls),
         call_table(&calls),
         index_table(&index),
@@ -93,8 +94,8 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
 
 fn ratio_table(rows: &[Row]) -> String {
     let find = |name| rows.iter().find(|row| row.name == name);
-    let pairs = RATIOS.map(|(ours, other)| find(ours).zip(find(other)));
-    table::of(pairs.into_iter().flatten(), |(ours, other)| {
+    let pairs = COMPARED_CALLS.map(|(ours, other)| find(ours).zip(find(other)));
+    table::from_rows(pairs.into_iter().flatten(), |(ours, other)| {
         let p50 = ratios(&ours.p50_us, &other.p50_us);
         let rate = ratios(&ours.calls_per_s, &other.calls_per_s);
         [
@@ -108,7 +109,7 @@ fn ratio_table(rows: &[Row]) -> String {
 
 fn call_table(rows: &[Row]) -> String {
     let cell = |rounds: &[f64]| median_and_range(rounds.to_vec(), 0);
-    table::of(rows, |row| {
+    table::from_rows(rows, |row| {
         [
             ("call", row.name.clone()),
             ("one client: p50 us", cell(&row.p50_us)),
@@ -118,16 +119,16 @@ fn call_table(rows: &[Row]) -> String {
 }
 
 fn index_table(rows: &[key_index::Row]) -> String {
-    table::of(rows, |row| {
+    table::from_rows(rows, |row| {
         [
             ("keys", row.keys.to_string()),
-            ("index: bytes per key", fixed(row.index_bytes_per_key, 1)),
-            ("resident after the load: MiB", fixed(row.loaded_mib, 0)),
-            ("resident after a start: MiB", fixed(row.started_mib, 0)),
-            ("start: s", fixed(row.start_s, 2)),
-            ("get: p50 us", fixed(row.get_p50_us, 0)),
-            ("get: KiB from the disk", fixed(row.disk_kib_per_get, 0)),
-            ("list: s", fixed(row.list_s, 2)),
+            ("index: bytes per key", decimal(row.index_bytes_per_key, 1)),
+            ("resident after the load: MiB", decimal(row.loaded_mib, 0)),
+            ("resident after a start: MiB", decimal(row.started_mib, 0)),
+            ("start: s", decimal(row.start_s, 2)),
+            ("get: p50 us", decimal(row.get_p50_us, 0)),
+            ("get: KiB from the disk", decimal(row.disk_kib_per_get, 0)),
+            ("list: s", decimal(row.list_s, 2)),
         ]
     })
 }

@@ -6,9 +6,9 @@ mod page;
 pub(super) mod parts;
 
 use super::Report;
-use super::origin::{Origin, etcd_version};
+use super::origin::{Provenance, etcd_version};
 use crate::commands::comparisons::kubernetes::arguments::System;
-use crate::commands::comparisons::kubernetes::figures::Figures;
+use crate::commands::comparisons::kubernetes::figures::RunResult;
 use crate::measure::Outcome;
 use crate::measure::table::{read_rows, write_rows};
 use crate::systems::etcd;
@@ -24,7 +24,7 @@ const PAUSE_BEFORE_RUN: Duration = Duration::from_secs(20);
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let arguments = report.arguments;
     let start = Instant::now();
-    let mut origins: Vec<Origin> = read_rows(&report.file_path("parts", "csv"))?;
+    let mut origins: Vec<Provenance> = read_rows(&report.file_path("parts", "csv"))?;
     let is_wanted = |part: &Part| {
         let named = &arguments.kubernetes_part;
         !arguments.redraw
@@ -35,17 +35,17 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     if !due.is_empty() {
         // A missing binary must not be reported as a failure of that system.
         for system in SYSTEMS {
-            etcd::program(system.name(), &arguments.peers_dir)?;
+            etcd::binary_path(system.name(), &arguments.peers_dir)?;
         }
     }
     for part in due {
         let searched = read_rows(&report.file_path(&Part::SearchDisk.name(), "csv"))?;
         let rows = SYSTEMS.map(|system| match part {
-            Part::Hold => hold(report, system, &searched),
+            Part::Hold => find_sustainable_size(report, system, &searched),
             _ => measure(report, part, system, ""),
         });
         write_rows(&report.file_path(&part.name(), "csv"), &rows.concat())?;
-        let mut origin = Origin::now(report, &part.name())?;
+        let mut origin = Provenance::now(report, &part.name())?;
         origin.others = etcd_version(&arguments.peers_dir).unwrap_or_default();
         origin.save(report, &mut origins)?;
         eprintln!(
@@ -60,12 +60,16 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
 }
 
 /// Runs the sizes that passed the short search, from the largest down, until one holds.
-fn hold(report: &Report<'_>, system: System, searched: &[Figures]) -> Vec<Figures> {
+fn find_sustainable_size(
+    report: &Report<'_>,
+    system: System,
+    searched: &[RunResult],
+) -> Vec<RunResult> {
     let mut rows = Vec::new();
     for step in searched
         .iter()
         .rev()
-        .filter(|step| step.system == system.name() && step.holds())
+        .filter(|step| step.system == system.name() && step.meets_goal())
     {
         rows.extend(measure(
             report,
@@ -73,7 +77,7 @@ fn hold(report: &Report<'_>, system: System, searched: &[Figures]) -> Vec<Figure
             system,
             &format!(" --nodes {}", step.nodes),
         ));
-        if rows.last().is_some_and(Figures::holds) {
+        if rows.last().is_some_and(RunResult::meets_goal) {
             break;
         }
     }
@@ -82,21 +86,21 @@ fn hold(report: &Report<'_>, system: System, searched: &[Figures]) -> Vec<Figure
 
 /// Runs one part on one system in a subprocess, so that its memory is released afterwards. A
 /// failure is returned as a row.
-fn measure(report: &Report<'_>, part: Part, system: System, more_flags: &str) -> Vec<Figures> {
+fn measure(report: &Report<'_>, part: Part, system: System, more_flags: &str) -> Vec<RunResult> {
     if !report.arguments.quick {
         std::thread::sleep(PAUSE_BEFORE_RUN);
     }
     let limit_seconds = part.seconds_max();
     let arguments = report.arguments;
-    let name = part.name_with(system);
-    let run = || -> Outcome<Vec<Figures>> {
+    let name = part.file_stem(system);
+    let run = || -> Outcome<Vec<RunResult>> {
         let flags = part.flags(arguments.quick);
-        let own = part.flags_of(system);
+        let own = part.system_flags(system);
         let words = format!(
             "kubernetes --system {} {flags}{own}{more_flags}",
             system.name()
         );
-        let out = report.out().join(format!("kubernetes-{name}"));
+        let out = report.out_dir().join(format!("kubernetes-{name}"));
         // A run that fails early must not show the plot of an earlier one.
         let _ = ["svg", "csv"].map(|extension| fs::remove_file(report.file_path(&name, extension)));
         let flags = [
@@ -110,10 +114,10 @@ fn measure(report: &Report<'_>, part: Part, system: System, more_flags: &str) ->
         Ok(rows.map_err(|_| format!("the run has ended without figures ({})", output.status))?)
     };
     run().unwrap_or_else(|error| {
-        vec![Figures {
+        vec![RunResult {
             system: system.name().to_owned(),
             failure: Some(error.to_string()),
-            ..Figures::default()
+            ..RunResult::default()
         }]
     })
 }

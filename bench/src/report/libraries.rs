@@ -1,7 +1,7 @@
 //! Generates the benchmark report that compares the embedded engine with other Raft libraries.
 
 use super::Report;
-use super::origin::{Origin, command};
+use super::origin::{Provenance, cargo_command};
 use crate::commands::comparisons::libraries::SYSTEMS;
 use crate::measure::{Outcome, table};
 
@@ -34,15 +34,15 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let ms = report.full_or_quick("700", "200");
 
     let figures = report.measure_rounds(&format!("libraries --rounds {rounds} --millis {ms}"))?;
-    let origin = Origin {
+    let origin = Provenance {
         others: "openraft 0.10.0-alpha.37, dragonboat v4.0.0-20221229082114".to_owned(),
-        ..Origin::now(report, "libraries")?
+        ..Provenance::now(report, "libraries")?
     };
     Ok(format!(
         "{INTRODUCTION}{}\n## Method\n\n{origin}\n\nRun `bench/peers/get` first.\n\n{}\n\
          The systems take turns, in [{rounds} rounds](data/libraries-rounds.json) with \
          blocks of {ms} ms.\n\n{METHOD}",
-        table::compared(&figures, &SYSTEMS),
-        command(&format!("-- report libraries --date {}", origin.date)),
+        table::comparison_tables(&figures, &SYSTEMS),
+        cargo_command(&format!("-- report libraries --date {}", origin.date)),
     ))
 }

@@ -3,7 +3,7 @@
 use super::Report;
 use crate::measure::Outcome;
 use crate::measure::table::write_rows;
-use crate::systems::processes::output_of;
+use crate::systems::processes::capture_stdout;
 use quorate_testbed::own_quorate;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 
 /// The date, machine and software versions with which one part of a report was measured.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Origin {
+pub(super) struct Provenance {
     pub(super) part: String,
     pub(super) date: String,
     /// The Git commit of the Quorate source.
@@ -25,13 +25,13 @@ pub(super) struct Origin {
     pub(super) machine: String,
 }
 
-impl Origin {
+impl Provenance {
     /// Describes a measurement of `part` on the current machine and commit.
     pub(super) fn now(report: &Report<'_>, part: &str) -> Outcome<Self> {
         Ok(Self {
             part: part.to_owned(),
             date: report.arguments.date.clone(),
-            commit: commit().to_owned(),
+            commit: git_commit().to_owned(),
             others: String::new(),
             flush_method: String::new(),
             machine: crate::measure::machine::describe(&report.arguments.dir)?,
@@ -46,19 +46,24 @@ impl Origin {
     }
 
     /// Returns a Markdown code block with the command that reproduces the report.
-    pub(super) fn command(&self, words: &str) -> String {
-        command(&format!("-- report {words} --date {}", self.date))
+    pub(super) fn rerun_command(&self, words: &str) -> String {
+        cargo_command(&format!("-- report {words} --date {}", self.date))
     }
 }
 
 /// Returns a Markdown code block that runs `quorate-bench` through cargo with `arguments`.
-pub(super) fn command(arguments: &str) -> String {
+pub(super) fn cargo_command(arguments: &str) -> String {
     format!("```sh\ncargo run --release -p quorate-bench {arguments}\n```\n")
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for Provenance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Measured on {} {}", self.date, name_of(&self.commit))?;
+        write!(
+            f,
+            "Measured on {} {}",
+            self.date,
+            build_phrase(&self.commit)
+        )?;
         if !self.others.is_empty() {
             write!(f, ", {}", self.others)?;
         }
@@ -73,11 +78,11 @@ impl fmt::Display for Origin {
 
 /// Returns the commit from which the measured `quorate` was built, which need not be the one that
 /// is checked out. A build from outside of a repository has only its version.
-pub(super) fn commit() -> &'static str {
+pub(super) fn git_commit() -> &'static str {
     static COMMIT: OnceLock<String> = OnceLock::new();
     COMMIT.get_or_init(|| {
-        let version =
-            own_quorate().and_then(|program| output_of(Command::new(program).arg("--version")));
+        let version = own_quorate()
+            .and_then(|program| capture_stdout(Command::new(program).arg("--version")));
         let version = version.unwrap_or_default();
         version
             .trim()
@@ -87,7 +92,7 @@ pub(super) fn commit() -> &'static str {
     })
 }
 
-fn name_of(commit: &str) -> String {
+fn build_phrase(commit: &str) -> String {
     let kind = if commit.contains('.') {
         "version"
     } else {
@@ -97,14 +102,14 @@ fn name_of(commit: &str) -> String {
 }
 
 /// Returns the words by which a page names the current build.
-pub(super) fn build_name() -> String {
-    name_of(commit())
+pub(super) fn current_build_phrase() -> String {
+    build_phrase(git_commit())
 }
 
 /// Describes when and where parts were measured, with one paragraph for equal origins.
-pub(super) fn paragraphs(origins: &[Origin]) -> String {
+pub(super) fn describe_all(origins: &[Provenance]) -> String {
     let mut sorted = origins.to_vec();
-    sorted.sort_by_cached_key(Origin::to_string);
+    sorted.sort_by_cached_key(Provenance::to_string);
     let groups = sorted.chunk_by(|one, next| one.to_string() == next.to_string());
     let paragraphs = groups.map(|group| {
         let parts = Vec::from_iter(group.iter().map(|origin| origin.part.as_str()));
@@ -118,7 +123,7 @@ pub(super) fn paragraphs(origins: &[Origin]) -> String {
 }
 
 /// Returns the names and versions of the etcd and NATS binaries in `directory`.
-pub(super) fn versions(directory: &Path) -> Vec<String> {
+pub(super) fn rival_versions(directory: &Path) -> Vec<String> {
     let nats = program_version(&directory.join("nats-server"), "nats-server: v", "NATS");
     etcd_version(directory).into_iter().chain(nats).collect()
 }
@@ -128,7 +133,7 @@ pub(super) fn etcd_version(directory: &Path) -> Option<String> {
 }
 
 fn program_version(program: &Path, prefix: &str, name: &str) -> Option<String> {
-    let text = output_of(Command::new(program).arg("--version")).ok()?;
+    let text = capture_stdout(Command::new(program).arg("--version")).ok()?;
     let version = text.lines().next()?.strip_prefix(prefix)?;
     Some(format!("{name} {version}"))
 }

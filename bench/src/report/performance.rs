@@ -20,16 +20,16 @@ mod timeline;
 mod volumes;
 
 use super::Report;
-use super::origin::Origin;
+use super::origin::Provenance;
 use crate::clients::load;
 use crate::commands::commit_cost::loops::Row as LoopRow;
 use crate::commands::commit_cost::stages;
 use crate::commands::comparisons::compare;
 use crate::commands::local_quorum::{scale, settings};
 use crate::commands::own_hosts::flame;
-use crate::commands::own_hosts::soak::Interval;
+use crate::commands::own_hosts::soak::IntervalStats;
 use crate::measure::names::cli_name;
-use crate::measure::table::{self, fixed};
+use crate::measure::table::{self, decimal};
 use crate::measure::tasks::{concurrently, in_parallel};
 use crate::measure::{Outcome, Plan};
 use crate::systems::quorate::{Quorum, Setup, flush_method};
@@ -41,12 +41,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The number of clients while flamegraphs are recorded.
-const FLAME_CLIENTS: usize = 16;
-const FLAME_SECONDS: u64 = 4;
+const PROFILE_CLIENTS: usize = 16;
+const PROFILE_SECONDS: u64 = 4;
 
 /// The node settings that are compared with the defaults. `control` repeats the defaults to show
 /// the noise.
-const SETTINGS: &[&str] = &[
+const COMPARED_SETTINGS: &[&str] = &[
     "control",
     "io.engine=threads",
     "io.engine=threads,log.flush.method=thread",
@@ -116,32 +116,34 @@ impl Part {
     }
 
     /// Returns the stored rows, which are empty if this part was never measured.
-    fn rows<T: DeserializeOwned>(self, report: &Report<'_>) -> Outcome<Vec<T>> {
+    fn read_rows<T: DeserializeOwned>(self, report: &Report<'_>) -> Outcome<Vec<T>> {
         table::read_rows(&self.path(report, "csv"))
     }
 
     /// Runs the command `line` with `flags`, and stores its rows.
-    fn record<T: Serialize + DeserializeOwned>(
+    fn run_and_save<T: Serialize + DeserializeOwned>(
         self,
         report: &Report<'_>,
         line: &str,
         flags: &[String],
     ) -> Outcome<()> {
-        let rows: Vec<T> = report.measure_with(line, flags)?;
+        let rows: Vec<T> = report.run_json(line, flags)?;
         table::write_rows(&self.path(report, "csv"), &rows)
     }
 
-    /// Works like [`Self::record`], but stores only the comma-separated `columns`, in that order.
-    fn record_columns(self, report: &Report<'_>, line: &str, columns: &str) -> Outcome<()> {
-        table::write(&self.path(report, "csv"), columns, &report.measure(line)?)
+    /// Works like [`Self::run_and_save`], but stores only the comma-separated `columns`, in that
+    /// order.
+    fn run_and_save_columns(self, report: &Report<'_>, line: &str, columns: &str) -> Outcome<()> {
+        table::write_columns(&self.path(report, "csv"), columns, &report.measure(line)?)
     }
 
-    /// Works like [`Self::record`] for `settings`, whose rows have optional fields and a range.
-    fn record_settings(self, report: &Report<'_>, line: &str, settings: &[&str]) -> Outcome<()> {
+    /// Works like [`Self::run_and_save`] for `settings`, whose rows have optional fields and a
+    /// range.
+    fn compare_settings(self, report: &Report<'_>, line: &str, settings: &[&str]) -> Outcome<()> {
         let columns = "setting,delay_ms,clients,rate,p50_us,p99_us,commits_per_s,p50_ratio,\
                        p50_ratio_range,p99_ratio,commits_ratio";
         let line = format!("{line} --set {}", settings.join(" --set "));
-        self.record_columns(report, &line, columns)
+        self.run_and_save_columns(report, &line, columns)
     }
 
     fn histograms_flag(self, report: &Report<'_>) -> String {
@@ -159,8 +161,8 @@ fn section(introduction: &str, table: &str) -> String {
 
 /// Formats a row's p50 and p99 latencies relative to the default settings.
 fn latency_ratios(row: Option<&settings::Row>) -> String {
-    let p50 = fixed(row.map(|row| row.p50_ratio), 2);
-    let p99 = fixed(row.map(|row| row.p99_ratio), 2);
+    let p50 = decimal(row.map(|row| row.p50_ratio), 2);
+    let p99 = decimal(row.map(|row| row.p99_ratio), 2);
     format!("{p50}, {p99}")
 }
 
@@ -179,18 +181,21 @@ pub(super) fn write(report: &Report<'_>, missed: &mut Vec<String>) -> Outcome<St
             continue;
         }
         match measure(report, *part) {
-            Ok(()) => record_origin(report, &mut origins, &cli_name(part))?,
+            Ok(()) => save_provenance(report, &mut origins, &cli_name(part))?,
             // Keep this part's previous results and continue with the other parts.
             Err(error) => missed.push(format!("{} ({error})", cli_name(part))),
         }
     }
     rivals::write(report, &origins)?;
-    fs::write(report.out().join("pipeline.md"), pipeline::write(report)?)?;
-    fs::write(report.out().join("volumes.md"), volumes::write(report)?)?;
-    let intervals = Part::Soak.rows(report)?;
+    fs::write(
+        report.out_dir().join("pipeline.md"),
+        pipeline::write(report)?,
+    )?;
+    fs::write(report.out_dir().join("volumes.md"), volumes::write(report)?)?;
+    let intervals = Part::Soak.read_rows(report)?;
     if !intervals.is_empty() {
         let page = soak::write(report, &intervals)?;
-        fs::write(report.out().join("soak.md"), page)?;
+        fs::write(report.out_dir().join("soak.md"), page)?;
     }
     text::write(report)
 }
@@ -203,45 +208,49 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
         Part::Logs | Part::Stores | Part::Delivery | Part::Tools | Part::Fsync => {
             rivals::measure(report, part)
         }
-        Part::Loops => part.record::<LoopRow>(report, &line("loops --seconds", "3", "0.2"), &[]),
+        Part::Loops => {
+            part.run_and_save::<LoopRow>(report, &line("loops --seconds", "3", "0.2"), &[])
+        }
         Part::Stages => {
-            part.record::<stages::Row>(report, &line("stages --seconds", "3", "0.5"), &[])
+            part.run_and_save::<stages::Row>(report, &line("stages --seconds", "3", "0.5"), &[])
         }
         Part::Writes => {
             let line = line("writes --rounds", "30", "5");
-            part.record_columns(report, &line, "logs,what,p50_us,p99_us")
+            part.run_and_save_columns(report, &line, "logs,what,p50_us,p99_us")
         }
-        Part::Scale => {
-            part.record::<scale::Row>(report, &line("scale --seconds 1 --sizes", "5", "1"), &[])
-        }
+        Part::Scale => part.run_and_save::<scale::Row>(
+            report,
+            &line("scale --seconds 1 --sizes", "5", "1"),
+            &[],
+        ),
         Part::Soak => {
             let line = line("soak --seconds", "1800", "6");
-            part.record::<Interval>(report, &line, &[part.histograms_flag(report)])
+            part.run_and_save::<IntervalStats>(report, &line, &[part.histograms_flag(report)])
         }
         Part::Reading => {
             let line = line("reading --megabytes", "2000 --rounds 3", "200 --rounds 1");
             let columns = "round_trip_ms,mb_per_s,disk_mb_per_s,direct_mb_per_s,speed_ratio,\
                            p50_ratio,p98_ratio,quiet_p99_us,p99_us,p99_ratio";
-            part.record_columns(report, &line, columns)
+            part.run_and_save_columns(report, &line, columns)
         }
         Part::Compare => {
             let start = "compare --unpinned --peers=echo,nats,kafka,kafka-raft --in-flight=1,256 \
                          --record-size=256 --rate=1000 --seconds=0.4";
             let line = line(start, "--rounds 4 --sustain 10", "--rounds 1 --sustain 1");
-            part.record::<compare::Row>(report, &line, &[report.peers_flag()])
+            part.run_and_save::<compare::Row>(report, &line, &[report.peers_flag()])
         }
         Part::Disturbed => {
             let start = "disturbed --by nothing,roll,reader,catch-up --seconds 1.2 --rounds";
             let columns = "by,times,quiet_p50_us,quiet_p99_us,p50_us,p99_us,max_us,p99_ratio";
-            part.record_columns(report, &line(start, "3", "2"), columns)
+            part.run_and_save_columns(report, &line(start, "3", "2"), columns)
         }
         Part::Settings => {
             let line = line("settings --clients 1,64 --seconds 0.2 --rounds", "15", "1");
-            part.record_settings(report, &line, SETTINGS)
+            part.compare_settings(report, &line, COMPARED_SETTINGS)
         }
         Part::Floor => floor::measure(report),
         Part::Timeline => timeline::measure(report),
-        Part::Flames => flames(report),
+        Part::Flames => record_flamegraphs(report),
         Part::Costs => costs::measure(report),
         Part::Pipeline => pipeline::measure(report),
         Part::Volumes | Part::Batches => volumes::measure(report, part),
@@ -249,16 +258,16 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
 }
 
 /// Records when and where `part` was measured.
-fn record_origin(report: &Report<'_>, origins: &mut Vec<Origin>, part: &str) -> Outcome<()> {
-    let mut origin = Origin::now(report, part)?;
+fn save_provenance(report: &Report<'_>, origins: &mut Vec<Provenance>, part: &str) -> Outcome<()> {
+    let mut origin = Provenance::now(report, part)?;
     flush_method(&report.arguments.dir)?.clone_into(&mut origin.flush_method);
-    origin.others = others(&report.arguments.peers_dir);
+    origin.others = installed_versions(&report.arguments.peers_dir);
     origin.save(report, origins)
 }
 
 /// Returns the versions of the other systems that are installed in `directory`.
-fn others(directory: &Path) -> String {
-    let mut all = super::origin::versions(directory);
+fn installed_versions(directory: &Path) -> String {
+    let mut all = super::origin::rival_versions(directory);
     for (name, prefix) in [
         ("Kafka", "kafka_2.13-"),
         ("Aeron", "aeron-all-"),
@@ -277,18 +286,19 @@ fn others(directory: &Path) -> String {
 }
 
 /// Writes flamegraphs of the leader and a follower under load.
-fn flames(report: &Report<'_>) -> Outcome<()> {
+fn record_flamegraphs(report: &Report<'_>) -> Outcome<()> {
     let quorum = Quorum::start(Setup::new(None, &report.arguments.dir))?;
-    let leading = quorum.wait_until_quiet()?;
+    let leading = quorum.wait_until_idle()?;
     let leader = quorum.leader()?;
     let plan = Plan {
         warm_up: Duration::from_secs(1),
-        ..Plan::closed(FLAME_CLIENTS, FLAME_SECONDS as f64)
+        ..Plan::closed_loop(PROFILE_CLIENTS, PROFILE_SECONDS as f64)
     };
     let draw = |(role, id)| {
-        let process = quorum.process(id)?;
-        let stacks = flame::profile_process(process, FLAME_SECONDS as f64, &report.arguments.dir)?;
-        let title = format!("{role}, {FLAME_CLIENTS} clients");
+        let process = quorum.pid(id)?;
+        let stacks =
+            flame::profile_process(process, PROFILE_SECONDS as f64, &report.arguments.dir)?;
+        let title = format!("{role}, {PROFILE_CLIENTS} clients");
         flame::render(&stacks, &title, &report.file_path(role, "svg"))
     };
     let roles = [("leader", leading), ("follower", leading % 3 + 1)];

@@ -1,10 +1,10 @@
 //! The report that compares a TLS listener with a plaintext one.
 
 use super::Report;
-use super::origin::Origin;
+use super::origin::Provenance;
 use crate::commands::local_quorum::secured::Row;
 use crate::measure::Outcome;
-use crate::measure::table::{self, fixed};
+use crate::measure::table::{self, decimal};
 
 const INTRODUCTION: &str = "\
 # Encryption
@@ -20,16 +20,16 @@ voters and the client share the CPUs, so the rates include the work of both ends
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let rounds = report.full_or_quick("15", "1");
     let rows = report.measure::<Row>(&format!("secured --rounds {rounds} --seconds 0.4"))?;
-    let origin = Origin::now(report, "security")?;
+    let origin = Provenance::now(report, "security")?;
     let mut text = INTRODUCTION.to_owned();
-    text += &format!("{origin}\n\n{}\n{METHOD}", origin.command("security"));
-    text += &table::of(&rows, |row| {
+    text += &format!("{origin}\n\n{}\n{METHOD}", origin.rerun_command("security"));
+    text += &table::from_rows(&rows, |row| {
         [
             ("figure", row.what.clone()),
-            ("plain", fixed(row.plain, 0)),
-            ("encrypted", fixed(row.encrypted, 0)),
-            ("ratio", fixed(row.ratio, 2)),
-            ("control: plain to plain", fixed(row.control, 2)),
+            ("plain", decimal(row.plain, 0)),
+            ("encrypted", decimal(row.encrypted, 0)),
+            ("ratio", decimal(row.ratio, 2)),
+            ("control: plain to plain", decimal(row.control, 2)),
         ]
     });
     Ok(text)

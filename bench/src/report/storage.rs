@@ -1,18 +1,18 @@
 //! The report that compares the storage engine with a bare ring.
 
 use super::Report;
-use super::origin::Origin;
+use super::origin::Provenance;
 use crate::commands::own_hosts::flame;
-use crate::commands::storage::log::rolls::Rolls;
+use crate::commands::storage::log::rolls::RollLatencies;
 use crate::commands::storage::{log, open};
 use crate::measure::Outcome;
 use crate::measure::machine::io_engine;
-use crate::measure::table::{self, fixed};
+use crate::measure::table::{self, decimal};
 use quorate_engine::start::flush_probe::{self, Choice};
 use std::time::Duration;
 
 /// The duration of the flush method comparison, which runs once with idle and once with busy CPUs.
-const METHODS_MEASURED: Duration = Duration::from_secs(8);
+const FLUSH_PROBE_DURATION: Duration = Duration::from_secs(8);
 
 const INTRODUCTION: &str = "\
 # Storage engine
@@ -21,7 +21,7 @@ This page shows what the storage engine adds to the writes and the fsync of a gr
 engine and a bare io_uring do the same writes and fsyncs on the same CPU, in alternating blocks. A
 ratio is the median over all pairs of blocks.\n\n";
 
-const REASONS: &str = "
+const RATIO_EXPLANATION: &str = "
 The ratio compares latencies, so lower is better. In the last row, where groups follow each other
 without a pause, it compares bandwidths, so higher is better.
 
@@ -34,10 +34,10 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let pairs = report.arguments.pairs;
     let dir = &report.arguments.dir;
     let line = format!("log --cpu 0 --overlap 10 --rolls 20 --pairs {pairs}");
-    let log: log::Report = report.measure_with(&line, &[])?;
-    let methods = flush_probe::probe(dir, io_engine(), METHODS_MEASURED)?;
+    let log: log::Report = report.run_json(&line, &[])?;
+    let methods = flush_probe::probe(dir, io_engine(), FLUSH_PROBE_DURATION)?;
     let open = report.measure("open")?;
-    let drawn = flame::draw(
+    let drawn = flame::profile_subcommand(
         &report.file_path("flame", "svg"),
         "quorate-bench log: engine and bare ring, one record at a time",
         &["log", "--rolls", "0", "--pairs", "20", "--row", "1 x 256"],
@@ -47,91 +47,94 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         eprintln!("no flamegraph: {error}");
     }
     table::write_rows(&report.file_path("groups", "csv"), &log.rows)?;
-    let origin = Origin::now(report, "storage")?;
+    let origin = Provenance::now(report, "storage")?;
     let mut text = INTRODUCTION.to_owned();
-    text += &format!("{origin}\n\n{}\n", origin.command("storage"));
-    text += &groups(&log);
-    text += REASONS;
+    text += &format!("{origin}\n\n{}\n", origin.rerun_command("storage"));
+    text += &write_groups_section(&log);
+    text += RATIO_EXPLANATION;
     text += &format!(
         "[storage-groups.csv]({}) also has the 99th percentiles.\n\n",
-        report.name("groups", "csv")
+        report.file_link("groups", "csv")
     );
-    text += &rolls(log.rolls.as_ref().ok_or("no roll was measured")?);
-    text += &overlap(&log);
-    text += &flush_methods(&methods);
-    text += &opening(&open);
+    text += &segment_rolls_section(log.rolls.as_ref().ok_or("no roll was measured")?);
+    text += &overlap_section(&log);
+    text += &flush_methods_section(&methods);
+    text += &log_open_section(&open);
     if report.file_path("flame", "svg").exists() {
         text += &format!(
             "\n## Flamegraph\n\n![engine and bare ring, one record at a time]({})\n",
-            report.name("flame", "svg")
+            report.file_link("flame", "svg")
         );
     }
     Ok(text)
 }
 
-fn groups(log: &log::Report) -> String {
-    let table = table::of(&log.rows, |row| {
+fn write_groups_section(log: &log::Report) -> String {
+    let table = table::from_rows(&log.rows, |row| {
         let range = format!("{:.2} to {:.2}", row.ratio_low, row.ratio_high);
         [
             ("group", row.shape.clone()),
             ("bytes", row.group_bytes.to_string()),
-            ("engine p50 us", fixed(row.engine_p50_us, 1)),
-            ("ring p50 us", fixed(row.raw_p50_us, 1)),
+            ("engine p50 us", decimal(row.engine_p50_us, 1)),
+            ("ring p50 us", decimal(row.raw_p50_us, 1)),
             ("ratio", format!("{:.2} ({range})", row.ratio)),
-            ("control: engine to engine", fixed(row.control, 2)),
+            ("control: engine to engine", decimal(row.control, 2)),
         ]
     });
     format!("## Groups by size\n\n{table}")
 }
 
-fn rolls(rolls: &Rolls) -> String {
+fn segment_rolls_section(rolls: &RollLatencies) -> String {
     let mut text = format!(
         "## Segment rolls\n\nOne append of 1 KiB at a time, with segments of 8 MiB. The first \
          append of a new segment takes {} us at the median of {} rolls, and {} us at most.\n\n",
-        fixed(rolls.first_p50_us, 1),
+        decimal(rolls.first_p50_us, 1),
         rolls.rolls,
-        fixed(rolls.first_max_us, 1),
+        decimal(rolls.first_max_us, 1),
     );
     text += &table::header(&["appends", "count", "p50 us", "p99 us", "p99.9 us"]);
-    text += &table::line(&[
+    text += &table::format_row(&[
         "the next segment is ready",
         &rolls.quiet.to_string(),
-        &fixed(rolls.quiet_p50_us, 1),
-        &fixed(rolls.quiet_p99_us, 1),
-        &fixed(rolls.quiet_p999_us, 1),
+        &decimal(rolls.quiet_p50_us, 1),
+        &decimal(rolls.quiet_p99_us, 1),
+        &decimal(rolls.quiet_p999_us, 1),
     ]);
-    text += &table::line(&[
+    text += &table::format_row(&[
         "the next segment is being prepared",
         &rolls.preparing.to_string(),
-        &fixed(rolls.preparing_p50_us, 1),
-        &fixed(rolls.preparing_p99_us, 1),
-        &fixed(rolls.preparing_p999_us, 1),
+        &decimal(rolls.preparing_p50_us, 1),
+        &decimal(rolls.preparing_p99_us, 1),
+        &decimal(rolls.preparing_p999_us, 1),
     ]);
     text
 }
 
-fn overlap(log: &log::Report) -> String {
+fn overlap_section(log: &log::Report) -> String {
     let mut text = "\n## Overlapping groups\n\nBare rings write each group after the fsync of the \
                     group before, or during it. A commit waits for half the distance between two \
                     groups and for its own group. The engine overlaps full groups only \
                     ([why](../bench/DESIGN.md#overlapping-groups)).\n\n"
         .to_owned();
-    text += &table::of(&log.overlap, |row| {
+    text += &table::from_rows(&log.overlap, |row| {
         [
             ("group bytes", row.group_bytes.to_string()),
-            ("one at a time: groups/s", fixed(row.serial_groups_per_s, 0)),
-            ("commit us", fixed(row.serial_commit_us, 1)),
+            (
+                "one at a time: groups/s",
+                decimal(row.serial_groups_per_s, 0),
+            ),
+            ("commit us", decimal(row.serial_commit_us, 1)),
             (
                 "overlapping: groups/s",
-                fixed(row.overlapped_groups_per_s, 0),
+                decimal(row.overlapped_groups_per_s, 0),
             ),
-            ("commit us", fixed(row.overlapped_commit_us, 1)),
+            ("commit us", decimal(row.overlapped_commit_us, 1)),
         ]
     });
     text
 }
 
-fn flush_methods(methods: &Choice) -> String {
+fn flush_methods_section(methods: &Choice) -> String {
     let mut text = format!(
         "\n## Flush methods\n\nThe engine writes groups of one record. `quorate format` compares \
          the methods of `log.flush.method` in the same way, for a shorter time, and would choose \
@@ -140,7 +143,7 @@ fn flush_methods(methods: &Choice) -> String {
     );
     text += &table::header(&["method", "idle p50 us", "p99 us", "busy p50 us", "p99 us"]);
     for row in &methods.rows {
-        text += &table::line(&[
+        text += &table::format_row(&[
             row.method.clone(),
             row.idle_p50_us.to_string(),
             row.idle_p99_us.to_string(),
@@ -151,16 +154,16 @@ fn flush_methods(methods: &Choice) -> String {
     text
 }
 
-fn opening(rows: &[open::Row]) -> String {
-    let table = table::of(rows, |row| {
+fn log_open_section(rows: &[open::Row]) -> String {
+    let table = table::from_rows(rows, |row| {
         let gib = row.log_bytes as f64 / f64::from(1 << 30);
         let recovery = row.recovery_bytes_per_second / 1e6;
         [
             ("log", format!("{gib} GiB")),
             ("segments", row.segments.to_string()),
-            ("longest clean open, ms", fixed(row.clean_open_ms[1], 1)),
-            ("recovery, MB/s", fixed(recovery, 1)),
-            ("share of a bare read", fixed(row.scan_ratio_to_raw, 2)),
+            ("longest clean open, ms", decimal(row.clean_open_ms[1], 1)),
+            ("recovery, MB/s", decimal(recovery, 1)),
+            ("share of a bare read", decimal(row.scan_ratio_to_raw, 2)),
         ]
     });
     format!("\n## Opening a log\n\n{table}")

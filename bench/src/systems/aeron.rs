@@ -1,6 +1,6 @@
 //! Starts three nodes of Aeron Cluster and their client. `bench/peers/aeron` has the settings.
 
-use super::java::{self, Generator};
+use super::java::{self, LoadGenerator};
 use super::processes::Processes;
 use super::site::Site;
 use super::{Cluster, StartedSystem};
@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tempfile::TempDir;
 
-const FLAGS: [&str; 4] = [
+const JVM_FLAGS: [&str; 4] = [
     "-Dagrona.disable.bounds.checks=true",
     "--add-opens=java.base/jdk.internal.misc=ALL-UNNAMED",
     "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED",
@@ -23,14 +23,14 @@ const SPIN_TIME: Duration = Duration::from_millis(200);
 /// Starts the cluster. `with_packing` adds subjects whose client packs records into messages.
 pub(crate) fn start(peers: &Path, site: &Site, with_packing: bool) -> Outcome<StartedSystem> {
     let shared_memory = TempDir::with_prefix_in("quorate-bench-", "/dev/shm")?;
-    let mut nodes = Processes::new(&site.parent)?;
+    let mut nodes = Processes::new(&site.base_dir)?;
     let base_port = nodes.cluster.base_port().to_string();
     for index in 0..3 {
         let name = format!("aeron-{index}");
-        let mut node = java::command(peers, "aeron", &FLAGS, "AeronNode")?;
+        let mut node = java::command(peers, "aeron", &JVM_FLAGS, "AeronNode")?;
         node.arg(&base_port).arg(shared_memory.path().join(&name));
         node.arg(index.to_string())
-            .arg(site.dir(index, nodes.directory()).join(&name));
+            .arg(site.node_dir(index, nodes.directory()).join(&name));
         nodes.start(node)?;
     }
     // Two nodes would commit without the third, and do less work than the other systems.
@@ -43,12 +43,12 @@ pub(crate) fn start(peers: &Path, site: &Site, with_packing: bool) -> Outcome<St
             .cluster
             .fail("Aeron's nodes have not formed a cluster");
     }
-    let mut client = java::command(peers, "aeron", &FLAGS, "AeronClient")?;
+    let mut client = java::command(peers, "aeron", &JVM_FLAGS, "AeronClient")?;
     client
         .arg(&base_port)
         .arg(shared_memory.path().join("client"));
-    let client = Rc::new((Generator::start(client, &site.parent)?, shared_memory));
-    let process = client.0.process();
+    let client = Rc::new((LoadGenerator::start(client, &site.base_dir)?, shared_memory));
+    let process = client.0.pid();
     let nodes = Rc::new(nodes);
     let mut subjects = Vec::new();
     for name in std::iter::once(AERON).chain(with_packing.then_some(AERON_PACKED)) {
@@ -59,7 +59,7 @@ pub(crate) fn start(peers: &Path, site: &Site, with_packing: bool) -> Outcome<St
                 std::thread::sleep(SPIN_TIME);
                 Ok(latencies)
             });
-            let subject = subject.variant(variant, |_| true);
+            let subject = subject.with_variant(variant, |_| true);
             subjects.push(subject.with_client_process(process));
         }
     }

@@ -11,13 +11,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The completion tag of a data write.
-const DATA: u64 = 1;
+const DATA_TAG: u64 = 1;
 /// The completion tag of a write of a mark (the checksum block of a write group).
-const MARK: u64 = 2;
+const MARK_TAG: u64 = 2;
 /// The completion tag of a flush.
-const FLUSH: u64 = 3;
+const FLUSH_TAG: u64 = 3;
 
-pub(crate) const BLOCK: u64 = 4096;
+pub(crate) const BLOCK_BYTES: u64 = 4096;
 
 /// The way in which a write relates to its flush.
 #[derive(Clone, Copy, PartialEq)]
@@ -36,8 +36,8 @@ pub(crate) struct BareRing {
     file: Arc<OwnedFd>,
     pub(crate) is_flushing: bool,
     data: Option<AlignedBuf>,
-    mark: Option<AlignedBuf>,
-    done: Vec<Completion>,
+    checksum_block: Option<AlignedBuf>,
+    completions: Vec<Completion>,
 }
 
 impl BareRing {
@@ -50,16 +50,16 @@ impl BareRing {
     ) -> Outcome<Self> {
         Ok(Self {
             ring,
-            file: Arc::new(zeroed(path, file_bytes)?.into()),
+            file: Arc::new(create_zeroed_file(path, file_bytes)?.into()),
             is_flushing: false,
             data: Some(data),
-            mark: Some(AlignedBuf::zeroed(BLOCK as usize)),
-            done: Vec::new(),
+            checksum_block: Some(AlignedBuf::zeroed(BLOCK_BYTES as usize)),
+            completions: Vec::new(),
         })
     }
 
     /// Registers the file and the data buffer with the ring, as the storage engine does.
-    pub(crate) fn registered(mut self) -> Outcome<Self> {
+    pub(crate) fn with_registered_io(mut self) -> Outcome<Self> {
         self.ring.register_file(&self.file)?;
         let data = self.data.as_mut().expect("no data is being written");
         self.ring.register_buffers(&mut [data])?;
@@ -73,8 +73,8 @@ impl BareRing {
     /// Queues a write of the data buffer, and one of the mark if it has a position.
     pub(crate) fn queue_writes(&mut self, data_at: u64, mark_at: Option<u64>, mode: WriteMode) {
         let Self { ring, file, .. } = self;
-        let data = (DATA, data_at, &mut self.data);
-        let mark = mark_at.map(|at| (MARK, at, &mut self.mark));
+        let data = (DATA_TAG, data_at, &mut self.data);
+        let mark = mark_at.map(|at| (MARK_TAG, at, &mut self.checksum_block));
         for (tag, at, buffer) in [data].into_iter().chain(mark) {
             let buffer = buffer.take().expect("the previous write has completed");
             match mode {
@@ -85,12 +85,12 @@ impl BareRing {
     }
 
     pub(crate) fn queue_flush(&mut self) {
-        self.ring.fdatasync(&self.file, FLUSH);
+        self.ring.fdatasync(&self.file, FLUSH_TAG);
         self.is_flushing = true;
     }
 
     pub(crate) fn is_writing(&self) -> bool {
-        self.data.is_none() || self.mark.is_none()
+        self.data.is_none() || self.checksum_block.is_none()
     }
 
     /// Works like [`Self::queue_writes`], and blocks until the writes are durable.
@@ -115,17 +115,19 @@ impl BareRing {
 
     /// Submits the queued operations, and blocks until any operation has completed.
     pub(crate) fn wait_for_completions(&mut self) -> Outcome<()> {
-        let Self { ring, done, .. } = self;
-        ring.turn(Wait::Until { timeout: None }, done)?;
-        for Completion { user, kind } in done.drain(..) {
+        let Self {
+            ring, completions, ..
+        } = self;
+        ring.turn(Wait::Until { timeout: None }, completions)?;
+        for Completion { user, kind } in completions.drain(..) {
             match kind {
                 CompletionKind::Wrote { buf, result } => {
                     if result? != buf.len() {
                         return Err("a short write".into());
                     }
                     match user {
-                        DATA => self.data = Some(buf),
-                        _ => self.mark = Some(buf),
+                        DATA_TAG => self.data = Some(buf),
+                        _ => self.checksum_block = Some(buf),
                     }
                 }
                 CompletionKind::Flushed(result) => {
@@ -140,7 +142,7 @@ impl BareRing {
 }
 
 /// Creates a zero-filled file for direct I/O and unlinks it, so that it disappears when closed.
-pub(crate) fn zeroed(path: &Path, bytes: u64) -> io::Result<File> {
+pub(crate) fn create_zeroed_file(path: &Path, bytes: u64) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true);
     let file = options.custom_flags(libc::O_DIRECT).open(path)?;

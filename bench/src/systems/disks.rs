@@ -10,7 +10,7 @@ use tempfile::TempDir;
 const NODES: usize = 3;
 
 /// The capacity of a modelled volume. Only the written part uses memory.
-const MODEL_BYTES: usize = 6 << 30;
+const MODEL_DISK_BYTES: usize = 6 << 30;
 
 /// The model, unless `--volume` names real devices.
 #[derive(clap::Args)]
@@ -34,9 +34,9 @@ pub(crate) struct VolumeArguments {
 }
 
 impl VolumeArguments {
-    fn model(&self) -> DiskModel {
+    fn disk_model(&self) -> DiskModel {
         DiskModel {
-            bytes: MODEL_BYTES,
+            bytes: MODEL_DISK_BYTES,
             file_system: FileSystem::Ext4,
             has_write_cache: self.flush_us.is_some(),
             speed: DiskSpeed {
@@ -54,7 +54,7 @@ pub(crate) struct Volumes {
     /// The temporary directories. They are declared first so that they are removed before the disks
     /// are unmounted.
     dirs: Vec<TempDir>,
-    _modelled: Vec<ModelDisk>,
+    _model_disks: Vec<ModelDisk>,
 }
 
 impl Volumes {
@@ -67,7 +67,7 @@ impl Volumes {
                 format!("a modelled volume {lack}. Or name real ones with --volume")
             })?;
             for _ in 0..NODES {
-                modelled.push(ModelDisk::new(parent, choice.model())?);
+                modelled.push(ModelDisk::new(parent, choice.disk_model())?);
             }
             roots = modelled.iter().map(ModelDisk::path).collect();
         }
@@ -80,16 +80,16 @@ impl Volumes {
         };
         Ok(Self {
             dirs: roots.iter().map(make).collect::<Result<_, _>>()?,
-            _modelled: modelled,
+            _model_disks: modelled,
         })
     }
 
     /// Returns a site on these volumes, with a round trip of `round_trip_us` between the nodes.
     pub(crate) fn site(&self, parent: &Path, round_trip_us: u64) -> Site {
         Site {
-            parent: parent.to_owned(),
+            base_dir: parent.to_owned(),
             volumes: self.dirs.iter().map(|dir| dir.path().into()).collect(),
-            delay: Duration::from_micros(round_trip_us) / 2,
+            peer_delay: Duration::from_micros(round_trip_us) / 2,
         }
     }
 }

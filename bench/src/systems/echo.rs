@@ -23,7 +23,7 @@ pub(crate) fn start() -> Outcome<Subject<'static>> {
         let _keep_running = &server;
         load::run(&as_leader(address.to_string()), plan)
     });
-    subject.cpu.nodes = nodes;
+    subject.cpu_meter.node_pids = nodes;
     Ok(subject)
 }
 

@@ -1,6 +1,6 @@
 //! Starts members of etcd or of `quorate-etcd`, which take the same flags.
 
-use super::processes::{Processes, peer_file};
+use super::processes::{Processes, installed_path};
 use super::site::Site;
 use crate::clients::{grpc, require_peers};
 use crate::measure::{Outcome, names};
@@ -9,16 +9,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The offset from a member's client port to its peer port.
-const PEER_PORT_DISTANCE: u16 = 100;
+const PEER_PORT_OFFSET: u16 = 100;
 
 /// The flags of a comparison. The quota is large because nothing compacts the history.
 const FLAGS: [&str; 2] = ["--log-level=error", "--quota-backend-bytes=4294967296"];
 
 /// Returns the binary of `name`, which is [`names::ETCD`] or [`names::QUORATE_ETCD`].
-pub(crate) fn program(name: &str, peers: &Path) -> Outcome<PathBuf> {
+pub(crate) fn binary_path(name: &str, peers: &Path) -> Outcome<PathBuf> {
     require_peers()?;
     if name == names::ETCD {
-        return peer_file(peers, name);
+        return installed_path(peers, name);
     }
     let program = std::env::current_exe()?.with_file_name(name);
     if !program.exists() {
@@ -30,8 +30,8 @@ pub(crate) fn program(name: &str, peers: &Path) -> Outcome<PathBuf> {
 
 /// Starts three members of the system `name`, and waits for their leader.
 pub(crate) fn start(name: &str, peers: &Path, site: &Site) -> Outcome<Processes> {
-    let program = program(name, peers)?;
-    let mut nodes = Processes::new(&site.parent)?;
+    let program = binary_path(name, peers)?;
+    let mut nodes = Processes::new(&site.base_dir)?;
     let members = (0..3).map(|number| Member::new(&nodes, site, number, number.into()));
     let members = members.collect::<Outcome<Vec<_>>>()?;
     for member in &members {
@@ -52,17 +52,17 @@ pub(crate) struct Member {
     pub(crate) volume: usize,
     pub(crate) peer_port: u16,
     /// The peer address advertised to the other members, which may be that of a relay.
-    peer: SocketAddr,
+    peer_address: SocketAddr,
 }
 
 impl Member {
     pub(crate) fn new(nodes: &Processes, site: &Site, number: u16, volume: usize) -> Outcome<Self> {
-        let peer_port = nodes.cluster.base_port() + number + PEER_PORT_DISTANCE;
+        let peer_port = nodes.cluster.base_port() + number + PEER_PORT_OFFSET;
         Ok(Self {
             number,
             volume,
             peer_port,
-            peer: site.peer_address(peer_port)?,
+            peer_address: site.peer_address(peer_port)?,
         })
     }
 
@@ -71,15 +71,16 @@ impl Member {
     }
 
     pub(crate) fn address(self) -> String {
-        format!("127.0.0.1:{}", self.peer_port - PEER_PORT_DISTANCE)
+        format!("127.0.0.1:{}", self.peer_port - PEER_PORT_OFFSET)
     }
 
     pub(crate) fn peer_url(self) -> String {
-        format!("http://{}", self.peer)
+        format!("http://{}", self.peer_address)
     }
 
     pub(crate) fn data_dir(self, nodes: &Processes, site: &Site) -> PathBuf {
-        site.dir(self.volume, nodes.directory()).join(self.name())
+        site.node_dir(self.volume, nodes.directory())
+            .join(self.name())
     }
 
     /// Returns the command that runs this member in a cluster of `all`.

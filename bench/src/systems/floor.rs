@@ -30,7 +30,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 pub(crate) use way::Engine;
-use way::Way;
+use way::FloorConfig;
 
 /// The size of a frame that the client sends and the leader forwards.
 const FRAME_BYTES: usize = 256;
@@ -96,18 +96,18 @@ fn is_hang_up(error: &(dyn Error + 'static)) -> bool {
 /// Measures the baseline commit latency with blocking system calls and no CPU pinning. On a slow
 /// disk, the configuration hardly matters.
 pub(crate) fn measure_blocking(site: &Site, seconds: f64) -> Outcome<Latencies> {
-    measure(&way::all(1)[0], site, seconds, None)
+    measure(&way::all_configs(1)[0], site, seconds, None)
 }
 
 pub(crate) fn measure(
-    way: &Way,
+    way: &FloorConfig,
     site: &Site,
     seconds: f64,
     rate: Option<u32>,
 ) -> Outcome<Latencies> {
     let members = start_members(way, site)?;
     let mut plan = match rate {
-        Some(rate) => Plan::open(rate.into(), seconds),
+        Some(rate) => Plan::open_loop(rate.into(), seconds),
         None => Plan::one_client(seconds),
     };
     plan.warm_up = WARM_UP;
@@ -117,9 +117,9 @@ pub(crate) fn measure(
 /// Returns a floor that starts new, unpinned members for each run.
 pub(crate) fn subject(engine: Engine, site: &Site) -> Subject<'static> {
     let site = site.clone();
-    let way = Way {
+    let way = FloorConfig {
         engine,
-        ..way::all(1)[0]
+        ..way::all_configs(1)[0]
     };
     Subject::new(names::FLOOR, move |plan| {
         let members = start_members(&way, &site)?;
@@ -128,12 +128,14 @@ pub(crate) fn subject(engine: Engine, site: &Site) -> Subject<'static> {
 }
 
 /// Starts the three members, and returns the leader first.
-fn start_members(way: &Way, site: &Site) -> Outcome<[(Process, SocketAddr); 3]> {
+fn start_members(way: &FloorConfig, site: &Site) -> Outcome<[(Process, SocketAddr); 3]> {
     let start = |index, cpu: Option<usize>, followers: &[SocketAddr]| {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["floor-member", "--engine", &names::cli_name(&way.engine)]);
-        command.arg("--dir").arg(site.dir(index, &site.parent));
-        command.args(way.spin.then_some("--spin"));
+        command
+            .arg("--dir")
+            .arg(site.node_dir(index, &site.base_dir));
+        command.args(way.should_spin.then_some("--spin"));
         command.args(cpu.map(|cpu| format!("--cpu={cpu}")));
         for follower in followers {
             let address = site.peer_address(follower.port())?;

@@ -1,7 +1,7 @@
 //! Starts the JVMs of Aeron and ZooKeeper, and talks to `bench/peers/Generator.java`.
 
 use super::Cluster;
-use super::processes::{Processes, peer_file, poll_with_pause};
+use super::processes::{Processes, installed_path, poll_with_pause};
 use crate::measure::meter::all_are_running;
 use crate::measure::{Latencies, Outcome, Plan};
 use std::cell::RefCell;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// A fixed heap that is touched in advance causes no page faults, and the parallel collector has
 /// no threads that compete with the application.
-const FLAGS: [&str; 8] = [
+const JVM_FLAGS: [&str; 8] = [
     "-Xms1g",
     "-Xmx1g",
     "-XX:NewRatio=1",
@@ -21,14 +21,14 @@ const FLAGS: [&str; 8] = [
     "-XX:-UsePerfData",
     "-Djava.net.preferIPv4Stack=true",
 ];
-const START_LIMIT: Duration = Duration::from_secs(180);
-pub(crate) const START_POLL: Duration = Duration::from_millis(200);
+const START_TIMEOUT: Duration = Duration::from_secs(180);
+pub(crate) const START_POLL_PERIOD: Duration = Duration::from_millis(200);
 
 /// Returns a command that runs `class` with the jars and drivers of `system`.
 pub(crate) fn command(peers: &Path, system: &str, flags: &[&str], class: &str) -> Outcome<Command> {
-    let dir = peer_file(peers, system)?;
+    let dir = installed_path(peers, system)?;
     let mut command = Command::new("java");
-    command.args(FLAGS).args(flags);
+    command.args(JVM_FLAGS).args(flags);
     command
         .arg("-cp")
         .arg(std::env::join_paths([dir.join("*"), dir])?)
@@ -38,7 +38,7 @@ pub(crate) fn command(peers: &Path, system: &str, flags: &[&str], class: &str) -
 
 /// Polls until the nodes are ready. Returns `None` if that takes too long, or if one has ended.
 pub(crate) fn wait_for_start<T>(nodes: &Processes, poll: impl Fn() -> Option<T>) -> Option<T> {
-    poll_with_pause(START_LIMIT, START_POLL, || {
+    poll_with_pause(START_TIMEOUT, START_POLL_PERIOD, || {
         if all_are_running(&nodes.process_ids()) {
             poll().map(Some)
         } else {
@@ -48,16 +48,16 @@ pub(crate) fn wait_for_start<T>(nodes: &Processes, poll: impl Fn() -> Option<T>)
 }
 
 /// A load generator in a JVM of its own.
-pub(crate) struct Generator(RefCell<Processes>);
+pub(crate) struct LoadGenerator(RefCell<Processes>);
 
-impl Generator {
+impl LoadGenerator {
     pub(crate) fn start(command: Command, dir: &Path) -> Outcome<Self> {
         let mut process = Processes::new(dir)?;
         process.start_piped(command)?;
         Ok(Self(RefCell::new(process)))
     }
 
-    pub(crate) fn process(&self) -> u32 {
+    pub(crate) fn pid(&self) -> u32 {
         self.0.borrow().process_ids()[0]
     }
 
@@ -69,12 +69,12 @@ impl Generator {
             threads,
             packs.into(),
         ];
-        let times = [plan.interval(), plan.warm_up, plan.duration];
+        let times = [plan.commit_interval(), plan.warm_up, plan.duration];
         let request = [
             counts.map(|count| count.to_string()).join(" "),
             times.map(|time| time.as_nanos().to_string()).join(" "),
         ];
-        let response = self.0.borrow_mut().ask(0, &request.join(" "))?;
+        let response = self.0.borrow_mut().query_stdio(0, &request.join(" "))?;
         let numbers: Result<Vec<u64>, _> = response.split_whitespace().map(str::parse).collect();
         let numbers = numbers.map_err(|_| format!("the load generator printed: {response}"))?;
         let mut latencies = Latencies::default();

@@ -49,14 +49,14 @@ impl Processes {
         self.cluster.spawn(index as i32, &mut self.commands[index])
     }
 
-    /// Starts the next node with piped stdin and stdout, for use with [`Self::ask`].
+    /// Starts the next node with piped stdin and stdout, for use with [`Self::query_stdio`].
     pub(crate) fn start_piped(&mut self, mut command: Command) -> Outcome<()> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         self.spawn(command)
     }
 
     /// Writes `line` to a process's stdin and returns the next line from its stdout.
-    pub(crate) fn ask(&mut self, index: usize, line: &str) -> Outcome<String> {
+    pub(crate) fn query_stdio(&mut self, index: usize, line: &str) -> Outcome<String> {
         let process = self.cluster.process_mut(index as i32);
         let process = process.expect("the node was started");
         let sent = writeln!(process.stdin.as_ref().expect("stdin is piped"), "{line}");
@@ -92,7 +92,7 @@ impl Cluster for Processes {
 }
 
 /// Runs `command` and returns its standard output, or an error with its standard error.
-pub(crate) fn output_of(command: &mut Command) -> Outcome<String> {
+pub(crate) fn capture_stdout(command: &mut Command) -> Outcome<String> {
     let program = command.get_program().display().to_string();
     let output = command
         .output()
@@ -124,7 +124,7 @@ pub(crate) fn poll_with_pause<T>(
 
 /// Returns the path of a file that `bench/peers/get` installs in `peers`, or an error with
 /// instructions if it is missing.
-pub(crate) fn peer_file(peers: &Path, name: &str) -> Outcome<PathBuf> {
+pub(crate) fn installed_path(peers: &Path, name: &str) -> Outcome<PathBuf> {
     let path = peers.join(name);
     if path.exists() {
         Ok(path.canonicalize()?)

@@ -1,11 +1,12 @@
 //! Starts Quorate on this machine, as a [`Setup`] describes it.
 //!
 //! By default, a [`Quorum`] is formatted with a known flush method, which every release supports.
-//! With [`Setup::like_production`], it runs what a user gets from `quorate start`, with the same command
-//! lines that `hosts` sends to other machines. Both can inject faults such as kills and partitions.
+//! With [`Setup::like_production`], it runs what a user gets from `quorate start`, with the same
+//! command lines that `hosts` sends to other machines. Both can inject faults such as kills and
+//! partitions.
 
 use super::Cluster;
-use super::processes::{output_of, poll_with_pause};
+use super::processes::{capture_stdout, poll_with_pause};
 use super::site::{Site, delayed_address, scratch_dir};
 use crate::clients::leader::{self, Leader};
 use crate::clients::{TOPIC, load};
@@ -18,7 +19,7 @@ use quorate_engine::start::flush_probe::{MEASURED, probe};
 use quorate_security::ClientSecurity;
 use quorate_testbed::{Network, Process, Voters, Way, poll_until};
 use rustix::process::{Pid, Signal};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -30,17 +31,17 @@ use tempfile::TempDir;
 const VOTERS: u16 = 3;
 
 /// The ID of the spare node, which can be started later and added as a voter.
-pub(crate) const SPARE_NODE: i32 = 4;
+pub(crate) const SPARE_NODE_ID: i32 = 4;
 
 /// The maximum time to wait for the quorum to become stable or idle.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The interval between polls of the quorum's state.
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_PERIOD: Duration = Duration::from_millis(20);
 
 /// The maximum lag, in records, at which a voter counts as caught up. Under load, some records are
 /// always in flight.
-const LAG_MAX: i64 = 50;
+const LAG_RECORDS_MAX: i64 = 50;
 
 /// The time for which a quorum must stay caught up under one leader to count as stable.
 const STABLE_PERIOD: Duration = Duration::from_millis(300);
@@ -49,7 +50,7 @@ const STABLE_PERIOD: Duration = Duration::from_millis(300);
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The environment variable that presets the result of [`flush_method`], skipping the disk probe.
-pub(crate) const FLUSH_METHOD: &str = "QUORATE_BENCH_FLUSH_METHOD";
+pub(crate) const FLUSH_METHOD_ENV: &str = "QUORATE_BENCH_FLUSH_METHOD";
 
 /// The options for starting a benchmark quorum.
 #[derive(Clone, Debug, Default)]
@@ -68,13 +69,13 @@ pub(crate) struct Setup {
     /// Additional `KEY=VALUE` settings for every voter.
     pub(crate) settings: Vec<String>,
     /// Whether to keep the data and logs after the quorum is dropped.
-    pub(crate) is_kept: bool,
+    pub(crate) should_keep_data: bool,
     /// Whether to skip the CPU pinning that voters otherwise get on small machines.
     pub(crate) is_unpinned: bool,
     /// The number of voters to start.
     pub(crate) voters: u16,
     pub(crate) observers: u16,
-    /// Whether to format a spare node, [`SPARE_NODE`], without starting it.
+    /// Whether to format a spare node, [`SPARE_NODE_ID`], without starting it.
     pub(crate) has_spare_node: bool,
     /// Whether each voter gets an additional TLS listener.
     pub(crate) is_encrypted: bool,
@@ -85,7 +86,7 @@ impl Setup {
     pub(crate) fn new(program: Option<&Path>, parent: &Path) -> Self {
         Self {
             program: program.map(Path::to_owned),
-            site: Site::shared(parent),
+            site: Site::shared_disk(parent),
             voters: VOTERS,
             ..Self::default()
         }
@@ -109,7 +110,7 @@ impl Setup {
     }
 
     fn has_relays(&self) -> bool {
-        self.is_relayed || !self.site.delay.is_zero()
+        self.is_relayed || !self.site.peer_delay.is_zero()
     }
 
     /// Writes the configuration of each node, and formats its directory if it needs that.
@@ -149,20 +150,20 @@ pub(crate) struct Quorum {
     /// The address at which clients reach each node, in ID order.
     client_addresses: Vec<String>,
     /// The running `quorate quorum transfer` command, if any.
-    transfer: Option<Process>,
+    leader_transfer: Option<Process>,
 }
 
 impl Quorum {
     /// Starts the nodes. Waits for a leader only with `quorate start`.
     pub(crate) fn start(setup: Setup) -> Outcome<Quorum> {
-        let mut directory = scratch_dir(&setup.site.parent)?;
-        if setup.is_kept {
+        let mut directory = scratch_dir(&setup.site.base_dir)?;
+        if setup.should_keep_data {
             directory.disable_cleanup(true);
             eprintln!("data and logs are in {}", directory.path().display());
         }
         let mut voters = setup.prepare_nodes(directory.path())?;
         if setup.is_encrypted {
-            encrypt(&mut voters, directory.path())?;
+            add_tls_listeners(&mut voters, directory.path())?;
         }
         let address = |id| Ok(delayed_address(voters.port(id), setup.client_delay)?.to_string());
         let mut quorum = Quorum {
@@ -170,27 +171,28 @@ impl Quorum {
             voters,
             directory,
             setup,
-            transfer: None,
+            leader_transfer: None,
         };
         for id in 1..=quorum.setup.voters + quorum.setup.observers {
-            quorum.run(id.into())?;
+            quorum.start_node(id.into())?;
         }
         if quorum.setup.has_relays() {
-            quorum.delay(quorum.setup.site.delay);
+            quorum.set_peer_delay(quorum.setup.site.peer_delay);
         }
         // Such voters choose their flush method during their first commits.
         if quorum.setup.uses_quorate_start
-            && let Err(error) = load::run_on(&quorum.servers(), TOPIC, &Plan::one_client(0.5))
+            && let Err(error) =
+                load::run_on_servers(&quorum.servers(), TOPIC, &Plan::one_client(0.5))
         {
             return quorum.voters.fail(&error.to_string());
         }
         Ok(quorum)
     }
 
-    /// Starts the nodes, and waits like [`Self::wait_until_quiet`].
+    /// Starts the nodes, and waits like [`Self::wait_until_idle`].
     pub(crate) fn start_and_settle(setup: Setup) -> Outcome<Quorum> {
         let quorum = Self::start(setup)?;
-        quorum.wait_until_quiet()?;
+        quorum.wait_until_idle()?;
         Ok(quorum)
     }
 
@@ -209,7 +211,7 @@ impl Quorum {
     }
 
     /// Starts node `id`. Unless pinning is disabled, it is pinned to a CPU as in `quorate dev`.
-    pub(crate) fn run(&mut self, id: i32) -> io::Result<()> {
+    pub(crate) fn start_node(&mut self, id: i32) -> io::Result<()> {
         if self.setup.uses_quorate_start {
             self.voters.spawn(id, &mut self.quorate_start_command(id))?;
         } else {
@@ -230,10 +232,10 @@ impl Quorum {
     }
 
     /// Returns the voters' TLS addresses in ID order, and the client settings needed to connect.
-    pub(crate) fn encrypted(&self) -> Outcome<(Vec<String>, ClientSecurity)> {
+    pub(crate) fn tls_endpoints(&self) -> Outcome<(Vec<String>, ClientSecurity)> {
         let voters = &self.voters;
-        let address = |id| voters.listener(id, ENCRYPTED);
-        let security = ClientSecurity::from_file(&self.directory.path().join(CLIENT_SETTINGS))?;
+        let address = |id| voters.listener(id, TLS_LISTENER);
+        let security = ClientSecurity::from_file(&self.directory.path().join(CLIENT_CONFIG_FILE))?;
         Ok((voters.ids().map(address).collect(), security))
     }
 
@@ -247,7 +249,7 @@ impl Quorum {
     }
 
     /// Returns the process ID of a node, or an error if it is not running.
-    pub(crate) fn process(&self, id: i32) -> Outcome<u32> {
+    pub(crate) fn pid(&self, id: i32) -> Outcome<u32> {
         Ok(self.voters.process(id).ok_or("a voter has stopped")?)
     }
 
@@ -261,7 +263,7 @@ impl Quorum {
     }
 
     /// Returns the base offsets of a voter's segments, in ascending order.
-    pub(crate) fn segments(&self, id: i32) -> io::Result<Vec<i64>> {
+    pub(crate) fn segment_offsets(&self, id: i32) -> io::Result<Vec<i64>> {
         let mut base_offsets = Vec::new();
         for entry in fs::read_dir(self.voters.log_dir(id))? {
             let name = entry?.file_name();
@@ -275,11 +277,11 @@ impl Quorum {
     pub(crate) fn segment_files(&self, id: i32) -> io::Result<Vec<PathBuf>> {
         let dir = self.log_dir(id);
         let path = |base_offset| dir.join(format!("{base_offset:020}.log"));
-        Ok(self.segments(id)?.into_iter().map(path).collect())
+        Ok(self.segment_offsets(id)?.into_iter().map(path).collect())
     }
 
     /// Sets the one-way network delay between all voters.
-    pub(crate) fn delay(&self, delay: Duration) {
+    pub(crate) fn set_peer_delay(&self, delay: Duration) {
         let voters = &self.voters;
         let way = Way {
             delay,
@@ -294,7 +296,7 @@ impl Quorum {
     /// Waits until all voters have stayed caught up under one leader, and returns the leader's ID.
     pub(crate) fn wait_until_stable(&self) -> Outcome<i32> {
         let mut caught_up_since: Option<(i32, Instant)> = None;
-        let leader = poll_with_pause(TIMEOUT, PAUSE, || {
+        let leader = poll_with_pause(SETTLE_TIMEOUT, POLL_PERIOD, || {
             caught_up_since = match (self.leader_if_caught_up(|_| true), caught_up_since) {
                 (Some(leader), Some((before, since))) if leader == before => {
                     if since.elapsed() >= STABLE_PERIOD {
@@ -306,14 +308,14 @@ impl Quorum {
             };
             None
         });
-        let what = format!("the voters do not form a stable quorum within {TIMEOUT:?}");
+        let what = format!("the voters do not form a stable quorum within {SETTLE_TIMEOUT:?}");
         leader.map_or_else(|| self.voters.fail(&what), Ok)
     }
 
     /// Waits until the quorum is stable and background writes, such as segment preallocation, have
     /// stopped. Returns the leader's ID.
-    pub(crate) fn wait_until_quiet(&self) -> Outcome<i32> {
-        let end = Instant::now() + TIMEOUT;
+    pub(crate) fn wait_until_idle(&self) -> Outcome<i32> {
+        let end = Instant::now() + SETTLE_TIMEOUT;
         let mut written = None;
         loop {
             let leader = self.wait_until_stable()?;
@@ -325,7 +327,7 @@ impl Quorum {
         }
     }
 
-    /// Returns whether voter `id` is within [`LAG_MAX`] records of the end of the log.
+    /// Returns whether voter `id` is within [`LAG_RECORDS_MAX`] records of the end of the log.
     pub(crate) fn has_caught_up(&self, id: i32) -> bool {
         self.leader_if_caught_up(|voter| voter == id).is_some()
     }
@@ -337,7 +339,8 @@ impl Quorum {
         let voters = newest.current_voters.iter();
         let end = voters.clone().map(|voter| voter.log_end_offset.0).max()?;
         let mut selected = voters.filter(|voter| is_selected(voter.replica_id));
-        let are_caught_up = selected.all(|voter| voter.log_end_offset.0 >= (end - LAG_MAX).max(0));
+        let are_caught_up =
+            selected.all(|voter| voter.log_end_offset.0 >= (end - LAG_RECORDS_MAX).max(0));
         are_caught_up.then_some(newest.leader_id)
     }
 
@@ -348,19 +351,19 @@ impl Quorum {
     /// Starts a leadership transfer to the next voter, without waiting for it to finish.
     pub(crate) fn start_transfer(&mut self, leader: i32) -> Outcome<()> {
         let successor = leader % i32::from(VOTERS) + 1;
-        self.transfer = Some(Process::spawn(&mut self.voters.transfer(successor))?);
+        self.leader_transfer = Some(Process::spawn(&mut self.voters.transfer(successor))?);
         Ok(())
     }
 
     /// Runs a `quorate quorum` subcommand against this quorum.
-    pub(crate) fn change(&self, words: &str) -> Outcome<()> {
+    pub(crate) fn run_admin(&self, words: &str) -> Outcome<()> {
         let command = Vec::from_iter(["quorum"].into_iter().chain(words.split(' ')));
-        output_of(&mut self.voters.client(&command)).map(drop)
+        capture_stdout(&mut self.voters.client(&command)).map(drop)
     }
 
     pub(crate) fn enable_conditions(&self) -> Outcome<()> {
         self.wait_until_stable()?;
-        self.change("policy --set conditions=on")
+        self.run_admin("policy --set conditions=on")
     }
 
     /// Kills a voter and waits for its process to exit.
@@ -379,13 +382,13 @@ impl Quorum {
 
     /// Adds the running spare node as a voter, retrying for up to `limit` until it has caught up.
     pub(crate) fn add_spare_node(&self, limit: Duration) -> Outcome<()> {
-        let command = format!("add-voter --id {SPARE_NODE}");
+        let command = format!("add-voter --id {SPARE_NODE_ID}");
         // Retry slowly, because each attempt spawns a process that disturbs the measurement.
-        retry(limit, Duration::from_secs(1), || self.change(&command))
+        retry(limit, Duration::from_secs(1), || self.run_admin(&command))
     }
 
     /// Partitions voter `id` from the other voters.
-    pub(crate) fn cut_off(&self, id: i32) {
+    pub(crate) fn isolate(&self, id: i32) {
         let voters = &self.voters;
         voters
             .network()
@@ -394,7 +397,12 @@ impl Quorum {
 
     /// Waits for the command of [`Self::start_transfer`], and fails if that has failed.
     pub(crate) fn finish_transfer(&mut self) -> Outcome<()> {
-        match self.transfer.take().ok_or("no transfer runs")?.wait()? {
+        match self
+            .leader_transfer
+            .take()
+            .ok_or("no transfer runs")?
+            .wait()?
+        {
             status if status.success() => Ok(()),
             status => Err(format!("quorate quorum transfer ended with {status}").into()),
         }
@@ -404,16 +412,16 @@ impl Quorum {
     pub(crate) fn restart_after_exit(&mut self, id: i32) -> Outcome<()> {
         let status = poll_until(EXIT_TIMEOUT, || self.voters.ended(id).transpose());
         status.ok_or_else(|| format!("voter {id} has not stopped within {EXIT_TIMEOUT:?}"))??;
-        Ok(self.run(id)?)
+        Ok(self.start_node(id)?)
     }
 }
 
 /// The name of the TLS listener.
-const ENCRYPTED: &str = "ENCRYPTED";
-const CLIENT_SETTINGS: &str = "client.properties";
+const TLS_LISTENER: &str = "ENCRYPTED";
+const CLIENT_CONFIG_FILE: &str = "client.properties";
 
 /// Adds a TLS listener to each voter, and writes the matching client settings.
-fn encrypt(voters: &mut Voters, directory: &Path) -> Outcome<()> {
+fn add_tls_listeners(voters: &mut Voters, directory: &Path) -> Outcome<()> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let authority = Authority::open(directory, now.as_secs())?;
     let certificate = authority.issue("node", &["127.0.0.1".to_owned()], 30)?;
@@ -422,7 +430,7 @@ fn encrypt(voters: &mut Voters, directory: &Path) -> Outcome<()> {
         "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={}\n",
         trusted.display()
     );
-    fs::write(directory.join(CLIENT_SETTINGS), settings)?;
+    fs::write(directory.join(CLIENT_CONFIG_FILE), settings)?;
     for (number, id) in (0..).zip(voters.ids().collect::<Vec<_>>()) {
         let listener = |name: &str| format!("{name}://{}", voters.listener(id, name));
         let client = listener("CLIENT");
@@ -431,9 +439,9 @@ fn encrypt(voters: &mut Voters, directory: &Path) -> Outcome<()> {
         voters.set(
             id,
             &format!(
-                "listeners={client},{controller},{ENCRYPTED}://127.0.0.1:{port}\n\
+                "listeners={client},{controller},{TLS_LISTENER}://127.0.0.1:{port}\n\
                  listener.security.protocol.map=CLIENT:PLAINTEXT,CONTROLLER:PLAINTEXT,\
-                 {ENCRYPTED}:SSL\nssl.keystore.location={}",
+                 {TLS_LISTENER}:SSL\nssl.keystore.location={}",
                 certificate.display()
             ),
         )?;
@@ -442,13 +450,13 @@ fn encrypt(voters: &mut Voters, directory: &Path) -> Outcome<()> {
 }
 
 /// Returns the flush method that `quorate format` would choose for `dir`. The disk is probed once
-/// per process, and reports pass the result to their subprocesses in [`FLUSH_METHOD`].
+/// per process, and reports pass the result to their subprocesses in [`FLUSH_METHOD_ENV`].
 pub(crate) fn flush_method(dir: &Path) -> Outcome<&'static str> {
     static CHOSEN: OnceLock<String> = OnceLock::new();
     if let Some(chosen) = CHOSEN.get() {
         return Ok(chosen);
     }
-    let method = match env::var(FLUSH_METHOD) {
+    let method = match env::var(FLUSH_METHOD_ENV) {
         Ok(method) => method,
         Err(_) => best_flush_method(dir)?,
     };
@@ -465,7 +473,7 @@ impl Cluster for Quorum {
     }
 
     fn process_ids(&self) -> Vec<u32> {
-        self.voters.ids().flat_map(|id| self.process(id)).collect()
+        self.voters.ids().flat_map(|id| self.pid(id)).collect()
     }
 
     fn error_with_logs(&self, what: &str) -> Outcome<()> {

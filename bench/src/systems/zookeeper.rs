@@ -1,6 +1,6 @@
 //! Starts three ZooKeeper servers and their client.
 
-use super::java::{self, Generator, START_POLL};
+use super::java::{self, LoadGenerator, START_POLL_PERIOD};
 use super::processes::Processes;
 use super::site::Site;
 use super::{Cluster, StartedSystem};
@@ -33,7 +33,7 @@ metricsProvider.className=org.apache.zookeeper.metrics.impl.NullMetricsProvider
 const SERVER_CLASS: &str = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
 
 pub(crate) fn start(peers: &Path, site: &Site) -> Outcome<StartedSystem> {
-    let mut nodes = Processes::new(&site.parent)?;
+    let mut nodes = Processes::new(&site.base_dir)?;
     // Each server has a port for clients, one for its followers, and one for elections.
     let ports = [0, 3, 6].map(|offset| nodes.cluster.base_port() + offset);
     let servers = (1..)
@@ -42,7 +42,7 @@ pub(crate) fn start(peers: &Path, site: &Site) -> Outcome<StartedSystem> {
     let servers = String::from_iter(servers);
     for (index, port) in ports.into_iter().enumerate() {
         let data = site
-            .dir(index, nodes.directory())
+            .node_dir(index, nodes.directory())
             .join(format!("zookeeper-{index}"));
         fs::create_dir_all(data.join("data"))?;
         fs::write(data.join("data/myid"), (index + 1).to_string())?;
@@ -55,7 +55,7 @@ pub(crate) fn start(peers: &Path, site: &Site) -> Outcome<StartedSystem> {
         nodes.start(server)?;
     }
     let leader = java::wait_for_start(&nodes, || {
-        let states = ports.map(|port| state_of(port).unwrap_or_default());
+        let states = ports.map(|port| server_status(port).unwrap_or_default());
         let leader = states
             .iter()
             .position(|state| state.contains("Mode: leader"));
@@ -66,16 +66,16 @@ pub(crate) fn start(peers: &Path, site: &Site) -> Outcome<StartedSystem> {
     };
     let mut client = java::command(peers, "zookeeper", &[], "ZooKeeperClient")?;
     client.arg(format!("127.0.0.1:{}", ports[leader]));
-    let client = Generator::start(client, &site.parent)?;
-    let process = client.process();
+    let client = LoadGenerator::start(client, &site.base_dir)?;
+    let process = client.pid();
     let nodes = Rc::new(nodes);
     let subject = nodes.subject(ZOOKEEPER, move |_, plan| client.run(plan, 0, false));
     Ok((nodes, vec![subject.with_client_process(process)]))
 }
 
-fn state_of(port: u16) -> io::Result<String> {
+fn server_status(port: u16) -> io::Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    stream.set_read_timeout(Some(10 * START_POLL))?;
+    stream.set_read_timeout(Some(10 * START_POLL_PERIOD))?;
     stream.write_all(b"srvr")?;
     io::read_to_string(stream)
 }

@@ -7,12 +7,12 @@ use std::process::{Command, Output};
 pub(crate) const BENCH: &str = env!("CARGO_BIN_EXE_quorate-bench");
 
 /// Runs a command that must succeed, and returns its standard error.
-pub(crate) fn succeeds(command: &mut Command) -> String {
+pub(crate) fn run_ok(command: &mut Command) -> String {
     String::from_utf8_lossy(&successful_output(command).stderr).into_owned()
 }
 
 /// Runs a command that must succeed, and returns its standard output.
-pub(crate) fn printed_by(command: &mut Command) -> String {
+pub(crate) fn capture_stdout(command: &mut Command) -> String {
     String::from_utf8_lossy(&successful_output(command).stdout).into_owned()
 }
 
@@ -29,13 +29,13 @@ pub(crate) fn bench(arguments: &[&str]) -> Value {
     let mut command = Command::new(BENCH);
     command.args(arguments).arg("--json");
     command.current_dir(env!("CARGO_TARGET_TMPDIR"));
-    serde_json::from_str(&printed_by(&mut command)).unwrap()
+    serde_json::from_str(&capture_stdout(&mut command)).unwrap()
 }
 
 /// Builds a program in `dir` that runs its arguments without io_uring, and returns its path.
 pub(crate) fn build_without_uring(dir: &Path) -> PathBuf {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/long/without_uring.c");
     let program = dir.join("without-uring");
-    succeeds(Command::new("cc").args([source, "-o"]).arg(&program));
+    run_ok(Command::new("cc").args([source, "-o"]).arg(&program));
     program
 }

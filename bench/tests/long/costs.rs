@@ -25,14 +25,14 @@ fn a_commit_stays_within_its_budget_of_system_calls_and_allocations() {
 /// Relies on the consumer failing at any gap or duplicate. Its Fetches are large enough to trigger
 /// read-ahead.
 #[test]
-fn consumer_gets_a_cold_log_in_order() {
+fn a_consumer_reads_an_uncached_log_without_gaps() {
     let rows = bench("reading --megabytes 100 --rounds 1 --fetch-bytes 5000000");
     assert_eq!(rows[1]["round_trip_ms"], 50);
     assert!(rows[1]["mb_per_s"].as_f64().unwrap() > 0.0, "{rows}");
 }
 
 #[test]
-fn scale_has_a_row_for_each_size() {
+fn the_scale_command_prints_a_row_for_each_consumer_count() {
     let rows = bench("scale --by consumers --sizes 2 --seconds 0.2");
     assert_eq!([&rows[0]["size"], &rows[1]["size"]], [1, 10]);
     assert!(rows[1]["memory_mb"].as_f64().unwrap() > 1.0, "{rows}");
@@ -41,7 +41,7 @@ fn scale_has_a_row_for_each_size() {
 /// Checks that the benchmark does not hang waiting for the next segment, whose preallocation large
 /// write groups postpone.
 #[test]
-fn snapshot_of_a_log_with_large_groups_is_measured() {
+fn the_snapshot_command_finishes_despite_large_write_groups() {
     let rows = bench("snapshot --keys 400000 --rounds 1");
     assert_eq!(rows[0]["keys"], 400_000);
 }

@@ -1,6 +1,6 @@
 //! Tests `commit --bootstrap-server` against quorums that hold a user's data.
 
-use crate::common::{BENCH, bench, printed_by, succeeds};
+use crate::common::{BENCH, bench, capture_stdout, run_ok};
 use quorate_testbed::{Cluster, Voters, wait_for};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader};
@@ -8,7 +8,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-const LOADS: [&str; 3] = [
+const LOAD_FLAGS: [&str; 3] = [
     "--rate=1000",
     "--library=append",
     "--library=conditional-put",
@@ -25,7 +25,7 @@ fn quorate_path() -> PathBuf {
     Path::new(BENCH).with_file_name("quorate")
 }
 
-fn commit(load: &str) -> Command {
+fn commit_command(load: &str) -> Command {
     let mut command = Command::new(BENCH);
     command.args([
         "commit",
@@ -38,7 +38,7 @@ fn commit(load: &str) -> Command {
 }
 
 #[test]
-fn commit_logs_in_to_a_compacted_log_announces_its_size_and_leaves_the_keys_as_they_were() {
+fn a_run_on_a_secured_quorum_announces_its_size_and_preserves_existing_keys() {
     let program = quorate_path();
     let mut cluster: Cluster = Cluster::new(env!("CARGO_TARGET_TMPDIR"), "dev-").unwrap();
     let (dir, port) = (cluster.directory().join("data"), cluster.base_port());
@@ -55,7 +55,7 @@ fn commit_logs_in_to_a_compacted_log_announces_its_size_and_leaves_the_keys_as_t
         format!("--bootstrap-server=127.0.0.1:{port}"),
         format!("--command-config={}", login.display()),
     ];
-    let quorate = |words: &[&str]| printed_by(Command::new(&program).args(words).args(&access));
+    let quorate = |words: &[&str]| capture_stdout(Command::new(&program).args(words).args(&access));
     quorate(&["quorum", "policy", "--set=cleanup.policy=compact"]);
     for key in ["key-00000000", "quorate-bench", "quorate-bench/0"] {
         quorate(&["put", key, "precious"]);
@@ -63,7 +63,7 @@ fn commit_logs_in_to_a_compacted_log_announces_its_size_and_leaves_the_keys_as_t
     let before = quorate(&["list"]);
     assert_eq!(before.matches("precious").count(), 3);
 
-    let [said, ..] = LOADS.map(|load| succeeds(commit(load).args(&access)));
+    let [said, ..] = LOAD_FLAGS.map(|load| run_ok(commit_command(load).args(&access)));
     assert!(said.contains("about 500 records, or 0.2 MB"), "{said}");
     assert_eq!(quorate(&["list"]), before);
     cluster.stop(0).unwrap();
@@ -80,12 +80,12 @@ fn commit_appends_nothing_if_the_run_would_reach_a_size_limit() {
         let voter = voter.setting(format!("log.max.bytes={quota}"));
         let voter = voter.start().unwrap();
         let mut change = voter.client(&["quorum", "policy", policy]);
-        succeeds(change.args(["--set=conditions=off", "--set=retention.bytes=1900000"]));
+        run_ok(change.args(["--set=conditions=off", "--set=retention.bytes=1900000"]));
         let server = format!("--bootstrap-server={}", voter.bootstrap());
-        let log_length = || printed_by(&mut voter.client(&["tail"])).len();
+        let log_length = || capture_stdout(&mut voter.client(&["tail"])).len();
         let assert_refused = |load: &str| {
             let before = log_length();
-            let output = commit(load).arg(&server).output().unwrap();
+            let output = commit_command(load).arg(&server).output().unwrap();
             let said = String::from_utf8_lossy(&output.stderr);
             assert!(!output.status.success(), "{load}: {said}");
             assert!(said.contains(&format!("reaches {limit}")), "{load}: {said}");
@@ -95,19 +95,19 @@ fn commit_appends_nothing_if_the_run_would_reach_a_size_limit() {
             assert_refused(load);
         }
         // Each of these runs appends 0.9 MB, so only the first one fits.
-        succeeds(commit("--rate=200 --record-size=9000").arg(&server));
+        run_ok(commit_command("--rate=200 --record-size=9000").arg(&server));
         if limit == "retention.bytes" {
             assert_refused("--rate=200 --record-size=9000");
-            succeeds(commit("--rate=200 --record-size=9000 --ignore-limits").arg(&server));
+            run_ok(commit_command("--rate=200 --record-size=9000 --ignore-limits").arg(&server));
         }
     }
 }
 
 #[test]
-fn interrupted_commit_deletes_its_keys_and_ends_with_the_signal() {
+fn an_interrupted_run_deletes_its_keys_and_exits_with_the_signal() {
     let voter = Voters::servers(1).program(quorate_path()).start().unwrap();
-    succeeds(&mut voter.client(&["quorum", "policy", "--set=conditions=on"]));
-    let keys = || printed_by(&mut voter.client(&["list"]));
+    run_ok(&mut voter.client(&["quorum", "policy", "--set=conditions=on"]));
+    let keys = || capture_stdout(&mut voter.client(&["list"]));
     let mut runs: Cluster = Cluster::new(env!("CARGO_TARGET_TMPDIR"), "commit-").unwrap();
     for (load, signal) in [
         ("--rate=1000", Signal::INT),

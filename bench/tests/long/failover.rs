@@ -7,7 +7,7 @@ use crate::common::bench;
 const FETCH_TIMEOUT_MS: f64 = 2_000.0;
 
 /// Returns the median failover time of three rounds.  
-fn median_ms(fault: &str, client: &str) -> f64 {
+fn failover_ms(fault: &str, client: &str) -> f64 {
     let report = bench(&[
         "failover",
         "--rounds=3",
@@ -22,13 +22,13 @@ fn median_ms(fault: &str, client: &str) -> f64 {
 }
 
 #[test]
-fn nobody_waits_for_the_fetch_timeout_when_the_leader_dies_or_hands_over() {
-    assert!(median_ms("kill", "each") < FETCH_TIMEOUT_MS / 2.0);
-    assert!(median_ms("term", "each") < FETCH_TIMEOUT_MS / 2.0);
+fn failover_after_sigkill_or_sigterm_is_faster_than_the_fetch_timeout() {
+    assert!(failover_ms("kill", "each") < FETCH_TIMEOUT_MS / 2.0);
+    assert!(failover_ms("term", "each") < FETCH_TIMEOUT_MS / 2.0);
 }
 
 #[test]
 fn a_silent_leader_is_replaced_before_the_fetch_timeout() {
-    assert!(median_ms("stop", "quorate") < 0.9 * FETCH_TIMEOUT_MS);
-    assert!(median_ms("partition", "quorate") < 0.9 * FETCH_TIMEOUT_MS);
+    assert!(failover_ms("stop", "quorate") < 0.9 * FETCH_TIMEOUT_MS);
+    assert!(failover_ms("partition", "quorate") < 0.9 * FETCH_TIMEOUT_MS);
 }

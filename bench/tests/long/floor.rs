@@ -4,7 +4,7 @@ use serde_json::Value;
 use std::process::{Command, Output};
 
 /// Runs the `floor` benchmark in the build directory, because `/tmp` may be a tmpfs.
-fn floor(arguments: &[&str]) -> Output {
+fn run_floor(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-bench"));
     command.args(["floor", "--json", "--seconds", "0.2"]);
     command
@@ -15,7 +15,7 @@ fn floor(arguments: &[&str]) -> Output {
 }
 
 fn assert_measured(method: &str) {
-    let output = floor(&["--method", method]);
+    let output = run_floor(&["--method", method]);
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{said}");
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -31,18 +31,18 @@ fn assert_measured(method: &str) {
 }
 
 #[test]
-fn the_floor_commits_with_blocking_system_calls() {
+fn the_floor_command_reports_latencies_with_blocking_system_calls() {
     assert_measured("blocking, sleep, cpu of client any");
 }
 
 #[test]
-fn the_floor_commits_with_io_uring() {
+fn the_floor_command_reports_latencies_with_io_uring() {
     assert_measured("ring, sleep, cpu of client any");
 }
 
 #[test]
 fn a_missing_directory_is_an_error() {
-    let output = floor(&["--dir", "/nowhere", "--method", "any"]);
+    let output = run_floor(&["--dir", "/nowhere", "--method", "any"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(String::from_utf8_lossy(&output.stderr).contains("/nowhere: No such file"));
 }

@@ -1,19 +1,19 @@
 //! Tests `hosts` through real ssh servers.
 
-use crate::common::{BENCH, build_without_uring, succeeds};
+use crate::common::{BENCH, build_without_uring, run_ok};
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 #[test]
-fn three_hosts_are_measured_and_left_as_they_were() {
+fn the_hosts_command_measures_three_ssh_hosts_and_cleans_up() {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     build_without_uring(dir.path());
     let mut script = Command::new("timeout");
     script.args("--signal=KILL 600 unshare --net --pid --mount-proc --kill-child sh".split(' '));
     script.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/long/hosts.sh"));
-    succeeds(script.arg(BENCH).current_dir(&dir));
+    run_ok(script.arg(BENCH).current_dir(&dir));
 
     let read = |name: &str| fs::read_to_string(dir.path().join("complete").join(name)).unwrap();
     let page = read("index.html");

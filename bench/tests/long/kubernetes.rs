@@ -15,11 +15,12 @@ use tempfile::TempDir;
 const BENCH: &str = env!("CARGO_BIN_EXE_quorate-bench");
 
 /// The arguments for a small cluster with 100 leases, 100 nodes, 300 pods and 100 events.
-const SMALL: &str = "kubernetes --json --nodes 100 --pods-per-node 3 --event-seconds 10 \
-                     --watches 5 --phase-seconds 1 --limit-seconds 120";
+const SMALL_CLUSTER_ARGUMENTS: &str = "\
+    kubernetes --json --nodes 100 --pods-per-node 3 --event-seconds 10 \
+    --watches 5 --phase-seconds 1 --limit-seconds 120";
 
 #[derive(Debug, Deserialize)]
-struct Figures {
+struct RunResult {
     writes: u64,
     events: u64,
     abandoned: u64,
@@ -38,18 +39,20 @@ fn new_dir() -> TempDir {
 
 fn bench(dir: &TempDir, arguments: &[&str]) -> Output {
     let mut command = Command::new(BENCH);
-    command.args(SMALL.split_whitespace()).args(arguments);
+    command
+        .args(SMALL_CLUSTER_ARGUMENTS.split_whitespace())
+        .args(arguments);
     command.current_dir(dir).output().unwrap()
 }
 
-fn said(output: &Output) -> String {
+fn stderr_text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 /// Parses a run's results and asserts the properties that every run must have.
-fn figures(output: &Output) -> Figures {
-    assert!(output.status.success(), "{}", said(output));
-    let [run]: [Figures; 1] = serde_json::from_slice(&output.stdout).unwrap();
+fn checked_result(output: &Output) -> RunResult {
+    assert!(output.status.success(), "{}", stderr_text(output));
+    let [run]: [RunResult; 1] = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((run.compacts, run.abandoned), (3, 0), "{run:?}");
     // The model has 38 writes a second. Each of the three API servers gets all but the events.
     assert!(run.writes >= 150, "{run:?}");
@@ -66,7 +69,7 @@ fn figures(output: &Output) -> Figures {
 #[test]
 fn watches_miss_nothing_while_the_leader_is_killed_and_replaced() {
     let dir = new_dir();
-    let run = figures(&bench(&dir, &[]));
+    let run = checked_result(&bench(&dir, &[]));
     assert!(run.resumed_watches > 0, "{run:?}");
     assert!(run.replace_s.is_some() && run.memory_mib.is_some());
     let read = |name| fs::read_to_string(dir.path().join(name)).unwrap();
@@ -105,16 +108,20 @@ fn an_existing_store_keeps_its_keys_and_is_refused_if_the_prefix_is_in_use() {
 
     let refused = bench(&dir, &["--endpoints", &url]);
     assert!(!refused.status.success());
-    assert!(said(&refused).contains("has keys under /registry/"));
+    assert!(stderr_text(&refused).contains("has keys under /registry/"));
 
     let output = bench(&dir, &["--endpoints", &url, "--prefix", "/model/"]);
-    assert_eq!(figures(&output).replace_s, None);
+    assert_eq!(checked_result(&output).replace_s, None);
     for words in [
         "compacts the history of ALL keys",
         "are left out",
         "shortened",
     ] {
-        assert!(said(&output).contains(words), "{}", said(&output));
+        assert!(
+            stderr_text(&output).contains(words),
+            "{}",
+            stderr_text(&output)
+        );
     }
     let all = RangeRequest {
         key: "/".into(),

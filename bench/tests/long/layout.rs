@@ -7,10 +7,10 @@ use std::path::Path;
 const LAYERS: [&str; 5] = ["measure", "clients", "systems", "commands", "report"];
 
 /// Checks the file or directory at `path`, whose module is `depth` levels below the crate root.
-fn check(path: &Path, depth: usize, allowed: &[&str]) {
+fn check_imports(path: &Path, depth: usize, allowed: &[&str]) {
     if path.is_dir() {
         for entry in fs::read_dir(path).unwrap() {
-            check(&entry.unwrap().path(), depth + 1, allowed);
+            check_imports(&entry.unwrap().path(), depth + 1, allowed);
         }
         return;
     }
@@ -33,7 +33,7 @@ fn each_directory_imports_only_the_directories_before_it() {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap();
         match LAYERS.iter().position(|layer| name == *layer) {
-            Some(index) => check(&path, 1, &LAYERS[..=index]),
+            Some(index) => check_imports(&path, 1, &LAYERS[..=index]),
             None => assert_eq!(name, "main", "move this module into one of {LAYERS:?}"),
         }
     }

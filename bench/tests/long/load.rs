@@ -37,7 +37,7 @@ fn the_echo_server_responds_to_one_and_to_many_clients() {
 }
 
 #[test]
-fn commit_measures_both_calls_of_the_client_library() {
+fn the_commit_command_measures_library_appends_and_conditional_puts() {
     for call in ["append", "conditional-put"] {
         let load = [
             "--clients",
@@ -79,7 +79,7 @@ fn compare_prints_a_row_for_each_load_and_system() {
 }
 
 #[test]
-fn settings_are_compared_with_the_defaults_through_a_delay() {
+fn the_settings_command_applies_the_network_delay_between_voters() {
     let rows = bench(&[
         "settings",
         "--set",
@@ -106,7 +106,7 @@ fn settings_are_compared_with_the_defaults_through_a_delay() {
 }
 
 #[test]
-fn volumes_have_a_delay_between_them_and_their_traffic_is_counted() {
+fn the_volumes_command_applies_the_network_delay_and_counts_disk_traffic() {
     let site = ["--volume=.,.,.", "--round-trip-us=10000"];
     let rows = bench(&[&["volumes", "--loads=lone", "--seconds=1"], &site[..]].concat());
     for (index, system) in ["floor", "quorate"].into_iter().enumerate() {
@@ -118,14 +118,14 @@ fn volumes_have_a_delay_between_them_and_their_traffic_is_counted() {
 }
 
 #[test]
-fn a_soak_run_counts_each_due_commit_in_its_interval() {
+fn a_soak_run_counts_each_commit_in_the_interval_of_its_scheduled_start() {
     let rows = bench(&["soak", "--seconds=1", "--intervals=2", "--rate=200"]);
     let counts = rows.as_array().unwrap().iter().map(|row| &row["commits"]);
     assert!(counts.eq([100, 100]), "{rows}");
 }
 
 #[test]
-fn loops_reports_cpu_time_for_each_thread_of_each_layout() {
+fn the_loops_command_reports_cpu_time_for_each_thread_of_a_voter() {
     let rows = bench(&["loops", "--seconds=0.1"]);
     for (index, expected) in [
         (0, [true, false, false]),

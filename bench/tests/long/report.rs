@@ -1,6 +1,6 @@
 //! Tests `report --redraw` on copies of the published results.
 
-use crate::common::{BENCH, succeeds};
+use crate::common::{BENCH, run_ok};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -16,7 +16,7 @@ fn a_flat_directory_is_redrawn_into_subdirectories_with_working_links() {
     }
     let redraw = || {
         let mut command = Command::new(BENCH);
-        succeeds(
+        run_ok(
             command
                 .args(["report", "all", "--redraw", "--out"])
                 .arg(out.path()),

@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::process::Command;
 
 /// Runs one short round of Quorate alone, and returns its runs.
-fn runs(flags: &[&str]) -> Vec<Value> {
+fn run_rivals(flags: &[&str]) -> Vec<Value> {
     let short = [
         "rivals",
         "--systems=quorate",
@@ -18,7 +18,7 @@ fn runs(flags: &[&str]) -> Vec<Value> {
 
 #[test]
 fn both_clients_of_quorate_run_the_chosen_loads_and_report_cpu_use() {
-    let runs = runs(&["--loads=64x4,500/s"]);
+    let runs = run_rivals(&["--loads=64x4,500/s"]);
     let systems = Vec::from_iter(runs.iter().map(|run| &run["system"]));
     assert_eq!(systems, ["Quorate", "Quorate, single requests"].repeat(2));
     for run in &runs[..2] {
@@ -40,16 +40,16 @@ fn both_clients_of_quorate_run_the_chosen_loads_and_report_cpu_use() {
 }
 
 #[test]
-fn rounds_are_numbered_across_all_starts() {
-    let runs = runs(&["--loads=500/s", "--starts=2"]);
+fn round_numbers_continue_when_the_systems_are_restarted() {
+    let runs = run_rivals(&["--loads=500/s", "--starts=2"]);
     let rounds = Vec::from_iter(runs.iter().map(|run| &run["round"]));
     assert_eq!(rounds, [1, 1, 2, 2]);
 }
 
 /// The bound is a lower one, which no slow machine can break.
 #[test]
-fn commits_pass_through_the_relay_and_the_volumes() {
-    let runs = runs(&[
+fn commit_latency_includes_the_simulated_network_and_disk_delays() {
+    let runs = run_rivals(&[
         "--loads=20/s",
         "--on-volumes",
         "--request-us=5000",

@@ -9,13 +9,13 @@ mod driver;
 
 use crate::clients::load;
 use crate::commands::CommonArguments;
-use crate::measure::meter::{number_after, threads_of};
-use crate::measure::table::fixed;
+use crate::measure::meter::{parse_field, thread_cpu_times};
+use crate::measure::table::decimal;
 use crate::measure::{Outcome, Plan, output};
-use crate::systems::processes::output_of;
+use crate::systems::processes::capture_stdout;
 use crate::systems::quorate::{Quorum, Setup};
 use crate::systems::site::scratch_dir;
-use driver::Load;
+use driver::Workload;
 use quorate_testbed::own_quorate;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
@@ -27,7 +27,7 @@ use std::process::{Command, Stdio};
 
 /// A shell script that runs a node under callgrind. It expects a symlink named `program` in its own
 /// directory.
-const WRAPPER: &str = r#"#!/bin/sh
+const CALLGRIND_SCRIPT: &str = r#"#!/bin/sh
 cd "$(dirname "$0")"
 [ "$1" = server ] || exec ./program "$@"
 exec valgrind -q --tool=callgrind --separate-threads=yes --compress-strings=no --fair-sched=yes \
@@ -36,7 +36,7 @@ exec valgrind -q --tool=callgrind --separate-threads=yes --compress-strings=no -
 
 /// Node settings that keep the counts stable under callgrind or on a busy machine, where expiring
 /// timers would add work to each commit.
-const SLOW_SETTINGS: [&str; 6] = [
+const STABLE_COUNT_SETTINGS: [&str; 6] = [
     "quorate.cores=fused",
     "log.flush.method=parallel",
     "fetch.hw.linger.ms=400",
@@ -45,7 +45,7 @@ const SLOW_SETTINGS: [&str; 6] = [
     "metadata.log.segment.bytes=8388608",
 ];
 
-const ALLOCATORS: [&str; 4] = ["malloc", "calloc", "realloc", "posix_memalign"];
+const ALLOC_FUNCTIONS: [&str; 4] = ["malloc", "calloc", "realloc", "posix_memalign"];
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -88,19 +88,22 @@ pub(crate) struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let setup = arguments.common.setup().with_settings(&SLOW_SETTINGS);
+    let setup = arguments
+        .common
+        .setup()
+        .with_settings(&STABLE_COUNT_SETTINGS);
     let setup = setup.with_settings(&arguments.set);
-    let mut rows = count(setup.clone(), arguments)?;
+    let mut rows = measure_counters(setup.clone(), arguments)?;
     if valgrind_version() >= Some((3, 27)) {
         let scratch = scratch_dir(&arguments.common.dir)?;
         let dir = path::absolute(arguments.profiles.as_deref().unwrap_or(scratch.path()))?;
-        profile(setup, arguments, &dir, &mut rows)?;
+        run_callgrind(setup, arguments, &dir, &mut rows)?;
     } else {
         eprintln!("instructions and allocations are not counted. Install valgrind 3.27 or later");
     }
     for row in &rows {
         let [all_calls, allocations, instructions] =
-            [row.all_calls, row.allocations, row.instructions].map(|count| fixed(count, 1));
+            [row.all_calls, row.allocations, row.instructions].map(|count| decimal(count, 1));
         let text = format!(
             "{:8}: {:.2} calls ({all_calls} of all threads), {:.2} switches, {:.0} us of CPU, \
              {allocations} allocations, {instructions} instructions",
@@ -108,7 +111,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         );
         output::print_line(arguments.common.json, text);
     }
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }
 
 /// Returns the installed valgrind's major and minor version. Old versions such as 3.19 are
@@ -121,22 +124,22 @@ fn valgrind_version() -> Option<(u32, u32)> {
 }
 
 /// Starts and warms up a quorum. Returns it with the IDs of the leader and one follower.
-fn start(setup: Setup) -> Outcome<(Quorum, [i32; 2])> {
+fn start_quorum(setup: Setup) -> Outcome<(Quorum, [i32; 2])> {
     let quorum = Quorum::start(setup)?;
-    let leader = quorum.wait_until_quiet()?;
+    let leader = quorum.wait_until_idle()?;
     load::run(&quorum.leader()?, &Plan::one_client(0.5))?;
     Ok((quorum, [leader, leader % 3 + 1]))
 }
 
-fn count(setup: Setup, arguments: &Arguments) -> Outcome<Vec<Row>> {
-    let (quorum, ids) = start(setup)?;
-    let mut load = Load::new(&quorum, arguments)?;
-    let before = ids.map(|id| counters(&quorum, id));
+fn measure_counters(setup: Setup, arguments: &Arguments) -> Outcome<Vec<Row>> {
+    let (quorum, ids) = start_quorum(setup)?;
+    let mut load = Workload::new(&quorum, arguments)?;
+    let before = ids.map(|id| raft_thread_counters(&quorum, id));
     let commits = load.run()?;
     let roles = ["leader", "follower"].into_iter().zip(ids).zip(before);
     let rows = roles.map(|((role, id), before)| {
         let before = before?;
-        let after = counters(&quorum, id)?;
+        let after = raft_thread_counters(&quorum, id)?;
         let [calls, switches, cpu_us] = [0, 1, 2].map(|at| (after[at] - before[at]) / commits);
         Ok(Row {
             role: role.to_owned(),
@@ -148,14 +151,14 @@ fn count(setup: Setup, arguments: &Arguments) -> Outcome<Vec<Row>> {
     });
     let mut rows = rows.collect::<Outcome<Vec<_>>>()?;
     for (row, id) in rows.iter_mut().zip(ids) {
-        row.all_calls = all_calls(quorum.process(id)?, &mut load);
+        row.all_calls = count_syscalls(quorum.pid(id)?, &mut load);
     }
     Ok(rows)
 }
 
 /// Runs `load` under strace and returns the system calls per commit across all threads of
 /// `process`.
-fn all_calls(process: u32, load: &mut Load) -> Option<f64> {
+fn count_syscalls(process: u32, load: &mut Workload) -> Option<f64> {
     let mut strace = Command::new("strace");
     strace.args(["-f", "-c", "-U", "calls", "-p", &process.to_string()]);
     let mut strace = strace.stderr(Stdio::piped()).spawn().ok()?;
@@ -167,40 +170,45 @@ fn all_calls(process: u32, load: &mut Load) -> Option<f64> {
     let _ = kill_process(Pid::from_child(&strace), Signal::INT);
     let total = lines.find(|line| line.ends_with("total"));
     strace.wait().ok()?;
-    Some(number_after(total?.trim(), "").ok()? / commits?)
+    Some(parse_field(total?.trim(), "").ok()? / commits?)
 }
 
 /// Returns the cumulative `io_uring_enter` calls, context switches and CPU microseconds of a node's
 /// raft thread.
-fn counters(quorum: &Quorum, id: i32) -> Outcome<[f64; 3]> {
-    let calls = number_after(&quorum.metrics(id)?, "quorate_ring_enters_total ")?;
-    let mut threads = threads_of(quorum.process(id)?).into_iter();
+fn raft_thread_counters(quorum: &Quorum, id: i32) -> Outcome<[f64; 3]> {
+    let calls = parse_field(&quorum.metrics(id)?, "quorate_ring_enters_total ")?;
+    let mut threads = thread_cpu_times(quorum.pid(id)?).into_iter();
     let raft = threads.find(|(_, (name, _))| name == "raft");
     let (thread, (_, cpu_us)) = raft.ok_or("the node has no raft thread")?;
     let status = fs::read_to_string(thread.join("status"))?;
-    let switches = number_after(&status, "voluntary_ctxt_switches:")?
-        + number_after(&status, "nonvoluntary_ctxt_switches:")?;
+    let switches = parse_field(&status, "voluntary_ctxt_switches:")?
+        + parse_field(&status, "nonvoluntary_ctxt_switches:")?;
     Ok([calls, switches, cpu_us])
 }
 
-fn profile(mut setup: Setup, arguments: &Arguments, dir: &Path, rows: &mut [Row]) -> Outcome<()> {
+fn run_callgrind(
+    mut setup: Setup,
+    arguments: &Arguments,
+    dir: &Path,
+    rows: &mut [Row],
+) -> Outcome<()> {
     fs::create_dir_all(dir)?;
     let program = setup.program.map_or_else(own_quorate, Ok)?;
     let link = dir.join("program");
     let wrapper = dir.join("wrapper");
     let _ = fs::remove_file(&link);
     std::os::unix::fs::symlink(path::absolute(program)?, link)?;
-    fs::write(&wrapper, WRAPPER)?;
+    fs::write(&wrapper, CALLGRIND_SCRIPT)?;
     fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755))?;
     setup.program = Some(wrapper);
-    let (quorum, ids) = start(setup)?;
-    let processes = [quorum.process(ids[0])?, quorum.process(ids[1])?];
+    let (quorum, ids) = start_quorum(setup)?;
+    let processes = [quorum.pid(ids[0])?, quorum.pid(ids[1])?];
     let order = |what: &str| {
         processes.iter().try_for_each(|process| {
-            output_of(Command::new("vgdb").args([&format!("--pid={process}"), what])).map(drop)
+            capture_stdout(Command::new("vgdb").args([&format!("--pid={process}"), what])).map(drop)
         })
     };
-    let mut load = Load::new(&quorum, arguments)?;
+    let mut load = Workload::new(&quorum, arguments)?;
     order("zero")?;
     let commits = load.run()?;
     // A dump also resets the counters, so the second dump covers only the slow run.
@@ -210,10 +218,10 @@ fn profile(mut setup: Setup, arguments: &Arguments, dir: &Path, rows: &mut [Row]
     for (row, process) in rows.iter_mut().zip(processes) {
         let busy = raft_thread_profile(dir, process, 1)?;
         let slow = raft_thread_profile(dir, process, 2)?;
-        row.instructions = Some(number_after(&busy, "totals:")? / commits);
-        row.allocations = Some(allocations(&busy) / commits);
+        row.instructions = Some(parse_field(&busy, "totals:")? / commits);
+        row.allocations = Some(count_allocs(&busy) / commits);
         row.marginal_allocations = (commits > fewer_commits)
-            .then(|| (allocations(&busy) - allocations(&slow)) / (commits - fewer_commits));
+            .then(|| (count_allocs(&busy) - count_allocs(&slow)) / (commits - fewer_commits));
         fs::write(dir.join(&row.role), busy)?;
     }
     Ok(())
@@ -232,14 +240,14 @@ fn raft_thread_profile(dir: &Path, process: u32, dump: u32) -> Outcome<String> {
 }
 
 /// Returns the number of allocator calls in a callgrind profile.
-fn allocations(profile: &str) -> f64 {
+fn count_allocs(profile: &str) -> f64 {
     let pairs = profile.lines().zip(profile.lines().skip(1));
     let calls = pairs.filter(|(callee, _)| {
         callee
             .strip_prefix("cfn=")
-            .is_some_and(|name| ALLOCATORS.contains(&name))
+            .is_some_and(|name| ALLOC_FUNCTIONS.contains(&name))
     });
     calls
-        .flat_map(|(_, count)| number_after(count, "calls="))
+        .flat_map(|(_, count)| parse_field(count, "calls="))
         .sum()
 }

@@ -28,7 +28,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let plans = arguments.clients.iter().map(|&clients| Plan {
         record_size: arguments.record_size,
         warm_up: Duration::from_millis(500),
-        ..Plan::closed(clients, arguments.seconds)
+        ..Plan::closed_loop(clients, arguments.seconds)
     });
     let target = "an echo server on this machine";
     commit::measure_all(target, echo.run, plans, arguments.json)

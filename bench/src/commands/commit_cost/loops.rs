@@ -3,14 +3,14 @@
 
 use crate::clients::{TOPIC, leader, load};
 use crate::commands::CommonArguments;
-use crate::measure::meter::threads_of;
+use crate::measure::meter::thread_cpu_times;
 use crate::measure::sweep::parse_seconds;
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::Quorum;
 use serde::{Deserialize, Serialize};
 
-const LAYOUTS: [(&str, &[&str]); 3] = [
+const THREAD_LAYOUTS: [(&str, &[&str]); 3] = [
     ("fused", &["quorate.cores=fused"]),
     ("split", &["quorate.cores=split"]),
     (
@@ -46,20 +46,20 @@ pub(crate) struct Row {
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut rows = Vec::new();
-    for (layout, settings) in LAYOUTS {
+    for (layout, settings) in THREAD_LAYOUTS {
         let setup = arguments.common.setup().with_settings(settings);
         let quorum = Quorum::start(setup.like_production())?;
         let servers = quorum.servers();
         for in_flight in IN_FLIGHT {
-            let leader = leader::find(&servers, TOPIC)?.index();
+            let leader = leader::find(&servers, TOPIC)?.voter_index();
             let processes = quorum.process_ids();
             let roles = [
                 ("leader", processes[leader]),
                 ("follower", processes[(leader + 1) % 3]),
             ];
-            let plan = Plan::closed(in_flight, arguments.seconds).without_warm_up();
-            let before = roles.map(|(_, process)| threads_of(process));
-            let commits = load::run_on(&servers, TOPIC, &plan)?.count() as f64;
+            let plan = Plan::closed_loop(in_flight, arguments.seconds).without_warm_up();
+            let before = roles.map(|(_, process)| thread_cpu_times(process));
+            let commits = load::run_on_servers(&servers, TOPIC, &plan)?.count() as f64;
             for ((role, process), before) in roles.into_iter().zip(before) {
                 let commits_per_s = (commits / arguments.seconds).round();
                 let mut row = Row {
@@ -69,20 +69,20 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
                     commits_per_s,
                     ..Row::default()
                 };
-                for (thread, (name, micros)) in threads_of(process) {
+                for (thread, (name, micros)) in thread_cpu_times(process) {
                     let earlier = before.get(&thread).map_or(0.0, |(_, micros)| *micros);
-                    row.add(&name, (micros - earlier) / commits.max(1.0));
+                    row.add_thread_time(&name, (micros - earlier) / commits.max(1.0));
                 }
-                output::print_line(arguments.common.json, row.text());
+                output::print_line(arguments.common.json, row.to_text());
                 rows.push(row);
             }
         }
     }
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }
 
 impl Row {
-    fn add(&mut self, thread: &str, micros: f64) {
+    fn add_thread_time(&mut self, thread: &str, micros: f64) {
         let busiest = match thread {
             "raft" => &mut self.raft_us,
             "log" => &mut self.log_us,
@@ -95,7 +95,7 @@ impl Row {
         *busiest = Some(busiest.unwrap_or(0.0).max(micros));
     }
 
-    fn text(&self) -> String {
+    fn to_text(&self) -> String {
         let threads = [
             ("raft", self.raft_us),
             ("log", self.log_us),

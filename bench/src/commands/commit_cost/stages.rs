@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The common suffix of the stage histograms' metric names, before `_bucket`, `_sum` or `_count`.
-const FAMILY: &str = "_stage_seconds";
+const METRIC_SUFFIX: &str = "_stage_seconds";
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -44,23 +44,23 @@ pub(crate) struct Row {
 struct Histogram {
     sum: f64,
     count: f64,
-    up_to: Vec<(f64, f64)>,
+    buckets: Vec<(f64, f64)>,
 }
 
-type Stages = BTreeMap<String, Histogram>;
+type StageHistograms = BTreeMap<String, Histogram>;
 
 /// Measures each number of clients and prints the stages.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let quorum = Quorum::start(arguments.common.setup())?;
-    let leading = quorum.wait_until_quiet()?;
+    let leading = quorum.wait_until_idle()?;
     let leader = quorum.leader()?;
     let mut rows = Vec::new();
     for &clients in &arguments.clients {
-        let plan = Plan::closed(clients, arguments.seconds).without_warm_up();
-        let before = read(&quorum, leading)?;
+        let plan = Plan::closed_loop(clients, arguments.seconds).without_warm_up();
+        let before = scrape_stages(&quorum, leading)?;
         let total = load::run(&leader, &plan)?;
-        let after = read(&quorum, leading)?;
-        let more = rows_of(clients, &before, &after);
+        let after = scrape_stages(&quorum, leading)?;
+        let more = difference_rows(clients, &before, &after);
         eprintln!(
             "{clients} clients: p50 {} us as they see it",
             total.quantile_us(0.5)
@@ -78,21 +78,21 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         }
         rows.extend(more);
     }
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }
 
 /// Scrapes the stage histograms, and returns the leader's and the sum of the followers'.
-fn read(quorum: &Quorum, leading: i32) -> Outcome<[Stages; 2]> {
-    let mut roles = [Stages::new(), Stages::new()];
+fn scrape_stages(quorum: &Quorum, leading: i32) -> Outcome<[StageHistograms; 2]> {
+    let mut roles = [StageHistograms::new(), StageHistograms::new()];
     for id in 1..=3 {
         let stages = &mut roles[usize::from(id != leading)];
-        parse(&quorum.metrics(id)?, stages);
+        parse_histograms(&quorum.metrics(id)?, stages);
     }
     Ok(roles)
 }
 
 /// Parses Prometheus text and adds its stage histograms to `stages`.
-fn parse(exposition: &str, stages: &mut Stages) {
+fn parse_histograms(exposition: &str, stages: &mut StageHistograms) {
     for line in exposition.lines() {
         let Some((rest, stage, value)) = parse_sample(line) else {
             continue;
@@ -102,8 +102,10 @@ fn parse(exposition: &str, stages: &mut Stages) {
             histogram.sum += value;
         } else if rest.starts_with("_count") {
             histogram.count += value;
-        } else if let Some(bound) = label(rest, "le").and_then(|bound| bound.parse::<f64>().ok()) {
-            let steps = &mut histogram.up_to;
+        } else if let Some(bound) =
+            label_value(rest, "le").and_then(|bound| bound.parse::<f64>().ok())
+        {
+            let steps = &mut histogram.buckets;
             match steps.iter_mut().find(|(known, _)| *known == bound) {
                 Some((_, count)) => *count += value,
                 None => steps.push((bound, value)),
@@ -112,19 +114,24 @@ fn parse(exposition: &str, stages: &mut Stages) {
     }
 }
 
-/// Returns the text after [`FAMILY`], the stage and the value, if `line` is a sample of a stage.
+/// Returns the text after [`METRIC_SUFFIX`], the stage and the value, if `line` is a sample of a
+/// stage.
 fn parse_sample(line: &str) -> Option<(&str, &str, f64)> {
-    let (_, rest) = line.split_once(FAMILY)?;
+    let (_, rest) = line.split_once(METRIC_SUFFIX)?;
     let value = rest.rsplit_once(' ')?.1.parse().ok()?;
-    Some((rest, label(rest, "stage")?, value))
+    Some((rest, label_value(rest, "stage")?, value))
 }
 
-fn label<'a>(sample: &'a str, name: &str) -> Option<&'a str> {
+fn label_value<'a>(sample: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = sample.split_once(&format!("{name}=\""))?;
     rest.split('"').next()
 }
 
-fn rows_of(clients: usize, before: &[Stages; 2], after: &[Stages; 2]) -> Vec<Row> {
+fn difference_rows(
+    clients: usize,
+    before: &[StageHistograms; 2],
+    after: &[StageHistograms; 2],
+) -> Vec<Row> {
     let mut rows = Vec::new();
     for (role, (before, after)) in ["leader", "followers"].iter().zip(before.iter().zip(after)) {
         for (stage, after) in after {
@@ -135,10 +142,10 @@ fn rows_of(clients: usize, before: &[Stages; 2], after: &[Stages; 2]) -> Vec<Row
                 continue;
             }
             let earlier = |bound: f64| {
-                let found = before.up_to.iter().find(|(known, _)| *known == bound);
+                let found = before.buckets.iter().find(|(known, _)| *known == bound);
                 found.map_or(0.0, |(_, count)| *count)
             };
-            let mut steps = after.up_to.iter();
+            let mut steps = after.buckets.iter();
             let p99 = steps.find(|(bound, up_to)| up_to - earlier(*bound) >= 0.99 * count);
             rows.push(Row {
                 clients,
@@ -158,12 +165,13 @@ fn rows_of(clients: usize, before: &[Stages; 2], after: &[Stages; 2]) -> Vec<Row
 mod tests {
     use super::*;
 
-    const BEFORE: &str = "# HELP quorate_commit_stage_seconds Stages.\n\
+    const METRICS_BEFORE: &str = "# HELP quorate_commit_stage_seconds Stages.\n\
         quorate_commit_stage_seconds_bucket{stage=\"write\",le=\"0.001\"} 10\n\
         quorate_commit_stage_seconds_bucket{stage=\"write\",le=\"+Inf\"} 10\n\
         quorate_commit_stage_seconds_sum{stage=\"write\"} 0.005\n\
         quorate_commit_stage_seconds_count{stage=\"write\"} 10\n";
-    const AFTER: &str = "quorate_commit_stage_seconds_bucket{stage=\"write\",le=\"0.001\"} 20\n\
+    const METRICS_AFTER: &str = "\
+        quorate_commit_stage_seconds_bucket{stage=\"write\",le=\"0.001\"} 20\n\
         quorate_commit_stage_seconds_bucket{stage=\"write\",le=\"0.002\"} 110\n\
         quorate_commit_stage_seconds_bucket{stage=\"write\",le=\"+Inf\"} 110\n\
         quorate_commit_stage_seconds_sum{stage=\"write\"} 0.105\n\
@@ -172,11 +180,11 @@ mod tests {
     #[test]
     fn stage_times_are_the_difference_of_the_metrics_before_and_after_a_run() {
         let read = |text| {
-            let mut stages = Stages::new();
-            parse(text, &mut stages);
-            [stages, Stages::new()]
+            let mut stages = StageHistograms::new();
+            parse_histograms(text, &mut stages);
+            [stages, StageHistograms::new()]
         };
-        let rows = rows_of(1, &read(BEFORE), &read(AFTER));
+        let rows = difference_rows(1, &read(METRICS_BEFORE), &read(METRICS_AFTER));
         assert_eq!(rows.len(), 1, "{rows:?}");
         assert_eq!((&rows[0].role[..], &rows[0].stage[..]), ("leader", "write"));
         assert_eq!(rows[0].mean_us, 1_000.0);

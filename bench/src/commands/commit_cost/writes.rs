@@ -18,10 +18,10 @@ use std::sync::Barrier;
 use std::time::Instant;
 
 const FILE_BYTES: u64 = 64 << 20;
-const BLOCK: usize = 4096;
-const WINDOW: usize = 4 * BLOCK;
+const BLOCK_BYTES: usize = 4096;
+const WINDOW_BYTES: usize = 4 * BLOCK_BYTES;
 /// The number of commits measured before switching to the next I/O pattern.
-const TURN: usize = 100;
+const COMMITS_PER_RUN: usize = 100;
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
 /// An I/O pattern that makes a commit smaller than one block durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-enum Way {
+enum IoPattern {
     /// Separate writes for the data and its checksum mark, followed by fdatasync, as in the real
     /// log.
     ApartThenFlush,
@@ -58,17 +58,17 @@ enum Way {
     WindowDsync,
 }
 
-impl Way {
+impl IoPattern {
     fn description(self) -> &'static str {
         match self {
-            Way::ApartThenFlush => "data and mark apart, then fdatasync (the log)",
-            Way::TogetherThenFlush => "data and mark in one write, then fdatasync",
-            Way::AloneThenFlush => "data without a mark, then fdatasync",
-            Way::TogetherDsync => "data and mark in one write, RWF_DSYNC",
-            Way::ApartDsync => "data and mark apart, RWF_DSYNC (the log)",
-            Way::WindowThenFlush => "one write to a mark in 16 KiB, then fdatasync",
-            Way::WindowDsync => "one write to a mark in 16 KiB, RWF_DSYNC",
-            Way::AloneDsync => "data without a mark, RWF_DSYNC",
+            IoPattern::ApartThenFlush => "data and mark apart, then fdatasync (the log)",
+            IoPattern::TogetherThenFlush => "data and mark in one write, then fdatasync",
+            IoPattern::AloneThenFlush => "data without a mark, then fdatasync",
+            IoPattern::TogetherDsync => "data and mark in one write, RWF_DSYNC",
+            IoPattern::ApartDsync => "data and mark apart, RWF_DSYNC (the log)",
+            IoPattern::WindowThenFlush => "one write to a mark in 16 KiB, then fdatasync",
+            IoPattern::WindowDsync => "one write to a mark in 16 KiB, RWF_DSYNC",
+            IoPattern::AloneDsync => "data without a mark, RWF_DSYNC",
         }
     }
 }
@@ -78,7 +78,7 @@ impl Way {
 pub(crate) struct Row {
     pub(crate) logs: usize,
     /// The published CSV file has only the description, `what`.
-    way: Option<Way>,
+    way: Option<IoPattern>,
     pub(crate) what: String,
     pub(crate) p50_us: f64,
     pub(crate) p99_us: f64,
@@ -88,7 +88,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut rows = Vec::new();
     for &logs in &arguments.logs {
         let all = measure(logs, arguments.rounds, &arguments.dir)?;
-        for (&way, latencies) in Way::value_variants().iter().zip(all) {
+        for (&way, latencies) in IoPattern::value_variants().iter().zip(all) {
             let what = way.description();
             let row = Row {
                 logs,
@@ -106,13 +106,13 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             rows.push(row);
         }
     }
-    output::finish(arguments.json, &rows)
+    output::print_json(arguments.json, &rows)
 }
 
 /// Returns the latencies of each I/O pattern, merged over `logs` threads that switch patterns in
 /// lockstep.
 fn measure(logs: usize, rounds: usize, dir: &Path) -> Outcome<Vec<Latencies>> {
-    let ways = Way::value_variants();
+    let ways = IoPattern::value_variants();
     let together = Barrier::new(logs);
     let one = |log: usize| -> Outcome<Vec<Latencies>> {
         let name = format!("quorate-bench-writes-{}-{log}.tmp", std::process::id());
@@ -122,14 +122,14 @@ fn measure(logs: usize, rounds: usize, dir: &Path) -> Outcome<Vec<Latencies>> {
                 ring,
                 &dir.join(name),
                 FILE_BYTES,
-                AlignedBuf::zeroed(WINDOW),
+                AlignedBuf::zeroed(WINDOW_BYTES),
             )
         });
         in_lockstep(&together, rounds * ways.len(), disk, |disk, step| {
             let index = step % ways.len();
-            for number in 1..=TURN {
+            for number in 1..=COMMITS_PER_RUN {
                 let start = Instant::now();
-                commit(disk, ways[index], (step * TURN + number) as u64)?;
+                commit(disk, ways[index], (step * COMMITS_PER_RUN + number) as u64)?;
                 latencies[index].record(start.elapsed());
             }
             Ok(())
@@ -158,20 +158,23 @@ fn in_lockstep<S, E>(
 }
 
 /// Makes the commit `number` durable with one I/O pattern.
-fn commit(disk: &mut BareRing, way: Way, number: u64) -> Outcome<()> {
+fn commit(disk: &mut BareRing, way: IoPattern, number: u64) -> Outcome<()> {
     // Some commits share a block, as batches of some hundred bytes do.
-    let data_at = number / 12 * BLOCK as u64 % (FILE_BYTES / 2);
-    let mark_at = FILE_BYTES - (number % 4 + 1) * BLOCK as u64;
+    let data_at = number / 12 * BLOCK_BYTES as u64 % (FILE_BYTES / 2);
+    let mark_at = FILE_BYTES - (number % 4 + 1) * BLOCK_BYTES as u64;
     let (length, mark_at) = match way {
-        Way::ApartThenFlush | Way::ApartDsync => (BLOCK, Some(mark_at)),
-        Way::AloneThenFlush | Way::AloneDsync => (BLOCK, None),
-        Way::TogetherThenFlush | Way::TogetherDsync => (2 * BLOCK, None),
-        Way::WindowThenFlush | Way::WindowDsync => (WINDOW - data_at as usize % WINDOW, None),
+        IoPattern::ApartThenFlush | IoPattern::ApartDsync => (BLOCK_BYTES, Some(mark_at)),
+        IoPattern::AloneThenFlush | IoPattern::AloneDsync => (BLOCK_BYTES, None),
+        IoPattern::TogetherThenFlush | IoPattern::TogetherDsync => (2 * BLOCK_BYTES, None),
+        IoPattern::WindowThenFlush | IoPattern::WindowDsync => {
+            (WINDOW_BYTES - data_at as usize % WINDOW_BYTES, None)
+        }
     };
     let mode = match way {
-        Way::TogetherDsync | Way::AloneDsync | Way::ApartDsync | Way::WindowDsync => {
-            WriteMode::Dsync
-        }
+        IoPattern::TogetherDsync
+        | IoPattern::AloneDsync
+        | IoPattern::ApartDsync
+        | IoPattern::WindowDsync => WriteMode::Dsync,
         _ => WriteMode::Plain,
     };
     disk.data_mut().set_len(length);
@@ -186,7 +189,7 @@ mod tests {
     use std::thread;
 
     #[test]
-    fn a_log_that_fails_does_not_block_the_others() {
+    fn a_failed_writer_thread_does_not_block_the_others_at_the_barrier() {
         static BARRIER: Barrier = Barrier::new(3);
         let count_to_five = |count: &mut u32, _| {
             *count += 1;

@@ -26,7 +26,7 @@ const OPEN_LOOP_CLIENTS: usize = 1024;
 
 /// The factor by which a system's best throughput must exceed an open-loop rate. Slower systems are
 /// skipped at that rate.
-const HEADROOM: f64 = 1.1;
+const RATE_HEADROOM: f64 = 1.1;
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -36,7 +36,7 @@ pub(crate) struct Arguments {
         value_delimiter = ',',
         default_value = "echo,etcd,nats,kafka,kafka-raft"
     )]
-    peers: Vec<Peer>,
+    peers: Vec<Rival>,
     /// Numbers of commits in flight (closed loop), over at most 16 connections
     #[arg(long, value_delimiter = ',', default_value = "1,4,16,64,256,1024")]
     #[arg(value_parser = at_least_one)]
@@ -70,7 +70,7 @@ pub(crate) struct Arguments {
 
 /// A system that Quorate can be compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Peer {
+enum Rival {
     /// A server that only responds, without consensus and disk
     Echo,
     /// Three members of etcd, over gRPC
@@ -118,7 +118,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let closed = |clients, record_size| Plan {
         record_size,
         warm_up: Duration::from_secs_f64(arguments.seconds / 4.0),
-        ..Plan::closed(clients, arguments.seconds)
+        ..Plan::closed_loop(clients, arguments.seconds)
     };
     for (rank, &record_size) in arguments.record_size.iter().enumerate() {
         // The JVM keeps getting faster as it warms up, so the single-client load runs last.
@@ -126,7 +126,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             let chosen = subjects.iter();
             let chosen = chosen.filter(|one| rank == 0 || runs_all_loads(one));
             let cell = measure(arguments.rounds, chosen, &closed(in_flight, record_size))?;
-            report(&mut rows, cell, arguments.common.json);
+            print_and_keep(&mut rows, cell, arguments.common.json);
         }
     }
     let record_size = arguments.record_size.first().copied().unwrap_or(256);
@@ -136,27 +136,28 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     };
     for &rate in &arguments.rate {
         let chosen = subjects.iter();
-        let chosen = chosen.filter(|one| runs_all_loads(one) && best(&rows, one) > HEADROOM * rate);
+        let chosen = chosen
+            .filter(|one| runs_all_loads(one) && peak_rate(&rows, one) > RATE_HEADROOM * rate);
         let cell = measure(arguments.rounds, chosen, &open(rate))?;
-        report(&mut rows, cell, arguments.common.json);
+        print_and_keep(&mut rows, cell, arguments.common.json);
     }
-    if arguments.peers.contains(&Peer::KafkaRaft) {
-        let plan = open(kafka_raft::RATE);
+    if arguments.peers.contains(&Rival::KafkaRaft) {
+        let plan = open(kafka_raft::RECORDS_PER_S);
         for linger in kafka_raft::LINGERS_MS {
             // Each run of Kafka follows one of Quorate at the same rate.
             let mut cell = measure(arguments.rounds, &subjects[..1], &plan)?;
             cell.push(kafka_raft::measure(arguments, &plan, linger)?);
-            report(&mut rows, cell, arguments.common.json);
+            print_and_keep(&mut rows, cell, arguments.common.json);
         }
     }
     if let Some(seconds) = arguments.sustain {
         sustained::measure(arguments, subjects, seconds, &mut rows)?;
     }
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }
 
 /// Returns the highest throughput measured so far for a system, in commits per second.
-fn best(rows: &[Row], one: &Subject<'static>) -> f64 {
+fn peak_rate(rows: &[Row], one: &Subject<'static>) -> f64 {
     let own = rows.iter().filter(|row| row.name == one.system);
     own.map(|row| row.commits_per_s).fold(0.0, f64::max)
 }
@@ -168,10 +169,10 @@ fn measure<'a>(
     plan: &Plan,
 ) -> Outcome<Vec<Row>> {
     let chosen = Vec::from_iter(chosen);
-    let totals = Sweep::metered(rounds).measure(&chosen, plan)?;
+    let totals = Sweep::with_metering(rounds).measure(&chosen, plan)?;
     let row = |(subject, totals): (&Subject<'_>, Totals)| {
         let commits = totals.latencies.count() as f64;
-        let quantile = |fraction| totals.latencies.known_quantile_us(fraction);
+        let quantile = |fraction| totals.latencies.try_quantile_us(fraction);
         Row {
             p50_us: quantile(0.5),
             p75_us: quantile(0.75),
@@ -187,9 +188,9 @@ fn measure<'a>(
     Ok(chosen.into_iter().zip(totals).map(row).collect())
 }
 
-fn report(rows: &mut Vec<Row>, more: Vec<Row>, json: bool) {
+fn print_and_keep(rows: &mut Vec<Row>, more: Vec<Row>, json: bool) {
     for row in more {
-        output::print_line(json, row.text());
+        output::print_line(json, row.to_text());
         rows.push(row);
     }
 }
@@ -210,7 +211,7 @@ impl Row {
         }
     }
 
-    fn text(&self) -> String {
+    fn to_text(&self) -> String {
         let us = |latency: Option<f64>| latency.map_or_else(|| "-".into(), |us| format!("{us:.0}"));
         let load = match self.kind.as_str() {
             "open" => format!("{} commits/s", self.load),

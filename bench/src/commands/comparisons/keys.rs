@@ -4,9 +4,9 @@
 use crate::clients::key_calls::{self, Call, connect};
 use crate::clients::{etcd_keys, nats_keys};
 use crate::commands::CommonArguments;
-use crate::measure::meter::settle;
+use crate::measure::meter::sync_and_wait_idle;
 use crate::measure::statistics::median;
-use crate::measure::sweep::{Order, Subject, take_turns};
+use crate::measure::sweep::{RunOrder, Subject, run_interleaved};
 use crate::measure::tasks::block_on;
 use crate::measure::{Outcome, Plan, names, output};
 use crate::systems::quorate::{Quorum, Setup};
@@ -19,13 +19,13 @@ use std::time::Duration;
 const IN_FLIGHT: usize = 256;
 
 pub(crate) const CONDITIONAL_PUT: &str = "Quorate: conditional put";
-pub(crate) const TXN: &str = "etcd: Txn";
-pub(crate) const UPDATE: &str = "NATS: key-value update";
-pub(crate) const GET: &str = "Quorate: get";
-pub(crate) const RANGE: &str = "etcd: linearizable Range";
-pub(crate) const PUT_OFF: &str = "Quorate: plain put, conditions off";
-pub(crate) const CONTROL: &str = "control: that plain put again, conditions off";
-pub(crate) const PUT_ON: &str = "Quorate: plain put, conditions on";
+pub(crate) const ETCD_TXN: &str = "etcd: Txn";
+pub(crate) const NATS_UPDATE: &str = "NATS: key-value update";
+pub(crate) const QUORATE_GET: &str = "Quorate: get";
+pub(crate) const ETCD_RANGE: &str = "etcd: linearizable Range";
+pub(crate) const PUT_CONDITIONS_OFF: &str = "Quorate: plain put, conditions off";
+pub(crate) const NOISE_CONTROL: &str = "control: that plain put again, conditions off";
+pub(crate) const PUT_CONDITIONS_ON: &str = "Quorate: plain put, conditions on";
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -59,21 +59,21 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         return Err("--rounds and --seconds must be above 0".into());
     }
     eprintln!("starting etcd, NATS and two quorums");
-    let subjects = start(&arguments.peers_dir, arguments.common.setup().unpinned())?;
-    let results = take_turns(&subjects, arguments.rounds, Order::Rotated, |subject| {
+    let subjects = start_systems(&arguments.peers_dir, arguments.common.setup().unpinned())?;
+    let results = run_interleaved(&subjects, arguments.rounds, RunOrder::Rotated, |subject| {
         let name = subject.system;
         let block = |clients| {
             let plan = Plan {
                 warm_up: duration / 4,
-                ..Plan::closed(clients, seconds)
+                ..Plan::closed_loop(clients, seconds)
             };
             subject.measure(&plan)
         };
-        let p50 = block(1)?.known_quantile_us(0.5);
+        let p50 = block(1)?.try_quantile_us(0.5);
         let p50 = p50.ok_or_else(|| format!("{name}: too few calls. Raise --seconds"))?;
         let rate = block(IN_FLIGHT)?.count() as f64 / seconds;
-        settle(&subject.cpu.nodes, &arguments.common.dir)?;
-        eprintln!("{}", text(name, p50, rate));
+        sync_and_wait_idle(&subject.cpu_meter.node_pids, &arguments.common.dir)?;
+        eprintln!("{}", to_text(name, p50, rate));
         Ok((p50, rate))
     })?;
     let mut rows = Vec::new();
@@ -81,28 +81,28 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let (p50_us, calls_per_s): (Vec<_>, Vec<_>) = rounds.into_iter().unzip();
         let p50 = median(p50_us.clone()).unwrap_or_default();
         let rate = median(calls_per_s.clone()).unwrap_or_default();
-        output::print_line(arguments.common.json, text(subject.system, p50, rate));
+        output::print_line(arguments.common.json, to_text(subject.system, p50, rate));
         rows.push(Row {
             name: subject.name(),
             p50_us,
             calls_per_s,
         });
     }
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }
 
-fn text(name: &str, p50: f64, rate: f64) -> String {
+fn to_text(name: &str, p50: f64, rate: f64) -> String {
     format!("{name:34} p50 {p50:5.0} us, {rate:7.0} calls/s with {IN_FLIGHT} in flight")
 }
 
 /// Starts all systems, and returns a subject for each call.
-fn start(peers: &Path, setup: Setup) -> Outcome<[Subject<'static>; 8]> {
+fn start_systems(peers: &Path, setup: Setup) -> Outcome<[Subject<'static>; 8]> {
     let etcd = Rc::new(etcd::start(names::ETCD, peers, &setup.site)?);
     let nats = nats::start(peers, &setup.site, &nats_keys::BUCKET)?;
     let off = Rc::new(Quorum::start_and_settle(setup.clone())?);
     let on = Rc::new(Quorum::start(setup)?);
     on.enable_conditions()?;
-    on.wait_until_quiet()?;
+    on.wait_until_idle()?;
     let grpc = |call| move |servers: &[String], plan: &Plan| etcd_keys::run(servers, call, plan);
     let library = |call| {
         move |servers: &[String], plan: &Plan| {
@@ -111,12 +111,12 @@ fn start(peers: &Path, setup: Setup) -> Outcome<[Subject<'static>; 8]> {
     };
     Ok([
         on.subject(CONDITIONAL_PUT, library(Call::ConditionalPut)),
-        etcd.subject(TXN, grpc(Call::ConditionalPut)),
-        nats.subject(UPDATE, |_, plan| nats_keys::run(plan)),
-        on.subject(GET, library(Call::Get)),
-        etcd.subject(RANGE, grpc(Call::Get)),
-        off.subject(PUT_OFF, library(Call::Put)),
-        on.subject(PUT_ON, library(Call::Put)),
-        off.subject(CONTROL, library(Call::Put)),
+        etcd.subject(ETCD_TXN, grpc(Call::ConditionalPut)),
+        nats.subject(NATS_UPDATE, |_, plan| nats_keys::run(plan)),
+        on.subject(QUORATE_GET, library(Call::Get)),
+        etcd.subject(ETCD_RANGE, grpc(Call::Get)),
+        off.subject(PUT_CONDITIONS_OFF, library(Call::Put)),
+        on.subject(PUT_CONDITIONS_ON, library(Call::Put)),
+        off.subject(NOISE_CONTROL, library(Call::Put)),
     ])
 }

@@ -41,7 +41,7 @@ use arguments::Arguments;
 #[cfg(feature = "peers")]
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let rows = scenario::measure(arguments)?;
-    crate::measure::output::finish(arguments.json, &rows)?;
+    crate::measure::output::print_json(arguments.json, &rows)?;
     match rows.into_iter().find_map(|row| row.failure) {
         Some(failure) => Err(failure.into()),
         None => Ok(()),
@@ -50,5 +50,5 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 
 #[cfg(not(feature = "peers"))]
 pub(crate) fn run(_: &Arguments) -> Outcome<()> {
-    Err(crate::clients::NOT_BUILT.into())
+    Err(crate::clients::NO_PEERS_ERROR.into())
 }

@@ -5,14 +5,14 @@ pub(crate) mod node;
 
 use crate::clients::load;
 use crate::commands::CommonArguments;
-use crate::measure::meter::{Meter, resident_mib, settle};
-use crate::measure::rounds::Rounds;
-use crate::measure::sweep::{Order, turns};
+use crate::measure::meter::{Meter, resident_mib, sync_and_wait_idle};
+use crate::measure::rounds::RoundResults;
+use crate::measure::sweep::{RunOrder, run_sequence};
 use crate::measure::{Outcome, Plan};
 use crate::systems::Cluster;
-use crate::systems::processes::{Processes, peer_file, poll_with_pause};
+use crate::systems::processes::{Processes, installed_path, poll_with_pause};
 use crate::systems::quorate::Quorum;
-use node::Block;
+use node::LoadResult;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -20,11 +20,11 @@ use std::time::Duration;
 /// The names of the compared systems. `socket` is standalone Quorate, and `control` is a second
 /// embedded quorum that shows the noise.
 pub(crate) const SYSTEMS: [&str; 5] = ["Quorate", "openraft", "dragonboat", "socket", "control"];
-const BYTES: usize = 128;
+const PROPOSAL_BYTES: usize = 128;
 const TIMEOUT: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_millis(10);
-const P50: &str = "one proposal: p50 us";
-const P99: &str = "one proposal: p99 us";
+const POLL_PERIOD: Duration = Duration::from_millis(10);
+const P50_LABEL: &str = "one proposal: p50 us";
+const P99_LABEL: &str = "one proposal: p99 us";
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -42,20 +42,21 @@ pub(crate) struct Arguments {
 }
 
 /// A three-node cluster built on one Raft library. The leader's process generates the load.
-struct Library {
+struct LibraryCluster {
     name: &'static str,
     nodes: Processes,
-    acknowledged: u64,
+    acked_proposals: u64,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let own = std::env::current_exe()?;
     let [ours, openraft, dragonboat, socket, control] = SYSTEMS;
     let peer = |name| {
-        let program = peer_file(&arguments.peers_dir, &format!("{name}-node"))?;
-        Library::start(name, &program, None, &arguments.common.dir)
+        let program = installed_path(&arguments.peers_dir, &format!("{name}-node"))?;
+        LibraryCluster::start(name, &program, None, &arguments.common.dir)
     };
-    let embedded = |name| Library::start(name, &own, Some("library-node"), &arguments.common.dir);
+    let embedded =
+        |name| LibraryCluster::start(name, &own, Some("library-node"), &arguments.common.dir);
     let mut libraries = [
         embedded(ours)?,
         peer(openraft)?,
@@ -63,9 +64,9 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         peer(dragonboat)?,
     ];
     let servers = Quorum::start_and_settle(arguments.common.setup().unpinned())?;
-    let mut rounds = Rounds::default();
+    let mut rounds = RoundResults::default();
     // The last turn is that of the servers.
-    for (round, index) in turns(libraries.len() + 1, arguments.rounds, Order::Rotated) {
+    for (round, index) in run_sequence(libraries.len() + 1, arguments.rounds, RunOrder::Rotated) {
         if let Some(library) = libraries.get_mut(index) {
             eprintln!("round {round} of {}: {}", arguments.rounds, library.name);
             library
@@ -74,17 +75,17 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             continue;
         }
         let plan = Plan {
-            record_size: BYTES,
+            record_size: PROPOSAL_BYTES,
             ..Plan::one_client(f64::from(arguments.millis) / 1e3)
         };
         let commits = load::run(&servers.leader()?, &plan)?;
-        rounds.add(socket, P50, commits.quantile_us(0.5));
-        rounds.add(socket, P99, commits.quantile_us(0.99));
+        rounds.add(socket, P50_LABEL, commits.quantile_us(0.5));
+        rounds.add(socket, P99_LABEL, commits.quantile_us(0.99));
     }
     rounds.print(arguments.common.json)
 }
 
-impl Library {
+impl LibraryCluster {
     fn start(
         name: &'static str,
         program: &Path,
@@ -107,16 +108,16 @@ impl Library {
         Ok(Self {
             name,
             nodes,
-            acknowledged: 0,
+            acked_proposals: 0,
         })
     }
 
     /// Sends `line` to `nodes` repeatedly until one replies with `response`, and returns that node.
-    fn wait_for(&mut self, nodes: &[usize], line: &str, response: &str) -> Outcome<usize> {
+    fn wait_for_reply(&mut self, nodes: &[usize], line: &str, response: &str) -> Outcome<usize> {
         let mut nodes = nodes.iter().copied().cycle();
-        let found = poll_with_pause(TIMEOUT, PAUSE, || {
+        let found = poll_with_pause(TIMEOUT, POLL_PERIOD, || {
             let node = nodes.next()?;
-            let reply = self.nodes.ask(node, line);
+            let reply = self.nodes.query_stdio(node, line);
             reply
                 .map(|reply| (reply == response).then_some(node))
                 .transpose()
@@ -127,38 +128,38 @@ impl Library {
         })
     }
 
-    fn block(&mut self, line: &str) -> Outcome<Block> {
-        let leader = self.wait_for(&[0, 1, 2], "leads", "true")?;
-        let block: Block = serde_json::from_str(&self.nodes.ask(leader, line)?)?;
+    fn run_load(&mut self, line: &str) -> Outcome<LoadResult> {
+        let leader = self.wait_for_reply(&[0, 1, 2], "leads", "true")?;
+        let block: LoadResult = serde_json::from_str(&self.nodes.query_stdio(leader, line)?)?;
         if block.errors > 0 {
             return Err(format!("{} calls of `{line}` failed", block.errors).into());
         }
         if line.starts_with("propose") {
-            self.acknowledged += block.count;
+            self.acked_proposals += block.count;
             for node in 0..3 {
-                self.wait_for(&[node], "count", &self.acknowledged.to_string())?;
+                self.wait_for_reply(&[node], "count", &self.acked_proposals.to_string())?;
             }
         }
         Ok(block)
     }
 
-    fn measure(&mut self, ms: u32, rounds: &mut Rounds) -> Outcome<()> {
+    fn measure(&mut self, ms: u32, rounds: &mut RoundResults) -> Outcome<()> {
         let name = self.name;
         let meter = Meter::new(self.nodes.process_ids(), self.nodes.directory())?;
-        self.block(&format!("propose 1 {} {BYTES}", ms / 4))?;
-        let mut metered = |line: String| -> Outcome<(Block, f64)> {
+        self.run_load(&format!("propose 1 {} {PROPOSAL_BYTES}", ms / 4))?;
+        let mut metered = |line: String| -> Outcome<(LoadResult, f64)> {
             let before = meter.read()?;
-            let block = self.block(&line)?;
+            let block = self.run_load(&line)?;
             let cpu_us = (meter.read()? - before).servers_cpu_s * 1e6 / block.count as f64;
             Ok((block, cpu_us))
         };
-        let (one, one_cpu) = metered(format!("propose 1 {ms} {BYTES}"))?;
+        let (one, one_cpu) = metered(format!("propose 1 {ms} {PROPOSAL_BYTES}"))?;
         let (read, _) = metered(format!("read 1 {ms}"))?;
         let (reads, _) = metered(format!("read 256 {ms}"))?;
-        let (many, many_cpu) = metered(format!("propose 256 {ms} {BYTES}"))?;
+        let (many, many_cpu) = metered(format!("propose 256 {ms} {PROPOSAL_BYTES}"))?;
         for (figure, value) in [
-            (P50, one.p50_us),
-            (P99, one.p99_us),
+            (P50_LABEL, one.p50_us),
+            (P99_LABEL, one.p99_us),
             ("one proposal: CPU us", one_cpu),
             (
                 "256 in flight: proposals/s",
@@ -177,6 +178,6 @@ impl Library {
         ] {
             rounds.add(name, figure, value);
         }
-        settle(&self.nodes.process_ids(), self.nodes.directory())
+        sync_and_wait_idle(&self.nodes.process_ids(), self.nodes.directory())
     }
 }

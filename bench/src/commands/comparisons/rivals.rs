@@ -12,12 +12,12 @@ pub(crate) mod tools;
 
 use crate::measure::latency::HistogramLog;
 use crate::measure::sweep::summary::{Load, Summary};
-use crate::measure::sweep::{Method, Subject, Sweep};
+use crate::measure::sweep::{Subject, Sweep, SweepArguments};
 use crate::measure::{Outcome, output, table};
 use crate::systems::disks::VolumeArguments;
 use crate::systems::site::Site;
 use std::path::PathBuf;
-use systems::{Running, Sources, System};
+use systems::{LaunchArguments, RunningSystems, System};
 
 #[derive(clap::Args)]
 #[command(mut_group("VolumeArguments", |group| group.requires("on_volumes")))]
@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "commits")]
     measure: Measure,
     #[command(flatten)]
-    method: Method,
+    method: SweepArguments,
     /// Number of times to start all systems. Each start runs all rounds
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     starts: u16,
@@ -50,7 +50,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE")]
     histograms: Option<PathBuf>,
     #[command(flatten)]
-    sources: Sources,
+    sources: LaunchArguments,
     /// Give each node a volume of its own. Modelled volumes keep up to 6 GiB each in memory, so
     /// shorten the run with --loads or --seconds
     #[arg(long)]
@@ -73,7 +73,7 @@ enum Measure {
 
 impl Arguments {
     /// Rejects flags that a measurement or a system would ignore.
-    fn check(&self) -> Result<(), &'static str> {
+    fn check_flags(&self) -> Result<(), &'static str> {
         let has_relay = |system: &System| matches!(system, System::Quorate | System::Baseline);
         let is_delayed = self.sources.client_round_trip_us > 0;
         if is_delayed && !self.systems.iter().all(has_relay) {
@@ -93,24 +93,24 @@ impl Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    arguments.check()?;
+    arguments.check_flags()?;
     let json = arguments.sources.common.json;
     let mut sweep = Sweep::new(arguments.method.rounds, arguments.method.seconds);
     // Fail now, and not after the run.
     sweep.histograms = HistogramLog::open(arguments.histograms.as_deref())?;
-    sweep.expects_overload = true;
+    sweep.tolerates_overload = true;
     let rounds = arguments.method.rounds;
     if arguments.measure == Measure::Fsync {
         return fsync::run(&arguments.systems, &arguments.sources, json);
     }
     if arguments.measure == Measure::Tools {
-        let running = start(arguments)?;
+        let running = start_systems(arguments)?;
         let peers = &arguments.sources.peers_dir;
         return tools::run(&running.topics, peers, arguments.records, rounds, json);
     }
     let mut runs = Vec::new();
     for _ in 0..arguments.starts {
-        measure(arguments, &start(arguments)?, &mut sweep)?;
+        measure(arguments, &start_systems(arguments)?, &mut sweep)?;
         runs.append(&mut sweep.runs);
         sweep.earlier_rounds += usize::from(rounds);
     }
@@ -120,17 +120,17 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if cpu_table.len() > 1 {
         output::print_line(json, table::markdown(&cpu_table));
     }
-    output::finish(json, &runs)
+    output::print_json(json, &runs)
 }
 
-fn start(arguments: &Arguments) -> Outcome<Running> {
+fn start_systems(arguments: &Arguments) -> Outcome<RunningSystems> {
     let sources = &arguments.sources;
-    let mut running = Running::default();
+    let mut running = RunningSystems::default();
     for system in &arguments.systems {
         let site = if arguments.on_volumes {
             running.add_volumes(&arguments.volumes, &sources.common.dir)?
         } else {
-            Site::shared(&sources.common.dir)
+            Site::shared_disk(&sources.common.dir)
         };
         running.start(*system, sources, &site, arguments.warmup_seconds.into())?;
     }
@@ -141,10 +141,10 @@ fn start(arguments: &Arguments) -> Outcome<Running> {
 }
 
 /// Runs all rounds of all loads on one start of the systems.
-fn measure(arguments: &Arguments, running: &Running, sweep: &mut Sweep) -> Outcome<()> {
+fn measure(arguments: &Arguments, running: &RunningSystems, sweep: &mut Sweep) -> Outcome<()> {
     let connections = arguments.connections.into();
     if arguments.measure == Measure::Commits {
-        let all = loads::all(&arguments.method.rates, connections);
+        let all = loads::default_loads(&arguments.method.rates, connections);
         let chosen = arguments.loads.as_ref().unwrap_or(&all);
         return loads::run(sweep, &running.subjects, chosen, connections);
     }
@@ -155,6 +155,6 @@ fn measure(arguments: &Arguments, running: &Running, sweep: &mut Sweep) -> Outco
     let subjects = Vec::from_iter(subjects);
     // A discarded pass warms up the path to the consumer.
     let rates = &arguments.method.rates;
-    Sweep::new(1, arguments.method.seconds).open(rates, &subjects, connections)?;
-    sweep.open(rates, &subjects, connections)
+    Sweep::new(1, arguments.method.seconds).run_open_loops(rates, &subjects, connections)?;
+    sweep.run_open_loops(rates, &subjects, connections)
 }

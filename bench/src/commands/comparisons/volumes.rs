@@ -9,7 +9,7 @@ use crate::measure::sweep::{Subject, Sweep};
 use crate::measure::{Latencies, Outcome, Plan, names, output};
 use crate::systems::disks::{VolumeArguments, Volumes};
 use crate::systems::floor::{self, bandwidth};
-use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
+use crate::systems::kafka::{self, FSYNC_TOPIC, NO_FSYNC_TOPIC};
 use crate::systems::quorate::Quorum;
 use crate::systems::site::Site;
 use crate::systems::{self, Cluster, etcd};
@@ -19,10 +19,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The number of write groups into which the baseline combines the large records in flight.
-const FLOOR_GROUPS: usize = 4;
+const FLOOR_WRITE_GROUPS: usize = 4;
 
 /// The records in flight under the batched load, which stay below librdkafka's limit of 100,000.
-const BATCHED_CLIENTS: usize = 50_000;
+const BATCHED_IN_FLIGHT: usize = 50_000;
 
 /// The duration of each of the two warm-up loads that let the JVM compile Kafka's hot code.
 const JAVA_WARM_UP_S: f64 = 20.0;
@@ -84,7 +84,7 @@ pub(crate) enum Load {
 
 impl Load {
     fn plan(self, seconds: f64) -> Plan {
-        let closed = |clients| Plan::closed(clients, seconds).without_warm_up();
+        let closed = |clients| Plan::closed_loop(clients, seconds).without_warm_up();
         match self {
             Self::Lone => closed(1),
             Self::Small => closed(1024),
@@ -95,12 +95,12 @@ impl Load {
             // Exclude the initial burst that fills librdkafka's queue.
             Self::Batched => Plan {
                 warm_up: Duration::from_millis(500),
-                ..closed(BATCHED_CLIENTS)
+                ..closed(BATCHED_IN_FLIGHT)
             },
         }
     }
 
-    fn suits(self, system: System) -> bool {
+    fn suits_system(self, system: System) -> bool {
         match system {
             System::Floor => matches!(self, Self::Lone | Self::Large),
             System::Etcd | System::Nats => self != Self::Batched,
@@ -133,14 +133,18 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let site = volumes.site(dir, arguments.round_trip_us);
         let mut subject = start(system, arguments, site.clone())?;
         subject.disks = site.disks();
-        for &load in arguments.loads.iter().filter(|load| load.suits(system)) {
+        for &load in arguments
+            .loads
+            .iter()
+            .filter(|load| load.suits_system(system))
+        {
             let row = measure(system, &subject, load, seconds)
                 .map_err(|error| format!("{system:?}, {load:?}: {error}"))?;
-            output::print_line(arguments.common.json, row.text());
+            output::print_line(arguments.common.json, row.to_text());
             rows.push(row);
         }
     }
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }
 
 fn measure(system: System, subject: &Subject<'_>, load: Load, seconds: f64) -> Outcome<Row> {
@@ -149,7 +153,7 @@ fn measure(system: System, subject: &Subject<'_>, load: Load, seconds: f64) -> O
     if is_server {
         (subject.run)(&load.plan(seconds / 4.0))?;
     }
-    let totals = Sweep::metered(1).measure(&[subject], &load.plan(seconds))?;
+    let totals = Sweep::with_metering(1).measure(&[subject], &load.plan(seconds))?;
     let latencies = &totals[0].latencies;
     let usage = totals[0].usage;
     let commits = latencies.count() as f64;
@@ -176,10 +180,10 @@ fn start(system: System, arguments: &Arguments, site: Site) -> Outcome<Subject<'
         System::Etcd => {
             Rc::new(etcd::start(names::ETCD, peers, &site)?).subject(names::ETCD, grpc::run)
         }
-        System::Nats => systems::nats::start(peers, &site, &nats::LOG)?
+        System::Nats => systems::nats::start(peers, &site, &nats::LOG_STREAM)?
             .subject(names::NATS, |_, plan| nats::run(plan)),
-        System::Kafka => start_kafka(peers, &site, FLUSHED)?,
-        System::KafkaUnflushed => start_kafka(peers, &site, UNFLUSHED)?,
+        System::Kafka => start_kafka(peers, &site, FSYNC_TOPIC)?,
+        System::KafkaUnflushed => start_kafka(peers, &site, NO_FSYNC_TOPIC)?,
     })
 }
 
@@ -187,27 +191,27 @@ fn run_floor(site: &Site, plan: &Plan) -> Outcome<Latencies> {
     if plan.has_one_client() {
         return floor::measure_blocking(site, plan.duration.as_secs_f64());
     }
-    let in_group = plan.clients / FLOOR_GROUPS;
+    let in_group = plan.clients / FLOOR_WRITE_GROUPS;
     let grouped = Plan {
-        clients: FLOOR_GROUPS,
+        clients: FLOOR_WRITE_GROUPS,
         record_size: in_group * plan.record_size,
         ..plan.clone()
     };
     let groups = bandwidth::run(site, &grouped)?;
     let mut records = Latencies::default();
-    (0..in_group).for_each(|_| records.add(&groups));
+    (0..in_group).for_each(|_| records.merge(&groups));
     Ok(records)
 }
 
 fn start_kafka(peers: &Path, site: &Site, topic: &'static str) -> Outcome<Subject<'static>> {
     let nodes = kafka::start(peers, site, &[topic])?;
     for clients in [16, 1] {
-        let plan = Plan::closed(clients, JAVA_WARM_UP_S);
+        let plan = Plan::closed_loop(clients, JAVA_WARM_UP_S);
         librdkafka::run(&nodes.servers(), topic, FIVE_BATCHES, &plan)?;
     }
     Ok(nodes.subject(topic, |servers, plan| match plan.clients {
         1 => load::run(&leader::find(servers, topic)?, plan),
-        BATCHED_CLIENTS => librdkafka::run(servers, topic, Batching::Linger, plan),
+        BATCHED_IN_FLIGHT => librdkafka::run(servers, topic, Batching::Linger, plan),
         _ => librdkafka::run(servers, topic, FIVE_BATCHES, plan),
     }))
 }
@@ -216,18 +220,18 @@ fn start_quorate(arguments: &Arguments, site: &Site) -> Outcome<Subject<'static>
     let mut setup = arguments.common.setup().with_settings(&arguments.set);
     setup.site = site.clone();
     let quorum = Quorum::start_and_settle(setup.unpinned())?;
-    quorum.change("upgrade")?;
-    quorum.change("policy --set=cleanup.policy=delete --set=retention.bytes=134217728")?;
+    quorum.run_admin("upgrade")?;
+    quorum.run_admin("policy --set=cleanup.policy=delete --set=retention.bytes=134217728")?;
     let leader = quorum.leader()?;
     let client = move |servers: &[String], plan: &Plan| match plan.clients {
-        BATCHED_CLIENTS => librdkafka::run(servers, TOPIC, Batching::Linger, plan),
+        BATCHED_IN_FLIGHT => librdkafka::run(servers, TOPIC, Batching::Linger, plan),
         _ => load::run(&leader, plan),
     };
     Ok(Rc::new(quorum).subject(names::QUORATE, client))
 }
 
 impl Row {
-    fn text(&self) -> String {
+    fn to_text(&self) -> String {
         let counts = self.requests_per_commit.zip(self.traffic);
         let counts = counts.map(|(requests, traffic)| {
             format!(", {requests:.2} disk requests each, traffic {traffic:.2}")

@@ -14,7 +14,7 @@ use crate::measure::table::nan_if_null;
 use crate::measure::tasks::{block_on, concurrently};
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
-use crate::systems::quorate::{Quorum, SPARE_NODE, Setup};
+use crate::systems::quorate::{Quorum, SPARE_NODE_ID, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
@@ -22,37 +22,37 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The number of bytes appended in advance for the background consumer to read.
-const FILL_BYTES: u64 = 256_000_000;
+const READER_LOG_BYTES: u64 = 256_000_000;
 
 /// The number of bytes appended while the follower is stopped.
-const MISSED_BYTES: u64 = 512_000_000;
+const FOLLOWER_LAG_BYTES: u64 = 512_000_000;
 
 /// The size of the log that a joining voter has to fetch.
-const JOINED_BYTES: u64 = 1_000_000_000;
+const JOIN_LOG_BYTES: u64 = 1_000_000_000;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The number of keys in the compacted log. Each has a 1 KB value.
-const STATE_KEYS: u64 = 200_000;
+const SNAPSHOT_KEYS: u64 = 200_000;
 
 /// The number of keys to overwrite between two checks of whether a snapshot has started.
-const STEP_KEYS: u64 = 4_000;
+const OVERWRITES_PER_POLL: u64 = 4_000;
 
 /// The number of 1 KB records in a typical batch from a busy producer.
-const USUAL_BATCH: usize = 16;
-const LARGE_BATCH: usize = 128;
+const SMALL_BATCH_RECORDS: usize = 16;
+const LARGE_BATCH_RECORDS: usize = 128;
 
 /// The setting for the minimum segment size, so that the load fills a segment in one or two
 /// seconds.
-const ROLL_SETTING: &str = "metadata.log.segment.bytes=8388608";
+const SMALL_SEGMENT_SETTING: &str = "metadata.log.segment.bytes=8388608";
 const ROLL_RECORD_BYTES: usize = 4096;
 
 /// The period after a segment roll in which commits count as disturbed. Commits later than
-/// [`QUIET_AFTER`] form the baseline.
-const ROLL: Duration = Duration::from_millis(100);
-const QUIET_AFTER: Duration = Duration::from_millis(400);
+/// [`ROLL_SETTLE_TIME`] form the baseline.
+const AFTER_ROLL_WINDOW: Duration = Duration::from_millis(100);
+const ROLL_SETTLE_TIME: Duration = Duration::from_millis(400);
 
 /// The interval between checks of the follower's progress.
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_PERIOD: Duration = Duration::from_millis(20);
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -94,7 +94,7 @@ pub(crate) enum Disturbance {
 
 /// The commit latencies measured with and without one disturbance.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Figures {
+pub(crate) struct DisturbedRow {
     pub(crate) by: Disturbance,
     /// The number of disturbed runs, or of segment rolls, that were measured.
     pub(crate) times: usize,
@@ -131,11 +131,11 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             Disturbance::Join | Disturbance::Load => trial.measure_join(by)?,
             Disturbance::Snapshot => trial.measure_snapshots()?,
         }
-        let figures = trial.figures(by);
-        output::print_line(arguments.common.json, figures.text());
+        let figures = trial.to_row(by);
+        output::print_line(arguments.common.json, figures.to_text());
         all.push(figures);
     }
-    output::finish(arguments.common.json, &all)
+    output::print_json(arguments.common.json, &all)
 }
 
 fn is_making_snapshot(quorum: &Quorum, id: i32) -> Outcome<bool> {
@@ -152,7 +152,7 @@ fn wait_for_snapshots(quorum: &Quorum) -> Outcome<()> {
         let making = (1..=3).map(|id| is_making_snapshot(quorum, id));
         let making: Result<Vec<bool>, _> = making.collect();
         if !making?.contains(&true) {
-            quorum.wait_until_quiet()?;
+            quorum.wait_until_idle()?;
             return Ok(());
         }
     }
@@ -183,12 +183,12 @@ impl Trial {
     }
 
     fn measure_rolls(&mut self) -> Outcome<()> {
-        let quorum = Quorum::start(self.setup.clone().with_settings(&[ROLL_SETTING]))?;
-        let leader = quorum.wait_until_quiet()?;
+        let quorum = Quorum::start(self.setup.clone().with_settings(&[SMALL_SEGMENT_SETTING]))?;
+        let leader = quorum.wait_until_idle()?;
         self.plan.record_size = ROLL_RECORD_BYTES;
         for _ in 0..self.round_count {
-            let commits = load::commits(&quorum.leader()?, &self.plan)?;
-            let segments = quorum.segments(leader)?;
+            let commits = load::collect_commits(&quorum.leader()?, &self.plan)?;
+            let segments = quorum.segment_offsets(leader)?;
             let roll_count = self.roll_count.get_or_insert(0);
             let [mut quiet, mut disturbed] = <[Latencies; 2]>::default();
             let mut last_roll = None;
@@ -198,8 +198,8 @@ impl Trial {
                     *roll_count += 1;
                 }
                 match last_roll.map(|roll| commit.start - roll) {
-                    Some(since) if since < ROLL => disturbed.record(commit.latency),
-                    Some(since) if since >= QUIET_AFTER => quiet.record(commit.latency),
+                    Some(since) if since < AFTER_ROLL_WINDOW => disturbed.record(commit.latency),
+                    Some(since) if since >= ROLL_SETTLE_TIME => quiet.record(commit.latency),
                     _ => {}
                 }
             }
@@ -213,14 +213,20 @@ impl Trial {
     fn measure_reader(&mut self, bytes_per_s: f64) -> Outcome<()> {
         let quorum = Quorum::start_and_settle(self.setup.clone())?;
         let servers = quorum.servers();
-        reader::fill(&servers, FILL_BYTES, USUAL_BATCH)?;
-        quorum.wait_until_quiet()?;
+        reader::fill_log(&servers, READER_LOG_BYTES, SMALL_BATCH_RECORDS)?;
+        quorum.wait_until_idle()?;
         let mut rates = Vec::new();
         for _ in 0..self.round_count {
             let quiet = self.run(&quorum)?;
             let client = client_builder(&servers, TOPIC);
             let (rate, disturbed) = concurrently(
-                |is_committing| block_on(reader::read_while(client, bytes_per_s, is_committing)),
+                |is_committing| {
+                    block_on(reader::read_log_repeatedly(
+                        client,
+                        bytes_per_s,
+                        is_committing,
+                    ))
+                },
                 |_| self.run(&quorum),
             )?;
             rates.push(rate / 1e6);
@@ -234,43 +240,43 @@ impl Trial {
     fn measure_catch_up(&mut self) -> Outcome<()> {
         let mut quorum = Quorum::start(self.setup.clone())?;
         for _ in 0..self.round_count {
-            let follower = quorum.wait_until_quiet()? % 3 + 1;
+            let follower = quorum.wait_until_idle()? % 3 + 1;
             let leader = quorum.leader()?;
             let quiet = self.run(&quorum)?;
             quorum.signal(follower, Signal::TERM)?;
-            reader::fill(&quorum.servers(), MISSED_BYTES, LARGE_BATCH)?;
+            reader::fill_log(&quorum.servers(), FOLLOWER_LAG_BYTES, LARGE_BATCH_RECORDS)?;
             quorum.restart_after_exit(follower)?;
             let (caught_up, mut commits) = concurrently(
                 |is_committing| {
                     while is_committing() && !quorum.has_caught_up(follower) {
-                        thread::sleep(PAUSE);
+                        thread::sleep(POLL_PERIOD);
                     }
                     Ok(Instant::now())
                 },
-                |_| load::commits(&leader, &self.plan),
+                |_| load::collect_commits(&leader, &self.plan),
             )?;
             commits.retain(|commit| commit.start < caught_up);
             if commits.is_empty() {
                 return Err("the follower caught up before anything was measured".into());
             }
-            self.rounds.push([quiet, load::latencies_of(&commits)]);
+            self.rounds.push([quiet, load::to_latencies(&commits)]);
         }
         Ok(())
     }
 
     /// Starts a quorum with a spare node. It gets a long log for [`Disturbance::Join`], and
-    /// otherwise a compacted log of [`STATE_KEYS`] keys whose snapshots have finished.
+    /// otherwise a compacted log of [`SNAPSHOT_KEYS`] keys whose snapshots have finished.
     fn start_filled_quorum(&mut self, by: Disturbance) -> Outcome<Quorum> {
         self.setup.has_spare_node = true;
         let quorum = Quorum::start_and_settle(self.setup.clone())?;
-        quorum.change("upgrade")?;
+        quorum.run_admin("upgrade")?;
         if by == Disturbance::Join {
-            reader::fill(&quorum.servers(), JOINED_BYTES, LARGE_BATCH)?;
-            quorum.wait_until_quiet()?;
+            reader::fill_log(&quorum.servers(), JOIN_LOG_BYTES, LARGE_BATCH_RECORDS)?;
+            quorum.wait_until_idle()?;
         } else {
             self.plan.key = Some(b"key");
-            quorum.change("policy --set cleanup.policy=compact")?;
-            reader::fill_keys(&quorum.servers(), 0..STATE_KEYS)?;
+            quorum.run_admin("policy --set cleanup.policy=compact")?;
+            reader::fill_keys(&quorum.servers(), 0..SNAPSHOT_KEYS)?;
             wait_for_snapshots(&quorum)?;
         }
         Ok(quorum)
@@ -283,7 +289,7 @@ impl Trial {
             let mut quorum = self.start_filled_quorum(by)?;
             let leader = quorum.leader()?;
             let quiet = self.run(&quorum)?;
-            quorum.run(SPARE_NODE)?;
+            quorum.start_node(SPARE_NODE_ID)?;
             let mut short_plan = self.plan.clone();
             short_plan.duration = Duration::from_millis(500);
             let ((), disturbed) = concurrently(
@@ -300,11 +306,11 @@ impl Trial {
         for _ in 0..self.round_count {
             let quiet = self.run(&quorum)?;
             // Overwriting half of the keys triggers a snapshot, which must outlast the measurement.
-            let leader = quorum.wait_until_quiet()?;
+            let leader = quorum.wait_until_idle()?;
             let mut first = 0;
             while !is_making_snapshot(&quorum, leader)? {
-                reader::fill_keys(&quorum.servers(), first..first + STEP_KEYS)?;
-                first = (first + STEP_KEYS) % STATE_KEYS;
+                reader::fill_keys(&quorum.servers(), first..first + OVERWRITES_PER_POLL)?;
+                first = (first + OVERWRITES_PER_POLL) % SNAPSHOT_KEYS;
             }
             let disturbed = self.run(&quorum)?;
             if !is_making_snapshot(&quorum, leader)? {
@@ -316,14 +322,14 @@ impl Trial {
         Ok(())
     }
 
-    fn figures(&self, by: Disturbance) -> Figures {
+    fn to_row(&self, by: Disturbance) -> DisturbedRow {
         let all =
             [0, 1].map(|side| Latencies::merged(self.rounds.iter().map(|round| &round[side])));
         let ratios = self.rounds.iter();
         let ratios =
             ratios.map(|[quiet, disturbed]| disturbed.quantile_us(0.99) / quiet.quantile_us(0.99));
         let [quiet, disturbed] = &all;
-        Figures {
+        DisturbedRow {
             by,
             times: self.roll_count.unwrap_or(self.round_count),
             quiet_p50_us: quiet.quantile_us(0.5),
@@ -342,8 +348,8 @@ fn rounded_median(values: Vec<f64>) -> f64 {
     median(values).map_or(f64::NAN, |middle| (middle * 100.0).round() / 100.0)
 }
 
-impl Figures {
-    fn text(&self) -> String {
+impl DisturbedRow {
+    fn to_text(&self) -> String {
         let reader = self.reader_mb_per_s.map(|rate| format!(" at {rate} MB/s"));
         format!(
             "{:?}{}, {} times: p50 {} us, p99 {} us, max {} us; without it p50 {} us, p99 {} us; \

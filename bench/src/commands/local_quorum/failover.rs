@@ -7,9 +7,9 @@
 //! lengthen their timeout after several leaders have gone silent.
 
 use crate::clients::key_calls::connect;
-use crate::clients::load::batch_with;
+use crate::clients::load::build_batch;
 use crate::clients::writers::Writers;
-use crate::clients::{CommitOne, librdkafka};
+use crate::clients::{BlockingCommit, librdkafka};
 use crate::commands::{CommonArguments, at_least_one};
 use crate::measure::tasks::new_runtime;
 use crate::measure::{Latencies, Outcome, output};
@@ -37,7 +37,7 @@ pub(crate) struct Arguments {
     rounds: usize,
     /// The client that commits. Real clients take only the faults kill, stop and partition
     #[arg(long, default_value = "each")]
-    client: Caller,
+    client: ClientKind,
     /// Additional setting of librdkafka. Can be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     client_set: Vec<String>,
@@ -64,7 +64,7 @@ pub(crate) enum Fault {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Caller {
+enum ClientKind {
     /// A bare connection to each voter, which shows the time of the quorum alone
     Each,
     /// quorate-client with its defaults
@@ -75,7 +75,7 @@ enum Caller {
 
 /// The failover times measured for one kind of fault.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Figures {
+pub(crate) struct FailoverTimes {
     pub(crate) fault: Fault,
     pub(crate) rounds: u64,
     pub(crate) p50_ms: f64,
@@ -87,11 +87,11 @@ pub(crate) struct Figures {
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut all = Vec::new();
     for &fault in &arguments.fault {
-        let figures = Figures::of(fault, &measure(arguments, fault)?);
-        output::print_line(arguments.common.json, figures.text());
+        let figures = FailoverTimes::from_latencies(fault, &measure(arguments, fault)?);
+        output::print_line(arguments.common.json, figures.to_text());
         all.push(figures);
     }
-    output::finish(arguments.common.json, &all)
+    output::print_json(arguments.common.json, &all)
 }
 
 fn measure(arguments: &Arguments, fault: Fault) -> Outcome<Latencies> {
@@ -101,14 +101,16 @@ fn measure(arguments: &Arguments, fault: Fault) -> Outcome<Latencies> {
         // voter.
         let mut quorum = Quorum::start(Setup {
             is_relayed: fault == Fault::Partition,
-            is_kept: arguments.keep,
+            should_keep_data: arguments.keep,
             ..arguments.common.setup()
         })?;
-        let leader = quorum.wait_until_quiet()?;
+        let leader = quorum.wait_until_idle()?;
         let latency = match arguments.client {
-            Caller::Each => time_with_bare_connections(&mut quorum, leader, fault),
-            Caller::Quorate => time_with_client(own_client(&quorum)?, &mut quorum, leader, fault),
-            Caller::Librdkafka => {
+            ClientKind::Each => time_with_bare_connections(&mut quorum, leader, fault),
+            ClientKind::Quorate => {
+                time_with_client(quorate_client(&quorum)?, &mut quorum, leader, fault)
+            }
+            ClientKind::Librdkafka => {
                 let commit = librdkafka::producer(&quorum.servers(), &arguments.client_set)?;
                 time_with_client(commit, &mut quorum, leader, fault)
             }
@@ -128,7 +130,7 @@ fn inject_fault(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Insta
         Fault::Kill => quorum.signal(leader, Signal::KILL)?,
         Fault::Term => quorum.signal(leader, Signal::TERM)?,
         Fault::Stop => quorum.signal(leader, Signal::STOP)?,
-        Fault::Partition => quorum.cut_off(leader),
+        Fault::Partition => quorum.isolate(leader),
         Fault::Transfer => quorum.start_transfer(leader)?,
     }
     Ok(start)
@@ -136,18 +138,18 @@ fn inject_fault(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Insta
 
 fn time_with_bare_connections(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Duration> {
     let mut writers = Writers::start(&quorum.servers(), RECORD_BYTES)?;
-    writers.wait_for_commit_of(leader)?;
+    writers.wait_for_commit(leader)?;
     let mut start = inject_fault(quorum, leader, fault)?;
-    let change = writers.next_change_from(leader, start)?;
+    let change = writers.wait_for_new_leader(leader, start)?;
     if fault == Fault::Transfer {
-        start = change.last_before;
+        start = change.paused_at;
         quorum.finish_transfer()?;
     }
-    Ok(change.at - start)
+    Ok(change.resumed_at - start)
 }
 
 fn time_with_client(
-    mut commit: CommitOne,
+    mut commit: BlockingCommit,
     quorum: &mut Quorum,
     leader: i32,
     fault: Fault,
@@ -163,17 +165,17 @@ fn time_with_client(
     Ok(start.elapsed())
 }
 
-fn own_client(quorum: &Quorum) -> Outcome<CommitOne> {
+fn quorate_client(quorum: &Quorum) -> Outcome<BlockingCommit> {
     let runtime = new_runtime()?;
     let mut client = runtime.block_on(connect(&quorum.servers()))?;
     Ok(Box::new(move || {
-        runtime.block_on(client.produce(batch_with(None, RECORD_BYTES)?.into()))?;
+        runtime.block_on(client.produce(build_batch(None, RECORD_BYTES)?.into()))?;
         Ok(())
     }))
 }
 
-impl Figures {
-    fn of(fault: Fault, latencies: &Latencies) -> Self {
+impl FailoverTimes {
+    fn from_latencies(fault: Fault, latencies: &Latencies) -> Self {
         let ms = |us: f64| (us / 100.0).round() / 10.0;
         Self {
             fault,
@@ -184,7 +186,7 @@ impl Figures {
         }
     }
 
-    fn text(&self) -> String {
+    fn to_text(&self) -> String {
         format!(
             "{:?}, {} rounds: p50 {} ms, p99 {} ms, max {} ms",
             self.fault, self.rounds, self.p50_ms, self.p99_ms, self.max_ms

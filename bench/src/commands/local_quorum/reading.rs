@@ -11,7 +11,7 @@
 use crate::clients::consumer::Consumer;
 use crate::clients::leader::Leader;
 use crate::clients::load;
-use crate::clients::reader::fill;
+use crate::clients::reader::fill_log;
 use crate::commands::CommonArguments;
 use crate::measure::statistics::medians;
 use crate::measure::table::nan_if_null;
@@ -72,8 +72,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let quorum = Quorum::start(arguments.common.setup().unpinned())?;
     quorum.wait_until_stable()?;
     let bytes = arguments.megabytes * 1_000_000;
-    fill(&quorum.servers(), bytes, 500)?;
-    let files = quorum.segment_files(quorum.wait_until_quiet()?)?;
+    fill_log(&quorum.servers(), bytes, 500)?;
+    let files = quorum.segment_files(quorum.wait_until_idle()?)?;
     let leader = quorum.leader()?;
     let trips = arguments.round_trip_ms.iter().copied();
     let readers: Vec<_> = trips.map(Some).chain([None]).collect();
@@ -89,7 +89,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
                 Some(round_trip) => {
                     consume(&leader.address, arguments.fetch_bytes, bytes, round_trip)
                 }
-                None => floor(&files, disk / 2.0),
+                None => send_files_over_loopback(&files, disk / 2.0),
             };
             let (speed, quiet, beside) = read_during_commits(&leader, read)?;
             let [p50, p98, p99] =
@@ -120,7 +120,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             p98_ratio: p98,
         }
     });
-    output::finish(arguments.common.json, &rows.collect::<Vec<_>>())
+    output::print_json(arguments.common.json, &rows.collect::<Vec<_>>())
 }
 
 /// Runs `read` concurrently with commits. Returns its speed, the commit latencies before and after
@@ -134,7 +134,7 @@ fn read_during_commits(
     plan.warm_up = Duration::from_millis(2);
     let mut quiet = Latencies::default();
     let mut measure_quiet =
-        || (0..8).try_for_each(|_| load::run(leader, &plan).map(|run| quiet.add(&run)));
+        || (0..8).try_for_each(|_| load::run(leader, &plan).map(|run| quiet.merge(&run)));
     measure_quiet()?;
     let (speed, disturbed) = concurrently(
         |_| {
@@ -176,7 +176,7 @@ fn read_files(
 }
 
 /// Sends the files through a loopback socket at up to `mb_per_s`, and returns the achieved MB/s.
-fn floor(files: &[PathBuf], mb_per_s: f64) -> io::Result<f64> {
+fn send_files_over_loopback(files: &[PathBuf], mb_per_s: f64) -> io::Result<f64> {
     const STEP_BYTES: usize = 256 << 10;
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let mut sender = TcpStream::connect(listener.local_addr()?)?;
@@ -201,8 +201,8 @@ fn consume(address: &str, fetch_bytes: i32, bytes: u64, round_trip: Duration) ->
     let mut read = 0;
     while read < bytes {
         thread::sleep(round_trip);
-        consumer.request()?;
-        read += consumer.receive()? as u64;
+        consumer.send_fetch()?;
+        read += consumer.read_response()? as u64;
     }
     Ok(read as f64 / 1e6 / start.elapsed().as_secs_f64())
 }

@@ -3,9 +3,9 @@
 
 use crate::clients::consumer::Consumer;
 use crate::clients::load;
-use crate::clients::reader::{fill, fill_keys};
+use crate::clients::reader::{fill_keys, fill_log};
 use crate::commands::CommonArguments;
-use crate::measure::meter::{cpu_s, memory_bytes};
+use crate::measure::meter::{cpu_seconds, memory_bytes};
 use crate::measure::table::nan_if_null;
 use crate::measure::tasks::{concurrently, retry};
 use crate::measure::{Outcome, Plan, output};
@@ -23,7 +23,7 @@ use std::{fs, io};
 pub(crate) struct Arguments {
     /// The work that grows. Default: each kind in turn
     #[arg(long, value_delimiter = ',')]
-    by: Vec<Work>,
+    by: Vec<Dimension>,
     /// Measure only this many sizes of each kind, from the smallest on
     #[arg(long, default_value_t = 5)]
     sizes: usize,
@@ -36,7 +36,7 @@ pub(crate) struct Arguments {
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Work {
+pub(crate) enum Dimension {
     /// Idle connections to the leader
     Connections,
     /// Consumers at the end of the log
@@ -50,7 +50,7 @@ pub(crate) enum Work {
     Keys,
 }
 
-impl Work {
+impl Dimension {
     fn sizes(self) -> &'static [u32] {
         match self {
             Self::Connections => &[10, 100, 1_000, 10_000],
@@ -66,7 +66,7 @@ impl Work {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Row {
-    pub(crate) work: Work,
+    pub(crate) work: Dimension,
     pub(crate) size: u32,
     /// The leader's CPU time per commit.
     #[serde(deserialize_with = "nan_if_null")]
@@ -81,7 +81,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files)?;
-    let kinds = Work::value_variants().iter();
+    let kinds = Dimension::value_variants().iter();
     let mut rows = Vec::new();
     for &work in kinds.filter(|work| arguments.by.is_empty() || arguments.by.contains(work)) {
         for &size in work.sizes().iter().take(arguments.sizes) {
@@ -97,20 +97,22 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             rows.push(row);
         }
     }
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }
 
-fn measure(arguments: &Arguments, work: Work, size: u32) -> Outcome<Row> {
+fn measure(arguments: &Arguments, work: Dimension, size: u32) -> Outcome<Row> {
     let mut setup = arguments.common.setup();
     let mut settings = Vec::new();
     let mut plan = Plan::one_client(arguments.seconds).without_warm_up();
     match work {
-        Work::Connections | Work::Consumers => settings.push("quorate.connections.max=11000"),
-        Work::Observers => setup.observers = u16::try_from(size)?,
-        Work::Voters => setup.voters = u16::try_from(size)?,
-        Work::RecordBytes => plan.record_size = size as usize,
-        Work::LogMegabytes => setup.voters = 1,
-        Work::Keys => {
+        Dimension::Connections | Dimension::Consumers => {
+            settings.push("quorate.connections.max=11000")
+        }
+        Dimension::Observers => setup.observers = u16::try_from(size)?,
+        Dimension::Voters => setup.voters = u16::try_from(size)?,
+        Dimension::RecordBytes => plan.record_size = size as usize,
+        Dimension::LogMegabytes => setup.voters = 1,
+        Dimension::Keys => {
             (setup.voters, plan.key) = (1, Some(&b"key"[..]));
             settings.push("metadata.log.max.record.bytes.between.snapshots=8000000");
         }
@@ -118,47 +120,47 @@ fn measure(arguments: &Arguments, work: Work, size: u32) -> Outcome<Row> {
     let quorum = Quorum::start(setup.with_settings(&settings))?;
     quorum.wait_until_stable()?;
     match work {
-        Work::LogMegabytes => fill(&quorum.servers(), u64::from(size) * 1_000_000, 1000)?,
-        Work::Keys => make_snapshot(&quorum, size)?,
+        Dimension::LogMegabytes => fill_log(&quorum.servers(), u64::from(size) * 1_000_000, 1000)?,
+        Dimension::Keys => make_snapshot(&quorum, size)?,
         _ => {}
     }
-    let process = quorum.process(quorum.wait_until_quiet()?)?.to_string();
+    let process = quorum.pid(quorum.wait_until_idle()?)?.to_string();
     let leader = quorum.leader()?;
     let connect = |kind| {
         (0..if work == kind { size } else { 0 })
             .map(|_| {
                 // The response proves that the node has accepted the connection.
                 let mut consumer = Consumer::connect(&leader.address, 1 << 20)?;
-                let wait_ms = std::mem::take(&mut consumer.wait_ms);
-                consumer.request()?;
-                consumer.wait_ms = wait_ms;
-                consumer.receive().map(|_| consumer)
+                let wait_ms = std::mem::take(&mut consumer.max_wait_ms);
+                consumer.send_fetch()?;
+                consumer.max_wait_ms = wait_ms;
+                consumer.read_response().map(|_| consumer)
             })
             .collect::<io::Result<Vec<_>>>()
     };
-    let _idle = connect(Work::Connections)?;
-    let consumers = connect(Work::Consumers)?;
+    let _idle = connect(Dimension::Connections)?;
+    let consumers = connect(Dimension::Consumers)?;
     let timed = || -> Outcome<Row> {
-        let before = cpu_s(&process)?;
+        let before = cpu_seconds(&process)?;
         let latencies = load::run(&leader, &plan)?;
         Ok(Row {
             work,
             size,
-            cpu_us: (cpu_s(&process)? - before) * 1e6 / latencies.count() as f64,
+            cpu_us: (cpu_seconds(&process)? - before) * 1e6 / latencies.count() as f64,
             memory_mb: memory_bytes(&process, "VmHWM:")? / 1e6,
             p50_us: latencies.quantile_us(0.5),
             p99_us: latencies.quantile_us(0.99),
         })
     };
-    let ((), row) = concurrently(|is_timing| follow(consumers, is_timing), |_| timed())?;
+    let ((), row) = concurrently(|is_timing| tail_log(consumers, is_timing), |_| timed())?;
     Ok(row)
 }
 
 /// Appends the keys, and waits until the only voter has a snapshot of them.
 fn make_snapshot(quorum: &Quorum, keys: u32) -> Outcome<()> {
     fill_keys(&quorum.servers(), 0..keys.into())?;
-    quorum.change("upgrade")?;
-    quorum.change("policy --set cleanup.policy=compact")?;
+    quorum.run_admin("upgrade")?;
+    quorum.run_admin("policy --set cleanup.policy=compact")?;
     retry(Duration::from_secs(120), Duration::from_millis(100), || {
         let mut files = fs::read_dir(quorum.log_dir(1))?.flatten();
         let snapshot = files.find(|file| file.path().extension() == Some("checkpoint".as_ref()));
@@ -168,7 +170,7 @@ fn make_snapshot(quorum: &Quorum, keys: u32) -> Outcome<()> {
 }
 
 /// Tails the log with all `consumers` while `condition` holds.
-fn follow(mut consumers: Vec<Consumer>, condition: &dyn Fn() -> bool) -> Outcome<()> {
+fn tail_log(mut consumers: Vec<Consumer>, condition: &dyn Fn() -> bool) -> Outcome<()> {
     let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
     for (number, consumer) in (0..).zip(&mut consumers) {
         epoll::add(
@@ -177,15 +179,15 @@ fn follow(mut consumers: Vec<Consumer>, condition: &dyn Fn() -> bool) -> Outcome
             epoll::EventData::new_u64(number),
             epoll::EventFlags::IN,
         )?;
-        consumer.request()?;
+        consumer.send_fetch()?;
     }
     let mut events = Vec::with_capacity(64);
     while !consumers.is_empty() && condition() {
         epoll::wait(&poll, spare_capacity(&mut events), None)?;
         for event in events.drain(..) {
             let consumer = &mut consumers[event.data.u64() as usize];
-            consumer.receive()?;
-            consumer.request()?;
+            consumer.read_response()?;
+            consumer.send_fetch()?;
         }
     }
     Ok(())

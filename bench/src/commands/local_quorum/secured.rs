@@ -5,7 +5,7 @@ use crate::clients::leader::Leader;
 use crate::clients::{load, reader};
 use crate::commands::CommonArguments;
 use crate::measure::statistics::{median, ratios};
-use crate::measure::sweep::{Order, take_turns};
+use crate::measure::sweep::{RunOrder, run_interleaved};
 use crate::measure::table::nan_if_null;
 use crate::measure::tasks::block_on;
 use crate::measure::{Outcome, Plan, output};
@@ -20,7 +20,7 @@ use std::time::Instant;
 const CLIENTS: usize = 256;
 
 /// The number of bytes appended before read throughput is measured.
-const FILL_BYTES: u64 = 256_000_000;
+const PREFILL_BYTES: u64 = 256_000_000;
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -52,7 +52,7 @@ fn latency_us(leader: &Leader, seconds: f64) -> Outcome<f64> {
 }
 
 fn commits_per_s(leader: &Leader, seconds: f64) -> Outcome<f64> {
-    Ok(load::run(leader, &Plan::closed(CLIENTS, seconds))?.count() as f64 / seconds)
+    Ok(load::run(leader, &Plan::closed_loop(CLIENTS, seconds))?.count() as f64 / seconds)
 }
 
 fn read_mb_per_s(leader: &Leader, seconds: f64) -> Outcome<f64> {
@@ -60,17 +60,21 @@ fn read_mb_per_s(leader: &Leader, seconds: f64) -> Outcome<f64> {
     // The time begins with the first Fetch, so that it excludes the TLS handshake.
     let start = LazyCell::new(Instant::now);
     let has_time_left = || start.elapsed().as_secs_f64() < seconds;
-    Ok(block_on(reader::read_while(client, f64::INFINITY, &has_time_left))? / 1e6)
+    Ok(block_on(reader::read_log_repeatedly(
+        client,
+        f64::INFINITY,
+        &has_time_left,
+    ))? / 1e6)
 }
 
-type Measure = fn(&Leader, f64) -> Outcome<f64>;
+type MeasureFn = fn(&Leader, f64) -> Outcome<f64>;
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let quorum = Quorum::start_and_settle(Setup {
         is_encrypted: true,
         ..arguments.common.setup()
     })?;
-    let measures: [(&str, Measure); 3] = [
+    let measures: [(&str, MeasureFn); 3] = [
         ("p50 of one client, in us", latency_us),
         ("commits per second, 256 in flight", commits_per_s),
         ("MB per second that one client reads", read_mb_per_s),
@@ -78,17 +82,17 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut rows = Vec::new();
     for (what, measure) in measures {
         if what.starts_with("MB") {
-            reader::fill(&quorum.servers(), FILL_BYTES, 16)?;
+            reader::fill_log(&quorum.servers(), PREFILL_BYTES, 16)?;
         }
-        let leading = quorum.wait_until_quiet()?;
-        let (addresses, security) = quorum.encrypted()?;
+        let leading = quorum.wait_until_idle()?;
+        let (addresses, security) = quorum.tls_endpoints()?;
         let encrypted = Leader {
             address: addresses[usize::try_from(leading - 1)?].clone(),
             security,
             ..quorum.leader()?
         };
         let listeners = [quorum.leader()?, encrypted];
-        let results = take_turns(&listeners, arguments.rounds, Order::Fixed, |listener| {
+        let results = run_interleaved(&listeners, arguments.rounds, RunOrder::Fixed, |listener| {
             measure(listener, arguments.seconds)
         })?;
         let control = median(results[0].windows(2).map(|two| two[1] / two[0]).collect());
@@ -107,5 +111,5 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             control,
         });
     }
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }

@@ -10,7 +10,7 @@
 use crate::clients::load;
 use crate::commands::{CommonArguments, at_least_one};
 use crate::measure::statistics::Spread;
-use crate::measure::sweep::{Order, take_turns};
+use crate::measure::sweep::{RunOrder, run_interleaved};
 use crate::measure::table::nan_if_null;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::quorate::Quorum;
@@ -21,9 +21,9 @@ use std::time::Duration;
 /// The limit on commits in flight when probing peak throughput or running an open loop.
 const IN_FLIGHT_MAX: usize = 1024;
 
-const DEFAULTS: &str = "defaults";
-const BEFORE: &str = "before";
-const NO_RELAY: &str = "defaults, no relay";
+const DEFAULTS_LABEL: &str = "defaults";
+const OLD_BUILD_LABEL: &str = "before";
+const NO_RELAY_LABEL: &str = "defaults, no relay";
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -91,25 +91,27 @@ pub(crate) struct Row {
 /// Measures all settings and prints the figures.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let is_relayed = !arguments.delay_ms.is_empty();
-    let mut trials = vec![Trial::start(arguments, DEFAULTS, is_relayed)?];
+    let mut trials = vec![Trial::start(arguments, DEFAULTS_LABEL, is_relayed)?];
     for setting in &arguments.set {
         trials.push(Trial::start(arguments, setting, is_relayed)?);
     }
     if arguments.before.is_some() {
-        trials.push(Trial::start(arguments, BEFORE, is_relayed)?);
+        trials.push(Trial::start(arguments, OLD_BUILD_LABEL, is_relayed)?);
     }
     let mut rows = Vec::new();
     if is_relayed {
-        let direct = Trial::start(arguments, NO_RELAY, false)?;
+        let direct = Trial::start(arguments, NO_RELAY_LABEL, false)?;
         let pair = [&trials[0], &direct];
         measure(arguments, &pair, Some(0.0), &mut rows)?;
         // The relayed one is measured again below.
-        rows.retain(|row: &Row| row.setting == NO_RELAY);
+        rows.retain(|row: &Row| row.setting == NO_RELAY_LABEL);
     }
     let trials: Vec<&Trial> = trials.iter().collect();
     for &delay_ms in &arguments.delay_ms {
         let delay = Duration::from_secs_f64(delay_ms / 1e3);
-        trials.iter().for_each(|trial| trial.quorum.delay(delay));
+        trials
+            .iter()
+            .for_each(|trial| trial.quorum.set_peer_delay(delay));
         // Let the followers adapt their pipeline depth to the new round-trip time.
         for trial in trials
             .iter()
@@ -122,7 +124,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if !is_relayed {
         measure(arguments, &trials, None, &mut rows)?;
     }
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }
 
 impl Trial {
@@ -131,13 +133,16 @@ impl Trial {
         let mut setup = arguments.common.setup();
         setup.settings = settings.map(str::to_owned).collect();
         setup.is_relayed = is_relayed;
-        let before = arguments.before.clone().filter(|_| setting == BEFORE);
+        let before = arguments
+            .before
+            .clone()
+            .filter(|_| setting == OLD_BUILD_LABEL);
         setup.program = before.or(setup.program);
         let quorum = Quorum::start(setup).map_err(|error| format!("{setting}: {error}"))?;
         // Voters are pinned by their ids. With two CPUs, only voter 2 has one of its own.
         quorum.make_leader(2)?;
         quorum
-            .wait_until_quiet()
+            .wait_until_idle()
             .map_err(|error| format!("{setting}: {error}"))?;
         Ok(Trial {
             setting: setting.to_owned(),
@@ -162,7 +167,7 @@ fn measure(
         rate,
         record_size: arguments.record_size,
         warm_up: Duration::from_secs_f64(arguments.seconds.min(0.8) / 4.0),
-        ..Plan::closed(clients, arguments.seconds)
+        ..Plan::closed_loop(clients, arguments.seconds)
     };
     let mut plans: Vec<Plan> = (arguments.clients.iter())
         .map(|&clients| plan(clients, None))
@@ -183,28 +188,28 @@ fn measure(
     for plan in &plans {
         // A quorum that runs twice in a row is still preallocating its next segment, which costs
         // about 10%.
-        let blocks = take_turns(trials, arguments.rounds, Order::Rotated, |trial| {
+        let blocks = run_interleaved(trials, arguments.rounds, RunOrder::Rotated, |trial| {
             trial.run(plan)
         })?;
         for (trial, own) in trials.iter().zip(&blocks) {
-            let mut row = row(&trial.setting, plan, own, &blocks[0]);
+            let mut row = build_row(&trial.setting, plan, own, &blocks[0]);
             row.delay_ms = delay_ms;
-            output::print_line(arguments.common.json, row.text());
+            output::print_line(arguments.common.json, row.to_text());
             rows.push(row);
         }
     }
     Ok(())
 }
 
-fn row(setting: &str, plan: &Plan, own: &[Latencies], defaults: &[Latencies]) -> Row {
+fn build_row(setting: &str, plan: &Plan, own: &[Latencies], defaults: &[Latencies]) -> Row {
     let ratios = |figure: &dyn Fn(&Latencies) -> f64| {
         let pairs = own.iter().zip(defaults);
-        let ratios = pairs.map(|(own, defaults)| round(figure(own) / figure(defaults)));
-        Spread::of(ratios.collect()).expect("there is at least one round")
+        let ratios = pairs.map(|(own, defaults)| round_ratio(figure(own) / figure(defaults)));
+        Spread::new(ratios.collect()).expect("there is at least one round")
     };
     let p50 = ratios(&|block| block.quantile_us(0.5));
     let all = Latencies::merged(own);
-    let seconds: f64 = own.iter().map(|block| plan.seconds_of(block)).sum();
+    let seconds: f64 = own.iter().map(|block| plan.actual_seconds(block)).sum();
     Row {
         setting: setting.to_owned(),
         delay_ms: None,
@@ -220,12 +225,12 @@ fn row(setting: &str, plan: &Plan, own: &[Latencies], defaults: &[Latencies]) ->
     }
 }
 
-fn round(ratio: f64) -> f64 {
+fn round_ratio(ratio: f64) -> f64 {
     (ratio * 1e3).round() / 1e3
 }
 
 impl Row {
-    fn text(&self) -> String {
+    fn to_text(&self) -> String {
         let load = match self.rate {
             Some(rate) => format!("{rate} commits/s"),
             None => format!("{} in flight", self.clients),
@@ -251,17 +256,25 @@ impl Row {
 mod tests {
     use super::*;
 
-    fn block(latency_us: u64) -> Latencies {
+    fn constant_latencies(latency_us: u64) -> Latencies {
         Latencies::from_iter([Duration::from_micros(latency_us); 100])
     }
 
     #[test]
-    fn ratios_are_taken_within_rounds() {
+    fn a_setting_is_compared_with_the_defaults_of_the_same_round() {
         let plan = Plan::one_client(1.0).without_warm_up();
         // The machine was slow in the second round, for both.
-        let defaults = [block(100), block(1000), block(100)];
-        let own = [block(200), block(2000), block(400)];
-        let row = row("a=b", &plan, &own, &defaults);
+        let defaults = [
+            constant_latencies(100),
+            constant_latencies(1000),
+            constant_latencies(100),
+        ];
+        let own = [
+            constant_latencies(200),
+            constant_latencies(2000),
+            constant_latencies(400),
+        ];
+        let row = build_row("a=b", &plan, &own, &defaults);
         assert!((row.p50_ratio - 2.0).abs() < 0.01, "{row:?}");
         assert!((row.p50_ratio_range[1] - 4.0).abs() < 0.02, "{row:?}");
         assert!((row.commits_ratio - 1.0).abs() < 0.01, "{row:?}");

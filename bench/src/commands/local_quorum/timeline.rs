@@ -16,7 +16,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The setting for the minimum segment size, so that the load fills a segment in a few seconds.
-const SETTING: &str = "metadata.log.segment.bytes=8388608";
+const SMALL_SEGMENT_SETTING: &str = "metadata.log.segment.bytes=8388608";
 const RECORD_BYTES: usize = 4096;
 
 #[derive(clap::Args)]
@@ -33,12 +33,12 @@ pub(crate) struct Arguments {
 /// All commits and events of a run, timed in milliseconds since the first commit.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Timeline {
-    pub(crate) commits: Vec<Point>,
+    pub(crate) commits: Vec<CommitSample>,
     pub(crate) events: Vec<Event>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Point {
+pub(crate) struct CommitSample {
     pub(crate) at_ms: f64,
     pub(crate) latency_us: f64,
     pub(crate) voter: i32,
@@ -52,7 +52,12 @@ pub(crate) struct Event {
 
 /// Runs the scenario and prints its timeline.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let mut quorum = Quorum::start(arguments.common.setup().with_settings(&[SETTING]))?;
+    let mut quorum = Quorum::start(
+        arguments
+            .common
+            .setup()
+            .with_settings(&[SMALL_SEGMENT_SETTING]),
+    )?;
     let leader = quorum.wait_until_stable()?;
     let writers = Writers::start(&quorum.servers(), RECORD_BYTES)?;
     let seconds = Duration::from_secs_f64(arguments.seconds);
@@ -65,15 +70,15 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let killed = Instant::now();
     quorum.signal(next, Signal::KILL)?;
     thread::sleep(seconds / 2);
-    let commits = writers.drain();
-    let segments = quorum.segments(leader)?;
-    let mut timeline = Timeline::of(&commits, &segments);
-    let first = commits.first().ok_or("nothing was committed")?.at;
+    let commits = writers.drain_commits();
+    let segments = quorum.segment_offsets(leader)?;
+    let mut timeline = Timeline::from_commits(&commits, &segments);
+    let first = commits.first().ok_or("nothing was committed")?.acked_at;
     for (at, what) in [
         (handed_over, "leader hands over"),
         (killed, "leader killed"),
     ] {
-        let at_ms = ms(at - first);
+        let at_ms = rounded_ms(at - first);
         let what = what.to_owned();
         timeline.events.push(Event { at_ms, what });
     }
@@ -86,7 +91,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 }
 
 impl Timeline {
-    fn of(commits: &[Commit], segments: &[i64]) -> Timeline {
+    fn from_commits(commits: &[Commit], segments: &[i64]) -> Timeline {
         let mut timeline = Timeline::default();
         let Some(first) = commits.first() else {
             return timeline;
@@ -94,14 +99,14 @@ impl Timeline {
         let mut last = first;
         for commit in commits {
             // Writers of two voters may overlap for a moment.
-            let at_ms = ms(commit.at.saturating_duration_since(first.at));
+            let at_ms = rounded_ms(commit.acked_at.saturating_duration_since(first.acked_at));
             let start = if commit.voter == last.voter {
-                commit.start
+                commit.sent_at
             } else {
-                last.at
+                last.acked_at
             };
-            let latency = commit.at.saturating_duration_since(start);
-            timeline.commits.push(Point {
+            let latency = commit.acked_at.saturating_duration_since(start);
+            timeline.commits.push(CommitSample {
                 at_ms,
                 latency_us: (latency.as_secs_f64() * 1e6).round(),
                 voter: commit.voter,
@@ -131,7 +136,7 @@ impl Timeline {
 }
 
 /// Converts `duration` to milliseconds, rounded to two decimals.
-fn ms(duration: Duration) -> f64 {
+fn rounded_ms(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 1e5).round() / 100.0
 }
 
@@ -145,15 +150,15 @@ mod tests {
         let commit = |voter, base_offset, start_ms, at_ms| Commit {
             voter,
             base_offset,
-            start: zero + Duration::from_millis(start_ms),
-            at: zero + Duration::from_millis(at_ms),
+            sent_at: zero + Duration::from_millis(start_ms),
+            acked_at: zero + Duration::from_millis(at_ms),
         };
         let commits = [
             commit(1, 10, 0, 1),
             commit(1, 11, 2, 4),
             commit(2, 13, 30, 31),
         ];
-        let timeline = Timeline::of(&commits, &[0, 11]);
+        let timeline = Timeline::from_commits(&commits, &[0, 11]);
         let latencies = timeline.commits.iter().map(|commit| commit.latency_us);
         assert_eq!(latencies.collect::<Vec<_>>(), [1_000.0, 2_000.0, 27_000.0]);
         assert_eq!(timeline.events.len(), 1);

@@ -88,7 +88,7 @@ pub(crate) struct Arguments {
 
 /// The latency and throughput measured with one number of clients.
 #[derive(Debug, Serialize)]
-struct Figures {
+struct CommitStats {
     /// The version of this benchmark.
     version: &'static str,
     /// A description of the quorum or the server that was measured.
@@ -114,11 +114,11 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let plans = arguments
         .clients
         .iter()
-        .map(|&clients| plan(arguments, clients));
+        .map(|&clients| build_plan(arguments, clients));
     let dir = std::path::absolute(&arguments.common.dir)?;
     if arguments.floor {
         let target = format!("the floor, without a quorum, in {}", dir.display());
-        let run = |plan: &Plan| bandwidth::run(&Site::shared(&dir), plan);
+        let run = |plan: &Plan| bandwidth::run(&Site::shared_disk(&dir), plan);
         return measure_all(&target, run, plans, arguments.common.json);
     }
     let plans = Vec::from_iter(plans);
@@ -129,7 +129,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     } else {
         format!("the quorum at {servers}")
     };
-    let mut measure = |run: existing::Run<'_>| {
+    let mut measure = |run: existing::RunPlanFn<'_>| {
         let run_and_keep = |plan: &Plan| {
             let latencies = run(plan)?;
             let label = format!("{} clients", plan.clients);
@@ -144,7 +144,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         )
     };
     if !arguments.bootstrap_server.is_empty() {
-        return existing::run_guarded(arguments, &plans, measure);
+        return existing::run_within_log_limits(arguments, &plans, measure);
     }
     if let Ok(named) = std::env::var("QUORATE_BOOTSTRAP_SERVER")
         && !named.is_empty()
@@ -155,7 +155,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         );
     }
     let quorum = Quorum::start_and_settle(arguments.common.setup().with_settings(&arguments.set))?;
-    let target = Target::own(arguments, quorum.servers());
+    let target = Target::scratch_quorum(arguments, quorum.servers());
     measure(&|plan| target.run(plan))
 }
 
@@ -169,27 +169,27 @@ pub(crate) fn measure_all(
     output::print_line(json, format_args!("Measuring {target}"));
     let mut all = Vec::new();
     for plan in plans {
-        let figures = figures(target, &plan, &run(&plan)?);
-        output::print_line(json, text(&figures));
+        let figures = summarize(target, &plan, &run(&plan)?);
+        output::print_line(json, to_text(&figures));
         all.push(figures);
     }
-    output::finish(json, &all)
+    output::print_json(json, &all)
 }
 
-fn plan(arguments: &Arguments, clients: usize) -> Plan {
+fn build_plan(arguments: &Arguments, clients: usize) -> Plan {
     Plan {
         connections: arguments.connections,
         rate: arguments.rate,
         record_size: arguments.record_size,
         warm_up: Duration::from_secs_f64(arguments.warmup_seconds),
-        spin: Duration::from_micros(arguments.spin_us),
-        ..Plan::closed(clients, arguments.seconds)
+        spin_time: Duration::from_micros(arguments.spin_us),
+        ..Plan::closed_loop(clients, arguments.seconds)
     }
 }
 
-fn figures(target: &str, plan: &Plan, latencies: &Latencies) -> Figures {
-    let commits_per_s = latencies.count() as f64 / plan.seconds_of(latencies);
-    Figures {
+fn summarize(target: &str, plan: &Plan, latencies: &Latencies) -> CommitStats {
+    let commits_per_s = latencies.count() as f64 / plan.actual_seconds(latencies);
+    CommitStats {
         version: env!("CARGO_PKG_VERSION"),
         target: target.to_owned(),
         record_size: plan.record_size,
@@ -203,9 +203,9 @@ fn figures(target: &str, plan: &Plan, latencies: &Latencies) -> Figures {
     }
 }
 
-fn text(row: &Figures) -> String {
+fn to_text(row: &CommitStats) -> String {
     let [p50, p99, p999, max] =
-        [row.p50_us, row.p99_us, row.p999_us, row.max_us].map(output::duration);
+        [row.p50_us, row.p99_us, row.p999_us, row.max_us].map(output::format_us);
     let clients = row.clients;
     let noun = if clients == 1 { "client: " } else { "clients:" };
     format!(

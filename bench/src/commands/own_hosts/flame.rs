@@ -14,10 +14,10 @@ use std::process::Command;
 
 /// The sampling frequency in Hz. It is not a round number, to avoid sampling in lockstep with
 /// timers.
-const FREQUENCY: &str = "997";
-const SERVERS: [&str; 2] = ["quorate", "quorate-etcd"];
+const SAMPLE_RATE_HZ: &str = "997";
+const SERVER_BINARIES: [&str; 2] = ["quorate", "quorate-etcd"];
 /// The root frame of a profile for which perf was not allowed to sample the kernel.
-const USER_SPACE: &str = "user space only";
+const USER_SPACE_FRAME: &str = "user space only";
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -33,10 +33,10 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let process = arguments.pid.map_or_else(only_node, Ok)?;
+    let process = arguments.pid.map_or_else(find_only_node, Ok)?;
     let seconds = arguments.seconds;
-    let name =
-        name_of(process).ok_or_else(|| format!("there is no process {process}. Correct --pid"))?;
+    let name = process_name(process)
+        .ok_or_else(|| format!("there is no process {process}. Correct --pid"))?;
     eprintln!("recording {name} (process {process}) for {seconds} s");
     let dir = std::path::absolute(&arguments.out)?.with_file_name("");
     let stacks = profile_process(process, seconds, &dir)?;
@@ -49,7 +49,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     Ok(())
 }
 
-fn name_of(process: u32) -> Option<String> {
+fn process_name(process: u32) -> Option<String> {
     Some(
         fs::read_to_string(format!("/proc/{process}/comm"))
             .ok()?
@@ -58,10 +58,12 @@ fn name_of(process: u32) -> Option<String> {
     )
 }
 
-fn only_node() -> Outcome<u32> {
+fn find_only_node() -> Outcome<u32> {
     let entries = fs::read_dir("/proc")?.flatten();
     let processes = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let is_node = |process: &u32| name_of(*process).is_some_and(|name| SERVERS.contains(&&*name));
+    let is_node = |process: &u32| {
+        process_name(*process).is_some_and(|name| SERVER_BINARIES.contains(&&*name))
+    };
     match &Vec::from_iter(processes.filter(is_node))[..] {
         [only] => Ok(*only),
         [] => Err("no node runs on this host. For an embedded node, give --pid".into()),
@@ -72,17 +74,22 @@ fn only_node() -> Outcome<u32> {
 }
 
 /// Profiles a run of this binary with `arguments`, and writes the flamegraph to `path`.
-pub(crate) fn draw(path: &Path, title: &str, arguments: &[&str], dir: &Path) -> Outcome<()> {
+pub(crate) fn profile_subcommand(
+    path: &Path,
+    title: &str,
+    arguments: &[&str],
+    dir: &Path,
+) -> Outcome<()> {
     let own = std::env::current_exe()?;
     let mut target = vec![OsStr::new("--"), own.as_os_str()];
     target.extend(arguments.iter().map(OsStr::new));
     target.extend([OsStr::new("--dir"), dir.as_os_str()]);
-    render(&profile(&target, dir)?, title, path)
+    render(&folded_stacks(&target, dir)?, title, path)
 }
 
 /// Returns the folded stacks of a running process. The samples are kept in `dir` meanwhile.
 pub(crate) fn profile_process(process: u32, seconds: f64, dir: &Path) -> Outcome<String> {
-    profile(
+    folded_stacks(
         &[
             "-p",
             &process.to_string(),
@@ -96,7 +103,7 @@ pub(crate) fn profile_process(process: u32, seconds: f64, dir: &Path) -> Outcome
 }
 
 /// Runs `perf record` with additional `flags`, and returns its samples.
-fn record(flags: &[&str], target: &[&OsStr], dir: &Path) -> Outcome<fs::File> {
+fn perf_record(flags: &[&str], target: &[&OsStr], dir: &Path) -> Outcome<fs::File> {
     // A file without a name leaves nothing behind, however this process ends.
     let mut data = tempfile::tempfile_in(dir)
         .map_err(|error| format!("cannot write in {}: {error}", dir.display()))?;
@@ -107,21 +114,22 @@ fn record(flags: &[&str], target: &[&OsStr], dir: &Path) -> Outcome<fs::File> {
         "--no-buildid-cache",
         "--no-bpf-event",
         "-F",
-        FREQUENCY,
+        SAMPLE_RATE_HZ,
     ]);
     record
         .args(["--call-graph", "dwarf,16384", "-o", "-"])
         .args(flags)
         .args(target);
-    output_of(record.stdout(data.try_clone()?))?;
+    run_perf(record.stdout(data.try_clone()?))?;
     data.rewind()?;
     Ok(data)
 }
 
-fn profile(target: &[&OsStr], dir: &Path) -> Outcome<String> {
+fn folded_stacks(target: &[&OsStr], dir: &Path) -> Outcome<String> {
     // Without privileges, perf stops sampling the kernel but still asks for the kernel's stacks,
     // which some kernels refuse.
-    let data = record(&[], target, dir).or_else(|_| record(&["--user-callchains"], target, dir))?;
+    let data = perf_record(&[], target, dir)
+        .or_else(|_| perf_record(&["--user-callchains"], target, dir))?;
     let mut script = Command::new("perf");
     script.args([
         "script",
@@ -131,7 +139,7 @@ fn profile(target: &[&OsStr], dir: &Path) -> Outcome<String> {
         "-i",
         "-",
     ]);
-    let samples = output_of(script.stdin(data))?;
+    let samples = run_perf(script.stdin(data))?;
     let samples = String::from_iter(
         String::from_utf8_lossy(&samples)
             .lines()
@@ -150,7 +158,7 @@ fn profile(target: &[&OsStr], dir: &Path) -> Outcome<String> {
     }
     let marked = stacks
         .lines()
-        .map(|stack| format!("{USER_SPACE};{stack}\n"));
+        .map(|stack| format!("{USER_SPACE_FRAME};{stack}\n"));
     Ok(marked.collect())
 }
 
@@ -175,7 +183,7 @@ fn tidy_frame(line: &str) -> Option<String> {
     }
 }
 
-fn output_of(perf: &mut Command) -> Outcome<Vec<u8>> {
+fn run_perf(perf: &mut Command) -> Outcome<Vec<u8>> {
     // Without this, perf may download debug information.
     let output = perf
         .env_remove("DEBUGINFOD_URLS")
@@ -199,7 +207,7 @@ fn output_of(perf: &mut Command) -> Outcome<Vec<u8>> {
 pub(crate) fn render(stacks: &str, title: &str, path: &Path) -> Outcome<()> {
     let mut options = Options::default();
     options.title = title.to_owned();
-    let subtitle = if stacks.starts_with(USER_SPACE) {
+    let subtitle = if stacks.starts_with(USER_SPACE_FRAME) {
         "CPU time in the kernel is missing. It needs root, or kernel.perf_event_paranoid=1"
     } else {
         "The width of a function is its share of the CPU time"
@@ -218,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_profile_without_the_kernel_is_recognized_by_its_event() {
+    fn a_user_space_profile_is_recognized_by_its_perf_event_modifier() {
         for (event, expected) in [
             ("cpu-clock", false),
             ("cpu-clock:pppH", false),

@@ -2,7 +2,7 @@
 //! the one with the lowest latency.
 
 use crate::measure::{Latencies, Outcome};
-use crate::systems::floor::way::{self, Way};
+use crate::systems::floor::way::{self, FloorConfig};
 use crate::systems::floor::{Engine, bound, measure};
 use crate::systems::site::Site;
 use clap::value_parser;
@@ -31,7 +31,7 @@ pub(crate) struct Arguments {
 
 /// The commit latencies measured with one configuration.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Figures {
+pub(crate) struct FloorLatency {
     pub(crate) method: String,
     pub(crate) commits: u64,
     pub(crate) p50_us: f64,
@@ -43,24 +43,24 @@ pub(crate) struct Figures {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Report {
     #[serde(flatten)]
-    pub(crate) best: Figures,
+    pub(crate) best: FloorLatency,
     /// The highest median latency that is plausible as this machine's baseline.
     pub(crate) bound_us: f64,
-    pub(crate) tried: Vec<Figures>,
+    pub(crate) tried: Vec<FloorLatency>,
 }
 
 /// Measures every selected configuration and prints the fastest.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let cpus = std::thread::available_parallelism()?.get();
-    let site = Site::shared(&arguments.dir);
+    let site = Site::shared_disk(&arguments.dir);
     let mut tried = Vec::new();
-    for way in way::all(cpus) {
+    for way in way::all_configs(cpus) {
         let keeps_up = arguments.rate.is_none() || way.engine == Engine::Ring;
         if !keeps_up || !way.to_string().contains(&arguments.method) {
             continue;
         }
         let latencies = measure(&way, &site, arguments.seconds, arguments.rate)?;
-        let figures = figures(&way, &latencies);
+        let figures = summarize(&way, &latencies);
         eprintln!(
             "{:60} p50 {:7.1} us   p99 {:7.1} us   p99.9 {:7.1} us",
             figures.method, figures.p50_us, figures.p99_us, figures.p999_us
@@ -69,7 +69,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     }
     let best = tried.iter().min_by(|a, b| a.p50_us.total_cmp(&b.p50_us));
     let best = best.ok_or("--method matches no way to measure")?;
-    let bound_us = bound::measure_us(&arguments.dir)?;
+    let bound_us = bound::latency_bound_us(&arguments.dir)?;
     if arguments.json {
         let report = Report {
             best: best.clone(),
@@ -98,8 +98,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     Ok(())
 }
 
-fn figures(way: &Way, latencies: &Latencies) -> Figures {
-    Figures {
+fn summarize(way: &FloorConfig, latencies: &Latencies) -> FloorLatency {
+    FloorLatency {
         method: way.to_string(),
         commits: latencies.count(),
         p50_us: latencies.quantile_us(0.5),

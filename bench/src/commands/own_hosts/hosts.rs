@@ -19,26 +19,26 @@ use crate::clients::writers::Writers;
 use crate::clients::{TOPIC, leader, load};
 use crate::measure::latency::HistogramLog;
 use crate::measure::names::{FLOOR, QUORATE};
-use crate::measure::output::duration;
-use crate::measure::statistics::{Spread, rounded};
-use crate::measure::sweep::summary::{Figure, Load, Summary};
-use crate::measure::sweep::{Method, Subject, Sweep};
+use crate::measure::output::format_us;
+use crate::measure::statistics::{Spread, format_number};
+use crate::measure::sweep::summary::{Load, Metric, Summary};
+use crate::measure::sweep::{Subject, Sweep, SweepArguments};
 use crate::measure::tasks::concurrently;
 use crate::measure::{Outcome, Plan, table};
 use clap::value_parser;
 use fleet::{Fleet, ScratchQuorum};
 use page::Page;
 use quorate_testbed::own_quorate;
-use remote::{Remote, Target};
+use remote::{RemoteHost, Target};
 use serde_json::json;
 use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
-use survey::Survey;
+use survey::HostTimings;
 
-const FLAME_CLIENTS: usize = 64;
-const BUSY_CLIENTS: usize = 1024;
+const FLAMEGRAPH_CLIENTS: usize = 64;
+const PEAK_CLIENTS: usize = 1024;
 const PAGE_FILE: &str = "index.html";
 
 #[derive(clap::Args)]
@@ -60,7 +60,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "quorate-hosts", value_name = "DIR")]
     out: PathBuf,
     #[command(flatten)]
-    method: Method,
+    method: SweepArguments,
     /// Additional setting for all voters. Can be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
@@ -71,30 +71,30 @@ pub(crate) struct Arguments {
 
 /// Two values of one setting, each with its name on the page.
 struct Comparison {
-    file: &'static str,
+    file_stem: &'static str,
     title: &'static str,
     explanation: &'static str,
-    sides: [(&'static str, &'static str); 2],
+    variants: [(&'static str, &'static str); 2],
 }
 
 const COMPARISONS: [Comparison; 2] = [
     Comparison {
-        file: "fetch",
+        file_stem: "fetch",
         title: "Pipelined Fetch and the baseline pull",
         explanation: "A pipelined follower keeps four Fetch requests in flight. The baseline keeps \
                       one, as Kafka does. By default, a follower pipelines if its leader is \
                       distant or the load is high.",
-        sides: [
+        variants: [
             ("Quorate, pipelined", "fetch.pipeline.depth=4"),
             ("Quorate, baseline pull", "fetch.pipeline.depth=1"),
         ],
     },
     Comparison {
-        file: "loops",
+        file_stem: "loops",
         title: "Fused and split loops",
         explanation: "The raft loop and the log writer share a thread if they are fused. By \
                       default, they are split on hosts with at least four CPUs.",
-        sides: [
+        variants: [
             ("Quorate, fused", "quorate.cores=fused"),
             ("Quorate, split", "quorate.cores=split"),
         ],
@@ -116,11 +116,16 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         return Err(format!("{} is not empty. Choose another --out", out.display()).into());
     }
     let program = arguments.quorate.clone().map_or_else(own_quorate, Ok)?;
-    step(1, "Copying the binaries, and timing each disk and link");
+    print_step(1, "Copying the binaries, and timing each disk and link");
     let mut hosts = Vec::new();
     for (index, target) in arguments.targets.iter().enumerate() {
         let address = arguments.addresses.get(index).copied();
-        hosts.push(Remote::connect(target, &arguments.via, address, &program)?);
+        hosts.push(RemoteHost::connect(
+            target,
+            &arguments.via,
+            address,
+            &program,
+        )?);
     }
     let fleet = Fleet::new(hosts, arguments.base_port, &arguments.set)?;
     fs::create_dir_all(out).map_err(|error| format!("cannot create {}: {error}", out.display()))?;
@@ -133,27 +138,29 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut session = Session {
         arguments,
         fleet: &fleet,
-        survey: Survey::measure_with_retries(|| fleet.survey(names.clone()))?,
+        survey: HostTimings::measure_with_retries(|| fleet.time_disks_and_links(names.clone()))?,
         conclusions: Vec::new(),
         page: Page::default(),
     };
-    for finding in session.survey.findings() {
+    for finding in session.survey.warnings() {
         eprintln!("{finding}");
     }
     eprintln!("{} is updated after each step", path.display());
-    let outcome = session.measure().map_err(|error| fleet.explain(&*error));
+    let outcome = session
+        .measure()
+        .map_err(|error| fleet.find_root_cause(&*error));
     let failure = outcome
         .as_ref()
         .err()
         .map(|cause| format!("ended early: {cause}"));
-    session.save(failure.as_deref())?;
+    session.save_page(failure.as_deref())?;
     println!("{}", path.display());
     Ok(outcome?)
 }
 
 /// Removes the data files of an earlier run, and leaves all other files alone.
 fn remove_results(out: &Path) -> Outcome<()> {
-    let sweeps = COMPARISONS.iter().map(|one| one.file).chain(["load"]);
+    let sweeps = COMPARISONS.iter().map(|one| one.file_stem).chain(["load"]);
     let files = sweeps.flat_map(|name| ["csv", "hlog", "svg"].map(|kind| format!("{name}.{kind}")));
     let others = ["failover.csv", "leader.svg", "follower.svg"].map(str::to_owned);
     for path in files.chain(others).map(|file| out.join(file)) {
@@ -166,15 +173,15 @@ fn remove_results(out: &Path) -> Outcome<()> {
 }
 
 /// Summarizes the closed loops of a sweep. Returns `None` unless it has Quorate and the floor.
-fn conclude(summary: &Summary<'_>) -> Option<String> {
+fn summary_sentence(summary: &Summary<'_>) -> Option<String> {
     let latency = |system| {
-        let millis = summary.spread(system, (Load::Closed(1, 1), Figure::P50))?;
-        Some(duration(millis.median * 1e3))
+        let millis = summary.best_result(system, (Load::Closed(1, 1), Metric::P50))?;
+        Some(format_us(millis.median * 1e3))
     };
-    let rate = summary.spread(QUORATE, (Load::Closed(BUSY_CLIENTS, 1), Figure::Rate));
+    let rate = summary.best_result(QUORATE, (Load::Closed(PEAK_CLIENTS, 1), Metric::Rate));
     let throughput = rate.map(|rate| {
-        let rate = rounded(rate.median, 3);
-        format!(" With {BUSY_CLIENTS} in flight, the quorum makes {rate} commits per second.")
+        let rate = format_number(rate.median, 3);
+        format!(" With {PEAK_CLIENTS} in flight, the quorum makes {rate} commits per second.")
     });
     Some(format!(
         "A single commit takes {}. The same disk and network work without a protocol takes {}.{}",
@@ -184,14 +191,14 @@ fn conclude(summary: &Summary<'_>) -> Option<String> {
     ))
 }
 
-fn step(number: usize, title: &str) {
+fn print_step(number: usize, title: &str) {
     eprintln!("== Step {number} of 6: {title}");
 }
 
 struct Session<'a> {
     arguments: &'a Arguments,
     fleet: &'a Fleet,
-    survey: Survey,
+    survey: HostTimings,
     /// The main results so far, as sentences for the top of the page.
     conclusions: Vec<String>,
     /// The sections of the steps so far.
@@ -201,14 +208,14 @@ struct Session<'a> {
 impl Session<'_> {
     fn measure(&mut self) -> Outcome<()> {
         let fleet = self.fleet;
-        self.begin(2, "Quorate and the floor of these hosts")?;
-        self.page.paragraph(
+        self.begin_step(2, "Quorate and the floor of these hosts")?;
+        self.page.add_paragraph(
             "The floor does the disk and network work of a commit without any protocol. The \
              distance between both lines is what Quorate adds. For one client, the table shows the \
              faster of two floors: with blocking calls, and with asynchronous I/O.",
         );
-        if fleet.hosts.iter().any(|host| !host.facts.has_uring) {
-            self.page.paragraph(
+        if fleet.hosts.iter().any(|host| !host.info.has_uring) {
+            self.page.add_paragraph(
                 "On hosts without io_uring, both Quorate and the floor use threads for their \
                  asynchronous I/O. The last table names those hosts.",
             );
@@ -216,56 +223,57 @@ impl Session<'_> {
         let quorum = fleet.start_quorum(0, None)?;
         let subjects = [
             Subject::new(FLOOR, |plan| fleet.run_floor("blocking", plan))
-                .variant("(blocking)", Plan::has_one_client),
-            Subject::new(FLOOR, |plan| fleet.run_floor("ring", plan)).variant("(ring)", |_| true),
+                .with_variant("(blocking)", Plan::has_one_client),
+            Subject::new(FLOOR, |plan| fleet.run_floor("ring", plan))
+                .with_variant("(ring)", |_| true),
             Subject::new(QUORATE, |plan| quorum.run(plan)),
         ];
-        self.sweep("load", &subjects)?;
+        self.sweep_loads("load", &subjects)?;
         drop(subjects);
         drop(quorum);
         for (number, comparison) in (3..).zip(&COMPARISONS) {
-            self.begin(number, comparison.title)?;
-            self.page.paragraph(comparison.explanation);
+            self.begin_step(number, comparison.title)?;
+            self.page.add_paragraph(comparison.explanation);
             let mut subjects = Vec::new();
-            for (slot, (name, setting)) in (0..).zip(comparison.sides) {
+            for (slot, (name, setting)) in (0..).zip(comparison.variants) {
                 let quorum = fleet.start_quorum(slot, Some(setting))?;
                 subjects.push(Subject::new(name, move |plan| quorum.run(plan)));
             }
-            self.sweep(comparison.file, &subjects)?;
+            self.sweep_loads(comparison.file_stem, &subjects)?;
         }
-        self.begin(5, "Failover")?;
+        self.begin_step(5, "Failover")?;
         let quorum = fleet.start_quorum(0, None)?;
-        self.failover(&quorum)?;
-        self.begin(6, "Flamegraphs")?;
-        self.flamegraphs(&quorum)
+        self.measure_failover(&quorum)?;
+        self.begin_step(6, "Flamegraphs")?;
+        self.record_flamegraphs(&quorum)
     }
 
-    fn begin(&mut self, number: usize, title: &str) -> Outcome<()> {
-        self.save(Some(&format!(
+    fn begin_step(&mut self, number: usize, title: &str) -> Outcome<()> {
+        self.save_page(Some(&format!(
             "was interrupted in step {number} of 6, or is still in progress."
         )))?;
-        step(number, title);
-        self.page.heading(title);
+        print_step(number, title);
+        self.page.add_heading(title);
         Ok(())
     }
 
     /// Replaces the page atomically with the conclusion, the steps so far and the method.
-    fn save(&self, unfinished: Option<&str>) -> Outcome<()> {
+    fn save_page(&self, unfinished: Option<&str>) -> Outcome<()> {
         let mut page = Page::default();
-        page.heading("Conclusion");
-        let findings = self.survey.findings();
+        page.add_heading("Conclusion");
+        let findings = self.survey.warnings();
         for finding in &findings {
-            page.finding(finding);
+            page.add_warning(finding);
         }
-        page.paragraph(if findings.is_empty() {
+        page.add_paragraph(if findings.is_empty() {
             "No disk and no link is much slower than the others."
         } else {
             "A commit waits for two of the three hosts. So one slow follower may not show in the \
              commit latency until another host is down."
         });
-        page.paragraph(&self.conclusions.join(" "));
-        page.table(&self.survey.table());
-        page.paragraph(
+        page.add_paragraph(&self.conclusions.join(" "));
+        page.add_table(&self.survey.table());
+        page.add_paragraph(
             "Each figure below is a median. If its runs differed, their range follows. A dash or a \
              missing point means that the load was out of reach, or that a run had too few samples \
              for that percentile.",
@@ -274,71 +282,74 @@ impl Session<'_> {
         self.describe_method(&mut page);
         let path = self.arguments.out.join(PAGE_FILE);
         let temporary = path.with_extension("tmp");
-        fs::write(&temporary, page.finish(unfinished))
+        fs::write(&temporary, page.into_html(unfinished))
             .and_then(|()| fs::rename(&temporary, &path))
             .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
     }
 
-    fn sweep(&mut self, file: &str, subjects: &[Subject<'_>]) -> Outcome<()> {
+    fn sweep_loads(&mut self, file: &str, subjects: &[Subject<'_>]) -> Outcome<()> {
         let path = |extension| self.arguments.out.join(file).with_extension(extension);
         let method = &self.arguments.method;
         let mut sweep = Sweep::new(method.rounds, method.seconds);
         sweep.histograms = HistogramLog::open(Some(&path("hlog")))?;
-        sweep.closed(subjects, 1, 1)?;
-        sweep.closed(subjects, BUSY_CLIENTS, 1)?;
+        sweep.run_closed_loop(subjects, 1, 1)?;
+        sweep.run_closed_loop(subjects, PEAK_CLIENTS, 1)?;
         let closed = Summary(&sweep.runs).table();
         let closed_runs = sweep.runs.len();
-        sweep.open(&method.rates, subjects, 1)?;
-        self.fleet.check()?;
+        sweep.run_open_loops(&method.rates, subjects, 1)?;
+        self.fleet.check_alive()?;
         table::write_rows(&path("csv"), &sweep.runs)?;
         let open = Summary(&sweep.runs[closed_runs..]);
         open.draw(&path("svg"), "Commit latency by offered load")?;
-        self.conclusions.extend(conclude(&Summary(&sweep.runs)));
-        self.page.table(&closed);
+        self.conclusions
+            .extend(summary_sentence(&Summary(&sweep.runs)));
+        self.page.add_table(&closed);
         self.page
-            .picture(&path("svg"), "commit latency by offered load")?;
+            .embed_svg(&path("svg"), "commit latency by offered load")?;
         self.page
-            .folded_table("The figures of this picture", &open.table());
+            .add_collapsed_table("The figures of this picture", &open.table());
         self.page
-            .links(&[format!("{file}.csv"), format!("{file}.hlog")]);
+            .add_links(&[format!("{file}.csv"), format!("{file}.hlog")]);
         Ok(())
     }
 
-    fn failover(&mut self, quorum: &ScratchQuorum<'_>) -> Outcome<()> {
+    fn measure_failover(&mut self, quorum: &ScratchQuorum<'_>) -> Outcome<()> {
         let mut pauses = Vec::new();
         for round in 1..=self.arguments.method.rounds {
             let mut writers = Writers::start(&quorum.servers(), 256)?;
-            writers.wait_for_commit_of(1)?;
+            writers.wait_for_commit(1)?;
             let start = Instant::now();
             quorum.kill(0)?;
-            let change = writers.next_change_from(1, start)?;
+            let change = writers.wait_for_new_leader(1, start)?;
             drop(writers);
-            let pause = change.at.saturating_duration_since(change.last_before);
+            let pause = change
+                .resumed_at
+                .saturating_duration_since(change.paused_at);
             eprintln!("round {round}: no commit for {pause:.1?}");
             pauses.push(pause.as_micros() as f64 / 1e3);
             quorum.start(0)?;
             quorum.lead_from_first_host()?;
         }
         let rows = Vec::from_iter(pauses.iter().map(|pause| json!({ "pause_ms": pause })));
-        table::write(&self.arguments.out.join("failover.csv"), "pause_ms", &rows)?;
-        let pause = Spread::of(pauses);
+        table::write_columns(&self.arguments.out.join("failover.csv"), "pause_ms", &rows)?;
+        let pause = Spread::new(pauses);
         self.conclusions.extend(pause.map(|millis| {
-            let pause = duration(millis.median * 1e3);
+            let pause = format_us(millis.median * 1e3);
             format!("Commits pause for {pause} when the leader is killed.")
         }));
-        self.page.paragraph(&format!(
+        self.page.add_paragraph(&format!(
             "When the leader's process was killed, {} ms passed between its last commit and the \
              next leader's first one. A client was already connected to each voter. A host that \
              hangs or loses power takes longer to detect, because its connections stay open.",
-            Spread::cell(pause)
+            Spread::table_cell(pause)
         ));
-        self.page.links(&["failover.csv".to_owned()]);
+        self.page.add_links(&["failover.csv".to_owned()]);
         Ok(())
     }
 
-    fn flamegraphs(&mut self, quorum: &ScratchQuorum<'_>) -> Outcome<()> {
+    fn record_flamegraphs(&mut self, quorum: &ScratchQuorum<'_>) -> Outcome<()> {
         let leader = leader::find(&quorum.servers(), TOPIC)?;
-        let plan = Plan::closed(FLAME_CLIENTS, 0.7);
+        let plan = Plan::closed_loop(FLAMEGRAPH_CLIENTS, 0.7);
         let seconds = (2.0 * self.arguments.method.seconds).clamp(1.0, 10.0);
         for (index, role) in ["leader", "follower"].into_iter().enumerate() {
             match concurrently(
@@ -347,31 +358,31 @@ impl Session<'_> {
             ) {
                 Ok((_, stacks)) => {
                     let file = format!("{role}.svg");
-                    let title = format!("The {role}, with {FLAME_CLIENTS} commits in flight");
+                    let title = format!("The {role}, with {FLAMEGRAPH_CLIENTS} commits in flight");
                     let path = self.arguments.out.join(&file);
                     flame::render(&stacks, &title, &path)?;
-                    self.page.picture(&path, &title)?;
-                    self.page.links(&[file]);
+                    self.page.embed_svg(&path, &title)?;
+                    self.page.add_links(&[file]);
                 }
                 Err(error) => {
                     let text = format!("There is no flamegraph of the {role}. {error}");
                     eprintln!("{text}");
-                    self.page.paragraph(&text);
+                    self.page.add_paragraph(&text);
                 }
             }
         }
-        self.fleet.check()
+        self.fleet.check_alive()
     }
 
     fn describe_method(&self, page: &mut Page) {
-        let Method {
+        let SweepArguments {
             rounds, seconds, ..
         } = self.arguments.method;
         let hosts = &self.fleet.hosts;
-        page.heading("Hosts and method");
+        page.add_heading("Hosts and method");
         let mut table = table::with_headings(&["host", "address", "directory", "I/O", "machine"]);
         for (host, target) in hosts.iter().zip(&self.arguments.targets) {
-            let engine = if host.facts.has_uring {
+            let engine = if host.info.has_uring {
                 "io_uring"
             } else {
                 "threads"
@@ -381,29 +392,29 @@ impl Session<'_> {
                 host.address.to_string(),
                 target.dir.clone(),
                 engine.to_owned(),
-                host.facts.machine.clone(),
+                host.info.machine.clone(),
             ]);
         }
-        page.table(&table);
+        page.add_table(&table);
         let changes = String::from_iter(
             self.arguments
                 .set
                 .iter()
                 .map(|setting| format!(", and for {setting}")),
         );
-        page.paragraph(&format!(
+        page.add_paragraph(&format!(
             "Measured on {} with {}. The voters had the defaults of quorate start, except for a \
              retention of {} MiB, which excludes conditional writes{changes}. The first host was \
              made the leader.",
             time::UtcDateTime::now().date(),
-            hosts[0].facts.version,
+            hosts[0].info.version,
             fleet::RETENTION_BYTES >> 20
         ));
-        page.paragraph(&format!(
+        page.add_paragraph(&format!(
             "Runs for each figure: {rounds}, of {seconds} s each. The compared systems took turns. \
              Under an offered load, latency counts from the time at which a commit was due."
         ));
-        page.paragraph(
+        page.add_paragraph(
             "One thread on the machine that ran the command sent records of 256 bytes over one \
              connection. So all latencies include the round trip from there to the leader, and \
              that thread can limit the highest rate.",

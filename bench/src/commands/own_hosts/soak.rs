@@ -40,7 +40,7 @@ pub(crate) struct Arguments {
 
 /// The commits that were due in one interval, and the largest voter at its end.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Interval {
+pub(crate) struct IntervalStats {
     pub(crate) end_s: f64,
     pub(crate) commits: u64,
     pub(crate) p50_us: f64,
@@ -55,10 +55,10 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // Fail now, and not after the run.
     let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
     let quorum = Quorum::start(arguments.common.setup().like_production())?;
-    quorum.change(&retention_command(arguments.retention))?;
+    quorum.run_admin(&retention_command(arguments.retention))?;
     let plan = Plan {
         connections: 1,
-        ..Plan::open(arguments.rate.into(), arguments.seconds)
+        ..Plan::open_loop(arguments.rate.into(), arguments.seconds)
     };
     let length = plan.duration / arguments.intervals;
     let (finished, intervals) = channel();
@@ -67,34 +67,35 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let generate = move || {
         let mut latencies = Latencies::default();
         let mut end = None;
-        let outcome = load::stream(&|| leader::find(&servers, TOPIC), &plan, &mut |commit| {
-            if !commit.is_measured {
-                return;
-            }
-            let end = end.get_or_insert(commit.start + length);
-            while commit.start >= *end {
-                *end += length;
-                let _ = finished.send(std::mem::take(&mut latencies));
-            }
-            latencies.record(commit.latency);
-        });
+        let outcome =
+            load::stream_commits(&|| leader::find(&servers, TOPIC), &plan, &mut |commit| {
+                if !commit.is_measured {
+                    return;
+                }
+                let end = end.get_or_insert(commit.start + length);
+                while commit.start >= *end {
+                    *end += length;
+                    let _ = finished.send(std::mem::take(&mut latencies));
+                }
+                latencies.record(commit.latency);
+            });
         let _ = finished.send(latencies);
         outcome
     };
     let ((), rows) = concurrently(
         |_| generate(),
-        |_| observe(arguments, &quorum, length, intervals, histograms),
+        |_| record_intervals(arguments, &quorum, length, intervals, histograms),
     )?;
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }
 
-fn observe(
+fn record_intervals(
     arguments: &Arguments,
     quorum: &Quorum,
     length: Duration,
     intervals: Receiver<Latencies>,
     mut histograms: HistogramLog,
-) -> Outcome<Vec<Interval>> {
+) -> Outcome<Vec<IntervalStats>> {
     let data_dirs = [1, 2, 3].map(|id| quorum.data_dir(id));
     let mut rows = Vec::new();
     for (number, latencies) in (1..).zip(intervals) {
@@ -103,7 +104,7 @@ fn observe(
         for process in quorum.process_ids() {
             memory_mib = resident_mib(&[process])?.round().max(memory_mib);
         }
-        let row = Interval {
+        let row = IntervalStats {
             end_s: (length * number).as_secs_f64(),
             commits: latencies.count(),
             p50_us: latencies.quantile_us(0.5),
@@ -116,7 +117,7 @@ fn observe(
                 .map(|dir| allocated_bytes(dir) >> 20)
                 .fold(0, u64::max),
         };
-        let Interval {
+        let IntervalStats {
             end_s,
             p50_us,
             p99_us,

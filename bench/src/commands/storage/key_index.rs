@@ -4,7 +4,7 @@
 use crate::clients::key_calls::connect;
 use crate::commands::CommonArguments;
 use crate::commands::local_quorum::reading::evict_from_cache;
-use crate::measure::meter::{number_after, process_counter, resident_mib};
+use crate::measure::meter::{parse_field, process_counter, resident_mib};
 use crate::measure::statistics::median;
 use crate::measure::tasks::{block_on, join_all};
 use crate::measure::{Latencies, Outcome, output};
@@ -17,17 +17,17 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-const VOTER: i32 = 1;
+const VOTER_ID: i32 = 1;
 
 /// The number of keys per batch when filling the log.
-const BATCH: usize = 1000;
+const BATCH_KEYS: usize = 1000;
 const BATCHES_IN_FLIGHT: usize = 16;
 
-const GETS: usize = 200;
+const GET_COUNT: usize = 200;
 
-/// The prefix shared by exactly the first [`LISTED`] keys.
-const PREFIX: &str = "key-0000000000";
-const LISTED: usize = 100;
+/// The prefix shared by exactly the first [`LISTED_KEYS`] keys.
+const LIST_PREFIX: &str = "key-0000000000";
+const LISTED_KEYS: usize = 100;
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -58,8 +58,8 @@ pub(crate) struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    if !arguments.keys.is_sorted() || arguments.keys.first() < Some(&BATCH) {
-        return Err(format!("--keys: ascending numbers of at least {BATCH}").into());
+    if !arguments.keys.is_sorted() || arguments.keys.first() < Some(&BATCH_KEYS) {
+        return Err(format!("--keys: ascending numbers of at least {BATCH_KEYS}").into());
     }
     let mut quorum = Quorum::start(Setup {
         voters: 1,
@@ -71,7 +71,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut filled = 0;
     for &keys in &arguments.keys {
         eprintln!("filling the log to {keys} keys");
-        block_on(fill(&quorum, filled..keys))?;
+        block_on(write_keys(&quorum, filled..keys))?;
         filled = keys;
         let row = measure(&mut quorum, keys, arguments.rounds)?;
         let text = format!(
@@ -82,7 +82,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         output::print_line(arguments.common.json, text);
         rows.push(row);
     }
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }
 
 fn key(number: usize) -> String {
@@ -97,14 +97,15 @@ fn put(number: usize) -> Write {
     Write::put(key(number), value(number))
 }
 
-async fn fill(quorum: &Quorum, numbers: Range<usize>) -> Outcome<()> {
+async fn write_keys(quorum: &Quorum, numbers: Range<usize>) -> Outcome<()> {
     let client = connect(&quorum.servers()).await?;
     let Range { start, end } = numbers;
     let writers = (0..BATCHES_IN_FLIGHT).map(|writer| {
         let client = client.clone();
         async move {
-            for first in (start + writer * BATCH..end).step_by(BATCHES_IN_FLIGHT * BATCH) {
-                let writes: Vec<_> = (first..end.min(first + BATCH)).map(put).collect();
+            for first in (start + writer * BATCH_KEYS..end).step_by(BATCHES_IN_FLIGHT * BATCH_KEYS)
+            {
+                let writes: Vec<_> = (first..end.min(first + BATCH_KEYS)).map(put).collect();
                 client.write(&writes).await?;
             }
             Ok(())
@@ -114,33 +115,33 @@ async fn fill(quorum: &Quorum, numbers: Range<usize>) -> Outcome<()> {
 }
 
 fn measure(quorum: &mut Quorum, keys: usize, rounds: usize) -> Outcome<Row> {
-    quorum.wait_until_quiet()?;
-    let metrics = quorum.metrics(VOTER)?;
-    let indexed = number_after(&metrics, "quorate_keys ")?;
+    quorum.wait_until_idle()?;
+    let metrics = quorum.metrics(VOTER_ID)?;
+    let indexed = parse_field(&metrics, "quorate_keys ")?;
     if indexed != keys as f64 {
         return Err(format!("the index has {indexed} keys, but {keys} were written").into());
     }
     let loaded_mib = resident_mib(&quorum.process_ids())?;
-    let start_s = median_of(rounds, "start", || restart(quorum, keys - 1))?;
-    quorum.wait_until_quiet()?;
+    let start_s = median_seconds(rounds, "start", || time_restart(quorum, keys - 1))?;
+    quorum.wait_until_idle()?;
     let started_mib = resident_mib(&quorum.process_ids())?;
-    let read_before = process_counter(quorum.process(VOTER)?, "io", "read_bytes:")?;
-    let get_p50_us = block_on(cold_gets(quorum, keys))?;
-    let read = process_counter(quorum.process(VOTER)?, "io", "read_bytes:")? - read_before;
+    let read_before = process_counter(quorum.pid(VOTER_ID)?, "io", "read_bytes:")?;
+    let get_p50_us = block_on(time_uncached_gets(quorum, keys))?;
+    let read = process_counter(quorum.pid(VOTER_ID)?, "io", "read_bytes:")? - read_before;
     Ok(Row {
         keys,
-        index_bytes_per_key: number_after(&metrics, "quorate_key_index_bytes ")? / indexed,
+        index_bytes_per_key: parse_field(&metrics, "quorate_key_index_bytes ")? / indexed,
         loaded_mib,
         started_mib,
         start_s,
         get_p50_us,
-        disk_kib_per_get: read / 1024.0 / GETS as f64,
-        list_s: median_of(rounds, "list", || block_on(list(quorum)))?,
+        disk_kib_per_get: read / 1024.0 / GET_COUNT as f64,
+        list_s: median_seconds(rounds, "list", || block_on(time_list(quorum)))?,
     })
 }
 
 /// Calls `once` for each round and returns the median duration in seconds.
-fn median_of(
+fn median_seconds(
     rounds: usize,
     name: &str,
     mut once: impl FnMut() -> Outcome<Duration>,
@@ -155,20 +156,20 @@ fn median_of(
 }
 
 /// Removes the segments from the page cache.
-fn evict_log(quorum: &Quorum) -> io::Result<()> {
-    evict_from_cache(&quorum.segment_files(VOTER)?)
+fn evict_log_from_cache(quorum: &Quorum) -> io::Result<()> {
+    evict_from_cache(&quorum.segment_files(VOTER_ID)?)
 }
 
 /// Kills and restarts the voter, and returns the time from the restart until a conditional put
 /// commits.
-fn restart(quorum: &mut Quorum, number: usize) -> Outcome<Duration> {
+fn time_restart(quorum: &mut Quorum, number: usize) -> Outcome<Duration> {
     let found = block_on(async { Ok(connect(&quorum.servers()).await?.get(key(number)).await?) })?;
     let offset = found.entry.ok_or("the last key is absent")?.offset;
     let write = put(number).only_if(Condition::Offset(offset));
-    quorum.kill(VOTER)?;
-    evict_log(quorum)?;
+    quorum.kill(VOTER_ID)?;
+    evict_log_from_cache(quorum)?;
     let start = Instant::now();
-    quorum.run(VOTER)?;
+    quorum.start_node(VOTER_ID)?;
     // Poll the port directly, because the client's backoff would inflate the result.
     while TcpStream::connect(&quorum.servers()[0]).is_err() && start.elapsed() < START_TIMEOUT {
         thread::sleep(Duration::from_millis(2));
@@ -180,12 +181,12 @@ fn restart(quorum: &mut Quorum, number: usize) -> Outcome<Duration> {
 }
 
 /// Returns the median latency of uncached gets from the older half of the keys, in microseconds.
-async fn cold_gets(quorum: &Quorum, keys: usize) -> Outcome<f64> {
+async fn time_uncached_gets(quorum: &Quorum, keys: usize) -> Outcome<f64> {
     let client = connect(&quorum.servers()).await?;
     let mut latencies = Latencies::default();
     // A large prime scatters the keys over the batches, and within them.
-    for number in (1..=GETS).map(|get| get * 15_485_863 % (keys / 2)) {
-        evict_log(quorum)?;
+    for number in (1..=GET_COUNT).map(|get| get * 15_485_863 % (keys / 2)) {
+        evict_log_from_cache(quorum)?;
         let start = Instant::now();
         let found = client.get(key(number)).await?;
         latencies.record(start.elapsed());
@@ -199,12 +200,12 @@ async fn cold_gets(quorum: &Quorum, keys: usize) -> Outcome<f64> {
     Ok(latencies.quantile_us(0.5))
 }
 
-async fn list(quorum: &Quorum) -> Outcome<Duration> {
+async fn time_list(quorum: &Quorum) -> Outcome<Duration> {
     let client = connect(&quorum.servers()).await?;
-    evict_log(quorum)?;
+    evict_log_from_cache(quorum)?;
     let start = Instant::now();
-    match client.list(PREFIX).await?.entries.len() {
-        LISTED => Ok(start.elapsed()),
-        count => Err(format!("the list has {count} keys, but {LISTED} were written").into()),
+    match client.list(LIST_PREFIX).await?.entries.len() {
+        LISTED_KEYS => Ok(start.elapsed()),
+        count => Err(format!("the list has {count} keys, but {LISTED_KEYS} were written").into()),
     }
 }

@@ -17,13 +17,13 @@ mod shape;
 use crate::commands::at_least_one;
 use crate::measure::Outcome;
 use crate::systems::site::scratch_dir;
-use overlap::Overlap;
+use overlap::OverlapResult;
 use pairs::Comparison;
 use quorate_ring::pin_to_cpu;
 use quorate_storage::disk_io::FlushMethod;
-use rolls::Rolls;
+use rolls::RollLatencies;
 use serde::{Deserialize, Serialize};
-use shape::Shape;
+use shape::GroupShape;
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -38,7 +38,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 200, value_parser = at_least_one)]
     block: usize,
     /// Flush method of engine and ring
-    #[arg(long, default_value = "parallel", value_parser = method)]
+    #[arg(long, default_value = "parallel", value_parser = parse_flush_method)]
     flush_method: FlushMethod,
     /// CPU for engine and ring
     #[arg(long)]
@@ -47,7 +47,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "", value_name = "TEXT")]
     row: String,
     /// Number of segment ends to measure, with segments of 8 MiB. 0: none
-    #[arg(long, default_value_t = 60, value_parser = rolls)]
+    #[arg(long, default_value_t = 60, value_parser = parse_roll_count)]
     rolls: u64,
     /// Pairs of blocks for each size of group, with and without a write during the previous flush.
     /// 0: none
@@ -58,14 +58,14 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-fn method(name: &str) -> Result<FlushMethod, String> {
+fn parse_flush_method(name: &str) -> Result<FlushMethod, String> {
     FlushMethod::from_name(name).ok_or_else(|| {
         let names = FlushMethod::ALL.map(FlushMethod::name).join(", ");
         format!("one of {names}")
     })
 }
 
-fn rolls(text: &str) -> Result<u64, String> {
+fn parse_roll_count(text: &str) -> Result<u64, String> {
     let number: u64 = text.parse().map_err(|error| format!("{error}"))?;
     let is_even = number.is_multiple_of(2);
     is_even
@@ -82,9 +82,9 @@ pub(crate) struct Report {
     /// The engine's bandwidth divided by the bare ring's, for back-to-back 1 MiB write groups.
     pub(crate) bandwidth_ratio_to_raw: Option<f64>,
     pub(crate) rows: Vec<Comparison>,
-    pub(crate) rolls: Option<Rolls>,
+    pub(crate) rolls: Option<RollLatencies>,
     /// The results of overlapping writes with flushes. Empty unless `--overlap` is given.
-    pub(crate) overlap: Vec<Overlap>,
+    pub(crate) overlap: Vec<OverlapResult>,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
@@ -93,10 +93,10 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     }
     let scratch = scratch_dir(&arguments.dir)?;
     let mut rows = Vec::new();
-    let shapes = shape::all()
+    let shapes = shape::all_shapes()
         .into_iter()
         .filter(|shape| shape.to_string().contains(&arguments.row));
-    let shapes: Vec<Shape> = shapes.collect();
+    let shapes: Vec<GroupShape> = shapes.collect();
     for (number, shape) in (1..).zip(&shapes) {
         eprintln!("group {number} of {}: {shape}", shapes.len());
         let row = pairs::compare(shape, arguments, scratch.path())?;
@@ -119,7 +119,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         blocks => overlap::measure(blocks, arguments.block, scratch.path())?,
     };
     overlap.iter().for_each(|row| eprintln!("{row}"));
-    let ratio_of = |shape: Shape| {
+    let ratio_of = |shape: GroupShape| {
         let row = rows.iter().find(|row| row.shape == shape.to_string());
         row.map(|row| row.ratio)
     };

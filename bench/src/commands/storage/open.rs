@@ -76,7 +76,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         }
         rows.push(row);
     }
-    output::finish(arguments.json, &rows)
+    output::print_json(arguments.json, &rows)
 }
 
 fn print_row(row: &Row) {
@@ -101,7 +101,7 @@ fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Outcome<Row> {
     };
     let open = || LoneLog::open(config.clone(), io_engine(), FlushMethod::Parallel);
     eprintln!("writing {} MiB to {}", bytes / MIB, dir.display());
-    write(open()?, bytes, arguments.batch_bytes)?;
+    fill_log(open()?, bytes, arguments.batch_bytes)?;
     let mut clean = Vec::new();
     let mut segments = 0;
     let mut is_cold = true;
@@ -120,7 +120,7 @@ fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Outcome<Row> {
     }
     let mut scans = Vec::new();
     for _ in 0..arguments.rounds {
-        let raw = bytes as f64 / read_all(dir)?;
+        let raw = bytes as f64 / time_raw_read(dir)?;
         fs::remove_file(dir.join(".quorate_cleanshutdown"))?;
         let started = Instant::now();
         let log = open()?;
@@ -147,7 +147,7 @@ fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Outcome<Row> {
 }
 
 /// Fills the log with batches of one record each and closes it.
-fn write(mut log: LoneLog, bytes: u64, batch_bytes: usize) -> Outcome<()> {
+fn fill_log(mut log: LoneLog, bytes: u64, batch_bytes: usize) -> Outcome<()> {
     let value: Vec<u8> = (0..batch_bytes).map(|at| (at * 31 % 251) as u8).collect();
     let mut builder = BatchBuilder::new(Offset(0), Epoch(1));
     builder.push(NewRecord::value(0, &value));
@@ -166,7 +166,7 @@ fn write(mut log: LoneLog, bytes: u64, batch_bytes: usize) -> Outcome<()> {
 }
 
 /// Reads all segments with direct I/O on one thread, and returns the elapsed seconds.
-fn read_all(dir: &Path) -> Outcome<f64> {
+fn time_raw_read(dir: &Path) -> Outcome<f64> {
     let mut buf = AlignedBuf::zeroed(READ_BYTES);
     let started = Instant::now();
     for name in FileDisk.list(dir)? {

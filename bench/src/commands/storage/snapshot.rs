@@ -79,13 +79,13 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         );
         rows.push(row);
     }
-    output::finish(arguments.json, &rows)
+    output::print_json(arguments.json, &rows)
 }
 
 fn measure(arguments: &Arguments, dir: &Path, keys: u64) -> Outcome<Row> {
     let config = LogConfig::new(dir.to_path_buf(), [7; 16]);
     eprintln!("writing {keys} keys to {}", dir.display());
-    write(&config, keys, arguments.value_bytes)?;
+    fill_log(&config, keys, arguments.value_bytes)?;
     let opened = open_log(FileDisk, config, Epoch(1))?;
     let index = &opened.index;
     let policy = CleanupPolicy {
@@ -124,7 +124,7 @@ fn measure(arguments: &Arguments, dir: &Path, keys: u64) -> Outcome<Row> {
 }
 
 /// Fills the log with a record for each key, and closes it.
-fn write(config: &LogConfig, keys: u64, value_bytes: usize) -> Outcome<()> {
+fn fill_log(config: &LogConfig, keys: u64, value_bytes: usize) -> Outcome<()> {
     let mut log = LoneLog::open(config.clone(), io_engine(), FlushMethod::Parallel)?;
     let value = vec![b'v'; value_bytes];
     for first in (0..keys).step_by(RECORDS_IN_BATCH as usize) {

@@ -11,7 +11,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 /// The number of 1 KB records per batch when filling the log.
-const BATCH: usize = 512;
+const RECORDS_PER_BATCH: usize = 512;
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -44,7 +44,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut filled = 0;
     for &mb in &arguments.mb {
         eprintln!("filling the log to {mb} MB");
-        reader::fill(&servers, (mb - filled) * 1_000_000, BATCH)?;
+        reader::fill_log(&servers, (mb - filled) * 1_000_000, RECORDS_PER_BATCH)?;
         filled = mb;
         let mut times = Vec::new();
         let mut is_cold = true;
@@ -54,8 +54,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             voter.kill(1)?;
             is_cold &= fs::write("/proc/sys/vm/drop_caches", "3").is_ok();
             let started = Instant::now();
-            voter.run(1)?;
-            reader::fill(&servers, 1, 1)?;
+            voter.start_node(1)?;
+            reader::fill_log(&servers, 1, 1)?;
             times.push(started.elapsed().as_secs_f64());
         }
         let longest_s = times.iter().copied().fold(0.0, f64::max);
@@ -72,5 +72,5 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         );
         rows.push(row);
     }
-    output::finish(arguments.common.json, &rows)
+    output::print_json(arguments.common.json, &rows)
 }

@@ -2,13 +2,13 @@
 
 use plotters::style::RGBColor;
 
-const OURS: RGBColor = RGBColor(0, 114, 178);
+const QUORATE_COLOUR: RGBColor = RGBColor(0, 114, 178);
 
 /// The colour of each system, by the start of its name. These are from the palette of Okabe and
 /// Ito, which readers with a colour vision deficiency can tell apart.
-const SYSTEMS: [(&str, RGBColor); 7] = [
+const SYSTEM_COLOURS: [(&str, RGBColor); 7] = [
     ("floor", RGBColor(140, 140, 140)),
-    ("quorate", OURS),
+    ("quorate", QUORATE_COLOUR),
     ("aeron", RGBColor(213, 94, 0)),
     ("kafka", RGBColor(0, 0, 0)),
     ("nats", RGBColor(0, 158, 115)),
@@ -17,7 +17,7 @@ const SYSTEMS: [(&str, RGBColor); 7] = [
 ];
 
 /// The colours of lines that are no system, such as percentiles.
-const OTHERS: [RGBColor; 7] = [
+const SPARE_COLOURS: [RGBColor; 7] = [
     RGBColor(94, 60, 153),
     RGBColor(178, 24, 43),
     RGBColor(128, 144, 0),
@@ -31,30 +31,32 @@ const OTHERS: [RGBColor; 7] = [
 pub(super) struct Pen {
     pub(super) colour: RGBColor,
     /// Whether an earlier line shows the same system, so that this one is dashed or lighter.
-    pub(super) is_variant: bool,
+    pub(super) is_dashed: bool,
 }
 
 impl Pen {
     /// Returns whether this is the main line of Quorate, which is thicker and lies on top.
     pub(super) fn is_emphasized(self) -> bool {
-        self.colour == OURS && !self.is_variant
+        self.colour == QUORATE_COLOUR && !self.is_dashed
     }
 }
 
 pub(super) fn choose<'a>(names: impl Iterator<Item = &'a str>) -> Vec<Pen> {
     let mut pens: Vec<Pen> = Vec::new();
     for name in names.map(str::to_lowercase) {
-        let system = SYSTEMS.iter().find(|(start, _)| name.starts_with(start));
-        let spare = OTHERS[pens.len() % OTHERS.len()];
+        let system = SYSTEM_COLOURS
+            .iter()
+            .find(|(start, _)| name.starts_with(start));
+        let spare = SPARE_COLOURS[pens.len() % SPARE_COLOURS.len()];
         let colour = system.map_or(spare, |(_, colour)| *colour);
         pens.push(Pen {
             colour,
-            is_variant: pens.iter().any(|pen| pen.colour == colour),
+            is_dashed: pens.iter().any(|pen| pen.colour == colour),
         });
     }
     // A plot that only compares variants of one system has colours to spare.
-    if pens.iter().skip(1).all(|pen| pen.is_variant) {
-        for (pen, colour) in pens.iter_mut().zip(OTHERS).skip(1) {
+    if pens.iter().skip(1).all(|pen| pen.is_dashed) {
+        for (pen, colour) in pens.iter_mut().zip(SPARE_COLOURS).skip(1) {
             pen.colour = colour;
         }
     }
@@ -81,7 +83,7 @@ mod tests {
         assert_eq!(
             one[2],
             Pen {
-                is_variant: true,
+                is_dashed: true,
                 ..one[1]
             }
         );

@@ -1,9 +1,9 @@
 //! Turns the runs of a sweep into tables and plots, with the median and range of each cell.
 
-use super::{Run, SATURATED_US};
+use super::{RunResult, SATURATION_RISE_US};
 use crate::measure::Outcome;
 use crate::measure::plot::{self, Labels};
-use crate::measure::statistics::{Spread, rounded};
+use crate::measure::statistics::{Spread, format_number};
 use crate::measure::table::{distinct, with_headings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -20,46 +20,46 @@ pub(crate) enum Load {
 }
 
 impl Load {
-    pub(crate) fn of(run: &Run) -> Self {
+    pub(crate) fn from_run(run: &RunResult) -> Self {
         run.rate
             .map_or(Self::Closed(run.in_flight, run.connections), Self::Open)
     }
 
-    fn text(self) -> String {
+    fn label(self) -> String {
         match self {
             Self::Closed(1, _) => "one client".to_owned(),
-            Self::Closed(clients, 1) => format!("{} in flight", rounded(clients as f64, 9)),
+            Self::Closed(clients, 1) => format!("{} in flight", format_number(clients as f64, 9)),
             Self::Closed(clients, connections) => {
                 format!(
                     "{} on {connections} connections",
-                    Self::Closed(clients, 1).text()
+                    Self::Closed(clients, 1).label()
                 )
             }
-            Self::Open(rate) => format!("{}/s offered", rounded(rate.into(), 9)),
+            Self::Open(rate) => format!("{}/s offered", format_number(rate.into(), 9)),
         }
     }
 
-    fn figures(self) -> &'static [Figure] {
+    fn metrics(self) -> &'static [Metric] {
         match self {
-            Self::Closed(1, _) => &[Figure::P50, Figure::P99],
-            Self::Closed(..) => &[Figure::Rate, Figure::P99],
+            Self::Closed(1, _) => &[Metric::P50, Metric::P99],
+            Self::Closed(..) => &[Metric::Rate, Metric::P99],
             Self::Open(_) => &PERCENTILES,
         }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Figure {
+pub(crate) enum Metric {
     Rate,
     P50,
     P99,
     P999,
 }
 
-const PERCENTILES: [Figure; 3] = [Figure::P50, Figure::P99, Figure::P999];
+const PERCENTILES: [Metric; 3] = [Metric::P50, Metric::P99, Metric::P999];
 
-impl Figure {
-    fn of(self, run: &Run) -> Option<f64> {
+impl Metric {
+    fn value(self, run: &RunResult) -> Option<f64> {
         let micros = match self {
             Self::Rate => return run.commits_per_s,
             Self::P50 => run.p50_us,
@@ -69,7 +69,7 @@ impl Figure {
         micros.map(|micros| micros / 1e3)
     }
 
-    fn text(self) -> &'static str {
+    fn label(self) -> &'static str {
         match self {
             Self::Rate => "commits/s",
             Self::P50 => "p50 in ms",
@@ -79,12 +79,12 @@ impl Figure {
     }
 
     /// Maps a value to a scale on which lower is better.
-    fn cost(self, value: f64) -> f64 {
+    fn sort_key(self, value: f64) -> f64 {
         if self == Self::Rate { -value } else { value }
     }
 
     /// Returns whether every run of `one` is better than every run of `other`.
-    fn is_ahead(self, one: Spread, other: Spread) -> bool {
+    fn is_clearly_better(self, one: Spread, other: Spread) -> bool {
         match self {
             Self::Rate => one.lowest > other.highest,
             _ => one.highest < other.lowest,
@@ -92,32 +92,40 @@ impl Figure {
     }
 }
 
-pub(crate) struct Summary<'a>(pub(crate) &'a [Run]);
+pub(crate) struct Summary<'a>(pub(crate) &'a [RunResult]);
 
 impl Summary<'_> {
     fn systems(&self) -> Vec<&str> {
         distinct(self.0.iter().map(|run| &*run.system))
     }
 
-    fn cells(&self) -> impl Iterator<Item = (Load, Figure)> {
-        let loads = BTreeSet::from_iter(self.0.iter().map(Load::of)).into_iter();
-        loads.flat_map(|load| load.figures().iter().map(move |figure| (load, *figure)))
+    fn cells(&self) -> impl Iterator<Item = (Load, Metric)> {
+        let loads = BTreeSet::from_iter(self.0.iter().map(Load::from_run)).into_iter();
+        loads.flat_map(|load| load.metrics().iter().map(move |figure| (load, *figure)))
     }
 
     /// Returns a system's result in one cell, from the variant with the best median.
-    pub(crate) fn spread(&self, system: &str, (load, figure): (Load, Figure)) -> Option<Spread> {
+    pub(crate) fn best_result(
+        &self,
+        system: &str,
+        (load, figure): (Load, Metric),
+    ) -> Option<Spread> {
         let runs = || {
             self.0
                 .iter()
-                .filter(|run| run.system == system && Load::of(run) == load)
+                .filter(|run| run.system == system && Load::from_run(run) == load)
         };
         let of_variant = |variant: &String| {
             let own = runs().filter(|run| run.variant == *variant);
-            Spread::of(own.filter_map(|run| figure.of(run)).collect())
+            Spread::new(own.filter_map(|run| figure.value(run)).collect())
         };
         let variants = BTreeSet::from_iter(runs().map(|run| &run.variant));
         let spreads = variants.into_iter().filter_map(of_variant);
-        spreads.min_by(|a, b| figure.cost(a.median).total_cmp(&figure.cost(b.median)))
+        spreads.min_by(|a, b| {
+            figure
+                .sort_key(a.median)
+                .total_cmp(&figure.sort_key(b.median))
+        })
     }
 
     /// Returns a table with a row for each load and figure, and a column for each system.
@@ -125,11 +133,11 @@ impl Summary<'_> {
         let systems = self.systems();
         let mut table = with_headings(&[&["load", "figure"], &systems[..]].concat());
         for cell @ (load, figure) in self.cells() {
-            let mut row = vec![load.text(), figure.text().to_owned()];
+            let mut row = vec![load.label(), figure.label().to_owned()];
             row.extend(
                 systems
                     .iter()
-                    .map(|system| Spread::cell(self.spread(system, cell))),
+                    .map(|system| Spread::table_cell(self.best_result(system, cell))),
             );
             table.push(row);
         }
@@ -138,10 +146,13 @@ impl Summary<'_> {
 
     /// Returns a table of CPU use, with a row for each load and each variant of a system.
     pub(crate) fn cpu_table(&self) -> Table {
-        let mut groups = BTreeMap::<_, Vec<&Run>>::new();
+        let mut groups = BTreeMap::<_, Vec<&RunResult>>::new();
         for run in self.0.iter().filter(|run| run.nodes_cpus.is_some()) {
             let name = format!("{} {}", run.system, run.variant);
-            groups.entry((Load::of(run), name)).or_default().push(run);
+            groups
+                .entry((Load::from_run(run), name))
+                .or_default()
+                .push(run);
         }
         let mut table = with_headings(&[
             "load",
@@ -151,13 +162,13 @@ impl Summary<'_> {
             "client: us per record",
         ]);
         for ((load, name), runs) in groups {
-            let cell = |figure: fn(&Run) -> Option<f64>| {
-                Spread::cell(Spread::of(
+            let cell = |figure: fn(&RunResult) -> Option<f64>| {
+                Spread::table_cell(Spread::new(
                     runs.iter().copied().filter_map(figure).collect(),
                 ))
             };
             table.push(vec![
-                load.text(),
+                load.label(),
                 name.trim_end().to_owned(),
                 cell(|run| run.nodes_cpus),
                 cell(|run| run.client_cpus),
@@ -168,19 +179,19 @@ impl Summary<'_> {
     }
 
     /// Returns a table with a row for each system, and a column for each of `cells`.
-    pub(crate) fn headline(&self, title: &str, cells: &[(Load, Figure)]) -> Table {
+    pub(crate) fn headline_table(&self, title: &str, cells: &[(Load, Metric)]) -> Table {
         let mut table = vec![vec![title.to_owned()]];
         table[0].extend(
             cells
                 .iter()
-                .map(|(load, figure)| format!("{}: {}", load.text(), figure.text())),
+                .map(|(load, figure)| format!("{}: {}", load.label(), figure.label())),
         );
         for system in self.systems() {
             let mut row = vec![system.to_owned()];
             row.extend(
                 cells
                     .iter()
-                    .map(|cell| Spread::cell(self.spread(system, *cell))),
+                    .map(|cell| Spread::table_cell(self.best_result(system, *cell))),
             );
             table.push(row);
         }
@@ -188,21 +199,22 @@ impl Summary<'_> {
     }
 
     /// Returns a table of each cell in which one of `rivals` has a better median than `ours`.
-    pub(crate) fn losses(&self, ours: &str, rivals: &[&str]) -> Table {
+    pub(crate) fn loss_table(&self, ours: &str, rivals: &[&str]) -> Table {
         let mut table = with_headings(&["load", "figure", "faster system", "its result", ours]);
         for cell @ (load, figure) in self.cells() {
-            let own = self.spread(ours, cell);
+            let own = self.best_result(ours, cell);
             for rival in rivals {
-                let Some(other) = self.spread(rival, cell) else {
+                let Some(other) = self.best_result(rival, cell) else {
                     continue;
                 };
-                if own.is_none_or(|own| figure.cost(other.median) < figure.cost(own.median)) {
+                if own.is_none_or(|own| figure.sort_key(other.median) < figure.sort_key(own.median))
+                {
                     table.push(vec![
-                        load.text(),
-                        figure.text().to_owned(),
+                        load.label(),
+                        figure.label().to_owned(),
                         (*rival).to_owned(),
-                        Spread::cell(Some(other)),
-                        Spread::cell(own),
+                        Spread::table_cell(Some(other)),
+                        Spread::table_cell(own),
                     ]);
                 }
             }
@@ -213,15 +225,27 @@ impl Summary<'_> {
     /// Says in how many cells `ours` is ahead of all `rivals`, or behind one of them, without an
     /// overlap of the ranges. Only cells with a rival count, and a load that `ours` has not reached
     /// is a loss.
-    pub(crate) fn standing(&self, ours: &str, rivals: &[&str]) -> String {
+    pub(crate) fn count_wins(&self, ours: &str, rivals: &[&str]) -> String {
         let mut ahead = 0;
         let mut behind = 0;
         let mut undecided = 0;
         for cell @ (_, figure) in self.cells() {
-            let others = Vec::from_iter(rivals.iter().filter_map(|rival| self.spread(rival, cell)));
-            let wins = |own| others.iter().all(|other| figure.is_ahead(own, *other));
-            let loses = |own| others.iter().any(|other| figure.is_ahead(*other, own));
-            match self.spread(ours, cell) {
+            let others = Vec::from_iter(
+                rivals
+                    .iter()
+                    .filter_map(|rival| self.best_result(rival, cell)),
+            );
+            let wins = |own| {
+                others
+                    .iter()
+                    .all(|other| figure.is_clearly_better(own, *other))
+            };
+            let loses = |own| {
+                others
+                    .iter()
+                    .any(|other| figure.is_clearly_better(*other, own))
+            };
+            match self.best_result(ours, cell) {
                 _ if others.is_empty() => {}
                 Some(own) if wins(own) => ahead += 1,
                 Some(own) if !loses(own) => undecided += 1,
@@ -234,13 +258,14 @@ impl Summary<'_> {
 
     /// Returns the points of a system's line. It ends before the first rate that saturates the
     /// system, because latency there only shows how long the run was.
-    fn line(&self, system: &str, figure: Figure) -> plot::Series {
+    fn plot_series(&self, system: &str, figure: Metric) -> plot::Series {
         let mut points = Vec::new();
         let mut lowest_ms = f64::MAX;
         for rate in BTreeSet::from_iter(self.0.iter().filter_map(|run| run.rate)) {
-            let median = |figure| Some(self.spread(system, (Load::Open(rate), figure))?.median);
-            match median(Figure::P50) {
-                Some(p50) if p50 >= lowest_ms + SATURATED_US / 1e3 => break,
+            let median =
+                |figure| Some(self.best_result(system, (Load::Open(rate), figure))?.median);
+            match median(Metric::P50) {
+                Some(p50) if p50 >= lowest_ms + SATURATION_RISE_US / 1e3 => break,
                 Some(p50) => lowest_ms = lowest_ms.min(p50),
                 None => {}
             }
@@ -253,15 +278,17 @@ impl Summary<'_> {
     pub(crate) fn draw(&self, path: &Path, caption: &str) -> Outcome<()> {
         let systems = self.systems();
         let panels = PERCENTILES.map(|figure| {
-            let lines = systems.iter().map(|system| self.line(system, figure));
-            (figure.text(), lines.collect())
+            let lines = systems
+                .iter()
+                .map(|system| self.plot_series(system, figure));
+            (figure.label(), lines.collect())
         });
         let labels = Labels {
             caption,
             x: "offered commits per second",
             y: "",
         };
-        plot::panels(path, &labels, &panels)
+        plot::line_charts(path, &labels, &panels)
     }
 }
 
@@ -271,15 +298,15 @@ mod tests {
 
     #[test]
     fn the_cpu_table_leaves_out_runs_that_were_not_metered() {
-        let metered = Run {
+        let metered = RunResult {
             system: "ours".to_owned(),
             rate: Some(500),
             nodes_cpus: Some(0.3),
             client_cpus: Some(0.01),
             client_cpu_us_per_record: Some(20.0),
-            ..Run::default()
+            ..RunResult::default()
         };
-        let table = Summary(&[Run::default(), metered]).cpu_table();
+        let table = Summary(&[RunResult::default(), metered]).cpu_table();
         assert_eq!(table[1..], [["500/s offered", "ours", "0.3", "0.01", "20"]]);
     }
 
@@ -292,16 +319,16 @@ mod tests {
             ("loser", "", [1.0, 2.0, 3.0]),
         ];
         let runs = Vec::from_iter(results.iter().flat_map(|(system, variant, rates)| {
-            rates.map(|rate| Run {
+            rates.map(|rate| RunResult {
                 system: (*system).to_owned(),
                 variant: (*variant).to_owned(),
                 in_flight: 1024,
                 connections: 1,
                 commits_per_s: Some(rate),
-                ..Run::default()
+                ..RunResult::default()
             })
         }));
-        let losses = Summary(&runs).losses("ours", &["rival", "loser"]);
+        let losses = Summary(&runs).loss_table("ours", &["rival", "loser"]);
         let expected = [
             "1,024 in flight",
             "commits/s",
@@ -318,7 +345,7 @@ mod tests {
             ("absent", &["loser"], 0, 1),
         ] {
             let expected = format!("ahead in {ahead} of 1 cells and behind in {behind}");
-            assert_eq!(Summary(&runs).standing(system, rivals), expected);
+            assert_eq!(Summary(&runs).count_wins(system, rivals), expected);
         }
     }
 }

@@ -3,67 +3,74 @@
 use super::parts::{Part, SYSTEMS};
 use crate::commands::comparisons::kubernetes::arguments::{ETCD_SETTINGS, System};
 use crate::commands::comparisons::kubernetes::figures::{
-    DISK_RATIO, Figures, LATE_MS, format_figure,
+    DISK_RATIO_LABEL, GENERATOR_LAG_MS_MAX, RunResult, format_figure,
 };
-use crate::commands::comparisons::kubernetes::model::{KEY_BYTES, Kind, Load, Model};
+use crate::commands::comparisons::kubernetes::model::{KEY_BYTES, Kind, Model, Workload};
 use crate::measure::plot::{self, Labels};
 use crate::measure::{Outcome, table};
 use crate::report::Report;
-use crate::report::origin::{Origin, command, paragraphs};
+use crate::report::origin::{Provenance, cargo_command, describe_all};
 
 const TEMPLATE: &str = include_str!("page.txt");
 
 /// The parts of the report with their result rows, which are empty for unmeasured parts.
-type Parts = [(Part, Vec<Figures>)];
+type PartResults = [(Part, Vec<RunResult>)];
 
-pub(super) fn write(report: &Report<'_>, parts: &Parts, origins: &[Origin]) -> Outcome<String> {
-    let settings = ETCD_SETTINGS.map(|(flag, reason)| table::line(&[&format!("`{flag}`"), reason]));
+pub(super) fn write(
+    report: &Report<'_>,
+    parts: &PartResults,
+    origins: &[Provenance],
+) -> Outcome<String> {
+    let settings =
+        ETCD_SETTINGS.map(|(flag, reason)| table::format_row(&[&format!("`{flag}`"), reason]));
     let flags = parts.iter().map(|(part, _)| {
         let flags = part.flags(report.arguments.quick);
-        table::line(&[part.name(), format!("`{flags}`")])
+        table::format_row(&[part.name(), format!("`{flags}`")])
     });
-    let runs = |wanted: [Part; 2]| runs(report, parts, wanted);
+    let runs = |wanted: [Part; 2]| runs_section(report, parts, wanted);
     let quick =
         "**This is a quick report with tiny stores. It only shows that each part runs.**\n\n";
     let sections = [
         ("{quick}", report.full_or_quick("", quick).to_owned()),
-        ("{held}", held(report, parts)),
-        ("{largest}", largest(parts)),
-        ("{steps}", steps(report, parts)?),
+        ("{held}", sustained_runs_section(report, parts)),
+        ("{largest}", largest_cluster_table(parts)),
+        ("{steps}", plot_size_searches(report, parts)?),
         ("{runs}", runs([Part::Disk, Part::Volumes])),
         ("{large}", runs([Part::Store3Gb, Part::Store10Gb])),
-        ("{paper}", on_paper()),
+        ("{paper}", calculated_load_table()),
         ("{settings}", settings.concat()),
         ("{flags}", flags.collect()),
-        ("{origins}", paragraphs(origins) + "\n\n"),
+        ("{origins}", describe_all(origins) + "\n\n"),
         (
             "{command}",
-            command("--features peers -- report kubernetes"),
+            cargo_command("--features peers -- report kubernetes"),
         ),
     ];
     let fill = |page: String, (name, text): (&str, String)| page.replace(name, &text);
     Ok(sections.into_iter().fold(TEMPLATE.to_owned(), fill))
 }
 
-fn rows(parts: &Parts, wanted: Part, system: System) -> Vec<&Figures> {
+fn select_rows(parts: &PartResults, wanted: Part, system: System) -> Vec<&RunResult> {
     let rows = parts.iter().filter(|(part, _)| *part == wanted);
     let rows = rows.flat_map(|(_, rows)| rows);
     rows.filter(|row| row.system == system.name()).collect()
 }
 
-fn searches(parts: &Parts) -> impl Iterator<Item = (Part, System, Vec<&Figures>)> {
-    let searches = parts.iter().filter(|(part, _)| part.is_search());
-    searches.flat_map(|(part, _)| SYSTEMS.map(|system| (*part, system, rows(parts, *part, system))))
+fn size_searches(parts: &PartResults) -> impl Iterator<Item = (Part, System, Vec<&RunResult>)> {
+    let searches = parts.iter().filter(|(part, _)| part.is_size_search());
+    searches.flat_map(|(part, _)| {
+        SYSTEMS.map(|system| (*part, system, select_rows(parts, *part, system)))
+    })
 }
 
 /// Renders each long run, and the plot of each system's last one.
-fn held(report: &Report<'_>, parts: &Parts) -> String {
-    let runs = SYSTEMS.map(|system| rows(parts, Part::Hold, system));
-    let mut text = table::of(runs.concat(), |run| {
-        let verdict = if run.holds() {
+fn sustained_runs_section(report: &Report<'_>, parts: &PartResults) -> String {
+    let runs = SYSTEMS.map(|system| select_rows(parts, Part::Hold, system));
+    let mut text = table::from_rows(runs.concat(), |run| {
+        let verdict = if run.meets_goal() {
             "**yes**".to_owned()
         } else {
-            format!("no ({})", shortfall(run))
+            format!("no ({})", failure_reason(run))
         };
         let cycles = run.snapshot_cycles.map(|count| count as f64);
         [
@@ -76,26 +83,26 @@ fn held(report: &Report<'_>, parts: &Parts) -> String {
             ("writes: p99 ms", format_figure(run.write_p99_ms)),
             ("watch delay: p99 ms", format_figure(run.watch_p99_ms)),
             ("memory: MiB", format_figure(run.memory_mib)),
-            ("snapshot cycles", table::fixed(cycles, 0)),
-            (DISK_RATIO, format_figure(run.disk_ratio)),
+            ("snapshot cycles", table::decimal(cycles, 0)),
+            (DISK_RATIO_LABEL, format_figure(run.disk_ratio)),
         ]
     });
     for system in SYSTEMS {
-        let course = Part::Hold.name_with(system);
+        let course = Part::Hold.file_stem(system);
         if report.file_path(&course, "svg").exists() {
-            let link = report.name(&course, "svg");
+            let link = report.file_link(&course, "svg");
             text += &format!("\n![{} over time]({link})\n", system.name());
         }
     }
     text
 }
 
-fn largest(parts: &Parts) -> String {
-    table::of(searches(parts), |(part, system, steps)| {
-        let best = steps.iter().rfind(|step| step.holds());
+fn largest_cluster_table(parts: &PartResults) -> String {
+    table::from_rows(size_searches(parts), |(part, system, steps)| {
+        let best = steps.iter().rfind(|step| step.meets_goal());
         let nodes = best.map_or("none".to_owned(), |best| best.nodes.to_string());
         let best = best.copied().cloned().unwrap_or_default();
-        let end = steps.last().copied().map(ending);
+        let end = steps.last().copied().map(search_stop_reason);
         [
             ("disk", part.title().to_owned()),
             ("system", system.name().to_owned()),
@@ -110,16 +117,16 @@ fn largest(parts: &Parts) -> String {
 }
 
 /// Describes why the search for the largest cluster stopped at the step `last`.
-fn ending(last: &Figures) -> String {
-    if last.holds() {
+fn search_stop_reason(last: &RunResult) -> String {
+    if last.meets_goal() {
         "no larger size was tried".to_owned()
     } else {
-        format!("{} nodes: {}", last.nodes, shortfall(last))
+        format!("{} nodes: {}", last.nodes, failure_reason(last))
     }
 }
 
 /// Describes why `run` does not hold.
-fn shortfall(run: &Figures) -> String {
+fn failure_reason(run: &RunResult) -> String {
     let reason = match &run.failure {
         Some(failure) => failure.replace('|', "/"),
         None if run.abandoned > 0 => format!("{} calls failed", run.abandoned),
@@ -136,8 +143,8 @@ fn shortfall(run: &Figures) -> String {
 }
 
 /// Draws all searches into one plot.
-fn steps(report: &Report<'_>, parts: &Parts) -> Outcome<String> {
-    let lines = searches(parts).map(|(part, system, steps)| {
+fn plot_size_searches(report: &Report<'_>, parts: &PartResults) -> Outcome<String> {
+    let lines = size_searches(parts).map(|(part, system, steps)| {
         let points = steps
             .iter()
             .filter_map(|step| Some((step.nodes.into(), step.write_p99_ms?)));
@@ -151,26 +158,26 @@ fn steps(report: &Report<'_>, parts: &Parts) -> Outcome<String> {
         x: "nodes",
         y: "p99, ms",
     };
-    plot::lines(
+    plot::line_chart(
         &report.file_path("search", "svg"),
         &words,
         &Vec::from_iter(lines),
     )?;
     let measured = parts
         .iter()
-        .filter(|(part, rows)| part.is_search() && !rows.is_empty());
+        .filter(|(part, rows)| part.is_size_search() && !rows.is_empty());
     let links = measured.map(|(part, _)| {
-        let file = report.name(&part.name(), "csv");
+        let file = report.file_link(&part.name(), "csv");
         format!("\n- [All steps on the {}]({file})", part.title())
     });
-    let picture = report.name("search", "svg");
+    let picture = report.file_link("search", "svg");
     let links: String = links.collect();
     Ok(format!("![p99 of writes by nodes]({picture})\n{links}\n"))
 }
 
 /// Renders a table with one column per run of the `wanted` parts, followed by failure notes and
 /// plots.
-fn runs(report: &Report<'_>, parts: &Parts, wanted: [Part; 2]) -> String {
+fn runs_section(report: &Report<'_>, parts: &PartResults, wanted: [Part; 2]) -> String {
     let mut columns = vec!["figure".to_owned()];
     let mut cells = Vec::new();
     let mut notes = String::new();
@@ -180,7 +187,7 @@ fn runs(report: &Report<'_>, parts: &Parts, wanted: [Part; 2]) -> String {
         .flat_map(|part| SYSTEMS.map(|one| (part, one)))
     {
         let name = format!("{}, {}", system.name(), part.title());
-        let Some(run) = rows(parts, part, system).pop() else {
+        let Some(run) = select_rows(parts, part, system).pop() else {
             notes += &format!("- {name} was not measured.\n");
             continue;
         };
@@ -189,26 +196,30 @@ fn runs(report: &Report<'_>, parts: &Parts, wanted: [Part; 2]) -> String {
         }
         if run.is_generator_late() {
             notes += &format!(
-                "- {name}: the generator was late by {LATE_MS} ms or more in 1 % of the calls. The \
-                 times include that delay.\n"
+                "- {name}: the generator was late by {GENERATOR_LAG_MS_MAX} ms or more in 1 % of \
+                 the calls. The times include that delay.\n"
             );
         }
-        let course = part.name_with(system);
+        let course = part.file_stem(system);
         if report.file_path(&course, "svg").exists() {
-            let [svg, csv] = ["svg", "csv"].map(|extension| report.name(&course, extension));
+            let [svg, csv] = ["svg", "csv"].map(|extension| report.file_link(&course, extension));
             plots += &format!("\n[{name}]({csv}):\n\n![{name}, over time]({svg})\n");
         }
         columns.push(name);
-        cells.push(run.lines());
+        cells.push(run.labelled_values());
     }
     let mut text = table::header(&columns);
-    for (index, (name, _)) in Figures::default().lines().into_iter().enumerate() {
+    for (index, (name, _)) in RunResult::default()
+        .labelled_values()
+        .into_iter()
+        .enumerate()
+    {
         // These runs are shorter than a snapshot cycle.
-        if name == DISK_RATIO {
+        if name == DISK_RATIO_LABEL {
             continue;
         }
         let figures = cells.iter().map(|column| column[index].1.as_str());
-        text += &table::line(&Vec::from_iter([name].into_iter().chain(figures)));
+        text += &table::format_row(&Vec::from_iter([name].into_iter().chain(figures)));
     }
     if !notes.is_empty() {
         text += &format!("\n{notes}");
@@ -218,15 +229,15 @@ fn runs(report: &Report<'_>, parts: &Parts, wanted: [Part; 2]) -> String {
 
 /// Renders the model's calculated load for 5,000 nodes (Kubernetes' supported limit) and 100,000
 /// nodes.
-fn on_paper() -> String {
-    let loads = [(5000, 3), (100_000, 10)].map(|(nodes, api_servers)| Load {
+fn calculated_load_table() -> String {
+    let loads = [(5000, 3), (100_000, 10)].map(|(nodes, api_servers)| Workload {
         model: Model {
             api_servers,
             ..Model::default()
         },
         nodes,
     });
-    let line = |name: &str, figure: fn(&Load) -> f64| {
+    let line = |name: &str, figure: fn(&Workload) -> f64| {
         let [small, large] = loads.each_ref().map(figure).map(|figure| {
             if figure < 10.0 {
                 format!("{figure:.1}").trim_end_matches(".0").to_owned()
@@ -234,18 +245,18 @@ fn on_paper() -> String {
                 format!("{figure:.0}")
             }
         });
-        table::line(&[name, &small, &large])
+        table::format_row(&[name, &small, &large])
     };
     // Compact keeps 5 minutes and runs every 5 minutes, so the history reaches 10.
-    fn quota_gb(load: &Load) -> f64 {
+    fn quota_gb(load: &Workload) -> f64 {
         load.quota_bytes(600.0) / 1e9
     }
     [
         table::header(&["on paper", "5,000 nodes", "100,000 nodes"]),
         line("API servers", |load| load.model.api_servers.into()),
-        line("live pods", |load| load.count(Kind::Pod) as f64),
-        line("Txns a second", Load::writes_per_s),
-        line("Ranges a second", Load::reads_per_s),
+        line("live pods", |load| load.object_count(Kind::Pod) as f64),
+        line("Txns a second", Workload::writes_per_s),
+        line("Ranges a second", Workload::reads_per_s),
         line("written: MB/s", |load| load.bytes_per_s(KEY_BYTES) / 1e6),
         line("sent to watches: MB/s", |load| {
             load.watched_bytes_per_s() / 1e6

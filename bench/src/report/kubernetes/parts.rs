@@ -7,7 +7,7 @@ use clap::ValueEnum;
 pub(super) const SYSTEMS: [System; 2] = [System::QuorateEtcd, System::Etcd];
 
 /// The node counts tried in the search for the largest cluster.
-const NODES: &str = "1000,2500,5000,7500,10000,15000,20000,30000,45000,70000,100000";
+const NODE_COUNTS: &str = "1000,2500,5000,7500,10000,15000,20000,30000,45000,70000,100000";
 
 /// A part of the Kubernetes report. Parts are measured in declaration order.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -36,7 +36,7 @@ impl Part {
     }
 
     /// Returns the base name of the timeline files for this part and `system`.
-    pub(super) fn name_with(self, system: System) -> String {
+    pub(super) fn file_stem(self, system: System) -> String {
         format!("{}-{}", self.name(), system.name())
     }
 
@@ -49,7 +49,7 @@ impl Part {
         }
     }
 
-    pub(super) fn is_search(self) -> bool {
+    pub(super) fn is_size_search(self) -> bool {
         matches!(self, Self::SearchDisk | Self::SearchVolumes)
     }
 
@@ -72,7 +72,7 @@ impl Part {
             }
             (Self::Disk | Self::Volumes, false) => "2000",
             (Self::Disk | Self::Volumes, true) => "100",
-            (Self::SearchDisk | Self::SearchVolumes, false) => NODES,
+            (Self::SearchDisk | Self::SearchVolumes, false) => NODE_COUNTS,
             (Self::SearchDisk | Self::SearchVolumes, true) => "100,200",
             (Self::Store10Gb | Self::Store3Gb, false) => "1000",
             (Self::Store10Gb | Self::Store3Gb, true) => "10",
@@ -91,7 +91,7 @@ impl Part {
 
     /// Returns additional flags for `system`. etcd's tuning guide recommends a longer election
     /// timeout if the disk can stall.
-    pub(super) fn flags_of(self, system: System) -> &'static str {
+    pub(super) fn system_flags(self, system: System) -> &'static str {
         match (self, system) {
             (
                 Self::Store3Gb | Self::Hold | Self::SearchDisk | Self::SearchVolumes,

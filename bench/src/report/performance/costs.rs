@@ -5,12 +5,12 @@ use crate::commands::commit_cost::costs;
 use crate::commands::local_quorum::{reading, scale};
 use crate::measure::Outcome;
 use crate::measure::names::cli_name;
-use crate::measure::table::{self, fixed};
+use crate::measure::table::{self, decimal};
 use crate::report::Report;
 use serde::Deserialize;
 use serde_json::Value;
 
-const COUNTS: &str = "
+const COUNTS_INTRO: &str = "
 ## Counts for one commit
 
 One client commits records of 256 bytes, with `log.flush.method=parallel`. strace counts the system
@@ -20,7 +20,7 @@ Timers and new buffers add the fractions. strace has a run of its own. It slows 
 events share a wait there.\n\n";
 
 /// The configurations to measure, as (row name, arguments of `costs`).
-const SET_UPS: [(&str, &str); 6] = [
+const CONFIGURATIONS: [(&str, &str); 6] = [
     ("one loop", ""),
     ("128 in flight", "--in-flight 128"),
     ("100 consumers", "--consumers 100"),
@@ -32,14 +32,14 @@ const SET_UPS: [(&str, &str); 6] = [
     ),
 ];
 
-const SCALE: &str = "
+const SCALE_INTRO: &str = "
 ## Cost as the work grows
 
 One client commits. CPU time per commit and peak memory are those of the leader's process. All
 nodes and consumers share the machine. Connections are idle, and consumers follow the end of the
 log. The long log and the snapshot, with 1 KB for each key, have one voter.\n\n";
 
-const READING: &str = "
+const READING_INTRO: &str = "
 ## Reading a cold log
 
 A consumer reads 2 GB from the beginning with Fetches of 50 MiB, while one client commits. It waits
@@ -52,57 +52,59 @@ The quiet commits are those around the read. All figures are medians of the roun
 
 /// The column that the report adds to each row of `costs`.
 #[derive(Deserialize)]
-struct SetUp {
+struct ConfigurationName {
     what: String,
 }
 
 pub(super) fn measure(report: &Report<'_>) -> Outcome<()> {
     let mut rows = Vec::new();
-    for (what, arguments) in SET_UPS {
+    for (what, arguments) in CONFIGURATIONS {
         for mut row in report.measure::<Value>(&format!("costs --seconds 2 {arguments}"))? {
             row["what"] = what.into();
             rows.push(row);
         }
     }
     let columns = "what,role,calls,all_calls,switches,cpu_us,allocations,instructions";
-    table::write(&Part::Costs.path(report, "csv"), columns, &rows)
+    table::write_columns(&Part::Costs.path(report, "csv"), columns, &rows)
 }
 
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
-    let set_ups: Vec<SetUp> = Part::Costs.rows(report)?;
-    let rows: Vec<costs::Row> = Part::Costs.rows(report)?;
-    let counts = table::of(set_ups.into_iter().zip(rows), |(set_up, row)| {
+    let set_ups: Vec<ConfigurationName> = Part::Costs.read_rows(report)?;
+    let rows: Vec<costs::Row> = Part::Costs.read_rows(report)?;
+    let counts = table::from_rows(set_ups.into_iter().zip(rows), |(set_up, row)| {
         [
             ("set-up", set_up.what),
             ("role", row.role),
-            ("system calls", fixed(row.all_calls, 1)),
-            ("waits", fixed(row.calls, 2)),
-            ("switches", fixed(row.switches, 2)),
-            ("CPU us", fixed(row.cpu_us, 0)),
-            ("allocations", fixed(row.allocations, 1)),
-            ("instructions", fixed(row.instructions, 0)),
+            ("system calls", decimal(row.all_calls, 1)),
+            ("waits", decimal(row.calls, 2)),
+            ("switches", decimal(row.switches, 2)),
+            ("CPU us", decimal(row.cpu_us, 0)),
+            ("allocations", decimal(row.allocations, 1)),
+            ("instructions", decimal(row.instructions, 0)),
         ]
     });
-    let scale = table::of(Part::Scale.rows::<scale::Row>(report)?, |row| {
+    let scale = table::from_rows(Part::Scale.read_rows::<scale::Row>(report)?, |row| {
         [
             ("work", cli_name(&row.work).replace('-', " ")),
             ("size", row.size.to_string()),
-            ("CPU us", fixed(row.cpu_us, 0)),
-            ("memory MB", fixed(row.memory_mb, 0)),
-            ("p50 us", fixed(row.p50_us, 0)),
-            ("p99 us", fixed(row.p99_us, 0)),
+            ("CPU us", decimal(row.cpu_us, 0)),
+            ("memory MB", decimal(row.memory_mb, 0)),
+            ("p50 us", decimal(row.p50_us, 0)),
+            ("p99 us", decimal(row.p99_us, 0)),
         ]
     });
-    let reading = table::of(Part::Reading.rows::<reading::Row>(report)?, |row| {
+    let reading = table::from_rows(Part::Reading.read_rows::<reading::Row>(report)?, |row| {
         let round_trip_ms = row.round_trip_ms.map(|ms| ms as f64);
         [
-            ("round trip ms", fixed(round_trip_ms, 0)),
-            ("MB/s", fixed(row.mb_per_s, 0)),
-            ("disk MB/s", fixed(row.disk_mb_per_s, 0)),
-            ("direct MB/s", fixed(row.direct_mb_per_s, 0)),
-            ("quiet p99 us", fixed(row.quiet_p99_us, 0)),
-            ("p99 us", fixed(row.p99_us, 0)),
+            ("round trip ms", decimal(round_trip_ms, 0)),
+            ("MB/s", decimal(row.mb_per_s, 0)),
+            ("disk MB/s", decimal(row.disk_mb_per_s, 0)),
+            ("direct MB/s", decimal(row.direct_mb_per_s, 0)),
+            ("quiet p99 us", decimal(row.quiet_p99_us, 0)),
+            ("p99 us", decimal(row.p99_us, 0)),
         ]
     });
-    Ok(section(COUNTS, &counts) + &section(SCALE, &scale) + &section(READING, &reading))
+    Ok(section(COUNTS_INTRO, &counts)
+        + &section(SCALE_INTRO, &scale)
+        + &section(READING_INTRO, &reading))
 }

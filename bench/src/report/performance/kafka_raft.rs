@@ -2,7 +2,7 @@
 
 use super::section;
 use crate::commands::comparisons::compare::Row;
-use crate::measure::table::{self, fixed};
+use crate::measure::table::{self, decimal};
 
 const INTRODUCTION: &str = "
 ## Kafka's raft server
@@ -16,21 +16,24 @@ each commit, and those of Kafka's brokers and of NATS.\n\n";
 pub(super) fn write(mut rows: Vec<Row>) -> String {
     rows.retain(|row| row.kind == "open");
     rows.retain(|row| row.name == "quorate" || row.name.starts_with("kafka-raft"));
-    let mut text = table::of(&rows, |row| {
+    let mut text = table::from_rows(&rows, |row| {
         [
-            ("commits/s", fixed(row.load, 0)),
+            ("commits/s", decimal(row.load, 0)),
             ("system", row.name.clone()),
-            ("p50 us", fixed(row.p50_us, 0)),
-            ("p75 us", fixed(row.p75_us, 0)),
-            ("p99 us", fixed(row.p99_us, 0)),
+            ("p50 us", decimal(row.p50_us, 0)),
+            ("p75 us", decimal(row.p75_us, 0)),
+            ("p99 us", decimal(row.p99_us, 0)),
         ]
     });
-    text += &section("\nKafka is faster in these cells:\n\n", &losses(&rows));
+    text += &section(
+        "\nKafka is faster in these cells:\n\n",
+        &list_rival_wins(&rows),
+    );
     section(INTRODUCTION, &text)
 }
 
 /// Lists every load and percentile at which another system has lower latency than Quorate.
-fn losses(rows: &[Row]) -> String {
+fn list_rival_wins(rows: &[Row]) -> String {
     let mut text = String::new();
     let load = |row: &Row| format!("{:.0} commits/s, {} bytes", row.load, row.record_size);
     for (index, other) in rows.iter().enumerate() {
@@ -81,7 +84,7 @@ mod tests {
             row("quorate", 1.0, 400.0, 5000.0),
             row("kafka-raft", 1.0, 700.0, 2000.0),
         ];
-        let text = losses(&rows);
+        let text = list_rival_wins(&rows);
         let listed: Vec<&str> = text.lines().filter(|line| line.starts_with('-')).collect();
         let expected = [
             "- etcd, 1 commits/s, 256 bytes: p99 800 us, Quorate 900 us",

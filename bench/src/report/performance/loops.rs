@@ -2,8 +2,8 @@
 
 use super::section;
 use crate::commands::commit_cost::loops::Row;
-use crate::measure::statistics::rounded;
-use crate::measure::table::{self, fixed};
+use crate::measure::statistics::format_number;
+use crate::measure::table::{self, decimal};
 
 const INTRODUCTION: &str = "
 ## CPU time of each loop
@@ -16,19 +16,19 @@ fill a core of its own. It assumes groups of the same size, and a disk and a net
 On loopback, a sender also pays for the receiver's part of the TCP stack.\n\n";
 
 pub(super) fn write(rows: &[Row]) -> String {
-    let table = table::of(rows, |row| {
+    let table = table::from_rows(rows, |row| {
         let loops = [row.raft_us, row.log_us, row.client_us];
         let busiest_us = loops.into_iter().flatten().reduce(f64::max);
-        let ceiling = busiest_us.map_or("-".to_owned(), |micros| rounded(1e6 / micros, 2));
+        let ceiling = busiest_us.map_or("-".to_owned(), |micros| format_number(1e6 / micros, 2));
         [
             ("loops", row.layout.clone()),
             ("in flight", row.in_flight.to_string()),
             ("voter", row.role.clone()),
-            ("raft loop: us", fixed(row.raft_us, 2)),
-            ("log loop: us", fixed(row.log_us, 2)),
-            ("busiest client loop: us", fixed(row.client_us, 2)),
-            ("all other threads: us", fixed(row.others_us, 2)),
-            ("measured commits/s", rounded(row.commits_per_s, 2)),
+            ("raft loop: us", decimal(row.raft_us, 2)),
+            ("log loop: us", decimal(row.log_us, 2)),
+            ("busiest client loop: us", decimal(row.client_us, 2)),
+            ("all other threads: us", decimal(row.others_us, 2)),
+            ("measured commits/s", format_number(row.commits_per_s, 2)),
             ("calculated ceiling: commits/s", ceiling),
         ]
     });

@@ -4,18 +4,18 @@ use super::{Part, latency_ratios};
 use crate::commands::local_quorum::settings::Row;
 use crate::measure::Outcome;
 use crate::measure::plot::{self, Labels, Series};
-use crate::measure::table::{self, distinct, fixed};
+use crate::measure::table::{self, decimal, distinct};
 use crate::report::Report;
 use std::fmt::Write as _;
 
 /// The setting that allows only one outstanding Fetch, as in Kafka.
-const BASELINE_PULL: &str = "fetch.pipeline.depth=1";
-const FIXED_DEPTH: &str = "fetch.pipeline.depth=4";
+const SINGLE_FETCH_SETTING: &str = "fetch.pipeline.depth=1";
+const FIXED_DEPTH_SETTING: &str = "fetch.pipeline.depth=4";
 
 /// The settings compared with the defaults, each with its display name.
-const OTHERS: [(&str, &str); 3] = [
-    (BASELINE_PULL, "baseline pull"),
-    (FIXED_DEPTH, "depth 4"),
+const COMPARED_SETTINGS: [(&str, &str); 3] = [
+    (SINGLE_FETCH_SETTING, "baseline pull"),
+    (FIXED_DEPTH_SETTING, "depth 4"),
     ("control", "control"),
 ];
 
@@ -24,22 +24,26 @@ pub(super) fn measure(report: &Report<'_>) -> Outcome<()> {
     let rounds = report.full_or_quick("5", "1");
     let loads = "--clients 1 --load 0.02,0.1,0.3,0.6 --seconds 0.4";
     let line = format!("settings {loads} --delay-ms {delays} --rounds {rounds}");
-    Part::Pipeline.record_settings(report, &line, &OTHERS.map(|(setting, _)| setting))
+    Part::Pipeline.compare_settings(
+        report,
+        &line,
+        &COMPARED_SETTINGS.map(|(setting, _)| setting),
+    )
 }
 
 /// The result rows for one network round-trip time.
-struct Distance<'a>(Vec<&'a Row>);
+struct RoundTripRows<'a>(Vec<&'a Row>);
 
-impl Distance<'_> {
-    fn of(&self, setting: &str) -> impl Iterator<Item = &Row> {
+impl RoundTripRows<'_> {
+    fn setting_rows(&self, setting: &str) -> impl Iterator<Item = &Row> {
         let rows = self.0.iter().copied();
         rows.filter(move |row| row.setting == setting)
     }
 
     /// Formats the range of p50 ratios for `setting`, over the fixed-rate rows if `has_rate` is set
     /// and the single-client rows otherwise.
-    fn range(&self, setting: &str, has_rate: bool) -> String {
-        let rows = (self.of(setting)).filter(|row| row.rate.is_some() == has_rate);
+    fn p50_ratio_range(&self, setting: &str, has_rate: bool) -> String {
+        let rows = (self.setting_rows(setting)).filter(|row| row.rate.is_some() == has_rate);
         let mut ratios: Vec<f64> = rows.map(|row| row.p50_ratio).collect();
         ratios.retain(|ratio| ratio.is_finite());
         ratios.sort_by(f64::total_cmp);
@@ -50,12 +54,12 @@ impl Distance<'_> {
         }
     }
 
-    fn lines(&self) -> Vec<Series> {
+    fn plot_series(&self) -> Vec<Series> {
         let mut lines = Vec::new();
         for (index, percentile) in ["p50", "p99"].into_iter().enumerate() {
-            for (setting, name) in [("defaults", "defaults"), OTHERS[0]] {
+            for (setting, name) in [("defaults", "defaults"), COMPARED_SETTINGS[0]] {
                 let point = |row: &Row| Some((row.rate?, [row.p50_us, row.p99_us][index]));
-                let points = self.of(setting).filter_map(point).collect();
+                let points = self.setting_rows(setting).filter_map(point).collect();
                 lines.push((format!("{name}, {percentile}"), points));
             }
         }
@@ -63,18 +67,21 @@ impl Distance<'_> {
     }
 
     fn table(&self) -> String {
-        let names = OTHERS.map(|(_, name)| name);
+        let names = COMPARED_SETTINGS.map(|(_, name)| name);
         let mut text = table::header(&[["load", "defaults: p50 us", "p99 us"], names].concat());
-        for defaults in self.of("defaults") {
+        for defaults in self.setting_rows("defaults") {
             let load = match defaults.rate {
                 Some(rate) => format!("{rate} commits/s"),
                 None => "one client".to_owned(),
             };
-            let ratios = OTHERS.map(|(setting, _)| {
-                latency_ratios(self.of(setting).find(|row| row.rate == defaults.rate))
+            let ratios = COMPARED_SETTINGS.map(|(setting, _)| {
+                latency_ratios(
+                    self.setting_rows(setting)
+                        .find(|row| row.rate == defaults.rate),
+                )
             });
-            let [p50, p99] = [defaults.p50_us, defaults.p99_us].map(|micros| fixed(micros, 0));
-            text += &table::line(&[[load, p50, p99], ratios].concat());
+            let [p50, p99] = [defaults.p50_us, defaults.p99_us].map(|micros| decimal(micros, 0));
+            text += &table::format_row(&[[load, p50, p99], ratios].concat());
         }
         text
     }
@@ -82,18 +89,18 @@ impl Distance<'_> {
 
 /// Draws the plots and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
-    let rows: Vec<Row> = Part::Pipeline.rows(report)?;
+    let rows: Vec<Row> = Part::Pipeline.read_rows(report)?;
     let mut summary = table::header(&["round trip", "one client", "under load", "control"]);
     let mut sections = String::new();
     let defaults = rows.iter().filter(|row| row.setting == "defaults");
     for delay in distinct(defaults.map(|row| row.delay_ms)) {
-        let distance = Distance(rows.iter().filter(|row| row.delay_ms == delay).collect());
+        let distance = RoundTripRows(rows.iter().filter(|row| row.delay_ms == delay).collect());
         let ms = 2.0 * delay.unwrap_or_default();
-        summary += &table::line(&[
+        summary += &table::format_row(&[
             format!("{ms} ms"),
-            distance.range(BASELINE_PULL, false),
-            distance.range(BASELINE_PULL, true),
-            distance.range("control", true),
+            distance.p50_ratio_range(SINGLE_FETCH_SETTING, false),
+            distance.p50_ratio_range(SINGLE_FETCH_SETTING, true),
+            distance.p50_ratio_range("control", true),
         ]);
         let picture = format!("pipeline-{ms}ms");
         let labels = Labels {
@@ -101,16 +108,16 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
             x: "commits per second",
             y: "microseconds",
         };
-        plot::lines(
+        plot::line_chart(
             &report.file_path(&picture, "svg"),
             &labels,
-            &distance.lines(),
+            &distance.plot_series(),
         )?;
         writeln!(
             sections,
             "## Round trip of {ms} ms\n\n![{}]({})\n\n{}",
             labels.caption,
-            report.name(&picture, "svg"),
+            report.file_link(&picture, "svg"),
             distance.table()
         )?;
     }

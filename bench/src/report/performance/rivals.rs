@@ -7,32 +7,33 @@ use crate::measure::names::{
     AERON, AERON_PACKED, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD, ZOOKEEPER,
 };
 use crate::measure::statistics::Spread;
-use crate::measure::sweep::Run;
-use crate::measure::sweep::summary::{Figure, Load, Summary, Table};
-use crate::measure::table::{self, distinct, fixed, markdown};
+use crate::measure::sweep::RunResult;
+use crate::measure::sweep::summary::{Load, Metric, Summary, Table};
+use crate::measure::table::{self, decimal, distinct, markdown};
 use crate::report::Report;
-use crate::report::origin::{self, Origin};
+use crate::report::origin::{self, Provenance};
 use std::fs;
 
 /// The entry for the long run in the list of pages.
-const SOAK_ROW: &str =
+const SOAK_LINK_ROW: &str =
     "| [soak.md](soak.md) | latency, memory and disk use during a long run with retention |\n";
 
 const LOG_RIVALS: [&str; 4] = [AERON, AERON_PACKED, NATS, KAFKA];
 
-const CPU_USE: &str = "The next table shows how many CPUs the nodes and the client kept busy.\n\n";
+const CPU_TABLE_INTRO: &str =
+    "The next table shows how many CPUs the nodes and the client kept busy.\n\n";
 
-const HEADLINE: [(Load, Figure); 3] = [
-    (Load::Closed(1, 1), Figure::P50),
-    (Load::Open(2000), Figure::P99),
-    (Load::Closed(1024, 1), Figure::Rate),
+const HEADLINE_COLUMNS: [(Load, Metric); 3] = [
+    (Load::Closed(1, 1), Metric::P50),
+    (Load::Open(2000), Metric::P99),
+    (Load::Closed(1024, 1), Metric::Rate),
 ];
 
 /// ZooKeeper is fastest with four sessions.
-const STORES_HEADLINE: [(Load, Figure); 3] = [
-    HEADLINE[0],
-    HEADLINE[1],
-    (Load::Closed(1024, 4), Figure::Rate),
+const STORE_COLUMNS: [(Load, Metric); 3] = [
+    HEADLINE_COLUMNS[0],
+    HEADLINE_COLUMNS[1],
+    (Load::Closed(1024, 4), Metric::Rate),
 ];
 
 /// Returns the arguments of `quorate-bench` that measure `part`.
@@ -62,15 +63,15 @@ pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
     let line = format!("{} {quick}", arguments(part));
     let peers = report.peers_flag();
     match part {
-        Part::Tools => part.record::<tools::Row>(report, &line, &[peers]),
-        Part::Fsync => part.record::<fsync::Row>(report, &line, &[peers]),
-        _ => part.record::<Run>(report, &line, &[peers, part.histograms_flag(report)]),
+        Part::Tools => part.run_and_save::<tools::Row>(report, &line, &[peers]),
+        Part::Fsync => part.run_and_save::<fsync::Row>(report, &line, &[peers]),
+        _ => part.run_and_save::<RunResult>(report, &line, &[peers, part.histograms_flag(report)]),
     }
 }
 
-pub(super) fn write(report: &Report<'_>, origins: &[Origin]) -> Outcome<()> {
-    let read = |part: Part, caption| -> Outcome<Vec<Run>> {
-        let runs = part.rows(report)?;
+pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> {
+    let read = |part: Part, caption| -> Outcome<Vec<RunResult>> {
+        let runs = part.read_rows(report)?;
         Summary(&runs).draw(&part.path(report, "svg"), caption)?;
         Ok(runs)
     };
@@ -88,8 +89,8 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin]) -> Outcome<()> {
     )?;
     let logs = Summary(&logs);
     let stores = Summary(&stores);
-    let log_losses = logs.losses(QUORATE, &LOG_RIVALS);
-    let store_losses = stores.losses(QUORATE_ETCD, &[ETCD, ZOOKEEPER]);
+    let log_losses = logs.loss_table(QUORATE, &LOG_RIVALS);
+    let store_losses = stores.loss_table(QUORATE_ETCD, &[ETCD, ZOOKEEPER]);
     let quick = report.full_or_quick(
         "",
         "**This is a quick report. It only shows that each part runs.**\n\n",
@@ -98,13 +99,13 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin]) -> Outcome<()> {
     let front = format!(
         include_str!("front.txt"),
         quick = quick,
-        soak = if has_soak { SOAK_ROW } else { "" },
-        log_standing = logs.standing(QUORATE, &LOG_RIVALS),
-        store_standing = stores.standing(QUORATE_ETCD, &[ETCD, ZOOKEEPER]),
-        logs = markdown(&logs.headline("logs", &HEADLINE)),
-        stores = markdown(&stores.headline("stores", &STORES_HEADLINE)),
+        soak = if has_soak { SOAK_LINK_ROW } else { "" },
+        log_standing = logs.count_wins(QUORATE, &LOG_RIVALS),
+        store_standing = stores.count_wins(QUORATE_ETCD, &[ETCD, ZOOKEEPER]),
+        logs = markdown(&logs.headline_table("logs", &HEADLINE_COLUMNS)),
+        stores = markdown(&stores.headline_table("stores", &STORE_COLUMNS)),
     );
-    fs::write(report.out().join("README.md"), front)?;
+    fs::write(report.out_dir().join("README.md"), front)?;
     let commands = [
         Part::Logs,
         Part::Stores,
@@ -117,43 +118,50 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin]) -> Outcome<()> {
         quick = quick,
         logs = markdown(&logs.table()),
         stores = markdown(&stores.table()),
-        log_cpus = cpu_use(logs.0),
-        log_losses = losses(&log_losses),
-        store_losses = losses(&store_losses),
-        unflushed_losses = losses(&logs.losses(QUORATE, &[KAFKA_UNFLUSHED])),
+        log_cpus = cpu_section(logs.0),
+        log_losses = format_losses(&log_losses),
+        store_losses = format_losses(&store_losses),
+        unflushed_losses = format_losses(&logs.loss_table(QUORATE, &[KAFKA_UNFLUSHED])),
         delivery = markdown(&Summary(&delivery).table()),
-        tools = tools(&Part::Tools.rows(report)?),
-        fsync = fsync(&Part::Fsync.rows(report)?),
-        origin = origin::paragraphs(origins),
+        tools = kafka_tools_table(&Part::Tools.read_rows(report)?),
+        fsync = fsync_table(&Part::Fsync.read_rows(report)?),
+        origin = origin::describe_all(origins),
         commands = commands
             .map(|part| format!("quorate-bench {}", arguments(part)))
             .join("\n"),
     );
-    Ok(fs::write(report.out().join("comparison.md"), comparison)?)
+    Ok(fs::write(
+        report.out_dir().join("comparison.md"),
+        comparison,
+    )?)
 }
 
 /// Returns the table of CPU use under the loads of the headline, if the runs recorded it.
-fn cpu_use(runs: &[Run]) -> String {
-    let is_shown = |run: &&Run| HEADLINE.iter().any(|(load, _)| *load == Load::of(run));
+fn cpu_section(runs: &[RunResult]) -> String {
+    let is_shown = |run: &&RunResult| {
+        HEADLINE_COLUMNS
+            .iter()
+            .any(|(load, _)| *load == Load::from_run(run))
+    };
     let table = Summary(&Vec::from_iter(runs.iter().filter(is_shown).cloned())).cpu_table();
     if table.len() == 1 {
         return String::new();
     }
-    format!("{CPU_USE}{}\n", markdown(&table))
+    format!("{CPU_TABLE_INTRO}{}\n", markdown(&table))
 }
 
-fn losses(table: &Table) -> String {
+fn format_losses(table: &Table) -> String {
     match table.len() {
         1 => "There is no such cell.\n".to_owned(),
         _ => markdown(table),
     }
 }
 
-fn tools(rows: &[tools::Row]) -> String {
-    table::of(distinct(rows.iter().map(|row| &row.system)), |system| {
+fn kafka_tools_table(rows: &[tools::Row]) -> String {
+    table::from_rows(distinct(rows.iter().map(|row| &row.system)), |system| {
         let cell = |figure: fn(&tools::Row) -> f64| {
             let own = rows.iter().filter(|row| row.system == *system);
-            Spread::cell(Spread::of(own.map(figure).collect()))
+            Spread::table_cell(Spread::new(own.map(figure).collect()))
         };
         let produced = cell(|row| row.produced_per_s);
         let consumed = cell(|row| row.consumed_per_s);
@@ -168,8 +176,8 @@ fn tools(rows: &[tools::Row]) -> String {
     })
 }
 
-fn fsync(rows: &[fsync::Row]) -> String {
-    table::of(rows, |row| {
+fn fsync_table(rows: &[fsync::Row]) -> String {
+    table::from_rows(rows, |row| {
         let verdict = if !row.waits_for_majority {
             "**no**"
         } else if row.usual_ms < 20.0 {
@@ -180,8 +188,8 @@ fn fsync(rows: &[fsync::Row]) -> String {
         };
         [
             ("system", row.system.clone()),
-            ("fastest commit in ms", fixed(row.usual_ms, 1)),
-            ("with two slow disks", fixed(row.slowed_ms, 1)),
+            ("fastest commit in ms", decimal(row.usual_ms, 1)),
+            ("with two slow disks", decimal(row.slowed_ms, 1)),
             ("waits for a majority's fsync", verdict.to_owned()),
         ]
     })

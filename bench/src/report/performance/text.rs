@@ -2,10 +2,10 @@
 
 use super::{Part, costs, floor, kafka_raft, latency_ratios, loops, section, timeline};
 use crate::commands::commit_cost::{stages, writes};
-use crate::commands::local_quorum::disturbed::{Disturbance, Figures};
+use crate::commands::local_quorum::disturbed::{Disturbance, DisturbedRow};
 use crate::commands::local_quorum::settings;
 use crate::measure::Outcome;
-use crate::measure::table::{self, distinct, fixed};
+use crate::measure::table::{self, decimal, distinct};
 use crate::report::Report;
 
 const INTRODUCTION: &str = "\
@@ -16,7 +16,7 @@ machine and the commit. A ratio compares figures of one run, in which both sides
 files `data/performance-*.csv` have all figures. Except in the sections on loops and on Kafka, each
 voter is pinned to one CPU, as `quorate dev` does on a small machine.\n";
 
-const STAGES: &str = "
+const STAGES_INTRO: &str = "
 ## Stages of a commit
 
 Mean and 99th percentile in us, as the voters measure them. Stages overlap: followers write while
@@ -27,18 +27,18 @@ the leader does.
 - answer: from the commit to the response
 - wire: to a follower and back, without the work of the follower\n\n";
 
-const WRITES: &str = "
+const WRITES_INTRO: &str = "
 ## Cost of a write and an fsync
 
 Bare rings make 4 KiB of data durable, without a protocol. Three voters on one machine share its
 disk.\n\n";
 
-const DISTURBED: &str = "
+const DISTURBED_INTRO: &str = "
 ## Commits during other work of the quorum
 
 One client. Turns with and without the other work alternate.\n\n";
 
-const SETTINGS: &str = "
+const SETTINGS_INTRO: &str = "
 ## Settings
 
 Each row changes one setting. Ratios compare p50 and p99 with the defaults, and are medians of
@@ -49,22 +49,22 @@ clearly further from 1. Split loops and client loops share one CPU here.\n\n";
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let sections = [
         floor::write(report)?,
-        loops::write(&Part::Loops.rows(report)?),
+        loops::write(&Part::Loops.read_rows(report)?),
         costs::write(report)?,
-        stages(&Part::Stages.rows(report)?),
-        writes(&Part::Writes.rows(report)?),
-        kafka_raft::write(Part::Compare.rows(report)?),
-        disturbed(&Part::Disturbed.rows(report)?),
+        stages_section(&Part::Stages.read_rows(report)?),
+        writes_section(&Part::Writes.read_rows(report)?),
+        kafka_raft::write(Part::Compare.read_rows(report)?),
+        disturbed_section(&Part::Disturbed.read_rows(report)?),
         timeline::write(report)?,
-        settings(Part::Settings.rows(report)?),
-        flames(report),
+        settings_section(Part::Settings.read_rows(report)?),
+        flamegraph_section(report),
     ];
     Ok(INTRODUCTION.to_owned() + &sections.concat())
 }
 
 /// Formats a table with a column for each number of clients. `place` returns the name of the line
 /// and the number of clients for a row.
-fn by_clients<R>(
+fn table_by_clients<R>(
     heading: &str,
     rows: &[R],
     place: impl Fn(&R) -> (String, usize),
@@ -85,59 +85,59 @@ fn by_clients<R>(
     table::markdown(&lines)
 }
 
-fn stages(rows: &[stages::Row]) -> String {
+fn stages_section(rows: &[stages::Row]) -> String {
     let place = |row: &stages::Row| (format!("{}, {}", row.role, row.stage), row.clients);
-    let table = by_clients("stage", rows, place, |row| {
-        let mean = fixed(row.map(|row| row.mean_us), 0);
-        let p99 = fixed(row.and_then(|row| row.p99_us), 0);
+    let table = table_by_clients("stage", rows, place, |row| {
+        let mean = decimal(row.map(|row| row.mean_us), 0);
+        let p99 = decimal(row.and_then(|row| row.p99_us), 0);
         format!("{mean}, {p99}")
     });
-    section(STAGES, &table)
+    section(STAGES_INTRO, &table)
 }
 
-fn writes(rows: &[writes::Row]) -> String {
-    let table = table::of(rows, |row| {
+fn writes_section(rows: &[writes::Row]) -> String {
+    let table = table::from_rows(rows, |row| {
         [
             ("logs at once", row.logs.to_string()),
             ("operations", row.what.clone()),
-            ("p50 us", fixed(row.p50_us, 0)),
-            ("p99 us", fixed(row.p99_us, 0)),
+            ("p50 us", decimal(row.p50_us, 0)),
+            ("p99 us", decimal(row.p99_us, 0)),
         ]
     });
-    section(WRITES, &table)
+    section(WRITES_INTRO, &table)
 }
 
-fn disturbed(rows: &[Figures]) -> String {
+fn disturbed_section(rows: &[DisturbedRow]) -> String {
     let describe = |disturbance| match disturbance {
         Disturbance::Nothing => "control: no other work",
         Disturbance::Roll => "100 ms after a segment roll, records of 4 KiB",
         Disturbance::Reader => "a consumer reads the old part of the log at 50 MB/s",
         _ => "a follower gets 512 MB that it missed",
     };
-    let table = table::of(rows, |row| {
+    let table = table::from_rows(rows, |row| {
         [
             ("other work", describe(row.by).to_owned()),
-            ("without: p50 us", fixed(row.quiet_p50_us, 0)),
-            ("p99 us", fixed(row.quiet_p99_us, 0)),
-            ("with: p50 us", fixed(row.p50_us, 0)),
-            ("p99 us", fixed(row.p99_us, 0)),
-            ("longest us", fixed(row.max_us, 0)),
+            ("without: p50 us", decimal(row.quiet_p50_us, 0)),
+            ("p99 us", decimal(row.quiet_p99_us, 0)),
+            ("with: p50 us", decimal(row.p50_us, 0)),
+            ("p99 us", decimal(row.p99_us, 0)),
+            ("longest us", decimal(row.max_us, 0)),
         ]
     });
-    section(DISTURBED, &table)
+    section(DISTURBED_INTRO, &table)
 }
 
-fn settings(mut rows: Vec<settings::Row>) -> String {
+fn settings_section(mut rows: Vec<settings::Row>) -> String {
     rows.retain(|row| row.setting != "defaults");
     let place = |row: &settings::Row| (format!("`{}`", row.setting), row.clients);
-    let table = by_clients("setting", &rows, place, latency_ratios);
-    section(SETTINGS, &table)
+    let table = table_by_clients("setting", &rows, place, latency_ratios);
+    section(SETTINGS_INTRO, &table)
 }
 
-fn flames(report: &Report<'_>) -> String {
+fn flamegraph_section(report: &Report<'_>) -> String {
     let pictures = ["leader", "follower"]
         .into_iter()
         .filter(|role| report.file_path(role, "svg").exists())
-        .map(|role| format!("![{role}]({})\n", report.name(role, "svg")));
+        .map(|role| format!("![{role}]({})\n", report.file_link(role, "svg")));
     section("\n## Flamegraphs\n\n", &String::from_iter(pictures))
 }

@@ -1,7 +1,7 @@
 //! The plot of the slowest commits through segment rolls and leader changes.
 
 use super::Part;
-use crate::commands::local_quorum::timeline::{Point, Timeline};
+use crate::commands::local_quorum::timeline::{CommitSample, Timeline};
 use crate::measure::names::QUORATE;
 use crate::measure::plot::{self, Labels};
 use crate::measure::{Outcome, table};
@@ -20,9 +20,9 @@ struct Row {
 }
 
 pub(super) fn measure(report: &Report<'_>) -> Outcome<()> {
-    let timeline: Timeline = report.measure_with("timeline", &[])?;
-    let bucket = |point: &Point| (point.at_ms / TIMELINE_STEP_MS) as u64;
-    let by_latency = |a: &&Point, b: &&Point| a.latency_us.total_cmp(&b.latency_us);
+    let timeline: Timeline = report.run_json("timeline", &[])?;
+    let bucket = |point: &CommitSample| (point.at_ms / TIMELINE_STEP_MS) as u64;
+    let by_latency = |a: &&CommitSample, b: &&CommitSample| a.latency_us.total_cmp(&b.latency_us);
     let mut rows = Vec::new();
     for commits in timeline.commits.chunk_by(|a, b| bucket(a) == bucket(b)) {
         rows.extend(commits.iter().max_by(by_latency).map(|slowest| Row {
@@ -42,7 +42,7 @@ pub(super) fn measure(report: &Report<'_>) -> Outcome<()> {
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let mut points = Vec::new();
     let mut events = Vec::new();
-    for row in Part::Timeline.rows::<Row>(report)? {
+    for row in Part::Timeline.read_rows::<Row>(report)? {
         let seconds = row.at_ms / 1e3;
         points.extend(row.slowest_us.map(|micros| (seconds, micros)));
         events.extend(row.event.map(|event| (seconds, event)));
@@ -56,7 +56,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         x: "seconds",
         y: "microseconds",
     };
-    plot::lines_over_time(
+    plot::time_chart(
         &report.file_path("timeline", "svg"),
         &labels,
         &[(QUORATE.to_owned(), points)],
@@ -66,6 +66,6 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         "\nSegment rolls and leader changes over time. The first commit of a new leader counts \
          from the last commit of the old one.\n\n![{}]({})\n",
         labels.caption,
-        report.name("timeline", "svg")
+        report.file_link("timeline", "svg")
     ))
 }

@@ -4,7 +4,7 @@ use super::Part;
 use crate::commands::comparisons::compare;
 use crate::commands::comparisons::volumes::Load::{self, Batched, Large, Lone, Small};
 use crate::commands::comparisons::volumes::{Row, System};
-use crate::measure::table::{self, fixed};
+use crate::measure::table::{self, decimal};
 use crate::measure::{Outcome, names, plot};
 use crate::report::Report;
 
@@ -33,7 +33,7 @@ const COLUMNS: [Column; 7] = [
 ];
 
 /// The columns that appear in the bar chart.
-const DRAWN: [Column; 3] = [COLUMNS[0], COLUMNS[3], COLUMNS[4]];
+const PLOTTED_COLUMNS: [Column; 3] = [COLUMNS[0], COLUMNS[3], COLUMNS[4]];
 
 /// Measures all loads on modelled volumes, or librdkafka's default batching on the local disk.
 pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
@@ -49,48 +49,50 @@ pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
         "volumes {choice} --seconds {}",
         report.full_or_quick("10", "1")
     );
-    part.record::<Row>(report, &line, &flags)
+    part.run_and_save::<Row>(report, &line, &flags)
 }
 
-fn find(rows: &[Row], system: System, load: Load) -> Option<&Row> {
+fn find_row(rows: &[Row], system: System, load: Load) -> Option<&Row> {
     rows.iter()
         .find(|row| row.system == system && row.load == load)
 }
 
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
-    let rows = Part::Volumes.rows(report)?;
+    let rows = Part::Volumes.read_rows(report)?;
     Ok(format!(
         include_str!("volumes.txt"),
-        volumes = modelled(report, &rows)?,
-        batches = batches(&Part::Batches.rows(report)?, &rows),
-        large = large_records(&Part::Compare.rows(report)?),
+        volumes = modelled_volumes_table(report, &rows)?,
+        batches = batching_table(&Part::Batches.read_rows(report)?, &rows),
+        large = large_records_table(&Part::Compare.read_rows(report)?),
     ))
 }
 
-fn large_records(rows: &[compare::Row]) -> String {
+fn large_records_table(rows: &[compare::Row]) -> String {
     let large = rows.iter().rev().filter(|row| row.record_size == 1_000_000);
-    table::of(large, |row| {
+    table::from_rows(large, |row| {
         [
             ("system", row.name.clone()),
-            ("MB/s", fixed(row.commits_per_s, 0)),
-            ("p99 us", fixed(row.p99_us, 0)),
+            ("MB/s", decimal(row.commits_per_s, 0)),
+            ("p99 us", decimal(row.p99_us, 0)),
         ]
     })
 }
 
 /// Draws the picture and returns the table.
-fn modelled(report: &Report<'_>, rows: &[Row]) -> Outcome<String> {
-    let value = |system, (_, load, _, figure): Column| find(rows, system, load).and_then(figure);
+fn modelled_volumes_table(report: &Report<'_>, rows: &[Row]) -> Outcome<String> {
+    let value =
+        |system, (_, load, _, figure): Column| find_row(rows, system, load).and_then(figure);
     let mut text = table::header(&[&["system"], &COLUMNS.map(|column| column.0)[..]].concat());
     for (name, system) in SYSTEMS {
-        let cells = COLUMNS.map(|column @ (_, _, digits, _)| fixed(value(system, column), digits));
-        text += &table::line(&[&[name.to_owned()], &cells[..]].concat());
+        let cells =
+            COLUMNS.map(|column @ (_, _, digits, _)| decimal(value(system, column), digits));
+        text += &table::format_row(&[&[name.to_owned()], &cells[..]].concat());
     }
-    let panels = DRAWN.map(|column| {
+    let panels = PLOTTED_COLUMNS.map(|column| {
         let figures = SYSTEMS.map(|(_, system)| value(system, column));
         (column.0, figures.to_vec())
     });
-    plot::bars(
+    plot::bar_chart(
         &report.file_path("volumes", "svg"),
         "Three nodes on modelled cloud volumes, 1 ms apart",
         &SYSTEMS.map(|(name, _)| name),
@@ -99,12 +101,13 @@ fn modelled(report: &Report<'_>, rows: &[Row]) -> Outcome<String> {
     Ok(text)
 }
 
-fn batches(shared: &[Row], modelled: &[Row]) -> String {
+fn batching_table(shared: &[Row], modelled: &[Row]) -> String {
     let mut text = table::header(&["records/s", "one disk", "modelled volumes"]);
     for (name, system) in SYSTEMS {
-        let rates = [shared, modelled].map(|rows| Some(find(rows, system, Batched)?.commits_per_s));
+        let rates =
+            [shared, modelled].map(|rows| Some(find_row(rows, system, Batched)?.commits_per_s));
         if rates != [None, None] {
-            text += &table::line(&[name, &fixed(rates[0], 0), &fixed(rates[1], 0)]);
+            text += &table::format_row(&[name, &decimal(rates[0], 0), &decimal(rates[1], 0)]);
         }
     }
     text

@@ -17,7 +17,7 @@ use std::sync::Arc;
 const RECEIVE_BYTES: usize = 64 << 10;
 
 /// The completion tag of the accept operation. Connections use their index as the tag.
-const ACCEPT: u64 = u64::MAX;
+const ACCEPT_TAG: u64 = u64::MAX;
 
 struct Client {
     socket: Arc<OwnedFd>,
@@ -40,7 +40,7 @@ pub(crate) fn serve() -> Outcome<()> {
         clients: Vec::new(),
         next_offset: 0,
     };
-    server.ring.accept(&Arc::new(listener.into()), ACCEPT);
+    server.ring.accept(&Arc::new(listener.into()), ACCEPT_TAG);
     let mut done = Vec::new();
     loop {
         server.ring.turn(Wait::Until { timeout: None }, &mut done)?;
@@ -62,7 +62,7 @@ impl Server {
                 self.clients[index].connection.received(&buf);
                 buf.clear();
                 self.ring.recv(&self.clients[index].socket, buf, done.user);
-                self.answer(index)?;
+                self.answer_requests(index)?;
                 self.send(index);
             }
             // The end of the stream or an error: the client is gone.
@@ -93,13 +93,13 @@ impl Server {
         Ok(())
     }
 
-    fn answer(&mut self, index: usize) -> Outcome<()> {
+    fn answer_requests(&mut self, index: usize) -> Outcome<()> {
         let connection = &mut self.clients[index].connection;
         while let Some(inbound) = connection.next_request()? {
             let response = match inbound.request {
                 ApiRequest::Produce(request) => {
                     self.next_offset += 1;
-                    produced(request, ErrorCode::NONE, Offset(self.next_offset)).into()
+                    produce_response(request, ErrorCode::NONE, Offset(self.next_offset)).into()
                 }
                 ApiRequest::ApiVersions(request) => {
                     let version = inbound.header.api_version;
@@ -124,7 +124,7 @@ impl Server {
 }
 
 /// Builds the response to `request`, with the same result for each topic.
-pub(crate) fn produced(
+pub(crate) fn produce_response(
     request: ProduceRequest,
     error_code: ErrorCode,
     base_offset: Offset,

@@ -7,7 +7,7 @@
 
 use crate::measure::pacing::Schedule;
 use crate::measure::{Latencies, Outcome, Plan};
-use crate::systems::bare_ring::zeroed;
+use crate::systems::bare_ring::create_zeroed_file;
 use crate::systems::site::Site;
 use quorate_ring::AlignedBuf;
 use std::collections::VecDeque;
@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 const FILE_BYTES: u64 = 256 << 20;
 
 /// The maximum number of batches queued for one socket or file.
-const QUEUE: usize = 8;
+const QUEUE_DEPTH: usize = 8;
 
 type Batch = Arc<AlignedBuf>;
 
@@ -32,10 +32,10 @@ pub(crate) fn run(site: &Site, plan: &Plan) -> Outcome<Latencies> {
     let size = plan.record_size;
     let disk = |node: usize| -> Outcome<_> {
         let name = format!("quorate-bench-{}-floor-{node}", std::process::id());
-        let file = zeroed(&site.dir(node, &site.parent).join(name), FILE_BYTES)?;
+        let file = create_zeroed_file(&site.node_dir(node, &site.base_dir).join(name), FILE_BYTES)?;
         let done = done.clone();
         let mut at = 0;
-        Ok(stage(move |batch| {
+        Ok(spawn_worker(move |batch| {
             at = if at + 2 * batch.len() as u64 > FILE_BYTES {
                 0
             } else {
@@ -47,16 +47,16 @@ pub(crate) fn run(site: &Site, plan: &Plan) -> Outcome<Latencies> {
     };
     // Acknowledgements bypass the sockets, so their network delay is added to the batches instead.
     let there_and_back = Site {
-        delay: 2 * site.delay,
-        ..Site::shared(&site.parent)
+        peer_delay: 2 * site.peer_delay,
+        ..Site::shared_disk(&site.base_dir)
     };
     let followers = [
-        socket(size, &there_and_back, vec![disk(1)?])?,
-        socket(size, &there_and_back, vec![disk(2)?])?,
+        spawn_link(size, &there_and_back, vec![disk(1)?])?,
+        spawn_link(size, &there_and_back, vec![disk(2)?])?,
     ];
-    let leader = socket(
+    let leader = spawn_link(
         size,
-        &Site::shared(&site.parent),
+        &Site::shared_disk(&site.base_dir),
         followers.into_iter().chain([disk(0)?]).collect(),
     )?;
     let mut batch = AlignedBuf::contiguous(size);
@@ -72,7 +72,7 @@ pub(crate) fn run(site: &Site, plan: &Plan) -> Outcome<Latencies> {
     let mut latencies = Latencies::default();
     loop {
         while begun.len() < plan.clients
-            && let Some(start) = schedule.take_due(Instant::now())
+            && let Some(start) = schedule.take_due_commit(Instant::now())
         {
             begun.push_back(start);
             leader.send(Arc::clone(&batch))?;
@@ -92,14 +92,18 @@ pub(crate) fn run(site: &Site, plan: &Plan) -> Outcome<Latencies> {
 
 /// Spawns a thread that calls `work` for each batch, until `work` returns false or the returned
 /// sender is dropped.
-fn stage(mut work: impl FnMut(&AlignedBuf) -> bool + Send + 'static) -> SyncSender<Batch> {
-    let (sender, batches) = sync_channel::<Batch>(QUEUE);
+fn spawn_worker(mut work: impl FnMut(&AlignedBuf) -> bool + Send + 'static) -> SyncSender<Batch> {
+    let (sender, batches) = sync_channel::<Batch>(QUEUE_DEPTH);
     thread::spawn(move || batches.iter().all(|batch| work(&batch)));
     sender
 }
 
 /// Opens a loopback connection whose receiving end forwards each batch to every stage in `next`.
-fn socket(size: usize, site: &Site, next: Vec<SyncSender<Batch>>) -> io::Result<SyncSender<Batch>> {
+fn spawn_link(
+    size: usize,
+    site: &Site,
+    next: Vec<SyncSender<Batch>>,
+) -> io::Result<SyncSender<Batch>> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let mut near = TcpStream::connect(site.peer_address(listener.local_addr()?.port())?)?;
     near.set_nodelay(true)?;
@@ -121,5 +125,7 @@ fn socket(size: usize, site: &Site, next: Vec<SyncSender<Batch>>) -> io::Result<
             pool.push(batch);
         }
     });
-    Ok(stage(move |batch| near.write_all(&batch[..size]).is_ok()))
+    Ok(spawn_worker(move |batch| {
+        near.write_all(&batch[..size]).is_ok()
+    }))
 }

@@ -12,27 +12,27 @@ use std::path::Path;
 use std::thread;
 
 /// The duration of the flush measurement and of the round-trip measurement.
-const MEASURED: f64 = 0.7;
+const RUN_SECONDS: f64 = 0.7;
 
 const WRITERS: usize = 3;
 
-const MARGIN: f64 = 1.15;
+const TOLERANCE_FACTOR: f64 = 1.15;
 
 /// Measures the highest plausible baseline latency for this machine, in microseconds.
-pub(crate) fn measure_us(dir: &Path) -> Outcome<f64> {
-    let flush = flushes(dir, WRITERS)?.quantile_us(0.5);
+pub(crate) fn latency_bound_us(dir: &Path) -> Outcome<f64> {
+    let flush = time_flushes(dir, WRITERS)?.quantile_us(0.5);
     let echo = start_echo(([127, 0, 0, 1], 0).into())?;
-    let round_trip = round_trips(TcpStream::connect(echo)?)?.quantile_us(0.5);
-    Ok(MARGIN * (flush + 2.0 * round_trip))
+    let round_trip = time_round_trips(TcpStream::connect(echo)?)?.quantile_us(0.5);
+    Ok(TOLERANCE_FACTOR * (flush + 2.0 * round_trip))
 }
 
 /// Measures the latency of writing and flushing one block, with a file for each of the writers.
-pub(crate) fn flushes(dir: &Path, writers: usize) -> Outcome<Latencies> {
-    let files = (0..writers).map(|_| disk::prepare(dir));
+pub(crate) fn time_flushes(dir: &Path, writers: usize) -> Outcome<Latencies> {
+    let files = (0..writers).map(|_| disk::create_file(dir));
     let files = files.collect::<Result<Vec<_>, _>>()?;
     let write = |file: &std::fs::File| {
-        repeat(|number| {
-            file.write_all_at(&disk::block(number), disk::position(number))?;
+        time_repeatedly(|number| {
+            file.write_all_at(&disk::build_block(number), disk::block_position(number))?;
             file.sync_data()
         })
     };
@@ -57,16 +57,16 @@ pub(crate) fn start_echo(address: SocketAddr) -> io::Result<SocketAddr> {
 }
 
 /// Measures the round-trip time of a frame, on a connection to a thread of [`start_echo`].
-pub(crate) fn round_trips(mut client: TcpStream) -> Outcome<Latencies> {
+pub(crate) fn time_round_trips(mut client: TcpStream) -> Outcome<Latencies> {
     client.set_nodelay(true)?;
     client.set_read_timeout(Some(super::TIMEOUT))?;
-    repeat(|_| {
+    time_repeatedly(|_| {
         client.write_all(&[0; FRAME_BYTES])?;
         client.read_exact(&mut [0; RESPONSE_BYTES])
     })
 }
 
-fn repeat(mut step: impl FnMut(u64) -> io::Result<()>) -> Outcome<Latencies> {
-    let plan = Plan::one_client(MEASURED).without_warm_up();
+fn time_repeatedly(mut step: impl FnMut(u64) -> io::Result<()>) -> Outcome<Latencies> {
+    let plan = Plan::one_client(RUN_SECONDS).without_warm_up();
     pacing::run_blocking(&plan, |number, _| step(number))
 }

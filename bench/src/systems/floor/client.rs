@@ -1,6 +1,6 @@
 //! The client of the `floor` benchmark, which sends one frame at a time and times each response.
 
-use super::way::Way;
+use super::way::FloorConfig;
 use super::{FRAME_BYTES, RESPONSE_BYTES, TIMEOUT, pipelined};
 use crate::measure::pacing::run_blocking;
 use crate::measure::tasks::in_parallel;
@@ -10,12 +10,12 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Instant;
 
 /// Runs `plan` against the leader at `address`. A closed loop has one client.
-pub(super) fn measure(address: SocketAddr, way: &Way, plan: &Plan) -> Outcome<Latencies> {
+pub(super) fn measure(address: SocketAddr, way: &FloorConfig, plan: &Plan) -> Outcome<Latencies> {
     // Use a new thread, so that its CPU pinning does not carry over to the next configuration.
     Ok(in_parallel([address], |address| run(address, way, plan))?.remove(0))
 }
 
-fn run(address: SocketAddr, way: &Way, plan: &Plan) -> Outcome<Latencies> {
+fn run(address: SocketAddr, way: &FloorConfig, plan: &Plan) -> Outcome<Latencies> {
     if let Some(cpu) = way.placement.client {
         quorate_ring::pin_to_cpu(cpu)?;
     }
@@ -25,7 +25,7 @@ fn run(address: SocketAddr, way: &Way, plan: &Plan) -> Outcome<Latencies> {
     if plan.rate.is_some() {
         return pipelined::run(stream, plan);
     }
-    stream.set_nonblocking(way.spin)?;
+    stream.set_nonblocking(way.should_spin)?;
     run_blocking(plan, |number, start| {
         commit(&mut stream, number, start + TIMEOUT)
     })

@@ -45,7 +45,7 @@ pub(crate) fn connect(listen: SocketAddr, followers: &[SocketAddr]) -> io::Resul
 
 /// Serves frames until the upstream connection closes, which is returned as an I/O error.
 pub(crate) fn serve(sockets: Sockets, dir: &Path) -> Outcome<()> {
-    let file = disk::prepare(dir)?;
+    let file = disk::create_file(dir)?;
     let mut upstream = sockets.accept()?;
     let mut followers = sockets.followers;
     let mut quorum = Quorum::new(1 + followers.len());
@@ -56,18 +56,18 @@ pub(crate) fn serve(sockets: Sockets, dir: &Path) -> Outcome<()> {
             follower.write_all(&frame)?;
         }
         let number = u64::from_le_bytes(frame[..8].try_into()?);
-        file.write_all_at(&disk::block(number), disk::position(number))?;
+        file.write_all_at(&disk::build_block(number), disk::block_position(number))?;
         file.sync_data()?;
         quorum.on_flushed(0, number);
-        while quorum.committed() < number {
-            read_answers(&mut followers, &mut quorum)?;
+        while quorum.committed_frame() < number {
+            read_follower_acks(&mut followers, &mut quorum)?;
         }
         upstream.write_all(&number.to_le_bytes())?;
     }
 }
 
 /// Waits for responses and takes one from each follower that has sent any.
-fn read_answers(followers: &mut [TcpStream], quorum: &mut Quorum) -> Outcome<()> {
+fn read_follower_acks(followers: &mut [TcpStream], quorum: &mut Quorum) -> Outcome<()> {
     let is_readable = wait_until_readable(followers.iter(), None)?;
     for index in (0..followers.len()).filter(|index| is_readable[*index]) {
         let mut response = [0; RESPONSE_BYTES];

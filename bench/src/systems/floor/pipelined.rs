@@ -13,9 +13,9 @@ struct Client {
     stream: TcpStream,
     output: Vec<u8>,
     /// The number of the last frame that was acknowledged.
-    committed: u64,
-    /// The clients of the frames after `committed`, in order.
-    waiting: VecDeque<usize>,
+    acked_frame: u64,
+    /// The clients of the frames after `acked_frame`, in order.
+    waiting_clients: VecDeque<usize>,
 }
 
 /// Runs `plan` on one connection to a leader of the floor.
@@ -24,16 +24,16 @@ pub(crate) fn run(stream: TcpStream, plan: &Plan) -> Outcome<Latencies> {
     let mut client = Client {
         stream,
         output: Vec::new(),
-        committed: 0,
-        waiting: VecDeque::new(),
+        acked_frame: 0,
+        waiting_clients: VecDeque::new(),
     };
     pacing::run(&mut client, plan)
 }
 
 impl Transport for Client {
     fn send(&mut self, client: usize) -> Outcome<()> {
-        self.waiting.push_back(client);
-        let number = self.committed + self.waiting.len() as u64;
+        self.waiting_clients.push_back(client);
+        let number = self.acked_frame + self.waiting_clients.len() as u64;
         let mut frame = [0; FRAME_BYTES];
         frame[..8].copy_from_slice(&number.to_le_bytes());
         self.output.extend_from_slice(&frame);
@@ -54,13 +54,13 @@ impl Transport for Client {
         // A response acknowledges all frames up to its number.
         let mut response = [0; RESPONSE_BYTES];
         self.stream.read_exact(&mut response)?;
-        while self.committed < u64::from_le_bytes(response) {
+        while self.acked_frame < u64::from_le_bytes(response) {
             done.push(
-                self.waiting
+                self.waiting_clients
                     .pop_front()
                     .ok_or("the floor acknowledged an unsent frame")?,
             );
-            self.committed += 1;
+            self.acked_frame += 1;
         }
         Ok(())
     }

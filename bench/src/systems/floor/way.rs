@@ -16,7 +16,7 @@ pub(crate) enum Engine {
 
 /// The CPU to which each role is pinned. `None` leaves the placement to the scheduler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Placement {
+pub(crate) struct CpuPlacement {
     pub(crate) client: Option<usize>,
     pub(crate) leader: Option<usize>,
     pub(crate) followers: Option<usize>,
@@ -24,22 +24,22 @@ pub(crate) struct Placement {
 
 /// One combination of I/O engine, wait strategy and CPU placement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Way {
+pub(crate) struct FloorConfig {
     pub(crate) engine: Engine,
     /// Whether the client and the io_uring members busy-poll while waiting.
-    pub(crate) spin: bool,
-    pub(crate) placement: Placement,
+    pub(crate) should_spin: bool,
+    pub(crate) placement: CpuPlacement,
 }
 
-impl fmt::Display for Way {
+impl fmt::Display for FloorConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let cpu = |cpu: Option<usize>| cpu.map_or_else(|| "any".to_owned(), |cpu| cpu.to_string());
-        let Placement {
+        let CpuPlacement {
             client,
             leader,
             followers,
         } = self.placement;
-        let wait = if self.spin { "spin" } else { "sleep" };
+        let wait = if self.should_spin { "spin" } else { "sleep" };
         write!(f, "{}, {wait}, cpu of ", cli_name(&self.engine))?;
         write!(f, "client {}, leader {}, ", cpu(client), cpu(leader))?;
         write!(f, "followers {}", cpu(followers))
@@ -47,14 +47,14 @@ impl fmt::Display for Way {
 }
 
 /// Returns all configurations to try on a machine with `cpus` CPUs.
-pub(crate) fn all(cpus: usize) -> Vec<Way> {
+pub(crate) fn all_configs(cpus: usize) -> Vec<FloorConfig> {
     let mut ways = Vec::new();
     for placement in placements(cpus) {
         for engine in [Engine::Blocking, Engine::Ring] {
-            for spin in [false, true] {
-                ways.push(Way {
+            for should_spin in [false, true] {
+                ways.push(FloorConfig {
                     engine,
-                    spin,
+                    should_spin,
                     placement,
                 });
             }
@@ -65,8 +65,8 @@ pub(crate) fn all(cpus: usize) -> Vec<Way> {
 
 /// Returns the CPU placements to try: unpinned, all on one CPU, and every split over two CPUs. Each
 /// split is also mirrored, because it is unknown which CPU handles the disk's interrupts.
-fn placements(cpus: usize) -> Vec<Placement> {
-    let place = |client, leader, followers| Placement {
+fn placements(cpus: usize) -> Vec<CpuPlacement> {
+    let place = |client, leader, followers| CpuPlacement {
         client,
         leader,
         followers,
@@ -88,10 +88,10 @@ mod tests {
 
     #[test]
     fn configurations_are_distinct_and_use_only_available_cpus() {
-        let two = all(2);
+        let two = all_configs(2);
         assert_eq!(two.len(), 32);
         assert!((0..two.len()).all(|index| !two[..index].contains(&two[index])));
-        let one = all(1);
+        let one = all_configs(1);
         assert_eq!(one.len(), 8);
         assert!(one.iter().all(|way| way.placement.leader.unwrap_or(0) == 0));
     }

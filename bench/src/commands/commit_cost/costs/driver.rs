@@ -3,9 +3,9 @@
 
 use super::Arguments;
 use crate::clients::consumer::Consumer;
-use crate::clients::load::batch_with;
+use crate::clients::load::build_batch;
 use crate::clients::session::Session;
-use crate::clients::writers::{committed, open};
+use crate::clients::writers::{open_session, wait_for_ack};
 use crate::measure::Outcome;
 use crate::systems::quorate::Quorum;
 use std::net::TcpStream;
@@ -13,7 +13,7 @@ use std::thread;
 use std::time::Instant;
 
 /// A producer and its consumers. They connect in advance, so that connection setup is not counted.
-pub(super) struct Load {
+pub(super) struct Workload {
     stream: TcpStream,
     session: Session,
     consumers: Vec<Consumer>,
@@ -21,14 +21,14 @@ pub(super) struct Load {
     in_flight: u16,
 }
 
-impl Load {
+impl Workload {
     pub(super) fn new(quorum: &Quorum, arguments: &Arguments) -> Outcome<Self> {
         let leader = quorum.leader()?;
-        let mut session = Session::new(&leader.topic, batch_with(None, 256)?.into());
+        let mut session = Session::new(&leader.topic, build_batch(None, 256)?.into());
         let consumers =
             (0..arguments.consumers).map(|_| Consumer::connect(&leader.address, 8 << 20));
         let mut load = Self {
-            stream: open(&leader.address, &mut session)?,
+            stream: open_session(&leader.address, &mut session)?,
             session,
             consumers: consumers.collect::<Result<_, _>>()?,
             seconds: arguments.seconds,
@@ -62,20 +62,22 @@ impl Load {
     }
 
     fn commit(&mut self) -> Outcome<()> {
-        self.consumers.iter_mut().try_for_each(Consumer::request)?;
+        self.consumers
+            .iter_mut()
+            .try_for_each(Consumer::send_fetch)?;
         for _ in 0..self.in_flight {
             self.session.produce(0)?;
         }
         let mut offset = 0;
         for _ in 0..self.in_flight {
-            offset =
-                committed(&mut self.stream, &mut self.session)?.ok_or("the leader has changed")?;
+            offset = wait_for_ack(&mut self.stream, &mut self.session)?
+                .ok_or("the leader has changed")?;
         }
         for consumer in &mut self.consumers {
-            consumer.receive()?;
-            while consumer.next.0 <= offset {
-                consumer.request()?;
-                consumer.receive()?;
+            consumer.read_response()?;
+            while consumer.next_offset.0 <= offset {
+                consumer.send_fetch()?;
+                consumer.read_response()?;
             }
         }
         Ok(())

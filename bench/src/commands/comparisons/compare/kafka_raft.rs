@@ -8,13 +8,13 @@ use super::{Arguments, Row};
 use crate::measure::meter::Meter;
 use crate::measure::{Outcome, Plan};
 use crate::systems::Cluster;
-use crate::systems::kafka::{java, write_config};
+use crate::systems::kafka::{java_command, write_config};
 use crate::systems::processes::Processes;
 use std::thread;
 use std::time::Duration;
 
 /// The number of records that Kafka's leader appends per second.
-pub(super) const RATE: f64 = 1000.0;
+pub(super) const RECORDS_PER_S: f64 = 1000.0;
 
 /// The values of `controller.quorum.append.linger.ms` to measure (the default and zero), with their
 /// display names.
@@ -32,7 +32,7 @@ const WARM_UP: Duration = Duration::from_secs(65);
 
 /// The measurement time. It covers at least two of the reports that Kafka prints every five
 /// seconds.
-const MEASURED: Duration = Duration::from_secs(11);
+const RUN_DURATION: Duration = Duration::from_secs(11);
 
 /// The throughput and latency that Kafka's test server reports about itself.
 #[derive(Debug, PartialEq)]
@@ -60,9 +60,9 @@ pub(super) fn measure(
         );
         let config = write_config(processes.directory(), id, ports.clone(), &text)?;
         let class = "kafka.tools.TestRaftServer";
-        let mut server = java(&arguments.peers_dir, "-Xmx512m", class)?;
+        let mut server = java_command(&arguments.peers_dir, "-Xmx512m", class)?;
         server.arg("--config").arg(&config);
-        server.args(["--throughput", &RATE.to_string()]);
+        server.args(["--throughput", &RECORDS_PER_S.to_string()]);
         server.args(["--record-size", &record_size.to_string()]);
         // The directory ID only needs to be unique.
         server.arg(format!("--replica-directory-id=AAAAAAAAAAAAAAAAAAAA{id}A"));
@@ -71,12 +71,12 @@ pub(super) fn measure(
     thread::sleep(WARM_UP);
     let meter = Meter::new(processes.process_ids(), &arguments.common.dir)?;
     let before = meter.read()?;
-    thread::sleep(MEASURED);
+    thread::sleep(RUN_DURATION);
     let usage = meter.read()? - before;
     let output = String::from_iter((0..NODES).map(|index| processes.cluster.log(index.into())));
     let stats =
-        last_stats(&output).ok_or_else(|| format!("{name} printed no figures: {output}"))?;
-    let commits = RATE * MEASURED.as_secs_f64();
+        parse_last_stats(&output).ok_or_else(|| format!("{name} printed no figures: {output}"))?;
+    let commits = RECORDS_PER_S * RUN_DURATION.as_secs_f64();
     Ok(Row {
         p75_us: Some(stats.p75_ms * 1e3),
         p99_us: Some(stats.p99_ms * 1e3),
@@ -89,7 +89,7 @@ pub(super) fn measure(
 
 /// Parses the last statistics line of the server output, such as "Throughput (bytes/second):
 /// 51200.00, Latency (ms): 2.0 p75 15.0 p99 58.0 p999".
-fn last_stats(output: &str) -> Option<ReportedStats> {
+fn parse_last_stats(output: &str) -> Option<ReportedStats> {
     let line = output
         .lines()
         .rev()
@@ -121,7 +121,7 @@ mod tests {
             p99_ms: 15.0,
             p999_ms: 58.0,
         };
-        assert_eq!(last_stats(output), Some(stats));
-        assert_eq!(last_stats("nothing yet"), None);
+        assert_eq!(parse_last_stats(output), Some(stats));
+        assert_eq!(parse_last_stats("nothing yet"), None);
     }
 }

@@ -1,10 +1,10 @@
 //! The systems and clients that `compare` measures.
 
-use super::{Arguments, Peer};
+use super::{Arguments, Rival};
 use crate::clients::{FIVE_BATCHES, TOPIC, grpc, leader, librdkafka, load, nats, require_peers};
 use crate::measure::sweep::Subject;
 use crate::measure::{Outcome, Plan, names};
-use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
+use crate::systems::kafka::{self, FSYNC_TOPIC, NO_FSYNC_TOPIC};
 use crate::systems::quorate::Quorum;
 use crate::systems::site::Site;
 use crate::systems::{self, Cluster, etcd};
@@ -14,8 +14,8 @@ pub(super) const QUORATE: &str = "quorate";
 pub(super) const NATS: &str = "nats (sync always)";
 pub(super) const KAFKA_UNFLUSHED: &str = "kafka (defaults, not flushed)";
 pub(super) const KAFKA_FLUSHED: &str = "kafka (flushed)";
-pub(super) const BATCHED_UNFLUSHED: &str = "kafka (defaults), librdkafka";
-pub(super) const BATCHED_FLUSHED: &str = "kafka (flushed), librdkafka";
+pub(super) const RDKAFKA_UNFLUSHED: &str = "kafka (defaults), librdkafka";
+pub(super) const RDKAFKA_FLUSHED: &str = "kafka (flushed), librdkafka";
 
 /// Returns whether `subject` also runs the open loops, and every record size.
 pub(super) fn runs_all_loads(subject: &Subject<'_>) -> bool {
@@ -28,7 +28,7 @@ pub(super) fn runs_all_loads(subject: &Subject<'_>) -> bool {
 /// Starts and warms up the chosen systems. Quorate comes first.
 pub(super) fn start(arguments: &Arguments) -> Outcome<Vec<Subject<'static>>> {
     let peers = &arguments.peers_dir;
-    let site = &Site::shared(&arguments.common.dir);
+    let site = &Site::shared_disk(&arguments.common.dir);
     let start_quorum = |is_unpinned| {
         let mut setup = arguments.common.setup();
         setup.is_unpinned = is_unpinned;
@@ -47,27 +47,27 @@ pub(super) fn start(arguments: &Arguments) -> Outcome<Vec<Subject<'static>>> {
     }
     for peer in &arguments.peers {
         match peer {
-            Peer::Echo => subjects.push(systems::echo::start()?),
-            Peer::Etcd => {
+            Rival::Echo => subjects.push(systems::echo::start()?),
+            Rival::Etcd => {
                 let nodes = Rc::new(etcd::start(names::ETCD, peers, site)?);
                 subjects.push(nodes.subject(names::ETCD, grpc::run));
             }
-            Peer::Nats => {
-                let nodes = systems::nats::start(peers, site, &nats::LOG)?;
+            Rival::Nats => {
+                let nodes = systems::nats::start(peers, site, &nats::LOG_STREAM)?;
                 subjects.push(nodes.subject(NATS, |_, plan| nats::run(plan)));
             }
-            Peer::Kafka => {
-                let nodes = kafka::start(peers, site, &[UNFLUSHED, FLUSHED])?;
+            Rival::Kafka => {
+                let nodes = kafka::start(peers, site, &[NO_FSYNC_TOPIC, FSYNC_TOPIC])?;
                 subjects.extend([
-                    nodes.subject(KAFKA_UNFLUSHED, requests(UNFLUSHED)),
-                    nodes.subject(KAFKA_FLUSHED, requests(FLUSHED)),
+                    nodes.subject(KAFKA_UNFLUSHED, requests(NO_FSYNC_TOPIC)),
+                    nodes.subject(KAFKA_FLUSHED, requests(FSYNC_TOPIC)),
                     quorum.subject("quorate, librdkafka", batches(TOPIC)),
-                    nodes.subject(BATCHED_UNFLUSHED, batches(UNFLUSHED)),
-                    nodes.subject(BATCHED_FLUSHED, batches(FLUSHED)),
+                    nodes.subject(RDKAFKA_UNFLUSHED, batches(NO_FSYNC_TOPIC)),
+                    nodes.subject(RDKAFKA_FLUSHED, batches(FSYNC_TOPIC)),
                 ]);
             }
             // These servers generate their own load, so they are measured separately.
-            Peer::KafkaRaft => require_peers()?,
+            Rival::KafkaRaft => require_peers()?,
         }
     }
     for subject in &mut subjects {
@@ -77,7 +77,7 @@ pub(super) fn start(arguments: &Arguments) -> Outcome<Vec<Subject<'static>>> {
         let seconds = if is_java { 10.0 } else { 1.0 };
         // A single client exercises different code paths than concurrent clients do.
         for clients in [16, 1] {
-            subject.measure(&Plan::closed(clients, seconds).without_warm_up())?;
+            subject.measure(&Plan::closed_loop(clients, seconds).without_warm_up())?;
         }
     }
     Ok(subjects)

@@ -2,11 +2,11 @@
 
 use super::{Arguments, SYSTEMS};
 use crate::clients::etcd_keys;
-use crate::clients::grpc::{self, PUT, PutRequest, ask, connect, connect_to_leader};
+use crate::clients::grpc::{self, PUT_PATH, PutRequest, call_unary, connect, connect_to_leader};
 use crate::clients::key_calls::{Call, Store, client_key, new_key};
 use crate::measure::meter::{Meter, resident_mib, wait_until_idle};
-use crate::measure::rounds::Rounds;
-use crate::measure::sweep::{Order, take_turns};
+use crate::measure::rounds::RoundResults;
+use crate::measure::sweep::{RunOrder, run_interleaved};
 use crate::measure::tasks::{self, block_on};
 use crate::measure::{Latencies, Outcome, Plan};
 use crate::systems::processes::Processes;
@@ -21,9 +21,9 @@ use std::time::{Duration, Instant};
 use tokio::task::{JoinSet, spawn_local};
 use tokio::time::{sleep, timeout};
 
-const PROBE_EVERY: Duration = Duration::from_millis(10);
-const TIMEOUT: Duration = Duration::from_secs(120);
-const VALUE: Bytes = Bytes::from_static(&[b'v'; 256]);
+const PROBE_PERIOD: Duration = Duration::from_millis(10);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
+const PUT_VALUE: Bytes = Bytes::from_static(&[b'v'; 256]);
 
 struct Members {
     name: &'static str,
@@ -33,8 +33,8 @@ struct Members {
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let clusters = start(arguments)?;
-    let mut rounds = Rounds::default();
-    take_turns(&clusters, arguments.rounds, Order::Reversed, |cluster| {
+    let mut rounds = RoundResults::default();
+    run_interleaved(&clusters, arguments.rounds, RunOrder::Reversed, |cluster| {
         cluster.measure_calls(arguments.millis, &mut rounds)
     })?;
     drop(clusters);
@@ -45,13 +45,13 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         eprintln!("a {fault} of the leader");
         clusters
             .iter_mut()
-            .try_for_each(|one| one.measure_pause(fault, signal, &mut rounds))?;
+            .try_for_each(|one| one.measure_failover(fault, signal, &mut rounds))?;
     }
     for &keys in &arguments.keys {
         eprintln!("{keys} keys");
-        clusters
-            .iter_mut()
-            .try_for_each(|one| one.measure_size(loaded..keys, arguments.faults, &mut rounds))?;
+        clusters.iter_mut().try_for_each(|one| {
+            one.measure_memory_and_restart(loaded..keys, arguments.faults, &mut rounds)
+        })?;
         loaded = keys;
     }
     rounds.print(arguments.json)
@@ -59,7 +59,11 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 
 fn start(arguments: &Arguments) -> Outcome<Vec<Members>> {
     let start = |name| {
-        let nodes = etcd::start(name, &arguments.peers_dir, &Site::shared(&arguments.dir))?;
+        let nodes = etcd::start(
+            name,
+            &arguments.peers_dir,
+            &Site::shared_disk(&arguments.dir),
+        )?;
         Ok(Members {
             name,
             endpoints: nodes.servers(),
@@ -72,14 +76,14 @@ fn start(arguments: &Arguments) -> Outcome<Vec<Members>> {
 impl Members {
     /// Waits until the cluster is idle, so that delayed writes do not affect the next measurement.
     /// Returns a meter for the cluster.
-    fn settle(&self) -> Outcome<Meter> {
+    fn meter_when_idle(&self) -> Outcome<Meter> {
         wait_until_idle(&self.nodes.process_ids())?;
         Meter::new(self.nodes.process_ids(), self.nodes.directory())
     }
 
-    fn leader(&self) -> Outcome<usize> {
+    fn leader_index(&self) -> Outcome<usize> {
         grpc::wait_for_leader(&self.endpoints)?;
-        let leader = block_on(grpc::leader(&self.endpoints))?;
+        let leader = block_on(grpc::find_leader(&self.endpoints))?;
         Ok(self
             .endpoints
             .iter()
@@ -87,23 +91,23 @@ impl Members {
             .count())
     }
 
-    fn measure_calls(&self, millis: u32, rounds: &mut Rounds) -> Outcome<()> {
+    fn measure_calls(&self, millis: u32, rounds: &mut RoundResults) -> Outcome<()> {
         let seconds = f64::from(millis) / 1e3;
         grpc::run(&self.endpoints, &Plan::one_client(seconds / 4.0))?;
         for (clients, call) in [1, 256]
             .into_iter()
             .flat_map(|clients| ["put", "Txn", "Range", "watch"].map(|call| (clients, call)))
         {
-            let plan = Plan::closed(clients, seconds).without_warm_up();
-            let meter = self.settle()?;
+            let plan = Plan::closed_loop(clients, seconds).without_warm_up();
+            let meter = self.meter_when_idle()?;
             let before = meter.read()?;
             let times = match call {
                 "put" => grpc::run(&self.endpoints, &plan),
                 "Txn" => etcd_keys::run(&self.endpoints, Call::ConditionalPut, &plan),
                 "Range" => etcd_keys::run(&self.endpoints, Call::Get, &plan),
-                _ => block_on(watch_delays(&self.endpoints, &plan)),
+                _ => block_on(watch_latencies(&self.endpoints, &plan)),
             }?;
-            let cpu_us = (self.settle()?.read()? - before).servers_cpu_s * 1e6;
+            let cpu_us = (self.meter_when_idle()?.read()? - before).servers_cpu_s * 1e6;
             let mut add = |figure, value| {
                 let figure = format!("{call}, {clients} in flight: {figure}");
                 rounds.add(self.name, &figure, value);
@@ -120,15 +124,20 @@ impl Members {
         Ok(())
     }
 
-    fn measure_pause(&mut self, fault: &str, signal: Signal, rounds: &mut Rounds) -> Outcome<()> {
-        let leader = self.leader()?;
+    fn measure_failover(
+        &mut self,
+        fault: &str,
+        signal: Signal,
+        rounds: &mut RoundResults,
+    ) -> Outcome<()> {
+        let leader = self.leader_index()?;
         let (eager, patient) = block_on(async {
             let follower = connect(&self.endpoints[(leader + 1) % 3]).await?;
             let put = || {
                 let follower = follower.clone();
                 async move {
                     follower
-                        .store(&"probe".into(), &VALUE, None)
+                        .store(&"probe".into(), &PUT_VALUE, None)
                         .await
                         .map(|_| Instant::now())
                 }
@@ -140,7 +149,7 @@ impl Members {
             let mut probes = JoinSet::new();
             let patient = async {
                 loop {
-                    sleep(PROBE_EVERY).await;
+                    sleep(PROBE_PERIOD).await;
                     if let Ok(at) = put().await {
                         return at - start;
                     }
@@ -148,14 +157,14 @@ impl Members {
             };
             let eager = async {
                 loop {
-                    if let Ok(Some(Ok(Ok(at)))) = timeout(PROBE_EVERY, probes.join_next()).await {
+                    if let Ok(Some(Ok(Ok(at)))) = timeout(PROBE_PERIOD, probes.join_next()).await {
                         return at - start;
                     }
                     probes.spawn_local(put());
                 }
             };
             Ok::<(Duration, Duration), _>(
-                timeout(TIMEOUT, async { tokio::join!(eager, patient) }).await?,
+                timeout(RECOVERY_TIMEOUT, async { tokio::join!(eager, patient) }).await?,
             )
         })?;
         for (client, pause) in [("the first put", eager), ("one client", patient)] {
@@ -176,9 +185,9 @@ impl Members {
                 .await
         };
         block_on(async {
-            Ok(timeout(TIMEOUT, async {
+            Ok(timeout(RECOVERY_TIMEOUT, async {
                 while read().await.is_err() {
-                    sleep(PROBE_EVERY).await;
+                    sleep(PROBE_PERIOD).await;
                 }
             })
             .await?)
@@ -186,19 +195,19 @@ impl Members {
         Ok(start.elapsed())
     }
 
-    fn measure_size(
+    fn measure_memory_and_restart(
         &mut self,
         keys: Range<usize>,
         starts: usize,
-        rounds: &mut Rounds,
+        rounds: &mut RoundResults,
     ) -> Outcome<()> {
         block_on(async {
-            let leader = connect(grpc::leader(&self.endpoints).await?).await?;
+            let leader = connect(grpc::find_leader(&self.endpoints).await?).await?;
             for first in keys.clone().step_by(125) {
                 let put = |number| {
                     Op::Put(&messages::PutRequest {
                         key: format!("{number:016}").into(),
-                        value: VALUE,
+                        value: PUT_VALUE,
                         ..Default::default()
                     })
                     .into()
@@ -207,13 +216,13 @@ impl Members {
                     success: (first..keys.end).take(125).map(put).collect(),
                     ..TxnRequest::default()
                 };
-                ask::<()>(&leader, etcd_keys::TXN, &request).await?;
+                call_unary::<()>(&leader, etcd_keys::TXN_PATH, &request).await?;
             }
             Ok(())
         })?;
-        self.settle()?;
+        self.meter_when_idle()?;
         let name = self.name;
-        let follower = (self.leader()? + 1) % 3;
+        let follower = (self.leader_index()? + 1) % 3;
         let mut add =
             |figure, value| rounds.add(name, &format!("{} keys: {figure}", keys.end), value);
         add(
@@ -233,9 +242,9 @@ impl Members {
 
 /// Measures the latency from sending a put to receiving its watch event. A single watch covers the
 /// keys of all clients.
-async fn watch_delays(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
+async fn watch_latencies(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
     let key = Bytes::from(new_key());
-    let watcher = Client::connect(grpc::leader(endpoints).await?, &Default::default()).await?;
+    let watcher = Client::connect(grpc::find_leader(endpoints).await?, &Default::default()).await?;
     let mut stream = watcher.open("Watch/Watch").await?;
     let create_request = Some(WatchCreate {
         key: key.clone(),
@@ -274,7 +283,7 @@ async fn watch_delays(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
             key: key.clone(),
             value: sent.to_le_bytes().repeat(32).into(),
         };
-        ask(connection, PUT, &put).await
+        call_unary(connection, PUT_PATH, &put).await
     });
     let (puts, _) = run.await?;
     // An empty value ends the watch.

@@ -67,11 +67,11 @@ pub(crate) struct Arguments {
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten, next_help_heading = "A running store")]
-    pub(crate) given: EndpointArguments,
+    pub(crate) existing: EndpointArguments,
     #[command(flatten, next_help_heading = "The model")]
     pub(crate) model: Model,
     #[command(flatten, next_help_heading = "Members that the command starts")]
-    pub(crate) own: ClusterArguments,
+    pub(crate) cluster: ClusterArguments,
 }
 
 #[derive(clap::Args)]

@@ -6,23 +6,23 @@ use std::time::Duration;
 
 /// The identity of a change to a key, used to match a write with its watch event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Change {
+pub(super) struct KeyChange {
     pub(super) revision: i64,
     /// A hash of the key, and of whether it was deleted.
-    subject: u64,
+    key_hash: u64,
 }
 
-impl Change {
+impl KeyChange {
     pub(super) fn new(revision: i64, key: &[u8], is_delete: bool) -> Self {
         let mut hasher = DefaultHasher::new();
         (key, is_delete).hash(&mut hasher);
-        let subject = hasher.finish();
-        Self { revision, subject }
+        let key_hash = hasher.finish();
+        Self { revision, key_hash }
     }
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Fault {
+pub(super) enum WatchError {
     #[error("has no event for the acknowledged write of revision {0}")]
     Missed(i64),
     #[error("has delivered an event of revision {0} twice")]
@@ -33,7 +33,7 @@ pub(super) enum Fault {
 
 /// The events of one watch with their times of arrival, across all its streams.
 #[derive(Default)]
-pub(super) struct ReceivedEvents(pub(super) Vec<(Change, Duration)>);
+pub(super) struct ReceivedEvents(pub(super) Vec<(KeyChange, Duration)>);
 
 impl ReceivedEvents {
     pub(super) fn last_revision(&self) -> i64 {
@@ -42,23 +42,23 @@ impl ReceivedEvents {
 
     /// Checks that events arrived in revision order and without duplicates. Events may share a
     /// revision, because an expiring lease deletes all its keys at once.
-    pub(super) fn check_order(&self) -> Result<(), Fault> {
+    pub(super) fn check_order(&self) -> Result<(), WatchError> {
         let mut last = 0;
         let mut subjects = HashSet::new();
         for (index, (change, _)) in self.0.iter().enumerate() {
             if change.revision < last {
                 let mut earlier = self.0[..index].iter();
                 return Err(if earlier.any(|(other, _)| other == change) {
-                    Fault::Repeated(change.revision)
+                    WatchError::Repeated(change.revision)
                 } else {
-                    Fault::Reordered(change.revision, last)
+                    WatchError::Reordered(change.revision, last)
                 });
             }
             if change.revision > last {
                 subjects.clear();
             }
-            if !subjects.insert(change.subject) {
-                return Err(Fault::Repeated(change.revision));
+            if !subjects.insert(change.key_hash) {
+                return Err(WatchError::Repeated(change.revision));
             }
             last = change.revision;
         }
@@ -66,11 +66,11 @@ impl ReceivedEvents {
     }
 
     /// Returns the arrival time of the event for `write`. The events must be in revision order.
-    pub(super) fn arrival(&self, write: Change) -> Result<Duration, Fault> {
-        let is_earlier = |(change, _): &(Change, Duration)| change.revision < write.revision;
+    pub(super) fn arrival_time(&self, write: KeyChange) -> Result<Duration, WatchError> {
+        let is_earlier = |(change, _): &(KeyChange, Duration)| change.revision < write.revision;
         match self.0.get(self.0.partition_point(is_earlier)) {
             Some((change, at)) if *change == write => Ok(*at),
-            _ => Err(Fault::Missed(write.revision)),
+            _ => Err(WatchError::Missed(write.revision)),
         }
     }
 }
@@ -79,42 +79,42 @@ impl ReceivedEvents {
 mod tests {
     use super::*;
 
-    fn put(revision: i64) -> Change {
-        Change::new(revision, b"key", false)
+    fn put(revision: i64) -> KeyChange {
+        KeyChange::new(revision, b"key", false)
     }
 
     /// Checks `events` against acknowledged writes at revisions 2, 3 and 5.
-    fn check(events: &[Change]) -> Result<(), Fault> {
+    fn check(events: &[KeyChange]) -> Result<(), WatchError> {
         let seen = ReceivedEvents(events.iter().map(|one| (*one, Duration::ZERO)).collect());
         seen.check_order()?;
         let mut writes = [2, 3, 5].into_iter().map(put);
-        writes.try_for_each(|write| seen.arrival(write).map(drop))
+        writes.try_for_each(|write| seen.arrival_time(write).map(drop))
     }
 
     #[test]
     fn missed_repeated_and_reordered_events_are_detected() {
         let check = |revisions: &[i64]| check(&Vec::from_iter(revisions.iter().copied().map(put)));
         assert_eq!(check(&[2, 3, 5]), Ok(()));
-        assert_eq!(check(&[2, 5]), Err(Fault::Missed(3)));
-        assert_eq!(check(&[2, 3]), Err(Fault::Missed(5)));
-        assert_eq!(check(&[2, 3, 3, 5]), Err(Fault::Repeated(3)));
-        assert_eq!(check(&[2, 3, 2, 3, 5]), Err(Fault::Repeated(2)));
-        assert_eq!(check(&[2, 5, 3]), Err(Fault::Reordered(3, 5)));
+        assert_eq!(check(&[2, 5]), Err(WatchError::Missed(3)));
+        assert_eq!(check(&[2, 3]), Err(WatchError::Missed(5)));
+        assert_eq!(check(&[2, 3, 3, 5]), Err(WatchError::Repeated(3)));
+        assert_eq!(check(&[2, 3, 2, 3, 5]), Err(WatchError::Repeated(2)));
+        assert_eq!(check(&[2, 5, 3]), Err(WatchError::Reordered(3, 5)));
     }
 
     #[test]
     fn an_event_of_another_key_or_type_does_not_count_for_a_write() {
         for wrong in [
-            Change::new(3, b"other", false),
-            Change::new(3, b"key", true),
+            KeyChange::new(3, b"other", false),
+            KeyChange::new(3, b"key", true),
         ] {
-            assert_eq!(check(&[put(2), wrong, put(5)]), Err(Fault::Missed(3)));
+            assert_eq!(check(&[put(2), wrong, put(5)]), Err(WatchError::Missed(3)));
         }
     }
 
     #[test]
     fn events_of_several_keys_that_expire_in_one_revision_are_accepted() {
-        let [one, two] = [b"a", b"b"].map(|key| Change::new(4, key, true));
+        let [one, two] = [b"a", b"b"].map(|key| KeyChange::new(4, key, true));
         assert_eq!(check(&[put(2), put(3), one, two, put(5)]), Ok(()));
     }
 }

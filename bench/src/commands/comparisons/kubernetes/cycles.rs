@@ -5,42 +5,48 @@ use std::ffi::OsString;
 
 /// Cumulative byte counts at one moment.
 #[derive(Clone, Copy)]
-pub(super) struct Counts {
-    pub(super) disk: f64,
-    pub(super) written: f64,
+pub(super) struct ByteCounts {
+    pub(super) disk_bytes: f64,
+    pub(super) payload_bytes: f64,
 }
 
-impl Counts {
+impl ByteCounts {
     /// Returns the disk bytes for each byte written since `first`, if any was written.
-    pub(super) fn ratio_since(self, first: Self) -> Option<f64> {
-        let written = self.written - first.written;
-        (written > 0.0).then(|| (self.disk - first.disk) / written)
+    pub(super) fn amplification_since(self, first: Self) -> Option<f64> {
+        let written = self.payload_bytes - first.payload_bytes;
+        (written > 0.0).then(|| (self.disk_bytes - first.disk_bytes) / written)
     }
 }
 
 #[derive(Default)]
-pub(super) struct Cycles {
+pub(super) struct SnapshotCycles {
     /// The name of the newest snapshot at the last sample, which is empty if there was none.
-    snapshot: Option<OsString>,
+    last_snapshot: Option<OsString>,
     /// The counts at each moment when a new snapshot had appeared.
-    ends: Vec<Counts>,
+    cycle_ends: Vec<ByteCounts>,
 }
 
-impl Cycles {
-    pub(super) fn sample(&mut self, snapshot: OsString, counts: Counts) {
-        if self.snapshot.as_ref().is_some_and(|last| *last != snapshot) {
-            self.ends.push(counts);
+impl SnapshotCycles {
+    pub(super) fn add_sample(&mut self, snapshot: OsString, counts: ByteCounts) {
+        if self
+            .last_snapshot
+            .as_ref()
+            .is_some_and(|last| *last != snapshot)
+        {
+            self.cycle_ends.push(counts);
         }
-        self.snapshot = Some(snapshot);
+        self.last_snapshot = Some(snapshot);
     }
 
     pub(super) fn count(&self) -> usize {
-        self.ends.len().saturating_sub(1)
+        self.cycle_ends.len().saturating_sub(1)
     }
 
     /// Returns the disk bytes for each written byte, or `None` before a cycle is complete.
-    pub(super) fn ratio(&self) -> Option<f64> {
-        self.ends.last()?.ratio_since(*self.ends.first()?)
+    pub(super) fn write_amplification(&self) -> Option<f64> {
+        self.cycle_ends
+            .last()?
+            .amplification_since(*self.cycle_ends.first()?)
     }
 }
 
@@ -50,16 +56,22 @@ mod tests {
 
     #[test]
     fn traffic_before_the_first_and_after_the_last_snapshot_does_not_count() {
-        let mut cycles = Cycles::default();
+        let mut cycles = SnapshotCycles::default();
         let samples = [
             ("", 0.0, 0.0),
             ("a", 90.0, 1.0),
             ("b", 96.0, 3.0),
             ("b", 200.0, 4.0),
         ];
-        let ratios = samples.map(|(snapshot, disk, written)| {
-            cycles.sample(snapshot.into(), Counts { disk, written });
-            cycles.ratio()
+        let ratios = samples.map(|(snapshot, disk_bytes, payload_bytes)| {
+            cycles.add_sample(
+                snapshot.into(),
+                ByteCounts {
+                    disk_bytes,
+                    payload_bytes,
+                },
+            );
+            cycles.write_amplification()
         });
         assert_eq!(ratios, [None, None, Some(3.0), Some(3.0)]);
     }

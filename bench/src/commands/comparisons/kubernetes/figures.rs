@@ -3,19 +3,19 @@
 use serde::{Deserialize, Serialize};
 
 /// The p99 write latency below which a cluster size counts as supported.
-pub(crate) const GOAL_MS: f64 = 100.0;
+pub(crate) const P99_GOAL_MS: f64 = 100.0;
 
 /// The p99 scheduling delay at which the load generator counts as falling behind.
-pub(crate) const LATE_MS: f64 = 20.0;
+pub(crate) const GENERATOR_LAG_MS_MAX: f64 = 20.0;
 
-pub(crate) const DISK_RATIO: &str = "disk bytes for each written byte";
+pub(crate) const DISK_RATIO_LABEL: &str = "disk bytes for each written byte";
 
 /// The results of one run. A field is `None` if the run ended before it was measured.
 ///
 /// Write, read and watch latencies cover the time before the leader is killed. Fields with `all` in
 /// their name also cover the time after it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Figures {
+pub(crate) struct RunResult {
     pub(crate) system: String,
     pub(crate) nodes: u32,
     /// The total size of the keys and values stored before the run.
@@ -75,18 +75,19 @@ pub(crate) fn format_figure(figure: Option<f64>) -> String {
     }
 }
 
-impl Figures {
-    pub(crate) fn holds(&self) -> bool {
-        let is_fast = self.write_p99_ms.is_some_and(|p99| p99 < GOAL_MS);
+impl RunResult {
+    pub(crate) fn meets_goal(&self) -> bool {
+        let is_fast = self.write_p99_ms.is_some_and(|p99| p99 < P99_GOAL_MS);
         is_fast && self.abandoned == 0 && self.failure.is_none()
     }
 
     pub(crate) fn is_generator_late(&self) -> bool {
-        self.late_p99_ms.is_some_and(|p99| p99 >= LATE_MS)
+        self.late_p99_ms
+            .is_some_and(|p99| p99 >= GENERATOR_LAG_MS_MAX)
     }
 
     /// Returns the results as pairs of a label and a formatted value.
-    pub(crate) fn lines(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn labelled_values(&self) -> Vec<(&'static str, String)> {
         let all = |figures: &[Option<f64>]| {
             if figures.iter().all(Option::is_none) {
                 format_figure(None)
@@ -141,7 +142,7 @@ impl Figures {
                 "peak memory of a member / without files: MiB",
                 all(&[self.memory_mib, self.anonymous_mib]),
             ),
-            (DISK_RATIO, format_figure(self.disk_ratio)),
+            (DISK_RATIO_LABEL, format_figure(self.disk_ratio)),
             (
                 "generator: p99 ms late / % of a CPU",
                 all(&[self.late_p99_ms, self.generator_cpu_percent]),
@@ -149,9 +150,9 @@ impl Figures {
         ]
     }
 
-    pub(crate) fn text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         let mut text = format!("{}, {} nodes:", self.system, self.nodes);
-        for (name, figure) in self.lines() {
+        for (name, figure) in self.labelled_values() {
             if figure != format_figure(None) {
                 text += &format!("\n  {name:46}{figure}");
             }

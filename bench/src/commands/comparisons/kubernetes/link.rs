@@ -16,12 +16,12 @@ use tokio::time::{sleep, timeout};
 
 /// The timeout for connecting and reading a member's status. A member that is still starting
 /// accepts connections but does not respond.
-const GREETING_LIMIT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The timeout of one attempt. It exceeds the server-side request timeouts of etcd and
 /// `quorate-etcd`.
-const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
-const CALL_LIMIT: Duration = Duration::from_secs(40);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(40);
 
 const PERMISSION_DENIED: u8 = 7;
 const UNAUTHENTICATED: u8 = 16;
@@ -37,7 +37,7 @@ pub(super) async fn connect_with_status(
     url: &str,
     tls: &Files,
 ) -> Result<(Client, StatusResponse)> {
-    let greeting = timeout(GREETING_LIMIT, async {
+    let greeting = timeout(CONNECT_TIMEOUT, async {
         let client = Client::connect(url, tls).await?;
         let status = client.call("Maintenance/Status", &Empty {}).await?;
         Result::Ok((client, status))
@@ -54,7 +54,7 @@ pub(super) fn member_id(status: &StatusResponse) -> u64 {
 
 /// Returns the exclusive end of the key range for `prefix`. Incrementing the last byte cannot
 /// overflow, because UTF-8 never contains 255.
-pub(super) fn end_of(prefix: &str) -> Bytes {
+pub(super) fn prefix_end(prefix: &str) -> Bytes {
     let mut end = prefix.as_bytes().to_vec();
     match end.last_mut() {
         Some(last) => *last += 1,
@@ -63,17 +63,17 @@ pub(super) fn end_of(prefix: &str) -> Bytes {
     end.into()
 }
 
-pub(super) fn range_of(prefix: &str) -> RangeRequest {
+pub(super) fn prefix_range(prefix: &str) -> RangeRequest {
     RangeRequest {
         key: prefix.to_owned().into(),
-        range_end: end_of(prefix),
+        range_end: prefix_end(prefix),
         ..RangeRequest::default()
     }
 }
 
 impl Endpoints {
     /// Returns the index of the leader's endpoint, if there is a leader.
-    pub(super) async fn leader(&self) -> Option<usize> {
+    pub(super) async fn find_leader(&self) -> Option<usize> {
         for (index, url) in self.urls.iter().enumerate() {
             if let Ok((_, status)) = connect_with_status(url, &self.tls).await
                 && status.leader != 0
@@ -86,23 +86,23 @@ impl Endpoints {
     }
 }
 
-pub(super) struct Link {
+pub(super) struct Connection {
     endpoints: Endpoints,
-    next: Cell<usize>,
+    next_endpoint: Cell<usize>,
     client: Mutex<Option<Rc<Client>>>,
-    pub(super) attempt_limit: Duration,
+    pub(super) attempt_timeout: Duration,
     /// The number of failed attempts on this connection.
-    pub(super) errors: Cell<u64>,
+    pub(super) error_count: Cell<u64>,
 }
 
-impl Link {
+impl Connection {
     pub(super) fn new(endpoints: &Endpoints, first: usize) -> Self {
         Self {
             endpoints: endpoints.clone(),
-            next: Cell::new(first),
+            next_endpoint: Cell::new(first),
             client: Mutex::new(None),
-            attempt_limit: ATTEMPT_LIMIT,
-            errors: Cell::new(0),
+            attempt_timeout: ATTEMPT_TIMEOUT,
+            error_count: Cell::new(0),
         }
     }
 
@@ -112,7 +112,7 @@ impl Link {
             return Ok(Rc::clone(client));
         }
         let Endpoints { urls, tls } = &self.endpoints;
-        let index = self.next.replace(self.next.get() + 1) % urls.len();
+        let index = self.next_endpoint.replace(self.next_endpoint.get() + 1) % urls.len();
         let (client, _) = connect_with_status(&urls[index], tls).await?;
         Ok(Rc::clone(current.insert(Rc::new(client))))
     }
@@ -126,9 +126,9 @@ impl Link {
         }
     }
 
-    async fn attempt<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
+    async fn call_once<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
         let client = self.client().await?;
-        let response = timeout(self.attempt_limit, client.call(method, request)).await;
+        let response = timeout(self.attempt_timeout, client.call(method, request)).await;
         let response = response.unwrap_or_else(|_| Err(Error::new(UNAVAILABLE, "no response")));
         if let Err(error) = &response {
             self.disconnect_if_broken(&client, error).await;
@@ -140,12 +140,12 @@ impl Link {
         let start = Instant::now();
         let mut pause = Duration::from_millis(5);
         loop {
-            let error = match self.attempt(method, request).await {
+            let error = match self.call_once(method, request).await {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
-            self.errors.set(self.errors.get() + 1);
-            if is_final(&error) || start.elapsed() > CALL_LIMIT {
+            self.error_count.set(self.error_count.get() + 1);
+            if is_permanent_error(&error) || start.elapsed() > CALL_TIMEOUT {
                 return Err(Error::new(error.code, format!("{method} failed: {error}")));
             }
             sleep(pause).await;
@@ -154,10 +154,10 @@ impl Link {
     }
 
     /// Returns the number of keys under `prefix` and the store's current revision.
-    pub(super) async fn count(&self, prefix: &str) -> Result<(i64, i64)> {
+    pub(super) async fn count_keys(&self, prefix: &str) -> Result<(i64, i64)> {
         let request = RangeRequest {
             count_only: true,
-            ..range_of(prefix)
+            ..prefix_range(prefix)
         };
         let response: RangeResponse = self.call("KV/Range", &request).await?;
         Ok((response.count, response.header.unwrap_or_default().revision))
@@ -165,7 +165,7 @@ impl Link {
 }
 
 /// Returns whether `error` is not worth retrying.
-fn is_final(error: &Error) -> bool {
+fn is_permanent_error(error: &Error) -> bool {
     let codes = [
         INVALID_ARGUMENT,
         NOT_FOUND,

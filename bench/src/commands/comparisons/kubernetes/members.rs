@@ -4,7 +4,7 @@ use super::arguments::{ClusterArguments, ETCD_SETTINGS, System};
 use super::link::{Endpoints, connect_with_status, member_id};
 use crate::clients::grpc;
 use crate::measure::Outcome;
-use crate::measure::meter::{Meter, memory_bytes, number_after, wait_until_idle};
+use crate::measure::meter::{Meter, memory_bytes, parse_field, wait_until_idle};
 use crate::systems::Cluster;
 use crate::systems::disks::Volumes;
 use crate::systems::etcd::{self, Member};
@@ -21,16 +21,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-const POLL: Duration = Duration::from_millis(50);
-const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The minimum free memory and free disk space. The run aborts if either falls below this.
-const RESERVE_BYTES: f64 = 1e9;
+const FREE_BYTES_MIN: f64 = 1e9;
 
-const LIST: &str = "/etcdserverpb.Cluster/MemberList";
-const ADD: &str = "/etcdserverpb.Cluster/MemberAdd";
-const REMOVE: &str = "/etcdserverpb.Cluster/MemberRemove";
-const PROMOTE: &str = "/etcdserverpb.Cluster/MemberPromote";
+const MEMBER_LIST: &str = "/etcdserverpb.Cluster/MemberList";
+const MEMBER_ADD: &str = "/etcdserverpb.Cluster/MemberAdd";
+const MEMBER_REMOVE: &str = "/etcdserverpb.Cluster/MemberRemove";
+const MEMBER_PROMOTE: &str = "/etcdserverpb.Cluster/MemberPromote";
 
 #[derive(prost::Message)]
 struct MemberAdd {
@@ -58,7 +58,7 @@ pub(super) struct Members {
     program: PathBuf,
     flags: Vec<String>,
     site: Site,
-    running: RefCell<Vec<Member>>,
+    live_members: RefCell<Vec<Member>>,
     /// The last error of the operation being retried, reported if the run times out.
     pub(super) last_error: Cell<Option<String>>,
     /// The member processes. They are declared before the volumes so that they are dropped first.
@@ -72,7 +72,7 @@ impl Members {
             Some(path) => path
                 .canonicalize()
                 .map_err(|error| format!("--program {}: {error}", path.display()))?,
-            None => etcd::program(own.system.name(), &own.peers_dir)?,
+            None => etcd::binary_path(own.system.name(), &own.peers_dir)?,
         };
         let mut flags = vec![
             format!("--quota-backend-bytes={quota_bytes}"),
@@ -87,19 +87,19 @@ impl Members {
         let volumes = volumes.transpose()?;
         let site = match &volumes {
             Some(volumes) => volumes.site(&own.dir, own.round_trip_us),
-            None => Site::shared(&own.dir),
+            None => Site::shared_disk(&own.dir),
         };
         let members = Self {
             system: own.system,
             program,
             flags,
             site,
-            running: RefCell::default(),
+            live_members: RefCell::default(),
             last_error: Cell::default(),
             processes: RefCell::new(Processes::new(&own.dir)?),
             _volumes: volumes,
         };
-        let all = (0..own.members).map(|number| members.plan(number, number.into()));
+        let all = (0..own.members).map(|number| members.new_member(number, number.into()));
         let all = all.collect::<Outcome<Vec<_>>>()?;
         for member in &all {
             members.launch(*member, &all, "new")?;
@@ -107,13 +107,13 @@ impl Members {
         Ok(members)
     }
 
-    fn plan(&self, number: u16, volume: usize) -> Outcome<Member> {
+    fn new_member(&self, number: u16, volume: usize) -> Outcome<Member> {
         Member::new(&self.processes.borrow(), &self.site, number, volume)
     }
 
-    fn volume(&self, index: usize) -> PathBuf {
+    fn volume_dir(&self, index: usize) -> PathBuf {
         let processes = self.processes.borrow();
-        self.site.dir(index, processes.directory()).to_owned()
+        self.site.node_dir(index, processes.directory()).to_owned()
     }
 
     fn data_dir(&self, member: Member) -> PathBuf {
@@ -125,17 +125,17 @@ impl Members {
         command.args(["--initial-cluster-state", state]);
         command.args(&self.flags);
         self.processes.borrow_mut().start(command)?;
-        self.running.borrow_mut().push(member);
+        self.live_members.borrow_mut().push(member);
         Ok(())
     }
 
-    fn running(&self) -> Vec<Member> {
-        self.running.borrow().clone()
+    fn live_members(&self) -> Vec<Member> {
+        self.live_members.borrow().clone()
     }
 
     pub(super) fn endpoints(&self) -> Endpoints {
         Endpoints {
-            urls: Vec::from_iter(self.running().into_iter().map(Member::address)),
+            urls: Vec::from_iter(self.live_members().into_iter().map(Member::address)),
             tls: Files::default(),
         }
     }
@@ -143,7 +143,7 @@ impl Members {
     /// Retries `step` until it succeeds. Only the run's overall time limit bounds the wait.
     async fn retry<T>(&self, step: impl AsyncFn() -> Outcome<T>) -> T {
         loop {
-            match timeout(ATTEMPT_LIMIT, step()).await {
+            match timeout(ATTEMPT_TIMEOUT, step()).await {
                 Ok(Ok(result)) => {
                     self.last_error.set(None);
                     return result;
@@ -151,7 +151,7 @@ impl Members {
                 Ok(Err(error)) => self.last_error.set(Some(error.to_string())),
                 Err(_) => self.last_error.set(Some("no response".to_owned())),
             }
-            sleep(POLL).await;
+            sleep(RETRY_PAUSE).await;
         }
     }
 
@@ -171,22 +171,22 @@ impl Members {
     }
 
     pub(super) async fn wait_until_ready(&self) {
-        for member in self.running() {
+        for member in self.live_members() {
             self.retry(async || self.voter_id(member).await).await;
         }
     }
 
     /// Waits up to a few seconds for the members to finish their background writes.
-    pub(super) fn settle(&self) -> Outcome<()> {
+    pub(super) fn wait_until_idle(&self) -> Outcome<()> {
         wait_until_idle(&self.processes.borrow().process_ids())
     }
 
     /// Returns the average bytes written to disk per member, or `None` if the file system has no
     /// block device statistics.
-    pub(super) fn disk_bytes(&self) -> Option<f64> {
-        let members = self.running.borrow().len();
+    pub(super) fn disk_bytes_written(&self) -> Option<f64> {
+        let members = self.live_members.borrow().len();
         let of_disk = |index| {
-            let usage = Meter::new(Vec::new(), &self.volume(index)).ok()?.read();
+            let usage = Meter::new(Vec::new(), &self.volume_dir(index)).ok()?.read();
             Some(usage.ok()?.disk_bytes)
         };
         let disks = self.site.volumes.len().clamp(1, members);
@@ -200,7 +200,7 @@ impl Members {
             System::Etcd => ("member/snap", "snap"),
         };
         let entries = self
-            .data_dir(self.running()[0])
+            .data_dir(self.live_members()[0])
             .join(dir)
             .read_dir()
             .into_iter()
@@ -221,7 +221,7 @@ impl Members {
         let processes = self.processes.borrow();
         let mut largest = [0.0_f64; 2];
         let ids = processes.process_ids();
-        for member in self.running() {
+        for member in self.live_members() {
             let process = ids[member.number as usize];
             for (largest, name) in largest.iter_mut().zip(["VmRSS:", "RssAnon:"]) {
                 let Ok(bytes) = memory_bytes(process, name) else {
@@ -232,11 +232,11 @@ impl Members {
                 *largest = largest.max(bytes / f64::from(1 << 20));
             }
         }
-        let memory = number_after(&fs::read_to_string("/proc/meminfo")?, "MemAvailable:")? * 1024.0;
-        let disk = rustix::fs::statvfs(self.volume(0))?;
+        let memory = parse_field(&fs::read_to_string("/proc/meminfo")?, "MemAvailable:")? * 1024.0;
+        let disk = rustix::fs::statvfs(self.volume_dir(0))?;
         let disk = disk.f_bavail as f64 * disk.f_frsize as f64;
         for (left, name) in [(memory, "memory"), (disk, "disk space")] {
-            if left < RESERVE_BYTES {
+            if left < FREE_BYTES_MIN {
                 return Err(
                     format!("less than 1 GB of {name} is left. Use a smaller store").into(),
                 );
@@ -248,8 +248,12 @@ impl Members {
     /// Waits for a leader and returns it as the member to kill.
     pub(super) async fn leader(&self) -> KilledMember {
         self.retry(async || {
-            let index = self.endpoints().leader().await.ok_or("no member leads")?;
-            let member = self.running()[index];
+            let index = self
+                .endpoints()
+                .find_leader()
+                .await
+                .ok_or("no member leads")?;
+            let member = self.live_members()[index];
             let id = self.voter_id(member).await?;
             Ok(KilledMember { member, id })
         })
@@ -258,7 +262,9 @@ impl Members {
 
     pub(super) fn kill(&self, lost: &KilledMember) -> Outcome<()> {
         let number = lost.member.number;
-        self.running.borrow_mut().retain(|one| one.number != number);
+        self.live_members
+            .borrow_mut()
+            .retain(|one| one.number != number);
         let processes = self.processes.borrow();
         processes.cluster.signal(number.into(), Signal::KILL)
     }
@@ -273,8 +279,8 @@ impl Members {
     /// serves reads.
     pub(super) async fn replace(&self, lost: &KilledMember) -> Outcome<()> {
         let number = self.processes.borrow().process_ids().len() as u16;
-        let new = self.plan(number, lost.member.volume)?;
-        let all = [self.running(), vec![new]].concat();
+        let new = self.new_member(number, lost.member.volume)?;
+        let all = [self.live_members(), vec![new]].concat();
         match self.system {
             System::Etcd => {
                 let survivor = all[0].address();
@@ -286,7 +292,7 @@ impl Members {
             }
             System::QuorateEtcd => {
                 self.launch(new, &all, "existing")?;
-                self.retry(async || self.reassign(&all).await).await;
+                self.retry(async || self.reassign_voters(&all).await).await;
             }
         }
         self.retry(async || self.voter_id(new).await).await;
@@ -295,7 +301,7 @@ impl Members {
 
     /// Requests that `all` become the voters. Returns an error until the reassignment has
     /// completed, so that the caller can poll it.
-    async fn reassign(&self, all: &[Member]) -> Outcome<()> {
+    async fn reassign_voters(&self, all: &[Member]) -> Outcome<()> {
         let id = |member: &Member| quorate_etcd::state::ids::node_id(&member.name());
         let ids = Vec::from_iter(all.iter().map(id));
         let peer = [("127.0.0.1".to_owned(), all[0].peer_port)];
@@ -317,25 +323,26 @@ async fn replace_with_learner(survivor: &str, old: u64, new: Member) -> Outcome<
     let connection = grpc::connect(survivor).await?;
     let peer_urls = vec![new.peer_url()];
     loop {
-        let list: MemberListResponse = grpc::ask(&connection, LIST, &Empty {}).await?;
+        let list: MemberListResponse =
+            grpc::call_unary(&connection, MEMBER_LIST, &Empty {}).await?;
         if let Some(added) = list.members.iter().find(|one| one.peer_urls == peer_urls) {
             return Ok(added.id);
         }
         if list.members.iter().any(|one| one.id == old) {
-            grpc::ask::<()>(&connection, REMOVE, &MemberId { id: old }).await?;
+            grpc::call_unary::<()>(&connection, MEMBER_REMOVE, &MemberId { id: old }).await?;
         }
         let request = MemberAdd {
             peer_urls: peer_urls.clone(),
             is_learner: true,
         };
-        grpc::ask::<()>(&connection, ADD, &request).await?;
+        grpc::call_unary::<()>(&connection, MEMBER_ADD, &request).await?;
     }
 }
 
 /// Promotes an etcd learner to a voter. Fails until the learner has caught up.
 async fn promote(survivor: &str, id: u64) -> Outcome<()> {
     let connection = grpc::connect(survivor).await?;
-    let list: MemberListResponse = grpc::ask(&connection, LIST, &Empty {}).await?;
+    let list: MemberListResponse = grpc::call_unary(&connection, MEMBER_LIST, &Empty {}).await?;
     if list
         .members
         .iter()
@@ -343,6 +350,6 @@ async fn promote(survivor: &str, id: u64) -> Outcome<()> {
     {
         Ok(())
     } else {
-        grpc::ask(&connection, PROMOTE, &MemberId { id }).await
+        grpc::call_unary(&connection, MEMBER_PROMOTE, &MemberId { id }).await
     }
 }

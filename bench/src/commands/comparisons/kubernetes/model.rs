@@ -4,9 +4,9 @@
 use clap::{Args, FromArgMatches, value_parser};
 
 /// The interval at which a Kubernetes node renews its lease, in seconds.
-const LEASE_EVERY: f64 = 10.0;
-const STATUS_EVERY: f64 = 300.0;
-const COUNT_EVERY: f64 = 60.0;
+const LEASE_RENEWAL_PERIOD_S: f64 = 10.0;
+const NODE_STATUS_PERIOD_S: f64 = 300.0;
+const KEY_COUNT_PERIOD_S: f64 = 60.0;
 
 /// The size of a Lease object. This and the event size are those written by kube-apiserver 1.34.
 const LEASE_BYTES: u32 = 534;
@@ -16,7 +16,7 @@ const EVENT_BYTES: u32 = 680;
 pub(crate) const KEY_BYTES: f64 = 60.0;
 
 /// The number of transactions that remove a pod: two updates and a delete.
-pub(crate) const REMOVING_TXNS: u32 = 3;
+pub(crate) const POD_REMOVAL_TXNS: u32 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -91,7 +91,7 @@ impl Default for Model {
 
 /// A type of request that the model generates at a fixed rate.
 #[derive(Clone, Copy)]
-pub(crate) enum Source {
+pub(crate) enum CallType {
     Lease,
     Status,
     Replacement,
@@ -102,7 +102,7 @@ pub(crate) enum Source {
     Count,
 }
 
-impl Source {
+impl CallType {
     pub(crate) const ALL: [Self; 8] = [
         Self::Lease,
         Self::Status,
@@ -117,62 +117,64 @@ impl Source {
 
 /// The workload model applied to a specific number of nodes.
 #[derive(Clone)]
-pub(crate) struct Load {
+pub(crate) struct Workload {
     pub(crate) model: Model,
     pub(crate) nodes: u32,
 }
 
-impl Load {
+impl Workload {
     /// Returns how many times per second `source` fires.
-    pub(crate) fn rate(&self, source: Source) -> f64 {
+    pub(crate) fn rate(&self, source: CallType) -> f64 {
         let model = &self.model;
         let nodes = f64::from(self.nodes);
         let replaced = nodes * f64::from(model.churn_per_hour) / 3600.0;
         let replaced = replaced.min(model.churn_max.into());
         match source {
-            Source::Lease => nodes / LEASE_EVERY,
-            Source::Status => nodes / STATUS_EVERY,
-            Source::Replacement => replaced,
-            Source::Event => replaced * f64::from(model.events_per_pod),
+            CallType::Lease => nodes / LEASE_RENEWAL_PERIOD_S,
+            CallType::Status => nodes / NODE_STATUS_PERIOD_S,
+            CallType::Replacement => replaced,
+            CallType::Event => replaced * f64::from(model.events_per_pod),
             // A graceful delete reads the pod twice.
-            Source::Get => replaced * (f64::from(model.patches) + 2.0),
-            Source::Conflict => self.writes_per_s() * f64::from(model.conflict_percent) / 100.0,
-            Source::CachedList => model.lists_per_s.map_or((nodes / 1e3).max(10.0), f64::from),
-            Source::Count => f64::from(model.api_servers) * 4.0 / COUNT_EVERY,
+            CallType::Get => replaced * (f64::from(model.patches) + 2.0),
+            CallType::Conflict => self.writes_per_s() * f64::from(model.conflict_percent) / 100.0,
+            CallType::CachedList => model.lists_per_s.map_or((nodes / 1e3).max(10.0), f64::from),
+            CallType::Count => f64::from(model.api_servers) * 4.0 / KEY_COUNT_PERIOD_S,
         }
     }
 
     /// Returns the number of transactions needed to remove a pod and to create, bind and patch its
     /// replacement.
-    pub(crate) fn replacing_txns(&self) -> u32 {
-        REMOVING_TXNS + 2 + u32::from(self.model.patches)
+    pub(crate) fn pod_replacement_txns(&self) -> u32 {
+        POD_REMOVAL_TXNS + 2 + u32::from(self.model.patches)
     }
 
     fn puts_per_s(&self, kind: Kind) -> f64 {
         match kind {
-            Kind::Lease => self.rate(Source::Lease),
-            Kind::Node => self.rate(Source::Status),
-            Kind::Pod => self.rate(Source::Replacement) * f64::from(self.replacing_txns() - 1),
-            Kind::Event => self.rate(Source::Event),
+            Kind::Lease => self.rate(CallType::Lease),
+            Kind::Node => self.rate(CallType::Status),
+            Kind::Pod => {
+                self.rate(CallType::Replacement) * f64::from(self.pod_replacement_txns() - 1)
+            }
+            Kind::Event => self.rate(CallType::Event),
         }
     }
 
     pub(crate) fn writes_per_s(&self) -> f64 {
-        self.sum(|kind| self.puts_per_s(kind)) + self.rate(Source::Replacement)
+        self.sum_over_kinds(|kind| self.puts_per_s(kind)) + self.rate(CallType::Replacement)
     }
 
     pub(crate) fn reads_per_s(&self) -> f64 {
-        self.rate(Source::Get) + self.rate(Source::CachedList) + self.rate(Source::Count)
+        self.rate(CallType::Get) + self.rate(CallType::CachedList) + self.rate(CallType::Count)
     }
 
     /// Returns the number of live objects of `kind`.
-    pub(crate) fn count(&self, kind: Kind) -> u64 {
+    pub(crate) fn object_count(&self, kind: Kind) -> u64 {
         let model = &self.model;
         let nodes = u64::from(self.nodes);
         match kind {
             Kind::Lease | Kind::Node => nodes,
             Kind::Pod => (nodes * u64::from(model.pods_per_node)).min(model.pods_max.into()),
-            Kind::Event => (self.rate(Source::Event) * f64::from(model.event_seconds)) as u64,
+            Kind::Event => (self.rate(CallType::Event) * f64::from(model.event_seconds)) as u64,
         }
     }
 
@@ -184,12 +186,14 @@ impl Load {
 
     /// Returns the total size of all live values, plus `extra` bytes per object.
     pub(crate) fn live_bytes(&self, extra: f64) -> f64 {
-        self.sum(|kind| self.count(kind) as f64 * (self.value_bytes(kind) as f64 + extra))
+        self.sum_over_kinds(|kind| {
+            self.object_count(kind) as f64 * (self.value_bytes(kind) as f64 + extra)
+        })
     }
 
     /// Returns the value bytes written per second, plus `extra` bytes per put.
     pub(crate) fn bytes_per_s(&self, extra: f64) -> f64 {
-        self.sum(|kind| self.puts_per_s(kind) * (self.value_bytes(kind) as f64 + extra))
+        self.sum_over_kinds(|kind| self.puts_per_s(kind) * (self.value_bytes(kind) as f64 + extra))
     }
 
     /// Returns the value bytes sent to all watches per second. Each event also carries the previous
@@ -206,7 +210,7 @@ impl Load {
         self.live_bytes(extra) + history_seconds * self.bytes_per_s(extra)
     }
 
-    fn sum(&self, of_kind: impl Fn(Kind) -> f64) -> f64 {
+    fn sum_over_kinds(&self, of_kind: impl Fn(Kind) -> f64) -> f64 {
         Kind::ALL.into_iter().map(of_kind).sum()
     }
 }
@@ -219,9 +223,12 @@ mod tests {
     fn pods_and_their_churn_grow_with_the_nodes_up_to_their_limits() {
         let figures = |nodes| {
             let model = Model::default();
-            let load = Load { model, nodes };
+            let load = Workload { model, nodes };
             let rates = [load.writes_per_s(), load.reads_per_s()];
-            (rates.map(|rate| rate.round() as u64), load.count(Kind::Pod))
+            (
+                rates.map(|rate| rate.round() as u64),
+                load.object_count(Kind::Pod),
+            )
         };
         assert_eq!(figures(5000), ([1917, 610], 150_000));
         assert_eq!(figures(100_000), ([17_333, 3100], 1_000_000));

@@ -1,7 +1,7 @@
 //! Writes the timeline of a run, or the steps of a search, as a CSV file and a plot.
 
-use super::figures::Figures;
-use super::record::{Record, Span, spread};
+use super::figures::RunResult;
+use super::record::{CallTiming, RunHistory, p50_p99_max};
 use crate::measure::Outcome;
 use crate::measure::plot::{self, Labels, Series};
 use crate::measure::table::write_rows;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// Statistics for the calls scheduled within one second of the run.
 #[derive(Serialize)]
-struct Second {
+struct SecondStats {
     second: u64,
     phase: &'static str,
     writes: usize,
@@ -24,28 +24,28 @@ struct Second {
     memory_mib: Option<f64>,
 }
 
-fn seconds(record: &Record) -> Vec<Second> {
+fn stats_by_second(record: &RunHistory) -> Vec<SecondStats> {
     let count = record
-        .starts
+        .start_delays
         .last()
-        .map_or(0, |last| last.planned.as_secs() + 1);
-    let by_second = |spans: &[Span]| {
+        .map_or(0, |last| last.due_at.as_secs() + 1);
+    let by_second = |spans: &[CallTiming]| {
         let mut all = vec![Vec::new(); count as usize];
-        for span in spans.iter().filter(|span| span.planned.as_secs() < count) {
-            all[span.planned.as_secs() as usize].push(*span);
+        for span in spans.iter().filter(|span| span.due_at.as_secs() < count) {
+            all[span.due_at.as_secs() as usize].push(*span);
         }
         all
     };
     let [writes, deliveries, starts] =
-        [&record.writes, &record.deliveries, &record.starts].map(|spans| by_second(spans));
+        [&record.writes, &record.watch_delays, &record.start_delays].map(|spans| by_second(spans));
     let row = |second: u64| {
         let index = second as usize;
         let middle = Duration::from_millis(second * 1000 + 500);
-        let [write_p50_ms, write_p99_ms, write_max_ms] = spread(&writes[index]);
-        let [_, watch_p99_ms, watch_max_ms] = spread(&deliveries[index]);
+        let [write_p50_ms, write_p99_ms, write_max_ms] = p50_p99_max(&writes[index]);
+        let [_, watch_p99_ms, watch_max_ms] = p50_p99_max(&deliveries[index]);
         let phase = record.phases.iter().rfind(|(at, _)| *at <= middle);
-        let memory = record.memory.iter().rfind(|(at, _)| *at <= middle);
-        Second {
+        let memory = record.memory_samples.iter().rfind(|(at, _)| *at <= middle);
+        SecondStats {
             second,
             phase: phase.map_or("warm-up", |(_, name)| name),
             writes: writes[index].len(),
@@ -54,23 +54,27 @@ fn seconds(record: &Record) -> Vec<Second> {
             write_max_ms,
             watch_p99_ms,
             watch_max_ms,
-            late_max_ms: spread(&starts[index])[2],
+            late_max_ms: p50_p99_max(&starts[index])[2],
             memory_mib: memory.map(|(_, sizes)| sizes[0].round()),
         }
     };
     (0..count).map(row).collect()
 }
 
-fn line<T>(name: &str, rows: &[T], point: impl Fn(&T) -> (f64, Option<f64>)) -> Series {
+fn plot_series<T>(name: &str, rows: &[T], point: impl Fn(&T) -> (f64, Option<f64>)) -> Series {
     let points = rows.iter().map(point).filter_map(|(x, y)| Some((x, y?)));
     (name.to_owned(), points.collect())
 }
 
-pub(super) fn write_run(out: &str, figures: &Figures, record: &Record) -> Outcome<()> {
-    let rows = seconds(record);
+pub(super) fn save_run_timeline(
+    out: &str,
+    figures: &RunResult,
+    record: &RunHistory,
+) -> Outcome<()> {
+    let rows = stats_by_second(record);
     write_rows(Path::new(&format!("{out}.csv")), &rows)?;
-    let line = |name, y: fn(&Second) -> Option<f64>| {
-        line(name, &rows, |row| (row.second as f64 + 0.5, y(row)))
+    let line = |name, y: fn(&SecondStats) -> Option<f64>| {
+        plot_series(name, &rows, |row| (row.second as f64 + 0.5, y(row)))
     };
     let lines = [
         line("writes: p99", |row| row.write_p99_ms),
@@ -89,13 +93,13 @@ pub(super) fn write_run(out: &str, figures: &Figures, record: &Record) -> Outcom
     };
     let phases = record.phases.iter();
     let phases = Vec::from_iter(phases.map(|(at, name)| (at.as_secs_f64(), (*name).to_owned())));
-    plot::lines_over_time(Path::new(&format!("{out}.svg")), &words, &lines, &phases)
+    plot::time_chart(Path::new(&format!("{out}.svg")), &words, &lines, &phases)
 }
 
-pub(super) fn write_search(out: &str, steps: &[Figures]) -> Outcome<()> {
+pub(super) fn save_size_search(out: &str, steps: &[RunResult]) -> Outcome<()> {
     write_rows(Path::new(&format!("{out}.csv")), steps)?;
-    let line = |name, y: fn(&Figures) -> Option<f64>| {
-        line(name, steps, |step| (step.nodes.into(), y(step)))
+    let line = |name, y: fn(&RunResult) -> Option<f64>| {
+        plot_series(name, steps, |step| (step.nodes.into(), y(step)))
     };
     let lines = [
         line("writes", |step| step.write_p99_ms),
@@ -110,5 +114,5 @@ pub(super) fn write_search(out: &str, steps: &[Figures]) -> Outcome<()> {
         x: "nodes",
         y: "p99, ms",
     };
-    plot::lines(Path::new(&format!("{out}.svg")), &words, &lines)
+    plot::line_chart(Path::new(&format!("{out}.svg")), &words, &lines)
 }

@@ -1,7 +1,7 @@
 //! The watches of the API servers. Each has its own stream, and resumes after its last event.
 
-use super::check::{Change, ReceivedEvents};
-use super::link::end_of;
+use super::check::{KeyChange, ReceivedEvents};
+use super::link::prefix_end;
 use super::model::Kind;
 use super::record::Watch;
 use super::traffic::Traffic;
@@ -13,49 +13,53 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-const POLL: Duration = Duration::from_millis(10);
+const POLL_PERIOD: Duration = Duration::from_millis(10);
 
 /// The kinds that each API server watches.
-const CACHED: [Kind; 3] = [Kind::Lease, Kind::Node, Kind::Pod];
+const WATCHED_KINDS: [Kind; 3] = [Kind::Lease, Kind::Node, Kind::Pod];
 
 struct Watcher {
     traffic: Rc<Traffic>,
     server: usize,
-    link: usize,
+    connection_index: usize,
     prefix: String,
-    /// The index of this watch in `Record::watches`, or `None` for an idle watch.
-    index: Option<usize>,
+    /// The index of this watch in `RunHistory::watches`, or `None` for an idle watch.
+    watch_index: Option<usize>,
     /// The revision after which the watch resumes when it reconnects.
-    passed: i64,
+    last_revision: i64,
 }
 
 /// Starts the watches of all API servers. Dropping the returned tasks stops them.
 pub(super) fn start(traffic: &Rc<Traffic>) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let objects = &traffic.objects;
-    for server in 0..traffic.servers.len() {
-        let mut follow = |link, prefix, index| {
+    for server in 0..traffic.api_servers.len() {
+        let mut follow = |connection_index, prefix, watch_index| {
             let watcher = Watcher {
                 traffic: Rc::clone(traffic),
                 server,
-                link,
+                connection_index,
                 prefix,
-                index,
-                passed: 0,
+                watch_index,
+                last_revision: 0,
             };
-            tasks.spawn_local(watcher.follow());
+            tasks.spawn_local(watcher.watch_with_reconnects());
         };
         // API servers do not cache events. One watches them here, so that each write is checked.
-        for kind in CACHED
+        for kind in WATCHED_KINDS
             .into_iter()
             .chain((server == 0).then_some(Kind::Event))
         {
-            let watches = &mut traffic.record.borrow_mut().watches;
+            let watches = &mut traffic.history.borrow_mut().watches;
             let seen = ReceivedEvents::default();
-            follow(kind as usize, objects.prefix_of(kind), Some(watches.len()));
-            watches.push(Watch { server, kind, seen });
+            follow(kind as usize, objects.key_prefix(kind), Some(watches.len()));
+            watches.push(Watch {
+                server,
+                kind,
+                events: seen,
+            });
         }
-        for number in CACHED.len()..traffic.load.model.watches.into() {
+        for number in WATCHED_KINDS.len()..traffic.load.model.watches.into() {
             let prefix = format!("{}idle-{number}/", objects.prefix);
             follow(Kind::ALL.len(), prefix, None);
         }
@@ -64,15 +68,15 @@ pub(super) fn start(traffic: &Rc<Traffic>) -> JoinSet<()> {
 }
 
 /// Waits up to `limit` for every watch to deliver the writes acknowledged so far.
-pub(super) async fn catch_up(
+pub(super) async fn wait_for_events(
     traffic: &Traffic,
     limit: Duration,
 ) -> std::result::Result<(), String> {
     let start = Instant::now();
-    let revisions = traffic.record.borrow().acknowledged();
+    let revisions = traffic.history.borrow().acked_revisions();
     let lag = |watch: &Watch| {
         let due = revisions[watch.kind as usize];
-        let last = watch.seen.last_revision();
+        let last = watch.events.last_revision();
         let name = watch.name();
         let seconds = limit.as_secs();
         (last < due).then(|| {
@@ -80,41 +84,41 @@ pub(super) async fn catch_up(
         })
     };
     loop {
-        let lag = traffic.record.borrow().watches.iter().find_map(lag);
+        let lag = traffic.history.borrow().watches.iter().find_map(lag);
         match lag {
             None => return Ok(()),
             Some(lag) if start.elapsed() > limit => return Err(lag),
-            Some(_) => sleep(POLL).await,
+            Some(_) => sleep(POLL_PERIOD).await,
         }
     }
 }
 
 impl Watcher {
-    async fn follow(mut self) {
+    async fn watch_with_reconnects(mut self) {
         let traffic = Rc::clone(&self.traffic);
-        let link = &traffic.servers[self.server][self.link];
+        let link = &traffic.api_servers[self.server][self.connection_index];
         loop {
             if let Ok(client) = link.client().await
-                && let Err(error) = self.read(&client).await
+                && let Err(error) = self.read_events(&client).await
                 // Without events, the client's own timeout ends a healthy stream.
                 && !error.text.contains("no response")
             {
                 link.disconnect_if_broken(&client, &error).await;
             }
-            sleep(POLL).await;
+            sleep(POLL_PERIOD).await;
         }
     }
 
     /// Opens a watch stream and records its events until the stream ends.
-    async fn read(&mut self, client: &Client) -> Result<()> {
+    async fn read_events(&mut self, client: &Client) -> Result<()> {
         let traffic = &self.traffic;
-        let is_resumed = self.passed != 0 && self.index.is_some();
-        self.passed = self.passed.max(traffic.compacted.get());
+        let is_resumed = self.last_revision != 0 && self.watch_index.is_some();
+        self.last_revision = self.last_revision.max(traffic.compact_revision.get());
         let request = WatchRequest {
             create_request: Some(WatchCreate {
                 key: self.prefix.clone().into(),
-                range_end: end_of(&self.prefix),
-                start_revision: self.passed + 1,
+                range_end: prefix_end(&self.prefix),
+                start_revision: self.last_revision + 1,
                 prev_kv: true,
                 progress_notify: true,
                 ..WatchCreate::default()
@@ -126,18 +130,20 @@ impl Watcher {
         while let Some(response) = stream.next::<WatchResponse>().await? {
             if response.canceled {
                 // Skip the compacted revisions. The final check reports any events that were lost.
-                self.passed = self.passed.max(response.compact_revision - 1);
+                self.last_revision = self.last_revision.max(response.compact_revision - 1);
                 break;
             }
-            let now = traffic.now();
-            let mut record = traffic.record.borrow_mut();
+            let now = traffic.elapsed();
+            let mut record = traffic.history.borrow_mut();
             record.resumed_watches += u64::from(response.created && is_resumed);
-            let Some(index) = self.index else { continue };
+            let Some(index) = self.watch_index else {
+                continue;
+            };
             for event in response.events {
                 let kv = event.kv.unwrap_or_default();
-                let change = Change::new(kv.mod_revision, &kv.key, event.kind == event::DELETE);
-                record.watches[index].seen.0.push((change, now));
-                self.passed = self.passed.max(change.revision);
+                let change = KeyChange::new(kv.mod_revision, &kv.key, event.kind == event::DELETE);
+                record.watches[index].events.0.push((change, now));
+                self.last_revision = self.last_revision.max(change.revision);
             }
         }
         Ok(())

@@ -17,7 +17,7 @@ pub(crate) struct Arguments {
 
 /// The response to `propose IN_FLIGHT MILLIS BYTES` and `read IN_FLIGHT MILLIS`.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Block {
+pub(super) struct LoadResult {
     pub count: u64,
     pub errors: u64,
     pub seconds: f64,
@@ -80,14 +80,14 @@ fn measure<T: 'static>(
     ms: &str,
     call: impl Fn() -> Pending<T> + Clone + 'static,
 ) -> Outcome<String> {
-    let plan = Plan::closed(in_flight.parse()?, ms.parse::<f64>()? / 1e3).without_warm_up();
+    let plan = Plan::closed_loop(in_flight.parse()?, ms.parse::<f64>()? / 1e3).without_warm_up();
     let start = Instant::now();
     let run = tasks::run(&plan, vec![call; plan.clients], async |call| {
         call().await?;
         Ok(())
     });
     let (latencies, _) = block_on(run)?;
-    Ok(serde_json::to_string(&Block {
+    Ok(serde_json::to_string(&LoadResult {
         count: latencies.count(),
         errors: 0, // an error ends this process
         seconds: start.elapsed().as_secs_f64(),

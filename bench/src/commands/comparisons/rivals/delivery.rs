@@ -11,29 +11,29 @@ use std::time::Instant;
 
 pub(super) fn run(topic: &Topic, plan: &Plan) -> Outcome<Latencies> {
     let leader = leader::find(&topic.servers, topic.name)?;
-    let probe = load::commits(&leader, &Plan::one_client(0.05).without_warm_up())?;
+    let probe = load::collect_commits(&leader, &Plan::one_client(0.05).without_warm_up())?;
     let mut consumer = Consumer::connect(&leader.address, 32 << 20)?;
     consumer.topic = topic.name;
-    consumer.next = Offset(
+    consumer.next_offset = Offset(
         probe
             .last()
             .ok_or("the leader commits nothing")?
             .base_offset,
     );
-    consumer.wait_ms = 100;
+    consumer.max_wait_ms = 100;
     let last_offset = AtomicI64::new(i64::MAX);
     let mut consume = || {
         // The end offset of each response, with the time of its arrival.
         let mut arrivals = Vec::new();
-        while consumer.next.0 <= last_offset.load(Ordering::Relaxed) {
-            consumer.request()?;
-            consumer.receive()?;
-            arrivals.push((consumer.next.0, Instant::now()));
+        while consumer.next_offset.0 <= last_offset.load(Ordering::Relaxed) {
+            consumer.send_fetch()?;
+            consumer.read_response()?;
+            arrivals.push((consumer.next_offset.0, Instant::now()));
         }
         Ok(arrivals)
     };
     let produce = || {
-        let commits = load::commits(&leader, plan);
+        let commits = load::collect_commits(&leader, plan);
         let last = commits.as_ref().ok().and_then(|commits| commits.last());
         last_offset.store(last.map_or(-1, |last| last.base_offset), Ordering::Relaxed);
         commits

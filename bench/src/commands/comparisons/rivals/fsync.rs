@@ -1,20 +1,21 @@
 //! Checks from outside that a system acknowledges a record only after a majority has flushed it.
 //!
-//! Each node gets a modelled disk with a write cache. Two of the disks then take [`SLOW_FLUSH`] for
-//! a cache flush, while their writes stay fast. Every majority includes one of them, so no commit
-//! may be faster than that. This holds for any system call, also through io_uring or a mapping.
+//! Each node gets a modelled disk with a write cache. Two of the disks then take
+//! [`SLOW_FLUSH_TIME`] for a cache flush, while their writes stay fast. Every majority includes one
+//! of them, so no commit may be faster than that. This holds for any system call, also through
+//! io_uring or a mapping.
 
-use super::systems::{Running, Sources, System};
+use super::systems::{LaunchArguments, RunningSystems, System};
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::site::Site;
 use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-const SLOW_FLUSH: Duration = Duration::from_millis(40);
-/// A cold JVM can be slower than [`SLOW_FLUSH`] without any flush.
+const SLOW_FLUSH_TIME: Duration = Duration::from_millis(40);
+/// A cold JVM can be slower than [`SLOW_FLUSH_TIME`] without any flush.
 const JAVA_WARM_UP_S: f64 = 15.0;
-const MODEL: DiskModel = DiskModel {
+const DISK_MODEL: DiskModel = DiskModel {
     bytes: 2 << 30,
     file_system: FileSystem::Ext4,
     has_write_cache: true,
@@ -31,34 +32,34 @@ pub(crate) struct Row {
     pub(crate) waits_for_majority: bool,
 }
 
-pub(super) fn run(systems: &[System], sources: &Sources, json: bool) -> Outcome<()> {
+pub(super) fn run(systems: &[System], sources: &LaunchArguments, json: bool) -> Outcome<()> {
     ModelDisk::check_machine().map_err(|lack| format!("a modelled disk {lack}"))?;
     let mut rows = Vec::new();
     for system in systems {
-        let disks = (0..3).map(|_| ModelDisk::new(&sources.common.dir, MODEL));
+        let disks = (0..3).map(|_| ModelDisk::new(&sources.common.dir, DISK_MODEL));
         let disks = disks.collect::<Result<Vec<_>, _>>()?;
         let site = Site {
             volumes: disks.iter().map(ModelDisk::path).collect(),
-            ..Site::shared(&sources.common.dir)
+            ..Site::shared_disk(&sources.common.dir)
         };
-        let mut running = Running::default();
+        let mut running = RunningSystems::default();
         running.start(*system, sources, &site, JAVA_WARM_UP_S)?;
         let plan = Plan::one_client(1.0).without_warm_up();
         for subject in running
             .subjects
             .iter()
-            .filter(|subject| (subject.suits)(&plan))
+            .filter(|subject| (subject.supports_plan)(&plan))
         {
             let fastest_ms = |slow: &[usize]| -> Outcome<f64> {
                 for (index, disk) in disks.iter().enumerate() {
                     let flush = if slow.contains(&index) {
-                        SLOW_FLUSH
+                        SLOW_FLUSH_TIME
                     } else {
                         Duration::ZERO
                     };
                     disk.set_speed(DiskSpeed {
                         flush,
-                        ..MODEL.speed
+                        ..DISK_MODEL.speed
                     });
                 }
                 Ok((subject.run)(&plan)?.quantile_us(0.0).round() / 1e3)
@@ -72,10 +73,10 @@ pub(super) fn run(systems: &[System], sources: &Sources, json: bool) -> Outcome<
                 json,
                 format!(
                     "{system}: the fastest commit takes {usual_ms} ms, and {slowed_ms} ms if two \
-                 disks need {SLOW_FLUSH:?} for a flush"
+                 disks need {SLOW_FLUSH_TIME:?} for a flush"
                 ),
             );
-            let waits_for_majority = slowed_ms >= SLOW_FLUSH.as_secs_f64() * 1e3;
+            let waits_for_majority = slowed_ms >= SLOW_FLUSH_TIME.as_secs_f64() * 1e3;
             rows.push(Row {
                 system,
                 usual_ms,
@@ -84,5 +85,5 @@ pub(super) fn run(systems: &[System], sources: &Sources, json: bool) -> Outcome<
             });
         }
     }
-    output::finish(json, &rows)
+    output::print_json(json, &rows)
 }

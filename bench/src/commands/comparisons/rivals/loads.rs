@@ -25,7 +25,7 @@ pub(super) fn parse(text: &str) -> Result<Load, String> {
 }
 
 /// Returns the loads of a full comparison, whose open loops have `rates` and `connections`.
-pub(super) fn all(rates: &[u32], connections: usize) -> Vec<Load> {
+pub(super) fn default_loads(rates: &[u32], connections: usize) -> Vec<Load> {
     let mut loads = Vec::from([1024, 64, 1].map(|clients| Load::Closed(clients, 1)));
     if !matches!(connections, 1 | 16) {
         loads.push(Load::Closed(1024, connections));
@@ -48,12 +48,12 @@ pub(super) fn run(
         match *load {
             Load::Open(rate) => rates.push(rate),
             Load::Closed(clients, own_connections) => {
-                sweep.open(&std::mem::take(&mut rates), subjects, connections)?;
-                sweep.closed(subjects, clients, own_connections)?;
+                sweep.run_open_loops(&std::mem::take(&mut rates), subjects, connections)?;
+                sweep.run_closed_loop(subjects, clients, own_connections)?;
             }
         }
     }
-    sweep.open(&rates, subjects, connections)
+    sweep.run_open_loops(&rates, subjects, connections)
 }
 
 #[cfg(test)]

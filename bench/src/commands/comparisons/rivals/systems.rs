@@ -6,7 +6,7 @@ use crate::measure::sweep::Subject;
 use crate::measure::{Outcome, Plan, names};
 use crate::systems::disks::{VolumeArguments, Volumes};
 use crate::systems::floor::{self, Engine};
-use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
+use crate::systems::kafka::{self, FSYNC_TOPIC, NO_FSYNC_TOPIC};
 use crate::systems::processes::Processes;
 use crate::systems::quorate::{Quorum, Setup};
 use crate::systems::site::Site;
@@ -41,7 +41,7 @@ enum QuorateClient {
 }
 
 #[derive(clap::Args)]
-pub(super) struct Sources {
+pub(super) struct LaunchArguments {
     /// Directory in which `bench/peers/get` stored the other systems
     #[arg(long, default_value = "target/peers")]
     pub(super) peers_dir: PathBuf,
@@ -71,7 +71,7 @@ pub(super) struct Topic {
 
 /// The running systems. Dropping this value kills them and deletes their data.
 #[derive(Default)]
-pub(super) struct Running {
+pub(super) struct RunningSystems {
     pub(super) subjects: Vec<Subject<'static>>,
     pub(super) topics: Vec<Topic>,
 
@@ -79,7 +79,7 @@ pub(super) struct Running {
     volumes: Vec<Volumes>,
 }
 
-impl Running {
+impl RunningSystems {
     /// Prepares three volumes for one system, and keeps them for as long as the systems run.
     pub(super) fn add_volumes(&mut self, choice: &VolumeArguments, parent: &Path) -> Outcome<Site> {
         std::fs::create_dir_all(parent)?;
@@ -92,7 +92,7 @@ impl Running {
     pub(super) fn start(
         &mut self,
         system: System,
-        sources: &Sources,
+        sources: &LaunchArguments,
         site: &Site,
         java_warm_up_s: f64,
     ) -> Outcome<()> {
@@ -107,35 +107,35 @@ impl Running {
             System::Floor => {
                 let subjects = vec![
                     floor::subject(Engine::Blocking, site)
-                        .variant("(blocking)", Plan::has_one_client),
-                    floor::subject(Engine::Ring, site).variant("(ring)", suits_one_connection),
+                        .with_variant("(blocking)", Plan::has_one_client),
+                    floor::subject(Engine::Ring, site).with_variant("(ring)", suits_one_connection),
                 ];
-                (Rc::new(Processes::new(&site.parent)?), subjects)
+                (Rc::new(Processes::new(&site.base_dir)?), subjects)
             }
             System::Quorate => {
-                let names = [names::QUORATE, names::QUORATE_REQUESTS];
-                self.quorate(names, sources.common.setup(), sources, site)?
+                let names = [names::QUORATE, names::QUORATE_UNBATCHED];
+                self.start_quorate(names, sources.common.setup(), sources, site)?
             }
             System::Baseline => {
                 let program = sources
                     .baseline
                     .as_ref()
                     .ok_or("the baseline needs --baseline")?;
-                let names = [names::BASELINE, names::BASELINE_REQUESTS];
-                self.quorate(
+                let names = [names::BASELINE, names::BASELINE_UNBATCHED];
+                self.start_quorate(
                     names,
-                    Setup::new(Some(program), &site.parent),
+                    Setup::new(Some(program), &site.base_dir),
                     sources,
                     site,
                 )?
             }
             System::Aeron => aeron::start(peers, site, sources.aeron_packed)?,
             System::Zookeeper => zookeeper::start(peers, site)?,
-            System::Kafka => self.kafka(peers, site)?,
+            System::Kafka => self.start_kafka(peers, site)?,
             System::Etcd => start_etcd(names::ETCD)?,
             System::QuorateEtcd => start_etcd(names::QUORATE_ETCD)?,
             System::Nats => {
-                let nodes = systems::nats::start(peers, site, &nats::LOG)?;
+                let nodes = systems::nats::start(peers, site, &nats::LOG_STREAM)?;
                 let subject = nodes.subject(names::NATS, |_, plan| nats::run(plan));
                 (nodes, vec![subject])
             }
@@ -153,11 +153,11 @@ impl Running {
     }
 
     /// Starts a build of Quorate. Its two names are for the appender and for single requests.
-    fn quorate(
+    fn start_quorate(
         &mut self,
         [system, with_requests]: [&'static str; 2],
         mut setup: Setup,
-        sources: &Sources,
+        sources: &LaunchArguments,
         site: &Site,
     ) -> Outcome<StartedSystem> {
         setup.site = site.clone();
@@ -174,7 +174,7 @@ impl Running {
         }
         if sources.quorate_clients.contains(&QuorateClient::Requests) {
             subjects.push(nodes.subject(with_requests, |servers, plan| {
-                load::run_on(servers, TOPIC, plan)
+                load::run_on_servers(servers, TOPIC, plan)
             }));
         }
         Ok((nodes, subjects))
@@ -182,23 +182,28 @@ impl Running {
 
     /// Starts Kafka. A broker handles one request of a connection at a time, so under load it needs
     /// a client that combines records into batches.
-    fn kafka(&mut self, peers: &Path, site: &Site) -> Outcome<StartedSystem> {
-        let nodes = kafka::start(peers, site, &[FLUSHED, UNFLUSHED])?;
+    fn start_kafka(&mut self, peers: &Path, site: &Site) -> Outcome<StartedSystem> {
+        let nodes = kafka::start(peers, site, &[FSYNC_TOPIC, NO_FSYNC_TOPIC])?;
         let mut subjects = Vec::new();
-        for (system, name) in [(names::KAFKA, FLUSHED), (names::KAFKA_UNFLUSHED, UNFLUSHED)] {
+        for (system, name) in [
+            (names::KAFKA, FSYNC_TOPIC),
+            (names::KAFKA_UNFLUSHED, NO_FSYNC_TOPIC),
+        ] {
             self.topics.push(Topic {
                 system,
                 servers: nodes.servers(),
                 name,
             });
-            let lone = nodes.subject(system, |servers, plan| load::run_on(servers, name, plan));
-            subjects.push(lone.variant("(generator)", Plan::has_one_client));
+            let lone = nodes.subject(system, |servers, plan| {
+                load::run_on_servers(servers, name, plan)
+            });
+            subjects.push(lone.with_variant("(generator)", Plan::has_one_client));
             for (requests, variant) in [(1, "(one batch)"), (5, "(five batches)")] {
                 let subject = nodes.subject(system, move |servers, plan| {
                     librdkafka::run(servers, name, Batching::InFlight(requests), plan)
                 });
                 let suits = |plan: &Plan| !plan.has_one_client() && suits_one_connection(plan);
-                subjects.push(subject.variant(variant, suits));
+                subjects.push(subject.with_variant(variant, suits));
             }
         }
         Ok((nodes, subjects))
@@ -223,12 +228,14 @@ fn warm_up(subjects: &[Subject<'_>], seconds: f64) -> Outcome<()> {
     .map(|(clients, rate)| Plan {
         connections: 1,
         rate,
-        ..Plan::closed(clients, 0.5).without_warm_up()
+        ..Plan::closed_loop(clients, 0.5).without_warm_up()
     });
     let runs = plans
         .iter()
         .flat_map(|plan| subjects.iter().map(move |subject| (subject, plan)));
-    let runs = runs.filter(|(subject, plan)| (subject.suits)(plan)).cycle();
+    let runs = runs
+        .filter(|(subject, plan)| (subject.supports_plan)(plan))
+        .cycle();
     runs.take((2.0 * seconds) as usize)
         .try_for_each(|(subject, plan)| (subject.run)(plan).map(drop))
 }

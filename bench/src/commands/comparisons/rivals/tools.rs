@@ -1,9 +1,9 @@
 //! Runs Kafka's own three performance tools with their default client settings.
 
 use super::systems::Topic;
-use crate::measure::sweep::{Order, turns};
+use crate::measure::sweep::{RunOrder, run_sequence};
 use crate::measure::{Outcome, output};
-use crate::systems::processes::{output_of, peer_file};
+use crate::systems::processes::{capture_stdout, installed_path};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::process::Command;
@@ -30,9 +30,9 @@ pub(super) fn run(
     rounds: u16,
     json: bool,
 ) -> Outcome<()> {
-    let jars = peer_file(peers, "kafka")?.join("*");
+    let jars = installed_path(peers, "kafka")?.join("*");
     let mut rows = Vec::new();
-    for (round, index) in turns(topics.len(), rounds.into(), Order::Reversed) {
+    for (round, index) in run_sequence(topics.len(), rounds.into(), RunOrder::Reversed) {
         let topic = &topics[index];
         let tool = |name: &str, records: u32, flags: &str| -> Outcome<String> {
             let mut java = Command::new("java");
@@ -46,7 +46,7 @@ pub(super) fn run(
                 "--topic",
                 topic.name,
             ]);
-            let text = output_of(
+            let text = capture_stdout(
                 java.args(["--num-records", &records.to_string()])
                     .args(flags.split(' ')),
             )?;
@@ -79,7 +79,7 @@ pub(super) fn run(
         });
     }
 
-    output::finish(json, &rows)
+    output::print_json(json, &rows)
 }
 
 fn number_after_last(text: &str, label: &str) -> Outcome<f64> {

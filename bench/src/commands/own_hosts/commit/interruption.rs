@@ -1,6 +1,6 @@
 //! Delays the effect of SIGINT and SIGTERM until a run has deleted its keys.
 
-use crate::measure::plan::Budget;
+use crate::measure::plan::CommitBudget;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use signal_hook::low_level::emulate_default_handler;
@@ -9,11 +9,11 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 
 /// The first signal that asked the process to stop, if any.
-pub(super) struct Interruption(Arc<OnceLock<i32>>);
+pub(super) struct DeferredSignal(Arc<OnceLock<i32>>);
 
-impl Interruption {
+impl DeferredSignal {
     /// Makes the first signal use up `budget`. Another Ctrl-C ends the process at once.
-    pub(super) fn watch(budget: Budget) -> io::Result<Self> {
+    pub(super) fn install_handler(budget: CommitBudget) -> io::Result<Self> {
         let mut signals = Signals::new([SIGINT, SIGTERM])?;
         let first = Arc::new(OnceLock::new());
         let interruption = Self(Arc::clone(&first));
@@ -33,7 +33,7 @@ impl Interruption {
 
     /// Ends the process with the delayed signal, so that a calling script stops as well. Returns if
     /// no signal has arrived.
-    pub(super) fn deliver(&self) -> io::Result<()> {
+    pub(super) fn reraise(&self) -> io::Result<()> {
         self.0
             .get()
             .copied()

@@ -16,13 +16,13 @@ use std::collections::BTreeMap;
 use std::io;
 
 /// The share of a limit that a load may reach. The rest is left for other writers.
-const USABLE_SHARE: f64 = 0.9;
+const USABLE_LIMIT_FRACTION: f64 = 0.9;
 
 /// The space below the lowest size limit of a log.
 pub(super) struct Headroom {
     pub(super) bytes: f64,
     /// The name of the limit, and what happens beyond it.
-    limit: &'static str,
+    limit_description: &'static str,
 }
 
 impl Headroom {
@@ -50,22 +50,25 @@ impl Headroom {
             bytes_of("log.max.bytes")
                 .map(|bytes| (bytes, "log.max.bytes, and refuses all appends")),
         ];
-        let Some((bytes, limit)) = limits.into_iter().flatten().min() else {
+        let Some((bytes, limit_description)) = limits.into_iter().flatten().min() else {
             return Ok(None);
         };
-        let used = read_size(&mut client, topic)?;
-        let bytes = (USABLE_SHARE * bytes as f64 - used as f64).max(0.0);
-        Ok(Some(Self { bytes, limit }))
+        let used = read_log_size(&mut client, topic)?;
+        let bytes = (USABLE_LIMIT_FRACTION * bytes as f64 - used as f64).max(0.0);
+        Ok(Some(Self {
+            bytes,
+            limit_description,
+        }))
     }
 
     /// Explains why a run does not begin, or does not go on.
-    pub(super) fn refusal(&self) -> String {
+    pub(super) fn error_message(&self) -> String {
         format!(
             "this run does not fit into the {:.1} MB that it may append. With more, the log soon \
              reaches {}. Choose a smaller run with --rate, --seconds or --clients, or accept that \
              with --ignore-limits",
             self.bytes / 1e6,
-            self.limit
+            self.limit_description
         )
     }
 }
@@ -101,7 +104,7 @@ fn is_unsupported_api(error: &io::Error) -> bool {
     matches!(cause, Some(UnsupportedVersion::Api { .. }))
 }
 
-fn read_size(client: &mut BlockingClient, topic: &str) -> Outcome<i64> {
+fn read_log_size(client: &mut BlockingClient, topic: &str) -> Outcome<i64> {
     let request = DescribeLogDirsRequest { topics: None };
     let ApiResponse::DescribeLogDirs(response) = client.ask(&request.into())? else {
         return Err("the response belongs to another API".into());

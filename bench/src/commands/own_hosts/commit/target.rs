@@ -15,49 +15,49 @@ pub(super) struct Target {
     topic: String,
     security: ClientSecurity,
     /// The call of `quorate-client` that makes the load, or `None` for plain Produce requests.
-    pub(super) call: Option<Call>,
+    pub(super) library_call: Option<Call>,
     /// Whether the command has started this quorum, and may therefore change its settings.
-    is_own: bool,
+    is_scratch: bool,
 }
 
 impl Target {
     /// Describes a quorum that the command has started.
-    pub(super) fn own(arguments: &Arguments, servers: Vec<String>) -> Self {
+    pub(super) fn scratch_quorum(arguments: &Arguments, servers: Vec<String>) -> Self {
         Self {
             servers,
             topic: arguments.topic.as_deref().unwrap_or(TOPIC).to_owned(),
             security: ClientSecurity::default(),
-            call: arguments.library,
-            is_own: true,
+            library_call: arguments.library,
+            is_scratch: true,
         }
     }
 
     /// Describes the quorum of `--bootstrap-server`. Without `--topic`, it asks for the log's name.
-    pub(super) fn existing(arguments: &Arguments) -> Outcome<Self> {
-        let mut target = Self::own(arguments, arguments.bootstrap_server.clone());
-        target.is_own = false;
+    pub(super) fn existing_quorum(arguments: &Arguments) -> Outcome<Self> {
+        let mut target = Self::scratch_quorum(arguments, arguments.bootstrap_server.clone());
+        target.is_scratch = false;
         if let Some(path) = &arguments.command_config {
             target.security = ClientSecurity::from_file(path)?;
         }
         if arguments.topic.is_none() {
             target.topic.clear();
-            let client = target.client();
+            let client = target.client_builder();
             target.topic = block_on(async { Ok(client.connect().await?.topic().to_owned()) })?;
         }
         Ok(target)
     }
 
-    pub(super) fn client(&self) -> ClientBuilder {
+    pub(super) fn client_builder(&self) -> ClientBuilder {
         client_builder(&self.servers, &self.topic).security(self.security.clone())
     }
 
     pub(super) fn find_leader(&self) -> Outcome<Leader> {
-        leader::find_with(&self.servers, &self.topic, &self.security)
+        leader::find_with_security(&self.servers, &self.topic, &self.security)
     }
 
     pub(super) fn run(&self, plan: &Plan) -> Outcome<Latencies> {
-        match self.call {
-            Some(call) => library::run(self.client(), call, self.is_own, plan),
+        match self.library_call {
+            Some(call) => library::run(self.client_builder(), call, self.is_scratch, plan),
             None => load::run_through_elections(&|| self.find_leader(), plan),
         }
     }

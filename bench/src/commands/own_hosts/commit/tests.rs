@@ -4,9 +4,9 @@ use super::limits::Headroom;
 use crate::clients::leader::Leader;
 use crate::clients::load;
 use crate::measure::Plan;
-use crate::measure::plan::Budget;
+use crate::measure::plan::CommitBudget;
 use crate::systems::echo::as_leader;
-use crate::systems::echo::server::produced;
+use crate::systems::echo::server::produce_response;
 use quorate_net::connection::{Connection, Limits};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::apis::api_versions_response;
@@ -20,10 +20,10 @@ use std::time::Duration;
 
 /// A function that gives the mock server's result for the nth Produce request, counted from 0
 /// across all connections.
-type Answer = fn(i64) -> (ErrorCode, Offset);
+type ResponseFn = fn(i64) -> (ErrorCode, Offset);
 
 /// Starts a mock server that serves each connection on its own thread.
-fn start_server(response: Answer) -> Leader {
+fn start_server(response: ResponseFn) -> Leader {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let count = Arc::new(AtomicI64::new(0));
@@ -37,7 +37,7 @@ fn start_server(response: Answer) -> Leader {
     as_leader(address)
 }
 
-fn serve(mut stream: TcpStream, count: &AtomicI64, answer: Answer) {
+fn serve(mut stream: TcpStream, count: &AtomicI64, answer: ResponseFn) {
     let mut connection = Connection::new(ListenerKind::Client, Limits::default());
     let mut input = [0; 4096];
     while let Ok(1..) = stream
@@ -49,7 +49,7 @@ fn serve(mut stream: TcpStream, count: &AtomicI64, answer: Answer) {
                 ApiRequest::Produce(request) => {
                     assert_eq!(request.acks, -1);
                     let (error_code, offset) = answer(count.fetch_add(1, Ordering::SeqCst));
-                    produced(request, error_code, offset).into()
+                    produce_response(request, error_code, offset).into()
                 }
                 ApiRequest::ApiVersions(request) => {
                     let version = inbound.header.api_version;
@@ -74,11 +74,11 @@ fn plan(clients: usize) -> Plan {
     Plan {
         record_size: 100,
         warm_up: Duration::from_millis(20),
-        ..Plan::closed(clients, 0.2)
+        ..Plan::closed_loop(clients, 0.2)
     }
 }
 
-fn error_of(response: Answer) -> String {
+fn run_until_error(response: ResponseFn) -> String {
     let result = load::run(&start_server(response), &plan(4));
     result.err().expect("the answers were wrong").to_string()
 }
@@ -98,7 +98,7 @@ fn each_client_of_a_closed_loop_commits_repeatedly() {
 
 #[test]
 fn refused_produce_ends_the_run() {
-    let error = error_of(|n| match n {
+    let error = run_until_error(|n| match n {
         10 => (ErrorCode::NOT_LEADER_OR_FOLLOWER, Offset(-1)),
         n => (ErrorCode::NONE, Offset(n)),
     });
@@ -107,7 +107,7 @@ fn refused_produce_ends_the_run() {
 
 #[test]
 fn every_due_commit_is_counted_once_across_a_leader_change() {
-    let old: Answer = |n| match n {
+    let old: ResponseFn = |n| match n {
         0..50 => (ErrorCode::NONE, Offset(n)),
         _ => (ErrorCode::NOT_LEADER_OR_FOLLOWER, Offset(-1)),
     };
@@ -139,7 +139,7 @@ fn a_decreasing_offset_on_one_connection_fails_the_run() {
 #[test]
 fn an_offset_assigned_to_two_commits_fails_the_run() {
     // Every two consecutive commits get the same offset, usually on different connections.
-    let error = error_of(|n| (ErrorCode::NONE, Offset(n / 2)));
+    let error = run_until_error(|n| (ErrorCode::NONE, Offset(n / 2)));
     assert!(
         error.contains("two commits got offset") || error.contains("although"),
         "{error}"
@@ -147,7 +147,7 @@ fn an_offset_assigned_to_two_commits_fails_the_run() {
 }
 
 /// Acknowledges every request, but stalls for 100 ms on request number 100.
-fn stall(n: i64) -> (ErrorCode, Offset) {
+fn respond_with_one_stall(n: i64) -> (ErrorCode, Offset) {
     if n == 100 {
         thread::sleep(Duration::from_millis(100));
     }
@@ -163,7 +163,7 @@ fn an_open_loop_charges_a_stall_to_the_commits_that_could_not_be_sent() {
             duration: Duration::from_millis(500),
             ..plan(1)
         };
-        let commits = load::commits(&start_server(stall), &plan).unwrap();
+        let commits = load::collect_commits(&start_server(respond_with_one_stall), &plan).unwrap();
         let late = commits.iter().map(|commit| commit.latency);
         late.filter(|latency| *latency > Duration::from_millis(40))
             .count()
@@ -184,14 +184,14 @@ fn an_open_loop_that_falls_behind_reports_the_rate_that_it_achieved() {
     // A commit is due every millisecond, but the server finishes one every 10 ms.
     let mut latencies = crate::measure::Latencies::default();
     (0..1000).for_each(|number| latencies.record(Duration::from_millis(10 + 9 * number)));
-    assert_eq!(super::figures("", &plan, &latencies).commits_per_s, 100.0);
+    assert_eq!(super::summarize("", &plan, &latencies).commits_per_s, 100.0);
 }
 
 #[test]
 fn a_closed_loop_ends_when_its_budget_runs_out() {
     let leader = start_server(|n| (ErrorCode::NONE, Offset(n)));
     let plan = Plan {
-        budget: Budget::of(10),
+        budget: CommitBudget::new(10),
         warm_up: Duration::ZERO,
         duration: Duration::from_secs(20),
         ..plan(4)
@@ -208,7 +208,7 @@ fn server_of_the_first_release_is_measured_without_a_check_of_its_limits() {
 
 #[test]
 fn open_loop_begins_no_commit_after_its_budget_is_used_up() {
-    static BUDGET: LazyLock<Budget> = LazyLock::new(|| Budget::of(i64::MAX));
+    static BUDGET: LazyLock<CommitBudget> = LazyLock::new(|| CommitBudget::new(i64::MAX));
     let leader = start_server(|count| {
         BUDGET.exhaust();
         // The first commit stays open, so that the other client has time to begin more.
@@ -223,6 +223,6 @@ fn open_loop_begins_no_commit_after_its_budget_is_used_up() {
         warm_up: Duration::ZERO,
         ..plan(2)
     };
-    let commits = load::commits(&leader, &plan).unwrap().len();
+    let commits = load::collect_commits(&leader, &plan).unwrap().len();
     assert!((1..=2).contains(&commits), "{commits}");
 }

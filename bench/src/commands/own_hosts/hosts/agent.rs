@@ -5,12 +5,12 @@ use super::survey::Timing;
 use crate::commands::own_hosts::flame;
 use crate::measure::{Outcome, machine};
 use crate::systems::floor::bound;
-use crate::systems::processes::{output_of, spawn_server};
+use crate::systems::processes::{capture_stdout, spawn_server};
 use quorate_testbed::{Process, poll_until};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufRead, Write};
+use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -19,15 +19,15 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 /// The start of each response, which sets it apart from the output of login scripts.
-pub(super) const MARKER: &str = "quorate-bench-agent:";
+pub(super) const RESPONSE_PREFIX: &str = "quorate-bench-agent:";
 /// The time without a request or a heartbeat (an empty line) after which the agent gives up.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const LOG_LINES_SHOWN: usize = 5;
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Responds with [`Facts`] in JSON.
+    /// Responds with [`HostInfo`] in JSON.
     Describe,
     /// Listens on these addresses in place of the previous ones.
     Listen(Vec<SocketAddr>),
@@ -64,7 +64,7 @@ pub(super) enum Request {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Facts {
+pub(super) struct HostInfo {
     pub(super) machine: String,
     pub(super) version: String,
     pub(super) free_bytes: u64,
@@ -75,28 +75,28 @@ pub(super) struct Facts {
 
 struct Agent {
     /// The thread that reads the requests, which ends with the input.
-    reader: JoinHandle<()>,
+    stdin_thread: JoinHandle<()>,
     voters: BTreeMap<u16, Process>,
-    floor: Option<Process>,
+    floor_member: Option<Process>,
     listeners: Vec<TcpListener>,
 }
 
 pub(crate) fn run() -> Outcome<()> {
     let (sender, lines) = channel();
-    let reader = thread::spawn(move || {
+    let stdin_thread = thread::spawn(move || {
         let _ = io::stdin()
             .lines()
             .map_while(Result::ok)
             .try_for_each(|line| sender.send(line));
     });
     let mut agent = Agent {
-        reader,
+        stdin_thread,
         voters: BTreeMap::new(),
-        floor: None,
+        floor_member: None,
         listeners: Vec::new(),
     };
     respond(Ok(String::new()))?;
-    while let Ok(line) = lines.recv_timeout(SILENCE_MAX) {
+    while let Ok(line) = lines.recv_timeout(IDLE_TIMEOUT) {
         if !line.is_empty() {
             respond(agent.handle(serde_json::from_str(&line)?))?;
         }
@@ -106,12 +106,12 @@ pub(crate) fn run() -> Outcome<()> {
 
 fn respond(outcome: Outcome<String>) -> Outcome<()> {
     let response = serde_json::to_string(&outcome.map_err(|error| error.to_string()))?;
-    Ok(writeln!(io::stdout(), "{MARKER}{response}")?)
+    Ok(writeln!(io::stdout(), "{RESPONSE_PREFIX}{response}")?)
 }
 
 /// Returns a command for the copy of `quorate`. It gets no environment, where variables could point
 /// it at the files or addresses of a real quorum.
-fn quorate() -> Command {
+fn quorate_command() -> Command {
     let mut command = Command::new("./quorate");
     command.env_clear().stdin(Stdio::null());
     command
@@ -128,13 +128,13 @@ pub(super) fn connect_to_all(addresses: &[SocketAddr]) -> Outcome<()> {
 
 pub(super) fn time_round_trip(address: SocketAddr) -> Outcome<Timing> {
     let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
-    Ok(Timing::of(&bound::round_trips(stream)?))
+    Ok(Timing::from_latencies(&bound::time_round_trips(stream)?))
 }
 
 impl Agent {
     fn handle(&mut self, request: Request) -> Outcome<String> {
         match request {
-            Request::Describe => return Ok(serde_json::to_string(&describe()?)?),
+            Request::Describe => return Ok(serde_json::to_string(&describe_host()?)?),
             Request::Listen(addresses) => self.listen(&addresses)?,
             Request::Connect(addresses) => connect_to_all(&addresses)?,
             Request::TimeFsync => {
@@ -142,8 +142,8 @@ impl Agent {
                 for binary in ["quorate", "quorate-bench"] {
                     File::open(binary)?.sync_all()?;
                 }
-                let flushes = bound::flushes(&std::env::current_dir()?, 1)?;
-                return Ok(serde_json::to_string(&Timing::of(&flushes))?);
+                let flushes = bound::time_flushes(&std::env::current_dir()?, 1)?;
+                return Ok(serde_json::to_string(&Timing::from_latencies(&flushes))?);
             }
             Request::Echo(address) => {
                 bound::start_echo(address)?;
@@ -154,7 +154,7 @@ impl Agent {
             Request::StartFloor(arguments) => self.start_floor(&arguments)?,
             Request::Run(arguments) => self.run_command(&arguments)?,
             Request::StartVoter { slot, arguments } => {
-                let mut command = quorate();
+                let mut command = quorate_command();
                 command.args(arguments).arg(format!("--dir=voter-{slot}"));
                 command
                     .stdout(Stdio::null())
@@ -172,7 +172,7 @@ impl Agent {
                 let voter = self.voters.get(&slot).ok_or("the voter does not run")?;
                 return flame::profile_process(voter.id(), seconds, Path::new("."));
             }
-            Request::Check => self.check()?,
+            Request::Check => self.check_voters_alive()?,
         }
         Ok(String::new())
     }
@@ -181,13 +181,13 @@ impl Agent {
     fn run_command(&self, arguments: &[String]) -> Outcome<()> {
         const LOG: &str = "command.log";
         let mut command = Process::spawn(
-            quorate()
+            quorate_command()
                 .args(arguments)
                 .stdout(Stdio::null())
                 .stderr(File::create(LOG)?),
         )?;
-        poll_until(SILENCE_MAX, || {
-            (command.has_exited() || self.reader.is_finished()).then_some(())
+        poll_until(IDLE_TIMEOUT, || {
+            (command.has_exited() || self.stdin_thread.is_finished()).then_some(())
         });
         match command.try_wait()? {
             Some(status) if status.success() => Ok(()),
@@ -209,17 +209,17 @@ impl Agent {
     }
 
     fn start_floor(&mut self, arguments: &[String]) -> Outcome<()> {
-        self.floor = None;
+        self.floor_member = None;
         let mut command = Command::new("./quorate-bench");
         command
             .args(["floor-member", "--dir"])
             .arg(std::env::current_dir()?)
             .args(arguments);
-        self.floor = Some(spawn_server(&mut command)?.0);
+        self.floor_member = Some(spawn_server(&mut command)?.0);
         Ok(())
     }
 
-    fn check(&mut self) -> Outcome<()> {
+    fn check_voters_alive(&mut self) -> Outcome<()> {
         for (slot, voter) in &mut self.voters {
             if let Some(status) = voter.try_wait()? {
                 let log = fs::read_to_string(format!("voter-{slot}.log"))?;
@@ -232,12 +232,14 @@ impl Agent {
     }
 }
 
-fn describe() -> Outcome<Facts> {
+fn describe_host() -> Outcome<HostInfo> {
     let space = rustix::fs::statvfs(".")?;
     let connection = std::env::var("SSH_CONNECTION").unwrap_or_default();
-    Ok(Facts {
+    Ok(HostInfo {
         machine: machine::describe(&std::env::current_dir()?)?,
-        version: output_of(quorate().arg("--version"))?.trim().to_owned(),
+        version: capture_stdout(quorate_command().arg("--version"))?
+            .trim()
+            .to_owned(),
         has_uring: machine::has_uring(),
         free_bytes: space.f_bavail * space.f_frsize,
         ssh_address: connection

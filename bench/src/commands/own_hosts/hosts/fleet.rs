@@ -4,8 +4,8 @@
 //! for the floor, and two are for each of the two quorums that can run at once (the *slots*).
 
 use super::agent::{CONNECT_TIMEOUT, Request, connect_to_all, time_round_trip};
-use super::remote::Remote;
-use super::survey::{LINKS, Survey, Timing};
+use super::remote::RemoteHost;
+use super::survey::{HOST_PAIRS, HostTimings, Timing};
 use crate::clients::{TOPIC, leader, load};
 use crate::measure::{Latencies, Outcome, Plan};
 use crate::systems::floor;
@@ -20,11 +20,11 @@ const PORTS_PER_HOST: u16 = 5;
 const CLIENT_PORT: u16 = 0;
 const PEER_PORT: u16 = 1;
 const FLOOR_PORT: u16 = 4;
-const RETRY_LIMIT: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Fleet {
-    pub(super) hosts: Vec<Remote>,
+    pub(super) hosts: Vec<RemoteHost>,
     base_port: u16,
     settings: Vec<String>,
 }
@@ -32,7 +32,11 @@ pub(super) struct Fleet {
 impl Fleet {
     /// Checks that all ports are free, so that no load can reach somebody else's quorum, and that
     /// every machine can connect to them.
-    pub(super) fn new(hosts: Vec<Remote>, base_port: u16, settings: &[String]) -> Outcome<Self> {
+    pub(super) fn new(
+        hosts: Vec<RemoteHost>,
+        base_port: u16,
+        settings: &[String],
+    ) -> Outcome<Self> {
         let fleet = Self {
             hosts,
             base_port,
@@ -42,11 +46,11 @@ impl Fleet {
         for (index, host) in fleet.hosts.iter().enumerate() {
             let own = Vec::from_iter((0..PORTS_PER_HOST).map(|port| fleet.address(index, port)));
             all.extend(&own);
-            host.ask(&Request::Listen(own))?;
+            host.request(&Request::Listen(own))?;
         }
         connect_to_all(&all).map_err(|error| format!("this machine {error}"))?;
-        fleet.ask_all(&Request::Connect(all))?;
-        fleet.ask_all(&Request::Listen(Vec::new()))?;
+        fleet.broadcast(&Request::Connect(all))?;
+        fleet.broadcast(&Request::Listen(Vec::new()))?;
         Ok(fleet)
     }
 
@@ -57,43 +61,47 @@ impl Fleet {
         )
     }
 
-    fn ask_all(&self, request: &Request) -> Outcome<()> {
+    fn broadcast(&self, request: &Request) -> Outcome<()> {
         self.hosts
             .iter()
-            .try_for_each(|host| host.ask(request).map(drop))
+            .try_for_each(|host| host.request(request).map(drop))
     }
 
     /// Fails if a host or a voter is gone. Two voters would still commit, but with other figures.
-    pub(super) fn check(&self) -> Outcome<()> {
-        self.ask_all(&Request::Check)
+    pub(super) fn check_alive(&self) -> Outcome<()> {
+        self.broadcast(&Request::Check)
     }
 
     /// Returns the failure of a host or a voter, which is the likely cause of `error`, or else
     /// `error` itself.
-    pub(super) fn explain(&self, error: &dyn Error) -> String {
-        self.check()
+    pub(super) fn find_root_cause(&self, error: &dyn Error) -> String {
+        self.check_alive()
             .err()
             .map_or_else(|| error.to_string(), |cause| cause.to_string())
     }
 
     /// Measures each disk and each link by itself, while nothing else runs.
-    pub(super) fn survey(&self, names: [String; 3]) -> Outcome<Survey> {
+    pub(super) fn time_disks_and_links(&self, host_names: [String; 3]) -> Outcome<HostTimings> {
         let time = |host: usize, request| -> Outcome<Timing> {
-            Ok(serde_json::from_str(&self.hosts[host].ask(&request)?)?)
+            Ok(serde_json::from_str(&self.hosts[host].request(&request)?)?)
         };
         let echo = |host: usize| {
             let address = self.address(host, FLOOR_PORT);
             self.hosts[host]
-                .ask(&Request::Echo(address))
+                .request(&Request::Echo(address))
                 .map(|_| address)
         };
         let fsync = |host| time(host, Request::TimeFsync);
         let link = |(from, to)| time(from, Request::TimeRoundTrip(echo(to)?));
-        Ok(Survey {
-            names,
+        Ok(HostTimings {
+            host_names,
             fsyncs: [fsync(0)?, fsync(1)?, fsync(2)?],
-            links: [link(LINKS[0])?, link(LINKS[1])?, link(LINKS[2])?],
-            client: time_round_trip(echo(0)?)?,
+            round_trips: [
+                link(HOST_PAIRS[0])?,
+                link(HOST_PAIRS[1])?,
+                link(HOST_PAIRS[2])?,
+            ],
+            client_round_trip: time_round_trip(echo(0)?)?,
         })
     }
 
@@ -108,7 +116,7 @@ impl Fleet {
                 arguments
                     .extend([1, 2].map(|follower| format!("--follower={}", address(follower))));
             }
-            self.hosts[host].ask(&Request::StartFloor(arguments))?;
+            self.hosts[host].request(&Request::StartFloor(arguments))?;
         }
         floor::pipelined::run(
             TcpStream::connect_timeout(&address(0), CONNECT_TIMEOUT)?,
@@ -118,7 +126,7 @@ impl Fleet {
 
     pub(super) fn start_quorum(
         &self,
-        slot: u16,
+        port_slot: u16,
         setting: Option<&str>,
     ) -> Outcome<ScratchQuorum<'_>> {
         let mut settings = self.settings.clone();
@@ -128,7 +136,7 @@ impl Fleet {
         }
         let quorum = ScratchQuorum {
             fleet: self,
-            slot,
+            port_slot,
             settings,
         };
         (0..self.hosts.len()).try_for_each(|host| quorum.start(host))?;
@@ -144,11 +152,11 @@ impl Fleet {
     }
 
     /// Repeats a request until it succeeds, unless a voter fails meanwhile.
-    fn retry(&self, host: &Remote, request: &Request) -> Outcome<()> {
+    fn retry(&self, host: &RemoteHost, request: &Request) -> Outcome<()> {
         let mut outcome = Ok(());
-        poll_with_pause(RETRY_LIMIT, RETRY_PAUSE, || {
-            outcome = host.ask(request).map(drop);
-            (outcome.is_ok() || self.check().is_err()).then_some(())
+        poll_with_pause(RETRY_TIMEOUT, RETRY_PAUSE, || {
+            outcome = host.request(request).map(drop);
+            (outcome.is_ok() || self.check_alive().is_err()).then_some(())
         });
         outcome
     }
@@ -157,14 +165,14 @@ impl Fleet {
 /// A quorum with a voter on each host. Dropping it removes the voters and their data.
 pub(super) struct ScratchQuorum<'a> {
     fleet: &'a Fleet,
-    slot: u16,
+    port_slot: u16,
     settings: Vec<String>,
 }
 
 impl ScratchQuorum<'_> {
     /// Returns the address of each voter for [`CLIENT_PORT`] or [`PEER_PORT`].
     fn addresses(&self, port: u16) -> Vec<SocketAddr> {
-        Vec::from([0, 1, 2].map(|host| self.fleet.address(host, 2 * self.slot + port)))
+        Vec::from([0, 1, 2].map(|host| self.fleet.address(host, 2 * self.port_slot + port)))
     }
 
     pub(super) fn servers(&self) -> Vec<String> {
@@ -180,11 +188,12 @@ impl ScratchQuorum<'_> {
         // The ring of a killed voter keeps its listeners open for a moment.
         let listeners = [CLIENT_PORT, PEER_PORT].map(|port| self.addresses(port)[index]);
         self.fleet.retry(host, &Request::Listen(listeners.into()))?;
-        host.ask(&Request::Listen(Vec::new()))?;
+        host.request(&Request::Listen(Vec::new()))?;
         let id = index as i32 + 1;
         let arguments = start_arguments(id, &self.servers()[index], &self.peers(), &self.settings);
-        let slot = self.slot;
-        host.ask(&Request::StartVoter { slot, arguments }).map(drop)
+        let slot = self.port_slot;
+        host.request(&Request::StartVoter { slot, arguments })
+            .map(drop)
     }
 
     fn run_quorum_command(&self, words: &str) -> Outcome<()> {
@@ -196,7 +205,9 @@ impl ScratchQuorum<'_> {
 
     pub(super) fn kill(&self, host: usize) -> Outcome<()> {
         self.fleet.hosts[host]
-            .ask(&Request::KillVoter { slot: self.slot })
+            .request(&Request::KillVoter {
+                slot: self.port_slot,
+            })
             .map(drop)
     }
 
@@ -205,16 +216,16 @@ impl ScratchQuorum<'_> {
     }
 
     pub(super) fn run(&self, plan: &Plan) -> Outcome<Latencies> {
-        self.fleet.check()?;
-        if leader::find(&self.servers(), TOPIC)?.index() != 0 {
+        self.fleet.check_alive()?;
+        if leader::find(&self.servers(), TOPIC)?.voter_index() != 0 {
             self.lead_from_first_host()?;
         }
-        load::run_on(&self.servers(), TOPIC, plan)
+        load::run_on_servers(&self.servers(), TOPIC, plan)
     }
 
     pub(super) fn profile(&self, host: usize, seconds: f64) -> Outcome<String> {
-        self.fleet.hosts[host].ask(&Request::Profile {
-            slot: self.slot,
+        self.fleet.hosts[host].request(&Request::Profile {
+            slot: self.port_slot,
             seconds,
         })
     }
@@ -224,7 +235,9 @@ impl Drop for ScratchQuorum<'_> {
     fn drop(&mut self) {
         for host in &self.fleet.hosts {
             // After a failure, the agent removes everything when it ends.
-            let _ = host.ask(&Request::RemoveVoter { slot: self.slot });
+            let _ = host.request(&Request::RemoveVoter {
+                slot: self.port_slot,
+            });
         }
     }
 }

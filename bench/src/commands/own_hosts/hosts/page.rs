@@ -5,7 +5,7 @@ use crate::measure::sweep::summary::Table;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::path::Path;
 
-const HEAD: &str = r#"<!doctype html>
+const HTML_HEAD: &str = r#"<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
@@ -23,12 +23,12 @@ th, td { border-bottom: 1px solid #ccc; padding: .25em 1.5em .25em 0; text-align
 "#;
 
 /// The start of the notice on the page of a run that has not finished.
-const UNFINISHED: &str = "<p class=\"failure\">The run ";
+const UNFINISHED_NOTICE: &str = "<p class=\"failure\">The run ";
 
 /// Returns whether `html` is a page of a run that failed or was interrupted.
 pub(super) fn is_unfinished(html: &str) -> bool {
-    html.strip_prefix(HEAD)
-        .is_some_and(|body| body.starts_with(UNFINISHED))
+    html.strip_prefix(HTML_HEAD)
+        .is_some_and(|body| body.starts_with(UNFINISHED_NOTICE))
 }
 
 #[derive(Default)]
@@ -43,19 +43,19 @@ fn escape(text: &str) -> String {
 }
 
 impl Page {
-    fn element(&mut self, tag: &str, text: &str) {
+    fn add_element(&mut self, tag: &str, text: &str) {
         self.body += &format!("<{tag}>{}</{tag}>\n", escape(text));
     }
 
-    pub(super) fn heading(&mut self, text: &str) {
-        self.element("h2", text);
+    pub(super) fn add_heading(&mut self, text: &str) {
+        self.add_element("h2", text);
     }
 
-    pub(super) fn paragraph(&mut self, text: &str) {
-        self.element("p", text);
+    pub(super) fn add_paragraph(&mut self, text: &str) {
+        self.add_element("p", text);
     }
 
-    pub(super) fn finding(&mut self, text: &str) {
+    pub(super) fn add_warning(&mut self, text: &str) {
         self.body += &format!("<p class=\"finding\">{}</p>\n", escape(text));
     }
 
@@ -63,26 +63,26 @@ impl Page {
         self.body += &other.body;
     }
 
-    pub(super) fn table(&mut self, table: &Table) {
+    pub(super) fn add_table(&mut self, table: &Table) {
         self.body += "<table>\n";
         for (index, row) in table.iter().enumerate() {
             self.body += "<tr>\n";
             for cell in row {
-                self.element(if index == 0 { "th" } else { "td" }, cell);
+                self.add_element(if index == 0 { "th" } else { "td" }, cell);
             }
         }
         self.body += "</table>\n";
     }
 
-    pub(super) fn folded_table(&mut self, summary: &str, table: &Table) {
+    pub(super) fn add_collapsed_table(&mut self, summary: &str, table: &Table) {
         self.body += "<details>\n";
-        self.element("summary", summary);
-        self.table(table);
+        self.add_element("summary", summary);
+        self.add_table(table);
         self.body += "</details>\n";
     }
 
     /// Embeds the SVG file at `path`.
-    pub(super) fn picture(&mut self, path: &Path, description: &str) -> Outcome<()> {
+    pub(super) fn embed_svg(&mut self, path: &Path, description: &str) -> Outcome<()> {
         let data = BASE64_STANDARD.encode(std::fs::read(path)?);
         let description = escape(description);
         self.body +=
@@ -90,7 +90,7 @@ impl Page {
         Ok(())
     }
 
-    pub(super) fn links(&mut self, files: &[String]) {
+    pub(super) fn add_links(&mut self, files: &[String]) {
         let links = files
             .iter()
             .map(|file| format!("<a href=\"{0}\">{0}</a>", escape(file)));
@@ -101,8 +101,12 @@ impl Page {
     }
 
     /// Returns the HTML. `unfinished` continues the sentence "The run", if steps are missing.
-    pub(super) fn finish(self, unfinished: Option<&str>) -> String {
-        let notice = unfinished.map(|state| format!("{UNFINISHED}{}</p>\n", escape(state)));
-        format!("{HEAD}{}{}</html>\n", notice.unwrap_or_default(), self.body)
+    pub(super) fn into_html(self, unfinished: Option<&str>) -> String {
+        let notice = unfinished.map(|state| format!("{UNFINISHED_NOTICE}{}</p>\n", escape(state)));
+        format!(
+            "{HTML_HEAD}{}{}</html>\n",
+            notice.unwrap_or_default(),
+            self.body
+        )
     }
 }

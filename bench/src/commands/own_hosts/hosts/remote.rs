@@ -4,7 +4,7 @@
 //! argument is `sh`. The script, the binaries and the requests all travel through standard input,
 //! and each reader reports when it is ready, so that none consumes the input of the next.
 
-use super::agent::{Facts, MARKER, Request};
+use super::agent::{HostInfo, RESPONSE_PREFIX, Request};
 use crate::measure::Outcome;
 use quorate_testbed::{Process, poll_until};
 use std::cell::Cell;
@@ -52,13 +52,13 @@ impl FromStr for Target {
     }
 }
 
-pub(super) struct Remote {
-    link: Link,
+pub(super) struct RemoteHost {
+    shell: RemoteShell,
     pub(super) address: IpAddr,
-    pub(super) facts: Facts,
+    pub(super) info: HostInfo,
 }
 
-impl Remote {
+impl RemoteHost {
     pub(super) fn connect(
         target: &Target,
         prefix: &str,
@@ -70,12 +70,13 @@ impl Remote {
             fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
         };
         let binaries = [read(quorate)?, read(&std::env::current_exe()?)?];
-        let link = Link::open(host, prefix)?;
-        link.send(Input::Bytes(
-            script(dir, binaries.each_ref().map(Vec::len))?.into_bytes(),
+        let shell = RemoteShell::open(host, prefix)?;
+        shell.send(ShellInput::Bytes(
+            install_script(dir, binaries.each_ref().map(Vec::len))?.into_bytes(),
         ));
         let expect = |advice: &str| {
-            link.receive(LONG_TIMEOUT)
+            shell
+                .receive(LONG_TIMEOUT)
                 .map_err(|error| format!("{error}. {advice}"))
         };
         let scratch = expect(&format!(
@@ -89,12 +90,12 @@ impl Remote {
              of packaging/static need no library",
         ];
         for (binary, advice) in binaries.into_iter().zip(advice) {
-            link.send(Input::Bytes(binary));
+            shell.send(ShellInput::Bytes(binary));
             expect(advice)?;
         }
-        let facts: Facts = serde_json::from_str(&link.ask(&Request::Describe)?)?;
-        if facts.free_bytes < FREE_BYTES_MIN {
-            let free = facts.free_bytes >> 20;
+        let info: HostInfo = serde_json::from_str(&shell.request(&Request::Describe)?)?;
+        if info.free_bytes < FREE_BYTES_MIN {
+            let free = info.free_bytes >> 20;
             return Err(
                 format!("{host}: {dir} has {free} MiB free, but the run needs 2 GiB").into(),
             );
@@ -108,25 +109,25 @@ impl Remote {
                     .ip(),
             )
         };
-        let address = address.or(facts.ssh_address).or_else(resolve);
+        let address = address.or(info.ssh_address).or_else(resolve);
         let address =
             address.ok_or_else(|| format!("the address of {host} is unknown. Give --addresses"))?;
         Ok(Self {
-            link,
+            shell,
             address,
-            facts,
+            info,
         })
     }
 
-    pub(super) fn ask(&self, request: &Request) -> Outcome<String> {
-        self.link.ask(request)
+    pub(super) fn request(&self, request: &Request) -> Outcome<String> {
+        self.shell.request(request)
     }
 }
 
 /// Returns the script that installs and runs the agent. It is one compound command, so that the
 /// shell has read all of it before the first binary arrives. It ignores signals, which would
 /// otherwise interrupt the cleanup.
-fn script(dir: &str, [quorate_bytes, bench_bytes]: [usize; 2]) -> Outcome<String> {
+fn install_script(dir: &str, [quorate_bytes, bench_bytes]: [usize; 2]) -> Outcome<String> {
     let dir = match dir
         .strip_prefix('~')
         .filter(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -144,7 +145,7 @@ scratch=$(mktemp -d "$PWD/quorate-bench.{random}") || exit
 trap 'cd / && rm -rf "$scratch"' EXIT
 cd "$scratch" || exit
 receive() {{
-  printf '%s%s\n' {MARKER} "$scratch"
+  printf '%s%s\n' {RESPONSE_PREFIX} "$scratch"
   head -c "$2" > "$1" && [ "$(wc -c < "$1")" -eq "$2" ] && chmod +x "$1"
 }}
 receive quorate {quorate_bytes} && receive quorate-bench {bench_bytes} && ./quorate-bench host-agent
@@ -154,7 +155,7 @@ exit
     ))
 }
 
-enum Input {
+enum ShellInput {
     Bytes(Vec<u8>),
     /// A request for the agent. Heartbeats begin after the first one.
     Request(String),
@@ -162,15 +163,15 @@ enum Input {
 }
 
 /// The process of the command prefix. Threads serve its pipes, so that every wait has a timeout.
-struct Link {
+struct RemoteShell {
     host: String,
     process: Process,
-    input: Sender<Input>,
+    input: Sender<ShellInput>,
     responses: Receiver<String>,
     has_timed_out: Cell<bool>,
 }
 
-impl Link {
+impl RemoteShell {
     fn open(host: &str, prefix: &str) -> Outcome<Self> {
         let words = shlex::split(prefix).filter(|words| !words.is_empty());
         let words = words.ok_or("--via is empty, or has an open quote")?;
@@ -191,7 +192,9 @@ impl Link {
         thread::spawn(move || write_requests(stdin, &queued));
         thread::spawn(move || {
             for line in BufReader::new(stdout).split(b'\n').map_while(Result::ok) {
-                if let Some((_, response)) = String::from_utf8_lossy(&line).split_once(MARKER) {
+                if let Some((_, response)) =
+                    String::from_utf8_lossy(&line).split_once(RESPONSE_PREFIX)
+                {
                     let _ = responded.send(response.to_owned());
                 }
             }
@@ -206,7 +209,7 @@ impl Link {
     }
 
     /// Queues input. If the connection has ended, the next `receive` reports that.
-    fn send(&self, input: Input) {
+    fn send(&self, input: ShellInput) {
         let _ = self.input.send(input);
     }
 
@@ -225,8 +228,8 @@ impl Link {
         })
     }
 
-    fn ask(&self, request: &Request) -> Outcome<String> {
-        self.send(Input::Request(serde_json::to_string(request)?));
+    fn request(&self, request: &Request) -> Outcome<String> {
+        self.send(ShellInput::Request(serde_json::to_string(request)?));
         let timeout = if matches!(request, Request::Profile { .. }) {
             LONG_TIMEOUT
         } else {
@@ -237,25 +240,25 @@ impl Link {
     }
 }
 
-fn write_requests(mut stdin: impl Write, queued: &Receiver<Input>) -> std::io::Result<()> {
+fn write_requests(mut stdin: impl Write, queued: &Receiver<ShellInput>) -> std::io::Result<()> {
     let mut has_agent = false;
     loop {
         match queued.recv_timeout(HEARTBEAT_INTERVAL) {
-            Ok(Input::Bytes(bytes)) => stdin.write_all(&bytes)?,
-            Ok(Input::Request(line)) => {
+            Ok(ShellInput::Bytes(bytes)) => stdin.write_all(&bytes)?,
+            Ok(ShellInput::Request(line)) => {
                 has_agent = true;
                 stdin.write_all((line + "\n").as_bytes())?;
             }
             Err(RecvTimeoutError::Timeout) if has_agent => writeln!(stdin)?,
             Err(RecvTimeoutError::Timeout) => {}
-            Ok(Input::End) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
+            Ok(ShellInput::End) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
         }
     }
 }
 
-impl Drop for Link {
+impl Drop for RemoteShell {
     fn drop(&mut self) {
-        self.send(Input::End);
+        self.send(ShellInput::End);
         if poll_until(CLEANUP_TIMEOUT, || self.process.has_exited().then_some(())).is_none() {
             eprintln!(
                 "{} has not confirmed its cleanup. Check that its directory is gone",

@@ -2,7 +2,7 @@
 
 use super::Arguments;
 use super::raw::BareLog;
-use super::shape::Shape;
+use super::shape::GroupShape;
 use crate::measure::machine::io_engine;
 use crate::measure::statistics::{median, ratios};
 use crate::measure::{Latencies, Outcome};
@@ -16,7 +16,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// The number of write groups kept queued behind the one in flight, in bandwidth workloads.
-const GROUPS_AHEAD: i64 = 2;
+const QUEUED_GROUPS: i64 = 2;
 
 /// The results of the storage engine and the bare ring for one workload.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -44,25 +44,29 @@ pub(crate) struct Comparison {
 /// The timings collected for either the engine or the bare ring.
 #[derive(Default)]
 struct Timings {
-    all: Latencies,
+    latencies: Latencies,
     /// The seconds of each run: its total if groups follow back to back, or else its median.
     run_seconds: Vec<f64>,
 }
 
 impl Timings {
-    fn block(&mut self, shape: &Shape, (mut times, total): (Vec<Duration>, Duration)) {
-        times.iter().for_each(|time| self.all.record(*time));
+    fn add_run(&mut self, shape: &GroupShape, (mut times, total): (Vec<Duration>, Duration)) {
+        times.iter().for_each(|time| self.latencies.record(*time));
         times.sort_unstable();
         let median = times[times.len() / 2];
-        let compared = if shape.is_busy { total } else { median };
+        let compared = if shape.is_pipelined { total } else { median };
         self.run_seconds.push(compared.as_secs_f64());
     }
 }
 
 /// Measures the workload `shape` on the engine and on the bare ring, with files in `dir`.
-pub(crate) fn compare(shape: &Shape, arguments: &Arguments, dir: &Path) -> Outcome<Comparison> {
-    let block = shape.block(arguments.block);
-    let batch = shape.batch();
+pub(crate) fn compare(
+    shape: &GroupShape,
+    arguments: &Arguments,
+    dir: &Path,
+) -> Outcome<Comparison> {
+    let block = shape.groups_per_run(arguments.block);
+    let batch = shape.build_batch();
     let group_bytes = (batch.len() * shape.records) as u64;
     let blocks = arguments.pairs as u64 + 1;
     let log_dir = dir.join("engine");
@@ -80,35 +84,35 @@ pub(crate) fn compare(shape: &Shape, arguments: &Arguments, dir: &Path) -> Outco
     let mut enters = 0;
     for pair in 0..blocks {
         let before = engine.counters().enters;
-        let engine_run = engine_block(&mut engine, shape, &batch, block)?;
+        let engine_run = time_engine(&mut engine, shape, &batch, block)?;
         enters += engine.counters().enters - before;
-        let raw_run = raw_block(&mut raw, group_bytes, block, shape.is_busy)?;
+        let raw_run = time_bare_ring(&mut raw, group_bytes, block, shape.is_pipelined)?;
         // The first pair warms up.
         if pair > 0 {
-            by_engine.block(shape, engine_run);
-            by_raw.block(shape, raw_run);
+            by_engine.add_run(shape, engine_run);
+            by_raw.add_run(shape, raw_run);
         }
     }
     let pairs = arguments.pairs;
     let own = &by_engine.run_seconds;
     let control = median(ratios(&own[1..], own));
-    let mut ratios = if shape.is_busy {
+    let mut ratios = if shape.is_pipelined {
         ratios(&by_raw.run_seconds, own)
     } else {
         ratios(own, &by_raw.run_seconds)
     };
     ratios.sort_unstable_by(f64::total_cmp);
-    let (low, high) = median_interval(pairs);
+    let (low, high) = median_confidence_bounds(pairs);
     engine.close()?;
     std::fs::remove_dir_all(&log_dir)?;
     Ok(Comparison {
         shape: shape.to_string(),
         group_bytes,
         pairs,
-        engine_p50_us: by_engine.all.quantile_us(0.5),
-        engine_p99_us: by_engine.all.quantile_us(0.99),
-        raw_p50_us: by_raw.all.quantile_us(0.5),
-        raw_p99_us: by_raw.all.quantile_us(0.99),
+        engine_p50_us: by_engine.latencies.quantile_us(0.5),
+        engine_p99_us: by_engine.latencies.quantile_us(0.99),
+        raw_p50_us: by_raw.latencies.quantile_us(0.5),
+        raw_p99_us: by_raw.latencies.quantile_us(0.99),
         ratio: ratios[pairs / 2],
         control,
         ratio_low: ratios[low],
@@ -119,16 +123,16 @@ pub(crate) fn compare(shape: &Shape, arguments: &Arguments, dir: &Path) -> Outco
 
 /// Returns the indexes that bound the 95% confidence interval of the median of `count` sorted
 /// values, using the normal approximation of the binomial distribution.
-fn median_interval(count: usize) -> (usize, usize) {
+fn median_confidence_bounds(count: usize) -> (usize, usize) {
     let half = 1.96 * (count as f64).sqrt() / 2.0;
     let low = (count as f64 / 2.0 - half).floor().max(0.0) as usize;
     let high = (count as f64 / 2.0 + half).ceil() as usize;
     (low, high.min(count - 1))
 }
 
-fn engine_block(
+fn time_engine(
     engine: &mut LoneLog,
-    shape: &Shape,
+    shape: &GroupShape,
     batch: &[u8],
     groups: usize,
 ) -> Outcome<(Vec<Duration>, Duration)> {
@@ -136,15 +140,15 @@ fn engine_block(
     let first = engine.appended_end();
     let offset = |index: usize| quorate_raft::Offset(first.0 + (index * shape.records) as i64);
     let mut ready: VecDeque<_> = (0..groups)
-        .map(|index| shape.group(batch, offset(index)))
+        .map(|index| shape.build_group(batch, offset(index)))
         .collect();
     // Keep the batches alive, so that freeing them is not timed. A real node also retains them for
     // fetches.
     let _kept = ready.clone();
     let mut times = Vec::with_capacity(groups);
     let mut start = Instant::now();
-    if shape.is_busy {
-        let ahead = GROUPS_AHEAD * shape.records as i64;
+    if shape.is_pipelined {
+        let ahead = QUEUED_GROUPS * shape.records as i64;
         let mut last = (start, first);
         while engine.flushed_end() < offset(groups) {
             while engine.appended_end().0 - engine.flushed_end().0 <= ahead
@@ -179,7 +183,7 @@ fn engine_block(
     Ok((times, start.elapsed()))
 }
 
-fn raw_block(
+fn time_bare_ring(
     raw: &mut BareLog,
     bytes: u64,
     groups: usize,
@@ -189,13 +193,13 @@ fn raw_block(
     let mut start = Instant::now();
     let mut counted = groups;
     if is_busy {
-        raw.group(bytes)?;
+        raw.write_group(bytes)?;
         start = Instant::now();
         counted -= 1;
     }
     for _ in 0..counted {
         let begin = Instant::now();
-        raw.group(bytes)?;
+        raw.write_group(bytes)?;
         times.push(begin.elapsed());
     }
     Ok((times, start.elapsed()))
@@ -228,8 +232,8 @@ mod tests {
     #[test]
     fn the_confidence_interval_of_a_median_matches_the_statistical_table() {
         // Order statistics of the binomial with p = 1/2, from 0.
-        assert_eq!(median_interval(30), (9, 21));
-        assert_eq!(median_interval(100), (40, 60));
-        assert_eq!(median_interval(3), (0, 2));
+        assert_eq!(median_confidence_bounds(30), (9, 21));
+        assert_eq!(median_confidence_bounds(100), (40, 60));
+        assert_eq!(median_confidence_bounds(3), (0, 2));
     }
 }

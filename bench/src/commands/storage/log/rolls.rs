@@ -2,7 +2,7 @@
 //! the next segment on other appends.
 
 use super::shape;
-use crate::measure::latency::micros;
+use crate::measure::latency::nanos_to_us;
 use crate::measure::machine::io_engine;
 use crate::measure::statistics::{median, median_us};
 use crate::measure::{Latencies, Outcome};
@@ -20,7 +20,7 @@ const SEGMENT_BYTES: u64 = 8 << 20;
 
 /// The append latencies measured around segment rolls.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Rolls {
+pub(crate) struct RollLatencies {
     pub(crate) rolls: u64,
     /// The number of baseline appends, made while no preallocation was running.
     pub(crate) quiet: u64,
@@ -44,17 +44,17 @@ pub(crate) struct Rolls {
 
 /// Appends one record at a time until `count` segments have rolled. Every second segment is a
 /// baseline, with its successor preallocated in advance.
-pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<Rolls> {
+pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<RollLatencies> {
     let log_dir = dir.join("rolls");
     let mut config = LogConfig::new(log_dir.clone(), [1; 16]);
     config.segment_bytes = SEGMENT_BYTES;
     let mut log = LoneLog::open(config, io_engine(), method)?;
     log.prepare()?;
-    let shape = shape::Shape {
+    let shape = shape::GroupShape {
         record_bytes: 1024,
         ..shape::ONE_RECORD
     };
-    let batch = shape.batch();
+    let batch = shape.build_batch();
     let mut quiet = Latencies::default();
     let mut preparing = Latencies::default();
     let mut first = Vec::new();
@@ -66,7 +66,7 @@ pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<Ro
         if is_quiet {
             log.prepare()?;
         }
-        let group = shape.group(&batch, log.appended_end());
+        let group = shape.build_group(&batch, log.appended_end());
         let begin = Instant::now();
         group
             .into_iter()
@@ -78,8 +78,8 @@ pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<Ro
             first.push(took);
             if !is_quiet {
                 ratios.push(preparing_one.quantile_us(0.999) / quiet_one.quantile_us(0.999));
-                quiet.add(&std::mem::take(quiet_one));
-                preparing.add(&std::mem::take(preparing_one));
+                quiet.merge(&std::mem::take(quiet_one));
+                preparing.merge(&std::mem::take(preparing_one));
             }
         } else if is_quiet {
             quiet_one.record(took);
@@ -91,7 +91,7 @@ pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<Ro
     std::fs::remove_dir_all(&log_dir)?;
     let first_p50_us = median_us(&first);
     let quiet_p99_us = quiet.quantile_us(0.99);
-    Ok(Rolls {
+    Ok(RollLatencies {
         rolls: count,
         quiet: quiet.count(),
         quiet_p50_us: quiet.quantile_us(0.5),
@@ -103,12 +103,12 @@ pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<Ro
         preparing_p999_us: preparing.quantile_us(0.999),
         preparing_p999_ratio: median(ratios).unwrap_or(f64::NAN),
         first_p50_us,
-        first_max_us: micros(first.into_iter().max().unwrap_or_default().as_nanos() as u64),
+        first_max_us: nanos_to_us(first.into_iter().max().unwrap_or_default().as_nanos() as u64),
         first_over_quiet_p99_us: first_p50_us - quiet_p99_us,
     })
 }
 
-impl fmt::Display for Rolls {
+impl fmt::Display for RollLatencies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
