@@ -80,6 +80,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
                 latencies.record(commit.latency);
             });
         let _ = finished.send(latencies);
+        // Closing the channel ends the recording.
+        drop(finished);
         outcome
     };
     let ((), rows) = concurrently(
