@@ -346,24 +346,30 @@ async fn slowly_arriving_response_does_not_time_out() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn busy_client_with_a_watch_has_three_connections_and_an_idle_one_has_none() -> TestResult {
+async fn busy_client_has_one_connection_per_kind_of_call_and_an_idle_one_has_none() -> TestResult {
     let voter = voter().start()?;
     let client = client_of(&voter).await?;
     let mut watch = client.watch("quiet", None).await?;
-    let work = (0..100).map(async |_| {
-        let append = client.append(batch([""]));
-        tokio::try_join!(
-            append,
-            client.put("key", ""),
-            client.get("key"),
-            client.list("")
-        )
-    });
-    tokio::select! {
-        done = try_join_all(work) => drop(done?),
-        changes = watch.next() => panic!("{changes:?}"),
+    // The writes, the reads and the watch each have a connection. A list ends with an urgent read,
+    // which needs a fourth if the others are busy at that moment.
+    for (includes_list, connections_max) in [(false, 3), (true, 4)] {
+        let work = (0..100).map(async |_| {
+            let append = client.append(batch([""]));
+            let list = async {
+                if includes_list {
+                    client.list("").await?;
+                }
+                Ok::<_, KeyError>(())
+            };
+            tokio::try_join!(append, client.put("key", ""), client.get("key"), list)
+        });
+        tokio::select! {
+            done = try_join_all(work) => drop(done?),
+            changes = watch.next() => panic!("{changes:?}"),
+        }
+        let connections = client_connections(&voter);
+        assert!(connections <= connections_max, "{connections} connections");
     }
-    assert!(client_connections(&voter) <= 3);
     wait_for("idle connections are closed", || {
         (client_connections(&voter) == 0).then_some(())
     });
