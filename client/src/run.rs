@@ -2,6 +2,7 @@
 
 use crate::error::ClientError;
 use std::future::Future;
+use std::pin::{Pin, pin};
 
 /// Runs a future to completion on a new runtime. Uses tokio-uring if available, and plain tokio
 /// otherwise.
@@ -12,15 +13,22 @@ use std::future::Future;
 /// # Panics
 /// Panics if called inside a tokio runtime. Await the future there instead.
 pub fn run<F: Future>(future: F) -> Result<F::Output, ClientError> {
-    match tokio_uring::Runtime::new(&tokio_uring::builder()) {
-        Ok(runtime) => Ok(runtime.block_on(future)),
-        Err(_) => run_without_io_uring(future),
-    }
+    let mut future = pin!(future);
+    let mut output = None;
+    block_on_new_runtime(pin!(async { output = Some(future.as_mut().await) }))?;
+    Ok(output.expect("the future has completed"))
 }
 
-fn run_without_io_uring<F: Future>(future: F) -> Result<F::Output, ClientError> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    Ok(runtime.map_err(ClientError::Runtime)?.block_on(future))
+/// The body of [`run`]. It is not generic, so both runtimes are compiled once instead of for each
+/// caller.
+fn block_on_new_runtime(future: Pin<&mut dyn Future<Output = ()>>) -> Result<(), ClientError> {
+    match tokio_uring::Runtime::new(&tokio_uring::builder()) {
+        Ok(runtime) => runtime.block_on(future),
+        Err(_) => tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(ClientError::Runtime)?
+            .block_on(future),
+    }
+    Ok(())
 }

@@ -44,6 +44,11 @@ fn current() -> Option<Arc<ThreadGroup>> {
 /// Spawns a thread, in the calling thread's group if it has one. A thread that a pinned loop spawns
 /// leaves the loop's CPU.
 pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    spawn_boxed(name, Box::new(run))
+}
+
+/// The body of [`spawn`]. It is not generic, so it is compiled once instead of for each caller.
+fn spawn_boxed(name: &str, run: Box<dyn FnOnce() + Send>) -> io::Result<()> {
     let unpin = quorate_ring::unpin_thread_callback();
     let run = move || {
         unpin();

@@ -10,6 +10,9 @@
 //! | `[tag 0]` | a tagged field, encoded only if it differs from the default |
 //! | `[ignorable]` | omitted in versions that lack it, instead of causing an `EncodeError` |
 //! | `[varies 0]` | the field's index among those that a template patches (`template.rs`) |
+//!
+//! The macros expand for each of several hundred fields. To shorten the build, the code for tags
+//! stands behind `if const`, so that it is not instantiated for an untagged field.
 
 use super::field::{Field, WireFormat};
 use crate::{ApiKey, DecodeError, EncodeError, Reader, Writer};
@@ -229,8 +232,9 @@ macro_rules! message {
                 }
                 // Tags ascend in the table as they do on the wire.
                 let mut tags = reader.begin_tagged_fields(stringify!($name))?;
-                $(if let Some(tag) = const { Self::properties().$field.tag } {
+                $(if const { Self::properties().$field.tag.is_some() } {
                     if Self::properties().$field.exists_in_version(layout)
+                        && let Some(tag) = const { Self::properties().$field.tag }
                         && reader.find_tag(&mut tags, tag.into())?
                     {
                         Self::properties().$field.read(&mut self.$field, reader, layout)?;
@@ -307,14 +311,18 @@ macro_rules! struct_parts {
                     layout: $crate::codec::field::WireFormat,
                 ) -> Result<(), $crate::EncodeError> {
                     let mut count = 0;
-                    $(let $field = Self::properties().$field.should_write_tagged(
-                        &self.$field,
-                        || $crate::codec::message::default_of!($($properties)*),
-                        layout,
-                    );
+                    $(let $field = const { Self::properties().$field.tag.is_some() }
+                        && Self::properties().$field.should_write_tagged(
+                            &self.$field,
+                            || $crate::codec::message::default_of!($($properties)*),
+                            layout,
+                        );
                     count += u32::from($field);)*
                     writer.write_tag_count(count);
-                    $(if $field && let Some(tag) = Self::properties().$field.tag {
+                    $(if const { Self::properties().$field.tag.is_some() }
+                        && $field
+                        && let Some(tag) = Self::properties().$field.tag
+                    {
                         writer.write_tagged_field(tag, Self::properties().$field.name, |writer| {
                             Self::properties().$field.write(&self.$field, writer, layout)
                         })?;
