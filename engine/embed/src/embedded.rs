@@ -14,5 +14,6 @@ pub(crate) mod node;
 pub(crate) mod peer_exchange;
 pub(crate) mod peer_probe;
 pub(crate) mod recovery;
+pub(crate) mod start_error;
 pub(crate) mod test_quorum;
 mod threads;

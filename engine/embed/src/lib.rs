@@ -30,6 +30,8 @@ pub use embedded::peer_exchange::PeerExchange;
 pub use embedded::peer_probe::accepts_connections;
 #[doc(hidden)]
 pub use embedded::recovery::inspect_copied_log;
+#[doc(hidden)]
+pub use embedded::start_error::{StartError, StartErrorCause};
 pub use embedded::test_quorum::TestQuorum;
 pub use machine::cgroup::memory_limit;
 pub use machine::file_system::FileSystem;

@@ -15,6 +15,7 @@ mod config_file;
 mod conversion;
 mod copies;
 pub mod directory;
+mod engine_errors;
 pub mod flags;
 mod joining;
 mod kept_members;

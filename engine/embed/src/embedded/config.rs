@@ -230,7 +230,7 @@ impl Config {
         self.load_and_validate().map_err(Error::Setup)
     }
 
-    fn load_and_validate(mut self) -> Result<ValidatedConfig, String> {
+    pub(super) fn load_and_validate(mut self) -> Result<ValidatedConfig, String> {
         self.argument_error.take().map_or(Ok(()), Err)?;
         let mut reserved_port = None;
         if let Some((id, host)) = self.voter_awaiting_port.take() {

@@ -1,6 +1,7 @@
 //! Prepares the data directory of an embedded node.
 
 use super::recovery::{RecoveryOptions, recover};
+use super::start_error::{StartError, StartErrorCause};
 use crate::start::directory::format_if_empty;
 use quorate_config::ServerConfig;
 use quorate_config::format::Meta;
@@ -25,7 +26,7 @@ pub(super) fn prepare_data_directory(
     recovers: Option<RecoveryOptions>,
     spec: &StateMachineSpec,
     next_offset: u64,
-) -> Result<(), Box<dyn Error>> {
+) -> Result<(), StartError> {
     let dir = &config.log_dir;
     if dir.join(DIVERGENCE_MARKER_FILE).symlink_metadata().is_ok() {
         let reason = fs::read_to_string(dir.join(DIVERGENCE_MARKER_FILE)).unwrap_or_default();
@@ -36,43 +37,44 @@ pub(super) fn prepare_data_directory(
             }
             reason => reason,
         };
-        return Err(format!(
+        return Err(StartError::other(format!(
             "{} says: {reason}",
             dir.join(DIVERGENCE_MARKER_FILE).display()
-        )
-        .into());
+        )));
     }
-    if let Some(meta) = Meta::read(dir)? {
+    if let Some(meta) = Meta::read(dir).map_err(StartError::other)? {
         return recovers.map_or(Ok(()), |options| recover(config, &meta, options));
     }
     let backup = match if_empty {
         EmptyDirectoryAction::Refuse => {
-            return Err(format!(
-                "{} has no log. If this node ran before, check that its volume is mounted. A new \
+            return Err(StartError {
+                message: format!(
+                    "{} has no log. If this node ran before, check that its volume is mounted. A new \
                  node needs Config::format_if_empty",
-                dir.display()
-            )
-            .into());
+                    dir.display()
+                ),
+                cause: StartErrorCause::Unformatted(dir.clone()),
+            });
         }
         _ if next_offset > 0 => {
-            return Err(format!(
+            return Err(StartError::other(format!(
                 "{} has no log, but next_offset of the state is {next_offset}. Mount the log's \
                  volume, or remove the state's own files",
                 dir.display()
-            )
-            .into());
+            )));
         }
         EmptyDirectoryAction::Format => None,
         EmptyDirectoryAction::Restore(_) if !config.is_voter() => {
-            return Err(
+            return Err(StartError::other(
                 "only the initial voters (Config::new) can restore a backup. A node that joins \
-                 needs Config::format_if_empty"
-                    .into(),
-            );
+                 needs Config::format_if_empty",
+            ));
         }
         EmptyDirectoryAction::Restore(path) => Some(path),
     };
-    backup.map_or(Ok(()), |path| check_backup(path, spec))?;
+    if let Some(path) = backup {
+        check_backup(path, spec).map_err(StartError::other)?;
+    }
     Ok(format_if_empty(config, backup.map(PathBuf::as_path))?)
 }
 

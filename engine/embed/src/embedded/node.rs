@@ -3,6 +3,7 @@
 use super::call_runner::AdminCallRunner;
 use super::config::Config;
 use super::lifecycle::Lifecycle;
+use super::start_error::StartError;
 use super::threads;
 use crate::link::{APPLICATION_STOP_REASON, NodeChannels};
 use crate::machine::file_system::FileSystem;
@@ -13,7 +14,7 @@ use quorate_state::driver::{
 use quorate_state::{Applied, Error, Health, Pending, Proposal, StateMachine, Status};
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -42,18 +43,23 @@ impl<S: StateMachine> Node<S> {
     /// [`Error::Setup`], for example if a port is in use or the directory belongs to another state
     /// machine. All threads, ports and locks are released.
     pub fn start(config: Config, state: S) -> Result<Self, Error> {
+        Self::start_with_typed_error(config, state).map_err(|error| Error::Setup(error.message))
+    }
+
+    /// Starts a node like [`start`](Self::start), but also returns the cause of a failure.
+    #[doc(hidden)]
+    pub fn start_with_typed_error(config: Config, state: S) -> Result<Self, StartError> {
         if !may_wait_on_this_thread() {
-            return Err(Error::Setup(
+            return Err(StartError::other(
                 "cannot start a node from an internal thread of another node. Use an application \
-                 thread"
-                    .to_owned(),
+                 thread",
             ));
         }
-        let spec = StateMachineSpec::for_state_machine::<S>().map_err(Error::Setup)?;
-        let setup = config.into_validated()?;
+        let spec = StateMachineSpec::for_state_machine::<S>().map_err(StartError::other)?;
+        let setup = config.load_and_validate().map_err(StartError::other)?;
         let server = &setup.server_config;
         let applier = catch_unwind(AssertUnwindSafe(|| Applier::new(state))).map_err(|panic| {
-            Error::Setup(format!("next_offset panicked: {}", panic_message(&*panic)))
+            StartError::other(format!("next_offset panicked: {}", panic_message(&*panic)))
         })?;
         let link = NodeChannels::new(spec, applier.shared_progress());
         let lifecycle = Lifecycle::new(Arc::clone(&link));
@@ -64,24 +70,32 @@ impl<S: StateMachine> Node<S> {
             main_thread: None,
         };
         let (begun, started) = Promise::new_with_receiver();
+        // The promise can carry only an `Error`.
+        let typed_error = Arc::new(OnceLock::new());
+        let typed_error_slot = Arc::clone(&typed_error);
         let run = move || {
-            let on_loop_end = |result: &Result<(), String>| {
+            let on_loop_end = |result: &Result<(), StartError>| {
                 lifecycle.on_raft_loop_exit(
                     result
                         .as_ref()
                         .err()
-                        .map_or(APPLICATION_STOP_REASON, |reason| reason),
+                        .map_or(APPLICATION_STOP_REASON, |error| &error.message),
                 );
             };
             let result =
                 threads::run_node_threads(setup, applier, link, Arc::clone(&begun), on_loop_end);
+            let result = result.map_err(|error| typed_error_slot.get_or_init(|| error).to_string());
             begun.finish(result.clone().map_err(Error::Setup));
             lifecycle.publish_final_result(&result.map_err(Error::Stopped));
         };
         let thread = thread::Builder::new().name("node".into()).spawn(run);
-        handle.main_thread =
-            Some(thread.map_err(|error| Error::Setup(format!("cannot start a thread: {error}")))?);
-        started.wait()?;
+        handle.main_thread = Some(
+            thread.map_err(|error| StartError::other(format!("cannot start a thread: {error}")))?,
+        );
+        if let Err(error) = started.wait() {
+            let typed_error = typed_error.get().cloned();
+            return Err(typed_error.unwrap_or_else(|| StartError::other(error)));
+        }
         Ok(Self {
             inner: Arc::new(handle),
             _state_machine_type: PhantomData,

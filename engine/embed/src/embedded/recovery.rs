@@ -1,6 +1,7 @@
 //! Makes a starting node the only voter of its quorum, as `quorate recover` does.
 
 use super::peer_probe::accepts_connections;
+use super::start_error::{StartError, StartErrorCause};
 use crate::start::error::log_open_error;
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
@@ -28,7 +29,7 @@ pub(super) fn recover(
     config: &ServerConfig,
     meta: &Meta,
     options: RecoveryOptions,
-) -> Result<(), Box<dyn Error>> {
+) -> Result<(), StartError> {
     let log_dir = config.topic_dir();
     if meta.node_id != config.node_id || !log_dir.is_dir() {
         // Normal startup will reject the directory or create its log.
@@ -36,7 +37,7 @@ pub(super) fn recover(
     }
     let _locks = [lock_dir(&config.log_dir)?, lock_log_dir(&log_dir)?];
     if is_swap_interrupted(&log_dir) {
-        finish_swap(&log_dir)?;
+        finish_swap(&log_dir).map_err(StartError::other)?;
     }
     let key = ReplicaKey::new(meta.node_id, DirectoryId(meta.directory_id));
     let remains = if options.is_forced {
@@ -56,7 +57,9 @@ pub(super) fn recover(
     }
     if !remains.is_initialized() {
         let dir = config.log_dir.display();
-        return Err(format!("{dir} has no records to recover. Use another node").into());
+        return Err(StartError::other(format!(
+            "{dir} has no records to recover. Use another node"
+        )));
     }
     if !options.assumes_voters_stopped {
         ensure_voters_stopped(&voters, key.id)?;
@@ -74,7 +77,8 @@ pub(super) fn recover(
         surviving_log: &remains,
         log_start: gap
             .new_log_start(end)
-            .ok_or("cannot recover the log, because too few offsets are left for the offset gap")?,
+            .ok_or("cannot recover the log, because too few offsets are left for the offset gap")
+            .map_err(StartError::other)?,
         voter: LoggedVoter {
             key,
             listeners: vec![VoterListener {
@@ -87,7 +91,7 @@ pub(super) fn recover(
         topic_id: config.topic_id,
     };
     let kept = successor.old_log_archive_dir();
-    successor.write(&mut drop)?;
+    successor.write(&mut drop).map_err(StartError::other)?;
     gap.wait_for_clock_to_pass_start(successor.log_start);
     if remains.is_copy_of_running_node {
         tracing::warn!(
@@ -122,14 +126,16 @@ fn logged_or_configured_voters(
 fn ensure_voters_stopped(
     voters: &[(ReplicaKey, Option<Endpoint>)],
     own: NodeId,
-) -> Result<(), String> {
+) -> Result<(), StartError> {
     for (ReplicaKey { id, .. }, address) in voters.iter().filter(|(key, _)| key.id != own) {
         if let Some(address) = address.as_ref().filter(|one| accepts_connections(one)) {
-            return Err(format!(
+            let message = format!(
                 "voter {id} still runs at {address}, so Config::recover_alone could split the \
                  quorum. Stop all other voters, or start this node without that option. If an \
                  unrelated process uses that address, add Config::assume_stopped"
-            ));
+            );
+            let cause = StartErrorCause::VoterRunning(*id, address.clone());
+            return Err(StartError { message, cause });
         }
     }
     Ok(())

@@ -3,6 +3,7 @@
 use super::apply;
 use super::config::ValidatedConfig;
 use super::directory;
+use super::start_error::StartError;
 use crate::link::{NodeChannels, RaftLoopChannels};
 use crate::process::{Controls, Process};
 use crate::start::server::{self, Purpose};
@@ -22,8 +23,8 @@ pub(super) fn run_node_threads<S: StateMachine>(
     applier: Applier<S>,
     shared: Arc<NodeChannels>,
     begun: Arc<Promise<()>>,
-    on_loop_end: impl FnOnce(&Result<(), String>),
-) -> Result<(), String> {
+    on_loop_end: impl FnOnce(&Result<(), StartError>),
+) -> Result<(), StartError> {
     let ValidatedConfig {
         server_config: config,
         empty_directory_action,
@@ -45,12 +46,11 @@ pub(super) fn run_node_threads<S: StateMachine>(
             recovery_options,
             &shared.state_machine_spec,
             shared.apply_progress.status().applied,
-        )
-        .map_err(|error| error.to_string())?;
+        )?;
         let (apply_sender, ordered) = channel();
         let own = Arc::clone(&shared);
         let started = thread_group::spawn("apply", move || apply::run(applier, &ordered, &own));
-        started.map_err(|error| format!("cannot start a thread: {error}"))?;
+        started.map_err(|error| StartError::other(format!("cannot start a thread: {error}")))?;
         let host = EmbeddedProcess {
             channels: Arc::clone(&shared),
         };
@@ -61,16 +61,14 @@ pub(super) fn run_node_threads<S: StateMachine>(
             has_ephemeral_ports,
         };
         let refusal = server::run_with_state_machine(config, Purpose::Production, host, Some(end));
-        refusal
-            .map_err(|error| error.to_string())?
-            .map_or(Ok(()), Err)
+        refusal?.map(StartError::other).map_or(Ok(()), Err)
     });
     // Report a panic in preference to the errors that it caused.
     let outcome = || {
         group
             .first_panic_message
             .get()
-            .cloned()
+            .map(StartError::other)
             .map(Err)
             .or(result.clone())
             .unwrap_or(Ok(()))

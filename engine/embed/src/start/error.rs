@@ -136,13 +136,25 @@ impl ServerError {
     }
 }
 
+/// Damage that a copy of a running node has. [`ServerError`] is released and cannot gain a variant,
+/// so this error travels inside [`ServerError::Os`].
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{damage}. If this is a file backup of a running node, and no quorum is left, use `quorate \
+     recover` or Config::recover_alone. That keeps the records before offset {recoverable_end}"
+)]
+pub(crate) struct LiveCopyError {
+    pub damage: RecoveryError,
+    pub recoverable_end: Offset,
+}
+
 /// Converts the `fault` of the log in `dir`, and names the way out if a recovery would accept it.
 pub(crate) fn log_open_error(dir: &Path, fault: RecoveryError) -> ServerError {
-    let Some(end) = live_copy_recoverable_end(dir, &fault) else {
+    let Some(recoverable_end) = live_copy_recoverable_end(dir, &fault) else {
         return fault.into();
     };
-    ServerError::wrap_io_error("open the log")(io::Error::other(format!(
-        "{fault}. If this is a file backup of a running node, and no quorum is left, use `quorate \
-         recover` or Config::recover_alone. That keeps the records before offset {end}"
-    )))
+    ServerError::wrap_io_error("open the log")(io::Error::other(LiveCopyError {
+        damage: fault,
+        recoverable_end,
+    }))
 }

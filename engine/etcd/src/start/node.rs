@@ -1,6 +1,7 @@
 //! Configures and starts the `quorate-engine` node.
 
 use super::cluster::ClusterConfig;
+use super::engine_errors::describe_with_etcd_flags;
 use super::flags::Flags;
 use super::layout::DataDirLayout;
 use super::{directory, peer_tls, ports, problems};
@@ -11,11 +12,6 @@ use std::path::Path;
 
 pub const BOOTSTRAP_SERVERS_SETTING: &str = "controller.quorum.bootstrap.servers";
 const ANY_FILE_SYSTEM_SETTING: &str = "log.dirs.any.file.system";
-/// The end of each message of the engine about files that do not fit together.
-const CORRUPTION_MESSAGE_SUFFIX: &str = "in docs/repair.md)";
-const MIXED_BACKUP_FILES_HINT: &str = "If you copied a backup over this directory, newer files \
-                          are still mixed with it. Move the directory away, and put the backup \
-                          into an empty one";
 
 /// The engine configuration and peer TLS state, before deciding whether to format or restore an
 /// empty data directory.
@@ -112,8 +108,7 @@ pub fn start(
     };
     layout.create(dir)?;
     problems::record_empty_bootstrap(dir, &files, cluster)?;
-    let node =
-        Node::start(config, machine).map_err(|error| with_etcd_flag_names(&error.to_string()))?;
+    let node = Node::start_with_typed_error(config, machine).map_err(describe_with_etcd_flags)?;
     peer_tls.save_certificate();
     if cluster.is_first_start {
         directory::record_first_start(dir, &files, &cluster.stored_flags)?;
@@ -123,21 +118,4 @@ pub fn start(
     // The file is usually absent, and is never read once the flags are stored.
     let _ = std::fs::remove_file(dir.join(directory::INITIAL_MEMBERS_FILE));
     Ok(node)
-}
-
-/// Replaces the engine's setting names in an error message with the corresponding etcd flags.
-fn with_etcd_flag_names(message: &str) -> String {
-    let message = message.replace(
-        CORRUPTION_MESSAGE_SUFFIX,
-        &format!("{CORRUPTION_MESSAGE_SUFFIX}. {MIXED_BACKUP_FILES_HINT}"),
-    );
-    let message = message.replace("Config::format_if_empty", "an empty directory");
-    let message = message.replace("`quorate recover` or Config::", "Config::");
-    let message = message.replace("Config::recover_alone", "--force-new-cluster");
-    let message = message.replace("Config::assume_stopped", "--assume-stopped");
-    let parts = message.split(ANY_FILE_SYSTEM_SETTING);
-    let parts: Vec<_> = parts
-        .map(|part| part.replace("log.dirs", "--data-dir"))
-        .collect();
-    parts.join(&format!("--quorate {ANY_FILE_SYSTEM_SETTING}"))
 }

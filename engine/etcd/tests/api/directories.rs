@@ -184,6 +184,19 @@ fn directory_copied_before_the_cluster_grew_never_joins_with_its_stale_log() {
 }
 
 #[test]
+fn start_error_names_the_etcd_flag_and_leaves_the_users_path_unchanged() {
+    let mut members = cluster_with_copy(1);
+    members.stop(0);
+    members.shell(
+        "mv m0.etcd log.dirs; find log.dirs -name partition.metadata -printf %h | xargs rm -r",
+    );
+    let words = members.words(0) + " --data-dir log.dirs";
+    let error = members.run(&words).unwrap_err();
+    assert_has(&error, "Check the volume and --data-dir");
+    assert_has(&error, "/log.dirs/");
+}
+
+#[test]
 fn backup_copied_over_newer_files_is_refused_with_advice() {
     let mut members = cluster_with_copy(1);
     members.stop(0);
