@@ -201,7 +201,7 @@ fn errors_and_addresses_are_made_and_taken_apart_as_released() {
 }
 
 #[test]
-fn default_options_are_as_released() {
+fn default_client_options_match_earlier_releases() {
     let options = ClientOptions::default();
     assert_eq!(options.client_id, "quorate-client");
     assert_eq!(options.topic, "__cluster_metadata");

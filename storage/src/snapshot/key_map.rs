@@ -4,7 +4,7 @@
 //! nobody can choose keys that collide. Among ten million keys, two have the same 96 bits with a
 //! chance of less than one in 10^14.
 
-use crate::snapshot::latest::{Latest, OFFSETS_MAX};
+use crate::snapshot::latest::{OFFSETS_MAX, RecordOffsetSet};
 use quorate_raft::Offset;
 use std::hash::{BuildHasher, RandomState};
 
@@ -47,7 +47,7 @@ impl KeyMap {
     }
 
     /// Adds the offset of each key's newest record to the set `latest`.
-    pub(crate) fn collect_latest_offsets(&self, latest: &mut Latest) {
+    pub(crate) fn collect_latest_offsets(&self, latest: &mut RecordOffsetSet) {
         let used = self.slots.iter().filter(|slot| slot[3] != 0);
         used.for_each(|slot| latest.add(Offset(self.base_offset.0 + i64::from(slot[3]) - 1)));
     }

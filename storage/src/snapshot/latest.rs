@@ -6,12 +6,12 @@ use quorate_raft::Offset;
 pub(crate) const OFFSETS_MAX: i64 = 1 << 30;
 
 #[derive(Debug)]
-pub(crate) struct Latest {
+pub(crate) struct RecordOffsetSet {
     first: Offset,
     bits: Vec<u64>,
 }
 
-impl Latest {
+impl RecordOffsetSet {
     /// Creates an empty set for offsets starting at `first`.
     pub(crate) fn new(first: Offset) -> Self {
         let bits = Vec::new();
@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn latest_record_set_reports_membership_and_counts_by_offset() {
-        let mut latest = Latest::new(Offset(1000));
+        let mut latest = RecordOffsetSet::new(Offset(1000));
         let stays = |offset: i64| offset % 3 == 0;
         (1000..1500)
             .rev()

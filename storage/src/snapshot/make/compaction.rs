@@ -9,7 +9,7 @@ use super::{Pace, SnapshotError, SnapshotPlan, uncompacted};
 use crate::disk::Disk;
 use crate::snapshot::info::snapshot_path;
 use crate::snapshot::key_map::KeyMap;
-use crate::snapshot::latest::Latest;
+use crate::snapshot::latest::RecordOffsetSet;
 use crate::snapshot::mutant::SnapshotMutant;
 use crate::snapshot::write::SnapshotWriter;
 use quorate_format::{BatchHeader, BatchRecordFilter, KeyedRecord};
@@ -25,7 +25,7 @@ pub(super) const BUFFERED_BYTES_MAX: usize = 64 << 20;
 pub(super) struct KeysSinceSnapshot {
     keys: KeyMap,
     /// The offsets of records that no later record supersedes.
-    latest_record_offsets: Latest,
+    latest_record_offsets: RecordOffsetSet,
     first_tombstone_offset: Offset,
     /// The newest log chunks, buffered for the write pass.
     buffered_chunks: VecDeque<LogChunk>,
@@ -45,7 +45,7 @@ impl SnapshotPlan {
         let records = usize::try_from(limit.0 - start.0).unwrap_or(usize::MAX);
         let mut new = KeysSinceSnapshot {
             keys: KeyMap::new(start, records.min(self.compaction_keys_max).max(1)),
-            latest_record_offsets: Latest::new(start),
+            latest_record_offsets: RecordOffsetSet::new(start),
             first_tombstone_offset: Offset(i64::MAX),
             buffered_chunks: VecDeque::new(),
         };

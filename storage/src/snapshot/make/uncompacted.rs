@@ -8,7 +8,7 @@ use super::{Pace, SnapshotError};
 use crate::disk::Disk;
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::key_map::KeyMap;
-use crate::snapshot::latest::Latest;
+use crate::snapshot::latest::RecordOffsetSet;
 use quorate_format::{BatchError, BatchHeader, BatchRecordFilter};
 use quorate_raft::Offset;
 use std::path::Path;
@@ -56,9 +56,9 @@ fn find_superseded_records<D: Disk>(
     snapshot: &SnapshotInfo,
     keys_max: usize,
     pace: Pace<'_>,
-) -> Result<Latest, SnapshotError> {
+) -> Result<RecordOffsetSet, SnapshotError> {
     let fitting = usize::try_from(snapshot.bytes / RECORD_BYTES_MIN).unwrap_or(usize::MAX);
-    let mut replaced = Latest::new(Offset(0));
+    let mut replaced = RecordOffsetSet::new(Offset(0));
     let mut retainer = BatchRecordFilter::default();
     let mut first = Some(Offset(0));
     // Each round takes as many keys as fit, and compares the records before them too.
