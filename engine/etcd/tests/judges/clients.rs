@@ -3,6 +3,7 @@
 use crate::common::members::Members;
 use crate::common::{assert_has, output};
 use crate::judges::{built, real_etcd};
+use quorate_testbed::WAIT_TIMEOUT;
 
 pub fn etcdctl(members: &Members, words: &str) -> String {
     let tls = if members.tls.cert.is_empty() {
@@ -10,9 +11,11 @@ pub fn etcdctl(members: &Members, words: &str) -> String {
     } else {
         "--cacert ca.pem --cert cert.pem --key key.pem"
     };
+    // By default, etcdctl waits only 2 s for a login, which is less than an election may take.
+    let timeouts = format!("--dial-timeout {WAIT_TIMEOUT:?} --command-timeout {WAIT_TIMEOUT:?}");
     output(&mut members.command(
         &built("etcdctl"),
-        &format!("--endpoints {} {tls} {words}", members.url(0)),
+        &format!("--endpoints {} {tls} {timeouts} {words}", members.url(0)),
     ))
     .unwrap()
 }

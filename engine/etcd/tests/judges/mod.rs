@@ -37,7 +37,8 @@ pub fn built(name: &str) -> String {
 }
 
 fn real_etcd() -> Members {
-    let mut members = Members::new(1, "--unsafe-no-fsync --log-level=error");
+    // On a busy machine, a login at the default bcrypt cost takes seconds.
+    let mut members = Members::new(1, "--unsafe-no-fsync --log-level=error --bcrypt-cost=4");
     members.program = built("server");
     members
 }

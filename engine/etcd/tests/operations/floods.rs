@@ -315,13 +315,15 @@ fn incomplete_requests_use_bounded_memory_and_time_out() {
     let members = Members::new(1, "").started();
     let session = members.session(0);
     let before = peak_mib(&members);
-    let half = bytes::Bytes::from([&[0, 0, 32, 0, 0][..], &vec![0; 1 << 20]].concat());
-    let mut streams: Vec<_> = (0..800)
+    // The requests total 800 MiB, and each lacks its last byte. They are few and large, because
+    // HTTP/2 also buffers a window for each stream whose task has not been scheduled yet.
+    let incomplete = bytes::Bytes::from([&[0, 0, 32, 0, 0][..], &vec![0; (2 << 20) - 1]].concat());
+    let mut streams: Vec<_> = (0..400)
         .map(|_| block_on(session.client.open("KV/Put")).unwrap())
         .collect();
     streams
         .iter_mut()
-        .for_each(|one| one.requests.send_data(half.clone(), false).unwrap());
+        .for_each(|one| one.requests.send_data(incomplete.clone(), false).unwrap());
     members.session(0).fill(3, 1 << 20);
     assert!(
         streams
