@@ -49,8 +49,8 @@ pub(super) fn prepare_data_directory(
         EmptyDirectoryAction::Refuse => {
             return Err(StartError {
                 message: format!(
-                    "{} has no log. If this node ran before, check that its volume is mounted. A new \
-                 node needs Config::format_if_empty",
+                    "{} has no log. If this node ran before, check that its volume is mounted. A \
+                     new node needs Config::format_if_empty",
                     dir.display()
                 ),
                 cause: StartErrorCause::Unformatted(dir.clone()),
