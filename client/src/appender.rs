@@ -1,9 +1,9 @@
 //! The appender, through which one task appends a stream of records.
 //!
 //! The appender fills chunks (`pipeline/chunk.rs`), which are ordinary calls in the ordered lane
-//! and share its retries. It reads their results from a ledger (`pipeline/ledger.rs`). Every wait
-//! comes before the step that accepts a record or consumes a result, so all methods can be
-//! cancelled.
+//! and share its retries. It reads their results from a `CommitTracker` (`pipeline/ledger.rs`).
+//! Every wait comes before the step that accepts a record or consumes a result, so all methods can
+//! be cancelled.
 
 use crate::append_results::{AppendError, Committed};
 use crate::key_error::KeyError;

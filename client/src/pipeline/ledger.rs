@@ -6,8 +6,8 @@
 //! store them without it. The log therefore has no gap in the appender's records.
 //!
 //! The appender learns of a failure only when nothing is in flight, so its error never changes. A
-//! receipt that is dropped without a result counts as a failure. If the appender is gone by then,
-//! the ledger logs the error.
+//! reporter that is dropped without a result counts as a failure. If the appender is gone by then,
+//! the [`CommitTracker`] logs the error.
 
 use crate::append_results::{AppendError, Committed};
 use crate::key_error::KeyError;
@@ -212,7 +212,7 @@ impl ChunkResultReporter {
         self.record_numbers.end = self.record_numbers.start + u64::from(count.unsigned_abs());
     }
 
-    /// Replaces the receipt of a queued chunk with one for each record.
+    /// Replaces the reporter of a queued chunk with one for each record.
     pub(super) fn split_per_record(mut self) -> Vec<Self> {
         assert!(
             self.send_stage == ChunkSendStage::Queued,

@@ -5,15 +5,14 @@
 //! collected, and the queues refer to it by key.
 //!
 //! ```text
-//! push -+-> backlog -+-> submission queue -> kernel -> completion queue -> caller
-//!       +------------+
-//!            urgent -+
+//! push -+-> unsubmitted_ops -+-> submission queue -> kernel -> completion queue -> caller
+//!       +--------------------+
+//!       queued_internal_ops -+
 //! ```
 //!
-//! - `unsubmitted_ops` holds linked chains and operations that did not fit. `queued_internal_ops`
-//! holds internal
-//!   operations, which go ahead of the backlog. Callers bound both by limiting their own
-//!   operations.
+//! - `unsubmitted_ops` is the backlog of linked chains and operations that did not fit.
+//!   `queued_internal_ops` holds internal operations, which go ahead of the backlog. Callers bound
+//!   both by limiting their own operations.
 //! - A chain enters the submission queue whole, because the kernel severs links at the end of a
 //!   submission.
 //! - Disk operations in flight never exceed the completion queue's size. Socket operations may,

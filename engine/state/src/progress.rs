@@ -30,7 +30,7 @@ pub struct Progress {
     /// Whether the state machine has applied everything that was committed when the node started.
     has_caught_up: AtomicBool,
     /// The total size of all work items that the state machine has finished, as counted by
-    /// `Order::queue_cost_bytes`.
+    /// `ApplierTask::queue_cost_bytes`.
     pub(crate) completed_task_bytes: AtomicU64,
     /// The moving average of `apply` times, or 0 before the first sample.
     average_apply_ns: AtomicU64,

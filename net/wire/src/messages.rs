@@ -7,7 +7,7 @@
 //! 3. The listeners that serve the API.
 //! 4. The required permission. The authorizer adds exceptions that depend on request fields.
 //! 5. The authorization error, and where a rejection puts its error: in the top-level fields
-//!    (`code`, `code_and_message`), or as the request's `refused` method decides (`own`).
+//!    (`code`, `code_and_message`), or as the request's `error_response` method decides (`own`).
 
 pub mod add_raft_voter;
 pub mod alter_configs;

@@ -29,7 +29,7 @@ pub(crate) struct IndexBuilder {
 
 impl IndexBuilder {
     /// Creates a builder for the segment at `base_offset`, with entries at least `interval_bytes`
-    /// bytes apart.
+    /// apart.
     pub(crate) fn new(base_offset: Offset, interval_bytes: u64) -> Self {
         Self {
             base_offset,

@@ -1,12 +1,13 @@
-//! The outline: in-memory checkpoints (*points*) of the log's derived state.
+//! In-memory checkpoints of the log's derived state.
 //!
 //! A snapshot without records needs only the derived state at its end offset. It starts from the
-//! nearest earlier point and reads just the batches after it. The outline covers batches appended
-//! since startup. To bound its memory, points are merged as the log grows.
+//! nearest earlier checkpoint and reads just the batches after it. The checkpoints cover batches
+//! appended since startup. To bound their memory, they are merged as the log grows.
 //!
-//! At first there is a point for every 256 KiB of log. It takes about 100 bytes for each producer
-//! or group that has written since the previous one. Merging begins when the points reach 32 MiB,
-//! or the log exceeds 8 GiB. Once they are a segment apart, a snapshot reads most of the log.
+//! At first there is a checkpoint for every 256 KiB of log. It takes about 100 bytes for each
+//! producer or group that has written since the previous one. Merging begins when the checkpoints
+//! reach 32 MiB, or the log exceeds 8 GiB. Once they are a segment apart, a snapshot reads most of
+//! the log.
 
 use crate::log::derived::DerivedState;
 use crate::log::producers::ProducerChanges;
@@ -16,7 +17,7 @@ use quorate_raft::{Offset, OffsetAndEpoch};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// The memory limit for all checkpoints in an [`DerivedStateCheckpoints`].
+/// The memory limit for all checkpoints in a [`DerivedStateCheckpoints`].
 const MEMORY_BYTES_MAX: usize = 32 << 20;
 
 /// The maximum number of in-memory checkpoints. It is limited because planning a snapshot copies

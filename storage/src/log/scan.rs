@@ -66,7 +66,7 @@ impl<R: Deref<Target: DiskFile + Sized>> BatchScanner<R> {
         Self::with_buffer(AlignedBuf::zeroed(0), file, position, limit, bytes)
     }
 
-    /// Creates a scanner that reuses the buffer `buffer`.
+    /// Creates a scanner that reuses `buffer`.
     pub(crate) fn with_buffer(
         mut buffer: AlignedBuf,
         file: R,

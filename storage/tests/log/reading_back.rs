@@ -155,7 +155,7 @@ fn retention_reads_only_from_the_last_checkpoint_even_after_truncations() {
         let plan = log.plan(before.as_ref(), Cleanup::Delete, -1);
         let made = log.make(plan.with_expired_end_offset(end));
         // A full scan reads about 120,000 bytes. Consumer group offsets widen the spacing of the
-        // outline's points.
+        // in-memory checkpoints.
         assert!(made.log_bytes < 25_000, "{} bytes", made.log_bytes);
         before = made.info;
     }

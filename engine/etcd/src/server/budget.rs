@@ -1,7 +1,7 @@
 //! Limits on the calls and memory that clients can tie up in this member.
 //!
 //! Each resource has its own [`ResourcePool`], so that one kind of call cannot starve another.
-//! Every pool has a per-connection limit, tracked by an [`ConnectionBudget`], and a global limit,
+//! Every pool has a per-connection limit, tracked by a [`ConnectionBudget`], and a global limit,
 //! tracked by the [`ServerBudget`]. A [`Reservation`] reserves capacity from both and releases it
 //! on drop.
 //!

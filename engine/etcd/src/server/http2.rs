@@ -30,7 +30,7 @@ fn h2_server_builder() -> Builder {
         .max_send_buffer_size(SEND_BUFFER_BYTES_MAX)
         .initial_window_size(256 << 10)
         // The window exceeds the request budget, which is what bounds memory. See
-        // `Source::read_ahead`.
+        // `RequestSource::read_ahead`.
         .initial_connection_window_size(1 << 30);
     builder
 }

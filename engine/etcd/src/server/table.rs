@@ -60,7 +60,7 @@ macro_rules! unary {
 }
 
 /// Defines the handler of a server-streaming RPC. See [`ResponseSink::start_stream`] for
-/// `is_send_timeout_disabled`.
+/// `waits_forever`.
 macro_rules! server_stream {
     ($serve:path, $pool:ident, waits_forever: $waits_forever:literal) => {
         RpcHandler {

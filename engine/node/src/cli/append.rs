@@ -24,7 +24,7 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 /// The number of lines without an offset at which the command takes no more input.
 const PENDING_LINES_MAX: usize = 8192;
 
-/// The maximum number of lines in a [`InputLines`].
+/// The maximum number of lines in one [`InputLines`].
 const INPUT_BATCH_LINES_MAX: usize = 1024;
 
 /// The capacity of the channels from standard input and to standard output.

@@ -23,7 +23,7 @@ pub struct LostMajority {
 }
 
 impl LostMajority {
-    /// Returns `None` if a majority remains without the `unreachable_voters` voters.
+    /// Returns `None` if a majority remains without `unreachable_voters`.
     #[must_use]
     pub fn new(
         reporting_node: NodeId,

@@ -1,5 +1,5 @@
-//! The *stamp*: metadata on every message between replicas that identifies the sender's log and the
-//! formats that it reads.
+//! The [`SenderMetadata`] on every message between replicas, which identifies the sender's log and
+//! the formats that it reads. Messages carry it in their `stamp` field.
 //!
 //! Every message passes through this module before any Raft rule sees it. A message from a
 //! different history is rejected without even changing the epoch. See `history` for how a log gets

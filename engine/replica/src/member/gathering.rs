@@ -10,7 +10,7 @@
 //! ```
 //!
 //! A fixed linger time would merge the two groups too, but would delay a lone client. Instead, each
-//! commit makes a [`AppendForecast`]: as many batches as it has answered will arrive again, well
+//! commit makes an [`AppendForecast`]: as many batches as it has answered will arrive again, well
 //! before the next commit would be due. While forecasts come true, the leader withholds new records
 //! from its disk and its followers until the expected batches are there.
 //!

@@ -8,10 +8,11 @@
 //! 1. Call [`Member::begin_loop_iteration`] before passing in requests.
 //! 2. Report flush times and forwarded proposals along with the other input.
 //! 3. If [`Member::may_hold_writes`], execute the pending work, from which the hold learns of
-//! appends. 4. Call [`Member::end_loop_iteration`], which begins or ends a hold, and execute the
-//! resulting work. 5. Start no log I/O while [`Member::write_hold_deadline`] returns a time.
-//! [`Member::schedule_next_iteration`] includes
-//!    that time.
+//!    appends.
+//! 4. Call [`Member::end_loop_iteration`], which begins or ends a hold, and execute the resulting
+//!    work.
+//! 5. Start no log I/O while [`Member::write_hold_deadline`] returns a time.
+//!    [`Member::schedule_next_iteration`] includes that time.
 //!
 //! A change of role ends the hold and discards its forecasts.
 

@@ -12,7 +12,7 @@ use quorate_replica::replica::{SnapshotDone, SnapshotTask};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{DerivedStateCheckpoints, Disk, SnapshotInfo, SnapshotPlan, SnapshotRead};
 
-/// Returns whether rerunning `plan` from the log itself, without the cached outline, yields a
+/// Returns whether rerunning `plan` from the log itself, without the cached checkpoints, yields a
 /// different file than `made`.
 fn differs_from_uncached_snapshot(disk: &SimDisk, plan: SnapshotPlan, made: &SnapshotInfo) -> bool {
     let copy = disk.duplicate();

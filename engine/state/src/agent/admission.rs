@@ -161,7 +161,8 @@ impl AdmissionControl {
         }
     }
 
-    /// Fails the proposals whose `only_in_epoch` is an epoch that this node no longer leads.
+    /// Fails the proposals whose `required_leader_epoch` is an epoch that this node no longer
+    /// leads.
     pub(super) fn on_leader_change(&mut self, view: Leadership) {
         self.queued_proposals
             .retain(|QueuedProposal { proposal, .. }| {

@@ -6,10 +6,13 @@
 //! then are they sent to the new leader. Kafka's idempotent producers could not give this
 //! guarantee, because the log expires producers and remembers only a few batches of each.
 //!
-//! The counters satisfy `last_handled_sequence <= last_in_flight_sequence <=
-//! last_assigned_sequence` and `highest_sent_sequence <= last_assigned_sequence`. A proposal above
-//! `highest_sent_sequence` cannot commit without being sent again, so it can safely fail as not
-//! committed. For any other proposal, a timeout means an unknown outcome.
+//! The counters satisfy:
+//!
+//! - `last_handled_sequence <= last_in_flight_sequence <= last_assigned_sequence`
+//! - `highest_sent_sequence <= last_assigned_sequence`
+//!
+//! A proposal above `highest_sent_sequence` cannot commit without being sent again, so it can
+//! safely fail as not committed. For any other proposal, a timeout means an unknown outcome.
 
 use super::context::{Context, Leadership, expand_sequence_number};
 use crate::error::Error;

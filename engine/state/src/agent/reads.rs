@@ -4,9 +4,9 @@
 //! call. The round yields a high watermark, and the read runs once the state has reached it. One
 //! round covers all reads that are waiting when it starts.
 //!
-//! Reads have increasing sequence numbers, and `last_confirmed_sequence <= last_requested_sequence
-//! <= last_assigned_sequence`. Only the reads above `last_confirmed_sequence` are waiting for a
-//! round.
+//! Reads have increasing sequence numbers, and
+//! `last_confirmed_sequence <= last_requested_sequence <= last_assigned_sequence`. Only the reads
+//! above `last_confirmed_sequence` are waiting for a round.
 
 use super::context::Context;
 use crate::error::Error;

@@ -11,7 +11,8 @@ impl Producers {
     pub(crate) fn encode(&self, content: &mut Vec<u8>, count_max: usize) {
         let left_out = self.count().saturating_sub(count_max);
         content.put_u8((self.has_evicted_any() || left_out > 0).into());
-        // The cast is lossless, because `new` checks that the producer limit is below `NIL`.
+        // The cast is lossless, because `new` checks that the producer limit is below
+        // `NULL_SLOT_INDEX`.
         content.put_u32((self.count() - left_out) as u32);
         for producer in self.iter().skip(left_out) {
             encode_producer(content, producer);

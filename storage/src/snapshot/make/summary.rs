@@ -1,5 +1,5 @@
 //! The facts about the log that the header of a snapshot needs. They come from batches, or from the
-//! outline in memory.
+//! checkpoints in memory.
 
 use super::pieces::for_each_batch;
 use super::{Pace, SnapshotError, SnapshotPlan, snapshot_producers};
