@@ -157,7 +157,7 @@ impl<'a> VoterRepairSource<'a> {
         None
     }
 
-    fn fetch_records(&mut self, from: Offset) -> Option<Bytes> {
+    fn request_records(&mut self, from: Offset) -> Option<Bytes> {
         let request = repair_request(self.identity, from);
         let ApiResponse::Fetch(response) = self.send_request(request)? else {
             return None;
@@ -196,7 +196,7 @@ impl<'a> VoterRepairSource<'a> {
 impl PeerRepairSource for VoterRepairSource<'_> {
     fn fetch_records(&mut self, from: Offset) -> Option<Bytes> {
         self.has_voter_removed_records = false;
-        self.try_each_voter(|others| others.fetch_records(from))
+        self.try_each_voter(|others| others.request_records(from))
     }
 
     fn has_peer_removed_records(&self) -> bool {
