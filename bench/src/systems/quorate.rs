@@ -17,7 +17,7 @@ use crate::measure::{Outcome, Plan};
 use quorate_dev::certs::Authority;
 use quorate_engine::start::flush_probe::{MEASURED, probe};
 use quorate_security::ClientSecurity;
-use quorate_testbed::{Network, Process, Voters, Way, poll_until};
+use quorate_testbed::{Network, Process, Voters, WAIT_TIMEOUT, Way, poll_until};
 use rustix::process::{Pid, Signal};
 use std::io::{self, Write};
 use std::net::TcpStream;
@@ -33,7 +33,7 @@ const VOTERS: u16 = 3;
 /// The ID of the spare node, which can be started later and added as a voter.
 pub(crate) const SPARE_NODE_ID: i32 = 4;
 
-/// The maximum time to wait for the quorum to become stable or idle.
+/// The maximum time to wait for the quorum to become idle.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The interval between polls of the quorum's state.
@@ -296,7 +296,7 @@ impl Quorum {
     /// Waits until all voters have stayed caught up under one leader, and returns the leader's ID.
     pub(crate) fn wait_until_stable(&self) -> Outcome<i32> {
         let mut caught_up_since: Option<(i32, Instant)> = None;
-        let leader = poll_with_pause(SETTLE_TIMEOUT, POLL_PERIOD, || {
+        let leader = poll_with_pause(WAIT_TIMEOUT, POLL_PERIOD, || {
             caught_up_since = match (self.leader_if_caught_up(|_| true), caught_up_since) {
                 (Some(leader), Some((before, since))) if leader == before => {
                     if since.elapsed() >= STABLE_PERIOD {
@@ -308,7 +308,7 @@ impl Quorum {
             };
             None
         });
-        let what = format!("the voters do not form a stable quorum within {SETTLE_TIMEOUT:?}");
+        let what = format!("the voters do not form a stable quorum within {WAIT_TIMEOUT:?}");
         leader.map_or_else(|| self.voters.fail(&what), Ok)
     }
 

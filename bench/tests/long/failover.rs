@@ -1,21 +1,18 @@
-//! Checks failover times against bounds loose enough for a busy machine. Use
-//! `quorate-bench failover` for precise numbers.
+//! Checks that a failover does not wait for the fetch timeout. Use `quorate-bench failover` for
+//! precise numbers.
 
 use crate::common::bench;
 
-/// The fetch timeout, after which followers give up on a silent leader at the latest.
-const FETCH_TIMEOUT_MS: f64 = 2_000.0;
+/// The default fetch timeout, after which followers give up on a silent leader at the latest.
+const DEFAULT_FETCH_TIMEOUT_MS: f64 = 2_000.0;
 
-/// Returns the median failover time of three rounds.  
-fn failover_ms(fault: &str, client: &str) -> f64 {
-    let report = bench(&[
-        "failover",
-        "--rounds=3",
-        "--fault",
-        fault,
-        "--client",
-        client,
-    ]);
+/// A fetch timeout that is far longer than an election, even on a stalling machine.
+const LONG_FETCH_TIMEOUT_MS: f64 = 16_000.0;
+
+/// Runs `failover` with these flags, and returns the median time of three rounds.
+fn failover_ms(flags: &str) -> f64 {
+    let command = format!("failover --rounds=3 {flags}");
+    let report = bench(&command.split(' ').collect::<Vec<_>>());
     println!("{report}");
     assert_eq!(report[0]["rounds"], 3, "{report}");
     report[0]["p50_ms"].as_f64().unwrap()
@@ -23,12 +20,27 @@ fn failover_ms(fault: &str, client: &str) -> f64 {
 
 #[test]
 fn failover_after_sigkill_or_sigterm_is_faster_than_the_fetch_timeout() {
-    assert!(failover_ms("kill", "each") < FETCH_TIMEOUT_MS / 2.0);
-    assert!(failover_ms("term", "each") < FETCH_TIMEOUT_MS / 2.0);
+    let timeout = format!("--set controller.quorum.fetch.timeout.ms={LONG_FETCH_TIMEOUT_MS}");
+    for fault in ["kill", "term"] {
+        let median_ms = failover_ms(&format!("--fault {fault} {timeout}"));
+        assert!(median_ms < LONG_FETCH_TIMEOUT_MS / 2.0);
+    }
 }
 
 #[test]
+fn client_commits_again_after_its_leader_hangs_or_is_cut_off() {
+    // The benchmark fails unless the client commits.
+    for fault in ["stop", "partition"] {
+        assert!(failover_ms(&format!("--fault {fault} --client quorate")) > 0.0);
+    }
+}
+
+/// This test needs an idle machine, because followers rightly wait longer for a leader that has
+/// stalled before. It cannot use a longer fetch timeout, which would turn the detector off.
+#[test]
 fn a_silent_leader_is_replaced_before_the_fetch_timeout() {
-    assert!(failover_ms("stop", "quorate") < 0.9 * FETCH_TIMEOUT_MS);
-    assert!(failover_ms("partition", "quorate") < 0.9 * FETCH_TIMEOUT_MS);
+    for fault in ["stop", "partition"] {
+        let median_ms = failover_ms(&format!("--fault {fault} --client quorate"));
+        assert!(median_ms < 0.9 * DEFAULT_FETCH_TIMEOUT_MS);
+    }
 }
