@@ -231,7 +231,7 @@ fn find_voters(options: &DevOptions) -> Result<(PathBuf, Vec<NodeId>), DevError>
 
 /// Returns whether a process has locked a voter's directory. Other lock errors are left for the
 /// voter to report.
-fn is_running(config: &ServerConfig) -> bool {
+pub(super) fn is_running(config: &ServerConfig) -> bool {
     matches!(lock_dir(&config.log_dir), Err(LockError::InUse { .. }))
 }
 

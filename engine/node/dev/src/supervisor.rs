@@ -397,7 +397,20 @@ impl Supervisor {
                 _ => return self.kill(),
             }
         }
-        let _ = self.print_line("all voters stopped; their data stays");
+        let restarted_voters: Vec<NodeId> = self
+            .voters
+            .iter()
+            .filter(|voter| layout::is_running(&voter.spec.config))
+            .map(|voter| voter.spec.id)
+            .collect();
+        if restarted_voters.is_empty() {
+            let _ = self.print_line("all voters stopped; their data stays");
+        }
+        for id in restarted_voters {
+            let _ = self.print_line(&format!(
+                "voter {id} still runs, because it was started separately. Stop it there"
+            ));
+        }
     }
 
     fn kill(&mut self) {
