@@ -113,7 +113,7 @@ pub(super) enum Command {
     /// Back up a running quorum, or inspect a backup
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// Dump or verify the log files of a stopped node
+    /// Dump the log files of a node, or verify those of a stopped node
     #[command(subcommand)]
     Log(LogCommand),
     /// Show, reset or delete consumer groups

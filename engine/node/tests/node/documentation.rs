@@ -63,6 +63,7 @@ fn every_link_target_in_the_docs_exists() {
             .skip(1)
             .filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.contains("://")) {
+            assert!(!link.is_empty(), "{} has an empty link", page.name);
             let (file, heading) = link.split_once('#').unwrap_or((link, ""));
             let dir = Path::new(&page.name).parent().expect("a directory");
             let target = match file {
