@@ -165,7 +165,7 @@ fn condense_usage_error(message: &str) -> String {
 
 /// Prints `message` to standard error as a single line prefixed with `quorate: `.
 fn print_error(message: &str) {
-    logging::say(&format!("quorate: {}\n", message.replace('\n', " ")));
+    logging::say_last(&format!("quorate: {}\n", message.replace('\n', " ")));
 }
 
 /// Initializes logging. `--log-level` overrides `RUST_LOG`, and the default is `info` for nodes and

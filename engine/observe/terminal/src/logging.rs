@@ -12,7 +12,7 @@ use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
 use std::panic::PanicHookInfo;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, Thread};
 use std::time::Duration;
 use tracing_subscriber::EnvFilter;
@@ -53,6 +53,9 @@ impl Format {
 
 /// The global logging queue, set only if logging was started with a queue.
 static QUEUE: OnceLock<Queue> = OnceLock::new();
+
+/// Whether [`say_last`] has ended the output.
+static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
 /// A queued log line and the number of lines dropped immediately before it.
 struct Line {
@@ -203,6 +206,9 @@ struct LineWriter;
 impl Write for LineWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let line = escape_line_breaks(bytes);
+        if IS_CLOSED.load(Ordering::Acquire) {
+            return Ok(bytes.len());
+        }
         match QUEUE.get() {
             Some(queue) => queue.push(line.as_bytes()),
             None => io::stderr().write_all(line.as_bytes())?,
@@ -248,6 +254,14 @@ pub fn say(line: &str) {
             let _ = io::stderr().write_all(line.as_bytes());
         }
     }
+}
+
+/// Writes the reason for an exit like [`say`], and discards the events that background threads log
+/// afterwards, so that a reader finds the reason on the last line.
+#[doc(hidden)]
+pub fn say_last(line: &str) {
+    IS_CLOSED.store(true, Ordering::Release);
+    say(line);
 }
 
 /// Waits up to `patience` for all queued lines to be written.
