@@ -4,7 +4,7 @@
 //! its node restarts.
 
 use crate::common::keys::set_policy;
-use crate::common::{TestResult, pause, read_all, wait_for};
+use crate::common::{TestResult, pause, read_all, scrape, wait_for};
 use crate::harness::Trial;
 use crate::power::moment::Moment;
 use crate::power::setup::{Quorum, Setup};
@@ -97,6 +97,10 @@ impl Run {
             self.quorum.voters.wait_until_caught_up(*id)?;
         }
         let before = self.quorum.voters.leader()?;
+        // DescribeQuorum shows what each follower has flushed, but what the leader has appended.
+        // The followers alone can commit records that the leader has not flushed yet.
+        let leader_metrics = scrape(&self.quorum.voters.admin_address(before.leader_id));
+        let leader_flushed = leader_metrics["quorate_log_flushed_offset"] as i64;
         let watched = victims[self.rng.usize(..victims.len())];
         let transfer = moment.wait(&self.quorum.voters, watched)?;
         if moment != Moment::Append {
@@ -119,7 +123,12 @@ impl Run {
             let end = self.stored_end(id)?;
             let mut voters = before.current_voters.iter();
             let voter = voters.find(|one| one.replica_id == id).expect("a voter");
-            let records = voter.log_end_offset.min(before.high_watermark).0 - end;
+            let flushed = if id == before.leader_id {
+                leader_flushed
+            } else {
+                voter.log_end_offset.0
+            };
+            let records = flushed.min(before.high_watermark.0) - end;
             if records > 0 {
                 self.losses.push(Loss::OnDisk { id, records });
             }
