@@ -5,7 +5,7 @@ use crate::common::members::Members;
 use crate::common::{assert_has, output, pause};
 use crate::judges::built;
 use crate::judges::kubernetes::Kubernetes;
-use quorate_testbed::{FailureDetection, MachineLock, Process};
+use quorate_testbed::{FailureDetection, Process};
 use rustix::process::{Signal, getuid};
 use serde_json::json;
 use std::fs;
@@ -151,8 +151,6 @@ fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
 
 #[test]
 fn patroni_keeps_one_primary() {
-    // Patroni demotes its primary if it gets no CPU time within its own deadlines.
-    let _machine = MachineLock::acquire_alone().unwrap();
     for mut members in clusters() {
         if has_users(&members) {
             enable_auth(&members);
