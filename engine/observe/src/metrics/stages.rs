@@ -228,7 +228,7 @@ impl CommitTrace {
         }
         self.slow_commit_logged_at = Some(now);
         let untold = std::mem::take(&mut self.suppressed_slow_commits) - 1;
-        Some(mark.to_slow_commit(now, untold))
+        Some(mark.slow_commit_report(now, untold))
     }
 
     /// Discards the appends that await flush or commit. Called when leadership ends or the log is
@@ -242,7 +242,7 @@ impl CommitTrace {
 
 impl AppendTimestamps {
     /// Builds the report for a slow commit whose response is sent at `now`.
-    fn to_slow_commit(&self, now: Instant, untold: u64) -> SlowCommit {
+    fn slow_commit_report(&self, now: Instant, untold: u64) -> SlowCommit {
         let committed = self.committed_at.unwrap_or(now);
         // The times are missing if the followers were faster than the local disk.
         let times = self.write_group_times.unwrap_or(GroupTimes {

@@ -155,7 +155,7 @@ impl<'a> AclRuleRef<'a> {
         }
     }
 
-    pub(super) fn to_deleted_acl(&self) -> DeletedAcl {
+    pub(super) fn as_deleted_acl(&self) -> DeletedAcl {
         DeletedAcl {
             resource_type: self.resource_type,
             resource_name: self.resource_name.to_owned(),

@@ -425,7 +425,7 @@ fn remove_rules<'a>(
                 error_code_and_message(Err(invalid_request_error(&text)));
         } else {
             rules.iter().for_each(|rule| editor.remove_rule(rule));
-            result.matching_acls = rules.iter().map(AclRuleRef::to_deleted_acl).collect();
+            result.matching_acls = rules.iter().map(AclRuleRef::as_deleted_acl).collect();
         }
         response.filter_results.push(result);
     }

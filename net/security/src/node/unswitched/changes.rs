@@ -125,7 +125,7 @@ fn plan_delete_acls(
             .collect();
         let deleted = found
             .iter()
-            .map(|rule| AclRuleRef::from(*rule).to_deleted_acl());
+            .map(|rule| AclRuleRef::from(*rule).as_deleted_acl());
         results.push(DeleteAclsFilterResult {
             matching_acls: deleted.collect(),
             ..Default::default()
