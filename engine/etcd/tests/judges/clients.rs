@@ -26,7 +26,7 @@ fn etcdctl_works_over_mutual_tls() {
     for (words, part) in [
         ("put a 1", "OK"),
         ("get --stream --prefix a", "a\n1"),
-        ("lease grant 60", "TTL(60s)"),
+        ("lease grant 3600", "TTL(3600s)"),
         ("lease list", "found 1"),
         ("member list", "started, m2"),
         ("endpoint status --cluster", "3.7.4"),
