@@ -172,12 +172,21 @@ fn import_copies_users_unless_drop_auth_is_set_and_fails_on_concurrent_auth_chan
     assert_eq!(new.wait_for("the key", || get(ROOT).ok()), "a\n1\n");
     assert_has(&get("").unwrap_err(), "user name is empty");
 
+    // The changes use an open connection, because etcdctl can take longer to start than the import
+    // takes to finish.
+    let mut root = block_on(Client::connect(&old.url(0), &old.tls)).unwrap();
+    block_on(root.log_in("root:secret")).unwrap();
     let words = import("other --user root:secret");
     let mut process = old.spawn_tool("import", &mut old.command(PROGRAM, &words));
     let mut number = 0;
     let status = old.wait_for("the end of the import", || {
         number += 1;
-        etcdctl(&old, &format!("{ROOT} role add r{number}"));
+        let role = Name {
+            name: format!("r{number}"),
+        };
+        block_on(root.call::<Done>("Auth/RoleAdd", &role)).unwrap();
+        // Leave the import time to log in between two changes.
+        pause(200);
         process.try_wait().unwrap()
     });
     assert!(!status.success());

@@ -51,7 +51,10 @@ fn unreachable_or_unresolvable_voter_is_reported_until_it_is_reachable() -> Test
     let leader = voters.leader()?.leader_id;
     let at = voters.admin_address(leader);
     let line = format!("unreachable: node 4 at {absent}: {why}");
-    let ready = get(&at, "/readyz?verbose")?;
+    let ready = wait_for("the leader finishes its bootstrap", || {
+        let ready = get(&at, "/readyz?verbose").expect("an answer");
+        (!ready.body.contains("[-]bootstrap")).then_some(ready)
+    });
     assert_eq!(ready.status, 200, "three of five are a quorum: {ready:?}");
     assert!(
         ready.body.contains(&format!("[!]{line}\n")),
