@@ -41,6 +41,9 @@ pub(crate) struct Arguments {
     /// Additional setting of librdkafka. Can be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     client_set: Vec<String>,
+    /// Additional setting for the voters. Can be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    voter_settings: Vec<String>,
     #[command(flatten)]
     common: CommonArguments,
     /// Keep the data and logs of the voters
@@ -102,6 +105,7 @@ fn measure(arguments: &Arguments, fault: Fault) -> Outcome<Latencies> {
         let mut quorum = Quorum::start(Setup {
             is_relayed: fault == Fault::Partition,
             should_keep_data: arguments.keep,
+            settings: arguments.voter_settings.clone(),
             ..arguments.common.setup()
         })?;
         let leader = quorum.wait_until_idle()?;
