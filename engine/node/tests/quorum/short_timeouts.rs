@@ -66,5 +66,11 @@ fn read_while_idle(voters: &Voters) -> Option<()> {
         }
         pause(Duration::from_millis(20));
     }
-    (voters.try_leader()?.leader_epoch == before.leader_epoch).then_some(())
+    let epoch = voters.leader().expect("a leader").leader_epoch;
+    has_stalled |= responded_at.elapsed() >= STALL;
+    if has_stalled && epoch != before.leader_epoch {
+        return None;
+    }
+    assert_eq!(epoch, before.leader_epoch);
+    Some(())
 }
