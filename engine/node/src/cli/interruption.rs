@@ -73,6 +73,6 @@ fn describe_committed_lines(count: usize) -> String {
 }
 
 fn exit_with_message(signal: i32, outcome: &str) -> ! {
-    logging::say(&format!("quorate: the append was interrupted. {outcome}\n"));
+    logging::say_last(&format!("quorate: the append was interrupted. {outcome}\n"));
     exit_with_signal(signal)
 }
