@@ -24,6 +24,7 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{self, Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Instant;
 
 /// A shell script that runs a node under callgrind. It expects a symlink named `program` in its own
 /// directory.
@@ -45,11 +46,15 @@ const STABLE_COUNT_SETTINGS: [&str; 6] = [
     "metadata.log.segment.bytes=8388608",
 ];
 
+/// The fewest commits in a profile. The timers of two equally long runs cancel out only roughly,
+/// and the remainder is divided by the number of commits, so a slow machine must run for longer.
+const PROFILED_COMMITS_MIN: f64 = 500.0;
+
 const ALLOC_FUNCTIONS: [&str; 4] = ["malloc", "calloc", "realloc", "posix_memalign"];
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// Duration of each of both runs
+    /// Duration of each of both runs. The run under callgrind continues until it has 500 commits
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
     /// Keep the profiles in this directory, for callgrind_annotate
@@ -210,10 +215,12 @@ fn run_callgrind(
     };
     let mut load = Workload::new(&quorum, arguments)?;
     order("zero")?;
-    let commits = load.run()?;
+    let start = Instant::now();
+    let commits = load.run_at_least(PROFILED_COMMITS_MIN)?;
+    let seconds = start.elapsed().as_secs_f64();
     // A dump also resets the counters, so the second dump covers only the slow run.
     order("dump")?;
-    let fewer_commits = load.run_slowly()?;
+    let fewer_commits = load.run_slowly(seconds)?;
     order("dump")?;
     for (row, process) in rows.iter_mut().zip(processes) {
         let busy = raft_thread_profile(dir, process, 1)?;

@@ -40,19 +40,24 @@ impl Workload {
 
     /// Runs the load for the configured duration and returns the number of commits.
     pub(super) fn run(&mut self) -> Outcome<f64> {
-        self.run_with_pauses(0)
+        self.run_at_least(0.0)
     }
 
-    /// Like [`Self::run`], at about a fifth of the rate.
-    pub(super) fn run_slowly(&mut self) -> Outcome<f64> {
-        self.run_with_pauses(4)
+    /// Like [`Self::run`], but continues until there are `commits_min` commits.
+    pub(super) fn run_at_least(&mut self, commits_min: f64) -> Outcome<f64> {
+        self.run_with_pauses(0, self.seconds, commits_min)
+    }
+
+    /// Like [`Self::run`], but for `seconds`, and at about a fifth of the rate.
+    pub(super) fn run_slowly(&mut self, seconds: f64) -> Outcome<f64> {
+        self.run_with_pauses(4, seconds, 0.0)
     }
 
     /// Pauses after each commit for `factor` times as long as the commit took.
-    fn run_with_pauses(&mut self, factor: u32) -> Outcome<f64> {
+    fn run_with_pauses(&mut self, factor: u32, seconds: f64, commits_min: f64) -> Outcome<f64> {
         let start = Instant::now();
         let mut commits = 0.0;
-        while start.elapsed().as_secs_f64() < self.seconds {
+        while start.elapsed().as_secs_f64() < seconds || commits < commits_min {
             let sent = Instant::now();
             self.commit()?;
             thread::sleep(sent.elapsed() * factor);
