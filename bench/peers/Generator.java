@@ -15,8 +15,8 @@ abstract class Generator {
     private static final long TIMEOUT_NS = 30_000_000_000L;
     private static final long TICK_NS = 50_000;
 
-    /** One run. An interval of 0 means a closed loop. Only Aeron uses threads and packs. */
-    record Plan(int clients, int connections, int recordBytes, int threads, boolean packs,
+    /** One run. An interval of 0 means a closed loop. Only Aeron uses threading and packs. */
+    record Plan(int clients, int connections, int recordBytes, int threading, boolean packs,
                 long intervalNs, long warmUpNs, long durationNs) {
         static Plan parse(String line) {
             long[] fields = Arrays.stream(line.split(" ")).mapToLong(Long::parseLong).toArray();

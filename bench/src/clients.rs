@@ -46,6 +46,8 @@ pub(crate) enum Batching {
     /// `linger.ms=0`, with at most this many batches in flight. Without a limit, every record would
     /// be sent in its own batch as soon as an earlier record completes.
     InFlight(u8),
+    /// `linger.ms=1`, with one batch in flight. The wait lets a closed loop fill that batch.
+    ShortLinger,
 }
 
 /// The limit of Kafka's Java client.

@@ -41,6 +41,7 @@ public final class AeronClient extends Generator {
     /** One packer for each session, or none if the plan does not pack records. */
     private final List<Packer> packers = new ArrayList<>();
     private UnsafeBuffer record;
+    private Scheduler.Threading threading = Scheduler.Threading.ONE;
     private long keptAliveAt = System.nanoTime();
     private int responses;
 
@@ -62,7 +63,8 @@ public final class AeronClient extends Generator {
     @Override
     void prepare(Plan plan) {
         record = new UnsafeBuffer(new byte[plan.recordBytes()]);
-        record.putInt(Transport.THREADS_AT, plan.threads());
+        record.putInt(Transport.THREADING_AT, plan.threading());
+        threading = Scheduler.Threading.ALL[plan.threading()];
         packers.clear();
         // The nodes poll every open session, so unused ones would slow them down.
         while (sessions.size() > plan.connections()) {
@@ -147,7 +149,7 @@ public final class AeronClient extends Generator {
     }
 
     /**
-     * Lets records share a datagram under load. This client never sleeps, so it would otherwise send
+     * Lets records share a datagram under load. A polling client would otherwise send
      * each record alone, and overflow the leader's socket long before the cluster is saturated.
      */
     @Override
@@ -182,7 +184,7 @@ public final class AeronClient extends Generator {
             sessions.forEach(AeronCluster::sendKeepAlive);
         }
         if (work == 0) {
-            Thread.yield();
+            threading.pause();
         }
     }
 }

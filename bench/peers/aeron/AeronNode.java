@@ -128,7 +128,7 @@ public final class AeronNode implements ClusteredService {
     @Override
     public void onSessionMessage(ClientSession session, long timestamp, DirectBuffer buffer,
                                  int offset, int length, Header header) {
-        scheduler.onRecord(buffer.getInt(offset + Transport.THREADS_AT));
+        scheduler.onRecord(buffer.getInt(offset + Transport.THREADING_AT));
         int clientAt = offset + Transport.CLIENT_AT;
         while (Transport.mustRetry(session.offer(buffer, clientAt, Integer.BYTES))) {
             Thread.onSpinWait();

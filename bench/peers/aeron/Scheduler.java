@@ -9,10 +9,30 @@ import org.agrona.concurrent.AgentInvoker;
  * which is much slower when three nodes share a few CPUs.
  *
  * <p>The archive, which blocks in fsync, always has the first thread. The other agents run on that
- * thread too, or on the second one. Idle threads yield under load. Without a load they sleep, so
- * that other systems can be measured meanwhile.
+ * thread too, or on the second one. Under load, idle threads yield or sleep briefly. Without a load
+ * they sleep longer, so that other systems can be measured meanwhile.
  */
 final class Scheduler {
+    /** The ways to run a node, in the order of bench/src/systems/aeron.rs. */
+    enum Threading {
+        ONE, TWO, ONE_SLEEPING, TWO_SLEEPING;
+
+        static final Threading[] ALL = values();
+
+        boolean hasOneThread() {
+            return this == ONE || this == ONE_SLEEPING;
+        }
+
+        /** Idles once under load. The shortest sleep lasts for the kernel's timer slack of 50 us. */
+        void pause() {
+            if (this == ONE || this == TWO) {
+                Thread.yield();
+            } else {
+                LockSupport.parkNanos(1_000);
+            }
+        }
+    }
+
     private static final long BUSY_NS = 200_000_000;
     private static final long SLEEP_NS = 10_000_000;
     /** The most passes over the other agents before the archive flushes what they have received. */
@@ -23,7 +43,7 @@ final class Scheduler {
     private final AgentInvoker driver;
     private final ReentrantLock driverLock = new ReentrantLock();
     private volatile boolean hasDriverRun;
-    private volatile int threads = 2;
+    private volatile Threading threading = Threading.TWO;
     private volatile boolean hasNewRecords;
     private volatile long busyUntil = System.nanoTime();
 
@@ -32,7 +52,7 @@ final class Scheduler {
         new Thread(this::rescueDriver, "rescue").start();
         new Thread(() -> {
             while (true) {
-                if (threads == 1) {
+                if (threading.hasOneThread()) {
                     LockSupport.parkNanos(SLEEP_NS);
                 } else {
                     pauseIfIdle(runAgents());
@@ -63,15 +83,15 @@ final class Scheduler {
     void startArchive(AgentInvoker archive) {
         new Thread(() -> {
             while (true) {
-                int work = threads == 1 ? runAgents() : 0;
+                int work = threading.hasOneThread() ? runAgents() : 0;
                 pauseIfIdle(work + archive.invoke());
             }
         }, "archive").start();
     }
 
-    void onRecord(int wantedThreads) {
+    void onRecord(int wantedThreading) {
         if (!hasNewRecords) {
-            threads = wantedThreads;
+            threading = Threading.ALL[wantedThreading];
             hasNewRecords = true;
         }
     }
@@ -102,7 +122,7 @@ final class Scheduler {
             return;
         }
         if (System.nanoTime() < busyUntil) {
-            Thread.yield();
+            threading.pause();
         } else {
             LockSupport.parkNanos(SLEEP_NS);
         }

@@ -10,8 +10,8 @@ record Transport(int basePort, String sharedMemory) {
     static final String CHANNEL = "aeron:udp?mtu=32k|term-length=8m";
     /** The position of the client's number in a record. The response repeats that number. */
     static final int CLIENT_AT = 0;
-    /** The position of the number of threads that each node should use from this record on. */
-    static final int THREADS_AT = 4;
+    /** The position of the {@link Scheduler.Threading} that applies from this record on. */
+    static final int THREADING_AT = 4;
     private static final int WINDOW_BYTES = 2 * 1024 * 1024;
 
     /** The ports of a node, in the order of Aeron's member list. */

@@ -89,6 +89,11 @@ pub(crate) fn run(
             config.set("max.in.flight", requests.to_string());
             config
         }
+        Batching::ShortLinger => {
+            let mut config = config_without_linger(servers);
+            config.set("linger.ms", "1").set("max.in.flight", "1");
+            config
+        }
     };
     let mut load = ProducerLoad::new(&config, topic, plan.record_size)?;
     // The first record also pays for connecting and leader discovery, so it is not measured.

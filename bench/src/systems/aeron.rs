@@ -20,8 +20,37 @@ const JVM_FLAGS: [&str; 4] = [
 /// The time after the last record until the nodes stop spinning. See `Scheduler.java`.
 const SPIN_TIME: Duration = Duration::from_millis(200);
 
+/// A way to run the agents of a node. `Scheduler.java` has the same list, in the same order.
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub(crate) enum Threading {
+    /// One thread, which yields when it is idle
+    One,
+    /// One yielding thread for the archive, and one for the other agents
+    Two,
+    /// One thread, which sleeps briefly when it is idle
+    OneSleeping,
+    /// Two threads, which sleep briefly when they are idle
+    TwoSleeping,
+}
+
+impl Threading {
+    fn variant(self) -> &'static str {
+        match self {
+            Self::One => "(one thread)",
+            Self::Two => "(two threads)",
+            Self::OneSleeping => "(one sleeping thread)",
+            Self::TwoSleeping => "(two sleeping threads)",
+        }
+    }
+}
+
 /// Starts the cluster. `with_packing` adds subjects whose client packs records into messages.
-pub(crate) fn start(peers: &Path, site: &Site, with_packing: bool) -> Outcome<StartedSystem> {
+pub(crate) fn start(
+    peers: &Path,
+    site: &Site,
+    threadings: &[Threading],
+    with_packing: bool,
+) -> Outcome<StartedSystem> {
     let shared_memory = TempDir::with_prefix_in("quorate-bench-", "/dev/shm")?;
     let mut nodes = Processes::new(&site.base_dir)?;
     let base_port = nodes.cluster.base_port().to_string();
@@ -52,14 +81,16 @@ pub(crate) fn start(peers: &Path, site: &Site, with_packing: bool) -> Outcome<St
     let nodes = Rc::new(nodes);
     let mut subjects = Vec::new();
     for name in std::iter::once(AERON).chain(with_packing.then_some(AERON_PACKED)) {
-        for (threads, variant) in [(1, "(one thread)"), (2, "(two threads)")] {
+        for &threading in threadings {
             let client = Rc::clone(&client);
             let subject = nodes.subject(name, move |_, plan| {
-                let latencies = client.0.run(plan, threads, name == AERON_PACKED)?;
+                let latencies = client
+                    .0
+                    .run(plan, threading as usize, name == AERON_PACKED)?;
                 std::thread::sleep(SPIN_TIME);
                 Ok(latencies)
             });
-            let subject = subject.with_variant(variant, |_| true);
+            let subject = subject.with_variant(threading.variant(), |_| true);
             subjects.push(subject.with_client_process(process));
         }
     }

@@ -17,7 +17,7 @@ const MODEL_DISK_BYTES: usize = 6 << 30;
 pub(crate) struct VolumeArguments {
     /// Three directories, each on a device of its own. Default: modelled volumes, which need root
     #[arg(long, value_delimiter = ',', value_name = "DIR,DIR,DIR")]
-    #[arg(conflicts_with_all = ["request_us", "flush_us", "requests_per_s", "mb_per_s"])]
+    #[arg(conflicts_with_all = ["request_us", "flush_us", "requests_per_s", "mb_per_s", "xfs"])]
     volume: Vec<PathBuf>,
     /// Time of a read or a write on a modelled volume
     #[arg(long, default_value_t = 700, value_name = "MICROSECONDS")]
@@ -31,13 +31,20 @@ pub(crate) struct VolumeArguments {
     /// Its limit of bytes
     #[arg(long, default_value_t = 125, value_parser = clap::value_parser!(u32).range(1..))]
     mb_per_s: u32,
+    /// Give it XFS in place of ext4
+    #[arg(long)]
+    xfs: bool,
 }
 
 impl VolumeArguments {
     fn disk_model(&self) -> DiskModel {
         DiskModel {
             bytes: MODEL_DISK_BYTES,
-            file_system: FileSystem::Ext4,
+            file_system: if self.xfs {
+                FileSystem::Xfs
+            } else {
+                FileSystem::Ext4
+            },
             has_write_cache: self.flush_us.is_some(),
             speed: DiskSpeed {
                 request: Duration::from_micros(self.request_us),

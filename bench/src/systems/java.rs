@@ -61,12 +61,12 @@ impl LoadGenerator {
         self.0.borrow().process_ids()[0]
     }
 
-    pub(crate) fn run(&self, plan: &Plan, threads: usize, packs: bool) -> Outcome<Latencies> {
+    pub(crate) fn run(&self, plan: &Plan, threading: usize, packs: bool) -> Outcome<Latencies> {
         let counts = [
             plan.clients,
             plan.connections.min(plan.clients),
             plan.record_size,
-            threads,
+            threading,
             packs.into(),
         ];
         let times = [plan.commit_interval(), plan.warm_up, plan.duration];

@@ -41,8 +41,14 @@ pub(crate) const FSYNC_TOPIC: &str = "flushed";
 /// The topic with Kafka's defaults.
 pub(crate) const NO_FSYNC_TOPIC: &str = "unflushed";
 
-/// Starts the nodes and creates `topics`, which takes about 30 seconds.
-pub(crate) fn start(peers: &Path, site: &Site, topics: &[&str]) -> Outcome<Rc<Processes>> {
+/// Starts the nodes and creates `topics`, which takes about 30 seconds. Each of `settings` is an
+/// additional line of the brokers' configuration.
+pub(crate) fn start(
+    peers: &Path,
+    site: &Site,
+    topics: &[&str],
+    settings: &[String],
+) -> Outcome<Rc<Processes>> {
     require_peers()?;
     let mut processes = Processes::new(&site.base_dir)?;
     let ports = BASE_PORT..BASE_PORT + NODES;
@@ -58,8 +64,9 @@ pub(crate) fn start(peers: &Path, site: &Site, topics: &[&str]) -> Outcome<Rc<Pr
              inter.broker.listener.name=REPLICA\n\
              listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
              REPLICA:PLAINTEXT\n\
-             min.insync.replicas=2\noffsets.topic.replication.factor=1\n",
+             min.insync.replicas=2\noffsets.topic.replication.factor=1\n{}\n",
             port + CONTROLLER_PORT_OFFSET,
+            settings.join("\n"),
         );
         let parent = site.node_dir(id - 1, processes.directory());
         let config = write_config(parent, id, controllers.clone(), &text)?;

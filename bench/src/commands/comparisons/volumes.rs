@@ -204,7 +204,7 @@ fn run_floor(site: &Site, plan: &Plan) -> Outcome<Latencies> {
 }
 
 fn start_kafka(peers: &Path, site: &Site, topic: &'static str) -> Outcome<Subject<'static>> {
-    let nodes = kafka::start(peers, site, &[topic])?;
+    let nodes = kafka::start(peers, site, &[topic], &[])?;
     for clients in [16, 1] {
         let plan = Plan::closed_loop(clients, JAVA_WARM_UP_S);
         librdkafka::run(&nodes.servers(), topic, FIVE_BATCHES, &plan)?;

@@ -57,7 +57,7 @@ pub(super) fn start(arguments: &Arguments) -> Outcome<Vec<Subject<'static>>> {
                 subjects.push(nodes.subject(NATS, |_, plan| nats::run(plan)));
             }
             Rival::Kafka => {
-                let nodes = kafka::start(peers, site, &[NO_FSYNC_TOPIC, FSYNC_TOPIC])?;
+                let nodes = kafka::start(peers, site, &[NO_FSYNC_TOPIC, FSYNC_TOPIC], &[])?;
                 subjects.extend([
                     nodes.subject(KAFKA_UNFLUSHED, requests(NO_FSYNC_TOPIC)),
                     nodes.subject(KAFKA_FLUSHED, requests(FSYNC_TOPIC)),

@@ -40,6 +40,30 @@ enum QuorateClient {
     Requests,
 }
 
+/// A configuration of librdkafka's producer.
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum KafkaProducer {
+    /// linger.ms=0 and max.in.flight=1
+    OneBatch,
+    /// linger.ms=0 and max.in.flight=5
+    FiveBatches,
+    /// linger.ms=1 and max.in.flight=1
+    ShortLinger,
+    /// The defaults of librdkafka
+    Defaults,
+}
+
+impl KafkaProducer {
+    fn batching_and_variant(self) -> (Batching, &'static str) {
+        match self {
+            Self::OneBatch => (Batching::InFlight(1), "(one batch)"),
+            Self::FiveBatches => (Batching::InFlight(5), "(five batches)"),
+            Self::ShortLinger => (Batching::ShortLinger, "(short linger)"),
+            Self::Defaults => (Batching::Linger, "(defaults)"),
+        }
+    }
+}
+
 #[derive(clap::Args)]
 pub(super) struct LaunchArguments {
     /// Directory in which `bench/peers/get` stored the other systems
@@ -56,6 +80,15 @@ pub(super) struct LaunchArguments {
     /// Also measure Aeron with an application that packs records into larger messages
     #[arg(long)]
     aeron_packed: bool,
+    /// Ways to run each node of Aeron. Each cell shows the best one
+    #[arg(long, value_delimiter = ',', default_value = "one,two")]
+    aeron_threads: Vec<aeron::Threading>,
+    /// Ways to send records to Kafka. Each cell shows the best one
+    #[arg(long, value_delimiter = ',', default_value = "one-batch,five-batches")]
+    kafka_producers: Vec<KafkaProducer>,
+    /// Additional setting for Kafka's brokers. Can be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    kafka_set: Vec<String>,
     /// Time that a relay adds between the client and each node, there and back. Only for Quorate
     /// and its baseline
     #[arg(long, default_value_t = 0, value_name = "MICROSECONDS")]
@@ -129,9 +162,11 @@ impl RunningSystems {
                     site,
                 )?
             }
-            System::Aeron => aeron::start(peers, site, sources.aeron_packed)?,
+            System::Aeron => {
+                aeron::start(peers, site, &sources.aeron_threads, sources.aeron_packed)?
+            }
             System::Zookeeper => zookeeper::start(peers, site)?,
-            System::Kafka => self.start_kafka(peers, site)?,
+            System::Kafka => self.start_kafka(sources, site)?,
             System::Etcd => start_etcd(names::ETCD)?,
             System::QuorateEtcd => start_etcd(names::QUORATE_ETCD)?,
             System::Nats => {
@@ -182,8 +217,9 @@ impl RunningSystems {
 
     /// Starts Kafka. A broker handles one request of a connection at a time, so under load it needs
     /// a client that combines records into batches.
-    fn start_kafka(&mut self, peers: &Path, site: &Site) -> Outcome<StartedSystem> {
-        let nodes = kafka::start(peers, site, &[FSYNC_TOPIC, NO_FSYNC_TOPIC])?;
+    fn start_kafka(&mut self, sources: &LaunchArguments, site: &Site) -> Outcome<StartedSystem> {
+        let topics = [FSYNC_TOPIC, NO_FSYNC_TOPIC];
+        let nodes = kafka::start(&sources.peers_dir, site, &topics, &sources.kafka_set)?;
         let mut subjects = Vec::new();
         for (system, name) in [
             (names::KAFKA, FSYNC_TOPIC),
@@ -198,12 +234,12 @@ impl RunningSystems {
                 load::run_on_servers(servers, name, plan)
             });
             subjects.push(lone.with_variant("(generator)", Plan::has_one_client));
-            for (requests, variant) in [(1, "(one batch)"), (5, "(five batches)")] {
+            for producer in &sources.kafka_producers {
+                let (batching, variant) = producer.batching_and_variant();
                 let subject = nodes.subject(system, move |servers, plan| {
-                    librdkafka::run(servers, name, Batching::InFlight(requests), plan)
+                    librdkafka::run(servers, name, batching, plan)
                 });
-                let suits = |plan: &Plan| !plan.has_one_client() && suits_one_connection(plan);
-                subjects.push(subject.with_variant(variant, suits));
+                subjects.push(subject.with_variant(variant, suits_one_connection));
             }
         }
         Ok((nodes, subjects))
