@@ -23,12 +23,12 @@ final class Scheduler {
             return this == ONE || this == ONE_SLEEPING;
         }
 
-        /** Idles once under load. The shortest sleep lasts for the kernel's timer slack of 50 us. */
+        /** Idles once under load. A much shorter sleep would expire before it begins, and spin. */
         void pause() {
             if (this == ONE || this == TWO) {
                 Thread.yield();
             } else {
-                LockSupport.parkNanos(1_000);
+                LockSupport.parkNanos(30_000);
             }
         }
     }
