@@ -5,7 +5,9 @@ use std::time::Duration;
 /// Returns the median, or `None` if `values` is empty.
 pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_unstable_by(f64::total_cmp);
-    values.get(values.len() / 2).copied()
+    let upper = values.get(values.len() / 2)?;
+    let lower = values[(values.len() - 1) / 2];
+    Some(lower.midpoint(*upper))
 }
 
 /// Returns the median of `times` in microseconds with one decimal, or NaN if there are none.
@@ -88,5 +90,17 @@ pub(crate) fn median_and_range(mut values: Vec<f64>, digits: usize) -> String {
             "{:.digits$} ({:.digits$} to {:.digits$})",
             all.median, all.lowest, all.highest
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_median_of_an_even_count_lies_between_the_middle_values() {
+        assert_eq!(median(vec![9.0, 1.0, 4.0, 2.0]), Some(3.0));
+        assert_eq!(median(vec![9.0, 1.0, 4.0]), Some(4.0));
+        assert_eq!(median(Vec::new()), None);
     }
 }
