@@ -47,7 +47,7 @@ page cache before each start, get and list.
   succeeds. It includes the client's pause before its last retry, at most 0.5 s.
 - **Get** reads 200 keys from the older half of the log, after a start. The node reads the whole
   batch of each key.
-- **List** returns 100 keys. The node reads and filters the log for it.\n";
+- **List** returns 100 keys. The node reads only the parts of the log that may have their prefix.\n";
 
 const COMPARED_CALLS: [(&str, &str); 6] = [
     (CONDITIONAL_PUT, ETCD_TXN),
@@ -120,6 +120,11 @@ fn call_table(rows: &[Row]) -> String {
 
 fn index_table(rows: &[key_index::Row]) -> String {
     table::from_rows(rows, |row| {
+        let list_s = if row.list_s < 0.005 {
+            "below 0.01".to_owned()
+        } else {
+            decimal(row.list_s, 2)
+        };
         [
             ("keys", row.keys.to_string()),
             ("index: bytes per key", decimal(row.index_bytes_per_key, 1)),
@@ -128,7 +133,7 @@ fn index_table(rows: &[key_index::Row]) -> String {
             ("start: s", decimal(row.start_s, 2)),
             ("get: p50 us", decimal(row.get_p50_us, 0)),
             ("get: KiB from the disk", decimal(row.disk_kib_per_get, 0)),
-            ("list: s", decimal(row.list_s, 2)),
+            ("list: s", list_s),
         ]
     })
 }
