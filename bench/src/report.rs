@@ -31,7 +31,7 @@ use std::process::{Command, Stdio};
 const PUBLISHED_DIR: &str = "perf-reports";
 const QUICK_REPORT_DIR: &str = "target/perf-reports";
 
-/// The published pages.
+/// The pages of `report all`.
 const PAGES: [&str; 9] = [
     "performance",
     "etcd",
@@ -62,8 +62,8 @@ const TOPICS: [&str; 13] = [
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// The report. `all` writes all published pages. `scale` and `peers` are parts of the
-    /// performance report
+    /// The report. `all` writes all pages but `functions`, which needs the source tree. `scale` and
+    /// `peers` are parts of the performance report
     #[arg(value_parser = TOPICS, default_value = "performance")]
     topic: String,
     /// Directory for the report. Default: perf-reports, with --quick target/perf-reports

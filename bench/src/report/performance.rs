@@ -67,6 +67,8 @@ const COMPARED_SETTINGS: &[&str] = &[
 pub(crate) enum Part {
     /// Quorate and other logs, by offered load
     Logs,
+    /// The same logs on modelled volumes. It needs root
+    ModelledLogs,
     /// quorate-etcd and other stores, by offered load
     Stores,
     /// The latency from producer to consumer
@@ -205,9 +207,12 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
     // Completes a command line for a full or a quick report.
     let line = |start, full, quick| format!("{start} {}", report.full_or_quick(full, quick));
     match part {
-        Part::Logs | Part::Stores | Part::Delivery | Part::Tools | Part::Fsync => {
-            rivals::measure(report, part)
-        }
+        Part::Logs
+        | Part::ModelledLogs
+        | Part::Stores
+        | Part::Delivery
+        | Part::Tools
+        | Part::Fsync => rivals::measure(report, part),
         Part::Loops => {
             part.run_and_save::<LoopRow>(report, &line("loops --seconds", "3", "0.2"), &[])
         }

@@ -21,7 +21,7 @@ use crate::measure::latency::HistogramLog;
 use crate::measure::names::{FLOOR, QUORATE};
 use crate::measure::output::format_us;
 use crate::measure::statistics::{Spread, format_number};
-use crate::measure::sweep::summary::{Load, Metric, Summary};
+use crate::measure::sweep::summary::{Load, Metric, PERCENTILES, Summary};
 use crate::measure::sweep::{Subject, Sweep, SweepArguments};
 use crate::measure::tasks::concurrently;
 use crate::measure::{Outcome, Plan, table};
@@ -300,7 +300,7 @@ impl Session<'_> {
         self.fleet.check_alive()?;
         table::write_rows(&path("csv"), &sweep.runs)?;
         let open = Summary(&sweep.runs[closed_runs..]);
-        open.draw(&path("svg"), "Commit latency by offered load")?;
+        open.draw(&path("svg"), "Commit latency by offered load", &PERCENTILES)?;
         self.conclusions
             .extend(summary_sentence(&Summary(&sweep.runs)));
         self.page.add_table(&closed);

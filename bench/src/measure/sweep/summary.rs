@@ -25,7 +25,7 @@ impl Load {
             .map_or(Self::Closed(run.in_flight, run.connections), Self::Open)
     }
 
-    fn label(self) -> String {
+    pub(crate) fn label(self) -> String {
         match self {
             Self::Closed(1, _) => "one client".to_owned(),
             Self::Closed(clients, 1) => format!("{} in flight", format_number(clients as f64, 9)),
@@ -56,7 +56,7 @@ pub(crate) enum Metric {
     P999,
 }
 
-const PERCENTILES: [Metric; 3] = [Metric::P50, Metric::P99, Metric::P999];
+pub(crate) const PERCENTILES: [Metric; 3] = [Metric::P50, Metric::P99, Metric::P999];
 
 impl Metric {
     fn value(self, run: &RunResult) -> Option<f64> {
@@ -81,14 +81,6 @@ impl Metric {
     /// Maps a value to a scale on which lower is better.
     fn sort_key(self, value: f64) -> f64 {
         if self == Self::Rate { -value } else { value }
-    }
-
-    /// Returns whether every run of `one` is better than every run of `other`.
-    fn is_clearly_better(self, one: Spread, other: Spread) -> bool {
-        match self {
-            Self::Rate => one.lowest > other.highest,
-            _ => one.highest < other.lowest,
-        }
     }
 }
 
@@ -222,40 +214,6 @@ impl Summary<'_> {
         table
     }
 
-    /// Says in how many cells `ours` is ahead of all `rivals`, or behind one of them, without an
-    /// overlap of the ranges. Only cells with a rival count, and a load that `ours` has not reached
-    /// is a loss.
-    pub(crate) fn count_wins(&self, ours: &str, rivals: &[&str]) -> String {
-        let mut ahead = 0;
-        let mut behind = 0;
-        let mut undecided = 0;
-        for cell @ (_, figure) in self.cells() {
-            let others = Vec::from_iter(
-                rivals
-                    .iter()
-                    .filter_map(|rival| self.best_result(rival, cell)),
-            );
-            let wins = |own| {
-                others
-                    .iter()
-                    .all(|other| figure.is_clearly_better(own, *other))
-            };
-            let loses = |own| {
-                others
-                    .iter()
-                    .any(|other| figure.is_clearly_better(*other, own))
-            };
-            match self.best_result(ours, cell) {
-                _ if others.is_empty() => {}
-                Some(own) if wins(own) => ahead += 1,
-                Some(own) if !loses(own) => undecided += 1,
-                _ => behind += 1,
-            }
-        }
-        let cells = ahead + behind + undecided;
-        format!("ahead in {ahead} of {cells} cells and behind in {behind}")
-    }
-
     /// Returns the points of a system's line. It ends before the first rate that saturates the
     /// system, because latency there only shows how long the run was.
     fn plot_series(&self, system: &str, figure: Metric) -> plot::Series {
@@ -274,10 +232,10 @@ impl Summary<'_> {
         (system.to_owned(), points)
     }
 
-    /// Draws latency by offered load, with a panel for each percentile.
-    pub(crate) fn draw(&self, path: &Path, caption: &str) -> Outcome<()> {
+    /// Draws latency by offered load, with a panel for each of `percentiles`.
+    pub(crate) fn draw(&self, path: &Path, caption: &str, percentiles: &[Metric]) -> Outcome<()> {
         let systems = self.systems();
-        let panels = PERCENTILES.map(|figure| {
+        let panels = percentiles.iter().map(|&figure| {
             let lines = systems
                 .iter()
                 .map(|system| self.plot_series(system, figure));
@@ -288,7 +246,7 @@ impl Summary<'_> {
             x: "offered commits per second",
             y: "",
         };
-        plot::line_charts(path, &labels, &panels)
+        plot::line_charts(path, &labels, &Vec::from_iter(panels))
     }
 }
 
@@ -337,15 +295,5 @@ mod tests {
             "5,000 (4,000 to 9,000)",
         ];
         assert_eq!(losses[1..], [expected]);
-        for (system, rivals, ahead, behind) in [
-            ("ours", &["rival", "loser"][..], 0, 0),
-            ("rival", &["ours"], 0, 0),
-            ("ours", &["loser"], 1, 0),
-            ("loser", &["ours"], 0, 1),
-            ("absent", &["loser"], 0, 1),
-        ] {
-            let expected = format!("ahead in {ahead} of 1 cells and behind in {behind}");
-            assert_eq!(Summary(&runs).count_wins(system, rivals), expected);
-        }
     }
 }

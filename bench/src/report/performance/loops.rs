@@ -9,7 +9,7 @@ const INTRODUCTION: &str = "
 ## CPU time of each loop
 
 Each loop is one thread. The table has its measured CPU time for a commit, in user space and in the
-kernel, from one run of 3 s on up to 16 connections.
+kernel, from one run of 3 s on up to 16 connections. Each record is a request of its own.
 
 **The ceiling is a calculation, not a measurement.** It is the rate at which the busiest loop would
 fill a core of its own. It assumes groups of the same size, and a disk and a network that keep up.

@@ -6,7 +6,7 @@ use crate::measure::Outcome;
 use crate::measure::names::{
     AERON, AERON_PACKED, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD, ZOOKEEPER,
 };
-use crate::measure::statistics::Spread;
+use crate::measure::statistics::{Spread, median};
 use crate::measure::sweep::RunResult;
 use crate::measure::sweep::summary::{Load, Metric, Summary, Table};
 use crate::measure::table::{self, decimal, distinct, markdown};
@@ -19,9 +19,6 @@ const SOAK_LINK_ROW: &str =
     "| [soak.md](soak.md) | latency, memory and disk use during a long run with retention |\n";
 
 const LOG_RIVALS: [&str; 4] = [AERON, AERON_PACKED, NATS, KAFKA];
-
-const CPU_TABLE_INTRO: &str =
-    "The next table shows how many CPUs the nodes and the client kept busy.\n\n";
 
 const HEADLINE_COLUMNS: [(Load, Metric); 3] = [
     (Load::Closed(1, 1), Metric::P50),
@@ -40,7 +37,15 @@ const STORE_COLUMNS: [(Load, Metric); 3] = [
 fn arguments(part: Part) -> &'static str {
     match part {
         Part::Logs => {
-            "rivals --systems floor,quorate,aeron,nats,kafka --aeron-packed --starts 3 --rounds 2"
+            "rivals --systems floor,quorate,aeron,nats,kafka --starts 3 --rounds 2 --seconds 1 \
+             --aeron-packed --kafka-producers one-batch,short-linger,defaults \
+             --loads 1024,64,1,500/s,2000/s,20000/s,100000/s,200000/s,400000/s,1024x16"
+        }
+        Part::ModelledLogs => {
+            "rivals --systems floor,quorate,aeron,nats,kafka --starts 3 --rounds 2 --seconds 1 \
+             --aeron-packed --kafka-producers one-batch,short-linger,defaults \
+             --loads 1024,64,1,500/s,2000/s,20000/s,100000/s,200000/s,400000/s \
+             --on-volumes --xfs --aeron-threads two"
         }
         Part::Stores => "rivals --systems quorate-etcd,etcd,zookeeper --connections 4",
         Part::Delivery => {
@@ -72,12 +77,20 @@ pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
 pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> {
     let read = |part: Part, caption| -> Outcome<Vec<RunResult>> {
         let runs = part.read_rows(report)?;
-        Summary(&runs).draw(&part.path(report, "svg"), caption)?;
+        Summary(&runs).draw(
+            &part.path(report, "svg"),
+            caption,
+            &[Metric::P50, Metric::P99],
+        )?;
         Ok(runs)
     };
     let logs = read(
         Part::Logs,
-        "Replicated logs: latency of an append by offered load",
+        "Replicated logs on one shared disk: latency of an append",
+    )?;
+    let modelled = read(
+        Part::ModelledLogs,
+        "Replicated logs on modelled volumes: latency of an append",
     )?;
     let stores = read(
         Part::Stores,
@@ -88,6 +101,7 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
         "Latency from producer to consumer by offered load",
     )?;
     let logs = Summary(&logs);
+    let modelled = Summary(&modelled);
     let stores = Summary(&stores);
     let log_losses = logs.loss_table(QUORATE, &LOG_RIVALS);
     let store_losses = stores.loss_table(QUORATE_ETCD, &[ETCD, ZOOKEEPER]);
@@ -100,14 +114,15 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
         include_str!("front.txt"),
         quick = quick,
         soak = if has_soak { SOAK_LINK_ROW } else { "" },
-        log_standing = logs.count_wins(QUORATE, &LOG_RIVALS),
-        store_standing = stores.count_wins(QUORATE_ETCD, &[ETCD, ZOOKEEPER]),
-        logs = markdown(&logs.headline_table("logs", &HEADLINE_COLUMNS)),
+        logs = markdown(&logs.headline_table("logs on one disk", &HEADLINE_COLUMNS)),
+        modelled =
+            markdown(&modelled.headline_table("logs on modelled volumes", &HEADLINE_COLUMNS)),
         stores = markdown(&stores.headline_table("stores", &STORE_COLUMNS)),
     );
     fs::write(report.out_dir().join("README.md"), front)?;
     let commands = [
         Part::Logs,
+        Part::ModelledLogs,
         Part::Stores,
         Part::Delivery,
         Part::Tools,
@@ -118,7 +133,10 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
         quick = quick,
         logs = markdown(&logs.table()),
         stores = markdown(&stores.table()),
-        log_cpus = cpu_section(logs.0),
+        log_cpus = cpu_table(logs.0),
+        modelled = markdown(&modelled.table()),
+        modelled_cpus = cpu_table(modelled.0),
+        modelled_losses = format_losses(&modelled.loss_table(QUORATE, &LOG_RIVALS)),
         log_losses = format_losses(&log_losses),
         store_losses = format_losses(&store_losses),
         unflushed_losses = format_losses(&logs.loss_table(QUORATE, &[KAFKA_UNFLUSHED])),
@@ -136,18 +154,29 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
     )?)
 }
 
-/// Returns the table of CPU use under the loads of the headline, if the runs recorded it.
-fn cpu_section(runs: &[RunResult]) -> String {
-    let is_shown = |run: &&RunResult| {
-        HEADLINE_COLUMNS
-            .iter()
-            .any(|(load, _)| *load == Load::from_run(run))
-    };
-    let table = Summary(&Vec::from_iter(runs.iter().filter(is_shown).cloned())).cpu_table();
-    if table.len() == 1 {
-        return String::new();
+/// Returns the median CPU use of each variant of each system, under the loads of the headline.
+fn cpu_table(runs: &[RunResult]) -> String {
+    let metered = || runs.iter().filter(|run| run.nodes_cpus.is_some());
+    let mut headings = vec!["busy CPUs: nodes + client".to_owned()];
+    headings.extend(HEADLINE_COLUMNS.map(|(load, _)| load.label()));
+    let mut table = vec![headings];
+    for subject in distinct(metered().map(|run| (&run.system, &run.variant))) {
+        let (system, variant) = subject;
+        let mut row = vec![format!("{system} {variant}").trim_end().to_owned()];
+        for (load, _) in HEADLINE_COLUMNS {
+            let own = metered().filter(|run| {
+                (&run.system, &run.variant) == subject && Load::from_run(run) == load
+            });
+            let nodes = median(own.clone().filter_map(|run| run.nodes_cpus).collect());
+            let client = median(own.filter_map(|run| run.client_cpus).collect());
+            row.push(match nodes.zip(client) {
+                Some((nodes, client)) => format!("{nodes:.2} + {client:.2}"),
+                None => "-".to_owned(),
+            });
+        }
+        table.push(row);
     }
-    format!("{CPU_TABLE_INTRO}{}\n", markdown(&table))
+    markdown(&table)
 }
 
 fn format_losses(table: &Table) -> String {

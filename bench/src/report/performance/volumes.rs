@@ -2,7 +2,7 @@
 
 use super::Part;
 use crate::commands::comparisons::compare;
-use crate::commands::comparisons::volumes::Load::{self, Batched, Large, Lone, Small};
+use crate::commands::comparisons::volumes::Load::{self, Batched, Large, Lone};
 use crate::commands::comparisons::volumes::{Row, System};
 use crate::measure::table::{self, decimal};
 use crate::measure::{Outcome, names, plot};
@@ -20,20 +20,17 @@ const SYSTEMS: [(&str, System); 6] = [
 /// A column's heading, load, decimals and figure.
 type Column = (&'static str, Load, usize, fn(&Row) -> Option<f64>);
 
-const COLUMNS: [Column; 7] = [
+const COLUMNS: [Column; 6] = [
     ("one client: p50 us", Lone, 0, |row| Some(row.p50_us)),
     ("p99 us", Lone, 0, |row| Some(row.p99_us)),
     ("disk requests", Lone, 1, |row| row.requests_per_commit),
-    ("256 bytes: commits/s", Small, 0, |row| {
-        Some(row.commits_per_s)
-    }),
     ("4 KB: MB/s", Large, 0, |row| Some(row.mb_per_s)),
     ("p99 us", Large, 0, |row| Some(row.p99_us)),
     ("traffic", Large, 2, |row| row.traffic),
 ];
 
 /// The columns that appear in the bar chart.
-const PLOTTED_COLUMNS: [Column; 3] = [COLUMNS[0], COLUMNS[3], COLUMNS[4]];
+const PLOTTED_COLUMNS: [Column; 2] = [COLUMNS[0], COLUMNS[3]];
 
 /// Measures all loads on modelled volumes, or librdkafka's default batching on the local disk.
 pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
