@@ -56,6 +56,7 @@ abstract class Generator {
 
     /** Carries out runs until the process is killed. */
     final void serve() throws Exception {
+        exitWithParent();
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
         while (true) {
             if (!input.ready()) {
@@ -105,6 +106,12 @@ abstract class Generator {
             boolean canSend = idleCount > 0 && due < end;
             receive(canSend ? Math.max(TICK_NS, due - System.nanoTime()) : 10_000_000);
         }
+    }
+
+    /** Ends this process with the benchmark, which cannot kill it after an interruption. */
+    static void exitWithParent() {
+        ProcessHandle.current().parent().orElseThrow().onExit()
+            .thenRun(() -> Runtime.getRuntime().halt(1));
     }
 
     /** Makes any uncaught error end the process, although the libraries have threads running. */

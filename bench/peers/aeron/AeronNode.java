@@ -42,9 +42,7 @@ public final class AeronNode implements ClusteredService {
 
     public static void main(String[] arguments) {
         Generator.exitOnErrors();
-        // Aeron catches SIGINT and SIGTERM, so a node would outlive an interrupted benchmark.
-        ProcessHandle.current().parent().orElseThrow().onExit()
-            .thenRun(() -> Runtime.getRuntime().halt(1));
+        Generator.exitWithParent();
         AeronNode node = new AeronNode(arguments);
         node.startArchive();
         node.startService();
