@@ -34,6 +34,7 @@ pub(crate) struct Spread {
     pub(crate) median: f64,
     pub(crate) lowest: f64,
     pub(crate) highest: f64,
+    pub(crate) count: usize,
 }
 
 impl Spread {
@@ -41,6 +42,7 @@ impl Spread {
         Some(Self {
             lowest: values.iter().copied().reduce(f64::min)?,
             highest: values.iter().copied().reduce(f64::max)?,
+            count: values.len(),
             median: median(values)?,
         })
     }

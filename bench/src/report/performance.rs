@@ -69,6 +69,8 @@ pub(crate) enum Part {
     Logs,
     /// The same logs on modelled volumes. It needs root
     ModelledLogs,
+    /// Quorate and Aeron in longer runs on modelled volumes. It needs root
+    Sustained,
     /// quorate-etcd and other stores, by offered load
     Stores,
     /// The latency from producer to consumer
@@ -209,6 +211,7 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
     match part {
         Part::Logs
         | Part::ModelledLogs
+        | Part::Sustained
         | Part::Stores
         | Part::Delivery
         | Part::Tools

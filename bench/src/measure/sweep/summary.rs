@@ -120,6 +120,20 @@ impl Summary<'_> {
         })
     }
 
+    /// Returns whether some rounds have no result, as when a system was saturated on one start.
+    /// Those are usually its worst rounds.
+    fn lacks_rounds(&self, result: Spread) -> bool {
+        self.0.iter().any(|run| run.round > result.count)
+    }
+
+    fn cell_text(&self, result: Option<Spread>) -> String {
+        let text = Spread::table_cell(result);
+        match result.filter(|result| self.lacks_rounds(*result)) {
+            Some(result) => format!("{text}, n={}", result.count),
+            None => text,
+        }
+    }
+
     /// Returns a table with a row for each load and figure, and a column for each system.
     pub(crate) fn table(&self) -> Table {
         let systems = self.systems();
@@ -129,7 +143,7 @@ impl Summary<'_> {
             row.extend(
                 systems
                     .iter()
-                    .map(|system| Spread::table_cell(self.best_result(system, cell))),
+                    .map(|system| self.cell_text(self.best_result(system, cell))),
             );
             table.push(row);
         }
@@ -183,7 +197,7 @@ impl Summary<'_> {
             row.extend(
                 cells
                     .iter()
-                    .map(|cell| Spread::table_cell(self.best_result(system, *cell))),
+                    .map(|cell| self.cell_text(self.best_result(system, *cell))),
             );
             table.push(row);
         }
@@ -205,8 +219,8 @@ impl Summary<'_> {
                         load.label(),
                         figure.label().to_owned(),
                         (*rival).to_owned(),
-                        Spread::table_cell(Some(other)),
-                        Spread::table_cell(own),
+                        self.cell_text(Some(other)),
+                        self.cell_text(own),
                     ]);
                 }
             }
@@ -215,13 +229,15 @@ impl Summary<'_> {
     }
 
     /// Returns the points of a system's line. It ends before the first rate that saturates the
-    /// system, because latency there only shows how long the run was.
+    /// system, because latency there only shows how long the run was. A point needs all rounds.
     fn plot_series(&self, system: &str, figure: Metric) -> plot::Series {
         let mut points = Vec::new();
         let mut lowest_ms = f64::MAX;
         for rate in BTreeSet::from_iter(self.0.iter().filter_map(|run| run.rate)) {
-            let median =
-                |figure| Some(self.best_result(system, (Load::Open(rate), figure))?.median);
+            let median = |figure| {
+                let result = self.best_result(system, (Load::Open(rate), figure))?;
+                (!self.lacks_rounds(result)).then_some(result.median)
+            };
             match median(Metric::P50) {
                 Some(p50) if p50 >= lowest_ms + SATURATION_RISE_US / 1e3 => break,
                 Some(p50) => lowest_ms = lowest_ms.min(p50),
@@ -266,6 +282,24 @@ mod tests {
         };
         let table = Summary(&[RunResult::default(), metered]).cpu_table();
         assert_eq!(table[1..], [["500/s offered", "ours", "0.3", "0.01", "20"]]);
+    }
+
+    #[test]
+    fn a_load_that_only_some_rounds_reached_is_marked_and_not_plotted() {
+        let runs = [(1, 500), (2, 500), (2, 2000)].map(|(round, rate)| RunResult {
+            system: "rival".to_owned(),
+            round,
+            rate: Some(rate),
+            p50_us: Some(3000.0),
+            ..RunResult::default()
+        });
+        let summary = Summary(&runs);
+        assert_eq!(summary.table()[1], ["500/s offered", "p50 in ms", "3"]);
+        assert_eq!(
+            summary.table()[4],
+            ["2,000/s offered", "p50 in ms", "3, n=1"]
+        );
+        assert_eq!(summary.plot_series("rival", Metric::P50).1, [(500.0, 3.0)]);
     }
 
     #[test]

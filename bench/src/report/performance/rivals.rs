@@ -4,7 +4,8 @@ use super::Part;
 use crate::commands::comparisons::rivals::{fsync, tools};
 use crate::measure::Outcome;
 use crate::measure::names::{
-    AERON, AERON_PACKED, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD, ZOOKEEPER,
+    AERON, AERON_PACKED, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD,
+    QUORATE_UNBATCHED, ZOOKEEPER,
 };
 use crate::measure::statistics::{Spread, median};
 use crate::measure::sweep::RunResult;
@@ -46,6 +47,10 @@ fn arguments(part: Part) -> &'static str {
              --aeron-packed --kafka-producers one-batch,short-linger,defaults \
              --loads 1024,64,1,500/s,2000/s,20000/s,100000/s,200000/s,400000/s \
              --on-volumes --xfs --aeron-threads two"
+        }
+        Part::Sustained => {
+            "rivals --systems quorate,aeron --starts 3 --rounds 1 --seconds 10 --aeron-packed \
+             --warmup-seconds 30 --loads 1024,20000/s --on-volumes --xfs --aeron-threads two"
         }
         Part::Stores => "rivals --systems quorate-etcd,etcd,zookeeper --connections 4",
         Part::Delivery => {
@@ -123,6 +128,7 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
     let commands = [
         Part::Logs,
         Part::ModelledLogs,
+        Part::Sustained,
         Part::Stores,
         Part::Delivery,
         Part::Tools,
@@ -135,9 +141,12 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
         stores = markdown(&stores.table()),
         log_cpus = cpu_table(logs.0),
         modelled = markdown(&modelled.table()),
+        sustained = markdown(&Summary(&Part::Sustained.read_rows(report)?).table()),
         modelled_cpus = cpu_table(modelled.0),
         modelled_losses = format_losses(&modelled.loss_table(QUORATE, &LOG_RIVALS)),
         log_losses = format_losses(&log_losses),
+        single_losses = format_losses(&logs.loss_table(QUORATE_UNBATCHED, &[AERON])),
+        modelled_single_losses = format_losses(&modelled.loss_table(QUORATE_UNBATCHED, &[AERON])),
         store_losses = format_losses(&store_losses),
         unflushed_losses = format_losses(&logs.loss_table(QUORATE, &[KAFKA_UNFLUSHED])),
         delivery = markdown(&Summary(&delivery).table()),
