@@ -47,7 +47,7 @@ page cache before each start, get and list.
   succeeds. It includes the client's pause before its last retry, at most 0.5 s.
 - **Get** reads 200 keys from the older half of the log, after a start. The node reads the whole
   batch of each key.
-- **List** returns 100 keys. The node reads only the parts of the log that may have their prefix.\n";
+- **List** returns 100 keys. The node skips the parts of the log that lack their prefix.\n";
 
 const COMPARED_CALLS: [(&str, &str); 6] = [
     (CONDITIONAL_PUT, ETCD_TXN),
