@@ -21,12 +21,24 @@ const JVM_FLAGS: [&str; 8] = [
     "-XX:-UsePerfData",
     "-Djava.net.preferIPv4Stack=true",
 ];
+/// The source that parses our requests. `bench/peers/get` installs a copy beside its classes.
+const GENERATOR_SOURCE: &str = include_str!("../../peers/Generator.java");
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 pub(crate) const START_POLL_PERIOD: Duration = Duration::from_millis(200);
 
 /// Returns a command that runs `class` with the jars and drivers of `system`.
 pub(crate) fn command(peers: &Path, system: &str, flags: &[&str], class: &str) -> Outcome<Command> {
     let dir = installed_path(peers, system)?;
+    let installed_source = std::fs::read_to_string(dir.join("Generator.java"));
+    if !installed_source.is_ok_and(|source| source == GENERATOR_SOURCE) {
+        return Err(format!(
+            "the driver in {} is from another version, and could misread its load. Run \
+             `bench/peers/get {} {system}` to rebuild it",
+            dir.display(),
+            peers.display()
+        )
+        .into());
+    }
     let mut command = Command::new("java");
     command.args(JVM_FLAGS).args(flags);
     command
@@ -82,5 +94,25 @@ impl LoadGenerator {
             latencies.record_many(*nanos, *count);
         }
         Ok(latencies)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_driver_of_this_version_is_started() {
+        let peers = tempfile::tempdir().unwrap();
+        std::fs::create_dir(peers.path().join("aeron")).unwrap();
+        let node_command = || command(peers.path(), "aeron", &[], "AeronNode");
+        let error = node_command().unwrap_err().to_string();
+        assert!(error.contains("another version"), "{error}");
+
+        let source = peers.path().join("aeron/Generator.java");
+        std::fs::write(&source, "class Generator {}").unwrap();
+        assert!(node_command().is_err());
+        std::fs::write(&source, GENERATOR_SOURCE).unwrap();
+        assert!(node_command().is_ok());
     }
 }
