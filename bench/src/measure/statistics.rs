@@ -82,17 +82,21 @@ pub(crate) fn format_number(value: f64, digits: i32) -> String {
 /// Formats the spread of the finite `values`, with `digits` decimals.
 pub(crate) fn median_and_range(mut values: Vec<f64>, digits: usize) -> String {
     values.retain(|value| value.is_finite());
-    let step = 0.1_f64.powi(digits as i32);
-    match Spread::new(values) {
-        None => "-".to_owned(),
-        Some(all) if all.highest > 0.0 && all.highest < step / 2.0 => {
-            format!("below {step:.digits$}")
-        }
-        Some(all) => format!(
+    let Some(all) = Spread::new(values) else {
+        return "-".to_owned();
+    };
+    format_tiny_value(all.highest, digits).unwrap_or_else(|| {
+        format!(
             "{:.digits$} ({:.digits$} to {:.digits$})",
             all.median, all.lowest, all.highest
-        ),
-    }
+        )
+    })
+}
+
+/// Returns a text such as "below 0.01" if a positive `value` would round to zero.
+pub(crate) fn format_tiny_value(value: f64, digits: usize) -> Option<String> {
+    let step = 0.1_f64.powi(digits as i32);
+    (value > 0.0 && value < step / 2.0).then(|| format!("below {step:.digits$}"))
 }
 
 #[cfg(test)]

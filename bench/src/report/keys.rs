@@ -8,7 +8,7 @@ use crate::commands::comparisons::keys::{
 };
 use crate::commands::storage::key_index;
 use crate::measure::Outcome;
-use crate::measure::statistics::{median_and_range, ratios};
+use crate::measure::statistics::{format_tiny_value, median_and_range, ratios};
 use crate::measure::table::{self, decimal};
 use crate::systems::quorate::flush_method;
 
@@ -120,11 +120,7 @@ fn call_table(rows: &[Row]) -> String {
 
 fn index_table(rows: &[key_index::Row]) -> String {
     table::from_rows(rows, |row| {
-        let list_s = if row.list_s < 0.005 {
-            "below 0.01".to_owned()
-        } else {
-            decimal(row.list_s, 2)
-        };
+        let list_s = format_tiny_value(row.list_s, 2).unwrap_or_else(|| decimal(row.list_s, 2));
         [
             ("keys", row.keys.to_string()),
             ("index: bytes per key", decimal(row.index_bytes_per_key, 1)),

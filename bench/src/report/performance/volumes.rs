@@ -40,7 +40,7 @@ pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
         flags.push(format!("--volume={dir},{dir},{dir}"));
         "--systems=kafka,kafka-unflushed,quorate --loads=batched --round-trip-us=0"
     } else {
-        "--systems=floor,quorate,etcd,nats,kafka,kafka-unflushed --loads=lone,small,large,batched"
+        "--systems=floor,quorate,etcd,nats,kafka,kafka-unflushed --loads=lone,large,batched"
     };
     let line = format!(
         "volumes {choice} --seconds {}",

@@ -1,6 +1,6 @@
 //! Starts the compared systems, and pairs each with its clients.
 
-use crate::clients::{Batching, TOPIC, appender, grpc, librdkafka, load, nats};
+use crate::clients::{Batching, FIVE_BATCHES, TOPIC, appender, grpc, librdkafka, load, nats};
 use crate::commands::CommonArguments;
 use crate::measure::sweep::Subject;
 use crate::measure::{Outcome, Plan, names};
@@ -57,7 +57,7 @@ impl KafkaProducer {
     fn batching_and_variant(self) -> (Batching, &'static str) {
         match self {
             Self::OneBatch => (Batching::InFlight(1), "(one batch)"),
-            Self::FiveBatches => (Batching::InFlight(5), "(five batches)"),
+            Self::FiveBatches => (FIVE_BATCHES, "(five batches)"),
             Self::ShortLinger => (Batching::ShortLinger, "(short linger)"),
             Self::Defaults => (Batching::Linger, "(defaults)"),
         }
