@@ -2,6 +2,7 @@
 
 use super::java::{self, LoadGenerator};
 use super::processes::Processes;
+use super::scratch::ScratchDir;
 use super::site::Site;
 use super::{Cluster, StartedSystem};
 use crate::measure::Outcome;
@@ -9,7 +10,6 @@ use crate::measure::names::{AERON, AERON_PACKED};
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
-use tempfile::TempDir;
 
 const JVM_FLAGS: [&str; 4] = [
     "-Dagrona.disable.bounds.checks=true",
@@ -51,7 +51,7 @@ pub(crate) fn start(
     threadings: &[Threading],
     with_packing: bool,
 ) -> Outcome<StartedSystem> {
-    let shared_memory = TempDir::with_prefix_in("quorate-bench-", "/dev/shm")?;
+    let shared_memory = ScratchDir::new(Path::new("/dev/shm"))?;
     let mut nodes = Processes::new(&site.base_dir)?;
     let base_port = nodes.cluster.base_port().to_string();
     for index in 0..3 {

@@ -1,11 +1,11 @@
 //! Three volumes, real or modelled.
 
+use super::scratch::{ScratchDir, scratch_dir};
 use super::site::Site;
 use crate::measure::Outcome;
 use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tempfile::TempDir;
 
 const NODES: usize = 3;
 
@@ -60,13 +60,15 @@ impl VolumeArguments {
 pub(crate) struct Volumes {
     /// The temporary directories. They are declared first so that they are removed before the disks
     /// are unmounted.
-    dirs: Vec<TempDir>,
+    dirs: Vec<ScratchDir>,
     _model_disks: Vec<ModelDisk>,
+    _mounts_dir: ScratchDir,
 }
 
 impl Volumes {
     /// Prepares the volumes that `choice` selects. Modelled volumes are mounted under `parent`.
     pub(crate) fn new(choice: &VolumeArguments, parent: &Path) -> Outcome<Self> {
+        let mounts_dir = scratch_dir(parent)?;
         let mut roots = choice.volume.clone();
         let mut modelled = Vec::new();
         if roots.is_empty() {
@@ -74,20 +76,19 @@ impl Volumes {
                 format!("a modelled volume {lack}. Or name real ones with --volume")
             })?;
             for _ in 0..NODES {
-                modelled.push(ModelDisk::new(parent, choice.disk_model())?);
+                modelled.push(ModelDisk::new(mounts_dir.path(), choice.disk_model())?);
             }
             roots = modelled.iter().map(ModelDisk::path).collect();
         }
         if roots.len() != NODES {
             return Err(format!("--volume needs three directories, not {}", roots.len()).into());
         }
-        let make = |root: &PathBuf| {
-            TempDir::with_prefix_in("quorate-bench-", root)
-                .map_err(|error| format!("--volume {}: {error}", root.display()))
-        };
+        let make =
+            |root: &PathBuf| ScratchDir::new(root).map_err(|error| format!("--volume {error}"));
         Ok(Self {
             dirs: roots.iter().map(make).collect::<Result<_, _>>()?,
             _model_disks: modelled,
+            _mounts_dir: mounts_dir,
         })
     }
 

@@ -1,6 +1,7 @@
 //! Manages the child processes and data directories of the compared systems.
 
 use super::Cluster;
+use super::scratch::spawn_watchdog;
 use crate::measure::Outcome;
 use quorate_testbed::{Process, poll_until};
 use std::fs;
@@ -16,6 +17,7 @@ pub(crate) struct Processes {
     pub(crate) cluster: quorate_testbed::Cluster,
     pub(super) servers: Vec<String>,
     commands: Vec<Command>,
+    _watchdog: Option<Process>,
 }
 
 impl Processes {
@@ -23,8 +25,10 @@ impl Processes {
     /// because a benchmark must not queue behind tests.
     pub(crate) fn new(parent: &Path) -> Outcome<Processes> {
         fs::create_dir_all(parent).map_err(|error| format!("{}: {error}", parent.display()))?;
+        let cluster = quorate_testbed::Cluster::temporary(parent, "node-", None)?;
         Ok(Processes {
-            cluster: quorate_testbed::Cluster::temporary(parent, "node-", None)?,
+            _watchdog: spawn_watchdog(cluster.directory()),
+            cluster,
             servers: Vec::new(),
             commands: Vec::new(),
         })

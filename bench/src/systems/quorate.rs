@@ -7,7 +7,8 @@
 
 use super::Cluster;
 use super::processes::{capture_stdout, poll_with_pause};
-use super::site::{Site, delayed_address, scratch_dir};
+use super::scratch::{ScratchDir, scratch_dir};
+use super::site::{Site, delayed_address};
 use crate::clients::leader::{self, Leader};
 use crate::clients::{TOPIC, load};
 use crate::measure::machine::io_engine;
@@ -26,7 +27,6 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use std::{env, fs};
-use tempfile::TempDir;
 
 const VOTERS: u16 = 3;
 
@@ -145,7 +145,7 @@ impl Setup {
 pub(crate) struct Quorum {
     /// The node processes. They are declared first so that they end before their data is deleted.
     voters: Voters,
-    directory: TempDir,
+    directory: ScratchDir,
     setup: Setup,
     /// The address at which clients reach each node, in ID order.
     client_addresses: Vec<String>,
@@ -158,7 +158,7 @@ impl Quorum {
     pub(crate) fn start(setup: Setup) -> Outcome<Quorum> {
         let mut directory = scratch_dir(&setup.site.base_dir)?;
         if setup.should_keep_data {
-            directory.disable_cleanup(true);
+            directory.keep();
             eprintln!("data and logs are in {}", directory.path().display());
         }
         let mut voters = setup.prepare_nodes(directory.path())?;

@@ -5,7 +5,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tempfile::TempDir;
 
 /// The disks of a system's nodes and the network delay between them.
 #[derive(Clone, Debug, Default)]
@@ -53,11 +52,4 @@ pub(super) fn delayed_address(mut port: u16, delay: Duration) -> io::Result<Sock
         port = Network::delayed_port(port, delay)?;
     }
     Ok(([127, 0, 0, 1], port).into())
-}
-
-/// Creates a uniquely named directory under `parent`, which is deleted on drop.
-pub(crate) fn scratch_dir(parent: &Path) -> Result<TempDir, String> {
-    std::fs::create_dir_all(parent)
-        .and_then(|()| TempDir::with_prefix_in("quorate-bench-", parent))
-        .map_err(|error| format!("{}: {error}", parent.display()))
 }

@@ -7,6 +7,7 @@ mod failover;
 mod flame;
 mod floor;
 mod hosts;
+mod interruption;
 mod kubernetes;
 mod layout;
 mod load;

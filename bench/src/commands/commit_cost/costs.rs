@@ -14,7 +14,7 @@ use crate::measure::table::decimal;
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::processes::capture_stdout;
 use crate::systems::quorate::{Quorum, Setup};
-use crate::systems::site::scratch_dir;
+use crate::systems::scratch::scratch_dir;
 use driver::Workload;
 use quorate_testbed::own_quorate;
 use rustix::process::{Pid, Signal, kill_process};

@@ -16,7 +16,7 @@ mod shape;
 
 use crate::commands::at_least_one;
 use crate::measure::Outcome;
-use crate::systems::site::scratch_dir;
+use crate::systems::scratch::scratch_dir;
 use overlap::OverlapResult;
 use pairs::Comparison;
 use quorate_ring::pin_to_cpu;

@@ -10,7 +10,7 @@ use crate::measure::machine::io_engine;
 use crate::measure::meter::memory_bytes;
 use crate::measure::statistics::medians;
 use crate::measure::{Outcome, output};
-use crate::systems::site::scratch_dir;
+use crate::systems::scratch::scratch_dir;
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_raft::{Epoch, Offset};

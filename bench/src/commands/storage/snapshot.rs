@@ -7,7 +7,7 @@ use crate::commands::at_least_one;
 use crate::measure::machine::io_engine;
 use crate::measure::statistics::medians;
 use crate::measure::{Outcome, meter, output};
-use crate::systems::site::scratch_dir;
+use crate::systems::scratch::scratch_dir;
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, Cleanup, CleanupPolicy, NewRecord};
 use quorate_raft::{Epoch, Offset};

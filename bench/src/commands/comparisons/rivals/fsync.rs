@@ -7,6 +7,7 @@
 
 use super::systems::{LaunchArguments, RunningSystems, System};
 use crate::measure::{Outcome, Plan, output};
+use crate::systems::scratch::scratch_dir;
 use crate::systems::site::Site;
 use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk};
 use serde::{Deserialize, Serialize};
@@ -34,9 +35,10 @@ pub(crate) struct Row {
 
 pub(super) fn run(systems: &[System], sources: &LaunchArguments, json: bool) -> Outcome<()> {
     ModelDisk::check_machine().map_err(|lack| format!("a modelled disk {lack}"))?;
+    let mounts_dir = scratch_dir(&sources.common.dir)?;
     let mut rows = Vec::new();
     for system in systems {
-        let disks = (0..3).map(|_| ModelDisk::new(&sources.common.dir, DISK_MODEL));
+        let disks = (0..3).map(|_| ModelDisk::new(mounts_dir.path(), DISK_MODEL));
         let disks = disks.collect::<Result<Vec<_>, _>>()?;
         let site = Site {
             volumes: disks.iter().map(ModelDisk::path).collect(),
