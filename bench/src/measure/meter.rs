@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Sub;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
@@ -74,10 +75,23 @@ impl Meter {
     }
 }
 
+/// Flushes the file system of `dir`, in a child process if there is a `sync` command. This process
+/// serves the modelled disks, so it could never exit if it were killed while it waits for one.
+pub(crate) fn sync_file_system(dir: &Path) -> Outcome<()> {
+    match Command::new("sync").args(["-f", "--"]).arg(dir).output() {
+        Ok(output) if output.status.success() => Ok(()),
+        Ok(output) => {
+            let cause = String::from_utf8_lossy(&output.stderr);
+            Err(format!("cannot flush {}: {}", dir.display(), cause.trim()).into())
+        }
+        Err(_) => Ok(rustix::fs::syncfs(fs::File::open(dir)?)?),
+    }
+}
+
 /// Flushes the file system of `dir` and waits for `servers` to become idle, so that their late
 /// writes do not disturb the next run.
 pub(crate) fn sync_and_wait_idle(servers: &[u32], dir: &Path) -> Outcome<()> {
-    rustix::fs::syncfs(fs::File::open(dir)?)?;
+    sync_file_system(dir)?;
     wait_until_idle(servers)
 }
 

@@ -9,7 +9,7 @@ mod cpu;
 pub(crate) mod summary;
 
 use super::latency::HistogramLog;
-use super::meter::{Meter, Usage, all_are_running, wait_until_idle};
+use super::meter::{Meter, Usage, all_are_running, sync_file_system, wait_until_idle};
 use super::plan::OPEN_LOOP_CLIENTS;
 use super::statistics::median;
 use super::{Latencies, Outcome, Plan};
@@ -17,7 +17,6 @@ use clap::value_parser;
 use cpu::CpuMeter;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -316,7 +315,7 @@ impl Sweep {
         }
         let mut readings = Vec::new();
         for dir in &subject.disks {
-            rustix::fs::syncfs(File::open(dir)?)?;
+            sync_file_system(dir)?;
             if self.should_meter_usage {
                 readings.push(Meter::new(subject.cpu_meter.node_pids.clone(), dir)?.read()?);
             }
