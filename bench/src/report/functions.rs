@@ -25,8 +25,8 @@ struct Row {
 const INTRODUCTION: &str = "\
 # Cost of single functions
 
-A baseline for changes to the hot path. Compare with it only on the same machine: measure before and
-after the change.\n\n";
+These are criterion's results for the functions of the hot path. They hold only for this machine, so
+to judge a change, measure before and after it on yours.\n\n";
 
 /// Runs the benchmarks and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {

@@ -71,6 +71,8 @@ pub(crate) enum Part {
     ModelledLogs,
     /// Quorate and Aeron in longer runs on modelled volumes. It needs root
     Sustained,
+    /// Quorate and Aeron in longer runs on one shared disk
+    SustainedShared,
     /// quorate-etcd and other stores, by offered load
     Stores,
     /// The latency from producer to consumer
@@ -212,6 +214,7 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
         Part::Logs
         | Part::ModelledLogs
         | Part::Sustained
+        | Part::SustainedShared
         | Part::Stores
         | Part::Delivery
         | Part::Tools

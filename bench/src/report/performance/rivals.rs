@@ -52,6 +52,10 @@ fn arguments(part: Part) -> &'static str {
             "rivals --systems quorate,aeron --starts 3 --rounds 1 --seconds 10 --aeron-packed \
              --warmup-seconds 30 --loads 1024,20000/s --on-volumes --xfs --aeron-threads two"
         }
+        Part::SustainedShared => {
+            "rivals --systems quorate,aeron --starts 3 --rounds 1 --seconds 10 --aeron-packed \
+             --warmup-seconds 30 --loads 1024,4096"
+        }
         Part::Stores => "rivals --systems quorate-etcd,etcd,zookeeper --connections 4",
         Part::Delivery => {
             "rivals --measure delivery --systems quorate,kafka --rates 100,500,2000 \
@@ -127,6 +131,7 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
     fs::write(report.out_dir().join("README.md"), front)?;
     let commands = [
         Part::Logs,
+        Part::SustainedShared,
         Part::ModelledLogs,
         Part::Sustained,
         Part::Stores,
@@ -142,6 +147,7 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
         log_cpus = cpu_table(logs.0),
         modelled = markdown(&modelled.table()),
         sustained = markdown(&Summary(&Part::Sustained.read_rows(report)?).table()),
+        sustained_shared = markdown(&Summary(&Part::SustainedShared.read_rows(report)?).table()),
         modelled_cpus = cpu_table(modelled.0),
         modelled_losses = format_losses(&modelled.loss_table(QUORATE, &LOG_RIVALS)),
         log_losses = format_losses(&log_losses),
