@@ -27,7 +27,8 @@ const INTRODUCTION: &str = "\
 
 These are criterion's results for the functions of the hot path. They hold only for this machine, so
 to judge a change, measure before and after it on yours. No function here waits for a disk. MB/s
-counts encoded bytes before compression, including headers, and M/s counts millions of batches.\n\n";
+counts encoded bytes before compression, including headers, and M/s counts
+millions of batches.\n\n";
 
 /// Runs the benchmarks and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
