@@ -1,15 +1,10 @@
-//! Tests that the data of every release opens whole. The last release runs as a binary. Each
-//! earlier one has left the directory of a member in `stored`, which `REWRITE=1` writes again.
+//! Tests that the data of every release opens whole. Each release has left the directory of a
+//! member in `stored`. With `REWRITE=1`, the test writes the directories that are missing.
 
-use super::upgrade::{release, secured_upgrade_and_downgrade};
+use super::upgrade::release;
 use crate::common::members::Members;
 use quorate_testbed::archives;
 use std::path::Path;
-
-#[test]
-fn a_secured_cluster_of_the_last_release_is_upgraded_under_load_and_downgrades() {
-    secured_upgrade_and_downgrade("e9249222");
-}
 
 /// Writes keys and a lease with the release `commit`, before and after a snapshot.
 fn store_directory(commit: &str, archive: &Path) {
@@ -29,17 +24,22 @@ fn store_directory(commit: &str, archive: &Path) {
     members.wait_for_log(0, "made a snapshot of the log");
     session.run("put {key: m, value: last}");
     members.stop(0);
-    // Each start writes this file anew, and it names an absolute path.
-    std::fs::remove_file(members.path("m0.etcd/commands.properties")).unwrap();
+    // Each start writes this file anew, and it names an absolute path. Its place depends on the
+    // release.
+    let settings = ["m0.etcd", "m0.etcd/member/wal"]
+        .map(|directory| members.path(&format!("{directory}/commands.properties")));
+    let settings = settings.iter().find(|path| Path::new(path).exists());
+    std::fs::remove_file(settings.expect("the settings for commands")).unwrap();
     archives::pack(members.path("m0.etcd").as_ref(), archive).unwrap();
 }
 
 #[test]
 fn stored_directory_of_each_earlier_release_opens_intact_and_accepts_writes() {
-    for commit in ["a60afe8", "8a29883e"] {
+    // The first two releases have no `quorate-etcd`.
+    for commit in &archives::RELEASES[2..] {
         let name = format!("tests/operations/stored/{commit}.tar.gz");
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
-        if std::env::var_os("REWRITE").is_some() {
+        if std::env::var_os("REWRITE").is_some() && !archive.exists() {
             store_directory(commit, &archive);
         }
         let mut members = Members::new(1, "");

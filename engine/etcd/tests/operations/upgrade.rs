@@ -1,5 +1,5 @@
-//! Tests of compatibility with releases 0.3.0 and 0.4.0, which `build-releases` builds from the Git
-//! history. `.ci/release` runs these tests.
+//! Tests of compatibility with older releases, which `build-releases` builds from the Git history.
+//! `.ci/release upgrades` runs them.
 
 use crate::common::members::Members;
 use crate::common::random::Random;
@@ -7,6 +7,7 @@ use crate::common::script::Session;
 use crate::common::{PROGRAM, assert_has, output};
 use quorate_etcd::api::messages::{Done, Empty, HashResponse, SnapshotResponse};
 use quorate_etcd::state::store::Command as Change;
+use quorate_testbed::archives::LAST_RELEASE;
 use quorate_testbed::{FailureDetection, MachineLock};
 use std::fs;
 use std::path::Path;
@@ -122,8 +123,18 @@ fn a_secured_cluster_of_0_4_0_is_upgraded_under_load_and_downgrades() {
     secured_upgrade_and_downgrade("8a29883e");
 }
 
+#[test]
+fn a_secured_cluster_of_0_5_0_is_upgraded_under_load_and_downgrades() {
+    secured_upgrade_and_downgrade("e9249222");
+}
+
+#[test]
+fn a_secured_cluster_of_the_last_release_is_upgraded_under_load_and_downgrades() {
+    secured_upgrade_and_downgrade(LAST_RELEASE);
+}
+
 /// Upgrades secured members of the release `commit` under load, and then downgrades them.
-pub fn secured_upgrade_and_downgrade(commit: &str) {
+fn secured_upgrade_and_downgrade(commit: &str) {
     let old = release(commit);
     let flags = "--bcrypt-cost=4 --quorate metadata.log.max.record.bytes.between.snapshots=65536";
     let mut members = Members::new(3, flags)

@@ -9,6 +9,7 @@ use crate::interop::toolchain::Toolchain;
 use crate::quorum::lock_program::{self, TTL as LOCK_TTL};
 use crate::quorum::older_releases::{FIFTH, release, switch, voters_running};
 use quorate_client::{Client, ClientOptions, Condition, Entry, KeyError, Lock, Write};
+use quorate_testbed::archives::LAST_RELEASE;
 use quorate_testbed::{Network, Process, Voters};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write as _};
@@ -28,15 +29,15 @@ const READERS: u64 = 2;
 /// The number of clients that contend for one lock.
 const CONTENDERS: u64 = 3;
 
-/// A user of the lock, with the client of this release or of 0.5.0.
+/// A user of the lock, with the client of this release or of an older one.
 enum Contender {
     New(Client, Box<Option<Lock>>),
     Old(Process),
 }
 
 impl Contender {
-    fn old(voters: &Voters) -> TestResult<Self> {
-        let mut command = Command::new(format!("{}-lock", release(FIFTH).display()));
+    fn old(voters: &Voters, commit: &str) -> TestResult<Self> {
+        let mut command = Command::new(format!("{}-lock", release(commit).display()));
         command
             .arg(voters.bootstrap())
             .stdin(Stdio::piped())
@@ -66,8 +67,10 @@ struct History {
 }
 
 impl History {
+    /// Starts the clients. Two contenders for the lock use the client of the commit `old_release`.
     async fn begin(
         voters: &Voters,
+        old_release: &str,
         sends_conditions: bool,
     ) -> TestResult<(Arc<Self>, JoinSet<()>)> {
         let history = Arc::new(Self {
@@ -78,7 +81,7 @@ impl History {
         });
         let mut clients = JoinSet::new();
         for _ in 0..2 {
-            clients.spawn(Arc::clone(&history).contend(Contender::old(voters)?));
+            clients.spawn(Arc::clone(&history).contend(Contender::old(voters, old_release)?));
         }
         for number in 0..CLIENTS {
             let answer_timeout = Duration::from_millis(if number < READERS { 5000 } else { 500 });
@@ -268,7 +271,7 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
     let mut voters = voters.start()?;
     let policy = "quorum policy --set cleanup.policy=compact --set delete.retention.ms=0";
     run_client(&voters, &Vec::from_iter(policy.split(' ')));
-    let (history, clients) = History::begin(&voters, true).await?;
+    let (history, clients) = History::begin(&voters, FIFTH, true).await?;
     let rounds = std::env::var("ROUNDS").map_or(Ok(2), |rounds| rounds.parse())?;
     for step in 0..5 * rounds {
         history.wait_for_writes();
@@ -322,7 +325,7 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
 #[tokio::test(flavor = "multi_thread")]
 async fn history_is_not_linearizable_if_conditions_are_ignored() -> TestResult {
     let voter = voter().start()?;
-    let (history, clients) = History::begin(&voter, false).await?;
+    let (history, clients) = History::begin(&voter, FIFTH, false).await?;
     history.wait_for_writes();
     assert_eq!(history.verdict(clients).await, "Illegal");
     Ok(())
@@ -330,8 +333,18 @@ async fn history_is_not_linearizable_if_conditions_are_ignored() -> TestResult {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn history_is_linearizable_on_nodes_of_0_5_0_and_through_their_upgrade() -> TestResult {
-    let mut voters = with_conditions(voters_running(release(FIFTH)).start()?);
-    let (history, clients) = History::begin(&voters, true).await?;
+    check_history_through_upgrade(FIFTH).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_is_linearizable_through_an_upgrade_from_the_last_release() -> TestResult {
+    check_history_through_upgrade(LAST_RELEASE).await
+}
+
+/// Checks a history that begins on nodes of the release `commit` and spans their upgrade.
+async fn check_history_through_upgrade(commit: &str) -> TestResult {
+    let mut voters = with_conditions(voters_running(release(commit)).start()?);
+    let (history, clients) = History::begin(&voters, commit, true).await?;
     history.wait_for_mixed_handovers();
     for id in 1..=3 {
         switch(&mut voters, id, QUORATE.as_ref())?;

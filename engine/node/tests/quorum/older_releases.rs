@@ -1,5 +1,5 @@
 //! Tests upgrades, downgrades and mixed quorums with older releases, which the script
-//! `build-releases` builds from the repository's history. `.ci/release` runs these tests.
+//! `build-releases` builds from the repository's history. `.ci/release upgrades` runs them.
 
 use crate::common::keys::{set_policy, with_conditions};
 use crate::common::{
@@ -12,22 +12,23 @@ use crate::quorum::histories::{format_anew, stored_history, unformatted};
 use crate::quorum::restoring::{SMALL, compact_past, put, run_client};
 use crate::quorum::transfer::ensure_leader;
 use quorate_raft::ErrorCode;
+use quorate_testbed::archives::{LAST_RELEASE, RELEASES};
 use quorate_testbed::{Voters, VotersBuilder};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The commit of the first release, which supports log version 0: fixed voters.
-pub const FIRST: &str = "ed5a09c";
+pub const FIRST: &str = RELEASES[0];
 /// The commit of the second release, which supports log version 1: voters in the log. It has no
 /// history ids and no gate for log versions.
-pub const SECOND: &str = "ab2ce7c";
+pub const SECOND: &str = RELEASES[1];
 /// The commit of the third release, which supports log version 2: conditions and state machines.
-pub const THIRD: &str = "a60afe8";
+pub const THIRD: &str = RELEASES[2];
 /// The commit of the fourth release, which supports log version 3: users and rules in the log.
-pub const FOURTH: &str = "8a29883e";
+pub const FOURTH: &str = RELEASES[3];
 /// The commit of the fifth release, 0.5.0, which has the same log version as the fourth.
-pub const FIFTH: &str = "e9249222";
+pub const FIFTH: &str = RELEASES[4];
 
 /// Returns the path of an older release's binary, and builds the release if necessary.
 pub fn release(commit: &str) -> PathBuf {
@@ -110,8 +111,18 @@ fn secured_fourth_release_is_upgraded_under_load_and_downgrades() -> TestResult 
     secured_upgrade_and_downgrade(FOURTH)
 }
 
+#[test]
+fn secured_fifth_release_is_upgraded_under_load_and_downgrades() -> TestResult {
+    secured_upgrade_and_downgrade(FIFTH)
+}
+
+#[test]
+fn secured_last_release_is_upgraded_under_load_and_downgrades() -> TestResult {
+    secured_upgrade_and_downgrade(LAST_RELEASE)
+}
+
 /// Upgrades secured voters of the release `commit` under load, and then downgrades them.
-pub fn secured_upgrade_and_downgrade(commit: &str) -> TestResult {
+fn secured_upgrade_and_downgrade(commit: &str) -> TestResult {
     let old = release(commit);
     let mut secured = Secured::of(voters_running(&old))?;
     secured.switch();
@@ -139,8 +150,18 @@ fn secured_embedded_nodes_of_the_fourth_release_upgrade_under_load_and_downgrade
     embedded_upgrade_and_downgrade(FOURTH)
 }
 
+#[test]
+fn secured_embedded_nodes_of_the_fifth_release_upgrade_under_load_and_downgrade() -> TestResult {
+    embedded_upgrade_and_downgrade(FIFTH)
+}
+
+#[test]
+fn secured_embedded_nodes_of_the_last_release_upgrade_under_load_and_downgrade() -> TestResult {
+    embedded_upgrade_and_downgrade(LAST_RELEASE)
+}
+
 /// Upgrades embedded nodes of the release `commit` under load, and then downgrades them.
-pub fn embedded_upgrade_and_downgrade(commit: &str) -> TestResult {
+fn embedded_upgrade_and_downgrade(commit: &str) -> TestResult {
     let old = release(commit).with_file_name(format!("{commit}-counter"));
     let mut cluster = cluster()?;
     let dir = cluster.directory().display().to_string();

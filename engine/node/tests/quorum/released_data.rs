@@ -1,28 +1,13 @@
-//! Tests that the data of every release opens whole. The last release runs as a binary. Each
-//! earlier one has left the directory of a killed voter in `stored`, which `REWRITE=1` writes
-//! again.
+//! Tests that the data of every release opens whole. Each release has left the directory of a
+//! killed voter in `stored`. With `REWRITE=1`, the test writes the directories that are missing.
 
-use super::older_releases::{
-    FIFTH, FIRST, FOURTH, SECOND, THIRD, embedded_upgrade_and_downgrade, release,
-    secured_upgrade_and_downgrade,
-};
+use super::older_releases::{FIRST, SECOND, release};
 use super::restoring::{SMALL, compact_past, put, run_client, upgrade};
 use crate::common::{TestResult, fixed_voters, read_all};
 use quorate_testbed::{Voters, archives};
 use std::path::Path;
 
 const KEYS: usize = 40;
-
-#[test]
-fn secured_last_release_is_upgraded_under_load_and_downgrades() -> TestResult {
-    secured_upgrade_and_downgrade(FIFTH)
-}
-
-#[test]
-fn secured_embedded_nodes_of_the_last_release_are_upgraded_under_load_and_downgrade() -> TestResult
-{
-    embedded_upgrade_and_downgrade(FIFTH)
-}
 
 /// Writes [`KEYS`] keys with the release `commit`. Half of them end up in a snapshot, if the
 /// release can compact.
@@ -44,7 +29,7 @@ fn store_directory(commit: &str, archive: &Path) -> TestResult {
             &["quorum", "policy", "--set", "cleanup.policy=compact"],
         );
     }
-    if [THIRD, FOURTH].contains(&commit) {
+    if ![FIRST, SECOND].contains(&commit) {
         run_client(&voter, &["quorum", "policy", "--set", "conditions=on"]);
     }
     for number in 0..KEYS {
@@ -60,10 +45,10 @@ fn store_directory(commit: &str, archive: &Path) -> TestResult {
 
 #[test]
 fn stored_directory_of_each_earlier_release_opens_intact_and_accepts_writes() -> TestResult {
-    for commit in [FIRST, SECOND, THIRD, FOURTH] {
+    for commit in archives::RELEASES {
         let name = format!("tests/quorum/stored/{commit}.tar.gz");
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
-        if std::env::var_os("REWRITE").is_some() {
+        if std::env::var_os("REWRITE").is_some() && !archive.exists() {
             store_directory(commit, &archive)?;
         }
         let mut voter = fixed_voters(1).configure()?;

@@ -1,9 +1,17 @@
-//! Packs and unpacks the data directories of older releases that the repository keeps.
+//! Lists the releases, and packs and unpacks their data directories that the repository keeps.
 
 use std::fs;
 use std::io;
 use std::path::Path;
 use std::process::Command;
+
+/// The commit of each release, oldest first.
+pub const RELEASES: [&str; 6] = [
+    "ed5a09c", "ab2ce7c", "a60afe8", "8a29883e", "e9249222", "3b89bb2f",
+];
+
+/// The commit of the release from which most users upgrade.
+pub const LAST_RELEASE: &str = RELEASES[RELEASES.len() - 1];
 
 /// Stores the contents of `directory` in a gzipped tar file.
 ///
