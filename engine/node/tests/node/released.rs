@@ -11,9 +11,14 @@ mod ed5a09c;
 #[allow(deprecated)]
 mod program;
 #[rustfmt::skip]
+mod v3b89bb2f;
+#[rustfmt::skip]
 mod v8a29883e;
+#[rustfmt::skip]
+mod ve9249222;
 
 use crate::common::{QUORATE, TestResult, cluster, run, s};
+use quorate_testbed::archives::RELEASES;
 use std::path::Path;
 use std::process::Command;
 
@@ -21,6 +26,17 @@ const SCRIPT: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/tests/node/released/commands.sh"
 );
+
+#[test]
+fn every_release_has_a_module_that_pins_its_api() {
+    let modules = include_str!("released.rs");
+    for commit in RELEASES {
+        assert!(
+            modules.contains(&format!("{commit};")),
+            "run `.ci/pin-api {commit}`, and add its file here"
+        );
+    }
+}
 
 #[test]
 fn program_for_version_0_2_0_runs_unchanged() -> TestResult {

@@ -8,6 +8,7 @@ mod packages;
 mod texts;
 
 use imports::{circle, imports};
+use quorate_testbed::archives::RELEASES;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -100,9 +101,6 @@ const TOP_FILES_MAX: usize = 12;
 /// Crates exempt from the file length limit. The Raft core is organized as one file per state.
 const LONG_FILES: &[&str] = &["engine/raft"];
 
-/// Source files generated from past releases, which are exempt from the style checks.
-const GENERATED: &[&str] = &["a60afe8.rs", "ab2ce7c.rs", "ed5a09c.rs", "v8a29883e.rs"];
-
 const COLUMNS_MAX: usize = 100;
 
 /// Forbidden markers of unfinished work. They are split so that this file passes its own check.
@@ -115,6 +113,11 @@ const UNFINISHED: &[&str] = &[
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+/// Returns whether a file pins the API of a release, which exempts it from the style checks.
+fn is_generated(file_name: &str) -> bool {
+    RELEASES.iter().any(|commit| file_name.contains(commit))
 }
 
 /// Reads every non-generated workspace file with `extension`, keyed by its path from the root.
@@ -130,7 +133,7 @@ fn files(extension: &str) -> BTreeMap<PathBuf, String> {
                     dirs.push(path);
                 }
             } else if path.extension().is_some_and(|found| found == extension)
-                && !GENERATED.contains(&&*name)
+                && !is_generated(&name)
             {
                 let text = fs::read_to_string(&path).unwrap();
                 found.insert(path.strip_prefix(root()).unwrap().to_owned(), text);

@@ -42,6 +42,9 @@ pub use network::{Network, Way};
 pub use program::own_quorate;
 #[doc(hidden)]
 pub use timeouts::{FailureDetection, SKIP_BOOTSTRAP_WAIT};
+// Release 0.5.0 has this name.
+#[doc(hidden)]
+pub use voters::ServerSetup as Servers;
 pub use voters::{ServerSetup, TOPIC, Voters};
 #[doc(hidden)]
 pub use wait::{WAIT_TIMEOUT, poll_until, wait_for};

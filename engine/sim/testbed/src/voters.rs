@@ -257,6 +257,12 @@ impl Voters {
         stored.expect("a node has stored the cluster id")
     }
 
+    /// Calls [`Self::set_node_binary`], under the name that release 0.5.0 has.
+    #[doc(hidden)]
+    pub fn set_program(&mut self, id: NodeId, program: &Path) {
+        self.set_node_binary(id, program);
+    }
+
     /// Sets the binary that a node runs from its next start, for example to test another release.
     pub fn set_node_binary(&mut self, id: NodeId, program: &Path) {
         let program = program.to_owned();

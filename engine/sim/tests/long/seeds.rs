@@ -3,6 +3,8 @@
 #[rustfmt::skip]
 mod a60afe8;
 mod users;
+#[rustfmt::skip]
+mod ve9249222;
 
 use quorate_sim::checkers::Violation;
 use quorate_sim::{
