@@ -39,6 +39,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Clusters spend most of their time waiting, so several of them can share a CPU.
 const CLUSTERS_PER_CPU: usize = 3;
 
+/// The limit on shares for a machine with many CPUs. A test can hold several port blocks with one
+/// share, and some clusters take no share, so most blocks must stay free.
+const SHARES_MAX: usize = PORT_BLOCK_COUNT as usize / 5;
+
 thread_local! {
     /// The lock that the test on this thread holds, if any.
     static HELD: RefCell<Weak<Vec<File>>> = const { RefCell::new(Weak::new()) };
@@ -50,7 +54,8 @@ pub struct MachineLock {
 }
 
 impl MachineLock {
-    /// Waits for one of this user's shares of the machine. There are three for each CPU.
+    /// Waits for one of this user's shares of the machine. There are three for each CPU, and at
+    /// most twelve.
     ///
     /// A thread that already holds a lock reuses it. Otherwise tests that need two clusters could
     /// deadlock, each with one share.
@@ -64,7 +69,8 @@ impl MachineLock {
         let _next = Self::take_fairness_lock()?;
         let machine = lock_file("machine")?;
         machine.lock_shared()?;
-        let shares = CLUSTERS_PER_CPU * available_parallelism().map_or(1, NonZero::get);
+        let cpus = available_parallelism().map_or(1, NonZero::get);
+        let shares = SHARES_MAX.min(CLUSTERS_PER_CPU * cpus);
         loop {
             for share in 0..shares {
                 let file = lock_file(&format!("machine-{share}"))?;
