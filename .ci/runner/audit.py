@@ -4,7 +4,7 @@ import re
 from collections import Counter
 
 from .parts import table
-from .programs import PART, ROOT, all_programs, built_programs, output
+from .programs import PART, ROOT, all_programs, output
 from .results import all_results
 
 TEST_IN_SOURCE = re.compile(r"^ *#\[(?:tokio::)?test\b.*\n(?: *[#/].*\n)*[ a-z]*fn (\w+)", re.M)
@@ -12,13 +12,11 @@ TEST_IN_SOURCE = re.compile(r"^ *#\[(?:tokio::)?test\b.*\n(?: *[#/].*\n)*[ a-z]*
 
 def audit_sources() -> list[str]:
     """Checks that no feature, `cfg` or forgotten `mod` line keeps a test out of all programs."""
-    built = Counter(test.split("::")[-1] for program in built_programs() for test in program.tests)
-    # The part that runs these programs builds them, and checks their sources.
-    unbuilt = {program.folder for program in all_programs().values() if not program.is_built}
+    built = Counter(test.split("::")[-1] for program in all_programs() for test in program.tests)
     faults = []
     for file in output("git", "ls-files", "--cached", "--others", "--exclude-standard", "*.rs").splitlines():
         path = ROOT / file
-        if path.exists() and not unbuilt.intersection(path.parents):
+        if path.exists():
             for name in TEST_IN_SOURCE.findall(path.read_text()):
                 built[name] -= 1
                 if built[name] < 0:
@@ -28,15 +26,10 @@ def audit_sources() -> list[str]:
 
 def audit_table() -> list[str]:
     """Checks that each line of .ci/parts assigns a long test."""
-    used = {table().rule_for(program, test) for program in built_programs() for test in program.tests}
-    faults = []
-    for rule in table().rules:
-        program = all_programs().get(rule.program)
-        if not program or not program.is_long:
-            faults.append(f"{rule.place}: {rule.program} is not a program with long tests. Correct the line")
-        elif program.is_built and rule not in used:
-            faults.append(f"{rule.place}: {rule.program} has no further test {rule.tests}. Remove the line")
-    return faults
+    long_programs = [program for program in all_programs() if program.is_long]
+    used = {table().rule_for(program, test) for program in long_programs for test in program.tests}
+    unused = [rule for rule in table().rules if rule not in used]
+    return [f"{rule.place} assigns no long test. Correct the line, or remove it" for rule in unused]
 
 
 def audit_results() -> list[str]:
@@ -44,13 +37,10 @@ def audit_results() -> list[str]:
     results = [result for result in all_results() if result.has_passed and not result.variant]
     passed = {(result.program, test) for result in results for test in result.tests}
     faults = []
-    for program in all_programs().values():
-        if program.is_built:
-            due = [test for test in program.tests if table().part_of(program, test) == PART]
-            if any((program.name, test) not in passed for test in due):
-                faults.append(f"{program.name}: a test failed, was ignored or never ran")
-        elif table().may_have_tests(PART, program):
-            faults.append(f"{program.name} was not built. Add it to the build, or assign it in .ci/parts")
+    for program in all_programs():
+        due = [test for test in program.tests if table().part_of(program, test) == PART]
+        if any((program.name, test) not in passed for test in due):
+            faults.append(f"{program.name}: a test failed, was ignored or never ran")
     return faults
 
 

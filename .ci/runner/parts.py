@@ -32,13 +32,6 @@ class Table:
         rule = self.rule_for(program, test)
         return rule.part if rule else GATE
 
-    def may_have_tests(self, part: str, program: Program) -> bool:
-        """Returns whether a program can have tests of `part`, without building the program."""
-        own = [rule for rule in self.rules if rule.program == program.name]
-        if part == GATE:
-            return all(rule.tests != WHOLE_PROGRAM for rule in own)
-        return any(rule.part == part for rule in own)
-
 
 @cache
 def table() -> Table:

@@ -36,11 +36,9 @@ class Program:
         return NOTES / f"{self.name.replace('/', '.')}.{kind}"
 
     @property
-    def is_built(self) -> bool:
-        return self.note("path").exists()
-
-    @property
     def executable(self) -> str:
+        if not self.note("path").exists():
+            sys.exit(f"{self.name} was not built. Add it to `all_targets` in .ci/steps")
         return self.note("path").read_text()
 
     @cached_property
@@ -52,7 +50,7 @@ class Program:
 
 
 @cache
-def all_programs() -> dict[str, Program]:
+def all_programs() -> list[Program]:
     programs = {}
     metadata = json.loads(output("cargo", "metadata", "--no-deps", "--format-version=1"))
     for package in metadata["packages"]:
@@ -64,15 +62,11 @@ def all_programs() -> dict[str, Program]:
                 folder = Path(package["manifest_path"]).parent
                 is_long = not target["test"]
                 programs[name] = Program(name, folder, target["src_path"], is_long, kind == "bench")
-    return programs
-
-
-def built_programs() -> list[Program]:
-    return [program for program in all_programs().values() if program.is_built]
+    return list(programs.values())
 
 
 def build(arguments: list[str]) -> list[str]:
-    by_source = {program.source: program for program in all_programs().values()}
+    by_source = {program.source: program for program in all_programs()}
     lines = output("cargo", "test", "--no-run", "--message-format=json-render-diagnostics", *arguments)
     for message in map(json.loads, lines.splitlines()):
         if message.get("executable") and message["profile"]["test"]:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .parts import table
-from .programs import NOTES, PART, built_programs
+from .programs import NOTES, PART, all_programs
 from .results import Result, all_results
 
 SLOWEST_TESTS = 10
@@ -59,7 +59,7 @@ def report(arguments: list[str]) -> list[str]:
     minutes = int(arguments[0]) / 60
     if faults := [f"FAILED: {step.name}" for step in steps if not step.has_passed]:
         return [*faults, f"The part {PART} has failed after {minutes:.1f} minutes."]
-    parts = [table().part_of(program, test) for program in built_programs() for test in program.tests]
+    parts = [table().part_of(program, test) for program in all_programs() for test in program.tests]
     print(f"The part {PART} has passed in {minutes:.1f} minutes. The skipped tests belong to other parts.")
     print(f"{parts.count(PART)} passed, 0 failed, {len(parts) - parts.count(PART)} skipped")
     return []

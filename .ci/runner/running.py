@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from .parts import table
-from .programs import NOTES, PART, ROOT, Program, built_programs
+from .programs import NOTES, PART, ROOT, Program, all_programs
 from .results import Result, all_results
 
 # Tests of real nodes mostly wait, so several of them share a CPU. Long tests need more of it.
@@ -89,7 +89,7 @@ def run_tests(program: Program, tests: list[str], variant: str | None = None) ->
 
 def run_selected(is_selected: Callable[[Program, str], bool], variant: str | None = None) -> list[str]:
     faults = []
-    for program in built_programs():
+    for program in all_programs():
         if tests := [test for test in program.tests if is_selected(program, test)]:
             faults += run_tests(program, tests, variant)
     return faults
@@ -118,7 +118,7 @@ def run_except(patterns: list[str]) -> list[str]:
 
 
 def again(patterns: list[str]) -> list[str]:
-    tests = [(program, test) for program in built_programs() for test in program.tests]
+    tests = [(program, test) for program in all_programs() for test in program.tests]
     unused = [pattern for pattern in patterns if not any(matches([pattern], *entry) for entry in tests)]
     variant = " ".join(f"{name}={os.environ[name]}" for name in VARIANT_VARIABLES if name in os.environ)
     faults = run_selected(lambda program, test: matches(patterns, program, test), variant or "again")
@@ -152,7 +152,7 @@ class Section:
             name, tests = f"{documented_crate.replace('_', '-')}/doc", []
             has_passed = "test result: FAILED" not in self.text
         else:
-            program = next(program for program in built_programs() if program.executable.endswith(executable))
+            program = next(program for program in all_programs() if program.executable.endswith(executable))
             name, tests = program.name, program.tests
             has_passed = have_all_passed(tests, self.text)
         Result(name, None, tests, has_passed, wall, cpu, process.log, durations(tests, self.ends, QUICK_THREADS)).store()

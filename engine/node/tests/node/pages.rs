@@ -28,6 +28,7 @@ pub fn root() -> PathBuf {
 pub fn pages() -> Vec<Page> {
     let mut names = vec!["README.md".to_owned(), "CONTRIBUTING.md".to_owned()];
     let lists = [
+        "SECURITY.md",
         "engine/node/tests/cases.md",
         "engine/raft/tests/conformance.md",
         "engine/node/tests/interop/README.md",
