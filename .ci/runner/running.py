@@ -83,7 +83,8 @@ def run_tests(program: Program, tests: list[str], variant: str | None = None) ->
     # The output comes at the end, because two programs may run at the same time.
     print(f"--- {program.name}: {wall:.0f} s, {cpu:.0f} s of CPU\n{log}", flush=True)
     has_passed = process.child.returncode == 0 and (program.is_benchmark or have_all_passed(tests, log))
-    Result(program.name, variant, tests, has_passed, wall, cpu, process.log, durations(tests, ends, threads)).store()
+    seconds_by_test = durations(tests, ends, threads)
+    Result(program.name, variant, tests, has_passed, wall, cpu, process.log, seconds_by_test).store()
     return [] if has_passed else [f"{program.name} has a test that failed or was ignored"]
 
 
@@ -155,7 +156,8 @@ class Section:
             program = next(program for program in all_programs() if program.executable.endswith(executable))
             name, tests = program.name, program.tests
             has_passed = have_all_passed(tests, self.text)
-        Result(name, None, tests, has_passed, wall, cpu, process.log, durations(tests, self.ends, QUICK_THREADS)).store()
+        seconds_by_test = durations(tests, self.ends, QUICK_THREADS)
+        Result(name, None, tests, has_passed, wall, cpu, process.log, seconds_by_test).store()
 
 
 def watch_cargo(command: list[str]) -> list[str]:
