@@ -119,11 +119,12 @@ def run_except(patterns: list[str]) -> list[str]:
 
 
 def again(patterns: list[str]) -> list[str]:
-    tests = [(program, test) for program in all_programs() for test in program.tests]
+    tests = [(program, test) for program in all_programs() if program.is_long for test in program.tests]
     unused = [pattern for pattern in patterns if not any(matches([pattern], *entry) for entry in tests)]
     variant = " ".join(f"{name}={os.environ[name]}" for name in VARIANT_VARIABLES if name in os.environ)
-    faults = run_selected(lambda program, test: matches(patterns, program, test), variant or "again")
-    return [*faults, *(f"no test matches {pattern}" for pattern in unused)]
+    variant = variant or "again"
+    faults = run_selected(lambda program, test: program.is_long and matches(patterns, program, test), variant)
+    return [*faults, *(f"no long test matches {pattern}" for pattern in unused)]
 
 
 def quick_except(patterns: list[str]) -> list[str]:
