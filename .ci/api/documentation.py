@@ -94,7 +94,8 @@ class Documentation:
         for item in map(module.child, module.inner["items"]):
             if item.is_hidden or item.kind == "impl":
                 continue
-            target, name = item, item.name
+            target: Item | None = item
+            name = item.name
             if item.kind == "use":
                 target, name = self.target_of(item), item.inner["name"]
                 if target and item.inner["is_glob"]:

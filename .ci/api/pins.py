@@ -61,8 +61,8 @@ def unless_hidden(write: Callable[[], list[Pin]]) -> list[Pin]:
 
 def path_pins(documentation: Documentation) -> Iterator[Pin]:
     names_by_module = defaultdict(set)
-    for (*module, name), _ in documentation.visible:
-        names_by_module["::".join(module)].add(name)
+    for (*parents, name), _ in documentation.visible:
+        names_by_module["::".join(parents)].add(name)
     for module, names in sorted(names_by_module.items()):
         yield scoped(f"use {module}::{{{', '.join(sorted(names))}}};")
 

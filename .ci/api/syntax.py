@@ -137,7 +137,7 @@ class Syntax:
                 return f"*{'mut' if is_mutable else 'const'} {self.pointee(target)}"
             case {"dyn_trait": {"traits": traits, "lifetime": name}}:
                 bounds = [self.binder(trait["generic_params"]) + self.path(trait["trait"]) for trait in traits]
-                return "dyn " + " + ".join([*bounds, self.lifetime(name)] if name else bounds)
+                return "dyn " + " + ".join([*bounds, self.lifetime(name) or name] if name else bounds)
             case {"function_pointer": {"sig": signature, "generic_params": binder}}:
                 inputs = [input_type for _, input_type in signature["inputs"]]
                 return f"{self.binder(binder)}fn{self.callable(inputs, signature['output'])}"
