@@ -82,7 +82,9 @@ def run_tests(program: Program, tests: list[str], variant: str | None = None) ->
     log = Path(process.log).read_text(errors="replace")
     # The output comes at the end, because two programs may run at the same time.
     print(f"--- {program.name}: {wall:.0f} s, {cpu:.0f} s of CPU\n{log}", flush=True)
-    has_passed = process.child.returncode == 0 and (program.is_benchmark or have_all_passed(tests, log))
+    # Only a first run must include every test. In a container, those that need io_uring are ignored.
+    is_complete = variant is not None or program.is_benchmark or have_all_passed(tests, log)
+    has_passed = process.child.returncode == 0 and is_complete
     seconds_by_test = durations(tests, ends, threads)
     Result(program.name, variant, tests, has_passed, wall, cpu, process.log, seconds_by_test).store()
     return [] if has_passed else [f"{program.name} has a test that failed or was ignored"]
