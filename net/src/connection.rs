@@ -158,6 +158,12 @@ enum ResponseState {
     Skipped,
 }
 
+impl ResponseState {
+    fn is_complete(&self) -> bool {
+        !matches!(self, Self::Pending)
+    }
+}
+
 /// The server-side protocol state of one connection.
 #[derive(Debug)]
 pub struct Connection {
@@ -538,20 +544,26 @@ impl Connection {
     fn complete_oldest_request(&mut self) {
         self.response_queue.pop_front();
         self.oldest_request_sequence += 1;
-        while let Some(first) = self.response_queue.front_mut() {
-            match std::mem::replace(first, ResponseState::Skipped) {
-                ResponseState::Pending => {
-                    *first = ResponseState::Pending;
-                    return;
-                }
-                ResponseState::Ready(response) => {
-                    self.out_of_order_response_bytes -= response.len();
-                    self.output.extend_from_slice(&response);
-                    self.recycle(response);
-                }
-                ResponseState::Skipped => {}
+        if self
+            .response_queue
+            .front()
+            .is_some_and(ResponseState::is_complete)
+        {
+            self.release_buffered_responses();
+        }
+    }
+
+    #[cold]
+    fn release_buffered_responses(&mut self) {
+        while let Some(state) = self
+            .response_queue
+            .pop_front_if(|state| state.is_complete())
+        {
+            if let ResponseState::Ready(response) = state {
+                self.out_of_order_response_bytes -= response.len();
+                self.output.extend_from_slice(&response);
+                self.recycle(response);
             }
-            self.response_queue.pop_front();
             self.oldest_request_sequence += 1;
         }
     }

@@ -24,7 +24,7 @@ use crate::replica::{FULL_DISK_RETRY_MS, Replica};
 use crate::work::{Emitted, Work};
 use quorate_net::connection_set::Origin;
 use quorate_raft::{ElectionSeq, Instant, Role};
-use quorate_storage::{LogCommand, LogEvent, is_no_room};
+use quorate_storage::{LogCommand, LogEvent, StampedBatch, is_no_room};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::VecDeque;
 use std::io;
@@ -145,7 +145,8 @@ impl Member {
     /// Swaps the replica's pending output into `empty`, and returns whether there was any.
     ///
     /// This avoids the per-item moves of [`Self::next_work`]. The caller must pass each item to
-    /// [`Self::on_replica_output`].
+    /// [`Self::on_replica_output`], and take the batches of each run with
+    /// [`Self::take_appended_batch`].
     #[doc(hidden)]
     #[inline]
     pub fn swap_replica_outputs(&mut self, empty: &mut VecDeque<Emitted>) -> bool {
@@ -154,6 +155,26 @@ impl Member {
             std::mem::swap(&mut self.replica.emitted, empty);
         }
         has_some
+    }
+
+    /// Takes the next batch of a run that [`Emitted::Appended`] has announced.
+    #[doc(hidden)]
+    #[inline]
+    pub fn take_appended_batch(&mut self) -> StampedBatch {
+        let batch = self.replica.take_appended_batch();
+        self.add_append_to_forecast(&batch);
+        batch
+    }
+
+    /// Returns whether the input since all work was last executed has produced more than one run of
+    /// batches.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn has_work_besides_appends(&self) -> bool {
+        let emitted = &self.replica.emitted;
+        let runs = usize::from(matches!(emitted.front(), Some(Emitted::Appended(_))));
+        emitted.len() > runs || !self.responses.is_empty() || !self.pending_work.is_empty()
     }
 
     /// Swaps the pending client responses into `empty`, unless other work must come first. Returns
@@ -186,25 +207,37 @@ impl Member {
     #[inline(never)]
     pub fn next_work(&mut self, now: Now) -> Option<Work> {
         loop {
-            if let Some(mut emitted) = self.replica.emitted.pop_front() {
+            if let Some(mut emitted) = self.replica.next_single_output() {
                 self.on_replica_output(now, &mut emitted);
                 if let Emitted::Work(work) = emitted {
                     return Some(work);
                 }
-            } else if let Some(task) = self.pending_work.pop_front() {
-                return Some(task);
-            // Responses come after commit reports, so metrics and checkers see a commit before
-            // clients do.
-            } else if let Some(response) =
-                pop_or_refill(&mut self.outgoing_responses, &mut self.responses)
-            {
-                return Some(Work::Answer(response));
-            } else if std::mem::take(&mut self.is_iteration_over) {
-                self.advance_shutdown(now);
-            } else {
+            } else if !self.has_work() {
                 return None;
+            } else if let Some(work) = self.next_work_except_replica_outputs(now) {
+                return Some(work);
             }
         }
+    }
+
+    /// Returns the next work item of the member itself, or advances the shutdown if there is none.
+    /// The replica's outputs must have been executed. A shutdown can add new ones, so check
+    /// [`Self::has_work`] after `None`.
+    #[doc(hidden)]
+    #[inline(never)]
+    pub fn next_work_except_replica_outputs(&mut self, now: Now) -> Option<Work> {
+        if let Some(task) = self.pending_work.pop_front() {
+            return Some(task);
+        }
+        // Responses come after commit reports, so metrics and checkers see a commit before clients
+        // do.
+        if let Some(response) = pop_or_refill(&mut self.outgoing_responses, &mut self.responses) {
+            return Some(Work::Answer(response));
+        }
+        if std::mem::take(&mut self.is_iteration_over) {
+            self.advance_shutdown(now);
+        }
+        None
     }
 
     /// Handles a client request.
@@ -232,8 +265,11 @@ impl Member {
         if !self.replica.is_replication_only {
             self.service.sync_access_control(now, &mut self.replica);
         }
-        // After a pause or a partition another leader may exist, and reads would be stale.
-        self.service.look_who_leads(now, &self.replica);
+        // After a pause or a partition another leader may exist, and reads would be stale. An
+        // append needs no lease, but its commit can complete a waiting read.
+        if !matches!(request, ApiRequest::Produce(_)) || self.service.waiting_fetches() > 0 {
+            self.service.look_who_leads(now, &self.replica);
+        }
         let replica = &mut self.replica;
         let responses = &mut self.responses;
         self.service
@@ -395,8 +431,8 @@ impl Member {
         self.is_iteration_over = self.lifecycle_stage != Stage::Running;
     }
 
-    /// Notifies the client service and the group hold of an append, commit, role change or read
-    /// result that the replica emitted.
+    /// Notifies the client service and the group hold of a single append, commit, role change or
+    /// read result that the replica emitted. The batches of a run are reported as they are taken.
     #[doc(hidden)]
     #[inline]
     pub fn on_replica_output(&mut self, now: Now, emitted: &mut Emitted) {

@@ -153,6 +153,7 @@ fn effect_of(emitted: Emitted) -> Effect {
         Emitted::Work(work) => work,
         Emitted::ConsumerRead(id, records) => return Effect::ConsumerRead { id, records },
         Emitted::ShutdownComplete => return Effect::ShutdownComplete,
+        Emitted::Appended(_) => unreachable!("runs are split into their batches"),
     };
     match work {
         Work::Send(to, id, request) => Effect::Send { to, id, request },
@@ -289,7 +290,7 @@ impl Replica {
     }
     pub fn take_effects(&mut self, into: &mut Vec<Effect>) {
         into.clear();
-        into.extend(self.emitted.drain(..).map(effect_of));
+        into.extend(std::iter::from_fn(|| self.next_single_output()).map(effect_of));
     }
 
     pub fn know_voters(&mut self, listener: &str, sets: &[LoggedSet]) {

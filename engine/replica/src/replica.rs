@@ -19,6 +19,7 @@
 //! and repair.
 
 mod access_records;
+mod appending;
 mod catch_up;
 mod cleanup;
 mod cleanup_mutant;
@@ -87,8 +88,7 @@ use quorate_raft::{
 };
 use quorate_storage::tail::Tail;
 use quorate_storage::{
-    DerivedState, LogCommand, LogEvent, ReadError, ReadPlan, SegmentIndex, StampedBatch, StateAt,
-    voters_in,
+    DerivedState, LogEvent, ReadError, ReadPlan, SegmentIndex, StampedBatch, StateAt, voters_in,
 };
 pub use quota::{LogSize, QuotaLevel, segment_bytes_for_quota};
 use reads::{DiskReads, PendingRead};
@@ -127,10 +127,12 @@ pub struct Replica {
     raft: Raft,
     raft_outputs: Outputs,
     pub(crate) emitted: VecDeque<Emitted>,
+    /// The batches that the [`Emitted::Appended`] entries of `emitted` count.
+    appended_batches: VecDeque<StampedBatch>,
     log_tail: Tail,
     segment_index: SegmentIndex,
     disk_reads: DiskReads,
-    fetched_batches: Vec<(BatchMeta, Bytes)>,
+    fetched_batches: Vec<(BatchHeader, Bytes)>,
     fetched_batch_metas: Vec<BatchMeta>,
     pub(crate) derived: LogDerivedState,
     pub(crate) log_bytes_max: Option<u64>,
@@ -187,6 +189,7 @@ impl Replica {
             raft,
             raft_outputs,
             emitted: VecDeque::new(),
+            appended_batches: VecDeque::new(),
             log_tail,
             cleaner: Cleaner::new(now, index.take_record_ages()),
             segment_index: index,
@@ -375,9 +378,8 @@ impl Replica {
                 };
                 voters.push(record);
             }
-            let meta = header.meta();
-            self.fetched_batch_metas.push(meta);
-            self.fetched_batches.push((meta, records.slice(range)));
+            self.fetched_batch_metas.push(header.meta());
+            self.fetched_batches.push((header, records.slice(range)));
         }
         let has_none = !records.is_empty() && self.fetched_batch_metas.is_empty();
         if is_damaged || has_none {
@@ -579,22 +581,5 @@ impl Replica {
             let id = self.start_disk_read(plan, PendingRead::Replay);
             self.derived.replay.on_disk_read_started(id);
         }
-    }
-
-    fn append(&mut self, now: Now, batch: StampedBatch) {
-        let header = BatchHeader::parse(&batch.bytes).expect("the log takes whole batches only");
-        if header.is_control() {
-            (self.is_replication_only, self.last_control_batch_end) = (false, batch.end_offset);
-        }
-        if batch.base_offset == Offset(0) {
-            self.raft
-                .set_first_batch_fingerprint(header.epoch, header.crc);
-        }
-        self.derived.on_append(now, &header, &batch.bytes);
-        if header.is_control() {
-            self.queue_access_tables(&batch);
-        }
-        self.log_tail.push(batch.clone());
-        self.emit_work(Work::Log(LogCommand::Append(batch)));
     }
 }

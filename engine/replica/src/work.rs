@@ -67,6 +67,9 @@ pub enum Work {
 #[doc(hidden)]
 pub enum Emitted {
     Work(Work),
+    /// This many batches have been appended. The driver must take each of them from
+    /// `Member::take_appended_batch`, and pass it to the log writer.
+    Appended(usize),
     /// A consumer's disk read has completed, with whole batches or an error code.
     ConsumerRead(ReadId, Result<Bytes, ErrorCode>),
     /// The Raft core has finished its graceful shutdown.

@@ -220,6 +220,16 @@ impl BatchHeader {
         Ok(parsed)
     }
 
+    /// Reads the header of a batch that fills `batch`, without checking any field. Returns `None`
+    /// if there are fewer than 61 bytes.
+    #[doc(hidden)]
+    #[inline(always)]
+    #[must_use]
+    pub fn read_unchecked(batch: &[u8]) -> Option<Self> {
+        Some(Self::decode_fields(batch.first_chunk()?, batch.len()))
+    }
+
+    #[inline(always)]
     fn decode_fields(bytes: &[u8; BATCH_HEADER_BYTES], size: usize) -> Self {
         Self {
             base_offset: Offset(i64::from_be_bytes(read_byte_array(bytes, 0))),
@@ -263,6 +273,7 @@ impl BatchHeader {
     ///
     /// # Errors
     /// See [`BatchHeader::parse`] and [`BatchHeader::check_whole`].
+    #[inline(always)]
     pub fn parse_whole(bytes: &[u8]) -> Result<Self, BatchError> {
         let header = Self::parse(bytes)?;
         header.check_whole(bytes)?;
@@ -274,6 +285,7 @@ impl BatchHeader {
     /// # Errors
     /// Returns `Cut` if it is incomplete, `Crc` if it is corrupt, and `UnknownCodec` or `Field` for
     /// an invalid codec or record count.
+    #[inline(always)]
     pub fn check_whole(&self, bytes: &[u8]) -> Result<(), BatchError> {
         let Some(batch) = bytes.get(..self.size) else {
             return Err(BatchError::Cut {

@@ -1,23 +1,22 @@
-//! CRC-32C, and the arithmetic that joins the CRCs of two parts.
+//! CRC-32C, and the arithmetic that extends a CRC over zeros.
 
-/// The largest input that `crc_fast` handles without a setup cost. Slightly larger inputs are
-/// faster to checksum in pieces of this size.
-const FAST_CRC_CHUNK_BYTES: usize = 256;
-
-static CHUNK_CRC_SHIFT_TABLES: CrcShiftTables = CrcShiftTables::new(FAST_CRC_CHUNK_BYTES);
+/// The largest input that is faster without the setup of `crc_fast`'s vector code.
+const SCALAR_CRC_BYTES_MAX: usize = 767;
 
 /// Computes the CRC-32C (Castagnoli) of `bytes`, the checksum that record batches use.
+#[inline]
 #[must_use]
 pub fn crc32c(bytes: &[u8]) -> u32 {
-    if bytes.len() > 3 * FAST_CRC_CHUNK_BYTES {
-        return crc_fast::crc32_iscsi(bytes);
+    if bytes.len() <= SCALAR_CRC_BYTES_MAX {
+        crc32c::crc32c(bytes)
+    } else {
+        vector_crc32c(bytes)
     }
-    let (first, pieces) = bytes.as_rchunks::<FAST_CRC_CHUNK_BYTES>();
-    pieces
-        .iter()
-        .fold(crc_fast::crc32_iscsi(first), |crc, piece| {
-            CHUNK_CRC_SHIFT_TABLES.advance_over_zeros(crc) ^ crc_fast::crc32_iscsi(piece)
-        })
+}
+
+#[inline(never)]
+fn vector_crc32c(bytes: &[u8]) -> u32 {
+    crc_fast::crc32_iscsi(bytes)
 }
 
 /// The polynomial, with its bits reversed.
@@ -54,8 +53,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn combined_crc_of_parts_equals_the_crc_of_the_whole() {
-        let bytes: Vec<u8> = (0..4 * FAST_CRC_CHUNK_BYTES)
+    fn short_and_long_inputs_get_the_same_kind_of_checksum() {
+        let bytes: Vec<u8> = (0..2 * SCALAR_CRC_BYTES_MAX)
             .map(|at| (at * at % 251) as u8)
             .collect();
         for length in 0..bytes.len() {

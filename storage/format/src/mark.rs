@@ -356,10 +356,15 @@ impl RunningChecksums {
     /// Checksums the blocks of `data` that have filled since the last call. `data` may only grow
     /// between calls. See [`GroupSums::of`] for the arguments.
     #[doc(hidden)]
+    #[inline]
     pub fn add_filled_blocks(&mut self, data: &[u8], prefix: usize) {
-        let full = data.chunks_exact(BLOCK_BYTES).take(PER_BLOCK_CHECKSUMS_MAX);
-        for (index, block) in full.enumerate().skip(self.block_checksums.len()) {
-            self.add_block(block, prefix.saturating_sub(index * BLOCK_BYTES));
+        let full_blocks = (data.len() / BLOCK_BYTES).min(PER_BLOCK_CHECKSUMS_MAX);
+        for index in self.block_checksums.len()..full_blocks {
+            let start = index * BLOCK_BYTES;
+            self.add_block(
+                &data[start..start + BLOCK_BYTES],
+                prefix.saturating_sub(start),
+            );
         }
     }
 

@@ -50,6 +50,7 @@ pub fn check_produced(bytes: &[u8]) -> Result<BatchInfo, BatchError> {
 /// Validates like [`check_produced`], and also returns whether any record has a conditional-append
 /// header (`quorate.if.*`). The flag is always false for a compressed batch.
 #[doc(hidden)]
+#[inline(always)]
 pub fn validate_and_detect_conditions(bytes: &[u8]) -> Result<(BatchInfo, bool), BatchError> {
     if bytes.len() > BATCH_BYTES_MAX {
         return Err(BatchError::TooLarge {
@@ -169,6 +170,7 @@ pub fn with_max_timestamp(
     Ok(copy)
 }
 
+#[inline(always)]
 fn check_uncompressed_records(header: &BatchHeader, records: &[u8]) -> Result<bool, BatchError> {
     match check_records(&mut &*records, header, records.len() as u64) {
         Ok(checked) => Ok(checked.has_condition_headers),

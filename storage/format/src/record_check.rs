@@ -43,6 +43,7 @@ enum FieldError {
 ///
 /// # Errors
 /// Returns the first problem found.
+#[inline(always)]
 pub(crate) fn check_records(
     source: &mut impl BufRead,
     header: &BatchHeader,
@@ -104,6 +105,7 @@ fn check_next_record<B: BufRead>(
 
 /// Validates a record's body. Returns whether it has a conditional-append header (`quorate.if.*`)
 /// or a likely misspelling of one.
+#[inline(always)]
 fn check_record(
     source: &mut impl RecordByteSource,
     length: u64,
@@ -150,6 +152,7 @@ fn check_record(
 }
 
 /// Skips a nullable, length-prefixed field.
+#[inline(always)]
 fn skip_nullable_field(
     source: &mut impl RecordByteSource,
     end: u64,
@@ -165,6 +168,7 @@ fn skip_nullable_field(
 }
 
 /// Reads a length or count, which must be a non-negative `i32`.
+#[inline(always)]
 fn read_length(
     source: &mut impl RecordByteSource,
     missing: &'static str,
@@ -180,6 +184,7 @@ fn validate_length(length: i64) -> Option<u64> {
 }
 
 /// Passes over `count` bytes, which must end at or before `end`.
+#[inline(always)]
 fn skip_within_record(
     source: &mut impl RecordByteSource,
     count: u64,
@@ -214,6 +219,7 @@ impl RecordByteSource for &[u8] {
         SLICE_VIRTUAL_END_POSITION - self.len() as u64
     }
 
+    #[inline(always)]
     fn read_signed_varint(&mut self, fault: &'static str) -> Result<i64, FieldError> {
         read_zigzag_i64(self).ok_or(FieldError::Malformed(fault))
     }

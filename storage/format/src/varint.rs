@@ -33,6 +33,7 @@ fn read_multibyte_unsigned(bytes: &mut &[u8]) -> Option<u64> {
 }
 
 /// Reads a zigzag-encoded varint of up to 64 bits and advances `bytes`.
+#[inline(always)]
 pub(crate) fn read_zigzag_i64(bytes: &mut &[u8]) -> Option<i64> {
     let raw = read_unsigned(bytes)?;
     Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())

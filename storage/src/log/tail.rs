@@ -213,6 +213,13 @@ impl Tail {
         first.map_or(self.end_offset, |batch| batch.base_offset)
     }
 
+    /// Returns the offset after the newest batch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn end_offset(&self) -> Offset {
+        self.end_offset
+    }
+
     /// Returns the bytes that are appended and not flushed yet.
     #[must_use]
     pub fn unflushed_bytes(&self) -> usize {

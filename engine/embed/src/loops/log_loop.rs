@@ -30,8 +30,8 @@ use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring};
 use quorate_storage::disk_io::{DiskOps, FlushMethod, GroupExecutor};
 use quorate_storage::{
-    FileDisk, GroupTimes, Io, JobDone, LogEvent, LogWriter, StorageError, WriterStats,
-    ZeroFillPolicy,
+    FileDisk, GroupTimes, Io, JobDone, LogEvent, LogWriter, StampedBatch, StorageError,
+    WriterStats, ZeroFillPolicy,
 };
 pub use quorate_storage::{LogCommand, LogDone, LogReport};
 use rustix::process::{Resource, getrlimit};
@@ -148,6 +148,11 @@ impl LogDriver {
     /// Queues a command. No I/O starts until [`Self::start_io`].
     pub fn on_command(&mut self, command: LogCommand) {
         self.writer.on_command(command);
+    }
+
+    /// Queues a batch, like [`LogCommand::Append`].
+    pub(crate) fn append(&mut self, batch: StampedBatch) {
+        self.writer.append(batch);
     }
 
     /// Starts the writer's pending I/O. Call this once per iteration, after queuing all commands,

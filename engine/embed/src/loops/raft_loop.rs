@@ -64,7 +64,7 @@ use quorate_replica::client_service::{Answer, ClientService};
 use quorate_replica::member::{Member, Stage};
 use quorate_replica::replica::Replica;
 use quorate_ring::{Completion, Ring};
-use quorate_storage::{LogEvent, StorageError};
+use quorate_storage::{LogEvent, StampedBatch, StorageError};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -591,6 +591,14 @@ impl RaftLoop {
 }
 
 impl Log {
+    #[inline]
+    fn append(&mut self, batch: StampedBatch) {
+        match self {
+            Self::Fused(driver) => driver.append(batch),
+            Self::Split { pending, .. } => pending.push(LogCommand::Append(batch)),
+        }
+    }
+
     fn on_command(&mut self, command: LogCommand) {
         match self {
             Self::Fused(driver) => driver.on_command(command),

@@ -50,12 +50,10 @@ impl Refusals {
 #[must_use]
 pub fn refusal_of(response: &ApiResponse) -> ErrorCode {
     let first = match response {
-        ApiResponse::Produce(response) => {
-            let topics = response.responses.iter();
-            let mut all = topics.flat_map(|topic| &topic.partition_responses);
-            all.find(|one| !one.error_code.is_none())
-                .map(|one| one.error_code)
-        }
+        ApiResponse::Produce(response) => response.responses.iter().find_map(|topic| {
+            let mut errors = topic.partition_responses.iter().map(|one| one.error_code);
+            errors.find(|error| !error.is_none())
+        }),
         ApiResponse::Fetch(response) => {
             let topics = response.responses.iter();
             let mut all = topics.flat_map(|topic| &topic.partitions);

@@ -76,17 +76,29 @@ impl ProducePipeline {
         {
             return self.held_appends.push(requester, take(request));
         }
+        // A non-leader rejects every batch, so validation is unnecessary.
+        let batch_rules = cx.broker.options.batch_rules;
+        if cx.broker.accepts_appends(cx.replica) && batch_rules.may_have_batch_to_validate(request)
+        {
+            return self.validate_and_produce(cx, requester, request);
+        }
+        self.commit_queue
+            .produce(cx, requester, request, &ValidationResults::default());
+    }
+
+    /// Handles a request with a batch that must be decompressed or rewritten.
+    #[inline(never)]
+    fn validate_and_produce(
+        &mut self,
+        cx: &mut Context,
+        requester: Requester,
+        request: &mut ProduceRequest,
+    ) {
         let rules = (
             cx.broker.options.batch_rules,
             cx.replica.key_validation_rules(),
         );
-        // A non-leader rejects every batch, so validation is unnecessary.
-        let validation = if cx.broker.accepts_appends(cx.replica) {
-            self.validator.validate_inline(rules, request)
-        } else {
-            Some(ValidationResults::default())
-        };
-        match validation {
+        match self.validator.validate_inline(rules, request) {
             Some(validation) => self
                 .commit_queue
                 .produce(cx, requester, request, &validation),

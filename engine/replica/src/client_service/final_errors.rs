@@ -14,8 +14,8 @@
 //! A rejected batch must not simply consume its sequence numbers, because librdkafka would then
 //! report the rejected records as delivered.
 //!
-//! `admission.rs` and `produce.rs` apply the rules, using bounded memory (`recent.rs`). A log with
-//! conditions enabled also stores the rejections, so rules 1 and 2 survive a leader change.
+//! `admission.rs` and `pending_append.rs` apply the rules, using bounded memory (`recent.rs`). A
+//! log with conditions enabled also stores the rejections, so rules 1 and 2 survive a leader change.
 
 mod open;
 mod recent;
@@ -30,6 +30,9 @@ pub(super) use refused::{RefusedBatches, SequenceDecision};
 /// The position of the length field in a batch header.
 const BATCH_LENGTH_FIELD_RANGE: std::ops::Range<usize> = 8..12;
 
+/// The position of the producer id in a batch header.
+const PRODUCER_ID_FIELD_POSITION: usize = 43;
+
 /// The identity of an idempotent producer's batch: producer, sequence numbers and checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BatchIdentity {
@@ -43,7 +46,12 @@ impl BatchIdentity {
     /// Reads a batch's identity from its header, even if the batch is invalid or too large. Returns
     /// `None` if the header is unreadable or the producer is not idempotent.
     pub(super) fn from_batch_header(batch: &[u8]) -> Option<Self> {
-        let mut header = *batch.first_chunk::<BATCH_HEADER_BYTES>()?;
+        let header = batch.first_chunk::<BATCH_HEADER_BYTES>()?;
+        // A negative id means that the producer is not idempotent.
+        if header[PRODUCER_ID_FIELD_POSITION].cast_signed() < 0 {
+            return None;
+        }
+        let mut header = *header;
         let length = (BATCH_HEADER_BYTES - BATCH_LENGTH_FIELD_RANGE.end) as u32;
         header[BATCH_LENGTH_FIELD_RANGE].copy_from_slice(&length.to_be_bytes());
         let header = BatchHeader::parse(&header).ok()?;

@@ -20,7 +20,7 @@ use super::Member;
 use super::gathering::GroupCommitPlanner;
 use crate::work::{Emitted, Work};
 use quorate_raft::{Instant, Role};
-use quorate_storage::LogCommand;
+use quorate_storage::{LogCommand, StampedBatch};
 
 /// A member's state for holding write groups.
 #[derive(Default)]
@@ -85,15 +85,22 @@ impl Member {
     #[inline]
     pub(super) fn update_append_forecast(&mut self, emitted: &Emitted) {
         match emitted {
-            Emitted::Work(Work::Log(LogCommand::Append(batch))) if self.may_hold_writes() => {
-                self.write_group_hold
-                    .group_commit_planner
-                    .on_append(batch.end_offset, batch.bytes.len());
+            Emitted::Work(Work::Log(LogCommand::Append(batch))) => {
+                self.add_append_to_forecast(batch)
             }
             Emitted::Work(Work::Became(..)) => {
                 self.write_group_hold.group_commit_planner = GroupCommitPlanner::default()
             }
             _ => {}
+        }
+    }
+
+    #[inline]
+    pub(super) fn add_append_to_forecast(&mut self, batch: &StampedBatch) {
+        if self.may_hold_writes() {
+            self.write_group_hold
+                .group_commit_planner
+                .on_append(batch.end_offset, batch.bytes.len());
         }
     }
 

@@ -126,7 +126,8 @@ impl Replica {
         &mut self,
         now: Now,
         new: NewBatch,
-        (info, has_conditions): (BatchInfo, bool),
+        info: &BatchInfo,
+        has_conditions: bool,
         hashed: Option<&BatchKeys>,
     ) -> Result<Produced, AppendError> {
         let batch = new.bytes();
@@ -138,21 +139,30 @@ impl Replica {
         } else if info.codec == Codec::None
             && (has_conditions || self.derived.key_indexer.index.is_some())
         {
-            let header = BatchHeader::parse(batch)?;
-            let hasher = self.derived.key_indexer.hasher;
-            let mut keys = std::mem::take(&mut self.derived.key_indexer.batch_keys_buffer);
-            keys.parse_records(
-                hasher,
-                &header,
-                &batch[BATCH_HEADER_BYTES..],
-                Some(KEYS_AND_CONDITIONS_MAX),
-            )?;
-            let checked = self.check_conditions(&keys, info.count);
-            self.derived.key_indexer.batch_keys_buffer = keys;
-            checked?;
+            self.check_uncompressed_conditions(batch, info.count)?;
         }
-        let produced = self.append_produced(now, new, &info);
+        let produced = self.append_produced(now, new, info);
         Ok(produced.inspect_err(|_| self.derived.key_indexer.on_truncate(base))?)
+    }
+
+    /// Hashes the keys of an uncompressed batch, and then works like [`Self::check_conditions`].
+    fn check_uncompressed_conditions(
+        &mut self,
+        batch: &[u8],
+        count: i32,
+    ) -> Result<(), AppendError> {
+        let header = BatchHeader::parse(batch)?;
+        let hasher = self.derived.key_indexer.hasher;
+        let mut keys = std::mem::take(&mut self.derived.key_indexer.batch_keys_buffer);
+        keys.parse_records(
+            hasher,
+            &header,
+            &batch[BATCH_HEADER_BYTES..],
+            Some(KEYS_AND_CONDITIONS_MAX),
+        )?;
+        let checked = self.check_conditions(&keys, count);
+        self.derived.key_indexer.batch_keys_buffer = keys;
+        checked
     }
 
     /// Checks the conditions of a batch of `count` records that is about to be appended. On

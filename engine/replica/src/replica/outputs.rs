@@ -7,7 +7,7 @@ use quorate_format::{
     CleanupPolicy, LeaderChange, leader_change_batch, leader_change_batch_keeping_groups,
 };
 use quorate_raft::{Epoch, NodeId, Offset, Output};
-use quorate_storage::{LogCommand, StampedBatch};
+use quorate_storage::LogCommand;
 
 impl Replica {
     /// Converts the Raft core's pending outputs into work for the driver, in order.
@@ -35,23 +35,7 @@ impl Replica {
                     let bounds = (max_bytes, records_end);
                     self.respond_fetch(now.instant, token, response, bounds, tell_end);
                 }
-                Output::AppendFetched { count } => {
-                    assert!(
-                        count <= self.fetched_batches.len(),
-                        "the core appends only what it was given"
-                    );
-                    let mut fetched = std::mem::take(&mut self.fetched_batches);
-                    for (meta, bytes) in fetched.drain(..count) {
-                        let batch = StampedBatch {
-                            bytes,
-                            base_offset: meta.base_offset,
-                            end_offset: meta.end_offset,
-                            epoch: meta.epoch,
-                        };
-                        self.append(now, batch);
-                    }
-                    self.fetched_batches = fetched;
-                }
+                Output::AppendFetched { count } => self.append_fetched(now, count),
                 Output::Commit { high_watermark } => {
                     self.derived.replay.on_commit(high_watermark);
                     self.emit_work(Work::Committed(high_watermark));
@@ -155,12 +139,6 @@ impl Replica {
         };
         let bytes = build(base_offset, epoch, now.wall_ms, &change).into();
         self.consumer_group_records_end = Offset(base_offset.0 + 1);
-        let batch = StampedBatch {
-            bytes,
-            base_offset,
-            end_offset: Offset(base_offset.0 + 1),
-            epoch,
-        };
-        self.append(now, batch);
+        self.append(now, bytes);
     }
 }

@@ -7,7 +7,7 @@ use crate::now::Now;
 use quorate_format::BatchInfo;
 use quorate_raft::{ErrorCode, LeaderInfo, Offset};
 use quorate_storage::tail::NewBatch;
-use quorate_storage::{ProducerBatch, SequenceCheck, SequenceError, StampedBatch};
+use quorate_storage::{ProducerBatch, SequenceCheck, SequenceError};
 use std::ops::Range;
 
 /// The outcome of successfully producing a batch.
@@ -135,14 +135,11 @@ impl Replica {
         let bytes = self
             .log_tail
             .assign_offset_and_epoch(batch.into(), base_offset, epoch);
-        self.append(
-            now,
-            StampedBatch {
-                bytes,
-                base_offset,
-                end_offset,
-                epoch,
-            },
+        self.append(now, bytes);
+        assert_eq!(
+            self.log_tail.end_offset(),
+            end_offset,
+            "the batch has {count} offsets"
         );
         Ok(base_offset..end_offset)
     }

@@ -1,13 +1,13 @@
 //! Reads and writes voter set records, and passes membership changes to the Raft core.
 
-use super::Replica;
+use super::{Replica, batches_end_offset};
 use crate::now::Now;
 use quorate_format::{CleanupPolicy, LoggedVoter, LoggedVoters, VoterListener, voters_batch};
 use quorate_raft::{
     Endpoint, Epoch, NodeId, Offset, Reassignment, ReplicaKey, Voter, VoterChange,
     VoterChangeError, VoterSet, VotersRecord,
 };
-use quorate_storage::{DerivedState, LoggedSet, StampedBatch};
+use quorate_storage::{DerivedState, LoggedSet};
 
 /// Converts a stored voter set for the Raft core, preferring each voter's endpoint on `listener`.
 /// Returns `None` if a voter has no endpoint or an id is duplicated.
@@ -230,14 +230,13 @@ impl Replica {
         };
         assert_eq!(logged.voters.len(), record.voters.len(), "{record:?}");
         let begins = base_offset < record.offset;
-        let bytes = voters_batch(base_offset, epoch, now.wall_ms, begins, &logged).into();
-        let batch = StampedBatch {
-            bytes,
-            base_offset,
-            end_offset: Offset(record.offset.0 + 1),
-            epoch,
-        };
-        self.append(now, batch);
+        let bytes = voters_batch(base_offset, epoch, now.wall_ms, begins, &logged);
+        assert_eq!(
+            batches_end_offset(&bytes),
+            Some(Offset(record.offset.0 + 1)),
+            "the voter set is the last record of its batch"
+        );
+        self.append(now, bytes.into());
         // In a new log, only the leader change record precedes the first voter set.
         if begins && base_offset == Offset(1) {
             self.append_initial_condition_config(now);

@@ -211,6 +211,26 @@ pub struct BatchRules {
 }
 
 impl BatchRules {
+    /// Returns whether a batch needs decompression or rewriting.
+    #[inline(always)]
+    fn must_validate(self, header: &BatchHeader) -> bool {
+        self.for_kraft || header.codec() != Codec::None || lacks_max_timestamp(header)
+    }
+
+    /// Returns `false` only if [`Self::batches_to_validate`] would return no batch.
+    #[inline]
+    pub(crate) fn may_have_batch_to_validate(self, request: &ProduceRequest) -> bool {
+        request.topic_data.iter().any(|topic| {
+            topic.partition_data.iter().any(|partition| {
+                let header = partition
+                    .records
+                    .as_deref()
+                    .and_then(BatchHeader::read_unchecked);
+                header.is_some_and(|header| self.must_validate(&header))
+            })
+        })
+    }
+
     /// Returns the batches that need decompression or rewriting, with their indexes in the request.
     /// Batches with an invalid header are skipped, because they are rejected later.
     pub(crate) fn batches_to_validate(
@@ -222,8 +242,7 @@ impl BatchRules {
         batches.enumerate().filter_map(move |(place, partition)| {
             let batch = partition.records.as_mut()?;
             let header = BatchHeader::parse(batch).ok()?;
-            (self.for_kraft || header.codec() != Codec::None || lacks_max_timestamp(&header))
-                .then_some((place, batch))
+            self.must_validate(&header).then_some((place, batch))
         })
     }
 

@@ -194,7 +194,10 @@ macro_rules! text_fields {
                 layout: WireFormat,
                 at: &'static str,
             ) -> Result<(), EncodeError> {
-                write_string(self.as_deref(), w, layout, at)
+                match self {
+                    None if layout.is_flexible => w.write_compact_length(None, at),
+                    text => write_string(text.as_deref(), w, layout, at),
+                }
             }
             fn is_null(&self) -> bool {
                 self.is_none()

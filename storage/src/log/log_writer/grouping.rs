@@ -281,16 +281,13 @@ impl<D: Disk> LogWriter<D> {
     fn dequeue_and_index_batches(&mut self, count: usize) -> OffsetAndEpoch {
         let mut position = self.active_segment.write_position;
         let mut end = self.submitted_end;
-        for _ in 0..count {
-            let Some(Entry::Batch(batch)) = self.queue.pop_front() else {
-                unreachable!("only batches were copied")
-            };
+        self.queue.remove_batches(count, |batch| {
             self.active_segment
                 .indexes
                 .add_batch(&batch.header, position);
             position += batch.bytes.len() as u64;
             end = OffsetAndEpoch::new(batch.end_offset, batch.epoch);
-        }
+        });
         end
     }
 

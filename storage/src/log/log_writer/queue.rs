@@ -74,6 +74,18 @@ impl Queue {
         Some(entry)
     }
 
+    /// Removes the first `count` entries, which must be batches, after passing each to `visit`.
+    pub(super) fn remove_batches(&mut self, count: usize, mut visit: impl FnMut(&QueuedBatch)) {
+        for entry in self.entries.range(..count) {
+            let Entry::Batch(batch) = entry else {
+                unreachable!("only batches were copied")
+            };
+            self.bytes -= batch.bytes.len();
+            visit(batch);
+        }
+        self.entries.drain(..count);
+    }
+
     pub(super) fn clear(&mut self) {
         self.entries.clear();
         self.bytes = 0;

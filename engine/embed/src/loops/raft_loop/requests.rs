@@ -93,8 +93,10 @@ impl RaftLoop {
                 drop(request.take());
             }
             // Respond now, so that unread responses apply backpressure to the connection's next
-            // request.
-            self.execute_work(now, taken);
+            // request. Appended batches can wait, and reach the log writer as one run.
+            if self.quorum_member.has_work_besides_appends() {
+                self.execute_work(now, taken);
+            }
         }
         // Rotate the starting lane, so that a busy client loop cannot starve the others.
         self.next_client_loop = self.next_client_loop.wrapping_add(1);

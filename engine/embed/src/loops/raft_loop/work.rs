@@ -49,8 +49,10 @@ impl RaftLoop {
         {
             for emitted in taken.replica_outputs.make_contiguous() {
                 self.quorum_member.on_replica_output(now, emitted);
-                if let Emitted::Work(work) = emitted {
-                    self.execute_work_item(now, work);
+                match emitted {
+                    Emitted::Work(work) => self.execute_work_item(now, work),
+                    Emitted::Appended(count) => self.queue_appended_batches(*count),
+                    Emitted::ConsumerRead(..) | Emitted::ShutdownComplete => {}
                 }
             }
             taken.replica_outputs.clear();
@@ -66,7 +68,7 @@ impl RaftLoop {
                 rest = &mut rest[done..];
             }
             taken.responses.clear();
-        } else if let Some(mut work) = self.quorum_member.next_work(now) {
+        } else if let Some(mut work) = self.quorum_member.next_work_except_replica_outputs(now) {
             self.execute_work_item(now, &mut work);
         }
     }
@@ -159,13 +161,23 @@ impl RaftLoop {
         }
     }
 
+    /// Passes a run of `count` batches to the log writer.
+    fn queue_appended_batches(&mut self, count: usize) {
+        let role = self.quorum_member.replica.raft().role();
+        let mut bytes = 0;
+        for _ in 0..count {
+            let batch = self.quorum_member.take_appended_batch();
+            self.telemetry.on_append(role, &batch);
+            bytes += batch.bytes.len();
+            self.log.append(batch);
+        }
+        self.background_jobs.on_append(bytes);
+    }
+
+    #[inline(never)]
     fn queue_log_command(&mut self, command: LogCommand) {
         match &command {
-            LogCommand::Append(batch) => {
-                let role = self.quorum_member.replica.raft().role();
-                self.telemetry.on_append(role, batch);
-                self.background_jobs.on_append(batch.bytes.len());
-            }
+            LogCommand::Append(_) => unreachable!("batches arrive in runs"),
             LogCommand::Truncate { end_offset, .. } => {
                 self.telemetry.on_truncate();
                 tracing::warn!(

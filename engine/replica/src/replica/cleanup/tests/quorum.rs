@@ -312,13 +312,14 @@ impl Quorum {
             }
         }
         replica.finish_turn(now);
-        let emitted = std::mem::take(&mut replica.emitted);
+        let emitted = Vec::from_iter(std::iter::from_fn(|| replica.next_single_output()));
         let has_worked = !emitted.is_empty();
         for emitted in emitted {
             match emitted {
                 Emitted::Work(work) => self.carry_out(node, work, false),
                 Emitted::ConsumerRead(_, records) => self.consumed = records.unwrap(),
                 Emitted::ShutdownComplete => {}
+                Emitted::Appended(_) => unreachable!("runs are split into their batches"),
             }
         }
         has_worked
