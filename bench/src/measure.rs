@@ -4,6 +4,7 @@
 //! their [`Latencies`]. `sweep` lets systems take turns and summarizes their runs, which `table`
 //! and `plot` then present.
 
+pub(crate) mod control;
 pub(crate) mod latency;
 pub(crate) mod machine;
 pub(crate) mod meter;

@@ -81,42 +81,83 @@ pub(crate) trait Transport {
     fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Outcome<()>;
 }
 
-/// Runs `plan`, and returns the latencies of the commits that were due after the warm-up.
-pub(crate) fn run(transport: &mut impl Transport, plan: &Plan) -> Outcome<Latencies> {
-    set_current_timer_slack(NonZeroU64::new(1))?;
-    let mut latencies = Latencies::default();
-    let mut idle = Vec::from_iter(0..plan.clients);
-    let mut schedule = Schedule::start(plan);
-    let mut last_commit = Instant::now();
-    let mut started = vec![last_commit; plan.clients];
-    loop {
+/// The clients of one run, each of which is idle or has one commit in flight.
+pub(crate) struct PacedClients {
+    schedule: Schedule,
+    idle_clients: Vec<usize>,
+    /// The start of each client's latest commit.
+    start_times: Vec<Instant>,
+    last_commit_at: Instant,
+    /// The latencies of the commits that were due after the warm-up.
+    pub(crate) latencies: Latencies,
+}
+
+impl PacedClients {
+    /// Starts the warm-up of `plan` now, and makes the sleeps of this thread precise.
+    pub(crate) fn start(plan: &Plan) -> Outcome<Self> {
+        set_current_timer_slack(NonZeroU64::new(1))?;
         let now = Instant::now();
-        while let Some(&client) = idle.last()
-            && let Some(start) = schedule.take_due_commit(now)
-        {
-            idle.pop();
-            started[client] = start;
-            transport.send(client)?;
-        }
-        if schedule.has_ended(now) && idle.len() == plan.clients {
-            return Ok(latencies);
-        }
-        let timeout = schedule
-            .sleep_time()
-            .filter(|_| !idle.is_empty())
-            .unwrap_or(STALL_TIMEOUT);
-        let idle_before = idle.len();
-        transport.receive(timeout, &mut idle)?;
+        Ok(Self {
+            idle_clients: Vec::from_iter(0..plan.clients),
+            start_times: vec![now; plan.clients],
+            last_commit_at: now,
+            latencies: Latencies::default(),
+            schedule: Schedule::start(plan),
+        })
+    }
+
+    /// Returns a client that must start a commit now.
+    pub(crate) fn take_due_client(&mut self, now: Instant) -> Option<usize> {
+        let client = *self.idle_clients.last()?;
+        self.start_times[client] = self.schedule.take_due_commit(now)?;
+        self.idle_clients.pop()
+    }
+
+    /// Returns whether the schedule has ended and all commits are complete.
+    pub(crate) fn is_finished(&self, now: Instant) -> bool {
+        self.schedule.has_ended(now) && self.idle_clients.len() == self.start_times.len()
+    }
+
+    /// Returns how long the caller may wait for a commit.
+    pub(crate) fn timeout(&self) -> Duration {
+        let sleep_time = self.schedule.sleep_time();
+        sleep_time
+            .filter(|_| !self.idle_clients.is_empty())
+            .unwrap_or(STALL_TIMEOUT)
+    }
+
+    /// Completes the commits of the clients in `done`, and empties it. Fails if no commit has
+    /// completed for too long.
+    pub(crate) fn on_wait_ended(&mut self, done: &mut Vec<usize>) -> Outcome<()> {
         let now = Instant::now();
-        for client in &idle[idle_before..] {
-            last_commit = now;
-            if schedule.is_measured(started[*client]) {
-                latencies.record(now - started[*client]);
+        for start in done.iter().map(|client| self.start_times[*client]) {
+            self.last_commit_at = now;
+            if self.schedule.is_measured(start) {
+                self.latencies.record(now - start);
             }
         }
-        if now - last_commit >= STALL_TIMEOUT {
+        self.idle_clients.append(done);
+        if now - self.last_commit_at >= STALL_TIMEOUT {
             return Err(format!("no response for {STALL_TIMEOUT:?}").into());
         }
+        Ok(())
+    }
+}
+
+/// Runs `plan`, and returns the latencies of the commits that were due after the warm-up.
+pub(crate) fn run(transport: &mut impl Transport, plan: &Plan) -> Outcome<Latencies> {
+    let mut clients = PacedClients::start(plan)?;
+    let mut done = Vec::new();
+    loop {
+        let now = Instant::now();
+        while let Some(client) = clients.take_due_client(now) {
+            transport.send(client)?;
+        }
+        if clients.is_finished(now) {
+            return Ok(clients.latencies);
+        }
+        transport.receive(clients.timeout(), &mut done)?;
+        clients.on_wait_ended(&mut done)?;
     }
 }
 

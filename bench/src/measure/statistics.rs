@@ -28,6 +28,15 @@ pub(crate) fn ratios(own: &[f64], other: &[f64]) -> Vec<f64> {
     pairs.map(|(own, other)| own / other).collect()
 }
 
+/// Returns the indexes that bound the 95% confidence interval of the median of `count` sorted
+/// values, using the normal approximation of the binomial distribution.
+pub(crate) fn median_confidence_bounds(count: usize) -> (usize, usize) {
+    let half = 1.96 * (count as f64).sqrt() / 2.0;
+    let low = (count as f64 / 2.0 - half).floor().max(0.0) as usize;
+    let high = (count as f64 / 2.0 + half).ceil() as usize;
+    (low, high.min(count - 1))
+}
+
 /// The median and range of repeated measurements.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Spread {
@@ -108,5 +117,13 @@ mod tests {
         assert_eq!(median(vec![9.0, 1.0, 4.0, 2.0]), Some(3.0));
         assert_eq!(median(vec![9.0, 1.0, 4.0]), Some(4.0));
         assert_eq!(median(Vec::new()), None);
+    }
+
+    #[test]
+    fn the_confidence_interval_of_a_median_matches_the_statistical_table() {
+        // Order statistics of the binomial with p = 1/2, from 0.
+        assert_eq!(median_confidence_bounds(30), (9, 21));
+        assert_eq!(median_confidence_bounds(100), (40, 60));
+        assert_eq!(median_confidence_bounds(3), (0, 2));
     }
 }

@@ -6,8 +6,10 @@
 //! their own plans, and report the [`Totals`] of all rounds.
 
 mod cpu;
+mod pairs;
 pub(crate) mod summary;
 
+use super::control::ControlWriter;
 use super::latency::HistogramLog;
 use super::meter::{Meter, Usage, all_are_running, sync_file_system, wait_until_idle};
 use super::plan::OPEN_LOOP_CLIENTS;
@@ -22,6 +24,8 @@ use std::time::Duration;
 
 /// The rise in median latency over a system's lowest one at which it counts as saturated.
 const SATURATION_RISE_US: f64 = 50_000.0;
+/// The duration of the runs that fill the prepared part of a log.
+const FILL_STEP: Duration = Duration::from_millis(500);
 const DEFAULT_RATES: &str = "500,2000,5000,10000,25000,50000,100000,200000,400000,800000,1600000";
 
 #[derive(clap::Args)]
@@ -89,6 +93,7 @@ pub(crate) fn run_interleaved<S, T>(
     Ok(results)
 }
 
+type PrepareRunFn<'a> = Box<dyn Fn(&Plan) + 'a>;
 type RunPlanFn<'a> = Box<dyn Fn(&Plan) -> Outcome<Latencies> + 'a>;
 
 /// A running system with one way to load it.
@@ -102,6 +107,11 @@ pub(crate) struct Subject<'a> {
     pub(crate) cpu_meter: CpuMeter,
     /// A directory on each disk of the nodes. A sweep flushes them after each run.
     pub(crate) disks: Vec<PathBuf>,
+    /// The bytes of log that the nodes prepare while they are idle. Appends are faster there than
+    /// in the steady state, so a sweep fills them before it measures throughput.
+    pub(crate) prepared_bytes: u64,
+    /// Work that a sweep does before each run, and does not measure.
+    pub(crate) before_run: Option<PrepareRunFn<'a>>,
 }
 
 impl<'a> Subject<'a> {
@@ -116,7 +126,25 @@ impl<'a> Subject<'a> {
             run: Box::new(run),
             cpu_meter: CpuMeter::default(),
             disks: Vec::new(),
+            prepared_bytes: 0,
+            before_run: None,
         }
+    }
+
+    /// Fills the prepared part of the log, if `plan` measures throughput.
+    fn use_up_prepared_log(&self, plan: &Plan) -> Outcome<()> {
+        if plan.rate.is_some() || plan.has_one_client() {
+            return Ok(());
+        }
+        let step = Plan {
+            duration: FILL_STEP,
+            ..plan.clone().without_warm_up()
+        };
+        let mut appended_bytes = 0;
+        while appended_bytes < self.prepared_bytes {
+            appended_bytes += (self.run)(&step)?.count() * plan.record_size as u64;
+        }
+        Ok(())
     }
 
     /// Returns the name of the system, followed by that of the variant if there is one.
@@ -171,6 +199,12 @@ pub(crate) struct RunResult {
     /// The average number of CPUs that the client kept busy.
     pub(crate) client_cpus: Option<f64>,
     pub(crate) client_cpu_us_per_record: Option<f64>,
+    /// The CPU time of all nodes together.
+    pub(crate) nodes_cpu_us_per_record: Option<f64>,
+    /// The latency of the slowest commit.
+    pub(crate) max_us: Option<f64>,
+    /// The latency of the slowest write of a [`ControlWriter`], if one ran.
+    pub(crate) control_max_us: Option<f64>,
 }
 
 /// The combined results of all runs of one subject under one load.
@@ -198,6 +232,8 @@ pub(crate) struct Sweep {
     /// Whether a system that fails under an offered load counts as saturated, instead of ending the
     /// sweep. This applies only once the system has passed a lower load.
     pub(crate) tolerates_overload: bool,
+    /// Whether a [`ControlWriter`] runs beside each system.
+    pub(crate) has_control_writer: bool,
 }
 
 impl Sweep {
@@ -339,8 +375,18 @@ impl Sweep {
             ),
         };
         let label = format!("{load}, round {round}, {}", subject.name());
+        if let Some(prepare) = &subject.before_run {
+            prepare(plan);
+        }
         let before = self.flush_and_meter(subject)?;
+        let filled = subject.use_up_prepared_log(plan);
+        filled.map_err(|error| format!("{label}: {error}"))?;
+        let control = self
+            .has_control_writer
+            .then(|| ControlWriter::start(&subject.disks));
+        let control = control.transpose()?;
         let measured = subject.cpu_meter.measure_run(plan, || (subject.run)(plan));
+        let control_max_us = control.map(ControlWriter::stop).transpose()?;
         let (latencies, cpus) = measured.map_err(|error| format!("{label}: {error}"))?;
         // Charge this system for its remaining writes, which must not slow down the next one.
         let mut busiest = Usage::default();
@@ -366,6 +412,8 @@ impl Sweep {
         let seconds = plan.duration.as_secs_f64();
         let records_per_s = latencies.count() as f64 / plan.actual_seconds(&latencies);
         let rounded = |value: f64| (value * 1e3).round() / 1e3;
+        let has_commits = latencies.count() > 0;
+        let us_per_record = |cpus: f64| has_commits.then(|| rounded(cpus * 1e6 / records_per_s));
         Ok(RunResult {
             system: subject.system.to_owned(),
             variant: subject.variant.to_owned(),
@@ -381,9 +429,10 @@ impl Sweep {
             p999_us: latencies.try_quantile_us(0.999),
             nodes_cpus: cpus.map(|cpus| rounded(cpus.nodes)),
             client_cpus: cpus.map(|cpus| rounded(cpus.client)),
-            client_cpu_us_per_record: cpus
-                .filter(|_| latencies.count() > 0)
-                .map(|cpus| rounded(cpus.client * 1e6 / records_per_s)),
+            client_cpu_us_per_record: cpus.and_then(|cpus| us_per_record(cpus.client)),
+            nodes_cpu_us_per_record: cpus.and_then(|cpus| us_per_record(cpus.nodes)),
+            max_us: has_commits.then(|| latencies.max_us()),
+            control_max_us,
         })
     }
 }
@@ -400,6 +449,25 @@ mod tests {
             (0..2).for_each(|_| latencies.record(Duration::from_millis(millis)));
             Ok(latencies)
         })
+    }
+
+    #[test]
+    fn only_a_throughput_run_begins_by_filling_the_prepared_log() {
+        let calls = std::cell::Cell::new(0);
+        let mut subject = Subject::new("a", |plan| {
+            calls.set(calls.get() + 1);
+            (system_with_capacity("a", 99.0).run)(plan)
+        });
+        // Each call commits two records of 256 bytes.
+        subject.prepared_bytes = 1025;
+        let subjects = [subject];
+        let mut sweep = Sweep::new(1, 1.0);
+        sweep.run_closed_loop(&subjects, 1, 1).unwrap();
+        sweep.run_open_loops(&[10], &subjects, 1).unwrap();
+        assert_eq!(calls.replace(0), 2);
+        sweep.run_closed_loop(&subjects, 64, 1).unwrap();
+        assert_eq!(calls.get(), 3 + 1);
+        assert_eq!(sweep.runs[2].commits_per_s, Some(2.0));
     }
 
     #[test]

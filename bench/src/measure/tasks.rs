@@ -8,9 +8,11 @@ use rustix::time::{
 };
 use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 use tokio::io::unix::AsyncFd;
@@ -47,7 +49,7 @@ pub(crate) async fn run<C: 'static>(
     let mut schedule = Schedule::start(plan);
     let latencies = Rc::new(RefCell::new(Latencies::default()));
     let is_open = plan.rate.is_some();
-    let timer = Timer::new()?;
+    let mut timer = Timer::new()?;
     let mut idle = VecDeque::from(clients);
     let mut busy = JoinSet::new();
     loop {
@@ -77,7 +79,7 @@ pub(crate) async fn run<C: 'static>(
         if !idle.is_empty()
             && let Some(pause) = schedule.sleep_time()
         {
-            timer.set(pause)?;
+            timer.expire_within(pause)?;
             timer.expired().await?;
         } else {
             let limit = plan.warm_up + plan.duration + STALL_TIMEOUT;
@@ -139,31 +141,55 @@ pub(crate) fn retry<T>(
     }
 }
 
+/// The time by which a timer that is already set may be late.
+const TIMER_TOLERANCE: Duration = Duration::from_micros(10);
+
 /// A precise timer. Tokio's timers round up to a millisecond, which would count as latency.
-pub(crate) struct Timer(AsyncFd<OwnedFd>);
+pub(crate) struct Timer {
+    descriptor: AsyncFd<OwnedFd>,
+    /// The time of the expiry that no caller has seen yet.
+    expires_at: Option<Instant>,
+}
 
 impl Timer {
     pub(crate) fn new() -> io::Result<Self> {
         let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
         // The replacement is unsafe, because it needs a descriptor that stays open. This one does.
         #[allow(deprecated)]
-        AsyncFd::new(timerfd_create(TimerfdClockId::Monotonic, flags)?).map(Self)
+        let descriptor = AsyncFd::new(timerfd_create(TimerfdClockId::Monotonic, flags)?)?;
+        Ok(Self {
+            descriptor,
+            expires_at: None,
+        })
     }
 
-    /// Makes the timer expire after `pause`, which must not be zero.
-    pub(crate) fn set(&self, pause: Duration) -> Outcome<()> {
-        let once = Itimerspec {
-            it_interval: Timespec::default(),
-            it_value: pause.try_into()?,
-        };
-        timerfd_settime(&self.0, TimerfdTimerFlags::empty(), &once)?;
+    /// Makes the timer expire no later than after `pause`, which must not be zero. An earlier
+    /// expiry is kept, because setting a timer is slow in a virtual machine.
+    pub(crate) fn expire_within(&mut self, pause: Duration) -> Outcome<()> {
+        let wanted = Instant::now() + pause;
+        if self
+            .expires_at
+            .is_none_or(|at| at > wanted + TIMER_TOLERANCE)
+        {
+            let once = Itimerspec {
+                it_interval: Timespec::default(),
+                it_value: pause.try_into()?,
+            };
+            timerfd_settime(&self.descriptor, TimerfdTimerFlags::empty(), &once)?;
+            self.expires_at = Some(wanted);
+        }
         Ok(())
     }
 
-    pub(crate) async fn expired(&self) -> io::Result<()> {
+    pub(crate) fn poll_expired(&mut self, cx: &mut Context) -> Poll<io::Result<()>> {
         // Setting the timer clears its expiration count, so the descriptor need not be read.
-        self.0.readable().await?.clear_ready();
-        Ok(())
+        ready!(self.descriptor.poll_read_ready(cx))?.clear_ready();
+        self.expires_at = None;
+        Poll::Ready(Ok(()))
+    }
+
+    pub(crate) async fn expired(&mut self) -> io::Result<()> {
+        poll_fn(|cx| self.poll_expired(cx)).await
     }
 }
 

@@ -61,7 +61,9 @@ pub(crate) struct Volumes {
     /// The temporary directories. They are declared first so that they are removed before the disks
     /// are unmounted.
     dirs: Vec<ScratchDir>,
-    _model_disks: Vec<ModelDisk>,
+    model_disks: Vec<ModelDisk>,
+    /// The limit of each modelled volume.
+    bytes_per_s: f64,
     _mounts_dir: ScratchDir,
 }
 
@@ -87,9 +89,20 @@ impl Volumes {
             |root: &PathBuf| ScratchDir::new(root).map_err(|error| format!("--volume {error}"));
         Ok(Self {
             dirs: roots.iter().map(make).collect::<Result<_, _>>()?,
-            _model_disks: modelled,
+            model_disks: modelled,
+            bytes_per_s: choice.disk_model().speed.bytes_per_s,
             _mounts_dir: mounts_dir,
         })
+    }
+
+    /// Gives each modelled volume the memory for `extra_bytes`, and for what it can write in
+    /// `time`. The first access to a page is slow in a virtual machine, and would count as the
+    /// disk's time.
+    pub(crate) fn touch_memory(&self, time: Duration, extra_bytes: u64) {
+        let bytes = (time.as_secs_f64() * self.bytes_per_s) as u64 + extra_bytes;
+        for disk in &self.model_disks {
+            disk.reserve_memory(bytes as usize);
+        }
     }
 
     /// Returns a site on these volumes, with a round trip of `round_trip_us` between the nodes.

@@ -248,6 +248,21 @@ impl Quorum {
         io::read_to_string(stream)
     }
 
+    /// Returns the lines in which the nodes have reported slow commits and their longest stages.
+    pub(crate) fn slow_commit_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for id in self.voters.ids() {
+            let log = fs::read_to_string(self.voters.messages(id)).unwrap_or_default();
+            let slow = log
+                .lines()
+                .filter(|line| line.contains("a commit was slow"));
+            lines.extend(slow.map(str::to_owned));
+        }
+        // Each line begins with its time.
+        lines.sort_unstable();
+        lines
+    }
+
     /// Returns the process ID of a node, or an error if it is not running.
     pub(crate) fn pid(&self, id: i32) -> Outcome<u32> {
         Ok(self.voters.process(id).ok_or("a voter has stopped")?)

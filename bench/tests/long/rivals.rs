@@ -12,6 +12,7 @@ fn run_rivals(flags: &[&str]) -> Vec<Value> {
         "--rounds=1",
         "--seconds=0.3",
         "--warmup-seconds=0",
+        "--prepared-mib=1",
     ];
     serde_json::from_value(bench(&[&short, flags].concat())).unwrap()
 }
@@ -31,6 +32,7 @@ fn both_clients_of_quorate_run_the_chosen_loads_and_report_cpu_use() {
         for field in [
             "p99_us",
             "nodes_cpus",
+            "nodes_cpu_us_per_record",
             "client_cpus",
             "client_cpu_us_per_record",
         ] {
@@ -46,7 +48,22 @@ fn round_numbers_continue_when_the_systems_are_restarted() {
     assert_eq!(rounds, [1, 1, 2, 2]);
 }
 
-/// The bound is a lower one, which no slow machine can break.
+#[test]
+fn the_systems_swap_their_order_between_starts() {
+    let quorate = std::path::Path::new(BENCH).with_file_name("quorate");
+    let runs = run_rivals(&[
+        "--systems=baseline",
+        &format!("--baseline={}", quorate.display()),
+        "--quorate-clients=appender",
+        "--loads=500/s",
+        "--starts=2",
+    ]);
+    let systems = Vec::from_iter(runs.iter().map(|run| &run["system"]));
+    let baseline = "Quorate, baseline";
+    assert_eq!(systems, ["Quorate", baseline, baseline, "Quorate"]);
+}
+
+/// The bounds are lower ones, which no slow machine can break.
 #[test]
 fn commit_latency_includes_the_simulated_network_and_disk_delays() {
     let runs = run_rivals(&[
@@ -54,10 +71,12 @@ fn commit_latency_includes_the_simulated_network_and_disk_delays() {
         "--on-volumes",
         "--request-us=5000",
         "--client-round-trip-us=40000",
+        "--control-writer",
     ]);
     assert_eq!(runs.len(), 2);
     for run in runs {
         assert!(run["p50_us"].as_f64() >= Some(45_000.0), "{run}");
+        assert!(run["control_max_us"].as_f64() >= Some(5_000.0), "{run}");
     }
 }
 

@@ -13,7 +13,7 @@ pub(crate) mod tools;
 use crate::measure::latency::HistogramLog;
 use crate::measure::sweep::summary::{Load, Summary};
 use crate::measure::sweep::{Subject, Sweep, SweepArguments};
-use crate::measure::{Outcome, output, table};
+use crate::measure::{Outcome, names, output, table};
 use crate::systems::disks::VolumeArguments;
 use crate::systems::site::Site;
 use std::path::PathBuf;
@@ -30,7 +30,8 @@ pub(crate) struct Arguments {
     measure: Measure,
     #[command(flatten)]
     method: SweepArguments,
-    /// Number of times to start all systems. Each start runs all rounds
+    /// Number of times to start all systems. Each start runs all rounds, and reverses the order of
+    /// the systems
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     starts: u16,
     /// Measure only these loads: commits in flight (1024), the same on several connections (64x16),
@@ -49,6 +50,10 @@ pub(crate) struct Arguments {
     /// Write the histogram of each run to this file, in HdrHistogram's log format
     #[arg(long, value_name = "FILE")]
     histograms: Option<PathBuf>,
+    /// Run a plain writer on each disk of the measured system, and list its slowest write beside
+    /// each stall of the commits
+    #[arg(long)]
+    control_writer: bool,
     #[command(flatten)]
     sources: LaunchArguments,
     /// Give each node a volume of its own. Modelled volumes keep up to 6 GiB each in memory, so
@@ -99,40 +104,56 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // Fail now, and not after the run.
     sweep.histograms = HistogramLog::open(arguments.histograms.as_deref())?;
     sweep.tolerates_overload = true;
+    sweep.has_control_writer = arguments.control_writer;
     let rounds = arguments.method.rounds;
     if arguments.measure == Measure::Fsync {
         return fsync::run(&arguments.systems, &arguments.sources, json);
     }
     if arguments.measure == Measure::Tools {
-        let running = start_systems(arguments)?;
+        let running = start_systems(arguments, &arguments.systems)?;
         let peers = &arguments.sources.peers_dir;
         return tools::run(&running.topics, peers, arguments.records, rounds, json);
     }
     let mut runs = Vec::new();
+    // The system that starts first can be faster for as long as it runs.
+    let mut systems = arguments.systems.clone();
     for _ in 0..arguments.starts {
-        measure(arguments, &start_systems(arguments)?, &mut sweep)?;
+        let running = start_systems(arguments, &systems)?;
+        measure(arguments, &running, &mut sweep)?;
+        running.print_slow_commits();
+        systems.reverse();
         runs.append(&mut sweep.runs);
         sweep.earlier_rounds += usize::from(rounds);
     }
     let summary = Summary(&runs);
     output::print_line(json, table::markdown(&summary.table()));
-    let cpu_table = summary.cpu_table();
-    if cpu_table.len() > 1 {
-        output::print_line(json, table::markdown(&cpu_table));
+    for rows in [
+        summary.ratio_table(&[
+            names::QUORATE,
+            names::QUORATE_UNBATCHED,
+            names::QUORATE_ETCD,
+        ]),
+        summary.cpu_table(),
+        summary.stall_table(),
+    ] {
+        if rows.len() > 1 {
+            output::print_line(json, table::markdown(&rows));
+        }
     }
     output::print_json(json, &runs)
 }
 
-fn start_systems(arguments: &Arguments) -> Outcome<RunningSystems> {
+fn start_systems(arguments: &Arguments, systems: &[System]) -> Outcome<RunningSystems> {
     let sources = &arguments.sources;
     let mut running = RunningSystems::default();
-    for system in &arguments.systems {
-        let site = if arguments.on_volumes {
-            running.add_volumes(&arguments.volumes, &sources.common.dir)?
+    for system in systems {
+        let warm_up_s = arguments.warmup_seconds.into();
+        if arguments.on_volumes {
+            running.start_on_volumes(*system, sources, &arguments.volumes, warm_up_s)?;
         } else {
-            Site::shared_disk(&sources.common.dir)
-        };
-        running.start(*system, sources, &site, arguments.warmup_seconds.into())?;
+            let site = Site::shared_disk(&sources.common.dir);
+            running.start(*system, sources, &site, warm_up_s)?;
+        }
     }
     if arguments.measure != Measure::Commits && running.topics.is_empty() {
         return Err("this measurement needs quorate or kafka among --systems".into());

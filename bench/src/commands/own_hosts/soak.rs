@@ -1,8 +1,11 @@
 //! The `soak` benchmark: one long open loop with retention, and its latency, memory and disk use
 //! over time.
+//!
+//! A plain writer runs on the same disk, to show whether a stall is the machine's.
 
 use crate::clients::{TOPIC, leader, load};
 use crate::commands::CommonArguments;
+use crate::measure::control::ControlWriter;
 use crate::measure::latency::HistogramLog;
 use crate::measure::meter::resident_mib;
 use crate::measure::sweep::parse_seconds;
@@ -49,6 +52,10 @@ pub(crate) struct IntervalStats {
     pub(crate) max_us: f64,
     pub(crate) memory_mib: f64,
     pub(crate) disk_mib: u64,
+    /// The latency of the slowest write of the [`ControlWriter`].
+    pub(crate) control_max_us: Option<f64>,
+    /// The longest stage of the last commit that the leader has logged as slow in the interval.
+    pub(crate) slow_stage: Option<String>,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
@@ -99,6 +106,8 @@ fn record_intervals(
     mut histograms: HistogramLog,
 ) -> Outcome<Vec<IntervalStats>> {
     let data_dirs = [1, 2, 3].map(|id| quorum.data_dir(id));
+    let control = ControlWriter::start(&[&arguments.common.dir])?;
+    let mut slow_commit_count = 0;
     let mut rows = Vec::new();
     for (number, latencies) in (1..).zip(intervals) {
         histograms.add("soak", length, &latencies)?;
@@ -106,7 +115,12 @@ fn record_intervals(
         for process in quorum.process_ids() {
             memory_mib = resident_mib(&[process])?.round().max(memory_mib);
         }
+        let slow_commits = quorum.slow_commit_lines();
+        let new_slow_commit = slow_commits[slow_commit_count..].last();
+        slow_commit_count = slow_commits.len();
         let row = IntervalStats {
+            control_max_us: Some(control.take_slowest_us()),
+            slow_stage: new_slow_commit.and_then(|line| longest_stage(line)),
             end_s: (length * number).as_secs_f64(),
             commits: latencies.count(),
             p50_us: latencies.quantile_us(0.5),
@@ -123,17 +137,32 @@ fn record_intervals(
             end_s,
             p50_us,
             p99_us,
+            max_us,
             disk_mib,
             ..
         } = row;
         let sizes = format!("{memory_mib} MiB of memory, {disk_mib} MiB on disk");
+        let control_us = row.control_max_us.unwrap_or_default();
+        let slowest = format!("slowest commit {max_us} us, slowest plain write {control_us} us");
         output::print_line(
             arguments.common.json,
-            format!("{end_s:6.0} s: p50 {p50_us} us, p99 {p99_us} us, {sizes}"),
+            format!("{end_s:6.0} s: p50 {p50_us} us, p99 {p99_us} us, {sizes}, {slowest}"),
         );
+        if let Some(line) = new_slow_commit {
+            eprintln!("{line}");
+        }
         rows.push(row);
     }
+    control.stop()?;
     Ok(rows)
+}
+
+/// Returns the stage that a log line about a slow commit names.
+fn longest_stage(line: &str) -> Option<String> {
+    let stage = line
+        .split(' ')
+        .find_map(|word| word.strip_prefix("stage="))?;
+    Some(stage.trim_matches('"').to_owned())
 }
 
 /// Returns the disk space of a file or a directory tree. Files may vanish meanwhile.

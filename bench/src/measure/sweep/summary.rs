@@ -2,8 +2,9 @@
 
 use super::{RunResult, SATURATION_RISE_US};
 use crate::measure::Outcome;
+use crate::measure::control::STALL_US;
 use crate::measure::plot::{self, Labels};
-use crate::measure::statistics::{Spread, format_number};
+use crate::measure::statistics::{Spread, format_number, median};
 use crate::measure::table::{distinct, with_headings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -69,7 +70,7 @@ impl Metric {
         micros.map(|micros| micros / 1e3)
     }
 
-    fn label(self) -> &'static str {
+    pub(super) fn label(self) -> &'static str {
         match self {
             Self::Rate => "commits/s",
             Self::P50 => "p50 in ms",
@@ -87,37 +88,59 @@ impl Metric {
 pub(crate) struct Summary<'a>(pub(crate) &'a [RunResult]);
 
 impl Summary<'_> {
-    fn systems(&self) -> Vec<&str> {
+    pub(super) fn systems(&self) -> Vec<&str> {
         distinct(self.0.iter().map(|run| &*run.system))
     }
 
-    fn cells(&self) -> impl Iterator<Item = (Load, Metric)> {
+    pub(super) fn cells(&self) -> impl Iterator<Item = (Load, Metric)> {
         let loads = BTreeSet::from_iter(self.0.iter().map(Load::from_run)).into_iter();
         loads.flat_map(|load| load.metrics().iter().map(move |figure| (load, *figure)))
     }
 
     /// Returns a system's result in one cell, from the variant with the best median.
-    pub(crate) fn best_result(
+    pub(crate) fn best_result(&self, system: &str, cell: (Load, Metric)) -> Option<Spread> {
+        Spread::new(
+            self.best_values(system, cell)
+                .map(|(_, value)| value)
+                .collect(),
+        )
+    }
+
+    /// Returns the values behind [`Self::best_result`], by their round.
+    pub(super) fn best_values_by_round(
+        &self,
+        system: &str,
+        cell: (Load, Metric),
+    ) -> BTreeMap<usize, f64> {
+        self.best_values(system, cell).collect()
+    }
+
+    /// Returns the round and the value of each run of the variant with the best median.
+    fn best_values(
         &self,
         system: &str,
         (load, figure): (Load, Metric),
-    ) -> Option<Spread> {
-        let runs = || {
-            self.0
-                .iter()
-                .filter(|run| run.system == system && Load::from_run(run) == load)
+    ) -> impl Iterator<Item = (usize, f64)> {
+        let mut variants = BTreeMap::<_, Vec<_>>::new();
+        for run in self.0 {
+            if run.system == system
+                && Load::from_run(run) == load
+                && let Some(value) = figure.value(run)
+            {
+                variants
+                    .entry(&run.variant)
+                    .or_default()
+                    .push((run.round, value));
+            }
+        }
+        let rank = |runs: &[(usize, f64)]| {
+            let median = median(runs.iter().map(|(_, value)| *value).collect());
+            figure.sort_key(median.expect("each variant has a run"))
         };
-        let of_variant = |variant: &String| {
-            let own = runs().filter(|run| run.variant == *variant);
-            Spread::new(own.filter_map(|run| figure.value(run)).collect())
-        };
-        let variants = BTreeSet::from_iter(runs().map(|run| &run.variant));
-        let spreads = variants.into_iter().filter_map(of_variant);
-        spreads.min_by(|a, b| {
-            figure
-                .sort_key(a.median)
-                .total_cmp(&figure.sort_key(b.median))
-        })
+        let best = variants
+            .into_values()
+            .min_by(|a, b| rank(a).total_cmp(&rank(b)));
+        best.into_iter().flatten()
     }
 
     /// Returns whether some rounds have no result, as when a system was saturated on one start.
@@ -164,6 +187,7 @@ impl Summary<'_> {
             "load",
             "system",
             "nodes: CPUs",
+            "nodes: us per record",
             "client: CPUs",
             "client: us per record",
         ]);
@@ -177,9 +201,37 @@ impl Summary<'_> {
                 load.label(),
                 name.trim_end().to_owned(),
                 cell(|run| run.nodes_cpus),
+                cell(|run| run.nodes_cpu_us_per_record),
                 cell(|run| run.client_cpus),
                 cell(|run| run.client_cpu_us_per_record),
             ]);
+        }
+        table
+    }
+
+    /// Returns a table of the runs that had a control writer and a stall.
+    pub(crate) fn stall_table(&self) -> Table {
+        let mut table = with_headings(&[
+            "load",
+            "round",
+            "system",
+            "slowest commit in ms",
+            "slowest plain write in ms",
+        ]);
+        for run in self.0 {
+            if let (Some(commit_us), Some(write_us)) = (run.max_us, run.control_max_us)
+                && commit_us >= STALL_US
+            {
+                table.push(vec![
+                    Load::from_run(run).label(),
+                    run.round.to_string(),
+                    format!("{} {}", run.system, run.variant)
+                        .trim_end()
+                        .to_owned(),
+                    format_number(commit_us / 1e3, 3),
+                    format_number(write_us / 1e3, 3),
+                ]);
+            }
         }
         table
     }
@@ -276,12 +328,16 @@ mod tests {
             system: "ours".to_owned(),
             rate: Some(500),
             nodes_cpus: Some(0.3),
+            nodes_cpu_us_per_record: Some(600.0),
             client_cpus: Some(0.01),
             client_cpu_us_per_record: Some(20.0),
             ..RunResult::default()
         };
         let table = Summary(&[RunResult::default(), metered]).cpu_table();
-        assert_eq!(table[1..], [["500/s offered", "ours", "0.3", "0.01", "20"]]);
+        assert_eq!(
+            table[1..],
+            [["500/s offered", "ours", "0.3", "600", "0.01", "20"]]
+        );
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The page about one long run with retention.
 
 use crate::commands::own_hosts::soak::IntervalStats;
+use crate::measure::control::STALL_US;
 use crate::measure::plot::{self, Labels};
 use crate::measure::statistics::{Spread, format_number};
 use crate::measure::{Outcome, table};
@@ -61,5 +62,37 @@ pub(super) fn write(report: &Report<'_>, rows: &[IntervalStats]) -> Outcome<Stri
         intervals = rows.len(),
         pictures = pictures,
         thirds = thirds,
+        stalls = stall_section(rows),
     ))
+}
+
+/// Lists the intervals with a stall, if the run had a control writer.
+fn stall_section(rows: &[IntervalStats]) -> String {
+    if rows.iter().all(|row| row.control_max_us.is_none()) {
+        return String::new();
+    }
+    let mut stalls = String::new();
+    for row in rows.iter().filter(|row| row.max_us >= STALL_US) {
+        stalls += &table::format_row(&[
+            format_number(row.end_s, 4),
+            format_number(row.max_us * 1e-3, 3),
+            format_number(row.control_max_us.unwrap_or_default() * 1e-3, 3),
+            row.slow_stage.clone().unwrap_or("-".to_owned()),
+        ]);
+    }
+    let stall_ms = STALL_US * 1e-3;
+    if stalls.is_empty() {
+        return format!("No commit took {stall_ms} ms or longer.\n\n");
+    }
+    let header = table::header(&[
+        "end of the interval in s",
+        "slowest commit in ms",
+        "slowest plain write in ms",
+        "longest stage",
+    ]);
+    format!(
+        "These intervals had a commit of {stall_ms} ms or longer. A plain writer on the same disk \
+         overwrote and flushed one block every 20 ms.\nWhere it waited about as long, the disk or \
+         the CPUs had stalled.\n\n{header}{stalls}\n"
+    )
 }

@@ -14,6 +14,7 @@
 mod device;
 mod image_file;
 mod medium;
+mod sparse_bytes;
 mod speed;
 
 pub use medium::DiskIoCounts;
@@ -130,6 +131,18 @@ impl ModelDisk {
     #[must_use]
     pub fn io_counts(&self) -> DiskIoCounts {
         self.device.lock_contents().io_counts
+    }
+
+    /// Touches the memory for `bytes` of future writes, so that they cause no page faults.
+    #[doc(hidden)]
+    pub fn reserve_memory(&self, bytes: usize) {
+        // The lock is taken for each chunk, so that the disk keeps serving requests.
+        let contents = || self.device.lock_contents();
+        let unwritten_chunks = contents().bytes.unwritten_chunk_count();
+        while contents()
+            .bytes
+            .grow_reserve_towards(bytes, unwritten_chunks)
+        {}
     }
 
     /// Changes the disk's speed until the next power cut.

@@ -11,7 +11,7 @@ use crate::systems::processes::Processes;
 use crate::systems::quorate::{Quorum, Setup};
 use crate::systems::site::Site;
 use crate::systems::{self, Cluster, StartedSystem, aeron, etcd, zookeeper};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -77,6 +77,10 @@ pub(super) struct LaunchArguments {
     /// Ways to send records to Quorate and its baseline. Each one is shown as a system
     #[arg(long, value_delimiter = ',', default_value = "appender,requests")]
     quorate_clients: Vec<QuorateClient>,
+    /// Records that Quorate gets right before each throughput run, in MiB. The default uses up the
+    /// two segments that an idle node has prepared
+    #[arg(long, default_value_t = 128, value_name = "MIB")]
+    prepared_mib: u32,
     /// Also measure Aeron with an application that packs records into larger messages
     #[arg(long)]
     aeron_packed: bool,
@@ -107,19 +111,44 @@ pub(super) struct Topic {
 pub(super) struct RunningSystems {
     pub(super) subjects: Vec<Subject<'static>>,
     pub(super) topics: Vec<Topic>,
-
+    quorums: Vec<(&'static str, Rc<Quorum>)>,
     /// The volumes, which are declared last so that they are unmounted after the nodes have ended.
-    volumes: Vec<Volumes>,
+    volumes: Vec<Rc<Volumes>>,
 }
 
 impl RunningSystems {
-    /// Prepares three volumes for one system, and keeps them for as long as the systems run.
-    pub(super) fn add_volumes(&mut self, choice: &VolumeArguments, parent: &Path) -> Outcome<Site> {
+    /// Starts a system on three volumes of its own, which remain for as long as the systems run.
+    pub(super) fn start_on_volumes(
+        &mut self,
+        system: System,
+        sources: &LaunchArguments,
+        choice: &VolumeArguments,
+        java_warm_up_s: f64,
+    ) -> Outcome<()> {
+        let parent = &sources.common.dir;
         std::fs::create_dir_all(parent)?;
-        let volumes = Volumes::new(choice, parent)?;
-        let site = volumes.site(parent, 0);
-        self.volumes.push(volumes);
-        Ok(site)
+        let volumes = Rc::new(Volumes::new(choice, parent)?);
+        self.volumes.push(Rc::clone(&volumes));
+        let earlier_subjects = self.subjects.len();
+        self.start(system, sources, &volumes.site(parent, 0), java_warm_up_s)?;
+        for subject in &mut self.subjects[earlier_subjects..] {
+            let volumes = Rc::clone(&volumes);
+            // The nodes prepare as much log again as the run uses up.
+            let extra_bytes = 2 * subject.prepared_bytes;
+            subject.before_run = Some(Box::new(move |plan| {
+                volumes.touch_memory(plan.warm_up + plan.duration, extra_bytes);
+            }));
+        }
+        Ok(())
+    }
+
+    /// Prints what the nodes of Quorate have logged about slow commits, with their longest stages.
+    pub(super) fn print_slow_commits(&self) {
+        for (system, quorum) in &self.quorums {
+            for line in quorum.slow_commit_lines() {
+                eprintln!("{system}: {line}");
+            }
+        }
     }
 
     pub(super) fn start(
@@ -182,6 +211,12 @@ impl RunningSystems {
         warm_up(&subjects, seconds).or_else(|error| nodes.error_with_logs(&error.to_string()))?;
         for mut subject in subjects {
             subject.disks = site.disks();
+            if matches!(
+                system,
+                System::Quorate | System::Baseline | System::QuorateEtcd
+            ) {
+                subject.prepared_bytes = u64::from(sources.prepared_mib) << 20;
+            }
             self.subjects.push(subject);
         }
         Ok(())
@@ -198,6 +233,7 @@ impl RunningSystems {
         setup.site = site.clone();
         setup.client_delay = Duration::from_micros(sources.client_round_trip_us) / 2;
         let nodes = Rc::new(Quorum::start(setup.like_production())?);
+        self.quorums.push((system, Rc::clone(&nodes)));
         self.topics.push(Topic {
             system,
             servers: nodes.servers(),

@@ -4,7 +4,7 @@ use super::Arguments;
 use super::raw::BareLog;
 use super::shape::GroupShape;
 use crate::measure::machine::io_engine;
-use crate::measure::statistics::{median, ratios};
+use crate::measure::statistics::{median, median_confidence_bounds, ratios};
 use crate::measure::{Latencies, Outcome};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_ring::Wait;
@@ -121,15 +121,6 @@ pub(crate) fn compare(
     })
 }
 
-/// Returns the indexes that bound the 95% confidence interval of the median of `count` sorted
-/// values, using the normal approximation of the binomial distribution.
-fn median_confidence_bounds(count: usize) -> (usize, usize) {
-    let half = 1.96 * (count as f64).sqrt() / 2.0;
-    let low = (count as f64 / 2.0 - half).floor().max(0.0) as usize;
-    let high = (count as f64 / 2.0 + half).ceil() as usize;
-    (low, high.min(count - 1))
-}
-
 fn time_engine(
     engine: &mut LoneLog,
     shape: &GroupShape,
@@ -222,18 +213,5 @@ impl fmt::Display for Comparison {
             self.ratio_high,
             self.enters_per_group
         )
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_confidence_interval_of_a_median_matches_the_statistical_table() {
-        // Order statistics of the binomial with p = 1/2, from 0.
-        assert_eq!(median_confidence_bounds(30), (9, 21));
-        assert_eq!(median_confidence_bounds(100), (40, 60));
-        assert_eq!(median_confidence_bounds(3), (0, 2));
     }
 }

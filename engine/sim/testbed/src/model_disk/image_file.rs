@@ -108,7 +108,7 @@ impl Filesystem for ImageFile {
                 if medium.power_cut_count != handle.0 {
                     return reply.error(Errno::EIO);
                 }
-                reply.data(medium.read(position as usize, length as usize));
+                reply.data(&medium.read(position as usize, length as usize));
             });
     }
 

@@ -1,5 +1,6 @@
 //! The contents of a modelled disk, with an undo log of the writes that a power cut can lose.
 
+use super::sparse_bytes::SparseBytes;
 use std::collections::{BTreeSet, VecDeque};
 
 /// The size of a sector, which is the unit of atomic writes.
@@ -30,7 +31,7 @@ struct UnflushedWrite {
 
 pub(super) struct DiskContents {
     /// The disk contents visible to reads, including unflushed writes.
-    bytes: Vec<u8>,
+    pub(super) bytes: SparseBytes,
     has_write_cache: bool,
     /// The unflushed writes, oldest first.
     unflushed_writes: VecDeque<UnflushedWrite>,
@@ -43,7 +44,7 @@ pub(super) struct DiskContents {
 impl DiskContents {
     pub(super) fn new(bytes: usize, has_write_cache: bool) -> Self {
         Self {
-            bytes: vec![0; bytes],
+            bytes: SparseBytes::new(bytes),
             has_write_cache,
             unflushed_writes: VecDeque::new(),
             ignores_flushes: false,
@@ -52,9 +53,8 @@ impl DiskContents {
         }
     }
 
-    pub(super) fn read(&mut self, position: usize, length: usize) -> &[u8] {
-        let rest = self.bytes.get(position..).unwrap_or_default();
-        let read = &rest[..length.min(rest.len())];
+    pub(super) fn read(&mut self, position: usize, length: usize) -> Vec<u8> {
+        let read = self.bytes.read(position, length);
         self.io_counts.reads += 1;
         self.io_counts.read_bytes += read.len() as u64;
         read
@@ -62,15 +62,14 @@ impl DiskContents {
 
     pub(super) fn write(&mut self, position: usize, data: &[u8]) {
         assert!((position | data.len()).is_multiple_of(SECTOR_BYTES));
-        let place = &mut self.bytes[position..position + data.len()];
         if self.has_write_cache {
             self.unflushed_writes.push_back(UnflushedWrite {
                 sequence_number: self.io_counts.writes,
                 position,
-                overwritten_bytes: place.to_vec(),
+                overwritten_bytes: self.bytes.read(position, data.len()),
             });
         }
-        place.copy_from_slice(data);
+        self.bytes.write(position, data);
         self.io_counts.writes += 1;
         self.io_counts.written_bytes += data.len() as u64;
     }
@@ -94,7 +93,7 @@ impl DiskContents {
             let positions = (write.position..).step_by(SECTOR_BYTES);
             for (at, old) in positions.zip(write.overwritten_bytes.chunks(SECTOR_BYTES)) {
                 if !kept.contains(&at) && is_lost() {
-                    self.bytes[at..at + SECTOR_BYTES].copy_from_slice(old);
+                    self.bytes.write(at, old);
                     lost += 1;
                 } else {
                     kept.insert(at);
@@ -123,7 +122,8 @@ mod tests {
     }
 
     fn sectors(medium: &DiskContents) -> Vec<u8> {
-        medium.bytes.iter().copied().step_by(SECTOR_BYTES).collect()
+        let bytes = medium.bytes.read(0, BYTES);
+        bytes.into_iter().step_by(SECTOR_BYTES).collect()
     }
 
     #[test]
