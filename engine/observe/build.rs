@@ -2,6 +2,8 @@
 //!
 //! The commit is taken from `QUORATE_COMMIT`, from the VCS metadata of a packaged crate, or from
 //! the Git repository, in that order. It is empty if none of them is available.
+//!
+//! The script also passes the kind of build, which it takes from the compiler's flags.
 
 use std::path::Path;
 use std::process::Command;
@@ -27,6 +29,21 @@ fn main() {
     let separator = if commit.is_empty() { "" } else { "+" };
     println!("cargo::rustc-env=QUORATE_BUILT_FROM={commit}");
     println!("cargo::rustc-env=QUORATE_VERSION_SUFFIX={separator}{commit}");
+    println!(
+        "cargo::rustc-env=QUORATE_BUILD_KIND_SUFFIX={}",
+        build_kind_suffix()
+    );
+}
+
+fn build_kind_suffix() -> &'static str {
+    let flags = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
+    if flags.contains("profile-use=") {
+        " (profile-guided build)"
+    } else if flags.contains("profile-generate") {
+        " (instrumented build)"
+    } else {
+        ""
+    }
 }
 
 fn commit_from_package() -> Option<String> {

@@ -77,19 +77,23 @@ impl fmt::Display for Provenance {
 }
 
 /// Returns the commit from which the measured `quorate` was built, which need not be the one that
-/// is checked out. A build from outside of a repository has only its version.
+/// is checked out. A build from outside of a repository has only its version. The kind of build
+/// follows in parentheses.
 pub(super) fn git_commit() -> &'static str {
     static COMMIT: OnceLock<String> = OnceLock::new();
     COMMIT.get_or_init(|| {
         let version = own_quorate()
             .and_then(|program| capture_stdout(Command::new(program).arg("--version")));
-        let version = version.unwrap_or_default();
-        version
-            .trim()
-            .split_once('+')
-            .map_or(env!("CARGO_PKG_VERSION"), |(_, commit)| commit)
-            .to_owned()
+        commit_and_build_kind(&version.unwrap_or_default())
     })
+}
+
+/// Takes the commit and the kind of build from the output of `quorate --version`.
+fn commit_and_build_kind(output: &str) -> String {
+    let output = output.trim();
+    let (version, kind) = output.split_once(" (").unwrap_or((output, "plain build)"));
+    let commit = version.split_once('+').map(|(_, commit)| commit);
+    format!("{} ({kind}", commit.unwrap_or(env!("CARGO_PKG_VERSION")))
 }
 
 fn build_phrase(commit: &str) -> String {
@@ -136,4 +140,22 @@ fn program_version(program: &Path, prefix: &str, name: &str) -> Option<String> {
     let text = capture_stdout(Command::new(program).arg("--version")).ok()?;
     let version = text.lines().next()?.strip_prefix(prefix)?;
     Some(format!("{name} {version}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_names_the_commit_and_the_kind_of_build() {
+        let phrase = |output| build_phrase(&commit_and_build_kind(output));
+        assert_eq!(
+            phrase("quorate 0.7.0+1a2b3c4\n"),
+            "with commit 1a2b3c4 (plain build)"
+        );
+        assert_eq!(
+            phrase("quorate 0.7.0+1a2b3c4 (profile-guided build)\n"),
+            "with commit 1a2b3c4 (profile-guided build)"
+        );
+    }
 }

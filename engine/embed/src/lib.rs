@@ -43,6 +43,8 @@ pub use process::{Controls, Process, StopRequest};
 pub use quorate_client as client;
 #[doc(hidden)]
 pub use quorate_observe::admin::exposition;
+#[doc(hidden)]
+pub use quorate_observe::version::BUILD_KIND_SUFFIX;
 #[doc(inline)]
 pub use quorate_ring::use_built_in_resolver;
 #[doc(inline)]

@@ -28,9 +28,10 @@ fn run() -> Result<(), Box<dyn Error>> {
         Ok(write!(io::stdout(), "{USAGE}")?)
     } else if has(&["--version", "-version"]) {
         let own = env!("CARGO_PKG_VERSION");
+        let kind = quorate_engine::BUILD_KIND_SUFFIX;
         Ok(writeln!(
             io::stdout(),
-            "etcd Version: {ETCD_VERSION}\nquorate-etcd {own}"
+            "etcd Version: {ETCD_VERSION}\nquorate-etcd {own}{kind}"
         )?)
     } else {
         let variables = std::env::vars_os()

@@ -5,3 +5,16 @@ pub const COMMIT: &str = env!("QUORATE_BUILT_FROM");
 
 /// The release version, followed by the commit if it is known, such as `0.4.0+1a2b3c4`.
 pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), env!("QUORATE_VERSION_SUFFIX"));
+
+/// The text that follows the version in `--version`. It is empty for a plain build, and otherwise
+/// names the kind of build, as in ` (profile-guided build)`.
+#[doc(hidden)]
+pub const BUILD_KIND_SUFFIX: &str = env!("QUORATE_BUILD_KIND_SUFFIX");
+
+/// [`VERSION`], followed by [`BUILD_KIND_SUFFIX`].
+#[doc(hidden)]
+pub const VERSION_AND_BUILD_KIND: &str = concat!(
+    env!("CARGO_PKG_VERSION"),
+    env!("QUORATE_VERSION_SUFFIX"),
+    env!("QUORATE_BUILD_KIND_SUFFIX")
+);

@@ -28,7 +28,7 @@ use std::path::PathBuf;
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
-    version = quorate_observe::version::VERSION,
+    version = quorate_observe::version::VERSION_AND_BUILD_KIND,
     after_help = "\
 Run one node of a quorum (see `quorate start --help`):
   quorate start --id 1 --dir /data --voters 1@a:9093,2@b:9093,3@c:9093 --listen a:9092
