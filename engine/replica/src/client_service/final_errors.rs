@@ -15,7 +15,7 @@
 //! report the rejected records as delivered.
 //!
 //! `admission.rs` and `pending_append.rs` apply the rules, using bounded memory (`recent.rs`). A
-//! log with conditions enabled also stores the rejections, so rules 1 and 2 survive a leader change.
+//! log with conditions also stores the rejections, so rules 1 and 2 survive a leader change.
 
 mod open;
 mod recent;
