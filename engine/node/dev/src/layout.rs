@@ -1,7 +1,7 @@
 //! The on-disk layout of a `quorate dev` quorum.
 //!
 //! ```text
-//! <dir>/voter-<id>/       data, server.properties and log.txt of one voter
+//! <dir>/voter-<id>/       data, server.properties, log.txt and log.txt.1 of one voter
 //! <dir>/certs/            certificates and client settings, with --secure
 //! <dir>/removed-voters    IDs of former voters, which are never reused
 //! ```

@@ -239,6 +239,7 @@ impl Supervisor {
         if self.announced_leader.is_some() {
             self.sync_voter_processes()?;
             self.print_unknown_topic_hints()?;
+            self.voters.iter_mut().for_each(VoterProcess::rotate_output);
         }
         let status = self
             .status

@@ -14,6 +14,9 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 /// The number of bytes at the end of `log.txt` that are searched for an error message.
 const ERROR_SEARCH_BYTES_MAX: u64 = 64 << 10;
 
+/// The size of `log.txt` from which its content moves to `log.txt.1`.
+const OUTPUT_BYTES_MAX: u64 = 16 << 20;
+
 /// The file in a voter's directory that holds the ID of its running child process.
 const PID_FILE: &str = "pid";
 
@@ -38,6 +41,17 @@ pub fn keep_to_one_cpu(process: Option<Pid>, id: NodeId) {
         // Pinning is only an optimization, so errors are ignored.
         let _ = sched_setaffinity(process, &one);
     }
+}
+
+/// Moves the content of `path` to a file with the suffix `.1` if it exceeds `bytes_max`, and
+/// returns whether it did. The file itself stays, because a process is appending to it.
+fn rotate_file(path: &Path, bytes_max: u64) -> io::Result<bool> {
+    let is_full = fs::metadata(path)?.len() > bytes_max;
+    if is_full {
+        fs::copy(path, path.with_added_extension("1"))?;
+        OpenOptions::new().write(true).open(path)?.set_len(0)?;
+    }
+    Ok(is_full)
 }
 
 /// A voter's child process, which may have exited.
@@ -133,6 +147,15 @@ impl VoterProcess {
         }
     }
 
+    /// Keeps the voter's output from growing without a limit.
+    pub(super) fn rotate_output(&mut self) {
+        // The output is only a convenience, so an error must not stop the quorum.
+        if rotate_file(&self.spec.output_log_path(), OUTPUT_BYTES_MAX).unwrap_or(false) {
+            self.output_start_position = 0;
+            self.output_read_position = 0;
+        }
+    }
+
     /// Returns the new warnings in `log.txt` about clients that want another topic. Such a client
     /// waits silently, so its user looks at the output of `quorate dev`.
     pub(super) fn read_unknown_topic_hints(&mut self) -> io::Result<Vec<String>> {
@@ -194,6 +217,22 @@ mod tests {
         let text = format!("{old}INFO quorate: not a reason\nquorate: first\nquorate: second\nx\n");
         fs::write(&path, text).unwrap();
         assert_eq!(last_error(&path, from).unwrap().as_deref(), Some("second"));
+    }
+
+    #[test]
+    fn rotation_keeps_one_old_file_while_the_writer_goes_on() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log.txt");
+        let open = OpenOptions::new().create(true).append(true).open(&path);
+        let mut writer = open.unwrap();
+        for line in ["first\n", "second\n"] {
+            assert!(!rotate_file(&path, 4).unwrap());
+            io::Write::write_all(&mut writer, line.as_bytes()).unwrap();
+            assert!(rotate_file(&path, 4).unwrap());
+            let old = fs::read_to_string(dir.path().join("log.txt.1")).unwrap();
+            assert_eq!(old, line);
+        }
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
     }
 
     #[test]
