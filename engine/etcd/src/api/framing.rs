@@ -108,7 +108,7 @@ impl Framer {
             WireFormat::Json => self.json_message_length()?,
         };
         let message = length.map(|length| self.buffer.split_to(length).freeze());
-        if length > Some(self.buffer.len()) {
+        if length > Some(self.buffer.len()) || self.buffer.is_empty() {
             // Reallocate, so that an idle stream does not retain the buffer of a large message.
             self.buffer = BytesMut::from(&self.buffer[..]);
         }

@@ -72,6 +72,7 @@ impl Server {
     }
 
     pub async fn listen(self: Arc<Self>, port: Port) {
+        let mut accept_failures = 0_u64;
         loop {
             match (
                 port.socket.accept().await,
@@ -87,7 +88,10 @@ impl Server {
                 }
                 (Ok((_, client)), Err(_)) => Limit::Connections.record_hit(Some(client)),
                 (Err(error), _) => {
-                    tracing::warn!(%error, "cannot accept a connection");
+                    accept_failures += 1;
+                    if accept_failures.is_power_of_two() {
+                        tracing::warn!(%error, accept_failures, "cannot accept a connection");
+                    }
                     sleep(Duration::from_millis(200)).await;
                 }
             }

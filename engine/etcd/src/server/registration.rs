@@ -34,8 +34,12 @@ pub enum ExitReason {
 
 /// Waits until the member has caught up with its cluster, and has finished any forced recovery.
 pub async fn catch_up(member: &Member) {
+    let mut failures = 0_u64;
     while let Err(error) = member.node.read(|_| ()).await {
-        tracing::warn!("this member cannot serve keys yet: {error}");
+        failures += 1;
+        if failures.is_power_of_two() {
+            tracing::warn!("this member cannot serve keys yet: {error}");
+        }
         sleep(5 * POLL_INTERVAL).await;
     }
     while member.state_version() == 0 || !remove_other_members_if_forced(member).await {

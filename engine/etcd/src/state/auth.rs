@@ -187,6 +187,8 @@ impl Auth {
             self.put_user(User {
                 roles: Vec::new(),
                 since,
+                // A slice would keep the whole command in memory.
+                hash: Bytes::copy_from_slice(&new.hash),
                 ..new.clone()
             })
         } else if let Some(Name { name }) = &change.delete_user {
@@ -196,7 +198,7 @@ impl Auth {
         } else if let Some(new) = &change.set_password {
             let old = self.user(&new.name)?.clone();
             let hash = if old.has_password() {
-                new.hash.clone()
+                Bytes::copy_from_slice(&new.hash)
             } else {
                 Bytes::new()
             };
@@ -268,7 +270,15 @@ impl Auth {
             |one: &&mut Permission| (&one.key, &one.range_end) == (&new.key, &new.range_end);
         match all.iter_mut().find(is_same) {
             Some(old) => old.access = new.access,
-            None => all.insert(all.partition_point(|one| one.key <= new.key), new.clone()),
+            None => {
+                // A slice would keep the whole command in memory.
+                let copy = Permission {
+                    key: Bytes::copy_from_slice(&new.key),
+                    range_end: Bytes::copy_from_slice(&new.range_end),
+                    access: new.access,
+                };
+                all.insert(all.partition_point(|one| one.key <= new.key), copy);
+            }
         }
         self.put_role(role)
     }

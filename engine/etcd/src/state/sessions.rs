@@ -62,6 +62,8 @@ impl SimpleTokenStore {
         let ttl = self.ttl.unwrap_or_default();
         let now = Instant::now();
         self.tokens_by_hash.retain(|_, (_, used)| now - *used < ttl);
+        let count = self.tokens_by_hash.len();
+        self.tokens_by_hash.shrink_to(4 * count);
     }
 
     pub fn clear(&mut self) {

@@ -45,8 +45,16 @@ fn is_revision_lost_by_restore(start: i64, keys: &MvccStore) -> bool {
     (CLOCK_DERIVED_REVISION_MIN..1 << 53).contains(&start) && start > keys.revision + LAG_MAX
 }
 
-fn watch_memory_bytes(watch: &Watch) -> usize {
-    watch.0.key.len() + watch.0.range_end.len() + 640
+fn watch_memory_bytes(Watch(watch): &Watch) -> usize {
+    let (key, end) = (&watch.key, &watch.range_end);
+    let is_prefix = key.len() == end.len() && KeyRange(key, end).common_prefix() == key;
+    // Any other range can need three tree nodes of its own in the index.
+    let overhead = if end.is_empty() || is_prefix {
+        640
+    } else {
+        2560 + end.len()
+    };
+    key.len() + end.len() + overhead
 }
 
 /// Adds a watch to, or removes it from, the index of watches that receive live events.
