@@ -25,6 +25,7 @@ use quorate_raft::{NodeId, Offset};
 use quorate_security::ClientSecurity;
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::describe_quorum::DescribeQuorumResponse;
+use quorate_wire::frame::LARGE_FRAME_THRESHOLD_BYTES;
 use quorate_wire::{ApiKey, ListenerKind};
 use std::fmt;
 use std::future::ready;
@@ -296,7 +297,12 @@ impl Client {
         self.session_lender.leader = None;
         let (fetched, leader) = self.fetcher.fetch(&self.connector, &spec).await?;
         self.session_lender.leader = Some(leader);
-        Ok(fetched.result)
+        let mut result = fetched.result;
+        // A small response shares its buffer with others, and the caller may keep it for long.
+        if result.records.len() < LARGE_FRAME_THRESHOLD_BYTES {
+            result.records = bytes::Bytes::copy_from_slice(&result.records);
+        }
+        Ok(result)
     }
 
     /// Returns the log offset that `spec` selects.

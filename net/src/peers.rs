@@ -15,6 +15,7 @@ mod connect;
 pub mod directory;
 mod discovery;
 mod event;
+mod forget;
 mod forward;
 mod link;
 mod names;
@@ -32,6 +33,7 @@ use announcement::PendingVoterUpdate;
 use link::{Link, LinkState};
 use quorate_client::outbound::LastResponse;
 use quorate_problems::Problems;
+use quorate_problems::throttle::Throttle;
 use quorate_raft::{
     Endpoint, FetchRequest, Instant, Introduction, NodeId, Peer, Request, RequestFailure,
     RequestId, SenderMetadata,
@@ -57,10 +59,6 @@ const USER_DATA_INDEX_MASK: u64 = 0xffff_ffff;
 /// The size of a peer connection's receive buffer. Without TLS, the rest of a larger frame is
 /// received directly into a buffer for that frame.
 const RECEIVE_BUFFER_BYTES: usize = 32 * 1024;
-
-/// The size of the buffers that hold responses received from a peer. Fetched records point into
-/// these buffers, which therefore stay allocated while the records are cached in memory.
-const RESPONSE_BUFFER_BYTES: usize = 256 * 1024;
 
 /// How long a connection to a peer may take to become ready. After that, the next request opens a
 /// new connection instead of waiting out the kernel's growing SYN backoff.
@@ -113,6 +111,8 @@ pub struct Peers {
     pub(crate) traffic: Arc<Traffic>,
     now: Instant,
     next_certificate_check_at: Instant,
+    /// The limit for lines that a lasting fault would repeat at each attempt.
+    log_throttle: Throttle,
     /// The identity that this process announces in ApiVersions.
     pub(crate) own: Option<PeerProcess>,
     pending_voter_update: Option<PendingVoterUpdate>,
@@ -166,6 +166,7 @@ impl Peers {
             traffic: options.traffic_counters,
             now: Instant(0),
             next_certificate_check_at: Instant(0),
+            log_throttle: Throttle::new(10, 60_000),
             own,
             pending_voter_update: None,
             guard: options.node_security,

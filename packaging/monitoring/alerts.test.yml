@@ -271,9 +271,23 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateKeysNearLimit",instance="bad"}', value: 1}
 
+  - name: QuorateLogDamaged, a day after the damage
+    interval: 5m
+    input_series:
+      - {series: 'quorate_log_read_faults_total{instance="bad"}', values: _x400 3x200}
+      - {series: 'quorate_log_read_faults_total{instance="good"}', values: 0x5 3x600}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 40h
+        exp_samples:
+          - {labels: '{alertname="QuorateLogDamaged",instance="bad"}', value: 1}
+
   - name: QuorateGroupsNearLimit
     interval: 1m
     input_series:
+      - {series: 'quorate_group_bytes{space="offsets",instance="good"}', values: 99x60}
+      - {series: 'quorate_group_expired_bytes{space="offsets",instance="good"}', values: 50x60}
+      - {series: 'quorate_group_bytes_max{space="offsets",instance="good"}', values: 100x60}
       - {series: 'quorate_group_bytes{space="log",instance="bad"}', values: 91x60}
       - {series: 'quorate_group_bytes{space="log",instance="good"}', values: 89x60}
       - {series: 'quorate_group_bytes_max{space="log",instance="bad"}', values: 100x60}
@@ -442,6 +456,10 @@ tests:
     input_series:
       - {series: 'quorate_group_lag{group="g",instance="bad"}', values: 0+10x60}
       - {series: 'quorate_group_lag{group="g",instance="good"}', values: 500x60}
+      - {series: 'quorate_group_commit_time_seconds{group="g",instance="bad"}', values: 0x60}
+      - {series: 'quorate_group_lag{group="dead",instance="good"}', values: 0+10x60}
+      - series: 'quorate_group_commit_time_seconds{group="dead",instance="good"}'
+        values: -200000x60
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 40m

@@ -118,10 +118,16 @@ groups:
             docs/repair.md#formatting-when-it-is-safe.
 
       - alert: QuorateLogDamaged
-        expr: quorate_log_read_faults_total > 0
+        # The second part covers a fault from before the node's first scrape.
+        expr: |
+          increase(quorate_log_read_faults_total[1d]) > 0
+          or (
+            quorate_log_read_faults_total > 0
+            unless last_over_time(quorate_log_read_faults_total[1h] offset 23h)
+          )
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has found damaged records on its disk since its start."
+          summary: "{{ $labels.instance }} has found damaged records on its disk in the last day."
           description: >-
             The node fetches them from another voter. Until then, a leader answers CORRUPT_MESSAGE
             for them if no voter can take over. Replace the disk if it happens again. See
@@ -194,7 +200,10 @@ groups:
           description: Delete keys, or raise conditions.keys.max. See docs/keys.md#limits.
 
       - alert: QuorateGroupsNearLimit
-        expr: quorate_group_bytes > 0.9 * quorate_group_bytes_max
+        expr: |
+          quorate_group_bytes > 0.9 * quorate_group_bytes_max
+          unless
+          quorate_group_bytes - quorate_group_expired_bytes <= 0.9 * quorate_group_bytes_max
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -336,13 +345,15 @@ groups:
         expr: |
           min_over_time(quorate_group_lag[10m]) > max_over_time(quorate_group_lag[10m] offset 15m)
           and quorate_group_lag
+          unless time() - quorate_group_commit_time_seconds > 2 * 86400
         for: 10m
         labels: {severity: info}
         annotations:
           summary: Consumer group {{ $labels.group }} does not keep up.
           description: >-
             Check its consumer with `quorate group describe`. Only the leader has this metric, for
-            the 1,000 groups that committed most recently.
+            the 1,000 groups that committed most recently. A group that has not committed for two
+            days counts as abandoned.
 
       - alert: QuorateCertificateExpiring
         expr: quorate_certificate_days < 30

@@ -54,6 +54,10 @@ pub use log::history_file::{
 };
 pub use log::idle_reads::IdleReads;
 pub use log::job::{Job, JobDone};
+#[doc(hidden)]
+pub use log::key_index_file::{
+    KEY_INDEX_FILE_NAME, KeyIndexFile, KeyIndexFileError, KeyIndexFileWriter, KeyIndexScope,
+};
 pub use log::log_writer::{Io, LogWriter, ZeroFillPolicy};
 pub use log::outline::DerivedStateCheckpoints;
 pub use log::producers::{
@@ -61,6 +65,8 @@ pub use log::producers::{
     sequence_after,
 };
 pub use log::read::{LARGE_READ_BYTES, ReadPlan, ReadRequester, ReadState};
+#[doc(hidden)]
+pub use log::scrub_position::ScrubPosition;
 pub use log::segment_index::SegmentIndex;
 pub use log::segment_repair::{FetchRecords, Repaired, SegmentRepair};
 pub use log::state_file::{

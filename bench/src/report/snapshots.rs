@@ -39,7 +39,7 @@ const RESTART_INTRO: &str = "\
 The only voter of a quorum is killed and starts again. The time ends with the response to the first
 append, and includes the client's backoff between its attempts, so it moves in steps.
 Before each start the file system's caches are dropped. This log has no key index, whose
-[rebuilding takes longer](keys.md#many-keys).\n\n";
+[loading adds to the time](keys.md#many-keys).\n\n";
 
 /// Measures everything and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {

@@ -466,7 +466,7 @@ impl Observer {
             changed: self.last_transition,
         };
         let snapshot_failures = replica.snapshot_failures().clone();
-        let consumer_groups = replica.consumer_group_report();
+        let consumer_groups = replica.consumer_group_report(now);
         let latency = self.latency_report(now.instant, raft, round_trip_us);
         self.status_responder.send_status_with_details(
             status,

@@ -56,6 +56,8 @@ impl Raft {
                 }
             }
             (RequestKind::Fetch, Response::Fetch(answer)) => {
+                self.leader_eligibility.is_leader_building_key_index =
+                    stamp.is_some_and(|stamp| stamp.is_building_key_index);
                 self.on_fetch_response(now, from, answer, batches, voters, stamp, out);
             }
             (RequestKind::Probe, Response::Fetch(answer)) => {

@@ -1,8 +1,8 @@
 //! Leadership transfer: a leader resigns in favour of a chosen successor.
 //!
 //! A transfer starts on an operator's request, because another voter has a higher priority
-//! (`quorum.leader.priorities`), because the leader is being removed, or because its disk or state
-//! machine is doing worse than the others'. It has three steps:
+//! (`quorum.leader.priorities`), because the leader is being removed, or because its disk, state
+//! machine or key index is doing worse than the others'. It has three steps:
 //!
 //! 1. The leader waits for a Fetch which shows that the successor is alive and has all committed
 //!    records. Appends continue, so clients never wait for a dead successor.
@@ -19,6 +19,7 @@
 
 pub(crate) mod eligibility;
 pub(crate) mod full_disk;
+mod key_index;
 pub(crate) mod slow_disk;
 pub(crate) mod trouble;
 
@@ -75,6 +76,7 @@ pub(crate) enum TransferCause {
     DamagedLog,
     Removal,
     SlowState,
+    KeyIndex,
 }
 
 impl TransferCause {
@@ -93,6 +95,7 @@ impl TransferCause {
             Self::DamagedLog => "records of the log cannot be read here",
             Self::Removal => "this voter is to be removed",
             Self::SlowState => "the state machine of this node does not keep up",
+            Self::KeyIndex => "this node is still building its key index",
         }
     }
 }
@@ -128,6 +131,8 @@ pub(crate) struct LeaderTransferState {
     active_transfer: Option<Transfer>,
     /// The next time to look for a voter with a higher priority, or `None` if none is configured.
     priority_check_deadline: Option<Instant>,
+    /// The next time to look for a voter with a key index, while the leader is building its own.
+    key_index_transfer_at: Option<Instant>,
     /// The lag of the leader's flushes behind the majority.
     flush_lag: FlushLag,
     /// The time from which late flushes count towards a leadership transfer.
@@ -145,11 +150,12 @@ impl LeaderTransferState {
         self.active_transfer.take()
     }
 
-    /// Returns the deadlines for a disk problem, the transfer in progress and the priority check.
+    /// Returns the deadlines for a problem of the disk or the key index, the transfer in progress
+    /// and the priority check.
     pub(crate) fn deadlines(&self) -> [Option<Instant>; 3] {
         let transfer = self.active_transfer().map(|transfer| transfer.deadline);
         [
-            self.disk_problem_transfer_at,
+            Instant::earliest([self.disk_problem_transfer_at, self.key_index_transfer_at]),
             transfer,
             self.priority_check_deadline,
         ]
@@ -177,13 +183,18 @@ impl Leader {
     /// Advances the leadership transfer when its successor fetches.
     ///
     /// The transfer does not advance if the successor may not lead, or if an operator chose a
-    /// successor whose disk problems are worse than the leader's (`own`).
+    /// successor whose disk problems are worse than the leader's (`own`), or that lacks the key
+    /// index that the leader has.
     pub(crate) fn advance_transfer(&mut self, voter: NodeId, end: Offset, own: Severity) {
+        let has_key_index = self.transfer_state.key_index_transfer_at.is_none();
+        let is_worse = |voter: &Progress| {
+            voter.disk_problems.severity() > own || has_key_index && voter.is_building_key_index()
+        };
         if let Some(transfer) = &mut self.transfer_state.active_transfer
             && transfer.successor == voter
             && let Some(voter) = self.voters.get(&voter)
             && !voter.is_ineligible_to_lead()
-            && (transfer.cause != TransferCause::Operator || voter.disk_problems.severity() <= own)
+            && (transfer.cause != TransferCause::Operator || !is_worse(voter))
         {
             transfer.on_fetch(end, self.high_watermark);
         }
@@ -221,6 +232,7 @@ impl Raft {
             has_tried_transfer: false,
             active_transfer: None,
             priority_check_deadline: self.first_priority_check_deadline(now),
+            key_index_transfer_at: self.first_key_index_transfer_at(now),
             flush_lag: FlushLag::new(),
             flush_lag_counted_since: now.plus_ms(self.config.hand_over.term_min_ms),
         }
@@ -268,6 +280,15 @@ impl Raft {
             && self.other_voters().any(|voter| voter == successor)
         {
             self.begin_transfer(now, successor, TransferCause::SlowState, None, out);
+        }
+        self.run_after_input(now, out);
+    }
+
+    /// Resigns if this replica leads. It may be elected again in a later epoch.
+    #[doc(hidden)]
+    pub fn end_own_epoch(&mut self, now: Instant, reason: &'static str, out: &mut Outputs) {
+        if matches!(self.state, State::Leader(_)) {
+            self.resign(now, reason, out);
         }
         self.run_after_input(now, out);
     }
@@ -442,7 +463,8 @@ impl Raft {
     ///
     /// The target of a transfer comes first. The others are ranked by flushed log length, because
     /// the longest log cannot lose (KIP-595, EndQuorumEpoch), then by disk health and priority.
-    /// Voters that may not lead come last.
+    /// Voters that are building their key index come after those, and voters that may not lead come
+    /// last.
     pub(crate) fn ranked_successors(&self, now: Instant, leader: &Leader) -> Vec<ReplicaKey> {
         let chosen = leader
             .transfer_state
@@ -456,7 +478,11 @@ impl Raft {
             let end = core::cmp::Reverse(progress.flushed_end_offset);
             let preference = core::cmp::Reverse(self.leader_priority(now, id));
             let severity = progress.disk_problems.severity();
-            let rank = (Some(id) != chosen, progress.is_ineligible_to_lead());
+            let rank = (
+                Some(id) != chosen,
+                progress.is_ineligible_to_lead(),
+                progress.is_building_key_index(),
+            );
             (rank, end, severity, preference, progress.key)
         });
         voters.iter().map(|progress| progress.key).collect()
@@ -489,8 +515,8 @@ impl Raft {
     }
 
     /// Periodically transfers leadership to the caught-up voter with the highest priority, if it
-    /// outranks this leader. Voters that have a disk problem, may not lead or are being removed are
-    /// skipped.
+    /// outranks this leader. Voters that have a disk problem, are building their key index, may not
+    /// lead or are being removed are skipped.
     pub(crate) fn maybe_transfer_by_priority(&mut self, now: Instant, out: &mut Outputs) {
         let term_min_ms = self.config.hand_over.term_min_ms;
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
@@ -510,6 +536,7 @@ impl Raft {
             let is_healthy = voter.disk_problems.severity() == Severity::Healthy;
             is_healthy
                 && !voter.is_ineligible_to_lead()
+                && !voter.is_building_key_index()
                 && !self.is_voter_being_removed(voter.key)
                 && voter.last_caught_up.is_some_and(recent)
         };

@@ -132,6 +132,13 @@ impl ClientService {
         }
     }
 
+    /// Returns the nodes with a client endpoint that are in contact with the leader.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn nodes_in_contact(&self, now: Now, replica: &Replica) -> Vec<quorate_raft::NodeId> {
+        self.broker.advertised_nodes(now, replica)
+    }
+
     /// Returns the directory of the nodes' client endpoints.
     pub fn directory_mut(&mut self) -> &mut Directory {
         &mut self.broker.endpoint_directory

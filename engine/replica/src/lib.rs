@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 pub mod client_service;
+mod key_index;
 pub mod member;
 mod now;
 mod released;

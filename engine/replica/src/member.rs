@@ -23,6 +23,7 @@ pub use crate::released::Action;
 use crate::replica::{FULL_DISK_RETRY_MS, Replica};
 use crate::work::{Emitted, Work};
 use quorate_net::connection_set::Origin;
+use quorate_problems::throttle::Throttle;
 use quorate_raft::{ElectionSeq, Instant, Role};
 use quorate_storage::{LogCommand, LogEvent, StampedBatch, is_no_room};
 use quorate_wire::{ApiRequest, ApiResponse};
@@ -71,6 +72,7 @@ pub struct Member {
     voter_table_version: u64,
     /// When to retry storing the voter identity table after the disk was full.
     voter_table_store_retry_at: Option<Instant>,
+    full_disk_log_throttle: Throttle,
     /// Client responses that the service has produced and the driver has not started to collect.
     responses: Vec<Answer>,
     outgoing_responses: VecDeque<Answer>,
@@ -102,7 +104,7 @@ impl Member {
             lifecycle_stage: Stage::Running,
             shutdown_stage_deadline: None,
             voter_table_store_retry_at: None,
-
+            full_disk_log_throttle: Throttle::new(3, 60_000),
             responses: Vec::new(),
             outgoing_responses: VecDeque::new(),
             pending_work: VecDeque::new(),
@@ -352,11 +354,13 @@ impl Member {
         match result {
             Ok(()) => Ok(true),
             Err(error) if is_no_room(&error) => {
-                tracing::error!(
-                    %error,
-                    "cannot write a state file: the disk is full or over quota. Free disk space; \
-                     the node retries every second"
-                );
+                if self.full_disk_log_throttle.admit(now.instant).is_some() {
+                    tracing::error!(
+                        %error,
+                        "cannot write a state file: the disk is full or over quota. Free disk \
+                         space; the node retries every second"
+                    );
+                }
                 Ok(false)
             }
             Err(error) => {

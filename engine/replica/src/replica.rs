@@ -34,6 +34,7 @@ mod gap;
 mod group_records;
 mod health;
 mod history;
+mod index_cache;
 mod indexing;
 mod loading;
 mod machine;
@@ -52,6 +53,7 @@ mod visible_end;
 mod voters;
 mod waits;
 
+use crate::key_index::batch_keys::KeyHasher;
 use crate::now::Now;
 #[doc(hidden)]
 pub use crate::released::Effect;
@@ -74,11 +76,12 @@ pub use group_records::ConsumerGroupReport;
 pub use health::{
     CAUGHT_UP_LAG_MAX_MS, DISK_STALL_THRESHOLD_MS, Fault, Health, HealthIndicators, HealthMonitor,
 };
+use index_cache::IndexCache;
 pub use indexing::KeyIndexStats;
 pub(crate) use indexing::KeyState;
 use loading::SnapshotTransfers;
 pub use machine::StateMachineReport;
-pub use options::{ReplicaOptions, StoredLog};
+pub use options::{ReplicaOptions, StoredCaches, StoredLog};
 pub use producers::{ProduceError, Produced};
 use quorate_format::{BatchHeader, ConditionSettings, batches};
 use quorate_raft::{
@@ -135,6 +138,8 @@ pub struct Replica {
     fetched_batches: Vec<(BatchHeader, Bytes)>,
     fetched_batch_metas: Vec<BatchMeta>,
     pub(crate) derived: LogDerivedState,
+    index_cache: IndexCache,
+    index_build: Option<indexing::IndexBuild>,
     pub(crate) log_bytes_max: Option<u64>,
     election_state_write: ElectionStateWrite,
     pub(crate) catch_up: CatchUpThrottle,
@@ -180,11 +185,16 @@ impl Replica {
             earlier_state_checkpoint,
             voters,
             snapshot,
+            caches,
         } = log;
         let tail_bytes_max = options.tail_bytes_max;
         let end = raft.log_end_offset();
         let log_tail = Tail::new(end, tail_bytes_max);
-        let derived = LogDerivedState::new(now, derived_state, end, tail_bytes_max);
+        let mut derived = LogDerivedState::new(now, derived_state, end, tail_bytes_max);
+        // The secret cannot change later, because requests that are in progress hold hashes.
+        if let Some((first, second)) = caches.key_index.map(|file| file.scope.hash_secret) {
+            derived.key_indexer.hasher = KeyHasher(first, second);
+        }
         let mut replica = Self {
             raft,
             raft_outputs,
@@ -197,6 +207,8 @@ impl Replica {
             fetched_batches: Vec::new(),
             fetched_batch_metas: Vec::new(),
             derived,
+            index_cache: IndexCache::new(caches.key_index, options.key_index_save_bytes_min),
+            index_build: None,
             log_bytes_max: options.log_bytes_max,
             election_state_write: ElectionStateWrite::default(),
             catch_up: CatchUpThrottle::new(options.catch_up_bytes_per_s),
@@ -227,7 +239,9 @@ impl Replica {
         if let Some(snapshot) = snapshot {
             replica.start_with_snapshot(snapshot);
         }
+        replica.resume_scrub(now, caches.scrub_position);
         replica.apply_condition_settings();
+        replica.track_key_index_build(now);
         replica
     }
 
@@ -288,6 +302,7 @@ impl Replica {
             self.raft.history_write_deadline(),
             self.derived.replay.next_deadline(),
             self.derived.key_indexer.next_deadline(),
+            self.key_index_save_deadline(),
             self.commit_ages.deadline(),
             self.snapshot_maintenance_deadline(),
             self.cleanup_deadline(),
@@ -364,6 +379,7 @@ impl Replica {
         self.fetched_batch_metas.clear();
         let mut is_damaged = false;
         let mut voters = Vec::new();
+        let records = &self.log_tail.adopt_fetched(records);
         for found in batches(records) {
             let Ok((header, range)) = found else {
                 is_damaged = true;
@@ -488,7 +504,10 @@ impl Replica {
         self.finish_bootstrap(now);
         self.respond_to_parked_fetches(now);
         self.advance_state_replay(now);
+        self.apply_condition_settings();
+        self.maintain_key_index_file(now);
         self.advance_key_index(now);
+        self.track_key_index_build(now);
         self.tick_commit_ages(now.instant);
         self.tick_cleanup(now);
         match self.raft.restore_gap() {

@@ -2,8 +2,8 @@
 //! execute.
 
 pub(crate) mod batch_check;
-pub(crate) mod batch_keys;
 pub(crate) mod forward;
+pub(crate) mod key_index_file;
 pub(crate) mod prefix_filter;
 pub(crate) mod read_id;
 pub(crate) mod response;

@@ -1,4 +1,5 @@
-//! The setting and the counters for the group hold, in which a leader waits for more appends.
+//! The mode of a run, and the counters for the group hold, in which a leader waits for more
+//! appends.
 //!
 //! They are separate from `Scenario`, `Mutant` and `Stats`, because a new field or variant would
 //! break the users of those released types.
@@ -16,6 +17,24 @@ pub enum WriteGroupHoldMode {
     On,
     /// The mutant `HoldNeverEnds`: a hold lasts as long as the leadership.
     NeverEnds,
+}
+
+/// The settings of a run that are not part of its `Scenario`.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RunMode {
+    pub group_hold: WriteGroupHoldMode,
+    /// The mutant `StaleKeyIndexTrusted`: a node loads a saved key index without checking it.
+    pub trusts_stale_key_index: bool,
+}
+
+impl From<WriteGroupHoldMode> for RunMode {
+    fn from(group_hold: WriteGroupHoldMode) -> Self {
+        Self {
+            group_hold,
+            trusts_stale_key_index: false,
+        }
+    }
 }
 
 /// The counters of the group hold in one run, or their sum over several runs.

@@ -38,7 +38,7 @@ mod world;
 pub use clients::workload::{Batches, Produced};
 pub use faults::plan::{Fault, Planned, plan_of};
 #[doc(hidden)]
-pub use holds::{WriteGroupHoldMode, WriteGroupHoldStats};
+pub use holds::{RunMode, WriteGroupHoldMode, WriteGroupHoldStats};
 pub use mutant::Mutant;
 pub use rng::Rng;
 #[doc(hidden)]

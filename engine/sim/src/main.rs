@@ -15,7 +15,8 @@ use batch::SeedBatch;
 use clap::Parser;
 use quorate_sim::checkers::Violation;
 use quorate_sim::{
-    Cut, FULL_LOAD, Outcome, S, Scenario, WriteGroupHoldMode, run_with_group_hold_mode, shrink,
+    Cut, FULL_LOAD, Outcome, RunMode, S, Scenario, WriteGroupHoldMode, run_with_group_hold_mode,
+    shrink,
 };
 use std::num::NonZero;
 use std::process::ExitCode;
@@ -131,7 +132,7 @@ fn main() -> ExitCode {
         keep_going: args.keep_going,
     };
     let mut mutant = None;
-    let mut holding = WriteGroupHoldMode::On;
+    let mut mode = RunMode::from(WriteGroupHoldMode::On);
     if let Some(part) = &args.mutants {
         let part = part.as_deref().unwrap_or_default();
         let named = mutants::find_mutants_by_name(part);
@@ -140,7 +141,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         };
         mutant = bug.mutant;
-        holding = bug.group_hold_mode;
+        mode = bug.mode;
         if args.seed.is_none() {
             return mutants::run_and_report_mutants(&batch, &named);
         }
@@ -163,7 +164,7 @@ fn main() -> ExitCode {
         }
     };
     match args.seed {
-        Some(seed) => run_one_seed(made(seed).cut_to(&cut), holding, args.trace),
+        Some(seed) => run_one_seed(made(seed).cut_to(&cut), mode, args.trace),
         None => run_seed_batch(&batch, &cut, made),
     }
 }
@@ -185,9 +186,9 @@ fn run_with_real_processes(arguments: &real::Arguments) -> ExitCode {
     }
 }
 
-fn run_one_seed(scenario: Scenario, holding: WriteGroupHoldMode, tell: bool) -> ExitCode {
+fn run_one_seed(scenario: Scenario, mode: RunMode, tell: bool) -> ExitCode {
     let seed = scenario.seed;
-    let (outcome, holds) = run_with_group_hold_mode(scenario, holding, tell);
+    let (outcome, holds) = run_with_group_hold_mode(scenario, mode, tell);
     let Some(violation) = &outcome.violation else {
         println!("no failure in {}, {holds}", outcome.stats);
         return ExitCode::SUCCESS;

@@ -1,7 +1,7 @@
 //! Implements `--mutants`, which verifies that the checkers detect each injected bug.
 
 use crate::batch::SeedBatch;
-use quorate_sim::{Mutant, Scenario, WriteGroupHoldMode, run_with_group_hold_mode};
+use quorate_sim::{Mutant, RunMode, Scenario, WriteGroupHoldMode, run_with_group_hold_mode};
 use std::process::ExitCode;
 
 /// The maximum number of seeds to try for each mutant.
@@ -11,7 +11,7 @@ const SEEDS_PER_MUTANT_MAX: u64 = 3000;
 pub struct InjectableBug {
     name: String,
     pub mutant: Option<Mutant>,
-    pub group_hold_mode: WriteGroupHoldMode,
+    pub mode: RunMode,
 }
 
 /// Returns the mutants whose names contain `part`.
@@ -19,12 +19,20 @@ pub fn find_mutants_by_name(part: &str) -> Vec<InjectableBug> {
     let mut bugs = Vec::from(Mutant::ALL.map(|mutant| InjectableBug {
         name: format!("{mutant:?}"),
         mutant: Some(mutant),
-        group_hold_mode: WriteGroupHoldMode::Off,
+        mode: WriteGroupHoldMode::Off.into(),
     }));
     bugs.push(InjectableBug {
         name: "HoldNeverEnds".to_owned(),
         mutant: None,
-        group_hold_mode: WriteGroupHoldMode::NeverEnds,
+        mode: WriteGroupHoldMode::NeverEnds.into(),
+    });
+    bugs.push(InjectableBug {
+        name: "StaleKeyIndexTrusted".to_owned(),
+        mutant: None,
+        mode: RunMode {
+            group_hold: WriteGroupHoldMode::On,
+            trusts_stale_key_index: true,
+        },
     });
     bugs.retain(|bug| bug.name.contains(part));
     bugs
@@ -41,7 +49,7 @@ pub fn run_and_report_mutants(batch: &SeedBatch, bugs: &[InjectableBug]) -> Exit
                 mutant: bug.mutant,
                 ..Scenario::of(batch.first_seed + index)
             };
-            let (outcome, _) = run_with_group_hold_mode(scenario, bug.group_hold_mode, false);
+            let (outcome, _) = run_with_group_hold_mode(scenario, bug.mode, false);
             Some((index + 1, outcome.violation?))
         });
         match found {

@@ -3,7 +3,7 @@
 use crate::checkers::Violation;
 use crate::clients::program::SimulatedApplication;
 use crate::clients::two_versions::MixedVersionStateMachine;
-use crate::holds::{WriteGroupHoldMode, WriteGroupHoldStats};
+use crate::holds::{RunMode, WriteGroupHoldMode, WriteGroupHoldStats};
 use crate::machines::{LatestOffsetStateMachine, random_proposal};
 use crate::scenario::Scenario;
 use crate::stats::Stats;
@@ -45,15 +45,16 @@ pub fn run(scenario: Scenario, tell: bool) -> Outcome {
     run_with_group_hold_mode(scenario, holding, tell).0
 }
 
-/// Works like [`run`] with the given kind of group hold, and also returns the hold's counters.
+/// Works like [`run`] in the given mode, and also returns the group hold's counters.
 #[doc(hidden)]
 #[must_use]
 pub fn run_with_group_hold_mode(
     scenario: Scenario,
-    holding: WriteGroupHoldMode,
+    mode: impl Into<RunMode>,
     tell: bool,
 ) -> (Outcome, WriteGroupHoldStats) {
-    let (mut outcome, mut holds) = run_once(scenario.clone(), holding, None, tell);
+    let mode = mode.into();
+    let (mut outcome, mut holds) = run_once(scenario.clone(), mode, None, tell);
     if outcome.violation.is_some() || scenario.mutant.is_some() || scenario.faults.is_empty() {
         return (outcome, holds);
     }
@@ -64,7 +65,7 @@ pub fn run_with_group_hold_mode(
         )),
         _ => Box::new(MixedVersionStateMachine::new()),
     };
-    let (second, more_holds) = run_with_state_machine(scenario, holding, subject, tell);
+    let (second, more_holds) = run_with_state_machine(scenario, mode, subject, tell);
     outcome.stats += Stats {
         seeds: 0,
         ..second.stats
@@ -97,8 +98,12 @@ pub fn simulate<S: StateMachine<Output: PartialEq + Debug>>(
     let (new, command) = (Rc::new(new), Rc::new(command));
     for seed in seeds {
         let subject = Box::new(StateMachineHarness::new(new.clone(), command.clone()));
-        let (outcome, _) =
-            run_with_state_machine(Scenario::of(seed), WriteGroupHoldMode::On, subject, false);
+        let (outcome, _) = run_with_state_machine(
+            Scenario::of(seed),
+            WriteGroupHoldMode::On.into(),
+            subject,
+            false,
+        );
         if let Some(violation) = outcome.violation {
             panic!(
                 "seed {seed} failed: {violation}. The seeds {seed}..{} repeat it",
@@ -110,7 +115,7 @@ pub fn simulate<S: StateMachine<Output: PartialEq + Debug>>(
 
 fn run_with_state_machine(
     scenario: Scenario,
-    holding: WriteGroupHoldMode,
+    mode: RunMode,
     subject: Box<dyn StateMachineUnderTest>,
     tell: bool,
 ) -> (Outcome, WriteGroupHoldStats) {
@@ -122,7 +127,7 @@ fn run_with_state_machine(
             is_embedded: true,
             ..scenario
         },
-        holding,
+        mode,
         Some(SimulatedApplication::new(subject)),
         tell,
     )
@@ -130,12 +135,12 @@ fn run_with_state_machine(
 
 fn run_once(
     scenario: Scenario,
-    holding: WriteGroupHoldMode,
+    mode: RunMode,
     program: Option<SimulatedApplication>,
     tell: bool,
 ) -> (Outcome, WriteGroupHoldStats) {
     let seed = scenario.seed;
-    let mut world = World::new(scenario, holding, program, tell);
+    let mut world = World::new(scenario, mode, program, tell);
     let result = catch_unwind(AssertUnwindSafe(|| world.run()));
     let violation = match result {
         Ok(result) => result.err(),

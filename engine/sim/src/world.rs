@@ -16,6 +16,7 @@
 //! - `messages.rs`: messages between nodes
 //! - `disk_io.rs`: disk I/O
 //! - `group_hold.rs`: the leader's hold of a write group
+//! - `key_index.rs`: faults and checks of the saved key index
 //! - `phases.rs`: the phases of a run and the final checks
 //! - `clients.rs` and `faults.rs`: the workload and fault injection
 
@@ -24,6 +25,7 @@ pub(crate) mod disk;
 pub(crate) mod disk_io;
 pub(crate) mod group_hold;
 pub(crate) mod iteration;
+pub(crate) mod key_index;
 pub(crate) mod lifecycle;
 pub(crate) mod messages;
 pub(crate) mod network;
@@ -48,7 +50,7 @@ use crate::clients::workload::{
     Batches, IdempotentProducer, NonIdempotentProducer, Reader, SlowReaderScan,
 };
 use crate::faults::plan::{Phase, Planned};
-use crate::holds::{WriteGroupHoldMode, WriteGroupHoldStats};
+use crate::holds::{RunMode, WriteGroupHoldStats};
 use crate::mutant::Mutant;
 use crate::rng::Rng;
 use crate::scenario::{FirstCommand, Scenario};
@@ -211,7 +213,9 @@ pub(crate) struct World {
     pub(crate) voter_sets: VoterSets,
     pub(crate) phase: Phase,
     pub(crate) stats: Stats,
-    pub(crate) group_hold_mode: WriteGroupHoldMode,
+    pub(crate) mode: RunMode,
+    /// The key index files that nodes have had at their earlier starts.
+    pub(crate) saved_key_indexes: Vec<Vec<u8>>,
     pub(crate) group_hold_stats: WriteGroupHoldStats,
     pub(crate) trace: Trace,
 }
@@ -230,7 +234,7 @@ pub(crate) const NEVER: Nanos = Nanos::MAX;
 impl World {
     pub(crate) fn new(
         scenario: Scenario,
-        group_hold_mode: WriteGroupHoldMode,
+        mode: RunMode,
         application: Option<SimulatedApplication>,
         tell: bool,
     ) -> Self {
@@ -289,7 +293,8 @@ impl World {
                 seeds: 1,
                 ..Stats::default()
             },
-            group_hold_mode,
+            mode,
+            saved_key_indexes: Vec::new(),
             group_hold_stats: WriteGroupHoldStats::default(),
             trace: Trace::new(tell),
             scenario,

@@ -255,6 +255,7 @@ impl<S: StateMachine> Applier<S> {
             &header,
             batch,
         )?;
+        self.decompressor.shrink_buffers();
         self.set_applied_offset(header.end_offset());
         if let Some((caller, output)) = caller.zip(output) {
             let promise = (caller as &dyn Any).downcast_ref::<Promise<Applied<S::Output>>>();

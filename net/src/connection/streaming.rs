@@ -19,19 +19,29 @@ const VECTORED_BUFFER_BYTES_MIN: usize = 4 << 10;
 pub(super) struct StreamedOutput {
     buffers: VecDeque<Bytes>,
     pub(super) unsent_bytes: usize,
+    /// The bytes of the first buffer that have been sent. Its memory is freed only as a whole.
+    pub(super) retained_bytes: usize,
 }
 
 impl StreamedOutput {
     /// Removes up to `left` bytes from the front and passes them to `each`.
     fn drain_front(&mut self, mut left: usize, mut each: impl FnMut(&[u8])) {
         while left > 0
-            && let Some(part) = self.buffers.front_mut()
+            && let Some(part) = self.buffers.front()
         {
             let count = part.len().min(left);
             each(&part[..count]);
-            part.advance(count);
-            (left, self.unsent_bytes) = (left - count, self.unsent_bytes - count);
-            self.buffers.pop_front_if(|part| part.is_empty());
+            left -= count;
+            self.advance_first_buffer(count);
+        }
+    }
+
+    fn advance_first_buffer(&mut self, count: usize) {
+        self.buffers[0].advance(count);
+        self.unsent_bytes -= count;
+        self.retained_bytes += count;
+        if self.buffers.pop_front_if(|part| part.is_empty()).is_some() {
+            self.retained_bytes = 0;
         }
     }
 
@@ -90,6 +100,13 @@ impl Connection {
         Some(())
     }
 
+    /// Returns the memory of the responses that have not been taken, which includes the sent part
+    /// of a large buffer.
+    #[cfg(feature = "server")]
+    pub(crate) fn response_memory_bytes(&self) -> usize {
+        self.unsent() + self.streamed_output.retained_bytes
+    }
+
     /// Returns whether a streamed response has unsent bytes.
     pub(crate) fn is_streaming(&self) -> bool {
         self.streamed_output.unsent_bytes > 0
@@ -138,14 +155,13 @@ impl Connection {
         let Some(part) = self
             .streamed_output
             .buffers
-            .front_mut()
+            .front()
             .filter(|part| part.len() > LENT_BYTES)
         else {
             return false;
         };
         let count = send(&part[..LENT_BYTES]);
-        part.advance(count);
-        self.streamed_output.unsent_bytes -= count;
+        self.streamed_output.advance_first_buffer(count);
         count > 0
     }
 

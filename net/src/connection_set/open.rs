@@ -181,7 +181,7 @@ impl OpenConnection {
         MemoryUsage {
             request_bytes: self.protocol_state.input.memory_usage_bytes()
                 + self.in_flight_request_bytes,
-            response_bytes: self.protocol_state.unsent() + self.unsent_bytes,
+            response_bytes: self.protocol_state.response_memory_bytes() + self.unsent_bytes,
         }
     }
 }

@@ -92,11 +92,13 @@ impl Peers {
         announcement.in_flight_request = None;
         if let ApiResponse::UpdateRaftVoter(response) = response {
             let error = response.error_code;
-            tracing::info!(
-                leader = from,
-                ?error,
-                "reported the address of this voter to the leader"
-            );
+            if error.is_none() || self.log_throttle.admit(self.now).is_some() {
+                tracing::info!(
+                    leader = from,
+                    ?error,
+                    "reported the address of this voter to the leader"
+                );
+            }
             if [ErrorCode::NONE, ErrorCode::UNSUPPORTED_VERSION].contains(&error) {
                 self.pending_voter_update = None;
             }

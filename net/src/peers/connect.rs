@@ -57,13 +57,10 @@ impl Peers {
         }
         // Only Raft links identify the process, because the leader treats their closing as its
         // exit.
-        let mut outbound = match self.own.as_ref().filter(|_| forward_queue.is_none()) {
+        let outbound = match self.own.as_ref().filter(|_| forward_queue.is_none()) {
             Some(own) => Outbound::introducing(&self.client_id, own.clone()),
             None => Outbound::new(&self.client_id),
         };
-        outbound
-            .input()
-            .set_input_buffer_size(super::RESPONSE_BUFFER_BYTES);
         self.links[index] = Some(Link {
             peer: to,
             state: LinkState::Resolving,
@@ -175,7 +172,11 @@ impl Peers {
                     return;
                 }
                 // A host without IPv6, for one, has no sockets of that family.
-                Err(error) => tracing::warn!(%address, %error, "cannot create a socket"),
+                Err(error) => {
+                    if let Some(suppressed) = self.log_throttle.admit(self.now) {
+                        tracing::warn!(%address, %error, suppressed, "cannot create a socket");
+                    }
+                }
             }
         }
         let failure = link.connect_failure.unwrap_or(RequestFailure::Disconnected);

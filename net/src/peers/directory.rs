@@ -96,6 +96,14 @@ impl Directory {
         self.absent_nodes = absent.copied().collect();
     }
 
+    /// Forgets all peers except those that `is_kept` selects.
+    #[doc(hidden)]
+    pub fn retain_nodes(&mut self, is_kept: impl Fn(NodeId) -> bool) {
+        self.peer_endpoints.retain(|id, _| is_kept(*id));
+        self.peers_serving_no_clients.retain(|id| is_kept(*id));
+        self.absent_nodes.retain(|id| is_kept(*id));
+    }
+
     /// Returns whether a node was missing from the leader's latest node list.
     #[must_use]
     pub fn is_absent(&self, id: NodeId) -> bool {
@@ -174,6 +182,17 @@ mod tests {
         directory.learn(3, Vec::new());
         directory.learn(2, vec![(3, endpoint(7777))]);
         assert_eq!(directory.get(3), None, "3 has no listener any more");
+    }
+
+    #[test]
+    fn forgotten_node_is_not_advertised_until_it_returns() {
+        let mut directory = Directory::new(1, None);
+        directory.learn(2, vec![(2, endpoint(9093)), (7, endpoint(9097))]);
+        directory.learn_presence(2, &[]);
+        directory.retain_nodes(|id| id == 2);
+        assert_eq!(Vec::from_iter(directory.iter().map(|(id, _)| id)), [2]);
+        directory.learn(7, vec![(7, endpoint(9098))]);
+        assert!(directory.get(7).is_some() && !directory.is_absent(7));
     }
 
     #[test]

@@ -51,6 +51,13 @@ impl Reachability {
         }
     }
 
+    pub(super) fn retain_nodes(&mut self, is_kept: impl Fn(NodeId) -> bool) {
+        self.unreachable_since.retain(|id, _| is_kept(*id));
+        self.peers_resolved_to_wrong_node.retain(|id| is_kept(*id));
+        self.peers_denying_access.retain(|id| is_kept(*id));
+        self.peers_with_wrong_listener.retain(|id| is_kept(*id));
+    }
+
     /// Reports or clears the problem that a peer's ACL rules reject this node.
     pub(super) fn on_response(&mut self, now: Instant, peer: &Peer, response: &ApiResponse) {
         if is_authorization_failure(response) && !is_probe_peer_id(peer.id) {

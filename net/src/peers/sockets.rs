@@ -93,11 +93,14 @@ impl Peers {
                     return self.fail_link(index, RequestFailure::Disconnected);
                 }
                 Err(error) => {
-                    tracing::warn!(
-                        peer = link.peer.id,
-                        %error,
-                        "a peer refused this node or sent a malformed response"
-                    );
+                    if let Some(suppressed) = self.log_throttle.admit(self.now) {
+                        tracing::warn!(
+                            peer = link.peer.id,
+                            %error,
+                            suppressed,
+                            "a peer refused this node or sent a malformed response"
+                        );
+                    }
                     let why = format!(
                         "it refuses this node or speaks another protocol: {error}. Compare the TLS \
                          and login settings of both nodes (listener.security.protocol.map)"

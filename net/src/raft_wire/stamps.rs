@@ -58,6 +58,7 @@ fn compatibility_stamp_to_wire(stamp: SenderMetadata) -> NodeStamp {
             .committed_voters_position
             .map_or(0, |record| record.epoch.0),
         is_locked: stamp.is_ineligible_to_lead,
+        is_building_key_index: stamp.is_building_key_index,
         names_voters: stamp.has_voters_in_log,
         founding_list: stamp.bootstrap_voters_checksum.cast_signed(),
         stored_name: stamp.quorum_name_hashes.stored_hash.cast_signed(),
@@ -103,6 +104,7 @@ fn compatibility_stamp_from_wire(wire: &NodeStamp) -> Option<SenderMetadata> {
             )
         }),
         is_ineligible_to_lead: wire.is_locked,
+        is_building_key_index: wire.is_building_key_index,
         has_voters_in_log: wire.names_voters,
         bootstrap_voters_checksum: wire.founding_list.cast_unsigned(),
         quorum_name_hashes: QuorumNameHashes {

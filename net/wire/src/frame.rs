@@ -68,7 +68,6 @@ pub struct FrameReader {
     large_frame: Option<LargeFrame>,
     /// The buffered input, following the large frame if there is one.
     input: BytesMut,
-    input_buffer_bytes_min: usize,
     /// Bytes of a discarded frame that are still to come.
     bytes_to_discard: usize,
     frame_bytes_max: usize,
@@ -117,7 +116,6 @@ impl FrameReader {
         Self {
             large_frame: None,
             input: BytesMut::new(),
-            input_buffer_bytes_min: INPUT_BUFFER_BYTES_MIN,
             bytes_to_discard: 0,
             frame_bytes_max,
         }
@@ -135,18 +133,11 @@ impl FrameReader {
             self.input.reserve(
                 bytes
                     .len()
-                    .max(self.input_buffer_bytes_min.saturating_sub(self.input.len())),
+                    .max(INPUT_BUFFER_BYTES_MIN.saturating_sub(self.input.len())),
             );
         }
         self.input.extend_from_slice(bytes);
         self.detach_large_frame();
-    }
-
-    /// Sets the size of the buffers that small frames share. Larger buffers help if frames are
-    /// retained.
-    #[doc(hidden)]
-    pub fn set_input_buffer_size(&mut self, bytes: usize) {
-        self.input_buffer_bytes_min = bytes;
     }
 
     /// Moves the next frame to memory of its own, if it is large.

@@ -25,8 +25,9 @@ const SUPPORTED_LOG_VERSIONS: &str = "0 to 3";
 const _: () = assert!(quorate_raft::LOG_VERSION_MAX == 3, "correct LOG_VERSIONS");
 pub(crate) const PRODUCERS_FILE_NAME: &str = "quorate-producers";
 
-/// The maximum size of a state file, enough for a million epochs.
-const FILE_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The maximum size of a state file, enough for 30 million epochs: an election every second for a
+/// year.
+const FILE_BYTES_MAX: usize = 1 << 30;
 
 /// Serializes updates to the `quorate-log` file, which both the log writer and log version upgrades
 /// modify.

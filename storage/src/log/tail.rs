@@ -4,7 +4,9 @@
 //! reads the disk; what it no longer has is read through the segment index.
 //!
 //! A large batch stays in the buffer in which it was received, and responses are sent from that
-//! buffer. Without TLS, a node therefore copies such a batch only once, into its write group.
+//! buffer. Without TLS, a node therefore copies such a batch only once, into its write group. All
+//! other batches are copied into dense chunks, so that none keeps a mostly unused buffer alive. The
+//! bound therefore holds for the real memory, at any rate of writes.
 
 use crate::StampedBatch;
 use bytes::{Bytes, BytesMut};
@@ -15,9 +17,16 @@ use std::collections::VecDeque;
 /// and releases their request frames.
 const CHUNK_BYTES: usize = 256 * 1024;
 
+/// The most that may stay unused at the end of a chunk.
+const CHUNK_WASTE_BYTES_MAX: usize = CHUNK_BYTES / 16;
+
 /// The size from which a batch may be cached in its request's buffer instead of being copied.
 /// Requests this large have their own allocation.
 const ZERO_COPY_BATCH_BYTES_MIN: usize = 64 * 1024;
+
+/// The memory that a cached batch takes besides its bytes: its entry in a queue that may be half
+/// empty.
+const BATCH_OVERHEAD_BYTES: usize = 2 * size_of::<StampedBatch>();
 
 /// The maximum total capacity of the pooled batch vectors.
 const VECTOR_POOL_CAPACITY_MAX: usize = 32 * 1024;
@@ -64,6 +73,7 @@ impl<'a, T: AsRef<[u8]> + ?Sized> From<&'a T> for NewBatch<'a> {
 /// The newest part of the log, in memory.
 pub struct Tail {
     batches: VecDeque<StampedBatch>,
+    /// The total size of the cached batches.
     bytes: usize,
     bytes_max: usize,
     unflushed_bytes: usize,
@@ -95,13 +105,34 @@ impl Tail {
 
     /// Copies a batch into the cache's memory and sets its base offset and leader epoch.
     pub fn stamp(&mut self, batch: &[u8], base_offset: Offset, epoch: Epoch) -> Bytes {
-        if self.current_chunk.capacity() < batch.len() {
-            self.current_chunk = BytesMut::with_capacity(CHUNK_BYTES.max(batch.len()));
-        }
-        self.current_chunk.extend_from_slice(batch);
-        let mut stamped = self.current_chunk.split();
+        let mut stamped = self.copy_into_chunk(batch);
         quorate_format::stamp(&mut stamped, base_offset, epoch);
         stamped.freeze()
+    }
+
+    /// Returns the records of a Fetch response in memory that the cache may keep. Small responses
+    /// share a receive buffer with many others, most of which may be empty, so they are copied.
+    #[doc(hidden)]
+    #[inline]
+    pub fn adopt_fetched(&mut self, records: &Bytes) -> Bytes {
+        match records.len() {
+            0 => Bytes::new(),
+            ZERO_COPY_BATCH_BYTES_MIN.. => records.clone(),
+            _ => self.copy_into_chunk(records).freeze(),
+        }
+    }
+
+    #[inline]
+    fn copy_into_chunk(&mut self, bytes: &[u8]) -> BytesMut {
+        if self.current_chunk.capacity() < bytes.len() {
+            // A new chunk would leave too much of the current one unused.
+            if self.current_chunk.capacity() > CHUNK_WASTE_BYTES_MAX {
+                return bytes.into();
+            }
+            self.current_chunk = BytesMut::with_capacity(CHUNK_BYTES.max(bytes.len()));
+        }
+        self.current_chunk.extend_from_slice(bytes);
+        self.current_chunk.split()
     }
 
     /// Sets a batch's base offset and leader epoch like [`Self::stamp`], but does not copy a batch
@@ -167,7 +198,7 @@ impl Tail {
     }
 
     fn evict(&mut self) {
-        while self.bytes > self.bytes_max {
+        while self.bytes + self.batches.len() * BATCH_OVERHEAD_BYTES > self.bytes_max {
             match self.batches.front() {
                 Some(batch) if batch.end_offset <= self.flushed_end => {
                     self.bytes -= batch.bytes.len();
@@ -297,7 +328,7 @@ mod tests {
     }
 
     fn tail() -> Tail {
-        let mut tail = Tail::new(Offset(0), 250);
+        let mut tail = Tail::new(Offset(0), 250 + 2 * BATCH_OVERHEAD_BYTES);
         tail.push(batch(0, 2, 100));
         tail.push(batch(2, 3, 100));
         tail.push(batch(3, 6, 100));
@@ -348,6 +379,23 @@ mod tests {
         let a = tail.stamp(&[0; 80], Offset(0), Epoch(1));
         let b = tail.stamp(&[0; 80], Offset(1), Epoch(1));
         assert_eq!(a.as_ptr().wrapping_add(80), b.as_ptr());
+    }
+
+    #[test]
+    fn small_fetched_response_does_not_keep_its_receive_buffer() {
+        let mut tail = Tail::new(Offset(0), 1000);
+        let buffer = Bytes::from(vec![1; 256 << 10]);
+        let small = tail.adopt_fetched(&buffer.slice(..70));
+        assert!(buffer.is_unique() && small == [1; 70][..]);
+        assert_eq!(tail.adopt_fetched(&buffer).as_ptr(), buffer.as_ptr());
+    }
+
+    #[test]
+    fn limit_includes_the_entries_of_small_batches() {
+        let mut tail = Tail::new(Offset(0), 10 * (70 + BATCH_OVERHEAD_BYTES));
+        (0..100).for_each(|offset| tail.push(batch(offset, offset + 1, 70)));
+        tail.on_flushed(Offset(100));
+        assert_eq!(tail.start(), Offset(90));
     }
 
     #[test]

@@ -31,10 +31,12 @@ use crate::disk::{Disk, OpenMode, none_if_not_found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::clean_shutdown::{CleanShutdown, read_clean_shutdown};
 use crate::log::derived::DerivedState;
+use crate::log::key_index_file::KEY_INDEX_FILE_NAME;
 use crate::log::known_end::{END_CHECKPOINT_FILE_NAME, LogEndCheckpoint};
 use crate::log::log_start::LogStart;
 use crate::log::marks::log_identity_in_recovery_marks;
 use crate::log::recovery_point::RECOVERY_POINT_FILE_NAME;
+use crate::log::scrub_position::SCRUB_POSITION_FILE_NAME;
 use crate::log::state_file::{
     PARTITION_METADATA_FILE_NAME, log_stores_voter_set, read_epoch_checkpoint, read_log_identity,
     read_partition_metadata,
@@ -344,11 +346,19 @@ fn check_first_segment(
     }
 }
 
+/// The files that recovery keeps despite their suffix, which makes older releases delete them.
+const KEPT_TEMPORARY_FILES: [&str; 4] = [
+    END_CHECKPOINT_FILE_NAME,
+    RECOVERY_POINT_FILE_NAME,
+    KEY_INDEX_FILE_NAME,
+    SCRUB_POSITION_FILE_NAME,
+];
+
 /// Returns the leftover files that recovery should delete. `segments` must be sorted.
 pub(crate) fn leftover_files(dir: &Path, names: &[String], segments: &[Offset]) -> Vec<PathBuf> {
     let is_stray = |name: &&String| match parse_segment_name(name) {
         Some((base, _)) => segments.binary_search(&base).is_err(),
-        None if *name == END_CHECKPOINT_FILE_NAME || *name == RECOVERY_POINT_FILE_NAME => false,
+        None if KEPT_TEMPORARY_FILES.contains(&name.as_str()) => false,
         // An unfinished spare, or a state file whose replacement was cut short.
         // Kafka's producer states would be older than the log by the time that it reads them.
         None => {

@@ -28,9 +28,16 @@ pub struct RestartabilityCheck {
     /// The names and lengths of the snapshots that have passed. Their headers can be large, so they
     /// are read again only after a change.
     validated_snapshots: Option<Vec<(String, Option<u64>)>>,
+    examined_entries: usize,
 }
 
 impl RestartabilityCheck {
+    /// Returns the number of files and epochs that the last check has gone through.
+    #[must_use]
+    pub fn examined_entries(&self) -> usize {
+        self.examined_entries
+    }
+
     /// Reads the small files of the open log in `dir`, and changes nothing.
     ///
     /// # Errors
@@ -43,11 +50,14 @@ impl RestartabilityCheck {
         };
         read_quorum_state(disk, dir)?.ok_or_else(|| missing(QUORUM_STATE_NAME))?;
         read_log_identity(disk, dir)?.ok_or_else(|| missing(LOG_IDENTITY_FILE_NAME))?;
-        read_epoch_checkpoint(disk, dir)?.ok_or_else(|| missing(EPOCH_CHECKPOINT_FILE_NAME))?;
+        let epochs =
+            read_epoch_checkpoint(disk, dir)?.ok_or_else(|| missing(EPOCH_CHECKPOINT_FILE_NAME))?;
         read_history(disk, dir)?;
         LogStart::read(disk, dir)?;
         let mut snapshots = Vec::new();
-        for name in disk.list(dir).during(Operation::List, dir)? {
+        let names = disk.list(dir).during(Operation::List, dir)?;
+        self.examined_entries = epochs.len() + names.len();
+        for name in names {
             if parse_snapshot_id(&name).is_some() {
                 let bytes = disk.file_bytes(&dir.join(&name)).ok();
                 snapshots.push((name, bytes));

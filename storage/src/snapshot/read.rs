@@ -189,6 +189,8 @@ impl SnapshotRead {
                 }
             }
         }
+        // The memory budget for responses counts length, not capacity.
+        out.shrink_to_fit();
         Ok(out.into())
     }
 

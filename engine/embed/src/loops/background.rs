@@ -16,7 +16,7 @@
 //! | searches | looks up offsets by timestamp |
 //! | scrub | reads the log and the snapshot to detect corruption |
 //! | repairs | repairs damaged segments |
-//! | downloads | stores snapshots from the leader, removes old ones and reserves space |
+//! | downloads | stores and removes snapshots, reserves space, and saves and loads the key index |
 //! | freeing | frees the blocks of deleted segments and snapshots in steps |
 //! | names | spawns a thread for each DNS lookup |
 //! | watch | periodically checks the log directory and the free disk space |

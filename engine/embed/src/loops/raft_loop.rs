@@ -26,6 +26,7 @@
 mod alarm;
 mod cluster_refusals;
 mod deadlines;
+mod departed;
 mod error;
 mod forwards;
 mod founding;
@@ -306,6 +307,7 @@ impl RaftLoop {
         self.write_history_file(now);
         self.report_rejected_peers(now);
         self.report_unreachable_peers(now);
+        self.forget_departed_nodes(now);
         self.report_bootstrap_progress(now);
         self.adopt_cluster_id();
         self.stop_if_state_machine_missing(now);

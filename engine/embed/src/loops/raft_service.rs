@@ -98,6 +98,12 @@ impl RaftService {
         })
     }
 
+    /// Returns the ids of the nodes that are connected to this node.
+    pub(crate) fn connected_peer_ids(&self) -> impl Iterator<Item = NodeId> {
+        let peers = self.inbound_peers.values();
+        peers.filter_map(|peer| Some(peer.process_identity.as_ref()?.replica.id))
+    }
+
     /// Decides who handles a request. For `Routed::Other`, the request is moved out of `request`.
     #[inline]
     pub(crate) fn route(&mut self, origin: &Origin, request: &mut ApiRequest) -> Routed {

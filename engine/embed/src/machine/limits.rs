@@ -21,8 +21,8 @@ const WARNING_RATE_LIMIT: Throttle = Throttle::new(1, 600_000);
 /// The share of the memory limit above which the node warns.
 const MEMORY_WARNING_PERCENT: u64 = 80;
 
-/// The most memory that the key index needs for one key.
-const INDEX_BYTES_PER_KEY: u64 = 64;
+/// The most memory that the key index and its summaries need for one key.
+const INDEX_BYTES_PER_KEY: u64 = 88;
 
 /// Checks the limits now, and keeps watching them. `keys_max` is the capacity of the key index.
 pub(crate) fn watch_limits(config: &ServerConfig, keys_max: u64) {

@@ -52,7 +52,7 @@ use quorate_observe::latency::StatusPage;
 use quorate_observe::metrics::loops::LoopRegistry;
 use quorate_observe::metrics::{LogQueue, Metrics};
 use quorate_replica::client_service::{ClientService, ProducerIds};
-use quorate_replica::replica::{Replica, StoredLog, WholeSnapshot, voters_record};
+use quorate_replica::replica::{Replica, StoredCaches, StoredLog, WholeSnapshot, voters_record};
 use quorate_ring::{Engine, Ring, Waker};
 use quorate_security::Guard;
 use quorate_storage::disk_io::FlushMethod;
@@ -505,6 +505,7 @@ impl Node {
             earlier_state_checkpoint: opened.log.earlier_producers,
             voters: opened.log.voters,
             snapshot,
+            caches: StoredCaches::read(&FileDisk, &self.config.topic_dir()),
         };
         let options = self.replica_options(&raft).map_err(random_failed)?;
         let mut replica = Replica::start(raft, outputs, stored, options, now);

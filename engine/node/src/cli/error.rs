@@ -73,8 +73,8 @@ pub enum CliError {
     /// The target of a leadership transfer did not catch up in time or is unfit to lead.
     #[error(
         "voter {id} does not respond or does not catch up in time, is locked, or has a damaged log \
-         or a full disk. Leadership was not transferred. Check /readyz on that voter and on the \
-         leader, then try again"
+         or a full disk, or is still building its key index. Leadership was not transferred. Check \
+         /readyz on that voter and on the leader, then try again"
     )]
     NotCaughtUp {
         /// The ID of the requested successor.

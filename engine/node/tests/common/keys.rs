@@ -2,7 +2,8 @@
 
 use super::{CommandResult, TestResult, WAIT_TIMEOUT, format, run, sign};
 use quorate_client::{
-    Bytes, Client, ClientOptions, KeyError, ListenerKind, LogRecord, Offset, Start,
+    BatchBuilder, Bytes, Client, ClientOptions, KeyError, ListenerKind, LogRecord, NewRecord,
+    Offset, Start,
 };
 use quorate_testbed::{CLUSTER_ID, Network, Voters, Way};
 use std::io::Write as _;
@@ -115,4 +116,24 @@ pub fn restore(voter: &mut Voters, backup: &Path) -> TestResult {
     ];
     format(voter.config(1), &more).expect_success();
     Ok(voter.restart(1)?)
+}
+
+/// The file in a log's directory that holds the saved key index.
+pub const KEY_INDEX_FILE: &str = "quorate-keys.tmp";
+
+/// Appends `count` records that overwrite the keys `key/0` to `key/99`, in compressed batches.
+pub async fn write_long_history(client: &Client, count: usize) -> TestResult {
+    const BATCH_RECORDS: usize = 20_000;
+    let mut builder = BatchBuilder::produced();
+    for number in 0..BATCH_RECORDS {
+        builder.push(NewRecord {
+            key: Some(format!("key/{}", number % 100).as_bytes()),
+            ..NewRecord::value(1, b"v")
+        });
+    }
+    let batch = gzipped(&builder.build())?;
+    for _ in 0..count.div_ceil(BATCH_RECORDS) {
+        client.append(batch.clone()).await?;
+    }
+    Ok(())
 }

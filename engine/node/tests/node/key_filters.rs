@@ -1,14 +1,12 @@
 //! Tests of server-side filtering for lists and watches: the results, and the bytes transferred.
 
-use crate::common::keys::{client_of, client_with, gzipped, set_policy};
+use crate::common::keys::{client_of, gzipped, set_policy};
+use crate::common::received::{ReceivedBytes, relayed_client};
 use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, voter};
-use quorate_client::{BatchBuilder, Bytes, Client, ClientOptions, NewRecord, Offset, Write};
-use quorate_raft::NodeId;
-use quorate_testbed::{Network, Voters, Witness};
-use quorate_wire::{ApiRequest, ApiResponse, DecodeError};
+use quorate_client::{BatchBuilder, Bytes, Client, NewRecord, Offset, Write};
+use quorate_testbed::Voters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
 /// Settings with a small in-memory tail and small segments, so that most reads go to the disk.
@@ -17,52 +15,11 @@ log.unflushed.max.bytes=1048576
 internal.metadata.log.segment.bytes=1048576
 metadata.log.max.record.bytes.between.snapshots=1048576";
 
-/// A counter of the record bytes in Fetch responses, plus 100 bytes of overhead per response.
-#[derive(Default)]
-struct ReceivedBytes(AtomicUsize);
-
-impl Witness for ReceivedBytes {
-    fn on_request(&self, _: NodeId, _: NodeId, _: &ApiRequest) {}
-
-    fn on_answer(&self, _: NodeId, _: NodeId, _: &ApiRequest, answer: &ApiResponse) {
-        if let ApiResponse::Fetch(_) = answer {
-            self.0.fetch_add(100 + answer.record_bytes(), SeqCst);
-        }
-    }
-
-    fn on_nonsense(&self, _: NodeId, _: NodeId, error: DecodeError) {
-        panic!("{error}");
-    }
-}
-
-impl ReceivedBytes {
-    #[track_caller]
-    fn assert_below(&self, bytes_max: usize) {
-        let bytes = self.0.swap(0, SeqCst);
-        assert!((1..bytes_max).contains(&bytes), "{bytes} bytes");
-    }
-}
-
 fn relayed_voter() -> TestResult<(Voters, Arc<ReceivedBytes>)> {
     let mut voter = voter().setting(SMALL).configure()?;
-    let received = Arc::<ReceivedBytes>::default();
-    let port = voter.free_port(1);
-    Network::overheard_by(received.clone()).relay(port, 1, voter.port(1))?;
-    voter.set(
-        1,
-        &format!("advertised.listeners=CLIENT://127.0.0.1:{port}"),
-    )?;
+    let received = ReceivedBytes::of_voters(&mut voter)?;
     voter.start_all()?;
     Ok((voter, received))
-}
-
-/// Connects a client with a node's client id, because the relay decodes only such connections.
-async fn relayed_client(voter: &Voters) -> TestResult<Client> {
-    let options = ClientOptions {
-        client_id: "raft-client-9".to_owned(),
-        ..ClientOptions::default()
-    };
-    client_with(voter, options).await
 }
 
 /// The offset, the key and the value of a record.
@@ -150,7 +107,7 @@ async fn list_and_watch_receive_only_their_prefix_from_segments_and_snapshots() 
 }
 
 #[tokio::test]
-async fn list_filter_skips_overwritten_values_but_keeps_tombstones() -> TestResult {
+async fn list_receives_no_overwritten_or_deleted_value() -> TestResult {
     let (voter, received) = relayed_voter()?;
     let client = relayed_client(&voter).await?;
     let first = [Write::put("kept", ""), Write::put("gone", "")];
@@ -168,8 +125,39 @@ async fn list_filter_skips_overwritten_values_but_keeps_tombstones() -> TestResu
         listing.entries,
         Vec::from_iter(busy.entry.into_iter().chain(kept.entry))
     );
-    // One slice of 1 MiB for each of the three keys, out of 20 MB.
-    received.assert_below(3 << 20);
+    received.assert_below(110_000);
+    Ok(())
+}
+
+#[tokio::test]
+async fn list_of_a_queue_receives_only_the_jobs_that_are_left() -> TestResult {
+    let (voter, received) = relayed_voter()?;
+    let client = relayed_client(&voter).await?;
+    let mut left = Vec::new();
+    for round in 0..20 {
+        let keys = Vec::from_iter((0..1000).map(|job| format!("jobs/{round:02}/{job:03}")));
+        let mut builder = BatchBuilder::produced();
+        for key in &keys {
+            builder.push(NewRecord {
+                key: Some(key.as_bytes()),
+                ..NewRecord::value(1, &[7; 200])
+            });
+        }
+        let batch = match round % 2 {
+            0 => builder.build().into(),
+            _ => gzipped(&builder.build())?,
+        };
+        client.append(batch).await?;
+        // Without compression, the rest of the second batch is larger than the whole batch.
+        let (kept, done) = keys.split_at(if round == 1 { 900 } else { 1 });
+        let deletions = Vec::from_iter(done.iter().map(Write::delete));
+        client.write(&deletions).await?;
+        left.extend_from_slice(kept);
+    }
+    let listing = client.list("jobs/").await?;
+    let listed = Vec::from_iter(listing.entries.iter().map(|entry| &entry.key));
+    assert_eq!(listed, Vec::from_iter(&left));
+    received.assert_below(30_000);
     Ok(())
 }
 

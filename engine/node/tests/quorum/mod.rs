@@ -4,6 +4,7 @@
 
 mod addresses;
 mod addresses_of_commands;
+mod ageing;
 mod all_killed;
 mod client_appender;
 mod client_faults;
@@ -36,6 +37,7 @@ mod hostile_connections;
 mod idempotence;
 mod identities;
 mod kafka_acls;
+mod key_index_build;
 mod keys;
 mod killed_recovery;
 mod leader_kill;

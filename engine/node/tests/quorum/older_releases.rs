@@ -1,6 +1,8 @@
 //! Tests upgrades, downgrades and mixed quorums with older releases, which the script
 //! `build-releases` builds from the repository's history. `.ci/release upgrades` runs them.
 
+mod key_index;
+
 use crate::common::keys::{set_policy, with_conditions};
 use crate::common::{
     AuthMethod, Background, FailureDetection, Load, QUORATE, Secured, TestResult, WAIT_TIMEOUT,

@@ -76,7 +76,14 @@ const PARTS: &[(&str, &[&str])] = &[
     ),
     (
         "engine/replica",
-        &["member", "client_service", "replica", "work", "now"],
+        &[
+            "member",
+            "client_service",
+            "replica",
+            "work",
+            "key_index",
+            "now",
+        ],
     ),
     (
         "net",

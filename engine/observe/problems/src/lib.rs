@@ -131,6 +131,8 @@ struct TrackedProblem {
     problem: Problem,
     reported_at: Instant,
     is_resolved: bool,
+    /// Whether a warning has been logged since the problem was last resolved.
+    is_logged: bool,
     log_throttle: Throttle,
 }
 
@@ -170,6 +172,7 @@ impl Problems {
                 problem,
                 reported_at: now,
                 is_resolved: false,
+                is_logged: false,
                 log_throttle: Throttle::new(1, LOG_INTERVAL_MS),
             });
             list.entries.len() - 1
@@ -184,6 +187,7 @@ impl Problems {
             && let Some(suppressed) = list.log_throttle.admit(now)
         {
             tracing::warn!(suppressed, "{}", entry.problem);
+            entry.is_logged = true;
         }
     }
 
@@ -196,10 +200,10 @@ impl Problems {
                 .find_entry_for_bootstrap_server(problem)
                 .map(|node| node.problem.id);
             let is_it = problem.kind == kind && (problem.id == id || node == Some(id));
-            if is_it
-                && !std::mem::replace(&mut list.entries[index].is_resolved, true)
-                && node.is_none()
-            {
+            let entry = &mut list.entries[index];
+            entry.is_resolved |= is_it;
+            // Only a logged problem is logged as solved, so the limit on warnings covers both.
+            if is_it && std::mem::take(&mut entry.is_logged) && node.is_none() {
                 tracing::info!("problem {} of node {id} is solved", kind.name());
             }
         }

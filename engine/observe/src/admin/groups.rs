@@ -81,7 +81,11 @@ fn most_recently_active_groups(report: &ConsumerGroupReport) -> Vec<ConsumerGrou
 impl<'a> ConsumerGroupsSection<'a> {
     pub(super) fn from_report(report: &'a ConsumerGroupReport) -> Self {
         let warning = |(space, bytes, max, then): QuotaUsage| {
-            let max = max.filter(|max| bytes >= max / 100 * QUOTA_WARNING_PERCENT)?;
+            let expired = match space {
+                "offsets" => report.expired_offset_bytes as u64,
+                _ => 0,
+            };
+            let max = max.filter(|max| bytes - expired >= max / 100 * QUOTA_WARNING_PERCENT)?;
             Some(format!(
                 "Consumer groups use {bytes} of {max} bytes of their space \"{space}\". At the \
                  limit, {then}."
@@ -110,9 +114,20 @@ pub(super) fn write_group_metrics(page: &mut Exposition, report: &ConsumerGroupR
     let help =
         "Consumer group lag on the leader: the latest offset minus the group's committed offset.";
     page.begin_family(name, MetricType::Gauge, help);
-    for group in most_recently_active_groups(report) {
+    let groups = most_recently_active_groups(report);
+    for group in &groups {
         page.write_sample(name, &[("group", group.name)], group.lag);
     }
+    let name = "quorate_group_commit_time_seconds";
+    let help = "Unix time of a consumer group's last stored commit, on the leader.";
+    page.begin_family(name, MetricType::Gauge, help);
+    for group in &groups {
+        page.write_sample(name, &[("group", group.name)], group.committed_ms / 1000);
+    }
+    let name = "quorate_group_expired_bytes";
+    let help = "Bytes of unused consumer groups that make room for new ones when needed.";
+    page.begin_family(name, MetricType::Gauge, help);
+    page.write_sample(name, &[("space", "offsets")], report.expired_offset_bytes);
     let name = "quorate_group_bytes";
     page.begin_family(
         name,

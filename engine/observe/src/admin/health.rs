@@ -10,7 +10,7 @@
 use super::inquiry::{NodeStatus, Silence, StatusDetails};
 use quorate_raft::{Instant, Role};
 use quorate_replica::replica::{
-    Fault, HealthIndicators, LogSize, QuotaLevel, RepairState, SnapshotFailures,
+    Fault, HealthIndicators, KeyIndexStats, LogSize, QuotaLevel, RepairState, SnapshotFailures,
 };
 use quorate_security::Guard;
 use serde::Serialize;
@@ -110,7 +110,19 @@ pub(super) fn readiness(
     checks.extend(check_log_size(status.log_size));
     checks.extend(check_log_damage(signs));
     checks.extend(check_disk(signs));
+    checks.extend(details.key_index.and_then(check_key_index));
     checks
+}
+
+/// Returns a check while the key index is being built. The check fails only while the leader
+/// serves keys, so that a rolling restart waits for this voter.
+fn check_key_index(index: KeyIndexStats) -> Option<Check> {
+    let percent = index.build_percent?;
+    let says = format!(
+        "the key index is being built: {percent} % done, {} offsets left",
+        index.lag
+    );
+    Some(Check::new("keys", !index.is_behind_leader, says))
 }
 
 /// Returns a check for log corruption, or `None` if the log is intact. The check passes while a

@@ -40,6 +40,13 @@ pub(super) fn write_key_index_metrics(page: &mut Exposition, keys: KeyIndexStats
     let help =
         "Offsets that the key index has not read yet. A leader serves keys only when this is 0.";
     page.write_single_metric("quorate_key_index_lag", MetricType::Gauge, help, keys.lag);
+    let help = "Progress of building the key index, in percent; 100 if no build is running.";
+    page.write_single_metric(
+        "quorate_key_index_percent",
+        MetricType::Gauge,
+        help,
+        keys.build_percent.unwrap_or(100),
+    );
 }
 
 pub(super) fn write_snapshot_metrics(page: &mut Exposition, status: &NodeStatus) {

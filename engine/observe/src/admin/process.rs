@@ -4,11 +4,15 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
 /// How long a scrape waits for a fresh count of the log's files.
 const SEGMENT_COUNT_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// The time for which a count is reused, for each full thousand of segments. The cost of scrapes
+/// then does not grow with the age of the log.
+const REUSE_PER_THOUSAND_SEGMENTS: Duration = Duration::from_secs(10);
 
 /// The resource usage of this process, read from `/proc`.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -73,6 +77,11 @@ impl SegmentFileStats {
         }
         Some(files)
     }
+
+    fn reuse_duration(self) -> Duration {
+        let thousands = u32::try_from(self.segments / 1000).unwrap_or(u32::MAX);
+        REUSE_PER_THOUSAND_SEGMENTS * thousands
+    }
 }
 
 /// Counts the log's files on a separate thread, so that a stalled disk cannot block the health
@@ -81,6 +90,7 @@ pub(super) struct SegmentCounter {
     request_sender: SyncSender<()>,
     stats_receiver: Receiver<Option<SegmentFileStats>>,
     last_stats: Option<SegmentFileStats>,
+    last_request_at: Instant,
     /// The counting thread, joined on drop. Declared after the channels, because dropping them
     /// stops it.
     _thread: JoinOnDrop,
@@ -94,6 +104,7 @@ impl Drop for JoinOnDrop {
     }
 }
 
+#[allow(clippy::disallowed_methods)] // no event loop calls it
 impl SegmentCounter {
     /// Starts the counting thread, which exits when the returned value is dropped.
     ///
@@ -111,15 +122,21 @@ impl SegmentCounter {
             request_sender,
             stats_receiver,
             last_stats: None,
+            last_request_at: Instant::now(),
             _thread: JoinOnDrop(Some(thread.spawn(run)?)),
         })
     }
 
-    /// Requests a fresh count and waits briefly for it. Returns the previous count on timeout.
+    /// Requests a fresh count if one is due, and waits briefly for it. Returns the previous count
+    /// on timeout.
     pub(super) fn count(&mut self) -> Option<SegmentFileStats> {
         // Collect a result that arrived after the previous call timed out.
         self.last_stats = self.stats_receiver.try_recv().unwrap_or(self.last_stats);
-        if self.request_sender.try_send(()).is_ok() {
+        let is_due = self
+            .last_stats
+            .is_none_or(|last| self.last_request_at.elapsed() >= last.reuse_duration());
+        if is_due && self.request_sender.try_send(()).is_ok() {
+            self.last_request_at = Instant::now();
             self.last_stats = self
                 .stats_receiver
                 .recv_timeout(SEGMENT_COUNT_TIMEOUT)
@@ -150,6 +167,23 @@ mod tests {
             None
         );
         assert!(ProcessUsage::read().unwrap().resident_bytes > 0);
+    }
+
+    #[test]
+    fn only_the_count_of_a_large_log_is_reused() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut counter = SegmentCounter::start(dir.path().to_owned()).unwrap();
+        let large = Some(SegmentFileStats {
+            segments: 100_000,
+            bytes: 1,
+        });
+        counter.last_stats = large;
+        assert_eq!(counter.count(), large);
+        let small = SegmentFileStats {
+            segments: 999,
+            bytes: 1,
+        };
+        assert_eq!(small.reuse_duration(), Duration::ZERO);
     }
 
     #[test]

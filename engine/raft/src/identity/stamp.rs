@@ -60,6 +60,8 @@ pub struct SenderMetadata {
     pub committed_voters_position: Option<OffsetAndEpoch>,
     /// Whether the sender is currently not allowed to become leader.
     pub is_ineligible_to_lead: bool,
+    /// Whether the sender is building its key index, so that it could not serve keys as a leader.
+    pub is_building_key_index: bool,
     /// Whether the sender's voter set comes from its log instead of its configuration.
     pub has_voters_in_log: bool,
     /// The checksum of the sender's configured voter list while the sender waits to create a new
@@ -256,6 +258,7 @@ impl Raft {
             supports_retry_offset_lookup: true,
             committed_voters_position: self.committed_voters_position(),
             is_ineligible_to_lead: !self.leader_eligibility.may_lead(),
+            is_building_key_index: self.is_building_key_index(),
             has_voters_in_log: self.has_voters_in_log(),
             bootstrap_voters_checksum: self.bootstrap_voters_checksum(),
             quorum_name_hashes: self.quorum_name_hashes(),

@@ -118,6 +118,11 @@ impl Progress {
             .is_some_and(|stamp| stamp.is_ineligible_to_lead)
     }
 
+    pub(crate) fn is_building_key_index(&self) -> bool {
+        self.sender_metadata
+            .is_some_and(|stamp| stamp.is_building_key_index)
+    }
+
     /// Returns whether the replica's last Fetch arrived on `connection`.
     pub(crate) fn uses_connection(&self, connection: u64) -> bool {
         self.last_fetch.is_some() && self.connection == connection

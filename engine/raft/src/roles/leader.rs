@@ -813,6 +813,7 @@ impl Raft {
             }
         }
         self.maybe_transfer_for_disk_problem(now, out);
+        self.maybe_transfer_for_key_index(now, out);
         self.maybe_transfer_by_priority(now, out);
         self.transfer_if_disk_stalled(now, out);
     }

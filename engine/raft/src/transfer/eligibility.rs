@@ -17,6 +17,10 @@ const LOWERED_PRIORITY_DURATION_MS: u64 = 600_000;
 pub(crate) struct LeaderEligibility {
     /// Whether the node is able to serve clients as a leader.
     may_lead: bool,
+    /// Since when this replica has been building its key index.
+    pub(super) key_index_build_start: Option<Instant>,
+    /// Whether the latest Fetch response says that its sender is building its key index.
+    pub(crate) is_leader_building_key_index: bool,
     disk_problems: DiskTrouble,
     /// Whether this replica has been leader since its current disk problem began.
     has_led_with_disk_problem: bool,
@@ -30,6 +34,8 @@ impl LeaderEligibility {
     pub(crate) fn new() -> Self {
         Self {
             may_lead: true,
+            key_index_build_start: None,
+            is_leader_building_key_index: false,
             disk_problems: DiskTrouble::default(),
             has_led_with_disk_problem: false,
             deprioritized_voters: Vec::new(),

@@ -101,6 +101,7 @@ impl Raft {
         let successor = successor.max_by_key(|voter| {
             (
                 Reverse(voter.disk_problems.severity()),
+                !voter.is_building_key_index(),
                 voter.flushed_end_offset,
                 Reverse(voter.key),
             )

@@ -19,12 +19,29 @@ fn voter(priorities: &[(NodeId, u32)]) -> Replica {
 /// Runs `leader` for up to `ms` while the `live` voters fetch from the end of its log. Returns the
 /// first successor that it names if it resigns.
 fn run(leader: &mut Replica, ms: u64, live: &[NodeId], locked: &[NodeId]) -> Option<NodeId> {
+    run_with_stamps(leader, ms, live, |id| SenderMetadata {
+        is_ineligible_to_lead: locked.contains(&id),
+        ..SenderMetadata::default()
+    })
+}
+
+/// Works like [`run`] with all voters live, of which those in `building` lack their key index.
+fn run_while_building(leader: &mut Replica, ms: u64, building: &[NodeId]) -> Option<NodeId> {
+    run_with_stamps(leader, ms, &[2, 3], |id| SenderMetadata {
+        is_building_key_index: building.contains(&id),
+        ..SenderMetadata::default()
+    })
+}
+
+fn run_with_stamps(
+    leader: &mut Replica,
+    ms: u64,
+    live: &[NodeId],
+    stamp_of: impl Fn(NodeId) -> SenderMetadata,
+) -> Option<NodeId> {
     (0..ms / STEP_MS).find_map(|_| {
         for id in live {
-            let stamp = Some(SenderMetadata {
-                is_ineligible_to_lead: locked.contains(id),
-                ..SenderMetadata::default()
-            });
+            let stamp = Some(stamp_of(*id));
             let request = Request::Fetch(FetchRequest {
                 max_wait_ms: 50,
                 high_watermark: leader.raft.high_watermark(),
@@ -68,6 +85,40 @@ fn leader_with_a_full_disk_keeps_leading_until_a_successor_is_eligible() {
 fn priority_transfer_skips_a_voter_that_is_ineligible_to_lead() {
     let mut leader = voter(&[(2, 9), (3, 5)]).elected();
     assert_eq!(run(&mut leader, 10_000, &[2, 3], &[2]), Some(3));
+}
+
+#[test]
+fn leader_without_a_key_index_leads_until_another_voter_has_one() {
+    let mut leader = voter(&[]).elected();
+    leader.act(|raft, now, _| raft.set_building_key_index(now, true));
+    assert_eq!(run_while_building(&mut leader, 10_000, &[2, 3]), None);
+    assert_eq!(run_while_building(&mut leader, 1_000, &[2]), Some(3));
+}
+
+#[test]
+fn leader_whose_key_index_is_built_quickly_keeps_leading() {
+    let mut leader = voter(&[]).elected();
+    leader.act(|raft, now, _| raft.set_building_key_index(now, true));
+    assert_eq!(run_while_building(&mut leader, 800, &[]), None);
+    leader.act(|raft, now, _| raft.set_building_key_index(now, false));
+    assert_eq!(run_while_building(&mut leader, 10_000, &[]), None);
+}
+
+#[test]
+fn priority_transfer_waits_for_the_key_index_of_the_preferred_voter() {
+    let mut leader = voter(&[(2, 9)]).elected();
+    assert_eq!(run_while_building(&mut leader, 10_000, &[2]), None);
+    assert_eq!(run_while_building(&mut leader, 10_000, &[]), Some(2));
+}
+
+#[test]
+fn resigning_leader_names_a_voter_without_a_key_index_last() {
+    for (building, successor) in [(2, 3), (3, 2)] {
+        let mut leader = voter(&[]).elected();
+        assert_eq!(run_while_building(&mut leader, STEP_MS, &[building]), None);
+        leader.act(|raft, now, out| raft.end_own_epoch(now, "a test asks for it", out));
+        assert_eq!(run(&mut leader, STEP_MS, &[], &[]), Some(successor));
+    }
 }
 
 /// Checks that a leader with a stalled disk transfers leadership as soon as another voter is

@@ -15,4 +15,4 @@ mod group;
 mod member;
 
 pub use coordinator::Coordinator;
-pub use coordinator::offsets::{OffsetLog, fetch_offsets};
+pub use coordinator::offsets::{OFFSET_RETENTION_MS, OffsetLog, fetch_offsets};

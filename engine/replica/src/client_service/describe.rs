@@ -124,7 +124,7 @@ impl Broker {
     }
     /// Returns the nodes to advertise to clients. Nodes that have lost contact with the leader are
     /// omitted, because clients would time out on them.
-    fn advertised_nodes(&self, now: Now, replica: &Replica) -> Vec<NodeId> {
+    pub(super) fn advertised_nodes(&self, now: Now, replica: &Replica) -> Vec<NodeId> {
         let ids = self.endpoint_directory.iter().map(|(id, _)| id);
         ids.filter(|id| self.is_node_in_contact(now, replica, *id))
             .collect()

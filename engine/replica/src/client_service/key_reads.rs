@@ -7,8 +7,8 @@
 
 use super::broker::Broker;
 use super::context::{Context, PendingRequests, Requester};
+use crate::key_index::batch_keys::KeyHash;
 use crate::replica::{CommittedRead, KeyState, ReadId, Replica};
-use crate::work::batch_keys::KeyHash;
 use crate::work::response::Answer;
 use bytes::Bytes;
 use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, Codec, ConditionSupport, keyed_records};

@@ -55,6 +55,15 @@ impl ConsumerFetch {
         self.bytes_max.min(self.key_scan_range_bytes)
     }
 
+    /// Returns the end of the log at the start of the reader's list, while the reader is in the
+    /// first round of that list. It then needs only the live values below that end.
+    pub(super) fn list_start_offset(&self) -> Option<Offset> {
+        let filter = self.key_filter.as_ref()?;
+        let end = filter.wanted_end;
+        (filter.skips_replaced && self.next_read_offset < end && end < Offset(i64::MAX))
+            .then_some(end)
+    }
+
     pub(super) fn needs_removed_tombstones(&self, replica: &Replica) -> bool {
         let kept_from = || {
             replica

@@ -422,7 +422,12 @@ impl ConsumerFetches {
         );
         self.response_budget
             .take(records.iter().map(Bytes::len).sum());
-        reader.partition_mut().records = records;
+        let collected = &mut reader.partition_mut().records;
+        if collected.is_empty() {
+            *collected = records;
+        } else {
+            collected.append(&mut records);
+        }
         fill_response_offsets(cx.broker, cx.replica, &mut reader);
         cx.respond(reader.requester, reader.response);
     }

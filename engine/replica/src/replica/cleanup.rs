@@ -119,7 +119,7 @@ impl Cleaner {
             .max(self.leader_compacted_end)
     }
 
-    fn has_injected_bug(&self, mutant: InjectedCleanupBug) -> bool {
+    pub(super) fn has_injected_bug(&self, mutant: InjectedCleanupBug) -> bool {
         cfg!(feature = "mutants") && self.injected_bug == Some(mutant)
     }
 }

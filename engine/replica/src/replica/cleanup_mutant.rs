@@ -1,4 +1,5 @@
-//! Deliberate bugs in `cleanup.rs`, used to show that the simulator detects them.
+//! Deliberate bugs in `cleanup.rs` and `index_cache.rs`, used to show that the simulator detects
+//! them.
 //!
 //! They take effect only with the `mutants` feature, which only the simulator enables.
 
@@ -15,6 +16,8 @@ pub enum InjectedCleanupBug {
     FollowerExpires,
     /// The leader trusts its wall clock without comparing it with the other voters'.
     ClockUnchecked,
+    /// A node loads a saved key index without checking that it still matches the log.
+    StaleKeyIndexTrusted,
 }
 
 #[cfg(feature = "mutants")]

@@ -10,10 +10,10 @@
 //! record, the response instead waits for the whole log to be committed and for a leadership
 //! confirmation round.
 
-use super::derived::KeyIndex;
 use super::{ProduceError, Produced, Replica};
+use crate::key_index::KeyIndex;
+use crate::key_index::batch_keys::{BatchKeys, KEYS_AND_CONDITIONS_MAX};
 use crate::now::Now;
-use crate::work::batch_keys::{BatchKeys, KEYS_AND_CONDITIONS_MAX};
 use quorate_format::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchInfo, Cleanup, CleanupPolicy, Codec,
     Condition, ConditionSettings, ConditionSupport, FailedCondition, RefusedBatchRecord,

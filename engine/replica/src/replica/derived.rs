@@ -6,18 +6,14 @@
 //! policy take effect when they are appended, so a truncation reverts them immediately.
 
 mod control_runs;
-mod key_index;
-mod key_summary;
+mod index_lag;
 mod keys;
-mod log_parts;
 mod policies;
 mod replay;
 mod voter_details;
 
 use crate::now::Now;
-pub(super) use key_index::KeyIndex;
 use keys::KeyIndexer;
-pub(super) use log_parts::SliceToScan;
 use policies::CleanupPolicyHistory;
 use quorate_format::BatchHeader;
 use quorate_raft::Offset;

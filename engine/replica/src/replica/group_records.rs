@@ -6,6 +6,7 @@
 use super::Replica;
 use crate::now::Now;
 use quorate_format::{CommittedOffset, group_members_batch, group_offset_batch};
+use quorate_groups::OFFSET_RETENTION_MS;
 use quorate_raft::{ErrorCode, Offset, Role};
 use quorate_storage::{GroupMembers, GroupOffsets};
 
@@ -18,6 +19,8 @@ const GROUP_QUOTA_BYTES_MIN: u64 = 1 << 20;
 pub struct ConsumerGroupReport {
     /// The committed offset of each group.
     pub offsets: GroupOffsets,
+    /// The size of the offsets that are so old that new groups may take their space, in bytes.
+    pub expired_offset_bytes: usize,
     /// The size of the stored group memberships, in bytes.
     pub membership_bytes: usize,
     /// The size of all consumer group records in the log, in bytes.
@@ -120,13 +123,18 @@ impl Replica {
     /// Returns consumer group offsets and storage usage, for monitoring.
     #[doc(hidden)]
     #[must_use]
-    pub fn consumer_group_report(&self) -> ConsumerGroupReport {
+    pub fn consumer_group_report(&self, now: Now) -> ConsumerGroupReport {
         let states = self.derived.replay.state();
         let latest = self
             .latest_offset()
             .filter(|_| self.raft.role() == Role::Leader);
+        let is_expired = |group: &str, offset: &CommittedOffset| {
+            offset.time_ms < now.wall_ms - OFFSET_RETENTION_MS
+                && states.group_members.get(group).is_empty()
+        };
         ConsumerGroupReport {
             offsets: states.group_offsets.clone(),
+            expired_offset_bytes: states.group_offsets.encoded_bytes_of(is_expired),
             membership_bytes: states.group_members.encoded_bytes(),
             log_bytes: self.group_record_bytes_from_offset(self.quota_start_offset()),
             log_bytes_max: self.group_records_quota_bytes(),

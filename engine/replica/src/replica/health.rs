@@ -47,7 +47,8 @@ pub enum Fault {
     NoMajority,
     /// Records are damaged, and no reachable voter has a copy.
     Damaged,
-    /// The node or its state machine has not caught up since startup, or lags by several seconds.
+    /// The node, its state machine or its key index has not caught up since startup, or lags by
+    /// several seconds.
     Behind,
     /// The node cannot create snapshots, so its log keeps growing.
     SnapshotsFail,
@@ -226,7 +227,7 @@ impl HealthMonitor {
         let keeps_up = signs.has_leader_contact
             && !signs.has_fault(Fault::Behind)
             && !signs.has_fault(Fault::DiskStalled);
-        Health {
+        let mut health = Health {
             fault: signs.faults().next(),
             is_current: signs.has_majority || keeps_up,
             is_disk_full: replica.is_disk_full(),
@@ -234,7 +235,11 @@ impl HealthMonitor {
             states_differ: replica
                 .state_machine_report()
                 .is_some_and(|own| own.divergence_offset.is_some()),
+        };
+        if raft.lacks_key_index_that_leader_has() {
+            health.mark_out_of_date(Fault::Behind);
         }
+        health
     }
 }
 

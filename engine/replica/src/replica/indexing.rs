@@ -1,14 +1,25 @@
 //! Feeds the key index from the snapshot and the log, and looks up keys.
 
-use super::derived::{KeyIndex, REPLAY_BYTES_PER_ITERATION, SliceToScan};
+use super::derived::REPLAY_BYTES_PER_ITERATION;
 use super::{PendingRead, Replica};
+use crate::key_index::KeyIndex;
+use crate::key_index::batch_keys::{BatchKeys, KeyHash};
 use crate::now::Now;
 use crate::work::Work;
 use crate::work::batch_check::{BatchCheck, BatchJobId, KeyValidationRules};
-use crate::work::batch_keys::{BatchKeys, KeyHash};
 use quorate_format::{BatchError, BatchHeader, ConditionSupport};
-use quorate_raft::Offset;
+use quorate_raft::{Instant, Offset};
 use quorate_storage::SnapshotRead;
+
+/// The time between two log lines about a long build of the index.
+const PROGRESS_INTERVAL_MS: u64 = 10_000;
+
+/// A build of the index that is in progress.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct IndexBuild {
+    started_at: Instant,
+    next_report_at: Instant,
+}
 
 /// The state of a key as of log offset `as_of_offset`.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +38,10 @@ pub struct KeyIndexStats {
     pub memory_bytes: usize,
     /// The number of log offsets that are not indexed yet.
     pub lag: i64,
+    /// The progress in percent while the index is being built or loaded.
+    pub build_percent: Option<u64>,
+    /// Whether the node is a voter that is still building its index while the leader serves keys.
+    pub is_behind_leader: bool,
 }
 
 impl Replica {
@@ -59,7 +74,10 @@ impl Replica {
         let latest_record_offset = key.and_then(|key| index.get(key));
         let is_committed = match latest_record_offset {
             Some(offset) => offset < committed,
-            None => key.is_none() || index.tombstones_end_offset() <= committed,
+            None if key.is_some() => index.tombstones_end_offset() <= committed,
+            // A list ends with this lookup, and must then be able to read each record that has
+            // replaced a value that the list has skipped.
+            None => index.hiding_changes_end_offset() <= committed,
         };
         let as_of_offset = if is_committed {
             committed
@@ -72,19 +90,20 @@ impl Replica {
         })
     }
 
-    /// Returns the next slice at or after `from` that a list of `prefix` has to read, if the key
-    /// index can tell. It skips only other keys, keyless records, and values that committed records
-    /// have overwritten.
-    pub(crate) fn next_slice_to_scan(
-        &self,
-        from: Offset,
-        prefix: &[u8],
-        bytes_max: usize,
-    ) -> Option<SliceToScan> {
-        let index = self.derived.key_indexer.index.as_ref()?;
-        let may_skip = from >= self.earliest_offset()
-            && index.may_skip_log_ranges(self.raft.high_watermark()?);
-        may_skip.then(|| index.next_slice_to_scan(from, prefix, bytes_max))
+    /// Returns the offset of the value that `key` has at the high watermark, if the index can tell.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn committed_key_offset(&self, key: &[u8]) -> Option<Option<Offset>> {
+        let state = self.key_state(Some(self.derived.key_indexer.hasher.hash(key)))?;
+        let is_committed = Some(state.as_of_offset) == self.raft.high_watermark();
+        is_committed.then_some(state.latest_record_offset)
+    }
+
+    /// Returns the key index if it can tell a list which values are live, with no value among them
+    /// that a record below `end` has replaced.
+    pub(crate) fn key_index_for_list(&self, end: Offset) -> Option<&KeyIndex> {
+        let index = self.derived.key_indexer.index.as_ref();
+        index.filter(|index| index.hides_values_replaced_below(end))
     }
 
     /// Returns key index statistics, or `None` if key conditions are disabled.
@@ -97,7 +116,62 @@ impl Replica {
             keys_max: self.condition_settings().live_keys_max,
             memory_bytes: index.memory_bytes(),
             lag: self.raft.log_end_offset().0 - index.indexed_end_offset().0,
+            build_percent: self.index_build.map(|_| self.key_index_percent(index)),
+            is_behind_leader: self.raft.lacks_key_index_that_leader_has(),
         })
+    }
+
+    /// Estimates the progress of building `index` from the bytes that remain to be read.
+    fn key_index_percent(&self, index: &KeyIndex) -> u64 {
+        let scanned = self.derived.key_indexer.scanned_bytes;
+        let next = index.indexed_end_offset();
+        let total = match self.snapshot().filter(|info| next < info.id.offset) {
+            Some(info) => info.bytes + self.segment_index.bytes_from(info.id.offset),
+            None => scanned + self.segment_index.bytes_from(next),
+        };
+        (100 * scanned / total.max(1)).min(99)
+    }
+
+    /// Tells the Raft core whether the index is being built, and logs the progress of a long build.
+    pub(super) fn track_key_index_build(&mut self, now: Now) {
+        let now = now.instant;
+        let indexer = &mut self.derived.key_indexer;
+        indexer.batch_keys_buffer.release_excess_memory();
+        if let Some(index) = &indexer.index {
+            let log_end = self.raft.log_end_offset();
+            indexer.lag.update(now, index.indexed_end_offset(), log_end);
+        }
+        // An index that a truncation has dropped is created again after the state's replay.
+        let is_building = match &indexer.index {
+            Some(_) => indexer.lag.is_building(),
+            None => self.supported_conditions() == ConditionSupport::On,
+        };
+        self.raft.set_building_key_index(now, is_building);
+        if !is_building {
+            let took_ms = self
+                .index_build
+                .take()
+                .map(|build| now.ms_since(build.started_at));
+            if let Some(took_ms) = took_ms.filter(|ms| *ms >= PROGRESS_INTERVAL_MS) {
+                tracing::info!(took_ms, "finished building the key index");
+            }
+            return;
+        }
+        let next_report_at = now.plus_ms(PROGRESS_INTERVAL_MS);
+        let build = self.index_build.get_or_insert(IndexBuild {
+            started_at: now,
+            next_report_at,
+        });
+        if build.next_report_at <= now {
+            build.next_report_at = next_report_at;
+            if let Some(stats) = self.key_index_stats() {
+                tracing::info!(
+                    percent = stats.build_percent,
+                    offsets_left = stats.lag,
+                    "building the key index"
+                );
+            }
+        }
     }
 
     pub(crate) fn next_key_hash_job(&mut self) -> Option<BatchCheck> {
@@ -122,6 +196,7 @@ impl Replica {
         self.raft
             .set_required_log_version(state.required_log_version());
         if self.supported_conditions() != ConditionSupport::On {
+            self.index_cache.drop_file();
             return self.derived.key_indexer.clear();
         }
         // Retention left over from an earlier `cleanup.policy=delete` may still remove records.
@@ -129,6 +204,7 @@ impl Replica {
         let keys = &mut self.derived.key_indexer;
         if keys.index.is_none() || keys.index_start_offset != earliest {
             keys.start_index_build(earliest);
+            keys.awaits_saved_index = self.index_cache.has_file();
         }
     }
 

@@ -21,6 +21,9 @@ use quorate_storage::{Download, DownloadError, LogCommand, ReadError, SnapshotRe
 /// from its end.
 const SNAPSHOT_PIN_MS: u64 = 3_000;
 
+/// The interval between log lines about downloads that keep failing.
+const FAILURE_LOG_INTERVAL_MS: u64 = 10_000;
+
 /// The state of outgoing and incoming snapshot transfers.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotTransfers {
@@ -36,9 +39,19 @@ pub(super) struct SnapshotTransfers {
     has_partial_download: bool,
     /// The most recently completed snapshot, held until it replaces the log.
     downloaded_snapshot: Option<WholeSnapshot>,
+    /// The time until which further failed downloads are not logged.
+    quiet_until: Instant,
 }
 
 impl SnapshotTransfers {
+    fn may_log_failure(&mut self, now: Instant) -> bool {
+        let is_due = self.quiet_until <= now;
+        if is_due {
+            self.quiet_until = now.plus_ms(FAILURE_LOG_INTERVAL_MS);
+        }
+        is_due
+    }
+
     pub(super) fn on_chunk_received(&mut self, piece: Bytes) {
         self.received_chunk = piece;
     }
@@ -206,12 +219,14 @@ impl Replica {
             }
             Ok(Some(whole)) => self.on_snapshot_downloaded(now, *whole),
             Err(error) => {
-                tracing::error!(
-                    %error,
-                    end_offset = %id.offset,
-                    "cannot load the snapshot of the leader. The node retries automatically. If \
-                     this error persists, check the disks of both nodes"
-                );
+                if self.snapshot_transfers.may_log_failure(at) {
+                    tracing::error!(
+                        %error,
+                        end_offset = %id.offset,
+                        "cannot load the snapshot of the leader. The node retries automatically. \
+                         If this error persists, check the disks of both nodes"
+                    );
+                }
                 self.raft
                     .on_snapshot_refused(at, id, &mut self.raft_outputs);
             }
@@ -232,12 +247,14 @@ impl Replica {
             .cluster_id()
             .is_some_and(|own| said.is_some_and(|id| id != own));
         if is_other || voters == Some(None) {
-            tracing::error!(
-                end_offset = %id.offset,
-                cluster_id = said,
-                "refused the snapshot of the leader: it comes from another cluster, or lists a \
-                 voter without an address"
-            );
+            if self.snapshot_transfers.may_log_failure(now.instant) {
+                tracing::error!(
+                    end_offset = %id.offset,
+                    cluster_id = said,
+                    "refused the snapshot of the leader: it comes from another cluster, or lists a \
+                     voter without an address"
+                );
+            }
             let out = &mut self.raft_outputs;
             return self.raft.on_snapshot_refused(now.instant, id, out);
         }

@@ -84,6 +84,14 @@ impl Replica {
         self.process_raft_outputs(now);
     }
 
+    /// Resigns if this replica leads, so that a new epoch begins.
+    #[doc(hidden)]
+    pub fn end_own_epoch(&mut self, now: Now, reason: &'static str) {
+        self.raft
+            .end_own_epoch(now.instant, reason, &mut self.raft_outputs);
+        self.process_raft_outputs(now);
+    }
+
     /// Appends a validated proposal of `count` records.
     ///
     /// # Errors

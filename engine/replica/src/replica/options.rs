@@ -3,7 +3,10 @@
 use crate::work::snapshot_tasks::WholeSnapshot;
 use quorate_format::ConditionSettings;
 use quorate_raft::Offset;
-use quorate_storage::{DerivedState, LoggedSet, ProducerLimits, SegmentIndex};
+use quorate_storage::{
+    DerivedState, Disk, KeyIndexFile, LoggedSet, ProducerLimits, ScrubPosition, SegmentIndex,
+};
+use std::path::Path;
 
 /// The settings of a replica.
 #[derive(Clone, Debug)]
@@ -26,6 +29,8 @@ pub struct ReplicaOptions {
     /// The condition settings that the first leader writes to a new log. All voters must support
     /// them.
     pub initial_condition_settings: Option<ConditionSettings>,
+    /// The least growth of the log after which the key index is saved, or `None` to never save it.
+    pub key_index_save_bytes_min: Option<u64>,
 }
 
 impl Default for ReplicaOptions {
@@ -40,6 +45,7 @@ impl Default for ReplicaOptions {
             log_bytes_max: None,
             catch_up_bytes_per_s: quorate_raft::Pacer::DEFAULT_BYTES_PER_S,
             initial_condition_settings: None,
+            key_index_save_bytes_min: None,
         }
     }
 }
@@ -57,6 +63,33 @@ pub struct StoredLog {
     pub voters: Vec<LoggedSet>,
     /// The newest snapshot.
     pub snapshot: Option<WholeSnapshot>,
+    pub caches: StoredCaches,
+}
+
+/// The files beside the log that only spare a restarted node some work.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct StoredCaches {
+    pub(super) key_index: Option<KeyIndexFile>,
+    pub(super) scrub_position: ScrubPosition,
+}
+
+impl StoredCaches {
+    /// Reads what a start needs of these files from the log directory `dir`. The key index itself
+    /// is loaded later, in the background.
+    pub fn read<D: Disk>(disk: &D, dir: &Path) -> Self {
+        let key_index = KeyIndexFile::open(disk, dir).unwrap_or_else(|reason| {
+            tracing::info!(
+                %reason,
+                "the saved key index cannot be used, so the node builds the index from its log"
+            );
+            None
+        });
+        Self {
+            key_index,
+            scrub_position: ScrubPosition::read(disk, dir),
+        }
+    }
 }
 
 impl StoredLog {
@@ -69,6 +102,7 @@ impl StoredLog {
             earlier_state_checkpoint: None,
             voters: Vec::new(),
             snapshot: None,
+            caches: StoredCaches::default(),
         }
     }
 }

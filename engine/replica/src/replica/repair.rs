@@ -1,16 +1,20 @@
 //! Detects damaged log records and repairs them from other voters while the replica keeps running.
 //!
 //! Any read can discover damage. Because old records may never be read, a background scrub also
-//! reads the whole log slowly, with a day between passes. Damaged ranges are reported to the Raft
-//! core and repaired one segment at a time, with exponential backoff if no voter can supply the
-//! records. `snapshot_repair.rs` does the same for snapshots.
+//! reads the whole log slowly, with a day between passes. After a restart, the scrub first
+//! completes the pass that was interrupted. Damaged ranges are reported to the Raft core and
+//! repaired one segment at a time, with exponential backoff if no voter can supply the records.
+//! `snapshot_repair.rs` does the same for snapshots.
 
 use super::{PendingRead, ReadId, Replica, batches_end_offset};
 use crate::now::Now;
 use crate::work::Work;
+use crate::work::snapshot_tasks::FileOperation;
 use bytes::Bytes;
 use quorate_raft::{Endpoint, ErrorCode, Instant, Offset, OffsetRange};
-use quorate_storage::{ReadPlan, ReadRequester, Repaired, SegmentRepair, StorageError};
+use quorate_storage::{
+    ReadPlan, ReadRequester, Repaired, ScrubPosition, SegmentRepair, StorageError,
+};
 use std::collections::BTreeMap;
 
 /// Bytes read in each step of the background scrub.
@@ -19,6 +23,9 @@ pub(super) const SCRUB_PAUSE_MS: u64 = 250;
 
 /// Pause between two complete scrubs of the log.
 pub(super) const SCRUB_INTERVAL_MS: u64 = 24 * 3600 * 1000;
+
+/// The number of scrub steps after which the position is stored.
+const STEPS_PER_STORED_POSITION: u32 = 8;
 
 /// Initial backoff after a failed repair. It doubles each time, up to `RETRY_BACKOFF_MAX_MS`.
 const RETRY_BACKOFF_INITIAL_MS: u64 = 500;
@@ -66,6 +73,11 @@ pub(super) struct LogDamage {
     scrub_end_offset: Option<Offset>,
     next_scrub_at: Instant,
     is_scrubbing: bool,
+    /// Whether this pass began before the node's start, so that a whole pass must follow at once.
+    is_resumed_pass: bool,
+    /// The steps in the log and the snapshot since the position was last stored.
+    unstored_scrub_steps: u32,
+    stored_scrub_position: ScrubPosition,
 }
 
 /// The status of the repair of damaged records.
@@ -163,6 +175,7 @@ impl Replica {
             self.report_repair_state(now);
         }
         self.scrub(now);
+        self.store_scrub_position_if_due();
         let is_due = !self.log_damage.is_repairing
             && self.log_damage.repair_attempts.next_attempt_at <= now.instant;
         let Some((&base, &range)) = self
@@ -208,6 +221,7 @@ impl Replica {
         match plan.filter(|_| is_in_pass) {
             Some(plan) => {
                 damage.is_scrubbing = true;
+                damage.unstored_scrub_steps += 1;
                 self.start_disk_read(
                     plan.with_requester(ReadRequester::Scrub),
                     PendingRead::Scrub,
@@ -215,7 +229,44 @@ impl Replica {
             }
             None => {
                 (damage.next_scrub_offset, damage.scrub_end_offset) = (Offset(0), None);
-                damage.next_scrub_at = now.instant.plus_ms(SCRUB_INTERVAL_MS);
+                if !std::mem::take(&mut damage.is_resumed_pass) {
+                    damage.next_scrub_at = now.instant.plus_ms(SCRUB_INTERVAL_MS);
+                }
+            }
+        }
+    }
+
+    /// Continues the scrub at the position that an earlier run of the node has stored.
+    pub(super) fn resume_scrub(&mut self, now: Now, position: ScrubPosition) {
+        self.log_damage.stored_scrub_position = position;
+        self.log_damage.next_scrub_offset = position.log_offset;
+        self.log_damage.is_resumed_pass = position.log_offset > Offset(0);
+        self.resume_snapshot_scrub(now, position);
+    }
+
+    pub(super) fn count_scrub_step(&mut self) {
+        self.log_damage.unstored_scrub_steps += 1;
+    }
+
+    /// Stores the position after every few steps, and when the scrub of the log has ended a pass
+    /// in which it has stored one.
+    fn store_scrub_position_if_due(&mut self) {
+        let (snapshot_end_offset, snapshot_position) = self.snapshot_scrub.position();
+        let damage = &mut self.log_damage;
+        let position = ScrubPosition {
+            log_offset: damage.next_scrub_offset,
+            snapshot_end_offset,
+            snapshot_position,
+        };
+        let has_ended_pass = position.log_offset < damage.stored_scrub_position.log_offset;
+        if damage.unstored_scrub_steps >= STEPS_PER_STORED_POSITION || has_ended_pass {
+            damage.unstored_scrub_steps = 0;
+            let stored = std::mem::replace(&mut damage.stored_scrub_position, position);
+            let is_at_start =
+                |at: ScrubPosition| at.log_offset == Offset(0) && at.snapshot_position == 0;
+            if !is_at_start(stored) || !is_at_start(position) {
+                let dir = self.log_dir().to_owned();
+                self.start_file_task(FileOperation::SaveScrubPosition(dir, position));
             }
         }
     }

@@ -22,7 +22,9 @@ use crate::now::Now;
 use crate::work::Work;
 use crate::work::snapshot_tasks::FileOperation;
 use quorate_raft::{ErrorCode, Instant, Offset, OffsetAndEpoch, OffsetRange};
-use quorate_storage::{ReadError, ReadRequester, SnapshotError, SnapshotInfo, SnapshotRead};
+use quorate_storage::{
+    ReadError, ReadRequester, ScrubPosition, SnapshotError, SnapshotInfo, SnapshotRead,
+};
 use std::path::Path;
 
 /// Pause between two complete checks of a snapshot, as a multiple of the duration of one check.
@@ -34,6 +36,8 @@ pub(super) struct SnapshotScrub {
     snapshot_id: Option<OffsetAndEpoch>,
     /// The file position to check next.
     next_file_position: u64,
+    /// Whether this check began before the node's start, so that a whole one must follow at once.
+    is_resumed_check: bool,
     next_scrub_at: Instant,
     pending_read: Option<ReadId>,
     /// A file position at which another read failed, which is checked first.
@@ -52,6 +56,12 @@ fn pause_between_scrubs_ms(pieces: u64) -> u64 {
 }
 
 impl SnapshotScrub {
+    /// Returns the end offset of the snapshot, and the file position at which its check continues.
+    pub(super) fn position(&self) -> (Offset, u64) {
+        let end = self.snapshot_id.map_or(Offset(0), |id| id.offset);
+        (end, self.next_file_position)
+    }
+
     /// Postpones the first check of a snapshot that this replica has just written, unless it is
     /// small.
     pub(super) fn on_snapshot_created(&mut self, snapshot: &SnapshotInfo) {
@@ -61,6 +71,21 @@ impl SnapshotScrub {
 }
 
 impl Replica {
+    /// Continues the check of the snapshot, if the stored `position` refers to the newest one.
+    pub(super) fn resume_snapshot_scrub(&mut self, now: Now, position: ScrubPosition) {
+        let resumed = self.snapshots.newest().filter(|newest| {
+            newest.id.offset == position.snapshot_end_offset
+                && (1..newest.bytes).contains(&position.snapshot_position)
+        });
+        if let Some(id) = resumed.map(|newest| newest.id)
+            && self.raft.should_repair_snapshots()
+        {
+            self.on_snapshot_changed(now, Some(id));
+            self.snapshot_scrub.next_file_position = position.snapshot_position;
+            self.snapshot_scrub.is_resumed_check = true;
+        }
+    }
+
     /// Returns whether the newest snapshot is damaged, and so cannot be the base for another one.
     pub(super) fn is_snapshot_damaged(&self) -> bool {
         self.snapshot_scrub.has_found_damage || self.snapshot_scrub.repair_attempts.is_some()
@@ -214,7 +239,7 @@ impl Replica {
         let start = check.failed_read_position.take().unwrap_or_else(|| {
             let start = check.next_file_position;
             let is_last = start + piece >= newest.bytes;
-            let pause_ms = if is_last {
+            let pause_ms = if is_last && !std::mem::take(&mut check.is_resumed_check) {
                 pause_between_scrubs_ms(newest.bytes.div_ceil(piece))
             } else {
                 SCRUB_PAUSE_MS
@@ -227,6 +252,7 @@ impl Replica {
             SnapshotRead::for_validation(self.segment_index.dir(), newest, start..start + piece);
         let id = self.register_pending_read(PendingRead::SnapshotCheck);
         self.snapshot_scrub.pending_read = Some(id);
+        self.count_scrub_step();
         self.emit_work(Work::ReadSnapshot(id, read.with_requester(reader)));
     }
 

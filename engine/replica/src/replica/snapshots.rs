@@ -339,7 +339,10 @@ impl Replica {
                 result,
             } => self.on_snapshot_chunk_stored(now, number, download, result),
             SnapshotDone::Searched(found, known) => self.on_timestamp_search_done(found, known),
-            SnapshotDone::Removed => self.on_file_task_done(now),
+            SnapshotDone::Removed => match self.index_cache.take_outcome() {
+                Some(outcome) => self.on_key_index_file_step_done(now, outcome),
+                None => self.on_file_task_done(now),
+            },
         }
     }
 

@@ -1,13 +1,12 @@
 //! CPU-heavy jobs for worker threads: validating produced batches, hashing keys and filtering
 //! records.
 
-use super::batch_keys::{BatchKeys, KEYS_AND_CONDITIONS_MAX, KeyHasher};
-use super::prefix_filter::{FilterResult, filter_by_key_prefix};
+use super::prefix_filter::{FilterResult, RecordSelection, filter_by_key_prefix};
+use crate::key_index::batch_keys::{BatchKeys, KEYS_AND_CONDITIONS_MAX, KeyHasher};
 use bytes::Bytes;
 use quorate_format::{
     BatchError, BatchHeader, CheckedRecords, Codec, Decompressor, for_kraft, with_max_timestamp,
 };
-use quorate_raft::Offset;
 use quorate_wire::produce::ProduceRequest;
 
 /// Decompression budget per request, as a multiple of the per-batch limit. With 2, one oversized
@@ -54,8 +53,7 @@ pub(crate) enum BatchJobKind {
     /// Select the records with a key prefix from a slice of the log.
     Filter {
         slice: Vec<Bytes>,
-        from: Offset,
-        prefix: Bytes,
+        selection: RecordSelection,
     },
 }
 
@@ -93,11 +91,9 @@ impl BatchCheck {
                 let read = plain.and_then(|plain| keys.parse_records(hasher, &header, plain, None));
                 BatchJobResult::Keys(header, read.map(|()| keys))
             }
-            BatchJobKind::Filter {
-                slice,
-                from,
-                prefix,
-            } => BatchJobResult::Filter(filter_by_key_prefix(&slice, from, &prefix, decompressor)),
+            BatchJobKind::Filter { slice, selection } => {
+                BatchJobResult::Filter(filter_by_key_prefix(&slice, &selection, decompressor))
+            }
         };
         decompressor.shrink_buffers();
         BatchChecked {

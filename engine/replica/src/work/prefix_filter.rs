@@ -1,7 +1,10 @@
-//! Filters a slice of the log by key prefix.
+//! Filters a slice of the log by key prefix, and leaves out the records that a list does not need.
 
+use crate::key_index::KeyIndex;
 use bytes::Bytes;
-use quorate_format::{BatchHeader, Codec, Decompressor, KeyedRecord, copy_matching_records};
+use quorate_format::{
+    BatchHeader, BatchRecordFilter, Codec, Decompressor, KeyedRecord, copy_matching_records,
+};
 use quorate_raft::Offset;
 
 /// Maximum bytes filtered inline on the raft loop, where using a worker thread would cost more.
@@ -10,13 +13,82 @@ pub(crate) const INLINE_FILTER_BYTES_MAX: usize = 8 << 10;
 /// Decompressed size after which a filter job stops early, so that other readers are not starved.
 const DECOMPRESSED_BYTES_MAX: usize = 8 << 20;
 
+/// The number of live values after which a slice ends at the next batch.
+const LIVE_OFFSETS_MAX: usize = 1 << 16;
+
+/// The records that a reader wants from a slice.
+#[derive(Debug)]
+pub(crate) struct RecordSelection {
+    pub from: Offset,
+    pub prefix: Bytes,
+    pub live_values: Option<LiveValues>,
+}
+
+/// The live values in a slice, for the first round of a list.
+///
+/// The list gets no other record from before its start. In particular, it never gets a value whose
+/// tombstone is left out.
+#[derive(Debug)]
+pub(crate) struct LiveValues {
+    /// The end of the log when the list began. The list needs all records from here on.
+    list_start: Offset,
+    /// The offsets of the live values below `known_end`, ascending.
+    offsets: Vec<Offset>,
+    known_end: Offset,
+}
+
+impl LiveValues {
+    /// Looks up the live values of `slice` from offset `from` on, at least for its first batch.
+    pub(crate) fn find(
+        index: &KeyIndex,
+        slice: &[Bytes],
+        from: Offset,
+        list_start: Offset,
+    ) -> Self {
+        let mut batch_ends = iter_batches(slice).map(|(header, _)| header.end_offset());
+        let first_batch_end = batch_ends.next().unwrap_or(from);
+        let slice_end = batch_ends.last().unwrap_or(first_batch_end);
+        let mut known_end = slice_end.min(list_start);
+        let mut offsets = Vec::new();
+        for offset in index.live_offsets_from(from) {
+            let is_full = offsets.len() >= LIVE_OFFSETS_MAX && offset >= first_batch_end;
+            if offset >= known_end || is_full {
+                known_end = known_end.min(offset);
+                break;
+            }
+            offsets.push(offset);
+        }
+        Self {
+            list_start,
+            offsets,
+            known_end,
+        }
+    }
+
+    fn covers(&self, batch: &BatchHeader) -> bool {
+        batch.end_offset().min(self.list_start) <= self.known_end
+    }
+
+    fn needs_batch(&self, batch: &BatchHeader) -> bool {
+        let first = self.offsets.partition_point(|at| *at < batch.base_offset);
+        let has_value = (self.offsets.get(first)).is_some_and(|at| *at < batch.end_offset());
+        has_value || batch.end_offset() > self.list_start
+    }
+
+    fn needs_record(&self, offset: Offset) -> bool {
+        offset >= self.list_start || self.offsets.binary_search(&offset).is_ok()
+    }
+}
+
 /// The result of [`filter_by_key_prefix`].
 #[derive(Debug)]
 pub(crate) struct FilterResult {
-    /// The matching records as complete batches, never larger than the input.
+    /// The matching records as complete batches, about as large as the input at most.
     pub records: Bytes,
     /// The offset below which all records have been scanned.
     pub scanned_end_offset: Offset,
+    /// Whether the scan has stopped at a batch whose dead values cannot be taken out.
+    pub has_failed: bool,
 }
 
 fn iter_batches(slice: &[Bytes]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
@@ -42,39 +114,56 @@ pub(crate) fn can_run_inline(slice: &[Bytes], end: Offset) -> bool {
     reached >= end
 }
 
-/// Keeps the data records from offset `from` on whose keys begin with `prefix`.
+/// Keeps the data records that `selection` describes.
 pub(crate) fn filter_by_key_prefix(
     slice: &[Bytes],
-    from: Offset,
-    prefix: &[u8],
+    selection: &RecordSelection,
     decompressor: &mut Decompressor,
 ) -> FilterResult {
+    let live_values = selection.live_values.as_ref();
     let wanted = |record: KeyedRecord<'_>| {
-        record.offset >= from && record.key.is_some_and(|key| key.starts_with(prefix))
+        record.offset >= selection.from
+            && (record.key).is_some_and(|key| key.starts_with(&selection.prefix))
+            && live_values.is_none_or(|live| live.needs_record(record.offset))
     };
     let mut records = Vec::new();
-    let mut scanned_end_offset = from;
+    let mut scanned_end_offset = selection.from;
     let mut plain_bytes = 0;
+    let mut has_failed = false;
     for (header, batch) in iter_batches(slice) {
-        scanned_end_offset = scanned_end_offset.max(header.end_offset());
-        if header.is_control() {
-            continue;
+        if plain_bytes >= DECOMPRESSED_BYTES_MAX
+            || live_values.is_some_and(|live| !live.covers(&header))
+        {
+            break;
         }
-        let Ok(plain) = decompressor.uncompressed_record_bytes(&header, batch, u64::MAX) else {
+        let start = records.len();
+        if header.is_control() || live_values.is_some_and(|live| !live.needs_batch(&header)) {
+            // The reader needs nothing of this batch.
+        } else if let Ok(plain) = decompressor.uncompressed_record_bytes(&header, batch, u64::MAX) {
+            copy_matching_records(&header, batch, plain, wanted, &mut records);
+            plain_bytes += plain.len();
+            // The whole batch stands in for a copy that would be larger, but it has dead values.
+            if live_values.is_some() && header.codec() != Codec::None && records[start..] == *batch
+            {
+                records.truncate(start);
+                let Ok(kept) = BatchRecordFilter::default().retain(&header, batch, wanted) else {
+                    has_failed = true;
+                    break;
+                };
+                records.extend_from_slice(&kept.unwrap_or_default());
+            }
+        } else {
             // Pass the batch on, so that the client reports the error as it would without a filter.
             records.extend_from_slice(batch);
-            break;
-        };
-        copy_matching_records(&header, batch, plain, wanted, &mut records);
-        plain_bytes += plain.len();
-        if plain_bytes >= DECOMPRESSED_BYTES_MAX {
-            break;
+            plain_bytes = DECOMPRESSED_BYTES_MAX;
         }
+        scanned_end_offset = scanned_end_offset.max(header.end_offset());
     }
     // The response memory budget counts length, not capacity.
     records.shrink_to_fit();
     FilterResult {
         records: records.into(),
         scanned_end_offset,
+        has_failed,
     }
 }

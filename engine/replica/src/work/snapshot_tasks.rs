@@ -1,11 +1,13 @@
 //! Blocking snapshot tasks, which the driver runs on a worker thread.
 
+use super::key_index_file::KeyIndexFileTask;
 use bytes::Bytes;
 use quorate_raft::{Offset, OffsetAndEpoch};
 use quorate_storage::{
-    DerivedState, Disk, Download, DownloadError, Pace, ProducerLimits, ReadError, SnapshotError,
-    SnapshotInfo, SnapshotPlan, TimeIndex, TimeSearch, TimedRecord, copy_snapshot_with_new_end,
-    remove_older_snapshots, remove_snapshot, reserve_snapshot_space, snapshot_producers,
+    DerivedState, Disk, Download, DownloadError, Pace, ProducerLimits, ReadError, ScrubPosition,
+    SnapshotError, SnapshotInfo, SnapshotPlan, TimeIndex, TimeSearch, TimedRecord,
+    copy_snapshot_with_new_end, remove_older_snapshots, remove_snapshot, reserve_snapshot_space,
+    snapshot_producers,
 };
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -39,7 +41,7 @@ pub enum SnapshotTask {
     },
 }
 
-/// An opaque operation on a snapshot file.
+/// An opaque operation on a snapshot file, or on another file beside the log.
 #[derive(Debug)]
 pub struct Piece(pub(crate) FileOperation);
 
@@ -65,6 +67,9 @@ pub(crate) enum FileOperation {
         /// Receives the number of bytes reserved. It stays unset after a disk error.
         kept: Arc<OnceLock<u64>>,
     },
+    KeyIndex(Box<KeyIndexFileTask>),
+    /// Store the scrubber's position in this directory.
+    SaveScrubPosition(PathBuf, ScrubPosition),
 }
 
 /// A snapshot chunk to write, together with the download that it belongs to.
@@ -105,7 +110,7 @@ pub enum SnapshotDone {
     },
     /// A timestamp search has finished, and returns the timestamp index for reuse.
     Searched(Result<Option<TimedRecord>, ReadError>, TimeIndex),
-    /// A best-effort file removal or space reservation has finished.
+    /// A best-effort operation on a file, such as a removal or a space reservation, has finished.
     Removed,
 }
 
@@ -170,6 +175,15 @@ impl FileOperation {
                 let made =
                     copied.and_then(|info| Ok(load_snapshot_with_state(disk, &dir, info, limits)?));
                 return SnapshotDone::Made(made.map(Some));
+            }
+            Self::KeyIndex(task) => {
+                task.run(disk);
+                Ok(())
+            }
+            Self::SaveScrubPosition(dir, position) => {
+                // Without the file, the next start only repeats some checks.
+                let _ = position.write(disk, &dir);
+                Ok(())
             }
             Self::RemoveDownload(dir) => Download::remove_unfinished(disk, &dir),
             Self::Discard(path) => remove_snapshot(disk, &path),

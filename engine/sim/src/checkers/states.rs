@@ -121,6 +121,11 @@ impl States {
         self.committed_records.get(index)?.as_ref()
     }
 
+    /// Returns every key that a committed record has.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.offsets_by_key.keys().map(|key| &key[..])
+    }
+
     /// Returns the offset of the value that `key` has as of log end offset `end`, or `None` if the
     /// key is absent or deleted.
     #[must_use]

@@ -30,10 +30,10 @@ impl World {
             .running_state
             .as_mut()
             .expect("it has started");
-        if self.group_hold_mode != WriteGroupHoldMode::Off {
+        if self.mode.group_hold != WriteGroupHoldMode::Off {
             running.member.enable_write_group_hold();
         }
-        if self.group_hold_mode == WriteGroupHoldMode::NeverEnds {
+        if self.mode.group_hold == WriteGroupHoldMode::NeverEnds {
             running.member.inject_endless_hold_bug();
         }
     }

@@ -92,6 +92,9 @@ impl World {
         let is_full = running.member.end_loop_iteration(now);
         self.execute_pending_work(node, running)?;
         self.update_group_hold_stats(node, running, held_until);
+        if is_full {
+            self.check_loaded_key_index(node, running)?;
+        }
         if is_full && let Some(write) = running.member.replica.next_history_file_write(now) {
             running
                 .background_thread

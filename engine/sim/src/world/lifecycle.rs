@@ -44,6 +44,7 @@ impl World {
             return Ok(());
         }
         self.undo_damage(node);
+        self.maybe_replace_saved_key_index(node);
         self.maybe_fail_while_starting(node);
         // Once the voter set is in the log, an operator may remove it from the configuration.
         if self.voter_sets.has_voters_in_log && self.has_voters_in_log(node) && self.rng.chance(300)
@@ -69,6 +70,7 @@ impl World {
                 );
                 self.stats.starts += 1;
                 self.configure_write_group_hold(node);
+                self.inject_key_index_bug(node);
                 self.start_state_machine(node);
                 if node < self.scenario.voters || self.voter_sets.has_voters_in_log {
                     self.suspend_lease_checks();

@@ -26,8 +26,8 @@ use quorate_replica::Now;
 use quorate_replica::client_service::Lane;
 use quorate_replica::member::{Member, Stage};
 use quorate_replica::replica::{
-    ReadId, Replica, ReplicaOptions, SnapshotDone, SnapshotTask, StoredLog, WholeSnapshot,
-    voters_record,
+    ReadId, Replica, ReplicaOptions, SnapshotDone, SnapshotTask, StoredCaches, StoredLog,
+    WholeSnapshot, voters_record,
 };
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
@@ -156,6 +156,8 @@ pub(crate) struct RunningNode {
     pub(crate) pending_operator_changes: BTreeMap<u64, OperatorChange>,
     /// The time at which to retry I/O that failed because the disk was full.
     pub(crate) full_disk_retry_at: Option<Nanos>,
+    /// The number of loads of a saved key index after which the index has been checked.
+    pub(crate) checked_key_index_loads: u64,
 }
 
 /// A write group whose I/O is in progress.
@@ -551,12 +553,18 @@ impl Node {
             earlier_state_checkpoint: earlier_producers,
             voters,
             snapshot,
+            caches: StoredCaches::read(&self.disk, &log_dir()),
         };
         let options = ReplicaOptions {
             tail_bytes_max: scenario.tail_bytes,
             listener: CONTROLLER_LISTENER_NAME.to_owned(),
             producer_limits: limits,
             snapshot_interval_bytes: scenario.snapshot_interval,
+            // The seeds that detect the other mutants were chosen without saves.
+            key_index_save_bytes_min: scenario
+                .mutant
+                .is_none()
+                .then_some(scenario.snapshot_interval / 2),
             ..ReplicaOptions::default()
         };
         let mut replica = Replica::start(raft, outputs, stored, options, now);
@@ -681,6 +689,7 @@ impl RunningNode {
             pending_list_offsets: BTreeMap::new(),
             pending_operator_changes: BTreeMap::new(),
             full_disk_retry_at: None,
+            checked_key_index_loads: 0,
         }
     }
 

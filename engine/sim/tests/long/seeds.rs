@@ -8,8 +8,8 @@ mod ve9249222;
 
 use quorate_sim::checkers::Violation;
 use quorate_sim::{
-    COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, LEADER_CHANGES_MIN, Mutant, S, Scenario, Stats,
-    WriteGroupHoldMode, WriteGroupHoldStats, run, run_with_group_hold_mode, shrink,
+    COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, LEADER_CHANGES_MIN, Mutant, RunMode, S, Scenario,
+    Stats, WriteGroupHoldMode, WriteGroupHoldStats, run, run_with_group_hold_mode, shrink,
 };
 
 /// The minimum number of seeds, kept small to bound the test time. To run more, use
@@ -290,6 +290,25 @@ fn very_slow_vote_writes_stall_only_voters_without_adaptive_timeouts() {
     for seed in stalled {
         assert_eq!(violation(seed, None), None, "seed {seed}");
     }
+}
+
+#[test]
+fn mutant_that_trusts_a_stale_key_index_is_detected_by_a_wrong_key() {
+    let violation = |seed, trusts_stale_key_index| {
+        let mode = RunMode {
+            group_hold: WriteGroupHoldMode::On,
+            trusts_stale_key_index,
+        };
+        let (outcome, _) = run_with_group_hold_mode(Scenario::of(seed), mode, false);
+        outcome.violation
+    };
+    let found = (0..100).find_map(|seed| Some((seed, violation(seed, true)?)));
+    let (seed, found) = found.expect("the mutant was not found");
+    assert!(
+        matches!(found, Violation::WrongKey { .. }),
+        "seed {seed}: {found}"
+    );
+    assert_eq!(violation(seed, false), None, "seed {seed}");
 }
 
 #[test]

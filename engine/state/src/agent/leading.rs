@@ -23,6 +23,9 @@ use std::sync::atomic::Ordering;
 /// Maximum number of rejected sequence number ranges that the leader remembers per proposing
 /// process. A range is forgotten once that process acknowledges the rejection.
 const REJECTED_SEQUENCE_RANGES_MAX: usize = 256;
+/// The number of sessions at which the leader ends its epoch. No session can be dropped sooner,
+/// because its process may only be paused, and would then have a proposal appended twice.
+const PROPOSER_SESSIONS_MAX: usize = 16_384;
 /// How far a newly elected leader's state machine may lag before the node transfers leadership. A
 /// lagging node can win because elections compare only logs, not applied offsets.
 const NEW_LEADER_APPLY_LAG_MAX_MS: u64 = 2_000;
@@ -119,8 +122,12 @@ impl LeaderState {
     }
 
     /// Transfers leadership to the voter that has applied the most, if the local state machine lags
-    /// too far.
+    /// too far. Also ends an epoch whose sessions take too much memory.
     pub(super) fn maybe_transfer_leadership(&mut self, cx: &mut Context, own: NodeApplyProgress) {
+        if self.proposer_sessions.len() >= PROPOSER_SESSIONS_MAX {
+            let reason = "too many processes have proposed in this epoch";
+            return cx.replica.end_own_epoch(cx.now, reason);
+        }
         let now = cx.now.instant;
         let has_served = cx
             .shared_progress

@@ -104,6 +104,8 @@ message! {
         committed_voters_end: i64 [0 +] [tag 41] [ignorable];
         /// The epoch of that record, or 0 if it is unknown.
         committed_voters_epoch: i32 [0 +] [tag 42] [ignorable];
+        /// Whether the sender is building its key index.
+        is_building_key_index: bool [0 +] [tag 43] [ignorable];
     }
 
     /// A node's endpoint, as returned in Fetch and Produce responses.

@@ -163,7 +163,8 @@ message! {
         /// The offset that the consumer wants to reach. Once the server has scanned this far, it
         /// responds even if no record has matched the key filter.
         wanted_end: Offset [12 +] [default Offset(i64::MAX)];
-        /// Whether values before `wanted_end` may be skipped if a committed record supersedes them.
+        /// Whether values before `wanted_end` may be skipped if a later record supersedes them. A
+        /// server that skips all of those also skips the tombstones before `wanted_end`.
         skips_replaced: bool [12 +];
         /// The offset of a record whose age the consumer wants, or -1. The leader reports a lower
         /// bound of the time since its commit in `caught_up_ms_ago`.

@@ -46,6 +46,17 @@ impl GroupOffsets {
         self.encoded_bytes
     }
 
+    /// Returns the encoded size of the offsets that `is_counted` selects.
+    #[doc(hidden)]
+    pub fn encoded_bytes_of(&self, is_counted: impl Fn(&str, &CommittedOffset) -> bool) -> usize {
+        let counted = self
+            .iter()
+            .filter(|(name, offset)| is_counted(name, offset));
+        counted
+            .map(|(name, offset)| encoded_entry_bytes(name, Some(offset)))
+            .sum()
+    }
+
     /// Returns whether all groups stay within [`Self::BYTES_MAX`] if `group` commits `offset`.
     #[must_use]
     pub fn fits(&self, group: &str, offset: &CommittedOffset) -> bool {

@@ -2,6 +2,7 @@
 //! advertised address.
 
 use super::RaftLoop;
+use super::departed::DepartedNodeSweep;
 use crate::clone_marker;
 use quorate_net::connection_set::ConnectionId;
 use quorate_observe::metrics::refusal_of;
@@ -40,6 +41,7 @@ pub(super) struct PeerProblemTracker {
     access_locked_peers: Vec<NodeId>,
     /// A fault of this node's own listener, which lasts as long as the process.
     listener_problem: Option<Problem>,
+    pub(super) departed_nodes: DepartedNodeSweep,
     pub(super) problems: Problems,
 }
 
@@ -52,6 +54,7 @@ impl PeerProblemTracker {
             unreachable_peers: Default::default(),
             access_locked_peers: Vec::new(),
             listener_problem: None,
+            departed_nodes: DepartedNodeSweep::default(),
             problems,
         }
     }

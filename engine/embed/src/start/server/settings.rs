@@ -23,6 +23,9 @@ const REQUESTS_IN_FLIGHT_MAX: usize = 1024;
 const UNSENT_RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 /// Largest request that is not a Produce.
 const NON_PRODUCE_REQUEST_BYTES_MAX: usize = 64 * 1024;
+/// Least growth of the log after which the key index is saved. A start replays that much in about
+/// 10 ms.
+const KEY_INDEX_SAVE_BYTES_MIN: u64 = 4 << 20;
 
 impl Node {
     pub(super) fn connection_limits(
@@ -81,6 +84,7 @@ impl Node {
                 support_level: ConditionSupport::On,
                 ..ConditionSettings::default()
             }),
+            key_index_save_bytes_min: Some(KEY_INDEX_SAVE_BYTES_MIN.min(config.segment_bytes)),
         })
     }
 

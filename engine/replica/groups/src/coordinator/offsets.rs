@@ -23,7 +23,8 @@ use std::collections::BTreeSet;
 /// Size limit for the metadata of an offset commit (Kafka's default `offset.metadata.max.bytes`).
 const METADATA_BYTES_MAX: usize = 4096;
 /// Minimum time for which an empty group's offset is kept after its commit (Kafka's default).
-const RETENTION_MS: i64 = 7 * 24 * 60 * 60 * 1000;
+#[doc(hidden)]
+pub const OFFSET_RETENTION_MS: i64 = 7 * 24 * 60 * 60 * 1000;
 /// The first OffsetFetch version that can query several groups at once.
 const MULTI_GROUP_MIN_VERSION: i16 = 8;
 
@@ -148,7 +149,7 @@ impl<T> Coordinator<T> {
         // keep the offset from expiring.
         let is_repeated = log.offsets().get(group).is_some_and(|old| {
             (old.offset, old.epoch, &old.metadata) == (new.offset, new.epoch, &new.metadata)
-                && new.time_ms.saturating_sub(old.time_ms) < RETENTION_MS / 7
+                && new.time_ms.saturating_sub(old.time_ms) < OFFSET_RETENTION_MS / 7
         });
         if is_repeated {
             return Ok(());
@@ -183,7 +184,8 @@ impl<T> Coordinator<T> {
 
     fn oldest_expired_group(&self, log: &impl OffsetLog) -> Option<String> {
         let expired = log.offsets().iter().filter(|(name, offset)| {
-            offset.time_ms < log.time_ms() - RETENTION_MS && self.non_empty_group(name).is_none()
+            offset.time_ms < log.time_ms() - OFFSET_RETENTION_MS
+                && self.non_empty_group(name).is_none()
         });
         let (name, _) = expired.min_by_key(|(_, offset)| offset.time_ms)?;
         Some(name.clone())

@@ -6,20 +6,27 @@
 //! how far the log was scanned, and each Fetch says from which offset its reader needs tombstones.
 //! The Fetch fails if a snapshot has dropped one of those.
 //!
+//! The first round of a list gets only the values that the key index calls live, and no tombstone
+//! from before the list began. That is right only if every Fetch of the round is filtered so.
+//! Such a Fetch therefore waits for the index, and the client starts again if the leader changes.
+//!
 //! A filtered reader scans the log in slices until one contains a match or its wait time expires.
 //! Slices are filtered on a worker thread, except for short ones at the end of the log. A fixed
-//! number of slots limits the slices in flight. Other readers queue for a slot and hold no records
-//! meanwhile.
+//! number of slots limits the slices in flight. Other readers queue for a slot, and hold at most
+//! the few records that a list has collected.
 
-use super::{ConsumerFetch, ConsumerFetches, Context, Requester, empty_response};
+use super::{
+    ConsumerFetch, ConsumerFetches, Context, Requester, empty_response, fetch_error_response,
+};
 use crate::replica::CommittedRead;
 use crate::work::batch_check::{BatchCheck, BatchJobId, BatchJobKind};
 use crate::work::prefix_filter::{
-    FilterResult, INLINE_FILTER_BYTES_MAX, can_run_inline, filter_by_key_prefix,
+    FilterResult, INLINE_FILTER_BYTES_MAX, LiveValues, RecordSelection, can_run_inline,
+    filter_by_key_prefix,
 };
 use bytes::Bytes;
 use quorate_format::Decompressor;
-use quorate_raft::{Instant, Offset};
+use quorate_raft::{ErrorCode, Instant, Offset};
 use quorate_wire::fetch::{FetchPartition, KEY_PREFIX_BYTES_MAX, KeyFilter};
 use std::collections::VecDeque;
 
@@ -27,7 +34,11 @@ use std::collections::VecDeque;
 const SCAN_SLICE_BYTES_MAX: usize = 1 << 20;
 
 /// The smallest slice that a list reads, because the size of a needed part is only an estimate.
-const SCAN_SLICE_BYTES_MIN: usize = 16 << 10;
+const SCAN_SLICE_BYTES_MIN: usize = 4 << 10;
+
+/// The size up to which a list collects the matches of several slices, so that values that lie far
+/// apart do not cost a round trip each.
+const COLLECTED_BYTES_MAX: usize = 32 << 10;
 
 /// Maximum number of log slices being read from disk or filtered at the same time.
 const CONCURRENT_SCANS_MAX: usize = 4;
@@ -100,13 +111,13 @@ pub(super) fn skip_unneeded_log_ranges(cx: &Context, reader: &mut ConsumerFetch)
     };
     let wanted_end = filter.wanted_end;
     reader.key_scan_range_bytes = usize::MAX;
-    if filter.skips_replaced
+    if let Some(list_start) = reader.list_start_offset()
+        && let Some(index) = cx.replica.key_index_for_list(list_start)
         && let Some(prefix) = &filter.prefix
         && let Some(end) = reader.readable_end_offset(cx.replica)
-        && let Some(slice) =
-            cx.replica
-                .next_slice_to_scan(reader.next_read_offset, prefix, reader.bytes_max)
+        && reader.next_read_offset >= cx.replica.earliest_offset()
     {
+        let slice = index.next_slice_to_scan(reader.next_read_offset, prefix, reader.bytes_max);
         reader.key_scan_range_bytes = slice.estimated_bytes.max(SCAN_SLICE_BYTES_MIN);
         let next = slice.start_offset.min(end).min(wanted_end);
         if next > reader.next_read_offset {
@@ -115,6 +126,28 @@ pub(super) fn skip_unneeded_log_ranges(cx: &Context, reader: &mut ConsumerFetch)
     }
     reader.has_skipped_records()
         && (reader.next_read_offset >= wanted_end || reader.deadline <= cx.now.instant)
+}
+
+/// Returns whether the reader is a list that the key index cannot serve yet.
+fn awaits_key_index(cx: &Context, reader: &ConsumerFetch) -> bool {
+    let list_start = reader.list_start_offset();
+    list_start.is_some_and(|start| cx.replica.key_index_for_list(start).is_none())
+}
+
+/// Describes the records of `slice` that the reader wants. The reader must not await the index.
+fn select_records(cx: &Context, reader: &ConsumerFetch, slice: &[Bytes]) -> RecordSelection {
+    let filter = reader.key_filter.as_ref();
+    let prefix = filter.and_then(|filter| filter.prefix.clone());
+    let from = reader.next_read_offset;
+    let live_values = reader.list_start_offset().map(|list_start| {
+        let index = cx.replica.key_index_for_list(list_start);
+        LiveValues::find(index.expect("the index is ready"), slice, from, list_start)
+    });
+    RecordSelection {
+        from,
+        prefix: prefix.expect("the reader has a filter"),
+        live_values,
+    }
 }
 
 impl ConsumerFetches {
@@ -138,6 +171,9 @@ impl ConsumerFetches {
         cx: &mut Context,
         reader: &ConsumerFetch,
     ) -> Option<CommittedRead> {
+        if awaits_key_index(cx, reader) {
+            return Some(CommittedRead::NotAvailable);
+        }
         if self.has_free_filter_slot() {
             return Some(self.read_next_batches(cx, reader));
         }
@@ -158,32 +194,25 @@ impl ConsumerFetches {
         reader: ConsumerFetch,
         slice: Vec<Bytes>,
     ) {
-        let prefix = reader
-            .key_filter
-            .as_ref()
-            .and_then(|one| one.prefix.as_ref());
-        let from = reader.next_read_offset;
-        let prefix = prefix.expect("the reader has a filter");
         if slice.iter().all(Bytes::is_empty) {
             self.respond_with_records(cx, reader, slice);
+        } else if awaits_key_index(cx, &reader) {
+            self.serve_or_queue_fetch(cx, reader);
         } else if reader
             .readable_end_offset(cx.replica)
             .is_some_and(|end| can_run_inline(&slice, end))
         {
-            let filtered = filter_by_key_prefix(&slice, from, prefix, &mut Decompressor::new());
+            let selection = select_records(cx, &reader, &slice);
+            let filtered = filter_by_key_prefix(&slice, &selection, &mut Decompressor::new());
             cx.replica.recycle_record_buffer(slice);
             if let Some(reader) = self.respond_if_records_match(cx, reader, filtered) {
                 self.serve_or_queue_fetch(cx, reader);
             }
         } else if self.has_free_filter_slot() {
             let id = BatchJobId(self.filter_jobs.next_job_id);
-            let prefix = prefix.clone();
+            let selection = select_records(cx, &reader, &slice);
             self.filter_jobs.next_job_id += 1;
-            let kind = BatchJobKind::Filter {
-                slice,
-                from,
-                prefix,
-            };
+            let kind = BatchJobKind::Filter { slice, selection };
             self.filter_jobs
                 .ready_jobs
                 .push_back(BatchCheck { id, kind });
@@ -231,13 +260,28 @@ impl ConsumerFetches {
         FilterResult {
             records,
             scanned_end_offset,
+            has_failed,
         }: FilterResult,
     ) -> Option<ConsumerFetch> {
         // A slice without progress must not be read again and again.
-        let goes_on = records.is_empty() && scanned_end_offset > reader.next_read_offset;
+        let has_progress = scanned_end_offset > reader.next_read_offset;
+        if has_failed && !has_progress {
+            let error = ErrorCode::CORRUPT_MESSAGE;
+            cx.responses
+                .push(fetch_error_response(cx.broker, cx.replica, reader, error));
+            return None;
+        }
         reader.skip_to_offset(scanned_end_offset);
-        if goes_on {
+        if has_progress && records.is_empty() {
             return Some(reader);
+        }
+        if has_progress && reader.list_start_offset().is_some() {
+            let room = COLLECTED_BYTES_MAX.min(reader.bytes_max);
+            let collected = &mut reader.partition_mut().records;
+            if collected.iter().map(Bytes::len).sum::<usize>() + records.len() < room {
+                collected.push(records);
+                return Some(reader);
+            }
         }
         let mut parts = cx.replica.recycled_record_buffer();
         parts.push(records);

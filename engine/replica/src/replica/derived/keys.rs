@@ -1,12 +1,14 @@
 //! Keeps the key index up to date with the log.
 //!
-//! Normally each batch is indexed as it is appended. A new index first scans the snapshot and the
-//! log, one bounded step per loop iteration. The index also falls behind when a batch is too large
-//! to decompress inline and a worker thread has to hash its keys.
+//! Normally each batch is indexed as it is appended. A new index begins with the saved one if
+//! that matches the log (`index_cache.rs`). It then scans the rest of the snapshot and the log, one
+//! bounded step per loop iteration. The index also falls behind when a batch is too large to
+//! decompress inline and a worker thread has to hash its keys.
 
-use super::key_index::KeyIndex;
+use super::index_lag::IndexLag;
+use crate::key_index::KeyIndex;
+use crate::key_index::batch_keys::{BatchKeys, KeyHasher};
 use crate::work::batch_check::{BatchCheck, BatchJobId, BatchJobKind};
-use crate::work::batch_keys::{BatchKeys, KeyHasher};
 use crate::work::read_id::ReadId;
 use bytes::Bytes;
 use quorate_format::{BatchError, BatchHeader, Codec, Decompressor};
@@ -19,6 +21,9 @@ const ITERATION_DECOMPRESS_BYTES_MAX: usize = 2 << 20;
 
 /// Delay before a failed read is retried.
 const READ_RETRY_MS: u64 = 100;
+
+/// The cost of indexing a record, as a number of bytes that cost as much to read.
+const RECORD_WORK_BYTES: u64 = 32;
 
 /// What a lagging key index is waiting for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,6 +47,15 @@ pub(crate) struct KeyIndexer {
     /// The offset from which the index needs every tombstone. If compaction removes such tombstones
     /// before they are read, the build must restart.
     pub tombstones_needed_from: Offset,
+    /// Whether the index is an empty placeholder while the saved one is being loaded.
+    pub awaits_saved_index: bool,
+    /// The number of times that the index was dropped, replaced or truncated.
+    pub reset_count: u64,
+    /// The cost, in bytes, of replaying the batches that the saved index does not cover.
+    pub unsaved_work: u64,
+    pub lag: IndexLag,
+    /// The bytes that the current build has read.
+    pub scanned_bytes: u64,
     /// Batches that have been read but not yet indexed.
     unindexed_batches: VecDeque<Bytes>,
     wait_reason: Option<IndexerWaitReason>,
@@ -56,28 +70,53 @@ impl KeyIndexer {
         self.clear();
         (self.index_start_offset, self.tombstones_needed_from) = (start, Offset(i64::MAX));
         self.index = Some(KeyIndex::new(start));
+        self.lag = IndexLag::of_new_index();
+    }
+
+    /// Replaces the placeholder with the saved index, which needs all later tombstones.
+    pub(crate) fn adopt_saved_index(&mut self, index: KeyIndex) {
+        self.clear();
+        self.index = Some(index);
+        self.tombstones_needed_from = Offset(0);
     }
 
     pub(crate) fn clear(&mut self) {
-        (self.index, self.wait_reason) = (None, None);
+        self.cancel_pending_work();
+        self.index = None;
+        self.awaits_saved_index = false;
+        self.unsaved_work = 0;
+        self.scanned_bytes = 0;
+    }
+
+    fn cancel_pending_work(&mut self) {
+        self.reset_count += 1;
+        self.wait_reason = None;
         self.unindexed_batches.clear();
     }
 
     pub(crate) fn on_truncate(&mut self, end: Offset) {
-        let index = self.index.take();
-        self.clear();
-        self.index = index.and_then(|mut index| index.truncate(end).then_some(index));
+        self.cancel_pending_work();
+        if self
+            .index
+            .as_mut()
+            .is_some_and(|index| !index.truncate(end))
+        {
+            self.clear();
+        }
+    }
+
+    fn count_unsaved_batch(&mut self, header: &BatchHeader) {
+        let records = u64::from(header.count.unsigned_abs());
+        self.unsaved_work += header.size as u64 + records * RECORD_WORK_BYTES;
     }
 
     /// Indexes an appended batch if the index ends right before it. A leader has already indexed
     /// produced batches while checking their conditions.
     pub(super) fn on_append(&mut self, header: &BatchHeader, batch: &[u8]) {
-        if self
-            .index
-            .as_ref()
-            .is_some_and(|index| index.indexed_end_offset() == header.base_offset)
-            && self.decompressed_bytes < ITERATION_DECOMPRESS_BYTES_MAX
-        {
+        let Some(index) = &self.index else { return };
+        let is_next = index.indexed_end_offset() == header.base_offset;
+        self.count_unsaved_batch(header);
+        if is_next && self.decompressed_bytes < ITERATION_DECOMPRESS_BYTES_MAX {
             self.tombstones_needed_from = Offset(0);
             self.index_batch(header, batch);
         }
@@ -105,7 +144,7 @@ impl KeyIndexer {
         }
         self.index_pending_batches(now);
         let next = self.index.as_ref()?.indexed_end_offset();
-        (next < end && self.wait_reason.is_none()).then_some(next)
+        (next < end && self.wait_reason.is_none() && !self.awaits_saved_index).then_some(next)
     }
 
     /// Indexes the batches that [`Self::advance_index`] requested, when they were found in memory.
@@ -171,6 +210,8 @@ impl KeyIndexer {
         {
             let header = BatchHeader::parse(batches).expect("reads give whole batches");
             let batch = batches.split_to(header.size);
+            self.scanned_bytes += header.size as u64;
+            self.count_unsaved_batch(&header);
             self.unindexed_batches
                 .pop_front_if(|batches| batches.is_empty());
             if !self.index_batch(&header, &batch) {

@@ -52,6 +52,19 @@ impl Guard {
             .insert(node, listeners.to_vec());
     }
 
+    /// Forgets all nodes except the voters and those that `is_kept` selects.
+    #[doc(hidden)]
+    pub fn retain_nodes(&self, is_kept: impl Fn(NodeId) -> bool) {
+        let status = &mut *self.peer_and_file_status();
+        let voters = &status.voters;
+        let is_kept = |id: NodeId| is_kept(id) || voters.contains(&id);
+        status.peer_client_listeners.retain(|id, _| is_kept(*id));
+        status.peer_identities.retain(|id, _| is_kept(*id));
+        status.config_mismatch_since.retain(|id, _| is_kept(*id));
+        status.peer_config_checksums.retain(|id, _| is_kept(*id));
+        status.lockout_tracker.retain_nodes(is_kept);
+    }
+
     /// Returns the address of the listener on `node` that has the same name as a local listener.
     /// `listener` is the local index, or `None` for the first client listener.
     #[doc(hidden)]

@@ -212,6 +212,15 @@ impl LockoutTracker {
         );
     }
 
+    /// Forgets the reports of all nodes except the last leader and those that `is_kept` selects.
+    pub(in crate::node) fn retain_nodes(&mut self, is_kept: impl Fn(NodeId) -> bool) {
+        let leader = self.leader;
+        let is_kept = |id: &NodeId| is_kept(*id) || leader == Some(*id);
+        self.peer_file_reports.retain(|id, _| is_kept(id));
+        self.peers_with_authorizer.retain(|id, _| is_kept(id));
+        self.peers_with_stricter_auth.retain(|id, _| is_kept(id));
+    }
+
     /// Returns one of `voters` that has reported an authorizer.
     pub(in crate::node) fn voter_with_authorizer(&self, voters: &[NodeId]) -> Option<NodeId> {
         voters

@@ -6,6 +6,8 @@
 //! length that it shares with the previous one, and only its remaining bytes. A long common prefix
 //! therefore costs its length once, and random keys behind it remain distinct.
 
+use bytes::{Buf, BufMut};
+
 /// The numbers of bytes that a stem may keep beyond its distinguishing byte, in order of
 /// preference.
 const EXTRA_PREFIX_LENGTH_CHOICES: [usize; 5] = [64, 16, 7, 3, 1];
@@ -90,6 +92,38 @@ impl KeyPrefixSummary {
             restart_point_positions,
             restart_point_first_bytes,
         }
+    }
+
+    /// Appends the summary to a saved index.
+    pub(super) fn write_to(&self, out: &mut Vec<u8>) {
+        for length in [self.encoded_prefixes.len(), self.common_prefix_length] {
+            out.put_u32(u32::try_from(length).expect("a small summary"));
+        }
+        for position in self.restart_point_positions {
+            out.put_u16(position);
+        }
+        out.put_slice(&self.restart_point_first_bytes);
+        out.put_slice(&self.encoded_prefixes);
+    }
+
+    /// Reads what [`Self::write_to`] has written.
+    pub(super) fn read_from(input: &mut &[u8]) -> Option<Self> {
+        let length = input.try_get_u32().ok()? as usize;
+        let mut summary = Self {
+            common_prefix_length: input.try_get_u32().ok()? as usize,
+            ..Self::default()
+        };
+        for position in &mut summary.restart_point_positions {
+            *position = input.try_get_u16().ok()?;
+        }
+        input
+            .try_copy_to_slice(&mut summary.restart_point_first_bytes)
+            .ok()?;
+        summary.encoded_prefixes = input.split_off(..length)?.into();
+        let mut positions = summary.restart_point_positions.into_iter();
+        let is_inside = summary.common_prefix_length <= length
+            && positions.all(|position| usize::from(position) <= length);
+        is_inside.then_some(summary)
     }
 
     pub(super) fn size_bytes(&self) -> usize {

@@ -11,12 +11,15 @@ pub(crate) const KEYS_AND_CONDITIONS_MAX: usize = 262_144;
 /// The number of leading bytes of a key by which a list can skip parts of the log.
 const KEY_PREFIX_BYTES_MAX: usize = 512;
 
+/// The memory that a reused [`BatchKeys`] may keep between batches.
+const RETAINED_BYTES_MAX: usize = 1 << 20;
+
 /// A 128-bit hash of a key. Among a billion keys, the chance of a collision is below 10^-20.
 pub(crate) type KeyHash = (u64, u64);
 
 /// Hashes keys with a random secret, so that clients cannot craft collisions.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct KeyHasher(u64, u64);
+pub(crate) struct KeyHasher(pub u64, pub u64);
 
 impl Default for KeyHasher {
     fn default() -> Self {
@@ -63,6 +66,17 @@ pub(crate) struct BatchKeys {
 impl BatchKeys {
     pub(crate) fn len(&self) -> usize {
         self.key_changes.len() + self.conditions.len()
+    }
+
+    /// Frees the memory that an unusually large batch has left behind.
+    #[inline]
+    pub(crate) fn release_excess_memory(&mut self) {
+        let bytes = self.key_prefixes.capacity()
+            + self.key_changes.capacity() * size_of::<KeyChange>()
+            + self.conditions.capacity() * size_of::<(u32, Condition<KeyHash>)>();
+        if bytes > RETAINED_BYTES_MAX {
+            *self = Self::default();
+        }
     }
 
     pub(crate) fn key_prefix(&self, change: &KeyChange) -> &[u8] {

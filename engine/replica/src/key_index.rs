@@ -7,10 +7,16 @@
 //! log covers the most recent changes. It rolls them back after a truncation, or when a batch fails
 //! its conditions.
 
-use super::log_parts::{BASE_MEMORY_BUDGET_BYTES, LogPartIndex, SliceToScan};
-use crate::work::batch_keys::{BatchKeys, KeyChange, KeyHash};
+pub(crate) mod batch_keys;
+mod key_summary;
+mod log_parts;
+pub(crate) mod saved;
+
+use batch_keys::{BatchKeys, KeyChange, KeyHash};
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
+pub(crate) use log_parts::SliceToScan;
+use log_parts::{BASE_MEMORY_BUDGET_BYTES, LogPartIndex};
 use quorate_raft::Offset;
 use std::collections::VecDeque;
 
@@ -43,8 +49,8 @@ pub(crate) struct KeyIndex {
     /// The undo log, which holds the changes from offset `undo_log_start_offset` on in order.
     undo_log: VecDeque<UndoEntry>,
     undo_log_start_offset: Offset,
-    /// The parts of the log with live values or tombstones. A value counts there until the change
-    /// that overwrites it has left the undo log.
+    /// The parts of the log with live values. A value counts as live there until the change that
+    /// overwrites or deletes it has left the undo log.
     log_part_index: LogPartIndex,
 }
 
@@ -89,13 +95,24 @@ impl KeyIndex {
         found.map(|(_, offset)| *offset)
     }
 
-    /// Returns whether a list may use [`Self::next_slice_to_scan`]. After a large batch, values may
-    /// have been discounted for changes that are not committed.
-    pub(crate) fn may_skip_log_ranges(&self, committed: Offset) -> bool {
-        self.undo_log_start_offset <= committed
+    /// Returns an offset below which lie all changes that hide a value from lists. After a large
+    /// batch, the offset may not be committed yet.
+    pub(crate) fn hiding_changes_end_offset(&self) -> Offset {
+        self.undo_log_start_offset
     }
 
-    /// Returns the next slice at or after `from` that a list of `prefix` has to read.
+    /// Returns whether each value that a record below `end` has replaced is hidden from lists.
+    pub(crate) fn hides_values_replaced_below(&self, end: Offset) -> bool {
+        let first_unsettled = self.undo_log.front().map(|undo| undo.offset);
+        end <= first_unsettled.unwrap_or(self.indexed_end_offset)
+    }
+
+    /// Returns the ascending offsets, from `from` on, of the values that lists must see.
+    pub(crate) fn live_offsets_from(&self, from: Offset) -> impl Iterator<Item = Offset> {
+        self.log_part_index.live_offsets_from(from)
+    }
+
+    /// Returns the next slice at or after `from` that may have a live value with `prefix`.
     pub(crate) fn next_slice_to_scan(
         &self,
         from: Offset,
@@ -137,11 +154,12 @@ impl KeyIndex {
                 offset,
                 previous_offset,
             });
-            let stem = batch.key_prefix(change);
-            self.log_part_index
-                .add_record(offset, stem, has_value, batch.average_record_bytes);
             self.indexed_end_offset = Offset(offset.0 + 1);
-            if !has_value {
+            if has_value {
+                let stem = batch.key_prefix(change);
+                self.log_part_index
+                    .add_value(offset, stem, batch.average_record_bytes);
+            } else {
                 self.tombstones_end_offset = self.indexed_end_offset;
             }
         }
@@ -159,9 +177,9 @@ impl KeyIndex {
     /// Discards the undo entries for offsets below `committed`.
     pub(crate) fn trim_undo_log(&mut self, committed: Offset) {
         while let Some(undo) = self.undo_log.pop_front_if(|undo| undo.offset < committed) {
-            self.undo_log_start_offset = Offset(undo.offset.0 + 1);
+            self.undo_log_start_offset = self.undo_log_start_offset.max(undo.offset + 1);
             if let Some(replaced) = undo.previous_offset {
-                self.log_part_index.remove_record(replaced, true);
+                self.log_part_index.remove_value(replaced);
             }
         }
         self.log_part_index.enforce_memory_budget();
@@ -172,9 +190,9 @@ impl KeyIndex {
     #[must_use]
     pub(crate) fn truncate(&mut self, end: Offset) -> bool {
         while let Some(undo) = self.undo_log.pop_back_if(|undo| undo.offset >= end) {
-            let undone = self.set(undo.key, undo.previous_offset);
-            self.log_part_index
-                .remove_record(undo.offset, undone.is_some());
+            if let Some(undone) = self.set(undo.key, undo.previous_offset) {
+                self.log_part_index.remove_value(undone);
+            }
         }
         self.log_part_index.truncate(end);
         self.indexed_end_offset = self.indexed_end_offset.min(end);

@@ -1,7 +1,8 @@
 //! Tests the key index and the slices that it gives to lists, against a plain log.
 
 use super::*;
-use crate::work::batch_keys::KeyHasher;
+use crate::key_index::batch_keys::KeyHasher;
+use crate::key_index::saved::{IndexDecoder, IndexEncoder};
 use fastrand::Rng;
 use std::collections::BTreeMap;
 
@@ -42,6 +43,30 @@ impl IndexedLog {
     fn truncate(&mut self, end: usize) {
         assert!(self.index.truncate(Offset(end as i64)));
         self.records.truncate(end);
+    }
+
+    /// Returns the live keys with `prefix`, as a list finds them.
+    fn list(&self, prefix: &[u8], records_max: usize) -> BTreeMap<&[u8], usize> {
+        let live: Vec<_> = self.index.live_offsets_from(Offset(0)).collect();
+        let mut offsets = self.offsets_read(prefix, records_max);
+        offsets.retain(|offset| live.binary_search(&Offset(*offset as i64)).is_ok());
+        self.replay(prefix, offsets)
+    }
+
+    fn assert_lists_are_right(&self, random: &mut Rng) {
+        for _ in 0..4 {
+            let mut prefix = random_key(random);
+            prefix.truncate(prefix.len().saturating_sub(random.usize(..3)));
+            let expected = self.replay(&prefix, 0..self.records.len());
+            assert_eq!(self.list(&prefix, random.usize(20..300)), expected);
+        }
+    }
+
+    fn write_random_records(&mut self, random: &mut Rng, count_max: usize) {
+        let value_percent = random.choice([5, 50, 100]).unwrap();
+        for _ in 0..random.usize(1..count_max) {
+            self.write(random_key(random), random.u8(..100) < value_percent);
+        }
     }
 
     /// Returns the offsets that a list of `prefix` reads, in slices of at most `records_max`.
@@ -98,30 +123,72 @@ fn prefix_listing_stays_correct_and_within_its_memory_budget_across_truncations(
         log.index.log_part_index = LogPartIndex::new(fixed_bytes);
         for _ in 0..50 {
             let committed = log.records.len();
-            let value_percent = random.choice([5, 50, 100]).unwrap();
-            for _ in 0..random.usize(1..500) {
-                log.write(random_key(&mut random), random.u8(..100) < value_percent);
-            }
+            log.write_random_records(&mut random, 500);
             log.index.trim_undo_log(Offset(committed as i64));
             if random.bool() {
                 log.truncate(random.usize(committed..log.records.len()));
             }
             log.commit();
-            assert!(
-                log.index.log_part_index.memory_bytes() <= fixed_bytes + 16 * log.index.key_count()
-            );
-            for _ in 0..4 {
-                let mut prefix = random_key(&mut random);
-                prefix.truncate(prefix.len().saturating_sub(random.usize(..3)));
-                let listed = log.replay(&prefix, log.offsets_read(&prefix, random.usize(20..300)));
-                assert_eq!(
-                    listed,
-                    log.replay(&prefix, 0..log.records.len()),
-                    "seed {seed}"
-                );
-            }
+            let memory = log.index.log_part_index.memory_bytes();
+            assert!(memory <= fixed_bytes + 24 * log.index.key_count());
+            log.assert_lists_are_right(&mut random);
         }
     }
+}
+
+#[test]
+fn index_that_changes_while_it_is_saved_is_complete_after_a_replay() {
+    for seed in 0..6 {
+        let mut random = Rng::with_seed(seed);
+        let mut log = IndexedLog::new();
+        log.index.log_part_index = LogPartIndex::new([2_000, 20_000][seed as usize % 2]);
+        for _ in 0..10 {
+            log.write_random_records(&mut random, 500);
+            log.commit();
+        }
+        let mut encoder = IndexEncoder::new(&mut log.index);
+        let mut chunks = Vec::new();
+        while let Some(chunk) = encoder.next_chunk(&log.index, 300) {
+            chunks.push(chunk);
+            log.write_random_records(&mut random, 10);
+            log.commit();
+        }
+        let replay_offset = encoder.replay_offset();
+        let mut decoder = IndexDecoder::new(replay_offset, log.index.indexed_end_offset());
+        for chunk in &chunks {
+            decoder.add_chunk(chunk).unwrap();
+        }
+        let mut loaded = IndexedLog {
+            index: decoder.finish().unwrap(),
+            hasher: log.hasher,
+            records: log.records[..replay_offset.0 as usize].to_vec(),
+        };
+        for (key, has_value) in &log.records[replay_offset.0 as usize..] {
+            loaded.write(key, *has_value);
+        }
+        loaded.commit();
+        for (key, _) in &log.records {
+            let key = log.hasher.hash(key);
+            assert_eq!(loaded.index.get(key), log.index.get(key), "seed {seed}");
+        }
+        assert_eq!(loaded.index.key_count(), log.index.key_count());
+        loaded.assert_lists_are_right(&mut random);
+    }
+}
+
+#[test]
+fn listing_a_queue_reads_only_the_jobs_that_are_left() {
+    let mut log = IndexedLog::new();
+    for number in 0..50_000 {
+        let key = format!("jobs/{number}");
+        log.write(&key, true);
+        if number % 5_000 != 0 {
+            log.write(&key, false);
+        }
+        log.commit();
+    }
+    assert_eq!(log.offsets_read(b"jobs/", 1024).len(), 10);
+    assert_eq!(log.list(b"jobs/", 1024).len(), 10);
 }
 
 #[test]
@@ -155,7 +222,7 @@ fn listing_a_rare_prefix_skips_deleted_keys_even_after_the_index_is_shrunk() {
         log.write(&key, false);
         log.commit();
     }
-    assert!(log.index.log_part_index.memory_bytes() <= 50_016);
+    assert!(log.index.log_part_index.memory_bytes() <= 50_024);
     let offsets = log.offsets_read(b"app/config/", 1024);
     assert!(
         (1..3_000).contains(&offsets.len()),
@@ -195,13 +262,14 @@ fn prefix_listing_skips_an_overwritten_value_only_after_the_overwrite_commits() 
     let first_read =
         |log: &IndexedLog| log.index.next_slice_to_scan(Offset(0), b"", 1).start_offset;
     (0..200).for_each(|_| log.write("key", true));
-    log.index.trim_undo_log(Offset(128));
     assert_eq!(first_read(&log), Offset(0));
     log.index.trim_undo_log(Offset(129));
     assert_eq!(first_read(&log), Offset(128));
+    assert!(log.index.hides_values_replaced_below(Offset(129)));
+    assert!(!log.index.hides_values_replaced_below(Offset(130)));
+    // A change that has left the undo log hides a value although it is not committed.
     (0..UNDO_LOG_ENTRIES_MAX).for_each(|_| log.write("key", true));
-    assert!(!log.index.may_skip_log_ranges(Offset(199)));
-    assert!(log.index.may_skip_log_ranges(Offset(200)));
+    assert_eq!(log.index.hiding_changes_end_offset(), Offset(200));
 }
 
 #[test]

@@ -1,0 +1,170 @@
+//! Encodes the key index in small chunks while it keeps changing, and decodes those chunks.
+//!
+//! A save never copies or freezes the index. It notes the offset that the index has reached, the
+//! *replay offset*, and then encodes the parts and the hash table shards one after another. It
+//! leaves out each key that has changed since the replay offset. A shard that is encoded later
+//! therefore lacks more keys, but a replay of the log from the replay offset restores all of them.
+//! That requires the log up to the last change during the save, so the file is tied to that end.
+//!
+//! The parts are saved first, and without their offsets. A key that has not changed when its shard
+//! is encoded was also live earlier, so a saved part covers it.
+//!
+//! | first byte of a chunk | repeated entries |
+//! |---|---|
+//! | 1 | a part: its first offset (8), its average record size (8) and its summary |
+//! | 2 | a key: its hash (16) and the offset of its value (8) |
+
+use super::KeyIndex;
+use super::key_summary::KeyPrefixSummary;
+use super::log_parts::LogPart;
+use bytes::{Buf, BufMut};
+use quorate_raft::Offset;
+
+const PARTS_CHUNK: u8 = 1;
+const KEYS_CHUNK: u8 = 2;
+
+/// The usual size of a saved index for each key, with its share of the summaries.
+pub(crate) const SAVED_BYTES_PER_KEY: u64 = 36;
+
+/// The progress of encoding an index. It is void after a truncation below the index's end.
+#[derive(Debug)]
+pub(crate) struct IndexEncoder {
+    replay_offset: Offset,
+    /// The offset from which the parts are still to be encoded.
+    next_part_offset: Offset,
+    next_shard: usize,
+}
+
+impl IndexEncoder {
+    pub(crate) fn new(index: &mut KeyIndex) -> Self {
+        index.log_part_index.start_part(index.indexed_end_offset);
+        Self {
+            replay_offset: index.indexed_end_offset,
+            next_part_offset: Offset(0),
+            next_shard: 0,
+        }
+    }
+
+    pub(crate) fn replay_offset(&self) -> Offset {
+        self.replay_offset
+    }
+
+    /// Encodes about `target_bytes` more of `index`. Returns `None` when all of it is encoded.
+    pub(crate) fn next_chunk(&mut self, index: &KeyIndex, target_bytes: usize) -> Option<Vec<u8>> {
+        if self.next_part_offset < self.replay_offset {
+            Some(self.encode_parts(index, target_bytes))
+        } else if self.next_shard < index.shards.len() {
+            Some(self.encode_keys(index, target_bytes))
+        } else {
+            None
+        }
+    }
+
+    fn encode_parts(&mut self, index: &KeyIndex, target_bytes: usize) -> Vec<u8> {
+        let from = std::mem::replace(&mut self.next_part_offset, self.replay_offset);
+        let mut chunk = vec![PARTS_CHUNK];
+        let parts = index.log_part_index.sealed_parts_from(from);
+        for (start, part) in parts.take_while(|(start, _)| *start < self.replay_offset) {
+            if start > from && chunk.len() >= target_bytes {
+                self.next_part_offset = start;
+                break;
+            }
+            // The part at `from` may have been merged into one that is already encoded.
+            chunk.put_i64(start.max(from).0);
+            chunk.put_u64(part.record_bytes);
+            part.key_summary.write_to(&mut chunk);
+        }
+        chunk
+    }
+
+    fn encode_keys(&mut self, index: &KeyIndex, target_bytes: usize) -> Vec<u8> {
+        let mut chunk = vec![KEYS_CHUNK];
+        let mut visited_bytes = 0;
+        while visited_bytes < target_bytes
+            && let Some(shard) = index.shards.get(self.next_shard)
+        {
+            self.next_shard += 1;
+            visited_bytes += shard.len() * size_of::<(u128, Offset)>();
+            for (key, offset) in shard {
+                if *offset < self.replay_offset {
+                    chunk.put_u64(key.0);
+                    chunk.put_u64(key.1);
+                    chunk.put_i64(offset.0);
+                }
+            }
+        }
+        chunk
+    }
+}
+
+/// Builds an index from the chunks of an [`IndexEncoder`]. Its methods return `None` if the chunks
+/// are malformed.
+pub(crate) struct IndexDecoder {
+    index: KeyIndex,
+    /// The parts with their first offsets, ascending.
+    parts: Vec<(Offset, LogPart)>,
+}
+
+impl IndexDecoder {
+    /// Starts to decode an index whose save began at `replay_offset` and ended at `end_offset`.
+    pub(crate) fn new(replay_offset: Offset, end_offset: Offset) -> Self {
+        let mut index = KeyIndex::new(replay_offset);
+        index.log_part_index.start_part(replay_offset);
+        // The keys that the save left out cannot be brought back by an undo.
+        index.undo_log_start_offset = end_offset;
+        Self {
+            index,
+            parts: Vec::new(),
+        }
+    }
+
+    pub(crate) fn add_chunk(&mut self, mut chunk: &[u8]) -> Option<()> {
+        let kind = chunk.try_get_u8().ok()?;
+        while !chunk.is_empty() {
+            match kind {
+                PARTS_CHUNK => self.add_part(&mut chunk)?,
+                KEYS_CHUNK => self.add_key(&mut chunk)?,
+                _ => return None,
+            }
+        }
+        Some(())
+    }
+
+    fn add_part(&mut self, input: &mut &[u8]) -> Option<()> {
+        let start = Offset(input.try_get_i64().ok()?);
+        let part = LogPart {
+            live_offsets: Vec::new(),
+            record_bytes: input.try_get_u64().ok()?,
+            key_summary: KeyPrefixSummary::read_from(input)?,
+        };
+        let is_next = self.parts.last().is_none_or(|(last, _)| *last < start);
+        is_next.then(|| self.parts.push((start, part)))
+    }
+
+    fn add_key(&mut self, input: &mut &[u8]) -> Option<()> {
+        let key = (input.try_get_u64().ok()?, input.try_get_u64().ok()?);
+        let offset = Offset(input.try_get_i64().ok()?);
+        let is_new = self.index.set(key, Some(offset)).is_none();
+        (is_new && offset < self.index.indexed_end_offset).then_some(())
+    }
+
+    /// Gives each part the offsets of its live values, and returns the index.
+    pub(crate) fn finish(mut self) -> Option<KeyIndex> {
+        let mut offsets = Vec::with_capacity(self.index.key_count);
+        let entries = self.index.shards.iter().flatten();
+        offsets.extend(entries.map(|(_, offset)| *offset));
+        offsets.sort_unstable();
+        let mut unassigned = &offsets[..];
+        for (start, mut part) in self.parts.into_iter().rev() {
+            let (earlier, own) =
+                unassigned.split_at(unassigned.partition_point(|offset| *offset < start));
+            unassigned = earlier;
+            if !own.is_empty() {
+                part.live_offsets = own.to_vec();
+                self.index.log_part_index.add_saved_part(start, part);
+            }
+        }
+        self.index.log_part_index.enforce_memory_budget();
+        unassigned.is_empty().then_some(self.index)
+    }
+}
