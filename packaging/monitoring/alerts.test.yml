@@ -30,6 +30,11 @@ tests:
       - {series: 'quorate_voters{job="quorate-good",instance="2"}', values: 3x60}
       - {series: 'up{job="quorate-good",instance="3"}', values: 0x60}
       - {series: 'up{job="quorate-dead",instance="1"}', values: 0x60}
+      - {series: 'up{job="quorate-vanished",instance="1"}', values: 1x20 stale}
+      - {series: 'quorate_ready{job="quorate-vanished",instance="1"}', values: 1x20 stale}
+      - {series: 'quorate_voters{job="quorate-vanished",instance="1"}', values: 1x20 stale}
+      - {series: 'up{job="quorate-etcd",instance="1"}', values: 1x60}
+      - {series: 'etcd_server_has_leader{job="quorate-etcd",instance="1"}', values: 1x60}
       - {series: 'up{job="other",instance="1"}', values: 0x60}
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="QuorateNoQuorum",alertstate="firing"})
@@ -37,6 +42,11 @@ tests:
         exp_samples:
           - {labels: '{job="quorate-bad"}', value: 1}
           - {labels: '{job="quorate-dead"}', value: 1}
+          - {labels: '{job="quorate-vanished"}', value: 1}
+      # A quorum that was removed on purpose is forgotten.
+      - expr: ALERTS{job="quorate-vanished"}
+        eval_time: 90m
+        exp_samples: []
 
   - name: a start and a rolling restart raise no alert
     interval: 1m

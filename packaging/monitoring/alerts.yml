@@ -6,8 +6,13 @@ groups:
   - name: quorate-availability
     rules:
       - alert: QuorateNoQuorum
+        # The first part remembers a quorum whose nodes have vanished from service discovery. It
+        # also leaves out jobs that scrape only etcd's metrics, unless all their targets are down.
         expr: |
-          count by (job) (up{job=~".*quorate.*"})
+          (
+            count by (job) (last_over_time(quorate_voters[1h]))
+            or max by (job) (up{job=~".*quorate.*"}) == 0
+          )
           unless
           sum by (job) (
             quorate_ready unless on (job, instance)
@@ -90,8 +95,8 @@ groups:
           summary: >-
             A voter of {{ $labels.job }} has a new data directory, and is part of no majority.
           description: >-
-            The quorum tolerates one failure less, although no health check fails. Run the `quorate
-            quorum reassign` command that the log output shows.
+            The quorum tolerates one failure less. At its old address, the node regains its vote
+            once all other voters are in sync. Otherwise, see docs/voters.md#replace-a-lost-disk.
 
       - alert: QuorateReassignmentStuck
         expr: quorate_reassignment_in_progress == 1

@@ -1,12 +1,17 @@
 //! Tests the alerting rules with promtool, and both the rules and the dashboard against a real
 //! Prometheus that scrapes a real quorum.
 
-use crate::common::{TestResult, WAIT_TIMEOUT, commit_offset, fault_voters, get, run, wait_for};
+use crate::common::{
+    TestResult, WAIT_TIMEOUT, commit_offset, fault_voters, get, run, voter_list, wait_for,
+};
 use quorate_testbed::{Process, Voters};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+const TARGETS_FILE: &str = "targets.json";
 
 fn packaged_file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -29,11 +34,12 @@ struct Prometheus {
 
 impl Prometheus {
     fn start(voters: &Voters) -> TestResult<Self> {
-        let targets: Vec<_> = voters.ids().map(|id| voters.admin_address(id)).collect();
+        Self::set_targets(voters, &Vec::from_iter(voters.ids()))?;
+        let discovery = json!([{"files": [TARGETS_FILE], "refresh_interval": "1s"}]);
         let config = json!({
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
             "rule_files": [packaged_file("alerts.yml")],
-            "scrape_configs": [{"job_name": "quorate", "static_configs": [{"targets": targets}]}],
+            "scrape_configs": [{"job_name": "quorate", "file_sd_configs": discovery}],
         });
         fs::write(
             voters.directory().join("prometheus.yml"),
@@ -55,6 +61,26 @@ impl Prometheus {
             address,
             _process: process,
         })
+    }
+
+    /// Makes service discovery list only these nodes, as it lists only the existing pods.
+    fn set_targets(voters: &Voters, ids: &[i32]) -> TestResult {
+        let targets = Vec::from_iter(ids.iter().map(|id| voters.admin_address(*id)));
+        let list = json!([{"targets": targets}]).to_string();
+        Ok(fs::write(voters.directory().join(TARGETS_FILE), list)?)
+    }
+
+    /// Waits until the pending and firing alerts about availability are exactly the `expected`.
+    fn wait_for_availability_alerts(&self, expected: &[&str]) {
+        let names = "NoQuorum|MajorityUnreachable|NodeDown|NodeNotReady|VoterNotCounted";
+        let query = format!("count by (alertname) (ALERTS{{alertname=~'Quorate({names})'}})");
+        let expected = BTreeSet::from_iter(expected.iter().map(|name| format!("Quorate{name}")));
+        wait_for(&format!("the alerts {expected:?}"), || {
+            let alerts = self.query(&query);
+            let names = alerts.iter().map(|one| &one["metric"]["alertname"]);
+            let active = names.filter_map(|name| Some(name.as_str()?.to_owned()));
+            (BTreeSet::from_iter(active) == expected).then_some(())
+        });
     }
 
     /// Runs a query with the dashboard's variables filled in, and returns its series.
@@ -189,5 +215,42 @@ fn dashboard_and_alerts_reflect_a_lost_majority() -> TestResult {
     for failure in ["Evaluating rule failed", "Expanding alert template failed"] {
         assert!(!log.contains(failure), "{log}");
     }
+    Ok(())
+}
+
+#[test]
+fn dashboard_and_alerts_follow_five_voters_until_all_have_vanished() -> TestResult {
+    let mut voters = fault_voters(5).start()?;
+    let prometheus = Prometheus::start(&voters)?;
+    let dashboard: Value = serde_json::from_slice(&fs::read(packaged_file("dashboard.json"))?)?;
+    let expect = |[quorum, tolerated, down]: [&str; 3], alerts: &[&str]| {
+        let tiles = [
+            ("Quorum", quorum),
+            ("Failures tolerated", tolerated),
+            ("Nodes down", down),
+        ];
+        prometheus.wait_for_tiles(&dashboard, &tiles);
+        prometheus.wait_for_availability_alerts(alerts);
+    };
+    expect(["1", "2", "0"], &[]);
+
+    // At another address, an emptied voter stays an observer. It counts as one failure, not as two.
+    voters.kill(5)?;
+    expect(["1", "1", "1"], &["NodeDown"]);
+    fs::remove_dir_all(voters.data_dir(5))?;
+    let (client, peer) = (voters.address(5), voters.free_port(1));
+    let listeners = format!("listeners=CLIENT://{client},CONTROLLER://127.0.0.1:{peer}");
+    let list = voter_list(&voters, &[1, 2, 3, 4]);
+    let moved = format!("{listeners}\ncontroller.quorum.voters={list},5@127.0.0.1:{peer}");
+    voters.set(5, &moved)?;
+    voters.start(5)?;
+    expect(["1", "1", "0"], &["VoterNotCounted"]);
+
+    voters.kill_all(&[4, 5])?;
+    Prometheus::set_targets(&voters, &[1, 2, 3])?;
+    expect(["1", "0", "2"], &[]);
+    voters.kill_all(&[1, 2, 3])?;
+    Prometheus::set_targets(&voters, &[])?;
+    expect(["0", "0", "5"], &["NoQuorum"]);
     Ok(())
 }
