@@ -21,6 +21,9 @@ use tokio::time::Instant;
 /// Size of the receive buffer.
 const RECEIVE_BUFFER_BYTES: usize = 64 << 10;
 
+/// How long one address of a host is tried alone, as RFC 8305 recommends.
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
+
 /// The resolver and settings shared by all of a client's connections.
 #[derive(Clone)]
 pub(crate) struct Dialer {
@@ -336,22 +339,76 @@ async fn with_timeout<T>(
     }
 }
 
-/// Tries the host's addresses in order. Each gets a share of `limit`, so that an unresponsive
-/// address cannot use up the whole timeout.
+/// Connects to one of the host's addresses, early enough to leave time for the handshake.
 async fn connect_first_reachable(
     address: &Address,
     lookups: &DnsLookups,
     limit: Duration,
 ) -> io::Result<Stream> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     let candidates = lookups.resolve(address).await?;
-    let parts = u32::try_from(candidates.len() + 1).unwrap_or(u32::MAX);
-    for candidate in candidates {
-        match tokio::time::timeout(limit / parts, Stream::connect(candidate)).await {
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => last = error,
-            Err(_) => last = io::ErrorKind::TimedOut.into(),
+    let count = u32::try_from(candidates.len()).unwrap_or(u32::MAX - 1);
+    let share = limit / (count + 1);
+    let attempts = candidates.into_iter().map(Stream::connect);
+    let connecting = first_connection(attempts, share.min(NEXT_ADDRESS_DELAY));
+    let connected = tokio::time::timeout(limit - share, connecting).await;
+    connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+}
+
+/// Starts the `attempts` in order, each when one has failed or `delay` has passed, and returns the
+/// first success. The name of a Kubernetes Service can lead to a deleted pod, which never responds.
+async fn first_connection<T, F: Future<Output = io::Result<T>>>(
+    attempts: impl Iterator<Item = F>,
+    delay: Duration,
+) -> io::Result<T> {
+    let mut attempts = attempts.peekable();
+    let mut running = Vec::new();
+    let mut last_error = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
+    loop {
+        running.extend(attempts.next().map(Box::pin));
+        if running.is_empty() {
+            return Err(last_error);
+        }
+        let next_result = poll_fn(|cx| {
+            for index in 0..running.len() {
+                if let Poll::Ready(result) = running[index].as_mut().poll(cx) {
+                    drop(running.remove(index));
+                    return Poll::Ready(result);
+                }
+            }
+            Poll::Pending
+        });
+        tokio::select! {
+            result = next_result => match result {
+                Ok(connection) => return Ok(connection),
+                Err(error) => last_error = error,
+            },
+            () = tokio::time::sleep(delay), if attempts.peek().is_some() => {}
         }
     }
-    Err(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Ends after `ms` milliseconds, and succeeds if `ms` is even.
+    async fn attempt(ms: u64) -> io::Result<u64> {
+        tokio::time::sleep(Duration::from_millis(ms)).await;
+        let refused = || io::ErrorKind::ConnectionRefused.into();
+        ms.is_multiple_of(2).then_some(ms).ok_or_else(refused)
+    }
+
+    #[tokio::test]
+    async fn silent_address_does_not_hold_up_the_others_and_a_slow_one_is_not_given_up() {
+        let first_of = async |times: &[u64]| {
+            let attempts = times.iter().copied().map(attempt);
+            let result = first_connection(attempts, Duration::from_millis(5)).await;
+            result.map_err(|error| error.kind())
+        };
+        assert_eq!(first_of(&[3_600_000, 1, 2]).await, Ok(2));
+        assert_eq!(first_of(&[40, 3_600_000]).await, Ok(40));
+        let refused = Err(io::ErrorKind::ConnectionRefused);
+        assert_eq!(first_of(&[21, 1]).await, refused);
+        assert_eq!(first_of(&[]).await, Err(io::ErrorKind::NotFound));
+    }
 }
