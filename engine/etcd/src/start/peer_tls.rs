@@ -94,7 +94,13 @@ impl PeerTls {
         } else {
             "the peer certificate"
         };
-        let file = File::from(memfd_create(name, MemfdFlags::CLOEXEC)?);
+        let file = memfd_create(name, MemfdFlags::CLOEXEC).map_err(|error| {
+            format!(
+                "cannot keep the peer certificate in memory: {error}. If a seccomp profile \
+                 applies, allow the system call memfd_create"
+            )
+        })?;
+        let file = File::from(file);
         let path = move || format!("/proc/self/fd/{}", file.as_raw_fd());
         let joined = path();
         self.certificate_files.push((files.clone(), check));
