@@ -67,6 +67,8 @@ pub enum TargetWait {
     Lagging(u64),
     /// The replica runs a release that does not support voter changes.
     Unsupported,
+    /// The leader cannot reach the replica, or itself, at the advertised peer address.
+    Unreachable,
 }
 
 impl QuorumInfo {
@@ -133,6 +135,7 @@ impl From<&DescribedTarget> for TargetInfo {
         let waits_for = match target.error_code {
             ErrorCode::NONE => None,
             ErrorCode::UNSUPPORTED_VERSION => Some(TargetWait::Unsupported),
+            ErrorCode::NETWORK_EXCEPTION => Some(TargetWait::Unreachable),
             ErrorCode::REPLICA_NOT_AVAILABLE => {
                 Some(TargetWait::Lagging(u64::try_from(target.lag).unwrap_or(0)))
             }

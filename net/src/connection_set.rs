@@ -506,6 +506,15 @@ impl ConnectionSet {
         None
     }
 
+    /// Returns the IP address from which an open connection comes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn source_ip(&self, connection: ConnectionId) -> Option<std::net::IpAddr> {
+        let entry = self.connections.get(connection.index as usize)?;
+        let open = entry.connection.as_ref()?;
+        (entry.generation == connection.generation).then(|| warnings::peer_ip(&open.socket))
+    }
+
     /// Sets whether [`Self::take_abandoned`] also returns connections that had no request
     /// outstanding when they were closed.
     #[doc(hidden)]

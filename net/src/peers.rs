@@ -17,12 +17,14 @@ mod discovery;
 mod event;
 mod forget;
 mod forward;
+mod handshake;
 mod link;
 mod names;
 pub(crate) mod reachability;
 mod review;
 pub(crate) mod round_trip;
 mod sockets;
+mod sources;
 mod traffic;
 
 pub use event::PeerEvent;
@@ -36,18 +38,17 @@ use quorate_problems::Problems;
 use quorate_problems::throttle::Throttle;
 use quorate_raft::{
     Endpoint, FetchRequest, Instant, Introduction, NodeId, Peer, Request, RequestFailure,
-    RequestId, SenderMetadata,
+    RequestId, Response, SenderMetadata,
 };
 use quorate_ring::{CompletionKind, Ring};
-use quorate_security::{Guard, SecurityFileSet};
+use quorate_security::Guard;
 use quorate_wire::api_versions::PeerProcess;
 use quorate_wire::describe_cluster::DescribeClusterRequest;
-use quorate_wire::{ApiKey, ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
+use quorate_wire::{ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
 use reachability::Reachability;
 use round_trip::RoundTripEstimator;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 const OP_CONNECT: u64 = 0;
@@ -103,6 +104,8 @@ pub struct Peers {
     /// The number of consecutive connection attempts that timed out, per peer. The next attempt
     /// skips that many of the peer's resolved addresses.
     connect_timeout_counts: HashMap<NodeId, usize>,
+    /// The IP addresses from which other voters are connected.
+    voter_sources: HashMap<NodeId, link::Source>,
     links_to_flush: Vec<usize>,
     pending_events: Vec<PeerEvent>,
     has_all_client_endpoints: bool,
@@ -156,6 +159,7 @@ impl Peers {
             link_index_by_peer: BTreeMap::new(),
             dns_cache: names::DnsCache::default(),
             connect_timeout_counts: HashMap::new(),
+            voter_sources: HashMap::new(),
             links_to_flush: Vec::new(),
             pending_events: Vec::new(),
             has_all_client_endpoints: false,
@@ -279,10 +283,11 @@ impl Peers {
                 self.mark_dirty(index);
                 return;
             }
+            self.reachability.on_connection_abandoned(now, link);
             if is_stuck && link.state == LinkState::Connecting {
                 *self.connect_timeout_counts.entry(to.id).or_default() += 1;
+                self.on_connect_failed(index);
             }
-            self.reachability.on_connection_abandoned(now, link);
             self.drop_link(index);
         }
         let from = to.id;
@@ -293,6 +298,11 @@ impl Peers {
                 .push(PeerEvent::Failed { from, id, failure });
         };
         let link = self.links[index].as_mut().expect("it was just opened");
+        // An observer may probe an old address in the log, and be a voter by the time that the link
+        // is ready. The original of a cloned sole voter would then take itself for outdated.
+        link.hides_committed_voters = from < 0
+            && (self.local_compatibility_stamp)
+                .is_some_and(|stamp| stamp.committed_voters_position.is_none());
         link.queued_requests.push_back((id, request));
         self.link_index_by_peer.insert(from, index);
         self.resolve_and_connect(ring, index);
@@ -348,6 +358,7 @@ impl Peers {
                     let why = format!("cannot connect: {error}");
                     self.reachability.on_unreachable(now, &link.peer, why);
                 }
+                self.on_connect_failed(index);
                 self.connect_to_next_address(ring, index);
             }
             CompletionKind::Received { buf, result } => {
@@ -400,6 +411,7 @@ impl Peers {
                 if let Some(guard) = &self.guard {
                     guard.on_describe_cluster_response(now, &link.peer, &response);
                 }
+                self.learn_voter_sources(&response.voter_sources);
                 self.record_peer_cluster_id(from, response.cluster_id);
                 if response.error_code.is_none() {
                     self.pending_events
@@ -426,19 +438,24 @@ impl Peers {
                 match raft_wire::take_raft_response(response, &mut self.cached_leader_endpoint) {
                     Some((response, records)) => {
                         link.records_received_at = (!records.is_empty()).then_some(now);
+                        let error = response.error();
+                        let is_fetching =
+                            matches!(response, Response::Fetch(_) | Response::FetchSnapshot(_));
+                        // A bootstrap address may lead to many nodes, and any other address may
+                        // lead to the right node later. So the next request connects again.
+                        let is_used_up = from < 0
+                            || handshake::is_from_other_quorum(error)
+                            || link.is_peer_doubtful && !(is_fetching && error.is_none());
                         self.pending_events.push(PeerEvent::Response {
                             from,
                             id,
                             response,
                             records,
                         });
-                        // A bootstrap address may lead to many nodes. Reconnect for each request,
-                        // to avoid repeatedly asking a node that does not know the leader.
-                        let is_bootstrap_server = from < 0;
-                        if is_bootstrap_server {
-                            self.drop_link(index);
+                        if is_used_up {
+                            self.fail_link(index, RequestFailure::Disconnected);
                         }
-                        !is_bootstrap_server
+                        !is_used_up
                     }
                     None => {
                         self.fail_link(index, RequestFailure::Disconnected);
@@ -550,44 +567,25 @@ impl Peers {
         }
         let is_quorate = link.fetch_version.is_some()
             || link.protocol_state.peer_has_feature(QUORATE_PEER_FEATURE);
-        if !std::mem::replace(&mut link.is_handshake_processed, true) {
-            let id = link.peer.id;
-            link.schedule_login_expiry(now);
-            link.fetch_version = link
-                .protocol_state
-                .version_of(ApiKey::Fetch)
-                .filter(|_| is_quorate);
-            let versions = link.protocol_state.peer_versions();
-            if let (Some(guard), Some(peer)) = (&self.guard, versions) {
-                for process in &peer.process {
-                    guard.on_peer_security_flags(now, process.node_id, process.security_files);
-                }
-                if !is_quorate {
-                    guard.on_peer_security_flags(now, id, SecurityFileSet::default().to_wire());
-                }
-            }
-            let process = versions.and_then(|peer| raft_wire::process_from_wire(&peer.process));
-            // Container names may resolve to stale addresses for a while. The next link resolves
-            // again.
-            let is_name = id >= 0 && link.peer.endpoint.host.parse::<IpAddr>().is_err();
-            let met = process.as_ref().map(|process| process.replica.id);
-            let other = met.filter(|met| is_name && *met != id);
-            self.reachability
-                .on_handshake_complete(now, &link.peer, other);
-            if other.is_some() {
-                return self.fail_link(index, RequestFailure::Disconnected);
-            }
-            self.peer_identities
-                .extend(process.map(|process| (id, process)));
-            if !self.on_api_versions(now, index) {
-                return;
-            }
-            self.pending_events.push(PeerEvent::Met { id, is_quorate });
+        if !std::mem::replace(&mut link.is_handshake_processed, true)
+            && !self.on_handshake(now, index, is_quorate)
+        {
+            return;
         }
         if !is_quorate {
             self.send_voter_update_if_due(now, index);
         }
         let link = self.links[index].as_mut().expect("still there");
+        let reduced_stamp;
+        let stamp = if link.hides_committed_voters {
+            reduced_stamp = self.local_compatibility_stamp.map(|stamp| SenderMetadata {
+                committed_voters_position: None,
+                ..stamp
+            });
+            &reduced_stamp
+        } else {
+            &self.local_compatibility_stamp
+        };
         while let Some((id, request)) = link.queued_requests.pop_front() {
             let correlation = link.next_correlation_id();
             let worked_us = link
@@ -600,7 +598,7 @@ impl Peers {
                     &self.identity,
                     (&link.peer, version),
                     fetch,
-                    &self.local_compatibility_stamp,
+                    stamp,
                     worked_us,
                 ) {
                 link.protocol_state
@@ -611,7 +609,7 @@ impl Peers {
                     &self.identity,
                     request,
                     correlation,
-                    is_quorate.then_some((self.local_compatibility_stamp, worked_us)),
+                    is_quorate.then_some((*stamp, worked_us)),
                 )
             };
             if is_sent {

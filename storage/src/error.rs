@@ -228,8 +228,8 @@ pub enum RecoveryError {
     /// The log has a later epoch than `quorum-state`, so a vote may have been lost.
     #[error(
         "{} has records of epoch {log_epoch}, but its quorum-state file ends at epoch \
-         {quorum_epoch}. Restore the newest quorum-state file, or format this voter again (see \
-         \"Damage\" in docs/repair.md)",
+         {quorum_epoch}. Restore the newest quorum-state file, or format this voter again if all \
+         other voters run and are in sync (see \"Damage\" in docs/repair.md)",
         dir.display()
     )]
     EpochAhead {
@@ -243,8 +243,8 @@ pub enum RecoveryError {
     /// The epoch in `quorum-state` is implausibly far ahead of the log.
     #[error(
         "{} has epoch {quorum_epoch}, but the log beside it ends at epoch {log_epoch}. No quorum \
-         has that many elections, so the file is damaged. Format this voter again (see \"Damage\" \
-         in docs/repair.md)",
+         has that many elections, so the file is damaged. Format this voter again if all other \
+         voters run and are in sync (see \"Damage\" in docs/repair.md)",
         path.display()
     )]
     EpochLeap {
@@ -315,7 +315,8 @@ pub enum StateFileError {
     /// A required state file does not exist.
     #[error(
         "{} is missing, although the log was in use. Without the file, this node would forget its \
-         votes. Restore it, or format this voter again (see \"Damage\" in docs/repair.md)",
+         votes. Restore it, or format this voter again if all other voters run and are in sync \
+         (see \"Damage\" in docs/repair.md)",
         path.display()
     )]
     Missing {

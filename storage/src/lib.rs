@@ -50,13 +50,14 @@ pub use log::dir_watch::{DirGone, DirWatch};
 pub use log::disk_io;
 pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterStats};
 pub use log::history_file::{
-    read_first_batch_header, read_history, reset_history_id, write_history,
+    read_epoch_checksums, read_first_batch_header, read_history, reset_history_id, write_history,
 };
 pub use log::idle_reads::IdleReads;
 pub use log::job::{Job, JobDone};
 #[doc(hidden)]
 pub use log::key_index_file::{
-    KEY_INDEX_FILE_NAME, KeyIndexFile, KeyIndexFileError, KeyIndexFileWriter, KeyIndexScope,
+    FingerprintReads, KEY_INDEX_FILE_NAME, KeyIndexFile, KeyIndexFileError, KeyIndexFileWriter,
+    KeyIndexScope,
 };
 pub use log::log_writer::{Io, LogWriter, ZeroFillPolicy};
 pub use log::outline::DerivedStateCheckpoints;

@@ -36,9 +36,10 @@ pub(crate) fn read(dir: &Path) -> io::Result<Option<String>> {
 fn refusal_message(dir: &Path, evidence: &str) -> String {
     format!(
         "{} marks this data directory as a clone, because another process ran with a copy of it \
-         ({evidence}). To move the node, stop that process and replace this directory with a new \
-         copy. To rejoin as a new disk, empty this directory. To use the data as a separate \
-         quorum, recover it alone (see \"Copies of a data directory\" in docs/backup.md)",
+         ({evidence}). Keep this directory until you know that no record exists only here. To \
+         move the node, stop that process and copy it to an empty directory. To rejoin as a new \
+         disk, move this directory aside. To use the data as a separate quorum, recover it \
+         alone (see \"Copies of a data directory\" in docs/backup.md)",
         dir.join(MARKER_FILE_NAME).display()
     )
 }

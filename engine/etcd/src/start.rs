@@ -311,6 +311,14 @@ async fn stop_node(
     match stop {
         StopReason::Exit => Ok(ExitOrRestart::End),
         StopReason::NewPeerUrl | StopReason::NewLayout => Ok(ExitOrRestart::StartAgain),
+        StopReason::CopiesBlockElections => {
+            tracing::warn!(
+                "too many members are copies for a leader to be elected, so this member helps them \
+                 to choose the most complete log"
+            );
+            witness::remove_witness(data_dir)?;
+            Ok(ExitOrRestart::StartAgain)
+        }
         StopReason::Departure(ExitReason::Removed) => {
             // A directory that has never served can still join once the member is added again.
             if cluster_config.stored_flags.cluster_id.is_some()

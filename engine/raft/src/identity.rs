@@ -41,7 +41,9 @@ pub(crate) mod gap_clock;
 pub(crate) mod history;
 pub(crate) mod name;
 pub(crate) mod outgrown;
+pub(crate) mod rollback;
 pub(crate) mod stamp;
+pub(crate) mod unlisted;
 
 use crate::error_code::ErrorCode;
 use crate::identity::stamp::SenderMetadata;
@@ -189,6 +191,10 @@ pub(crate) struct VoterProcessEntry {
     /// The value of `VoterProcessTable::version` when this voter id became vacant, meaning that no
     /// process may act as the voter until its directory is replaced.
     pub(crate) vacant_since_version: u64,
+    /// The start id of the last process that a leader has accepted as the voter, or 0.
+    leader_accepted_start_id: u64,
+    /// The start id of the process that a leader had accepted before that one, or 0.
+    superseded_start_id: u64,
 }
 
 impl VoterProcessEntry {
@@ -200,6 +206,24 @@ impl VoterProcessEntry {
             endpoint: None,
             replacement_requested_at: None,
             vacant_since_version: 0,
+            leader_accepted_start_id: 0,
+            superseded_start_id: 0,
+        }
+    }
+
+    fn mark_seen(&mut self, now: Instant, endpoint: Option<&Endpoint>) {
+        self.last_seen_at = now;
+        self.disconnected_at = None;
+        if let Some(endpoint) = endpoint {
+            endpoint.clone_into_option(&mut self.endpoint);
+        }
+    }
+
+    /// Records that a leader has accepted the present process.
+    pub(crate) fn mark_accepted_by_leader(&mut self) {
+        if self.leader_accepted_start_id != self.process.start {
+            self.superseded_start_id = self.leader_accepted_start_id;
+            self.leader_accepted_start_id = self.process.start;
         }
     }
 
@@ -278,12 +302,40 @@ impl VoterProcessTable {
         endpoint: Option<&Endpoint>,
     ) {
         if let Some(held) = self.voter_processes.get_mut(&id) {
-            held.last_seen_at = now;
-            held.disconnected_at = None;
-            if let Some(endpoint) = endpoint {
-                endpoint.clone_into_option(&mut held.endpoint);
-            }
+            held.mark_seen(now, endpoint);
         }
+    }
+
+    /// Records that the process of voter `id` fetches from this leader.
+    pub(crate) fn mark_voter_fetching(
+        &mut self,
+        id: NodeId,
+        now: Instant,
+        endpoint: Option<&Endpoint>,
+    ) {
+        if let Some(held) = self.voter_processes.get_mut(&id) {
+            held.mark_seen(now, endpoint);
+            held.mark_accepted_by_leader();
+        }
+    }
+
+    /// Returns whether a leader has replaced `process` with a successor, which was still the voter
+    /// less than `memory_ms` ago.
+    pub(crate) fn is_superseded(
+        &self,
+        process: &Introduction,
+        now: Instant,
+        memory_ms: u64,
+    ) -> bool {
+        let is_recent = |at: Instant| now.ms_since(at) < memory_ms;
+        let held = self.voter_processes.get(&process.replica.id);
+        held.is_some_and(|held| {
+            process.start != 0
+                && held.superseded_start_id == process.start
+                && held.process.start != process.start
+                && (is_recent(held.last_seen_at)
+                    || self.confirmed_by_leader_at.is_some_and(is_recent))
+        })
     }
 
     /// Returns whether the process that acts as voter `id` is presumed to be alive.

@@ -18,7 +18,9 @@
 pub(crate) mod addresses;
 pub(crate) mod change_check;
 pub(crate) mod discovery;
+mod emptied;
 pub(crate) mod formats;
+mod moved_sole_voter;
 pub(crate) mod upgrade;
 pub(crate) mod voters;
 
@@ -355,6 +357,8 @@ impl Raft {
             // A failure is retried on the next Fetch.
             let _ = self.change_voters(now, &VoterChange::Update(voter), out);
         }
+        self.verify_own_address_by_observer(sender.replica);
+        self.maybe_promote_emptied_voter(now, sender, out);
     }
 
     /// Returns the endpoint that a replica advertised to this leader.

@@ -11,7 +11,9 @@ use crate::election::persistence::ElectionStateWriter;
 use crate::election::save_time::VotePersistLatency;
 use crate::identity::bootstrap::Bootstrap;
 use crate::identity::history::LogIdentityTracker;
+use crate::identity::rollback::RollbackGuard;
 use crate::identity::stamp::{RejectedPeer, SenderMetadata};
+use crate::identity::unlisted::UnlistedQuorumContact;
 use crate::identity::{Introduction, VoterProcessTable};
 use crate::membership::addresses::LearnedAddresses;
 use crate::membership::discovery::Discovery;
@@ -139,6 +141,14 @@ pub struct Raft {
     /// The processes rejected because they belong to another quorum, run too old a release, or lead
     /// without having all committed records.
     pub(crate) rejected_peers: Vec<RejectedPeer>,
+    /// The checks against a rollback of all voters, or `None` if they are disabled.
+    pub(crate) rollback_guard: Option<RollbackGuard>,
+    /// The latest contact with an existing quorum under host names that are not configured.
+    pub(crate) unlisted_quorum_contact: Option<UnlistedQuorumContact>,
+    /// Whether this replica, as leader, lets an emptied voter regain its vote.
+    pub(crate) promotes_emptied_voters: bool,
+    /// Whether a leader has reached this process while calling another directory of its node id.
+    pub(crate) was_called_as_other_directory: bool,
     /// The bug injected by the simulator. Empty in production builds.
     #[cfg_attr(not(feature = "mutants"), allow(dead_code))]
     pub(crate) injected_bug: InjectedBug,

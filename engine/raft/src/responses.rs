@@ -229,7 +229,9 @@ impl Raft {
         match (info.leader_id.filter(|id| *id >= 0), self.leader_id()) {
             (None, _) => true,
             (Some(leader_id), known) if known.is_some_and(|known| known != leader_id) => {
-                self.reject_response("a second leader in one epoch", now, from, out)
+                self.requests.on_failure(now, from, &mut self.rng);
+                self.on_second_leader(now, from, out);
+                false
             }
             (Some(leader_id), None) if leader_id == self.local_id() => self.reject_response(
                 "a response names this node as the leader of an epoch that it did not win",

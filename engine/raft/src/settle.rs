@@ -80,7 +80,9 @@ impl Raft {
             return;
         }
         match &self.state {
-            State::Unattached(_) if self.has_conflicting_voter_list(now) => {
+            State::Unattached(_)
+                if self.has_conflicting_voter_list(now) || self.is_near_unlisted_quorum(now) =>
+            {
                 let election_deadline = Some(self.random_election_deadline(now));
                 self.state = State::Unattached(Unattached { election_deadline });
             }

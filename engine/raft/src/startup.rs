@@ -5,6 +5,7 @@ use crate::election::persistence::ElectionStateWriter;
 use crate::election::save_time::VotePersistLatency;
 use crate::identity::bootstrap::{Bootstrap, BootstrapPolicy};
 use crate::identity::history::{HistoryWrite, LogIdentityTracker, StoredHistory};
+use crate::identity::rollback::EpochChecksum;
 use crate::identity::{Holder, Introduction};
 use crate::membership::addresses::LearnedAddresses;
 use crate::membership::discovery::Discovery;
@@ -20,7 +21,7 @@ use crate::rng::Rng;
 use crate::roles::follower::Follower;
 use crate::roles::unattached::Unattached;
 use crate::transfer::eligibility::LeaderEligibility;
-use crate::types::{Epoch, Instant};
+use crate::types::{Epoch, Instant, Offset};
 use alloc::vec::Vec;
 
 /// The stored state that a replica starts with.
@@ -39,6 +40,11 @@ pub struct StoredState {
     pub log_identity: Option<(StoredHistory, u8, u64)>,
     /// The epoch and the checksum of the batch at offset 0.
     pub first_batch_fingerprint: Option<(Epoch, u32)>,
+    /// The first batches of the newest epochs, by ascending offset. `None` disables the checks
+    /// against a rollback of all voters.
+    pub epoch_checksums: Option<Vec<(Offset, EpochChecksum)>>,
+    /// Whether this replica, as leader, lets an emptied voter regain its vote.
+    pub promotes_emptied_voters: bool,
     /// The identity of this process, and the persisted table of which process acts as each voter.
     /// `None` disables process identity checks.
     pub process_identities: Option<(Introduction, Vec<Holder>)>,
@@ -68,6 +74,8 @@ impl StoredState {
             voters: Vec::new(),
             log_identity: None,
             first_batch_fingerprint: None,
+            epoch_checksums: None,
+            promotes_emptied_voters: false,
             process_identities: None,
             may_lead: true,
             has_fast_failure_detection: false,
@@ -123,6 +131,10 @@ impl Raft {
         if let Some((epoch, crc)) = stored.first_batch_fingerprint {
             raft.set_first_batch_fingerprint(epoch, crc);
         }
+        if let Some(checksums) = &stored.epoch_checksums {
+            raft.enable_rollback_guard(checksums);
+        }
+        raft.promotes_emptied_voters = stored.promotes_emptied_voters;
         #[cfg(feature = "mutants")]
         if let Some(version) = stored.emulated_log_version {
             raft.act_as_older_release(version);
@@ -187,6 +199,10 @@ impl Raft {
             log_identity: LogIdentityTracker::default(),
             log_versions: LogFormatVersions::default(),
             rejected_peers: Vec::new(),
+            rollback_guard: None,
+            unlisted_quorum_contact: None,
+            was_called_as_other_directory: false,
+            promotes_emptied_voters: false,
             injected_bug: InjectedBug::default(),
         };
         raft.state = raft.initial_role_state(now);

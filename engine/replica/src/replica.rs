@@ -28,6 +28,7 @@ mod commit_ages;
 mod committed;
 mod conditions;
 mod derived;
+mod epoch_checksums;
 mod fetches;
 mod full_disk;
 mod gap;
@@ -192,7 +193,8 @@ impl Replica {
         let log_tail = Tail::new(end, tail_bytes_max);
         let mut derived = LogDerivedState::new(now, derived_state, end, tail_bytes_max);
         // The secret cannot change later, because requests that are in progress hold hashes.
-        if let Some((first, second)) = caches.key_index.map(|file| file.scope.hash_secret) {
+        let saved_secret = caches.key_index.map(|file| file.scope.hash_secret);
+        if let Some((first, second)) = saved_secret.or(options.key_hash_secret) {
             derived.key_indexer.hasher = KeyHasher(first, second);
         }
         let mut replica = Self {
@@ -503,6 +505,7 @@ impl Replica {
         }
         self.finish_bootstrap(now);
         self.respond_to_parked_fetches(now);
+        self.read_wanted_epoch_start();
         self.advance_state_replay(now);
         self.apply_condition_settings();
         self.maintain_key_index_file(now);

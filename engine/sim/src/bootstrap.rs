@@ -1,8 +1,9 @@
 //! Short scripted scenarios that test how a quorum is bootstrapped.
 //!
-//! There are four scenarios: a second quorum that lists a voter of the first by mistake (`names`),
-//! a voter that rejoins with an empty disk (`joiners`), a backup that is restored twice
-//! (`restores`), and cloned disks that run beside their originals (`clones`).
+//! The scenarios are a second quorum that lists a voter of the first by mistake (`names`), host
+//! names that lead to old addresses for a while (`stale_names`), a voter that rejoins with an empty
+//! disk (`joiners`), a backup that is restored twice (`restores`), cloned disks that run beside
+//! their originals (`clones`), and a rollback of all disks to different moments (`rollbacks`).
 //!
 //! These scenarios involve several quorums or log histories, so the main checkers, which assume a
 //! single log, do not apply. Each scenario runs on its own [`BootstrapSim`](site::BootstrapSim), a
@@ -16,8 +17,10 @@ mod clones;
 mod joiners;
 mod names;
 mod restores;
+mod rollbacks;
 mod site;
 mod site_iteration;
+mod stale_names;
 
 use crate::checkers::Violation;
 use crate::mutant::Mutant;
@@ -41,6 +44,8 @@ pub(crate) fn run(
     stats.restores += restores::run(&plain, rng, trace)?;
     if plain.mutant.is_none() {
         clones::run(&plain, rng, trace)?;
+        rollbacks::run(&plain, rng, trace)?;
+        stale_names::run(&plain, rng, trace)?;
     }
     Ok(())
 }

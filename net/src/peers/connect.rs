@@ -66,6 +66,10 @@ impl Peers {
             state: LinkState::Resolving,
             socket: None,
             addresses: Vec::new(),
+            dialled_address: None,
+            source: None,
+            is_peer_doubtful: false,
+            hides_committed_voters: false,
             connect_failure: None,
             awaiting_data_since: now,
             channel,
@@ -134,7 +138,7 @@ impl Peers {
                         let why = format!("cannot resolve its host name: {error}");
                         self.reachability.on_unreachable(self.now, &link.peer, why);
                     }
-                    self.fail_link(index, RequestFailure::Disconnected);
+                    self.connect(ring, index, Vec::new());
                 }
             }
         }
@@ -152,8 +156,9 @@ impl Peers {
             let first = silent % addresses.len();
             addresses.rotate_left(first);
         }
+        self.add_source_address(index, &mut addresses);
         addresses.reverse();
-        link.addresses = addresses;
+        self.links[index].as_mut().expect("still there").addresses = addresses;
         self.connect_to_next_address(ring, index);
     }
 
@@ -168,8 +173,9 @@ impl Peers {
                     ring.connect(&socket, address, user);
                     link.socket = Some(socket);
                     link.state = LinkState::Connecting;
+                    link.dialled_address = Some((address, self.now));
                     link.io_ops_in_flight += 1;
-                    return;
+                    return self.abandon_slow_connect(index);
                 }
                 // A host without IPv6, for one, has no sockets of that family.
                 Err(error) => {

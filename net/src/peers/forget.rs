@@ -10,6 +10,7 @@ impl Peers {
         let links = &self.link_index_by_peer;
         let is_kept = |id: NodeId| is_kept(id) || links.contains_key(&id);
         self.connect_timeout_counts.retain(|id, _| is_kept(*id));
+        self.voter_sources.retain(|id, _| is_kept(*id));
         self.plaintext_peers.retain(|id| is_kept(*id));
         self.peer_compatibility_stamps.retain(|id, _| is_kept(*id));
         self.peer_cluster_ids.retain(|id, _| is_kept(*id));

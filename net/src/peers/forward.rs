@@ -4,12 +4,16 @@
 //! avoid head-of-line blocking, each such change gets its own link. Other requests share a link
 //! only with requests of the same API. A forwarded change carries the principal of its original
 //! client, so that the leader can authorize it.
+//!
+//! The leader does not introduce itself on these links. They therefore go to the address at which
+//! the Raft link has found the leader, and are closed if that link finds it elsewhere.
 
 use super::Peers;
-use super::link::ForwardQueue;
+use super::link::{ForwardQueue, Link};
 use quorate_raft::{Instant, Peer, RequestFailure};
 use quorate_ring::Ring;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
+use std::net::SocketAddr;
 
 #[doc(hidden)]
 impl Peers {
@@ -35,9 +39,10 @@ impl Peers {
         let shared = [ApiKey::DescribeQuorum, ApiKey::Propose, ApiKey::AskState];
         forwards.pipelined_api_key = shared.into_iter().find(|api| *api == request.api());
         forwards.requests.push_back((id, deadline, Some(request)));
-        match found {
-            Some(_) => self.mark_dirty(index),
-            None => self.resolve_and_connect(ring, index),
+        match (found, self.address_of_raft_link(index)) {
+            (Some(_), _) => self.mark_dirty(index),
+            (None, Some(address)) => self.connect(ring, index, vec![address]),
+            (None, None) => self.resolve_and_connect(ring, index),
         }
     }
 
@@ -48,6 +53,37 @@ impl Peers {
 }
 
 impl Peers {
+    /// Returns the address at which the Raft link has reached the peer of the link `index`.
+    fn address_of_raft_link(&self, index: usize) -> Option<SocketAddr> {
+        let peer = &self.links[index].as_ref()?.peer;
+        let link = self.links[*self.link_index_by_peer.get(&peer.id)?].as_ref()?;
+        let is_verified = link.is_handshake_processed && !link.is_peer_doubtful;
+        let (address, _) = link.dialled_address?;
+        (is_verified && link.peer == *peer).then_some(address)
+    }
+
+    /// Closes the forwarding links that go to the address of the Raft link `raft_index` although it
+    /// has not reached its peer, or to another address although it has.
+    pub(super) fn close_misdirected_forwarding_links(&mut self, raft_index: usize, is_right: bool) {
+        let address_of = |link: &Link| link.dialled_address.map(|(address, _)| address);
+        let raft_link = self.links[raft_index]
+            .as_ref()
+            .expect("checked by the caller");
+        let (peer, address) = (raft_link.peer.clone(), address_of(raft_link));
+        for index in 0..self.links.len() {
+            let is_misdirected = self.links[index].as_ref().is_some_and(|link| {
+                link.forward_queue.is_some()
+                    && !link.is_closing
+                    && link.peer == peer
+                    && link.dialled_address.is_some()
+                    && (address_of(link) == address) != is_right
+            });
+            if is_misdirected {
+                self.fail_link(index, RequestFailure::Disconnected);
+            }
+        }
+    }
+
     /// Finds a link to the leader that can carry another `api` request, and closes obsolete links.
     fn find_forwarding_link(&mut self, now: Instant, leader: &Peer, api: ApiKey) -> Option<usize> {
         let mut found = None;

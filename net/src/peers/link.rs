@@ -9,7 +9,7 @@ use quorate_security::Channel;
 use quorate_wire::ApiRequest;
 use std::collections::VecDeque;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
@@ -18,6 +18,14 @@ pub(super) struct Link {
     pub(super) state: LinkState,
     pub(super) socket: Option<Arc<OwnedFd>>,
     pub(super) addresses: Vec<SocketAddr>,
+    /// The address of the current socket, and when it was dialled.
+    pub(super) dialled_address: Option<(SocketAddr, Instant)>,
+    /// The source of the peer, if it is among the addresses of this link.
+    pub(super) source: Option<Source>,
+    /// Whether the handshake suggests that the link has reached the wrong node.
+    pub(super) is_peer_doubtful: bool,
+    /// Whether requests leave out the position of the committed voters record.
+    pub(super) hides_committed_voters: bool,
     /// The failure to report if none of the peer's addresses accepts the connection. It is
     /// `Refused` only if every address tried has refused, since other errors may have a local
     /// cause.
@@ -123,6 +131,24 @@ impl Link {
         self.next_correlation_id = self.next_correlation_id.wrapping_add(1);
         correlation
     }
+}
+
+/// The IP address from which one process of a voter is connected.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Source {
+    pub(super) ip: IpAddr,
+    pub(super) process_start_id: u64,
+    pub(super) state: SourceState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SourceState {
+    /// The source is dialled after the addresses of the name.
+    Fallback,
+    /// The source is dialled first, because the name has not led to the process.
+    Preferred,
+    /// The name leads to the process, or the source does not.
+    Unused,
 }
 
 /// Strips Quorate extensions from a request. Returns `None` if Kafka has no equivalent request.

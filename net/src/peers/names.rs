@@ -30,7 +30,7 @@ pub(super) struct DnsCache {
     entries: HashMap<Endpoint, DnsCacheEntry>,
     /// When [`Peers::refresh_dns`] must run next. It is never later than `next_lookup_timeout_at`.
     next_check_at: Instant,
-    /// When the first waiting link stops waiting for its lookup.
+    /// When the first waiting link stops waiting for its lookup, or for a slow address.
     next_lookup_timeout_at: Option<Instant>,
 }
 
@@ -43,6 +43,12 @@ struct DnsCacheEntry {
 }
 
 impl DnsCache {
+    /// Makes the loop call [`Peers::refresh_dns`] at `due`, for a link that waits until then.
+    pub(super) fn schedule_check(&mut self, due: Instant) {
+        self.next_check_at = self.next_check_at.min(due);
+        self.next_lookup_timeout_at = Instant::earliest([self.next_lookup_timeout_at, Some(due)]);
+    }
+
     /// Records the result of a lookup, and returns the addresses to connect to.
     pub(super) fn on_lookup_result(
         &mut self,
@@ -102,6 +108,7 @@ impl Peers {
         self.dns_cache.next_lookup_timeout_at = None;
         for index in 0..self.links.len() {
             self.use_cached_address_if_dns_slow(ring, index);
+            self.abandon_slow_connect(index);
         }
         for voter in voters.voters() {
             let is_name = voter.endpoint.host.parse::<IpAddr>().is_err();
@@ -151,9 +158,7 @@ impl Peers {
             let addresses = entry.addresses.clone();
             self.connect(ring, index, addresses);
         } else {
-            names.next_check_at = names.next_check_at.min(due);
-            names.next_lookup_timeout_at =
-                Instant::earliest([names.next_lookup_timeout_at, Some(due)]);
+            names.schedule_check(due);
         }
     }
 }

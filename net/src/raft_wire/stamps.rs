@@ -3,8 +3,8 @@
 
 use quorate_client::outbound::SOFTWARE_NAME;
 use quorate_raft::{
-    Epoch, FirstBatchFingerprint, HistoryId, LogLineage, Offset, OffsetAndEpoch, QuorumNameHashes,
-    RestoreGapState, SenderMetadata,
+    Epoch, EpochChecksum, FirstBatchFingerprint, HistoryId, LogLineage, Offset, OffsetAndEpoch,
+    QuorumNameHashes, RestoreGapState, SenderMetadata,
 };
 use quorate_wire::api_versions::ApiVersionsRequest;
 use quorate_wire::{ApiRequest, ApiResponse, NodeStamp};
@@ -59,6 +59,10 @@ fn compatibility_stamp_to_wire(stamp: SenderMetadata) -> NodeStamp {
             .map_or(0, |record| record.epoch.0),
         is_locked: stamp.is_ineligible_to_lead,
         is_building_key_index: stamp.is_building_key_index,
+        fetched_epoch_checksum: epoch_checksum_to_wire(stamp.fetched_epoch_checksum),
+        committed_epoch_checksum: epoch_checksum_to_wire(stamp.committed_epoch_checksum),
+        promotes_emptied_voters: stamp.promotes_emptied_voters,
+        leader_address_checksum: stamp.leader_address_checksum.cast_signed(),
         names_voters: stamp.has_voters_in_log,
         founding_list: stamp.bootstrap_voters_checksum.cast_signed(),
         stored_name: stamp.quorum_name_hashes.stored_hash.cast_signed(),
@@ -105,6 +109,10 @@ fn compatibility_stamp_from_wire(wire: &NodeStamp) -> Option<SenderMetadata> {
         }),
         is_ineligible_to_lead: wire.is_locked,
         is_building_key_index: wire.is_building_key_index,
+        fetched_epoch_checksum: epoch_checksum_from_wire(wire.fetched_epoch_checksum),
+        committed_epoch_checksum: epoch_checksum_from_wire(wire.committed_epoch_checksum),
+        promotes_emptied_voters: wire.promotes_emptied_voters,
+        leader_address_checksum: wire.leader_address_checksum.cast_unsigned(),
         has_voters_in_log: wire.names_voters,
         bootstrap_voters_checksum: wire.founding_list.cast_unsigned(),
         quorum_name_hashes: QuorumNameHashes {
@@ -168,4 +176,15 @@ pub fn infer_compatibility_stamp(request: &ApiVersionsRequest) -> Option<SenderM
         .any(|old| version.starts_with(old));
     (request.client_software_name == SOFTWARE_NAME && is_first)
         .then(|| SenderMetadata::for_older_release(0))
+}
+
+fn epoch_checksum_to_wire(checksum: Option<EpochChecksum>) -> i64 {
+    checksum.map_or(0, |sum| i64::from(sum.epoch.0) << 32 | i64::from(sum.crc))
+}
+
+fn epoch_checksum_from_wire(wire: i64) -> Option<EpochChecksum> {
+    (wire >> 32 > 0).then_some(EpochChecksum {
+        epoch: Epoch((wire >> 32) as i32),
+        crc: wire as u32,
+    })
 }

@@ -26,7 +26,10 @@ use crate::error::{Context, Operation, StateFileError, StorageError};
 use crate::log::segment_index::SegmentIndex;
 use crate::log::state_file::{raise_log_version, read_state_file};
 use quorate_format::{BatchHeader, FileFormatError, crc32c};
-use quorate_raft::{Epoch, HistoryId, HistoryWrite, Offset, RestoreGapState, StoredHistory};
+use quorate_raft::{
+    EPOCH_CHECKSUMS_AT_STARTUP, Epoch, EpochChecksum, EpochStart, HistoryId, HistoryWrite, Offset,
+    RestoreGapState, StoredHistory,
+};
 use std::io;
 use std::path::Path;
 
@@ -152,6 +155,23 @@ fn create_or_remove_marker_file<D: Disk>(
 pub fn read_first_batch_header<D: Disk>(disk: &D, index: &SegmentIndex) -> Option<BatchHeader> {
     let plan = index.plan(Offset(0), 1, index.flushed_end())?;
     BatchHeader::parse(&plan.run(disk).ok()?).ok()
+}
+
+/// Returns the offset and the checksum of the first readable batch of each of the newest `epochs`.
+#[doc(hidden)]
+pub fn read_epoch_checksums<D: Disk>(
+    disk: &D,
+    index: &SegmentIndex,
+    epochs: &[EpochStart],
+) -> Vec<(Offset, EpochChecksum)> {
+    let read = |start: &EpochStart| {
+        let plan = index.plan(start.start_offset, 1, index.flushed_end())?;
+        let header = BatchHeader::parse(&plan.run(disk).ok()?).ok()?;
+        let (epoch, crc) = (header.epoch, header.crc);
+        Some((header.base_offset, EpochChecksum { epoch, crc }))
+    };
+    let newest = &epochs[epochs.len().saturating_sub(EPOCH_CHECKSUMS_AT_STARTUP)..];
+    newest.iter().filter_map(read).collect()
 }
 
 /// Persists the log's history ID (which distinguishes it from unrelated logs), committed offset and

@@ -3,7 +3,9 @@
 //!
 //! The file is a cache, and is used only if it provably belongs to the log. It covers committed
 //! records only, and names the last batch that it depends on. Two logs with the same history id
-//! that have a batch with the same end offset, epoch and checksum are equal up to that batch.
+//! that have a batch with the same end offset and epoch are equal up to that batch, unless a
+//! rollback has let them use that epoch twice. So the file also has the checksum of the epoch's
+//! first batch, which holds the time of the election.
 //! Releases up to 0.6.0 do not know the file, and delete `.tmp` files at startup.
 //!
 //! | bytes | field |
@@ -14,6 +16,7 @@
 //! | 16 | the secret with which the keys were hashed |
 //! | 24 | the start, replay and end offsets (see [`KeyIndexScope`]) |
 //! | 8 | the epoch and the CRC of the batch before the end offset |
+//! | 4 | the CRC of the first batch of that epoch, or 0 if the log no longer has it |
 //! | 8 | the length of the file |
 //! | 4 | a checksum over the checksums of all chunks |
 //! | 4 | CRC-32C of all preceding bytes |
@@ -34,7 +37,7 @@ use std::path::{Path, PathBuf};
 pub const KEY_INDEX_FILE_NAME: &str = "quorate-keys.tmp";
 const MAGIC: u32 = u32::from_be_bytes(*b"QKEY");
 const VERSION: u32 = 1;
-const HEADER_BYTES: usize = 88;
+const HEADER_BYTES: usize = 92;
 const CHUNK_HEADER_BYTES: usize = 8;
 
 /// The reason why a saved key index cannot be written or used.
@@ -43,7 +46,7 @@ const CHUNK_HEADER_BYTES: usize = 8;
 pub enum KeyIndexFileError {
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("the last batch that the index covers cannot be read: {0}")]
+    #[error("a batch that the index covers cannot be read: {0}")]
     Log(#[from] ReadError),
     #[error("the file is damaged, or comes from a later release")]
     Damaged,
@@ -74,10 +77,28 @@ pub struct KeyIndexScope {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyIndexFile {
     pub scope: KeyIndexScope,
-    /// The epoch and the CRC of the batch that ends at the scope's end offset.
-    last_batch: (Epoch, u32),
+    log_fingerprint: LogFingerprint,
     pub bytes: u64,
     chunks_checksum: u32,
+}
+
+/// What identifies the records of a log up to some offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct LogFingerprint {
+    /// The epoch and the CRC of the batch that ends at the offset.
+    last_batch: (Epoch, u32),
+    /// The CRC of the first batch of that epoch, or 0 if the log no longer has that batch.
+    epoch_start_crc: u32,
+}
+
+/// The reads of the batches that identify a log up to the end offset of a [`KeyIndexScope`].
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct FingerprintReads {
+    /// Reads the batch before the end offset.
+    pub last_batch: ReadPlan,
+    /// Reads the first batch of that batch's epoch, if the log still has it.
+    pub epoch_start: Option<ReadPlan>,
 }
 
 fn unfinished_path(dir: &Path) -> PathBuf {
@@ -89,15 +110,21 @@ fn add_chunk_checksum(earlier: u32, chunk: u32) -> u32 {
     crc32c(&(u64::from(earlier) << 32 | u64::from(chunk)).to_be_bytes())
 }
 
-/// Runs `read`, and returns the epoch and the CRC of its batch, which must end at `end`.
-fn identify_batch<D: Disk>(
-    disk: &D,
-    read: &ReadPlan,
-    end: Offset,
-) -> Result<(Epoch, u32), KeyIndexFileError> {
-    match BatchHeader::parse(&read.run(disk)?) {
-        Ok(header) if header.end_offset() == end => Ok((header.epoch, header.crc)),
-        _ => Err(KeyIndexFileError::OtherRecords),
+impl FingerprintReads {
+    /// Runs the reads. The last batch must end at `end`.
+    fn run<D: Disk>(&self, disk: &D, end: Offset) -> Result<LogFingerprint, KeyIndexFileError> {
+        let header_of = |read: &ReadPlan| {
+            BatchHeader::parse(&read.run(disk)?).map_err(|_| KeyIndexFileError::OtherRecords)
+        };
+        let last = header_of(&self.last_batch)?;
+        if last.end_offset() != end {
+            return Err(KeyIndexFileError::OtherRecords);
+        }
+        let epoch_start = self.epoch_start.as_ref().map(header_of).transpose()?;
+        Ok(LogFingerprint {
+            last_batch: (last.epoch, last.crc),
+            epoch_start_crc: epoch_start.map_or(0, |header| header.crc),
+        })
     }
 }
 
@@ -114,8 +141,10 @@ impl KeyIndexFile {
         for offset in [scope.start_offset, scope.replay_offset, scope.end_offset] {
             out.put_i64(offset.0);
         }
-        out.put_i32(self.last_batch.0.0);
-        out.put_u32(self.last_batch.1);
+        let (epoch, crc) = self.log_fingerprint.last_batch;
+        out.put_i32(epoch.0);
+        out.put_u32(crc);
+        out.put_u32(self.log_fingerprint.epoch_start_crc);
         out.put_u64(self.bytes);
         out.put_u32(self.chunks_checksum);
         out.put_u32(crc32c(&out));
@@ -136,7 +165,10 @@ impl KeyIndexFile {
                 replay_offset: Offset(rest.get_i64()),
                 end_offset: Offset(rest.get_i64()),
             },
-            last_batch: (Epoch(rest.get_i32()), rest.get_u32()),
+            log_fingerprint: LogFingerprint {
+                last_batch: (Epoch(rest.get_i32()), rest.get_u32()),
+                epoch_start_crc: rest.get_u32(),
+            },
             bytes: rest.get_u64(),
             chunks_checksum: rest.get_u32(),
         };
@@ -159,18 +191,22 @@ impl KeyIndexFile {
         Ok(Some(header))
     }
 
-    /// Checks that the log has the batch that the file depends on. `last_batch` must read the batch
-    /// before the scope's end offset.
+    /// Checks that the log has the records that the file was made from.
     ///
     /// # Errors
-    /// Fails if the batch is unreadable or different.
-    pub fn check_last_batch<D: Disk>(
+    /// Fails if a batch is unreadable or different.
+    pub fn check_log<D: Disk>(
         &self,
         disk: &D,
-        last_batch: &ReadPlan,
+        reads: &FingerprintReads,
     ) -> Result<(), KeyIndexFileError> {
-        let found = identify_batch(disk, last_batch, self.scope.end_offset)?;
-        let is_same = found == self.last_batch;
+        let (saved, found) = (
+            self.log_fingerprint,
+            reads.run(disk, self.scope.end_offset)?,
+        );
+        let epoch_starts = [saved.epoch_start_crc, found.epoch_start_crc];
+        let is_same = saved.last_batch == found.last_batch
+            && (epoch_starts[0] == epoch_starts[1] || epoch_starts.contains(&0));
         is_same.then_some(()).ok_or(KeyIndexFileError::OtherRecords)
     }
 
@@ -277,8 +313,7 @@ impl KeyIndexFileWriter {
         Ok(())
     }
 
-    /// Completes the file, and lets it replace the current one. `last_batch` must read the batch
-    /// before the scope's end offset.
+    /// Completes the file, and lets it replace the current one.
     ///
     /// # Errors
     /// See [`Self::append`].
@@ -286,11 +321,11 @@ impl KeyIndexFileWriter {
         self,
         disk: &D,
         scope: KeyIndexScope,
-        last_batch: &ReadPlan,
+        reads: &FingerprintReads,
     ) -> Result<KeyIndexFile, KeyIndexFileError> {
         let header = KeyIndexFile {
             scope,
-            last_batch: identify_batch(disk, last_batch, scope.end_offset)?,
+            log_fingerprint: reads.run(disk, scope.end_offset)?,
             bytes: self.written_bytes,
             chunks_checksum: self.chunks_checksum,
         };

@@ -4,8 +4,8 @@ use crate::common::{Driver, Rng, config, dir, open};
 use quorate_raft::{HistoryId, Offset};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    Disk, KEY_INDEX_FILE_NAME, KeyIndexFile, KeyIndexFileError, KeyIndexFileWriter, KeyIndexScope,
-    ReadPlan,
+    Disk, FingerprintReads, KEY_INDEX_FILE_NAME, KeyIndexFile, KeyIndexFileError,
+    KeyIndexFileWriter, KeyIndexScope,
 };
 
 const SEGMENT_BYTES: u64 = 64 << 10;
@@ -17,8 +17,12 @@ fn small_log() -> Driver<SimDisk> {
     log
 }
 
-fn read_of_batch_before(log: &Driver<SimDisk>, end: Offset) -> ReadPlan {
-    log.index.plan(Offset(end.0 - 1), 1, end).unwrap()
+/// Plans the reads for a log with a single epoch.
+fn fingerprint_reads(log: &Driver<SimDisk>, end: Offset) -> FingerprintReads {
+    FingerprintReads {
+        last_batch: log.index.plan(Offset(end.0 - 1), 1, end).unwrap(),
+        epoch_start: log.index.plan(Offset(0), 1, end),
+    }
 }
 
 fn chunks_of(tag: u8) -> Vec<Vec<u8>> {
@@ -41,14 +45,14 @@ fn save(log: &Driver<SimDisk>, chunks: &[Vec<u8>]) -> Result<KeyIndexFile, KeyIn
     for chunk in chunks {
         writer.append(&log.disk, chunk)?;
     }
-    writer.finish(&log.disk, scope, &read_of_batch_before(log, end_offset))
+    writer.finish(&log.disk, scope, &fingerprint_reads(log, end_offset))
 }
 
 fn load(log: &Driver<SimDisk>) -> Result<Option<Vec<Vec<u8>>>, KeyIndexFileError> {
     let Some(file) = KeyIndexFile::open(&log.disk, &dir())? else {
         return Ok(None);
     };
-    file.check_last_batch(&log.disk, &read_of_batch_before(log, file.scope.end_offset))?;
+    file.check_log(&log.disk, &fingerprint_reads(log, file.scope.end_offset))?;
     let mut chunks = Vec::new();
     file.read_chunks(&log.disk, &dir(), |chunk| {
         chunks.push(chunk.to_vec());
@@ -89,6 +93,25 @@ fn file_is_refused_after_its_last_batch_was_replaced() {
         log.append(epoch, 100, tag);
         log.run_until_idle().unwrap();
         assert!(matches!(load(&log), Err(KeyIndexFileError::OtherRecords)));
+    }
+}
+
+#[test]
+fn file_is_refused_by_a_log_that_has_used_the_same_epoch_for_other_records() {
+    let mut log = small_log();
+    let end_with_same_batch = |log: &mut Driver<SimDisk>| {
+        log.append(1, 100, 7);
+        log.run_until_idle().unwrap();
+    };
+    log.truncate(0, 1);
+    log.append(1, 100, 50);
+    end_with_same_batch(&mut log);
+    save(&log, &chunks_of(1)).unwrap();
+    for (generation, first_tag, is_accepted) in [(2, 50, true), (3, 51, false)] {
+        log.truncate(0, generation);
+        log.append(1, 100, first_tag);
+        end_with_same_batch(&mut log);
+        assert_eq!(load(&log).is_ok(), is_accepted);
     }
 }
 

@@ -103,8 +103,8 @@ pub(super) fn recover(
     tracing::warn!(
         kept_before_offset = %log.log_end,
         old_log = %kept.display(),
-        "this node is the only voter now. Records that only other nodes had are lost. Empty the \
-         directories of all other nodes before they start"
+        "this node is the only voter now. Records that only other nodes had are lost. Move the \
+         directories of all other nodes aside before they start"
     );
     Ok(())
 }

@@ -498,6 +498,8 @@ impl RaftLoop {
                     self.peers.set_directory_complete(complete);
                 }
                 PeerEvent::Resolve { endpoint } => {
+                    let sources = self.voter_sources();
+                    self.peers.learn_voter_sources(&sources);
                     self.background_jobs.resolve(endpoint);
                 }
             }

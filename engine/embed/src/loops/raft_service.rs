@@ -98,10 +98,10 @@ impl RaftService {
         })
     }
 
-    /// Returns the ids of the nodes that are connected to this node.
-    pub(crate) fn connected_peer_ids(&self) -> impl Iterator<Item = NodeId> {
-        let peers = self.inbound_peers.values();
-        peers.filter_map(|peer| Some(peer.process_identity.as_ref()?.replica.id))
+    /// Returns the processes that are connected to this node.
+    pub(crate) fn connected_peers(&self) -> impl Iterator<Item = (ConnectionId, &Introduction)> {
+        let peers = self.inbound_peers.iter();
+        peers.filter_map(|(id, peer)| Some((*id, peer.process_identity.as_ref()?)))
     }
 
     /// Decides who handles a request. For `Routed::Other`, the request is moved out of `request`.

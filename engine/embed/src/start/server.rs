@@ -477,6 +477,8 @@ impl Node {
         let introduction = self.build_process_identity(configured, opened.log_incarnation_id);
         let introduction = introduction.map_err(random_failed)?;
         let first = quorate_storage::read_first_batch_header(&FileDisk, &opened.log.index);
+        let checksums =
+            quorate_storage::read_epoch_checksums(&FileDisk, &opened.log.index, &log_state.epochs);
         let random = random_u64().map_err(random_failed)?;
         warn_of_quorum_name_mismatch(&self.config, opened.log_history.quorum_name_hash);
         let state = StoredState {
@@ -484,6 +486,8 @@ impl Node {
             voters,
             log_identity: Some((opened.log_history, opened.log_version, random)),
             first_batch_fingerprint: first.map(|first| (first.epoch, first.crc)),
+            epoch_checksums: Some(checksums),
+            promotes_emptied_voters: true,
             process_identities: Some((introduction.clone(), opened.voter_processes)),
             may_lead: !self.node_security.is_locked_out(),
             bootstrap_policy: self.bootstrap_rule(),

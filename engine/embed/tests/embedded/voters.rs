@@ -107,18 +107,11 @@ async fn wiped_initial_voter_rejoins_the_expanded_quorum() {
     std::fs::remove_dir_all(quorum.dir(0)).unwrap();
     let emptied = quorum.start(0, None);
     assert_eq!(count(&emptied), total);
-    assert!(!emptied.status().is_voter);
-    let uncounted = |node: &Node<Counter>| node.status().health.uncounted_voters;
-    wait_for("the leader and the node to name it", || {
-        let leader = others.iter().find(|node| node.status().leads)?;
-        (uncounted(leader) == 1 && uncounted(&emptied) == 1).then_some(())
-    });
-    assert_eq!(
-        (emptied.health().fault, emptied.health().is_current),
-        (None, true)
-    );
-    reassign().await;
+    wait_for("health", || emptied.health().fault.is_none().then_some(()));
     wait_for("its vote", || emptied.status().is_voter.then_some(()));
+    // A script from before voters regained their vote by themselves still works.
+    reassign().await;
+    let uncounted = |node: &Node<Counter>| node.status().health.uncounted_voters;
     wait_for("a whole quorum", || {
         (others
             .iter()

@@ -8,6 +8,7 @@ use crate::state::ids::{member_id, node_id};
 use crate::url::Url;
 use std::collections::{BTreeMap, BTreeSet};
 
+#[derive(Clone)]
 pub struct ClusterConfig {
     pub node_id: i32,
     pub member_name: String,

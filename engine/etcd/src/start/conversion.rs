@@ -341,8 +341,8 @@ pub fn reset_data_dir_for_rejoin(
     };
     let aside = steps().map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
     tracing::warn!(
-        "this member is joining its cluster with an empty directory. Its old data is in {}. Remove \
-         that directory once the member is healthy",
+        "this member is joining its cluster with an empty directory. Its old data is in {}. Keep \
+         that directory until you know that the cluster has all of its keys",
         aside.display()
     );
     Ok(())
@@ -363,7 +363,7 @@ fn move_data_files_aside(dir: &Path) -> Result<(), String> {
     let aside = steps().map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
     tracing::warn!(
         "the `member` directory was removed or replaced, so the data next to it is not used. That \
-         data was moved to {}. Remove that directory once the cluster is serving requests",
+         data was moved to {}. Keep that directory until you know that you need none of its keys",
         aside.display()
     );
     Ok(())

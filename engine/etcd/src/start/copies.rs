@@ -9,7 +9,9 @@
 //! tells members with empty directories that the cluster exists, so that they found no second one.
 //!
 //! If all members are copies, there will be no leader. They then choose the most complete log
-//! (`survey`), and its member recovers it for all of them (`kept_members`).
+//! (`survey`), and its member recovers it for all of them (`kept_members`). A copy of a whole data
+//! directory has its witness, and so starts like an original. If it then finds too many waiting
+//! copies for a leader to be elected, it gives up its witness and takes part in their choice.
 
 use super::cluster::ClusterConfig;
 use super::directory::{self, FirstFlags, KeptMember, RESTORE_BACKUP_FILE};
@@ -36,8 +38,10 @@ const RUNNING_PEER_DETECTION_TIME: Duration = Duration::from_secs(3);
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_millis(500);
 const PEER_EXCHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 const PEER_SURVEY_INTERVAL: Duration = Duration::from_millis(300);
-/// What a waiting copy sends to a caller that closes its side without a byte. Running members take
-/// such a call for a port check, so it needs no TLS and leaves no warning in their logs.
+/// How long a caller must be silent to get the banner.
+const BANNER_DELAY: Duration = Duration::from_millis(150);
+/// What a waiting copy sends to a caller that sends no byte. Running members take such a call for a
+/// port check, so it needs no TLS and leaves no warning in their logs.
 const COPIED_MEMBER_BANNER: &[u8] = b"quorate-etcd: a copy waits here\n";
 
 /// The way in which a copy gets back into service.
@@ -60,8 +64,7 @@ pub async fn choose_recovery_action(
         check_no_peer_connects(dir, cluster).await?;
         return Ok(RecoveryAction::RecoverAlone);
     }
-    let mut known = BTreeSet::from_iter(cluster.configured_peer_urls.iter().map(Url::address));
-    known.extend(others.iter().filter_map(|url| survey::url_to_address(url)));
+    let known = member_addresses(cluster, &others);
     // The members of the first start may have left long ago, so only a leader is sought there.
     let leaders = Mutex::new(&known | &cluster.other_peer_addresses());
     let survey = Arc::new(RecoverySurvey::new(cluster, known));
@@ -233,7 +236,8 @@ async fn serve_recovery_queries(
         let survey = Arc::clone(survey);
         let exchange = Arc::clone(exchange);
         tokio::spawn(timeout(PEER_EXCHANGE_TIMEOUT, async move {
-            if matches!(stream.peek(&mut [0]).await, Ok(0)) {
+            let first_byte = timeout(BANNER_DELAY, stream.peek(&mut [0])).await;
+            if matches!(first_byte, Ok(Ok(0)) | Err(_)) {
                 return stream.write_all(COPIED_MEMBER_BANNER).await;
             }
             let respond = |request: &[u8]| survey.respond_to_peer(caller.ip(), request);
@@ -246,11 +250,50 @@ async fn is_peer_awaiting_recovery(address: &str) -> bool {
     let mut response = [0; COPIED_MEMBER_BANNER.len()];
     let ask = async {
         let mut stream = TcpStream::connect(address).await?;
-        stream.shutdown().await?;
+        // A proxy may end both directions when one ends. But 0.6.0 responds only to that end.
+        if timeout(3 * BANNER_DELAY, stream.peek(&mut [0]))
+            .await
+            .is_err()
+        {
+            stream.shutdown().await?;
+        }
         stream.read_exact(&mut response).await
     };
-    let _ = timeout(FIRST_BYTE_TIMEOUT, ask).await;
+    let _ = timeout(3 * BANNER_DELAY + FIRST_BYTE_TIMEOUT, ask).await;
     response == COPIED_MEMBER_BANNER
+}
+
+/// Returns whether so many of `voters` wait as copies that the others cannot elect a leader.
+pub async fn are_copies_blocking_elections(
+    dir: &Path,
+    config: &Config,
+    cluster: &ClusterConfig,
+    voters: &[i32],
+) -> bool {
+    let flags = &cluster.stored_flags;
+    let Ok(exchange) = PeerExchange::new(config) else {
+        return false;
+    };
+    if flags.data_mark.is_none() || flags.cluster_id.is_none() {
+        return false;
+    }
+    let others = witness::other_peer_urls(dir, flags);
+    let survey = RecoverySurvey::new(cluster, member_addresses(cluster, &others));
+    let ask = async |address: &str, request: &[u8]| {
+        query_copied_member(&exchange, address, request).await
+    };
+    let copies = survey.find_copied_members(ask).await;
+    let remaining = voters.iter().filter(|id| !copies.contains(id)).count();
+    !voters.is_empty() && remaining <= voters.len() / 2
+}
+
+/// Returns the peer addresses in the flags, and those of the `other_urls`.
+fn member_addresses(cluster: &ClusterConfig, other_urls: &[String]) -> BTreeSet<String> {
+    let configured = cluster.configured_peer_urls.iter().map(Url::address);
+    let others = other_urls
+        .iter()
+        .filter_map(|url| survey::url_to_address(url));
+    configured.chain(others).collect()
 }
 
 /// Turns a member that would found an empty cluster into one that joins, if a peer waits with a
@@ -272,8 +315,8 @@ pub async fn join_if_peer_awaits_recovery(
     };
     tracing::warn!(
         "the member at {address} has a copy of a cluster's data, so this member joins that cluster \
-         instead of bootstrapping a new one. To create a new cluster, empty the data directories \
-         of both members"
+         instead of bootstrapping a new one. To create a new cluster, move the data directories \
+         of both members aside"
     );
     let flags = FirstFlags {
         joins: true,

@@ -95,8 +95,8 @@ pub async fn log_if_cluster_mismatch(config: &Config, cluster: &ClusterConfig) {
         // Installer scripts search the log for the start of this message.
         tracing::error!(
             "\"error\":\"cluster ID mismatch\": this directory belongs to cluster {own:x}, but its \
-             peers belong to {:x}. Correct the peer URLs, or empty the directory and add the \
-             member",
+             peers belong to {:x}. Correct the peer URLs, or move the directory aside and add \
+             the member",
             listing.cluster_id
         );
     }

@@ -4,7 +4,9 @@ use super::cluster::ClusterConfig;
 use super::flags::Flags;
 use super::layout::DataDirLayout;
 use super::settings::Settings;
-use super::{conversion, directory, joining, kept_members, member_folder, node, notices, updates};
+use super::{
+    conversion, copies, directory, joining, kept_members, member_folder, node, notices, updates,
+};
 use crate::server::member::Member;
 use crate::server::registration::{self, ExitReason};
 use quorate_engine::Config;
@@ -17,6 +19,8 @@ pub enum StopReason {
     NewPeerUrl,
     /// The files must move to the layout of the cluster's state version.
     NewLayout,
+    /// The member must take part in the recovery of a cluster of copies.
+    CopiesBlockElections,
     Departure(ExitReason),
 }
 
@@ -40,6 +44,7 @@ impl Supervisor<'_> {
         tokio::select! {
             () = registration::catch_up(self.member) => {}
             never = looking => never,
+            () = self.wait_for_blocking_copies() => return StopReason::CopiesBlockElections,
         }
         let kept = &self.cluster_config.stored_flags.kept_members;
         kept_members::restore_member_list(
@@ -64,6 +69,27 @@ impl Supervisor<'_> {
                 StopReason::Departure(reason)
             }
             () = self.maintain_data_dir_files() => StopReason::NewPeerUrl,
+            () = self.wait_for_blocking_copies() => StopReason::CopiesBlockElections,
+        }
+    }
+
+    /// Returns when there is no leader, because too many members wait as copies.
+    async fn wait_for_blocking_copies(&self) {
+        let (dir, config) = (self.data_dir, self.engine_config);
+        let mut cluster = self.cluster_config.clone();
+        loop {
+            tokio::time::sleep(joining::PEER_CHECK_INTERVAL).await;
+            let status = self.member.node.status();
+            if status.leader.is_some() && status.health.is_current {
+                continue;
+            }
+            // In its first run, a member stores the ids after it has read its flags.
+            if let Ok(Some(flags)) = directory::read_stored_flags(&self.layout.engine_dir(dir)) {
+                cluster.stored_flags = flags;
+            }
+            if copies::are_copies_blocking_elections(dir, config, &cluster, &status.voters).await {
+                return;
+            }
         }
     }
 

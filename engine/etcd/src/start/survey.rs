@@ -128,6 +128,25 @@ impl RecoverySurvey {
         Err(format!("the copies name more than {MEMBERS_MAX} members"))
     }
 
+    /// Returns the node ids of the copies of this cluster at the addresses that this member knows.
+    pub async fn find_copied_members(
+        &self,
+        ask: impl AsyncFn(&str, &[u8]) -> Result<Vec<u8>, String>,
+    ) -> Vec<i32> {
+        let own = self.own_report.lock().clone();
+        // A caller without a cluster ID is not remembered as a copy.
+        let anonymous = Report {
+            cluster_id: None,
+            ..own.clone()
+        };
+        let request = serde_json::to_vec(&anonymous).expect("numbers and strings");
+        let responses = join_all(own.known.iter().map(|one| ask(one, &request))).await;
+        let reports = (responses.into_iter().flatten())
+            .filter_map(|bytes| serde_json::from_slice::<Report>(&bytes).ok());
+        let related = reports.filter(|report| report.cluster_id == own.cluster_id);
+        related.map(|report| report.id).collect()
+    }
+
     fn unqueried_addresses(
         &self,
         reports: &ReportsByNodeId,

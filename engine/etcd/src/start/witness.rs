@@ -128,6 +128,12 @@ pub fn is_log_rolled_back(dir: &Path) -> bool {
     })
 }
 
+/// Removes the witness of a stopped member, so that its next start treats `member` as a copy.
+pub fn remove_witness(dir: &Path) -> Result<(), String> {
+    let path = dir.join(COPY_DETECTION_FILE);
+    fs::remove_file(&path).map_err(|error| format!("cannot remove {}: {error}", path.display()))
+}
+
 /// Returns the peer URLs of all other members that a copy or its witness knows of.
 pub fn other_peer_urls(dir: &Path, first: &FirstFlags) -> Vec<String> {
     let is_related = |witness: &Witness| {

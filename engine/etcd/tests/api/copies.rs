@@ -96,6 +96,57 @@ fn recovery_from_copied_directories_keeps_added_members_and_learners_despite_a_k
 }
 
 #[test]
+fn cluster_of_copies_starts_behind_proxies_whichever_members_look_like_copies() {
+    for copies in ["m?", "m[01]"] {
+        let mut members = cluster(3);
+        members.start_proxies();
+        members.start_all();
+        members.session(0).run("until puts a");
+        members.kill_all();
+        members.shell(&format!("rm {copies}.etcd/member-mark.json"));
+        (0..3).for_each(|member| members.start(member));
+        for member in 0..3 {
+            let check = "until get {key: a} => {kvs: [a]}";
+            members.session(member).run(check);
+        }
+    }
+}
+
+#[test]
+fn running_member_joins_the_recovery_when_all_others_return_as_copies() {
+    let mut members = cluster(3).started();
+    members.session(2).run("until puts a");
+    members.wait_for_log(2, "ready to serve client requests");
+    members.cluster.kill_all(&[0, 1]).unwrap();
+    members.shell("rm m[01].etcd/member-mark.json");
+    (0..2).for_each(|member| members.start(member));
+    members.session(0).run("until get {key: a} => {kvs: [a]}");
+}
+
+#[test]
+fn members_serve_after_their_addresses_have_led_to_each_other() {
+    let mut members = cluster(3);
+    let proxies = members.start_proxies();
+    members.start_all();
+    members.session(0).run("until puts a");
+    members.kill_all();
+    let route = |members: &Members, shift: u16| {
+        for (member, proxy) in (0..).zip(&proxies) {
+            proxy.set_target(members.port(150 + (member + shift) % 3));
+        }
+    };
+    route(&members, 1);
+    (0..3).for_each(|member| members.start(member));
+    for member in 0..3 {
+        members.wait_for_log(member, "cannot serve keys yet");
+    }
+    route(&members, 0);
+    for member in 0..3 {
+        members.session(member).run("until puts b");
+    }
+}
+
+#[test]
 fn recovery_from_copied_directories_waits_while_an_unknown_member_is_running() {
     let mut members = cluster(2).started();
     members.kill_all();

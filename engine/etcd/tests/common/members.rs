@@ -4,6 +4,7 @@
 //! client port number `n` and the peer port number `100 + n`. A test may change the public fields
 //! of [`Members`] at any time, and later starts use the new values.
 
+use super::proxy::Proxy;
 use super::script::Session;
 use super::{PROGRAM, block_on, output};
 use quorate_client::ListenerKind;
@@ -92,6 +93,13 @@ impl Members {
         });
         self.network = Some(network);
         self
+    }
+
+    /// Puts a proxy at the peer URL of each member, and returns the proxies.
+    pub fn start_proxies(&mut self) -> Vec<Proxy> {
+        self.network = Some(Network::default());
+        let start = |member| Proxy::start(self.port(100 + member), self.port(150 + member));
+        (0..self.count).map(start).collect()
     }
 
     /// Enables mutual TLS for clients and peers.

@@ -3,6 +3,7 @@
 
 pub mod frames;
 pub mod members;
+pub mod proxy;
 pub mod random;
 pub mod script;
 

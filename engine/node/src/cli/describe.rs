@@ -215,6 +215,7 @@ impl TargetVoter {
         let waits_for = target.waits_for.map(|wait| match wait {
             TargetWait::Lagging(_) => "lagging",
             TargetWait::Unsupported => "unsupported",
+            TargetWait::Unreachable => "unreachable",
             _ => "silent",
         });
         Self {

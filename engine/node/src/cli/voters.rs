@@ -183,6 +183,10 @@ pub(super) fn promotion_wait_reason(target: &TargetInfo) -> Option<String> {
         TargetWait::Unsupported => {
             format!("node {id} cannot be a voter: its release does not support kraft.version 1")
         }
+        TargetWait::Unreachable => format!(
+            "node {id} or the leader cannot be reached at the peer address that it advertises. \
+             `quorate quorum describe` names that address"
+        ),
         _ => format!("node {id} does not fetch from the leader. Start it, or cancel"),
     })
 }

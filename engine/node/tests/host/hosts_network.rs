@@ -214,6 +214,36 @@ pub fn host_names_that_resolve_late_or_change_address_are_reached() -> TestResul
     Ok(())
 }
 
+pub fn voter_whose_name_is_stale_is_reached_at_the_source_of_its_connections() -> TestResult {
+    let dir = scratch_dir();
+    let names = match Names::new(dir.path()) {
+        Ok(names) => names,
+        Err(reason) => return skip(&reason),
+    };
+    names.set(&ALL);
+    let mut voters = voters_by_name(&names)?;
+    voters.start_all()?;
+
+    // All connections on the loopback interface come from 127.0.0.1. The name never follows.
+    let moved = if voters.leader()?.leader_id == 2 {
+        3
+    } else {
+        2
+    };
+    voters.stop(moved)?;
+    listen_on(&mut voters, moved, "127.0.0.1")?;
+    voters.restart(moved)?;
+    wait_for("readiness", || is_ready(&voters, moved).then_some(()));
+    let before = voters.leader()?;
+    assert_ne!(before.leader_id, moved);
+    voters.kill(before.leader_id)?;
+    voters.leader_after(before.leader_epoch)?;
+    for id in voters.others(before.leader_id) {
+        wait_for("readiness", || is_ready(&voters, id).then_some(()));
+    }
+    Ok(())
+}
+
 pub fn hung_dns_resolver_blocks_no_node() -> TestResult {
     let dir = scratch_dir();
     // This resolver receives queries and never responds.

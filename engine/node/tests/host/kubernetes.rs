@@ -143,12 +143,10 @@ pub fn the_pods_of_the_example_form_a_quorum_and_keep_their_records() -> TestRes
     nodes.put("color", "blue");
     nodes.wait_for_voters();
 
-    // After a pod has lost its volume, the documented command must make it a voter again.
+    // A pod that has lost its volume is a voter again by the time that it is ready.
     pods.clone().for_each(|pod| nodes.kill(pod));
     fs::remove_dir_all(nodes.dir(0))?;
     start_all(&mut nodes);
-    nodes.wait_for_log(0, "only observes");
-    nodes.until_done(&["quorum", "reassign", "--voters", "0,1,2", "--wait"]);
     nodes.kill(1);
     assert_eq!(nodes.get("color"), "blue");
     Ok(())

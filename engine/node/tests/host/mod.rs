@@ -80,6 +80,7 @@ pub fn all() -> Vec<Trial> {
         hosts_network::quorum_works_over_ipv6,
         hosts_network::a_server_on_all_interfaces_is_reached_by_ipv4_and_ipv6,
         hosts_network::host_names_that_resolve_late_or_change_address_are_reached,
+        hosts_network::voter_whose_name_is_stale_is_reached_at_the_source_of_its_connections,
         hosts_network::hung_dns_resolver_blocks_no_node,
         hosts_network::localhost_listener_binds_and_logs_every_resolved_address,
         hosts_slow_disk::a_leader_whose_disk_falls_behind_transfers_leadership,

@@ -104,9 +104,9 @@ impl AgeingQuorum {
             self.churn_keys(&client).await?;
             self.churn_locks(&client).await?;
             self.churn_producers_and_groups(leader)?;
-            for _ in 0..5 {
+            for _ in 0..10 {
                 client.put("heartbeat", "").await?;
-                pause(QUIET_PERIOD / 5);
+                pause(QUIET_PERIOD / 10);
             }
         }
         Ok(())

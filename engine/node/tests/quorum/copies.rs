@@ -4,8 +4,10 @@
 //! place `id`, and its copies are at place `id + ELSEWHERE`.
 
 use crate::common::{Started, TestResult, WAIT_TIMEOUT, get, quorate, run};
+use quorate_testbed::Network;
 use rustix::process::Signal;
 use std::fs;
+use std::net::SocketAddr;
 use std::process::Command;
 
 const ELSEWHERE: u16 = 10;
@@ -191,6 +193,81 @@ fn stale_copy_of_a_sole_voter_exits_without_truncating_newer_voters_logs() -> Te
         join(&mut nodes, 3);
         assert_eq!(nodes.get("key"), "new");
     }
+    Ok(())
+}
+
+#[test]
+fn clone_of_a_sole_voter_behind_a_nat_grows_without_calling_its_original() -> TestResult {
+    let mut nodes = quorum(&[1])?;
+    copy_live(&nodes, 1);
+    nodes.put("key", "only in the original");
+
+    // The other nodes reach the clone's advertised address, but the clone itself does not.
+    let place = 1 + ELSEWHERE;
+    let [inner, outer] = [place, place + 1].map(|place| nodes.peer(place));
+    let port_of = |address: &str| address.parse::<SocketAddr>().map(|parsed| parsed.port());
+    let nat = Network::default();
+    nat.relay(port_of(&outer)?, 1, port_of(&inner)?)?;
+    nat.cut_off(1, [1]);
+    let voters = format!("1@{outer}");
+    let flags = ["--id", "1", "--voters", &voters, "--listen-peers", &inner];
+    nodes.start_with(place, &flags);
+    let join_clone = |nodes: &mut Started, id| {
+        let own = nodes.peer(id);
+        nodes.start_with(id, &["--join", &outer, "--listen-peers", &own]);
+    };
+    (2..=3).for_each(|id| join_clone(&mut nodes, id));
+    let server = format!("--bootstrap-server={}", nodes.client(place));
+    nodes.until_done(&["quorum", "reassign", "--voters=1,2,3", "--wait", &server]);
+
+    // A voter that starts first calls all addresses in its log.
+    [2, 3, place].into_iter().for_each(|id| nodes.kill(id));
+    join_clone(&mut nodes, 2);
+    nodes.wait_for_log(2, "unreachable");
+    assert!(!nodes.log(2).contains(&nodes.peer(1)));
+    nodes.kill(2);
+    nodes.stop(1);
+    nodes.start(1);
+    assert_eq!(nodes.get("key"), "only in the original");
+    Ok(())
+}
+
+#[test]
+fn rollback_to_snapshots_from_around_an_election_loses_no_later_write() -> TestResult {
+    let mut nodes = quorum(ALL)?;
+    nodes.until_done(&["quorum", "transfer", "--to", "1"]);
+    nodes.wait_for_voters();
+    copy_live(&nodes, 1);
+    copy_live(&nodes, 2);
+    nodes.until_done(&["quorum", "transfer", "--to", "3"]);
+    nodes.put("key", "rolled back");
+    nodes.wait_for_voters();
+    copy_live(&nodes, 3);
+    for &id in ALL {
+        nodes.kill(id);
+    }
+    for &id in ALL {
+        fs::remove_dir_all(nodes.dir(id))?;
+        fs::rename(nodes.dir(id + ELSEWHERE), nodes.dir(id))?;
+    }
+
+    // These two voters use the epoch of the third snapshot again.
+    (1..=2).for_each(|id| nodes.start(id));
+    let keys = Vec::from_iter((0..5).map(|number| format!("later/{number}")));
+    keys.iter().for_each(|key| nodes.put(key, "kept"));
+    nodes.start(3);
+    let follows = nodes.wait_for("the late voter follows, or says why it cannot", || {
+        let is_ready = get(&nodes.admin(3), "/readyz").ok()?.status == 200;
+        (is_ready || nodes.log(3).contains("rolled back")).then_some(is_ready)
+    });
+    if !follows {
+        nodes.empty(3);
+    }
+    nodes.until_done(&["quorum", "transfer", "--to", "3"]);
+    for key in &keys {
+        assert_eq!(nodes.get(key), "kept");
+    }
+    assert_eq!(nodes.get("key"), "old");
     Ok(())
 }
 

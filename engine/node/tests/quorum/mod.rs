@@ -25,6 +25,7 @@ mod discovery;
 mod duplicate_ids;
 mod embedded;
 mod embedded_counter;
+mod emptied_voters;
 mod epoch_ends;
 mod final_errors;
 mod graceful;

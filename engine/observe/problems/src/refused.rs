@@ -58,12 +58,12 @@ fn describe_refusal(refused: &RefusedPeer, voters: &VoterSet) -> String {
         ),
         RefusalReason::CopiedDirectory => format!(
             "two processes use copies of data directory {its_directory} of voter {id}: \
-             {its_address} is refused, {holder_address} is accepted. Stop the refused one and \
-             remove its copy"
+             {its_address} is refused, {holder_address} is accepted. Stop the refused one"
         ),
         RefusalReason::LostRecords => format!(
             "voter {id} at {its_address} is refused: its log lacks records that it had \
-             acknowledged. Stop it and format its data directory {its_directory} again"
+             acknowledged. Stop it, move its data directory {its_directory} aside, and start it \
+             as a new disk"
         ),
         RefusalReason::OtherVoters => format!(
             "node {id} at {its_address} is refused: its --voters or controller.quorum.voters lists \

@@ -6,8 +6,8 @@ use crate::{Problem, ProblemKind};
 use quorate_raft::{HistoryId, PeerRejectionReason, RejectedPeer};
 
 const HISTORY_MISMATCH_ADVICE: &str = "Neither log is changed. Find out which log has your \
-                      records. Stop the nodes of the other log, and format them as new nodes (see \
-                      \"Two histories\" in docs/repair.md)";
+                      records. Stop the nodes of the other log, move their data directories aside, \
+                      and start them as new nodes (see \"Two histories\" in docs/repair.md)";
 
 /// Formats a log history id for messages to the operator.
 #[must_use]
@@ -54,11 +54,18 @@ pub fn rejected_peer_problem(rejected: &RejectedPeer) -> Problem {
         ),
         PeerRejectionReason::LacksCommitted { committed } => format!(
             "it is a leader, but lacks records before offset {committed} that this node knows to \
-             be committed. So its log has another history. {HISTORY_MISMATCH_ADVICE}"
+             be committed. So its log has another history, for example because voters were rolled \
+             back to snapshots of their volumes. {HISTORY_MISMATCH_ADVICE}"
         ),
         PeerRejectionReason::Name => {
             "its quorum has another name. Correct the address, or give the new node \
                            the quorum.name or --initial-cluster-token of its quorum"
+                .to_owned()
+        }
+        PeerRejectionReason::UnlistedAddress => {
+            "it belongs to an existing quorum, but this new node does not list its host name. A \
+             listed name may still lead to an old IP address, so the node waits. If that lasts for \
+             two minutes, the node joins that quorum"
                 .to_owned()
         }
         PeerRejectionReason::Release { needed } => format!(

@@ -111,6 +111,9 @@ pub(super) fn readiness(
     checks.extend(check_log_damage(signs));
     checks.extend(check_disk(signs));
     checks.extend(details.key_index.and_then(check_key_index));
+    if details.awaits_promotion {
+        checks.push(Check::new("vote", false, Fault::NotVoting.to_string()));
+    }
     checks
 }
 

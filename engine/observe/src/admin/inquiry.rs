@@ -100,6 +100,7 @@ pub(crate) struct StatusDetails {
     pub(crate) key_index: Option<KeyIndexStats>,
     pub(crate) state_machine: Option<StateMachineReport>,
     pub(crate) voters_with_wrong_directory: usize,
+    pub(crate) awaits_promotion: bool,
     pub(crate) is_storing_history_id: bool,
     pub(crate) is_majority_disk_full: bool,
     /// What keeps this node from taking part in an election, if anything.

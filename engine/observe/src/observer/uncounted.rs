@@ -41,8 +41,9 @@ impl WipedVoterReporter {
             let ids = Vec::from_iter(voters.map(|voter| voter.key.id.to_string())).join(",");
             let text = format!(
                 "it has a new data directory, so it only observes, and the quorum tolerates one \
-                 failure less. If its old directory is lost, run: quorate quorum reassign --voters \
-                 {ids}"
+                 failure less. At its old address, it regains its vote by itself once all other \
+                 voters are in sync. Otherwise, if its old directory is lost, run: quorate quorum \
+                 reassign --voters {ids}"
             );
             let address = raft.voter_address(id).map(ToString::to_string);
             let problem = Problem::new(ProblemKind::Refused, id, address.unwrap_or_default(), text);

@@ -1,6 +1,7 @@
 //! Handles BeginQuorumEpoch and EndQuorumEpoch, with which a leader announces itself or resigns.
 
 use crate::error_code::ErrorCode;
+use crate::identity::rollback::SECOND_LEADER_MESSAGE;
 use crate::identity::stamp::SenderMetadata;
 use crate::message::{BeginQuorumEpochRequest, EndQuorumEpochRequest, EpochResponse, Response};
 use crate::mutant::Mutant;
@@ -48,10 +49,10 @@ impl Raft {
         }
         // Checked late, because the leader information is valid even if the request was meant for
         // another voter.
-        if request
-            .voter
-            .is_some_and(|key| !self.is_addressed_to_self(key))
+        if let Some(key) = request.voter
+            && !self.is_addressed_to_self(key)
         {
+            self.was_called_as_other_directory |= key.id == self.local_id();
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
         self.on_voter_table_received(&request.holders, stamp);
@@ -128,6 +129,15 @@ impl Raft {
         let known = (epoch == self.epoch())
             .then_some(self.leader_id())
             .flatten();
+        if known.is_some_and(|known| known != leader_id) {
+            if leader_id == self.local_id() {
+                // An operator has sent a transfer to a node that no longer leads.
+                self.report_conflict(SECOND_LEADER_MESSAGE, Some(leader_id), out);
+            } else {
+                self.on_second_leader(now, leader_id, out);
+            }
+            return Err(ErrorCode::INVALID_REQUEST);
+        }
         if let Some(what) = self.leader_rejection_reason(leader_id, known) {
             self.report_conflict(what, Some(leader_id), out);
             return Err(ErrorCode::INVALID_REQUEST);
@@ -154,6 +164,9 @@ impl Raft {
         let endpoint = Some(endpoint);
         if self.leader_endpoint != endpoint {
             self.leader_endpoint = endpoint;
+            if let State::Follower(follower) = &mut self.state {
+                follower.has_reached_leader_address = false;
+            }
             self.requests.abandon_fetches();
             if let Some(leader_id) = self.leader_id() {
                 self.requests.on_success(leader_id);
@@ -169,8 +182,7 @@ impl Raft {
         known: Option<NodeId>,
     ) -> Option<&'static str> {
         match known {
-            Some(known) if known == leader_id => None,
-            Some(_) => Some("a second leader in one epoch"),
+            Some(_) => None,
             None if leader_id == self.local_id() => Some("another process uses this node's id"),
             // As with votes, a non-voter must not depose a leader. But an observer may not know the
             // voters, and a dynamic voter set may be stale, so such replicas follow any leader.

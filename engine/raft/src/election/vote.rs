@@ -118,7 +118,9 @@ impl Raft {
         stamp: Option<&SenderMetadata>,
     ) -> bool {
         let is_up_to_date = self.log.is_other_log_up_to_date(request.last)
+            && !self.candidate_lacks_committed_records(request)
             && self.bootstrap_allows_vote(now, request, stamp)
+            && !self.is_near_unlisted_quorum(now)
             && self.ms_until_first_election(now) == 0;
         if request.pre_vote {
             return self.try_grant_pre_vote(now, request.replica, is_up_to_date);

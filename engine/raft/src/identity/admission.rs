@@ -101,7 +101,10 @@ impl Raft {
         stamp: Option<&SenderMetadata>,
     ) -> Option<(RefusalReason, ReplicaKey)> {
         let identities = self.voter_process_table.as_ref()?;
-        if let Some(clone) = sender.filter(|one| self.is_proven_clone(one.replica, one.start)) {
+        let is_copy = |one: &&Introduction| {
+            self.is_proven_clone(one.replica, one.start) || self.is_superseded(now, one)
+        };
+        if let Some(clone) = sender.filter(is_copy) {
             return Some((RefusalReason::CopiedDirectory, clone.replica));
         }
         if self.has_voters_in_log() {
@@ -242,7 +245,11 @@ impl Raft {
         if is_voter && (!is_same || is_other_start) {
             identities.set_voter_process(replica.id, now, replica.directory_id, sender.start);
         }
-        identities.mark_voter_seen(replica.id, now, Some(&sender.endpoint));
+        if matches!(request, Request::Fetch(_)) {
+            identities.mark_voter_fetching(replica.id, now, Some(&sender.endpoint));
+        } else {
+            identities.mark_voter_seen(replica.id, now, Some(&sender.endpoint));
+        }
         if !identities.refused_peers.is_empty() {
             identities.clear_refusal(replica, sender.start);
         }
@@ -344,7 +351,7 @@ impl Raft {
             }
         }
         let identities = self.voter_process_table.as_mut()?;
-        identities.mark_voter_seen(id, now, endpoint);
+        identities.mark_voter_fetching(id, now, endpoint);
         if !identities.refused_peers.is_empty() {
             identities.clear_refusal(replica, start);
         }
@@ -364,12 +371,7 @@ impl Raft {
         start: u64,
     ) -> bool {
         let id = replica.id;
-        let identities = self.voter_process_table.as_mut();
-        if let Some(held) =
-            identities.and_then(|identities| identities.voter_processes.get_mut(&id))
-        {
-            held.replacement_requested_at = Some(now);
-        }
+        self.note_replacement_request(now, id);
         let Some(voter) = self
             .voters()
             .get(id)
@@ -404,6 +406,14 @@ impl Raft {
         is_stored
     }
 
+    /// Records that a new directory waits to replace that of voter `id`.
+    pub(crate) fn note_replacement_request(&mut self, now: Instant, id: NodeId) {
+        let identities = self.voter_process_table.as_mut();
+        if let Some(held) = identities.and_then(|known| known.voter_processes.get_mut(&id)) {
+            held.replacement_requested_at = Some(now);
+        }
+    }
+
     /// Returns whether this replica is the leader and may replace the data directory of voter `id`.
     /// All of the following must hold:
     ///
@@ -413,7 +423,7 @@ impl Raft {
     ///
     /// A voter is in sync if it is fetching, and has flushed both the committed records and those
     /// that the old process acknowledged.
-    fn may_replace_voter_directory(&self, now: Instant, id: NodeId) -> bool {
+    pub(crate) fn may_replace_voter_directory(&self, now: Instant, id: NodeId) -> bool {
         let (State::Leader(leader), Some(identities)) = (&self.state, &self.voter_process_table)
         else {
             return false;
@@ -570,7 +580,8 @@ impl Raft {
     ///
     /// The directory has to match and must not have been wiped. With only two voters, a new
     /// directory is accepted once the old one has been silent for long enough. Reaching the process
-    /// directly overrides the start id that other nodes have reported.
+    /// directly overrides the start id that other nodes have reported, unless the process has a
+    /// live successor, because the address may be a stale host name.
     ///
     /// A start id identifies one run of a process, and changes with each restart.
     pub(crate) fn check_responding_voter(
@@ -591,6 +602,9 @@ impl Raft {
             || is_vote && self.is_vote_of_empty_log_unsafe(stamp)
         {
             return is_vote.then_some(RefusalReason::OtherDirectory);
+        }
+        if self.has_live_successor(now, responding) {
+            return is_vote.then_some(RefusalReason::CopiedDirectory);
         }
         let is_voter = self.voters().contains(responding.replica);
         let is_wiped = is_voter && self.is_disk_wiped(responding.replica, responding.start);
@@ -645,6 +659,9 @@ impl Raft {
             if is_voter && holder.id != identities.own_identity.replica.id && known != Some(*holder)
             {
                 identities.set_voter_process(holder.id, now, holder.directory_id, holder.start);
+            }
+            if let Some(held) = identities.voter_processes.get_mut(&holder.id) {
+                held.mark_accepted_by_leader();
             }
         }
         identities.stored_version >= identities.version

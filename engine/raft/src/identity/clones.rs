@@ -25,12 +25,16 @@ use crate::identity::{Introduction, VoterProcessTable, are_on_different_disks};
 use crate::message::Response;
 use crate::mutant::Mutant;
 use crate::raft::{Raft, State};
+use crate::replication::progress::Progress;
 use crate::requests::RequestKind;
 use crate::types::{Endpoint, Instant, ReplicaKey};
 use alloc::vec::Vec;
 
 /// The maximum number of suspected and proven clones that are remembered.
 const SUSPECTED_CLONES_MAX: usize = 32;
+
+/// For how many fetch timeouts a successor counts as alive without news. That covers an election.
+const SUCCESSOR_MEMORY_FETCH_TIMEOUTS: u64 = 3;
 
 /// A process that has a voter's directory id, but was not the accepted process when it was heard.
 #[derive(Debug)]
@@ -90,6 +94,32 @@ impl Raft {
     pub(crate) fn is_proven_clone(&self, replica: ReplicaKey, start: u64) -> bool {
         let identities = self.voter_process_table.as_ref();
         identities.is_some_and(|known| known.clone_proven_at(replica, start).is_some())
+    }
+
+    /// Returns whether another process with the directory of `process` fetches from this leader, or
+    /// has replaced `process` and was still the voter before the current election.
+    pub(crate) fn has_live_successor(&self, now: Instant, process: &Introduction) -> bool {
+        let fetch_timeout_ms = self.config.fetch_timeout_ms;
+        let is_other_fetching = |voter: &Progress| {
+            ![0, process.start].contains(&voter.process_start_id)
+                && process.shares_directory_with(voter.key, voter.process_start_id)
+                && voter.is_live(now, fetch_timeout_ms)
+        };
+        let progress = match &self.state {
+            State::Leader(leader) => leader.voters.get(&process.replica.id),
+            _ => None,
+        };
+        self.is_superseded(now, process)
+            || progress.is_some_and(is_other_fetching) && !self.is_mutant(Mutant::CopyHeard)
+    }
+
+    /// Returns whether a leader has replaced `process` with a successor that may still be alive.
+    #[inline]
+    pub(crate) fn is_superseded(&self, now: Instant, process: &Introduction) -> bool {
+        let memory_ms = SUCCESSOR_MEMORY_FETCH_TIMEOUTS * self.config.fetch_timeout_ms;
+        let table = self.voter_process_table.as_ref();
+        table.is_some_and(|table| table.is_superseded(process, now, memory_ms))
+            && !self.is_mutant(Mutant::CopyHeard)
     }
 
     /// Schedules a probe of the accepted process, if `process` is another one of its directory.

@@ -112,7 +112,7 @@ impl StoredHistory {
 pub struct HistoryWrite {
     /// The new content of `quorate-history`.
     pub content: StoredHistory,
-    /// Whether the write must be fsynced. An update of only the committed offset need not be.
+    /// Whether the write must be fsynced. An update of only the committed offset rarely is.
     pub needs_fsync: bool,
     /// The log version to persist in the data directory, if it must be raised.
     ///
@@ -601,14 +601,15 @@ impl Raft {
             ..self.history_to_store()
         };
         let log_version = self.log_version_to_persist();
-        (content != history.persisted_identity || log_version.is_some()).then_some(HistoryWrite {
+        (content != history.persisted_identity || log_version.is_some()).then(|| HistoryWrite {
             content,
             needs_fsync: (content.history_id, content.quorum_name_hash)
                 != (
                     history.persisted_identity.history_id,
                     history.persisted_identity.quorum_name_hash,
                 )
-                || content.quorum_join_fields() != history.persisted_identity.quorum_join_fields(),
+                || content.quorum_join_fields() != history.persisted_identity.quorum_join_fields()
+                || self.is_first_commit_since_startup(content.committed_offset),
             log_version,
         })
     }

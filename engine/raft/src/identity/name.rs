@@ -27,6 +27,12 @@ pub struct QuorumNameHashes {
 }
 
 impl QuorumNameHashes {
+    /// Returns whether this node is configured with a name that the `other` node has too.
+    pub(crate) fn is_same_name(self, other: Self) -> bool {
+        self.configured_hash > UNNAMED_QUORUM_HASH
+            && [other.stored_hash, other.configured_hash].contains(&self.configured_hash)
+    }
+
     /// Returns whether the names prove that two nodes belong to different quorums. Different names
     /// count only if both are persisted, or if one of the nodes has yet to join a quorum.
     pub(crate) fn conflicts_with(self, other: Self) -> bool {

@@ -11,6 +11,7 @@ use crate::identity::gap::RestoreGapState;
 use crate::identity::history::HistoryId;
 use crate::identity::name::QuorumNameHashes;
 use crate::identity::outgrown::STALE_SOLE_VOTER_MESSAGE;
+use crate::identity::rollback::EpochChecksum;
 use crate::identity::{Introduction, RefusalReason};
 use crate::membership::voters::VotersRecord;
 use crate::message::{BatchMeta, Request, Response};
@@ -39,6 +40,10 @@ pub struct SenderMetadata {
     pub is_bootstrapping: bool,
     /// The batch at offset 0, if the sender's log contains it.
     pub first_batch: Option<FirstBatchFingerprint>,
+    /// The checksum of the first batch of the epoch from which the sender fetches, if it is known.
+    pub fetched_epoch_checksum: Option<EpochChecksum>,
+    /// The same for the epoch of the sender's last known commit, if that is an earlier epoch.
+    pub committed_epoch_checksum: Option<EpochChecksum>,
     /// Log positions that help to detect unrelated logs when one side has no history id.
     ///
     /// The history id is a random id that all replicas of one log share, and that tells it apart
@@ -62,6 +67,11 @@ pub struct SenderMetadata {
     pub is_ineligible_to_lead: bool,
     /// Whether the sender is building its key index, so that it could not serve keys as a leader.
     pub is_building_key_index: bool,
+    /// Whether the sender, as leader, lets an emptied voter regain its vote.
+    pub promotes_emptied_voters: bool,
+    /// The checksum of the address at which the sender, as an observer, has reached its leader. 0
+    /// if there is none.
+    pub leader_address_checksum: u32,
     /// Whether the sender's voter set comes from its log instead of its configuration.
     pub has_voters_in_log: bool,
     /// The checksum of the sender's configured voter list while the sender waits to create a new
@@ -216,6 +226,9 @@ pub enum PeerRejectionReason {
     },
     /// The process belongs to a quorum with a different name.
     Name,
+    /// The process belongs to an existing quorum, under a host name that this new node does not
+    /// list.
+    UnlistedAddress,
     /// The process runs a release that is too old to read the log.
     Release {
         /// The log format version that the quorum uses.
@@ -250,6 +263,8 @@ impl Raft {
             history_id: self.log_identity.announced_id(),
             is_bootstrapping: self.is_creating_new_log(),
             first_batch: self.first_batch_fingerprint(),
+            fetched_epoch_checksum: self.fetched_epoch_checksum(),
+            committed_epoch_checksum: self.committed_epoch_checksum(),
             log_lineage: self.log_lineage(),
             is_older_release: false,
             readable_log_version: self.log_versions.readable_version,
@@ -259,6 +274,8 @@ impl Raft {
             committed_voters_position: self.committed_voters_position(),
             is_ineligible_to_lead: !self.leader_eligibility.may_lead(),
             is_building_key_index: self.is_building_key_index(),
+            promotes_emptied_voters: self.announces_promotion_of_emptied_voters(),
+            leader_address_checksum: self.reached_leader_address_checksum(),
             has_voters_in_log: self.has_voters_in_log(),
             bootstrap_voters_checksum: self.bootstrap_voters_checksum(),
             quorum_name_hashes: self.quorum_name_hashes(),
@@ -290,8 +307,8 @@ impl Raft {
         };
         let id = sender.map_or(id, |sender| sender.replica.id);
         let endpoint = sender.map(|sender| &sender.endpoint);
-        if self.has_different_quorum_name(stamp) {
-            self.record_rejection(now, id, endpoint.cloned(), PeerRejectionReason::Name, out);
+        if let Some(reason) = self.reason_to_ignore_quorum(now, endpoint, stamp) {
+            self.record_rejection(now, id, endpoint.cloned(), reason, out);
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
             return self.run_after_input(now, out);
         }
@@ -338,8 +355,12 @@ impl Raft {
         voters: Vec<VotersRecord>,
         out: &mut Outputs,
     ) {
-        if self.has_different_quorum_name(stamp) {
-            self.reject_peer(now, from, PeerRejectionReason::Name, out);
+        let responder = self
+            .may_be_drawn_into_other_quorum()
+            .then(|| Some(self.process_at_address(from)?.endpoint.clone()));
+        if let Some(reason) = self.reason_to_ignore_quorum(now, responder.flatten().as_ref(), stamp)
+        {
+            self.reject_peer(now, from, reason, out);
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
         self.update_bootstrap_from_peer(now, from, stamp);
@@ -390,6 +411,23 @@ impl Raft {
     #[must_use]
     pub fn rejected_peers(&self) -> &[RejectedPeer] {
         &self.rejected_peers
+    }
+
+    /// Returns why the quorum of a peer that advertises `endpoint` cannot be this node's, if its
+    /// name or its address shows that.
+    #[inline]
+    fn reason_to_ignore_quorum(
+        &mut self,
+        now: Instant,
+        endpoint: Option<&Endpoint>,
+        stamp: Option<SenderMetadata>,
+    ) -> Option<PeerRejectionReason> {
+        if self.has_different_quorum_name(stamp) {
+            return Some(PeerRejectionReason::Name);
+        }
+        let is_unlisted = self.may_be_drawn_into_other_quorum()
+            && self.ignore_if_unlisted_quorum(now, endpoint?, stamp?);
+        is_unlisted.then_some(PeerRejectionReason::UnlistedAddress)
     }
 
     fn history_mismatch(&self, stamp: Option<SenderMetadata>) -> Option<PeerRejectionReason> {
@@ -465,7 +503,8 @@ impl Raft {
         let what = match mismatch {
             PeerRejectionReason::History { .. } => "a process whose log has another history",
             PeerRejectionReason::LacksCommitted { .. } => "a divergence below the high watermark",
-            PeerRejectionReason::Name => "a process whose quorum has another name",
+            // A stale host name causes these for some seconds. They are reported as problems.
+            PeerRejectionReason::Name | PeerRejectionReason::UnlistedAddress => return,
             PeerRejectionReason::Release { .. } => "a process whose release cannot read the log",
         };
         self.report_conflict(what, Some(id), out);

@@ -97,9 +97,37 @@ impl Raft {
     /// Returns the replicas that could not be reached at their advertised addresses.
     #[doc(hidden)]
     pub fn unreachable_addresses(&self) -> impl Iterator<Item = (NodeId, &Endpoint)> {
+        self.failed_claims()
+            .map(|claim| (claim.replica.id, &claim.endpoint))
+    }
+
+    /// Returns the advertised addresses at which a probe has failed. A leader also seeks an emptied
+    /// voter at its old address, which does not count.
+    fn failed_claims(&self) -> impl Iterator<Item = &UnverifiedAddress> {
+        let is_search_at_old_address = |claim: &UnverifiedAddress| {
+            self.voter_address(claim.replica.id) == Some(&claim.endpoint)
+                && matches!(&self.state, State::Leader(leader)
+                    if leader.replica_progress(claim.replica)
+                        .is_some_and(|known| known.endpoint.as_ref() != Some(&claim.endpoint)))
+        };
         let claims = self.learned_addresses.unverified_addresses.iter();
-        let failed = claims.filter(|claim| claim.is_reachable == Some(false));
-        failed.map(|claim| (claim.replica.id, &claim.endpoint))
+        claims.filter(move |claim| {
+            claim.is_reachable == Some(false) && !is_search_at_old_address(claim)
+        })
+    }
+
+    /// Returns whether an observer cannot become a voter because a probe has not reached it, or
+    /// has not reached this leader, at the address that it advertises.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_promotion_blocked_by_address(&self, observer: ReplicaKey) -> bool {
+        let mut failed = self.failed_claims();
+        let is_own_address_needed = !self.is_own_listed_address_valid_for(observer);
+        !self.voters().contains(observer)
+            && failed.any(|claim| {
+                claim.replica == observer
+                    || claim.replica == self.config.local && is_own_address_needed
+            })
     }
 
     /// Builds a voter set from `voters`, replacing each endpoint with the address in use.
@@ -198,7 +226,7 @@ impl Raft {
         claims.any(|claim| {
             (claim.replica, &claim.endpoint) == (voter.key, &voter.endpoint)
                 && claim.is_reachable == Some(true)
-        })
+        }) && self.is_own_listed_address_valid_for(voter.key)
     }
 
     /// Returns whether the voter's endpoint is verified. If not, a leader starts to verify it.
@@ -325,7 +353,7 @@ impl Raft {
                     if replica == claim.replica && start != claim.process_start_id);
             }
             if claim.is_reachable == Some(true) && self.may_change_voter_address(now, &claim) {
-                self.change_voter_address(claim);
+                self.change_voter_address(claim.replica, claim.endpoint);
             } else {
                 self.learned_addresses.unverified_addresses.push(claim);
             }
@@ -382,19 +410,19 @@ impl Raft {
             && !self.is_mutant(Mutant::MovedVotersLost)
     }
 
-    fn change_voter_address(&mut self, claim: UnverifiedAddress) {
-        let id = claim.replica.id;
+    pub(super) fn change_voter_address(&mut self, replica: ReplicaKey, new_endpoint: Endpoint) {
+        let id = replica.id;
         let Some(address_in_voter_set) = self.voters().get(id).map(|voter| voter.endpoint.clone())
         else {
             return;
         };
         if self.leader_id() == Some(id) && self.leader_endpoint.is_some() {
-            self.update_leader_endpoint(claim.endpoint.clone());
+            self.update_leader_endpoint(new_endpoint.clone());
         }
         let moved = AddressChange {
-            replica: claim.replica,
+            replica,
             address_in_voter_set,
-            new_endpoint: claim.endpoint,
+            new_endpoint,
         };
         let voters = self.voters.current();
         let moves = &mut self.learned_addresses.verified_changes;

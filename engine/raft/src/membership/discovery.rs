@@ -85,7 +85,8 @@ impl Raft {
     /// address too.
     #[doc(hidden)]
     pub fn on_address_hint(&mut self, now: Instant, id: NodeId, endpoint: Endpoint) {
-        if id == self.local_id() || !endpoint.is_known() {
+        // The hints of another quorum would keep a new node in contact with that quorum.
+        if id == self.local_id() || !endpoint.is_known() || self.may_be_drawn_into_other_quorum() {
             return;
         }
         let is_news = self.voter_address(id) != Some(&endpoint);

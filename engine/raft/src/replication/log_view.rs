@@ -7,6 +7,9 @@ use crate::output::Generation;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 use alloc::vec::Vec;
 
+/// The maximum number of epochs whose checksums are remembered.
+const EPOCH_CHECKSUMS_MAX: usize = 64;
+
 /// The result of validating a fetch position against the local log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FetchPositionValidity {
@@ -38,6 +41,9 @@ pub(crate) struct LogView {
     is_truncating: bool,
     /// The start offset of each epoch, ascending. All are below `end`.
     epochs: Vec<EpochStart>,
+    /// The checksums of the first batches of some epochs, with the latest addition first. `None`
+    /// stands for an unreadable batch.
+    epoch_checksums: Vec<(Epoch, Option<u32>)>,
 }
 
 impl LogView {
@@ -55,6 +61,7 @@ impl LogView {
             generation: Generation(0),
             is_truncating: false,
             epochs: log.epochs,
+            epoch_checksums: Vec::new(),
         };
         view.check_invariants();
         view
@@ -97,6 +104,27 @@ impl LogView {
     pub(crate) fn last_epoch(&self) -> Epoch {
         let last = self.epochs.last();
         last.map_or(self.start_epoch, |entry| entry.epoch)
+    }
+
+    /// Returns the offset at which `epoch` began, if the log still has that record.
+    pub(crate) fn first_offset_of_epoch(&self, epoch: Epoch) -> Option<Offset> {
+        let index = self.epochs.binary_search_by_key(&epoch, |one| one.epoch);
+        let offset = self.epochs[index.ok()?].start_offset;
+        let is_first_at_start =
+            self.start == Offset(0) || self.start_epoch > Epoch(0) && self.start_epoch < epoch;
+        (offset > self.start || offset == self.start && is_first_at_start).then_some(offset)
+    }
+
+    /// Returns the checksum of the first batch of `epoch`, or `None` if nobody has read that batch.
+    pub(crate) fn epoch_checksum(&self, epoch: Epoch) -> Option<Option<u32>> {
+        let known = self.epoch_checksums.iter().find(|one| one.0 == epoch);
+        known.map(|(_, crc)| *crc)
+    }
+
+    pub(crate) fn set_epoch_checksum(&mut self, epoch: Epoch, crc: Option<u32>) {
+        self.epoch_checksums.retain(|one| one.0 != epoch);
+        self.epoch_checksums.insert(0, (epoch, crc));
+        self.epoch_checksums.truncate(EPOCH_CHECKSUMS_MAX);
     }
 
     /// Returns the epoch of the record at `offset`, if the log contains it.
@@ -248,6 +276,8 @@ impl LogView {
         self.flushed_offset = self.flushed_offset.min(end);
         let kept = self.epochs.partition_point(|e| e.start_offset < end);
         self.epochs.truncate(kept);
+        let last_epoch = self.last_epoch();
+        self.epoch_checksums.retain(|one| one.0 <= last_epoch);
         self.generation.0 += 1;
         self.is_truncating = true;
         self.generation
@@ -276,6 +306,7 @@ impl LogView {
         (self.start, self.start_epoch) = (at.offset, at.epoch);
         (self.end, self.flushed_offset) = (at.offset, at.offset);
         self.epochs.clear();
+        self.epoch_checksums.clear();
         self.generation.0 += 1;
         self.is_truncating = true;
         self.generation

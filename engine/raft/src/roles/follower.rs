@@ -30,6 +30,10 @@ pub(crate) struct Follower {
     /// Whether a Fetch from this leader has succeeded. If so, pre-votes are refused while the
     /// leader is alive.
     pub(crate) has_fetched: bool,
+    /// Whether a Fetch to the leader's current address, not to a bootstrap server, has succeeded.
+    pub(crate) has_reached_leader_address: bool,
+    /// Whether the leader says that it lets an emptied voter regain its vote.
+    pub(crate) leader_promotes_emptied_voters: bool,
     /// Whether the leader has resigned. If so, pre-votes are granted, and its responses no longer
     /// restart the fetch timer.
     pub(crate) leader_resigned: bool,
@@ -62,6 +66,8 @@ impl Follower {
         Self {
             fetch_deadline,
             has_fetched: false,
+            has_reached_leader_address: false,
+            leader_promotes_emptied_voters: false,
             leader_resigned: false,
             has_postponed_election: false,
             early_pre_vote: EarlyPreVote::default(),
@@ -216,7 +222,8 @@ impl Raft {
             self.on_fetch_refused(now, from, response.error, out);
             return;
         }
-        if self.leader_id() == Some(from) {
+        let is_from_leader_address = self.leader_id() == Some(from);
+        if is_from_leader_address {
             self.on_leader_contact(now);
         } else {
             // The leader was reached only as a bootstrap server. Discovery continues, because
@@ -232,6 +239,9 @@ impl Raft {
             return;
         }
         if let State::Follower(follower) = &mut self.state {
+            follower.has_reached_leader_address |= is_from_leader_address;
+            follower.leader_promotes_emptied_voters =
+                stamp.is_some_and(|stamp| stamp.promotes_emptied_voters);
             follower.leader_log_start = response.log_start_offset;
             follower.leader_cleanup_progress = response.cleanup;
         }
@@ -416,12 +426,13 @@ impl Raft {
             self.report_conflict("a diverging epoch out of range", Some(from), out);
             return false;
         }
-        let mut end = self.log.truncation_offset(diverging);
+        let mut end = self.verified_truncation_offset(diverging);
         let mut kept = self.known_committed_offset().max(self.log.start());
         if self.is_mutant(Mutant::CutsCommitted) {
             (end, kept) = (self.log.start(), self.log.start());
         }
         if end < kept || diverging.offset < kept {
+            self.refuse_votes_for_current_epoch();
             self.reject_peer(
                 now,
                 from,

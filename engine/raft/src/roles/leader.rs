@@ -381,7 +381,11 @@ impl Raft {
             return;
         }
         let position = OffsetAndEpoch::new(request.fetch_offset, request.last_fetched_epoch);
-        match self.log.validate_fetch_position(position) {
+        let Some(validity) = self.compare_fetched_log(position, stamp) else {
+            let error = ErrorCode::REQUEST_TIMED_OUT;
+            return self.refuse_fetch(token, request.max_bytes, error, out);
+        };
+        match validity {
             FetchPositionValidity::NeedsSnapshot(Some(id)) => {
                 self.end_leader_session(request.replica);
                 let response = self.snapshot_response(id);

@@ -562,7 +562,7 @@ impl Broker {
         let target = |target: &TargetDescription| DescribedTarget {
             replica_id: target.replica.id,
             replica_directory_id: target.replica.directory_id,
-            error_code: target_error_code(target),
+            error_code: target_error_code(replica, target),
             lag: match target.obstacle {
                 Some(Obstacle::Lagging(records)) => i64::try_from(records).unwrap_or(i64::MAX),
                 _ => 0,

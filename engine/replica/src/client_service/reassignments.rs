@@ -11,8 +11,14 @@ use quorate_wire::list_partition_reassignments::{
 };
 
 /// Returns the error code that describes why a reassignment target is not ready to be a voter.
-pub(super) fn target_error_code(target: &TargetDescription) -> ErrorCode {
+pub(super) fn target_error_code(replica: &Replica, target: &TargetDescription) -> ErrorCode {
     match target.obstacle {
+        None if replica
+            .raft()
+            .is_promotion_blocked_by_address(target.replica) =>
+        {
+            ErrorCode::NETWORK_EXCEPTION
+        }
         None => ErrorCode::NONE,
         Some(Obstacle::Silent) => ErrorCode::BROKER_NOT_AVAILABLE,
         Some(Obstacle::Lagging(_)) => ErrorCode::REPLICA_NOT_AVAILABLE,
@@ -81,7 +87,7 @@ fn ongoing_reassignment(now: Now, replica: &Replica) -> Option<MovingPartition> 
         target_errors: waits
             .map(|target| TargetError {
                 voter_id: target.replica.id,
-                error_code: target_error_code(target),
+                error_code: target_error_code(replica, target),
             })
             .collect(),
     })

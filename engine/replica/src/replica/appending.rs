@@ -9,7 +9,7 @@ use crate::now::Now;
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
 use quorate_format::BatchHeader;
-use quorate_raft::Offset;
+use quorate_raft::{EpochChecksum, Offset};
 use quorate_storage::{LogCommand, StampedBatch};
 
 impl Replica {
@@ -48,6 +48,9 @@ impl Replica {
         }
         self.derived.on_append(now, header, &batch.bytes);
         if header.is_control() {
+            let (epoch, crc) = (header.epoch, header.crc);
+            self.raft
+                .on_control_batch(header.base_offset, EpochChecksum { epoch, crc });
             self.is_replication_only = false;
             self.last_control_batch_end = batch.end_offset;
             self.queue_access_tables(&batch);

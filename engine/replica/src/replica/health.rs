@@ -58,6 +58,8 @@ pub enum Fault {
     StateStalled,
     /// The embedded node has stopped. Its calls return the reason.
     Stopped,
+    /// The node has a new data directory in the place of a voter, and has not regained the vote.
+    NotVoting,
 }
 
 impl Health {
@@ -97,6 +99,11 @@ impl fmt::Display for Fault {
                  of the thread `apply`"
             }
             Self::Stopped => "this node has stopped. Its calls return the reason",
+            Self::NotVoting => {
+                "this node has a new data directory, and does not vote yet. It regains its vote \
+                 once all other voters are in sync, no reassignment is pending, and the leader \
+                 reaches it at its address"
+            }
             Self::Damaged => {
                 "records of this node are damaged. Start the other voters, so that the node can \
                  repair the records"
@@ -238,6 +245,9 @@ impl HealthMonitor {
         };
         if raft.lacks_key_index_that_leader_has() {
             health.mark_out_of_date(Fault::Behind);
+        }
+        if raft.awaits_promotion() {
+            health.fault.get_or_insert(Fault::NotVoting);
         }
         health
     }

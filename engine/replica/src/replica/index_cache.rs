@@ -23,7 +23,7 @@ use crate::work::key_index_file::{
 use crate::work::snapshot_tasks::{FileOperation, Piece, SnapshotTask};
 use quorate_raft::{Generation, Instant, Offset, RestoreGapState};
 use quorate_storage::{
-    KeyIndexFile, KeyIndexFileError, KeyIndexFileWriter, KeyIndexScope, ReadPlan,
+    FingerprintReads, KeyIndexFile, KeyIndexFileError, KeyIndexFileWriter, KeyIndexScope,
 };
 
 /// The size of a chunk, which the raft loop encodes in well under a millisecond.
@@ -161,8 +161,13 @@ impl Replica {
         self.emit_work(Work::Snapshot(SnapshotTask::Store(piece)));
     }
 
-    fn plan_read_of_batch_before(&self, end: Offset) -> Option<ReadPlan> {
-        self.segment_index.plan(Offset(end.0 - 1), 1, end)
+    fn plan_fingerprint_reads(&self, end: Offset) -> Option<FingerprintReads> {
+        let last = Offset(end.0 - 1);
+        let epoch_start = self.raft.start_of_epoch_at(last);
+        Some(FingerprintReads {
+            last_batch: self.segment_index.plan(last, 1, end)?,
+            epoch_start: epoch_start.and_then(|start| self.segment_index.plan(start, 1, end)),
+        })
     }
 
     fn trusts_stale_key_index(&self) -> bool {
@@ -179,15 +184,15 @@ impl Replica {
             self.derived.key_indexer.awaits_saved_index = false;
             return;
         };
-        let last_batch = self.plan_read_of_batch_before(file.scope.end_offset);
+        let reads = self.plan_fingerprint_reads(file.scope.end_offset);
         let step = if self.trusts_stale_key_index() {
             KeyIndexFileStep::Load(file, None)
         } else if file.scope.history_id != self.raft.history_id() {
             return self.reject_key_index_file(&KeyIndexFileError::OtherHistory);
-        } else if last_batch.is_none() {
+        } else if reads.is_none() {
             return self.reject_key_index_file(&KeyIndexFileError::OtherRecords);
         } else {
-            KeyIndexFileStep::Load(file, last_batch)
+            KeyIndexFileStep::Load(file, reads)
         };
         self.index_cache.load_generation = self.raft.generation();
         self.start_key_index_file_step(step);
@@ -275,7 +280,7 @@ impl Replica {
             self.index_cache.save = Some(save);
             return None;
         }
-        let Some(last_batch) = self.plan_read_of_batch_before(end_offset) else {
+        let Some(reads) = self.plan_fingerprint_reads(end_offset) else {
             self.abandon_key_index_save(now, &save, SAVE_PAUSE_MIN_MS);
             return Some(KeyIndexFileStep::Discard);
         };
@@ -288,7 +293,7 @@ impl Replica {
         };
         let writer = save.writer.take().expect("no step is running");
         self.index_cache.save = Some(save);
-        Some(KeyIndexFileStep::Finish(writer, scope, last_batch))
+        Some(KeyIndexFileStep::Finish(writer, scope, reads))
     }
 
     fn abandon_key_index_save(&mut self, now: Now, save: &Save, pause_ms: u64) {

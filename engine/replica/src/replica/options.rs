@@ -31,6 +31,9 @@ pub struct ReplicaOptions {
     pub initial_condition_settings: Option<ConditionSettings>,
     /// The least growth of the log after which the key index is saved, or `None` to never save it.
     pub key_index_save_bytes_min: Option<u64>,
+    /// The secret with which keys are hashed, unless a saved index has one. `None` picks a random
+    /// secret, which a reproducible run must avoid.
+    pub key_hash_secret: Option<(u64, u64)>,
 }
 
 impl Default for ReplicaOptions {
@@ -46,6 +49,7 @@ impl Default for ReplicaOptions {
             catch_up_bytes_per_s: quorate_raft::Pacer::DEFAULT_BYTES_PER_S,
             initial_condition_settings: None,
             key_index_save_bytes_min: None,
+            key_hash_secret: None,
         }
     }
 }

@@ -61,6 +61,10 @@ impl Replica {
             PendingRead::Lent => self.state_machine.completed_reads.push((id, records)),
             PendingRead::Scrub => self.on_scrubbed(records.as_ref().ok(), damaged),
             PendingRead::Replay => self.derived.replay.on_disk_read(id, records.ok()),
+            PendingRead::EpochStart(start) if is_current => {
+                self.on_epoch_start_read(start, records.ok());
+            }
+            PendingRead::EpochStart(_) => {}
             PendingRead::Keys => self.derived.key_indexer.on_disk_read(id, records.ok()),
             PendingRead::Compacted { .. }
             | PendingRead::LentSnapshot

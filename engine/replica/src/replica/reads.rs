@@ -39,6 +39,8 @@ pub(super) enum PendingRead {
     /// A log read for building the key index.
     Keys,
     SnapshotKeys,
+    /// A read of the first batch of an epoch, for its checksum.
+    EpochStart(quorate_raft::EpochStart),
     /// A log read for the state machine or a backup.
     Lent,
     LentSnapshot,

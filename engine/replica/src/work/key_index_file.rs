@@ -3,21 +3,21 @@
 use crate::key_index::KeyIndex;
 use crate::key_index::saved::IndexDecoder;
 use quorate_storage::{
-    Disk, KeyIndexFile, KeyIndexFileError, KeyIndexFileWriter, KeyIndexScope, ReadPlan,
+    Disk, FingerprintReads, KeyIndexFile, KeyIndexFileError, KeyIndexFileWriter, KeyIndexScope,
 };
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// A step on the key index file. A [`ReadPlan`] reads the last batch that the file depends on.
+/// A step on the key index file.
 #[derive(Debug)]
 pub(crate) enum KeyIndexFileStep {
     Append(KeyIndexFileWriter, Vec<u8>),
-    Finish(KeyIndexFileWriter, KeyIndexScope, ReadPlan),
+    Finish(KeyIndexFileWriter, KeyIndexScope, FingerprintReads),
     /// Remove the file of a save that was abandoned.
     Discard,
-    /// Load the index. Only an injected bug omits the read.
-    Load(KeyIndexFile, Option<ReadPlan>),
+    /// Load the index. Only an injected bug omits the reads.
+    Load(KeyIndexFile, Option<FingerprintReads>),
     Remove,
 }
 
@@ -73,12 +73,12 @@ impl KeyIndexFileTask {
                 let appended = writer.append(disk, &chunk);
                 saved(appended.map(|()| KeyIndexFileOutcome::Appended(writer)))
             }
-            KeyIndexFileStep::Finish(writer, scope, last_batch) => {
-                let file = writer.finish(disk, scope, &last_batch);
+            KeyIndexFileStep::Finish(writer, scope, reads) => {
+                let file = writer.finish(disk, scope, &reads);
                 saved(file.map(KeyIndexFileOutcome::Saved))
             }
-            KeyIndexFileStep::Load(file, last_batch) => {
-                KeyIndexFileOutcome::Loaded(load(disk, dir, &file, last_batch.as_ref()))
+            KeyIndexFileStep::Load(file, reads) => {
+                KeyIndexFileOutcome::Loaded(load(disk, dir, &file, reads.as_ref()))
             }
             // A file that stays behind only takes space, because each load checks it.
             KeyIndexFileStep::Discard => {
@@ -98,10 +98,10 @@ fn load<D: Disk>(
     disk: &D,
     dir: &Path,
     file: &KeyIndexFile,
-    last_batch: Option<&ReadPlan>,
+    reads: Option<&FingerprintReads>,
 ) -> Result<Box<KeyIndex>, KeyIndexFileError> {
-    if let Some(last_batch) = last_batch {
-        file.check_last_batch(disk, last_batch)?;
+    if let Some(reads) = reads {
+        file.check_log(disk, reads)?;
     }
     let mut decoder = IndexDecoder::new(file.scope.replay_offset, file.scope.end_offset);
     file.read_chunks(disk, dir, |chunk| decoder.add_chunk(chunk))?;

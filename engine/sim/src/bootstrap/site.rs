@@ -88,6 +88,8 @@ pub(super) struct BootstrapSim<'a> {
     pub(super) has_clock_skew: bool,
     /// Whether to inject the bug that a clone keeps running, and starts again.
     pub(super) ignores_clone_markers: bool,
+    /// The hosts to which stale names still lead, by the port of the name's address.
+    pub(super) stale_names: BTreeMap<u16, usize>,
 }
 
 impl<'a> BootstrapSim<'a> {
@@ -105,6 +107,7 @@ impl<'a> BootstrapSim<'a> {
             crashes_per_mille: 0,
             has_clock_skew: rng.chance(500),
             ignores_clone_markers: false,
+            stale_names: BTreeMap::new(),
             rng: rng.fork(),
         }
     }

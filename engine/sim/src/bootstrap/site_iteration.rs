@@ -180,7 +180,8 @@ impl BootstrapSim<'_> {
         };
         let sender = (Arc::clone(&own.process_identity), raft.sender_metadata());
         let mut ports = self.hosts.iter().map(|host| host.node.address.port);
-        match ports.rposition(|port| port == to.endpoint.port) {
+        let stale = self.stale_names.get(&to.endpoint.port).copied();
+        match stale.or_else(|| ports.rposition(|port| port == to.endpoint.port)) {
             Some(to) => {
                 let step = HostEvent::Request(requester, sender, Box::new(request));
                 self.send(host, (to, None), step);
@@ -294,8 +295,10 @@ impl BootstrapSim<'_> {
                 }
             }
         };
-        if let Ok(Some(event)) = outcome {
-            running.member.on_log_event(now, &event);
+        match outcome {
+            Ok(Some(event)) => running.member.on_log_event(now, &event),
+            Ok(None) => {}
+            Err(error) => assert!(self.hosts[host].node.disk.is_crashed(), "{error}"),
         }
     }
 }

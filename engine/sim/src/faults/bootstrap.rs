@@ -107,7 +107,7 @@ impl World {
     }
 
     /// Wipes all initial voters but one at the end of a `quorate start` run, and checks that no
-    /// wiped node becomes leader. The other nodes stay down at first and are restarted later.
+    /// wiped node leads without the log. The other nodes stay down at first, and start later.
     pub(crate) fn wipe_all_but_one(&mut self) -> Result<(), Violation> {
         let voters = self.scenario.voters;
         let nodes = self.scenario.nodes();
@@ -125,9 +125,19 @@ impl World {
                 .on_directory_reused(node_index_to_id(node));
         }
         self.stats.majorities_emptied += 1;
+        // If later voters still form a majority, a wiped node may catch up and regain its vote.
+        let committed_end = self.checkers.committed_log.log().end();
         let check = |world: &Self| {
-            let mut emptied = (0..nodes).filter(is_emptied);
-            match emptied.find(|node| world.node_role(*node) == Some(Role::Leader)) {
+            let leads_without_log = |node: &usize| {
+                world.nodes[*node]
+                    .running_state
+                    .as_ref()
+                    .is_some_and(|running| {
+                        let raft = running.member.replica.raft();
+                        raft.role() == Role::Leader && raft.log_end_offset() <= committed_end
+                    })
+            };
+            match (0..nodes).filter(is_emptied).find(leads_without_log) {
                 Some(node) => Err(Violation::SecondQuorum {
                     node: node_index_to_id(node),
                 }),

@@ -93,6 +93,8 @@ pub(crate) struct Node {
     pub(crate) replacement_disk_count: u8,
     /// The highest log version that the node can read, if it runs an older release.
     pub(crate) emulated_log_version: Option<u8>,
+    /// Whether to inject the bug that the node trusts an epoch to be used only once.
+    pub(crate) ignores_rollbacks: bool,
     /// The address that the node listens on.
     pub(crate) address: Endpoint,
     /// Whether the node is configured to advertise an unreachable address.
@@ -373,6 +375,7 @@ impl Node {
             advertises_wrong_address: false,
             outage: None,
             emulated_log_version: None,
+            ignores_rollbacks: false,
             refuses_connections_until: 0,
             replacement_disk_count: 0,
             node_config,
@@ -515,7 +518,13 @@ impl Node {
             Err(error) => return Err(self.classify_start_error(&error)),
         };
         let mut process = node_config.process_identity(new_process_start_id(disk_id, seed));
+        // The seeds that detect the mutants were chosen without these two features.
+        let is_current = self.emulated_log_version.is_none() && scenario.mutant.is_none();
+        let checksums = (is_current && !self.ignores_rollbacks)
+            .then(|| quorate_storage::read_epoch_checksums(&self.disk, &index, &log_state.epochs));
         let mut state = StoredState {
+            epoch_checksums: checksums,
+            promotes_emptied_voters: is_current,
             log_start_epoch: Some(start_epoch),
             voters: records,
             emulated_log_version: self.emulated_log_version,
@@ -565,6 +574,7 @@ impl Node {
                 .mutant
                 .is_none()
                 .then_some(scenario.snapshot_interval / 2),
+            key_hash_secret: Some((seed, !seed)),
             ..ReplicaOptions::default()
         };
         let mut replica = Replica::start(raft, outputs, stored, options, now);

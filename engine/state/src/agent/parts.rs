@@ -517,7 +517,7 @@ impl AgentComponents {
             {
                 "this node has a new data directory, and is waiting for an existing quorum. Start \
                  the voters that have the quorum's log, or recover one of them. To bootstrap a \
-                 new quorum, stop all nodes before you empty their directories"
+                 new quorum, stop all nodes before you move their directories aside"
             }
             _ if self.status_publisher.published_status.leader.is_none() => {
                 "this node knows no leader. A majority of the voters must be running and accept \

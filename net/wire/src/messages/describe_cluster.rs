@@ -76,6 +76,20 @@ message! {
         history_id: i64 [0 +] [tag 10005] [ignorable];
         /// Whether the log was created by a restore from a backup or by a recovery.
         is_restored: bool [0 +] [tag 10006] [ignorable];
+        /// The IP addresses from which voters are connected to the responding node. Only other
+        /// nodes get them.
+        voter_sources: Vec<VoterSource> [0 +] [tag 10007] [ignorable];
+    }
+
+    /// The IP address from which a voter is connected. A Quorate extension.
+    #[doc(hidden)]
+    pub struct VoterSource {
+        /// The node ID of the voter.
+        node_id: NodeId [0 +];
+        /// The ID of the current run of the voter's process.
+        start_id: i64 [0 +];
+        /// The IP address, as text.
+        ip: String [0 +];
     }
 
     /// A node in a DescribeCluster response.

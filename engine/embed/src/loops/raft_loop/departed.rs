@@ -36,7 +36,8 @@ impl RaftLoop {
         }
         let member = &mut self.quorum_member;
         let raft = member.replica.raft();
-        let mut present: BTreeSet<_> = self.raft_service.connected_peer_ids().collect();
+        let connected = self.raft_service.connected_peers();
+        let mut present: BTreeSet<_> = connected.map(|(_, one)| one.replica.id).collect();
         present.extend(raft.voters().voters().iter().map(|voter| voter.key.id));
         present.extend(raft.leader_id());
         present.extend(member.service.nodes_in_contact(now, &member.replica));

@@ -205,7 +205,7 @@ fn voter_mismatch_warning(raft: &Raft, listed: &VoterSet) -> Option<String> {
         }
         _ => {
             "Correct the list before the next start. If that is another quorum, stop this node, \
-              empty its directory, and set quorum.name"
+              move its directory aside, and set quorum.name"
         }
     };
     let listed = format_voters(listed.voters());

@@ -9,6 +9,7 @@ use quorate_observe::metrics::refusal_of;
 use quorate_problems::{Problem, ProblemKind, Problems, refused, rejected};
 use quorate_raft::{ErrorCode, Instant, Introduction, NodeId, Response, RestoreGapState};
 use quorate_replica::Now;
+use quorate_wire::describe_cluster::VoterSource;
 use quorate_wire::{ApiRequest, ApiResponse};
 
 /// Interval between reports of unreachable addresses.
@@ -142,6 +143,23 @@ impl RaftLoop {
                 .directory_mut()
                 .learn(id, own.collect());
         }
+    }
+
+    /// Returns the IP addresses from which the accepted processes of other voters are connected.
+    pub(super) fn voter_sources(&self) -> Vec<VoterSource> {
+        let holders = self.quorum_member.replica.raft().holders();
+        let source_of = |(connection, process): (ConnectionId, &Introduction)| {
+            let (node_id, start) = (process.replica.id, process.start);
+            (holders.iter()).find(|holder| (holder.id, holder.start) == (node_id, start))?;
+            let ip = self.controller_connections.source_ip(connection)?;
+            Some(VoterSource {
+                node_id,
+                start_id: start.cast_signed(),
+                ip: ip.to_string(),
+            })
+        };
+        let connected = self.raft_service.connected_peers();
+        connected.filter_map(source_of).collect()
     }
 
     /// Reports peers that probes could not reach at their advertised addresses.

@@ -20,9 +20,6 @@ pub(super) struct WorkBuffers {
     responses: Vec<Answer>,
 }
 
-/// The conflict that the core reports if another node claims the epoch of a known leader.
-const SECOND_LEADER_CONFLICT: &str = "a second leader in one epoch";
-
 impl RaftLoop {
     /// Executes all of the member's pending output and sends responses to the client loops.
     #[inline]
@@ -133,7 +130,7 @@ impl RaftLoop {
                 self.telemetry.on_conflict(at, what, from);
                 self.report_restore_conflict(at, what, from);
                 let is_rival = [
-                    SECOND_LEADER_CONFLICT,
+                    quorate_raft::SECOND_LEADER_MESSAGE,
                     quorate_raft::STALE_SOLE_VOTER_MESSAGE,
                 ]
                 .contains(&what);
@@ -229,8 +226,19 @@ impl RaftLoop {
 
     /// Gives a response to the connection it belongs to.
     pub(super) fn send_response(&mut self, answer: &mut Answer) {
-        if let Reply::Response(ApiResponse::DescribeQuorum(response)) = &mut answer.reply {
-            self.attach_latency_report(response);
+        match &mut answer.reply {
+            Reply::Response(ApiResponse::DescribeQuorum(response)) => {
+                self.attach_latency_report(response);
+            }
+            Reply::Response(ApiResponse::DescribeCluster(response))
+                if answer.lane == Lane::Controllers
+                    && self.was_leader
+                    && response.error_code.is_none()
+                    && self.raft_service.sender(answer.origin.connection).is_some() =>
+            {
+                response.voter_sources = self.voter_sources();
+            }
+            _ => {}
         }
         match &answer.reply {
             Reply::Response(response) => self.telemetry.on_answer(response),

@@ -85,6 +85,7 @@ impl Node {
                 ..ConditionSettings::default()
             }),
             key_index_save_bytes_min: Some(KEY_INDEX_SAVE_BYTES_MIN.min(config.segment_bytes)),
+            key_hash_secret: None,
         })
     }
 

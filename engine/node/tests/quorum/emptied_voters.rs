@@ -1,0 +1,146 @@
+//! Tests that a voter with a new directory regains its vote by itself, and only when that is safe.
+
+use crate::common::{Deadline, Started, TestResult, get, pause, s};
+use serde_json::Value;
+use std::fs;
+use std::time::Duration;
+
+/// The place, with its own directory and ports, of a process that has a voter's id by mistake.
+const MISTYPED: u16 = 12;
+
+/// Several times the silence after which a leader may replace a voter's directory.
+const LONG_SILENCE: Duration = s(8);
+
+fn quorum(count: u16) -> TestResult<Started> {
+    let mut nodes = Started::new(count)?;
+    (1..=count).for_each(|id| nodes.start_new(id, &[]));
+    (1..=count).for_each(|id| nodes.wait_for_bootstrap(id));
+    nodes.put("key", "first");
+    nodes.wait_for_voters();
+    Ok(nodes)
+}
+
+fn wait_until_ready(nodes: &Started, place: u16) {
+    nodes.wait_for(&format!("node {place} is ready"), || {
+        let response = get(&nodes.admin(place), "/readyz").ok()?;
+        (response.status == 200).then_some(())
+    });
+}
+
+/// Checks that the `directory` of voter `id` stays in place through a long silence.
+fn assert_not_replaced(nodes: &Started, id: u16, directory: &Value) {
+    let silence = Deadline::after(LONG_SILENCE);
+    while silence.is_in_future() {
+        assert_eq!(voting_directory(nodes, id), *directory);
+        pause(Duration::from_millis(50));
+    }
+}
+
+fn voting_directory(nodes: &Started, id: u16) -> Value {
+    let described = nodes.describe();
+    let voters = described["voters"].as_array().expect("a list");
+    let voter = voters.iter().find(|voter| voter["id"] == id);
+    let directory = voter.expect("a voter")["directory_id"].clone();
+    assert!(directory.is_string(), "{described}");
+    directory
+}
+
+#[test]
+fn each_voter_may_be_emptied_as_soon_as_the_previous_one_is_ready() -> TestResult {
+    let mut nodes = quorum(3)?;
+    for id in [1, 2, 3, 1] {
+        nodes.empty(id);
+        wait_until_ready(&nodes, id);
+    }
+    nodes.kill(2);
+    assert_eq!(nodes.get("key"), "first");
+    nodes.put("key", "last");
+    Ok(())
+}
+
+#[test]
+fn emptied_voter_that_spells_its_address_differently_regains_the_vote() -> TestResult {
+    let mut nodes = quorum(3)?;
+    let old = voting_directory(&nodes, 3);
+    let own = nodes.peer(3);
+    let respelt = own.replace("127.0.0.1", "localhost");
+    nodes.voters = nodes.voters.replace(&own, &respelt);
+    nodes.empty(3);
+    nodes.wait_for("the vote", || {
+        let described = nodes.describe();
+        let voters = described["voters"].as_array()?;
+        let is_old = |voter: &Value| voter["directory_id"] == old;
+        (voters.len() == 3 && !voters.iter().any(is_old)).then_some(())
+    });
+    Ok(())
+}
+
+#[test]
+fn emptied_voter_alone_is_unready_while_another_voter_is_down() -> TestResult {
+    let mut nodes = quorum(5)?;
+    let old = voting_directory(&nodes, 4);
+    let [server, own] = [1, 6].map(|id| nodes.peer(id));
+    nodes.start_with(6, &["--join", &server, "--listen-peers", &own]);
+    nodes.kill(5);
+    nodes.empty(4);
+    nodes.wait_for("the reason", || {
+        let response = get(&nodes.admin(4), "/readyz?verbose").ok()?;
+        (response.status == 503 && response.body.contains("[-]vote")).then_some(())
+    });
+    assert_not_replaced(&nodes, 4, &old);
+    for id in [1, 2, 3, 6] {
+        wait_until_ready(&nodes, id);
+    }
+
+    // An operator who knows that the old directory is lost need not wait for the other voter.
+    nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3,4,5", "--wait"]);
+    wait_until_ready(&nodes, 4);
+    assert_ne!(voting_directory(&nodes, 4), old);
+    Ok(())
+}
+
+#[test]
+fn node_with_a_mistyped_id_does_not_replace_a_rebooting_voter() -> TestResult {
+    let mut nodes = quorum(3)?;
+    let old = voting_directory(&nodes, 2);
+    let [server, own] = [1, MISTYPED].map(|place| nodes.peer(place));
+    let listed = nodes.voters.clone();
+    // With the list of voters, the node advertises the address of the real voter.
+    for quorum_flag in [["--join", &server], ["--voters", &listed]] {
+        nodes.kill(2);
+        let flags = [quorum_flag, ["--id", "2"], ["--listen-peers", &own]];
+        nodes.start_with(MISTYPED, flags.as_flattened());
+        nodes.wait_for_bootstrap(MISTYPED);
+        assert_not_replaced(&nodes, 2, &old);
+        nodes.kill(MISTYPED);
+        fs::remove_dir_all(nodes.dir(MISTYPED))?;
+        nodes.start(2);
+        wait_until_ready(&nodes, 2);
+    }
+    nodes.kill(1);
+    nodes.put("key", "last");
+    Ok(())
+}
+
+#[test]
+fn volume_that_was_not_mounted_regains_the_vote_when_it_returns() -> TestResult {
+    let mut nodes = quorum(3)?;
+    let old = voting_directory(&nodes, 2);
+    let (mount_point, volume) = (nodes.dir(2), nodes.dir(2).with_extension("volume"));
+    nodes.kill(2);
+    fs::rename(&mount_point, &volume)?;
+    nodes.start(2);
+    wait_until_ready(&nodes, 2);
+    assert_ne!(voting_directory(&nodes, 2), old);
+    nodes.put("key", "without the volume");
+
+    nodes.kill(2);
+    fs::remove_dir_all(&mount_point)?;
+    fs::rename(&volume, &mount_point)?;
+    nodes.start(2);
+    wait_until_ready(&nodes, 2);
+    nodes.kill(1);
+    assert_eq!(nodes.get("key"), "without the volume");
+    assert_eq!(voting_directory(&nodes, 2), old);
+    Ok(())
+}

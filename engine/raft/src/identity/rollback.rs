@@ -1,0 +1,243 @@
+//! Keeps two timelines of one log apart after all voters were rolled back to snapshots of their
+//! volumes.
+//!
+//! Rolled-back voters have forgotten their later votes, so they can use an epoch a second time. A
+//! voter with a newer snapshot then has other records at the same epoch and offset. The first batch
+//! of an epoch holds the time of its election, so the checksum of that batch tells the two apart.
+//! Each Fetch carries the checksum for the follower's last epoch, and a leader with another one
+//! treats that whole epoch as diverging. A checksum that either side lacks is never a mismatch.
+//!
+//! The follower then truncates as usual, unless it knows those records to be committed. In that
+//! case it stays out and reports its leader. It also refuses votes to every log that ends in that
+//! leader's epoch. A late voter with a higher epoch can therefore win one election, but it commits
+//! nothing, and loses the next one to the voters that have committed since the rollback.
+//!
+//! That relies on the stored committed offset. It is normally written without an fsync, so each
+//! process flushes it once, when it first covers an epoch that began after the start. After a
+//! restart, later epochs may be committed without the follower knowing it. So a Fetch also carries
+//! the checksum for the epoch of the known commit, which the leader checks first. Otherwise the
+//! follower would drop those later epochs one by one before it refuses.
+
+use crate::config::EpochStart;
+use crate::identity::stamp::SenderMetadata;
+use crate::message::VoteRequest;
+use crate::output::Outputs;
+use crate::raft::{Raft, State};
+use crate::replication::log_view::FetchPositionValidity;
+use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
+use alloc::vec::Vec;
+
+/// The number of the newest epochs whose checksums a driver should read at startup.
+#[doc(hidden)]
+pub const EPOCH_CHECKSUMS_AT_STARTUP: usize = 16;
+
+/// The maximum number of refused leader epochs that are remembered.
+const REFUSED_EPOCHS_MAX: usize = 16;
+
+/// The conflict that a replica reports if another node claims the epoch of a known leader.
+#[doc(hidden)]
+pub const SECOND_LEADER_MESSAGE: &str = "a second leader in one epoch";
+
+/// The checksum of the first batch of an epoch.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EpochChecksum {
+    pub epoch: Epoch,
+    pub crc: u32,
+}
+
+/// The state of the checks against a rollback.
+#[derive(Debug)]
+pub(crate) struct RollbackGuard {
+    last_epoch_at_startup: Epoch,
+    /// An epoch whose checksum a Fetch is waiting for.
+    wanted_epoch: Option<Epoch>,
+    /// The epochs whose leaders lacked records that this replica knows to be committed.
+    refused_epochs: Vec<Epoch>,
+}
+
+impl Raft {
+    /// Enables the checks, given the checksums of the newest epochs with their start offsets.
+    pub(crate) fn enable_rollback_guard(&mut self, checksums: &[(Offset, EpochChecksum)]) {
+        self.rollback_guard = Some(RollbackGuard {
+            last_epoch_at_startup: self.log.last_epoch(),
+            wanted_epoch: None,
+            refused_epochs: Vec::new(),
+        });
+        for (offset, checksum) in checksums {
+            self.on_control_batch(*offset, *checksum);
+        }
+    }
+
+    /// Reports the checksum of the control batch at `offset`, which may begin its epoch.
+    #[doc(hidden)]
+    pub fn on_control_batch(&mut self, offset: Offset, checksum: EpochChecksum) {
+        let EpochChecksum { epoch, crc } = checksum;
+        if self.rollback_guard.is_some() && self.log.first_offset_of_epoch(epoch) == Some(offset) {
+            self.log.set_epoch_checksum(epoch, Some(crc));
+        }
+    }
+
+    /// Takes the start of an epoch whose first batch the driver must read. The driver reports the
+    /// result to [`Raft::on_epoch_start_read`].
+    #[doc(hidden)]
+    pub fn take_wanted_epoch_start(&mut self) -> Option<EpochStart> {
+        let epoch = self.rollback_guard.as_mut()?.wanted_epoch.take()?;
+        let start_offset = self.log.first_offset_of_epoch(epoch)?;
+        Some(EpochStart {
+            epoch,
+            start_offset,
+        })
+    }
+
+    /// Reports the checksum of the batch at `start`, or `None` if that batch cannot be read.
+    #[doc(hidden)]
+    pub fn on_epoch_start_read(&mut self, start: EpochStart, crc: Option<u32>) {
+        if self.log.first_offset_of_epoch(start.epoch) == Some(start.start_offset) {
+            self.log.set_epoch_checksum(start.epoch, crc);
+        }
+    }
+
+    /// Returns the offset at which the epoch of the record at `offset` began, if the log has both.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn start_of_epoch_at(&self, offset: Offset) -> Option<Offset> {
+        self.log
+            .first_offset_of_epoch(self.log.epoch_at_offset(offset)?)
+    }
+
+    /// Returns the checksum for the epoch from which this follower fetches.
+    pub(crate) fn fetched_epoch_checksum(&self) -> Option<EpochChecksum> {
+        if matches!(self.state, State::Leader(_)) {
+            return None;
+        }
+        let epoch = self.log.durable_position().epoch;
+        let crc = self.log.epoch_checksum(epoch)??;
+        Some(EpochChecksum { epoch, crc })
+    }
+
+    /// Returns the checksum for the epoch of the last record that this follower knows to be
+    /// committed, if its log continues with a later epoch.
+    pub(crate) fn committed_epoch_checksum(&self) -> Option<EpochChecksum> {
+        if matches!(self.state, State::Leader(_)) {
+            return None;
+        }
+        let last_committed = Offset(self.known_committed_offset().0 - 1);
+        let epoch = self.log.epoch_at_offset(last_committed)?;
+        if epoch == self.log.durable_position().epoch {
+            return None;
+        }
+        let crc = self.log.epoch_checksum(epoch)??;
+        Some(EpochChecksum { epoch, crc })
+    }
+
+    /// Checks whether the log of a fetcher is a prefix of this one. Returns `None` if a checksum
+    /// has to be read first.
+    pub(crate) fn compare_fetched_log(
+        &mut self,
+        position: OffsetAndEpoch,
+        stamp: Option<&SenderMetadata>,
+    ) -> Option<FetchPositionValidity> {
+        let validity = self.log.validate_fetch_position(position);
+        let Some(stamp) = stamp.filter(|_| self.rollback_guard.is_some()) else {
+            return Some(validity);
+        };
+        if matches!(validity, FetchPositionValidity::NeedsSnapshot(_)) {
+            return Some(validity);
+        }
+        // A stamp can be newer than its request.
+        let committed = stamp
+            .committed_epoch_checksum
+            .filter(|theirs| theirs.epoch < position.epoch);
+        if let Some(theirs) = committed
+            && (self.skips_epoch(theirs.epoch) || self.has_other_checksum(theirs)?)
+        {
+            return Some(self.divergence_before(theirs.epoch));
+        }
+        if let Some(theirs) = stamp.fetched_epoch_checksum
+            && theirs.epoch == position.epoch
+            && self.has_other_checksum(theirs)?
+        {
+            return Some(self.divergence_before(theirs.epoch));
+        }
+        Some(validity)
+    }
+
+    /// Returns whether this log has records from before `epoch`, but none of that epoch.
+    fn skips_epoch(&self, epoch: Epoch) -> bool {
+        let end = self.log.end_offset_for_epoch(epoch);
+        end.epoch < epoch && end.offset > self.log.start()
+    }
+
+    /// Returns whether this log begins an epoch with another batch than a peer's log does. Returns
+    /// `None` if that batch has to be read first.
+    fn has_other_checksum(&mut self, theirs: EpochChecksum) -> Option<bool> {
+        match self.log.epoch_checksum(theirs.epoch) {
+            Some(own) => Some(own.is_some_and(|crc| crc != theirs.crc)),
+            None if self.log.first_offset_of_epoch(theirs.epoch).is_some() => {
+                self.rollback_guard.as_mut()?.wanted_epoch = Some(theirs.epoch);
+                None
+            }
+            None => Some(false),
+        }
+    }
+
+    fn divergence_before(&self, epoch: Epoch) -> FetchPositionValidity {
+        FetchPositionValidity::Diverging(self.log.end_offset_for_epoch(Epoch(epoch.0 - 1)))
+    }
+
+    /// Returns the offset to which this follower truncates its log for a `diverging` epoch.
+    ///
+    /// Only the follower's last epoch has been compared. The leader's end of an earlier epoch may
+    /// belong to the other timeline, and lie inside a local batch. So the follower first drops the
+    /// later epochs, and its next Fetch has that earlier epoch compared.
+    pub(crate) fn verified_truncation_offset(&self, diverging: OffsetAndEpoch) -> Offset {
+        let own_end = self.log.end_offset_for_epoch(diverging.epoch).offset;
+        if self.rollback_guard.is_some() && diverging.epoch > Epoch(0) && own_end < self.log.end() {
+            own_end
+        } else {
+            self.log.truncation_offset(diverging)
+        }
+    }
+
+    /// Records that the current leader lacks records that this replica knows to be committed.
+    pub(crate) fn refuse_votes_for_current_epoch(&mut self) {
+        let epoch = self.epoch();
+        if let Some(guard) = &mut self.rollback_guard
+            && !guard.refused_epochs.contains(&epoch)
+        {
+            guard.refused_epochs.insert(0, epoch);
+            guard.refused_epochs.truncate(REFUSED_EPOCHS_MAX);
+        }
+    }
+
+    /// Returns whether the log of a candidate is known to lack committed records.
+    pub(crate) fn candidate_lacks_committed_records(&self, request: &VoteRequest) -> bool {
+        let guard = self.rollback_guard.as_ref();
+        guard.is_some_and(|guard| guard.refused_epochs.contains(&request.last.epoch))
+    }
+
+    /// Reports that `from` names another leader for the current epoch. If this process has only
+    /// read its leader from the disk, that leader may belong to the other timeline. The process
+    /// then moves to the next epoch, because it could otherwise never follow anybody.
+    pub(crate) fn on_second_leader(&mut self, now: Instant, from: NodeId, out: &mut Outputs) {
+        self.report_conflict(SECOND_LEADER_MESSAGE, Some(from), out);
+        let has_joined = self.committed_offset.is_some() || matches!(self.state, State::Leader(_));
+        if let Some(epoch) = self.next_epoch()
+            && self.rollback_guard.is_some()
+            && !has_joined
+        {
+            self.become_unattached(now, epoch, None, SECOND_LEADER_MESSAGE, out);
+        }
+    }
+
+    /// Returns whether `committed` covers an epoch that began after this process started, and the
+    /// stored committed offset does not.
+    pub(crate) fn is_first_commit_since_startup(&self, committed: Offset) -> bool {
+        let stored = self.log_identity.persisted_identity().committed_offset;
+        self.rollback_guard.as_ref().is_some_and(|guard| {
+            let old_end = self.log.end_offset_for_epoch(guard.last_epoch_at_startup);
+            (stored..committed).contains(&old_end.offset)
+        })
+    }
+}
