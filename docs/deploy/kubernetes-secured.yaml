@@ -81,8 +81,9 @@ spec:
             - --listen=:9092
             - --listen-peers=:9093
             - --set=admin.listener=:9644
+            - --set=quorum.name=quorate.quorate
             - --config=/etc/quorate/secured.properties
-            - --set=super.users=User:quorate-0.quorate.quorate.svc;User:quorate-1.quorate.quorate.svc;User:quorate-2.quorate.quorate.svc;User:admin
+            - --set=super.users=User:quorate-0.quorate.quorate.svc;User:quorate-1.quorate.quorate.svc;User:quorate-2.quorate.quorate.svc;User:quorate-3.quorate.quorate.svc;User:quorate-4.quorate.quorate.svc;User:admin
           env:
             - name: POD_INDEX
               valueFrom:

@@ -81,6 +81,7 @@ spec:
             - --listen=:9092
             - --listen-peers=:9093
             - --set=admin.listener=:9644
+            - --set=quorum.name=quorate.quorate
           env:
             - name: POD_INDEX
               valueFrom:

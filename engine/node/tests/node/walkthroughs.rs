@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::thread;
 
 const DEPLOY: &str = "docs/deploy/README.md";
+const HELM: &str = "docs/deploy/helm.md";
 const SETUP: &str = "docs/setup.md";
 const VOTERS: &str = "docs/voters.md";
 const REPAIR: &str = "docs/repair.md";
@@ -33,6 +34,8 @@ const BACKUP: &str = "docs/backup.md";
 const RETENTION: &str = "docs/retention.md";
 const SECURITY: &str = "docs/security.md";
 const EXISTING: &str = "docs/existing-installations.md";
+
+const ON_KUBERNETES: &str = "packaging/helm/tests runs these steps on a real cluster";
 
 /// The pages and sections whose shell blocks these tests run.
 const RUN: &[(&str, &str)] = &[
@@ -83,6 +86,11 @@ const ETCD: &str = "needs etcd's programs: engine/etcd/tests/judges runs them";
 /// Sections whose shell blocks cannot run here, and why. Blocks of cargo commands need no entry:
 /// `documentation.rs` checks the packages and tests that they name.
 const NOT_RUN: &[(&str, &str, &str)] = &[
+    (HELM, "Install", ON_KUBERNETES),
+    (HELM, "Upgrade", ON_KUBERNETES),
+    (HELM, "Replace a volume or a host", ON_KUBERNETES),
+    (HELM, "Grow and shrink", ON_KUBERNETES),
+    (HELM, "TLS and logins", ON_KUBERNETES),
     (
         "docs/embedding.md",
         "Change the voters",
@@ -571,8 +579,9 @@ fn documented_voter_change_steps_work() -> TestResult {
     let [dump] = steps(REPAIR, "Two histories");
     nodes[2].run(&dump);
     nodes[2].run(&move_aside);
-    let [start, describe, reassign] = steps(VOTERS, "Replace a lost disk");
+    let [start, reassign] = steps(VOTERS, "Replace a lost disk");
     nodes[2].run(&start);
+    // The lost directory is listed as an observer once the new one has replaced it.
     workstation.wait_for_observers(&describe, &[3]);
     workstation.reassign(&reassign, "1,2,3");
 

@@ -1,0 +1,180 @@
+"""Helm releases of both servers, operated with the commands of docs/deploy/helm.md."""
+
+import base64
+import json
+import subprocess
+import tempfile
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[3]
+QUORATE = str(ROOT / "target/dist/quorate")
+ETCDCTL = str(ROOT / "target/tmp/judges/etcdctl")
+WAIT_SECONDS = 240
+
+# All pods share one small node.
+TEST_VALUES = ["antiAffinity=false", "rollout.image=tools:local", "resources.requests.cpu=10m"]
+TEST_VALUES += ["resources.requests.memory=64Mi"]
+
+
+def attempt(*command: str, seconds: float = 900, stdin: str = "") -> subprocess.CompletedProcess[str]:
+    limited = ["timeout", str(seconds), *command]
+    return subprocess.run(limited, input=stdin, capture_output=True, text=True, check=False)
+
+
+def run(*command: str, stdin: str = "") -> str:
+    done = attempt(*command, stdin=stdin)
+    assert done.returncode == 0, f"{' '.join(command)} failed: {done.stdout}{done.stderr}"
+    return done.stdout
+
+
+def wait_until(what: str, is_done: Callable[[], object]) -> None:
+    deadline = time.monotonic() + WAIT_SECONDS
+    while not is_done():
+        assert time.monotonic() < deadline, f"waited in vain until {what}"
+        time.sleep(1)
+
+
+class Release(ABC):
+    """A release named `db` in a namespace of its own."""
+
+    chart: str
+
+    def __init__(self, is_secured: bool) -> None:
+        self.is_secured = is_secured
+        self.namespace = self.chart + ("-secured" if is_secured else "")
+        self.service = f"db.{self.namespace}.svc"
+        self.files = Path(tempfile.mkdtemp(dir=Path.home()))
+
+    @abstractmethod
+    def client_command(self, *arguments: str) -> list[str]:
+        """Returns a client command, with the flags that connect it to this release."""
+
+    @abstractmethod
+    def stored_values(self) -> dict[str, str]:
+        """Returns all keys and values."""
+
+    @abstractmethod
+    def grow(self) -> None:
+        """Grows the release from three voters to five."""
+
+    @abstractmethod
+    def remove_last_voters(self) -> None:
+        """Removes the voters of pods 3 and 4."""
+
+    def create_secret_files(self) -> list[Path]:
+        certs = self.files / "certs"
+        for index in range(5):
+            run(QUORATE, "certs", "--dir", str(certs), "--node", f"{self.host(index)},{self.service}")
+        return [certs / "ca.pem", *(certs / f"{self.host(index)}.pem" for index in range(5))]
+
+    def host(self, index: int) -> str:
+        return f"db-{index}.{self.service}"
+
+    def kubectl(self, *arguments: str) -> str:
+        return run("kubectl", f"--namespace={self.namespace}", *arguments)
+
+    def helm_command(self, verb: str, *values: str) -> list[str]:
+        chart = str(ROOT / "packaging/helm" / self.chart)
+        command = ["helm", verb, "db", chart, f"--namespace={self.namespace}", "--timeout=10m"]
+        command += ["--reuse-values"] if verb == "upgrade" else []
+        return command + [f"--set={value}" for value in values]
+
+    def install(self, *values: str) -> None:
+        run("kubectl", "create", "namespace", self.namespace)
+        if self.is_secured:
+            files = (f"--from-file={path}" for path in self.create_secret_files())
+            self.kubectl("create", "secret", "generic", "db-files", *files)
+            values += ("secretName=db-files",)
+        run(*self.helm_command("install", *TEST_VALUES, *values))
+        self.wait_until_ready(3)
+
+    def upgrade(self, *values: str) -> None:
+        run(*self.helm_command("upgrade", *values))
+
+    def ready_pods(self) -> dict[str, str]:
+        """Returns the unique id of each ready pod, by name."""
+        listed = self.kubectl("get", "pods", "--selector=app.kubernetes.io/name=db", "--output=json")
+        ready = {}
+        for pod in json.loads(listed)["items"]:
+            states = {one["type"]: one["status"] for one in pod["status"].get("conditions", [])}
+            if states.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]:
+                ready[pod["metadata"]["name"]] = pod["metadata"]["uid"]
+        return ready
+
+    def wait_until_ready(self, count: int) -> None:
+        wait_until(f"{count} pods are ready", lambda: len(self.ready_pods()) == count)
+
+    def metric(self, index: int, name: str) -> float:
+        address = self.kubectl("get", "pod", f"db-{index}", "--output=jsonpath={.status.podIP}")
+        lines = run("curl", "--silent", f"http://{address}:9644/metrics").splitlines()
+        return next(float(line.split()[1]) for line in lines if line.startswith(name + " "))
+
+    def put(self, key: str, value: str) -> bool:
+        return attempt(*self.client_command("put", key, value), seconds=2).returncode == 0
+
+
+class QuorateRelease(Release):
+    chart = "quorate"
+
+    def create_secret_files(self) -> list[Path]:
+        users = self.files / "users.txt"
+        run(QUORATE, "user", "add", "admin", "--file", str(users), stdin="a long password\n")
+        login = 'ScramLoginModule required username="admin" password="a long password";'
+        settings = ["security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-256", "ssl.truststore.type=PEM"]
+        settings += [f"ssl.truststore.location={self.files}/certs/ca.pem"]
+        settings += [f"sasl.jaas.config=org.apache.kafka.common.security.scram.{login}"]
+        (self.files / "admin.properties").write_text("\n".join(settings))
+        return [*super().create_secret_files(), users, ROOT / "docs/deploy/secured.properties"]
+
+    def client_command(self, *arguments: str) -> list[str]:
+        command = [QUORATE, *arguments, f"--bootstrap-server={self.service}:9092"]
+        if self.is_secured:
+            command.append(f"--command-config={self.files}/admin.properties")
+        return command
+
+    def stored_values(self) -> dict[str, str]:
+        entries = json.loads(run(*self.client_command("list", "", "--json")))["entries"]
+        return {entry["key"]: entry["value"] for entry in entries}
+
+    def reassign(self, voters: str) -> None:
+        run(*self.client_command("quorum", "reassign", "--voters", voters, "--wait"))
+
+    def grow(self) -> None:
+        self.upgrade("replicas=5")
+        self.reassign("0,1,2,3,4")
+
+    def remove_last_voters(self) -> None:
+        self.reassign("0,1,2")
+
+
+class EtcdRelease(Release):
+    chart = "quorate-etcd"
+
+    def url(self, index: int, port: int) -> str:
+        return f"{'https' if self.is_secured else 'http'}://{self.host(index)}:{port}"
+
+    def client_command(self, *arguments: str) -> list[str]:
+        command = [ETCDCTL, *arguments, "--endpoints=" + ",".join(self.url(index, 2379) for index in range(3))]
+        if self.is_secured:
+            own = self.files / f"certs/{self.host(0)}.pem"
+            command += [f"--cacert={self.files}/certs/ca.pem", f"--cert={own}", f"--key={own}"]
+        return command
+
+    def stored_values(self) -> dict[str, str]:
+        listed = json.loads(run(*self.client_command("get", "", "--prefix", "--write-out=json")))
+        pairs = ((one["key"], one["value"]) for one in listed["kvs"])
+        return {base64.b64decode(key).decode(): base64.b64decode(value).decode() for key, value in pairs}
+
+    def grow(self) -> None:
+        for index in 3, 4:
+            run(*self.client_command("member", "add", f"db-{index}", f"--peer-urls={self.url(index, 2380)}"))
+        self.upgrade("replicas=5", "clusterState=existing")
+
+    def remove_last_voters(self) -> None:
+        for line in run(*self.client_command("member", "list")).splitlines():
+            member_id, _, name, *_ = line.split(", ")
+            if name in ("db-3", "db-4"):
+                run(*self.client_command("member", "remove", member_id))
