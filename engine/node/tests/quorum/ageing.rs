@@ -8,11 +8,12 @@ use super::make_leader;
 use crate::common::keys::client_of;
 use crate::common::received::{ReceivedBytes, relayed_client};
 use crate::common::{
-    QUORATE, RawClient, TestResult, commit_offset, numbered_batch, pause, scrape, voters, wait_for,
+    QUORATE, RawClient, TestResult, WAIT_TIMEOUT, commit_offset, numbered_batch, pause, scrape,
+    voters, wait_for,
 };
 use fastrand::Rng;
 use quorate_client::{Client, Write};
-use quorate_testbed::Voters;
+use quorate_testbed::{Voters, poll_until};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -25,6 +26,9 @@ producer.ids.max=256";
 
 const LIVE_KEYS: usize = 1_000;
 const GROUPS: usize = 10;
+
+/// The descriptors of a voter without clients, with a margin.
+const IDLE_DESCRIPTORS_MAX: u64 = 32;
 
 /// The length of a quiet period, in which followers mostly receive empty responses.
 const QUIET_PERIOD: Duration = Duration::from_millis(500);
@@ -80,6 +84,8 @@ struct AgeingQuorum {
     received: Arc<ReceivedBytes>,
     random: Rng,
     rounds: usize,
+    /// The voter that a measurement has restarted. Its heap includes the buffers of its recovery.
+    restarted: Option<i32>,
 }
 
 impl AgeingQuorum {
@@ -92,6 +98,7 @@ impl AgeingQuorum {
             received,
             random: Rng::with_seed(seed),
             rounds: 0,
+            restarted: None,
         })
     }
 
@@ -155,7 +162,8 @@ impl AgeingQuorum {
 
     fn largest_among_voters(&self, cost: impl Fn(u32) -> Option<u64>) -> u64 {
         let cost_of = |id| self.voters.process(id).and_then(&cost).expect("a process");
-        self.voters.ids().map(cost_of).max().expect("voters")
+        let aged = self.voters.ids().filter(|id| Some(*id) != self.restarted);
+        aged.map(cost_of).max().expect("voters")
     }
 
     /// Measures the costs. Only the follower that it kills and restarts loses its age.
@@ -163,15 +171,23 @@ impl AgeingQuorum {
         let heap_kib = self.largest_among_voters(|process| {
             proc_field(format!("/proc/{process}/status"), "RssAnon:")
         });
-        let descriptors = self.largest_among_voters(|process| {
-            Some(fs::read_dir(format!("/proc/{process}/fd")).ok()?.count() as u64)
+        let count_descriptors = || {
+            self.largest_among_voters(|process| {
+                Some(fs::read_dir(format!("/proc/{process}/fd")).ok()?.count() as u64)
+            })
+        };
+        // The connections of the last round may still be closing.
+        let settled = poll_until(WAIT_TIMEOUT, || {
+            Some(count_descriptors()).filter(|count| *count <= IDLE_DESCRIPTORS_MAX)
         });
+        let descriptors = settled.unwrap_or_else(count_descriptors);
         let client = relayed_client(&self.voters).await?;
         self.received.take();
         assert_eq!(client.list("app/").await?.entries.len(), LIVE_KEYS);
         let list_bytes = self.received.take() as u64;
 
         let follower = self.voters.others(self.voters.leader()?.leader_id)[0];
+        self.restarted = Some(follower);
         self.voters.kill(follower)?;
         self.voters.restart(follower)?;
         wait_for("the key index", || {

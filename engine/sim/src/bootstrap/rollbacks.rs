@@ -146,6 +146,7 @@ fn check_committed_logs_have_batch(
 mod tests {
     use super::*;
     use crate::bootstrap::three_voter_scenario;
+    use std::panic::{AssertUnwindSafe, catch_unwind};
 
     #[test]
     fn later_records_are_lost_if_an_epoch_is_trusted_to_be_used_once() {
@@ -153,8 +154,10 @@ mod tests {
             let rng = &mut Rng::new(seed);
             let trace = &mut Trace::new(false);
             let scenario = three_voter_scenario(&Scenario::of(seed), rng);
-            let result = run_rollback(&mut BootstrapSim::new(scenario, rng, trace), true);
-            matches!(result, Err(Violation::CommitsWithout { .. }))
+            let site = &mut BootstrapSim::new(scenario, rng, trace);
+            // Such a node may also fail, when it truncates its log inside a batch.
+            let result = catch_unwind(AssertUnwindSafe(|| run_rollback(site, true)));
+            matches!(result, Ok(Err(Violation::CommitsWithout { .. })))
         };
         assert!((0..300).any(loses_records));
     }
