@@ -69,7 +69,7 @@ fn voters_do_not_follow_a_reformatted_initial_voter() -> TestResult {
     let old = format!("{old:016x}");
     let new = format!("{new:016x}");
     for id in 1..=3 {
-        voters.wait_for_log(id, &["another history", &old, &new, "format them"]);
+        voters.wait_for_log(id, &["another history", &old, &new, "as new nodes"]);
     }
     let problems = wait_for("node 1 gives way to its former peers", || {
         let ready = get(&voters.admin_address(1), "/readyz?verbose").ok()?;
