@@ -33,7 +33,8 @@ use alloc::vec::Vec;
 /// The maximum number of suspected and proven clones that are remembered.
 const SUSPECTED_CLONES_MAX: usize = 32;
 
-/// For how many fetch timeouts a successor counts as alive without news. That covers an election.
+/// The number of fetch timeouts for which a voter's replaced process stays refused after the last
+/// contact with its successor or with a leader. That is long enough to elect a new leader.
 const SUCCESSOR_MEMORY_FETCH_TIMEOUTS: u64 = 3;
 
 /// A process that has a voter's directory id, but was not the accepted process when it was heard.
