@@ -219,6 +219,17 @@ impl Peers {
         self.local_compatibility_stamp = stamp;
     }
 
+    /// Tells the links that are about to send whether the voter set lists their addresses. Call
+    /// this together with [`Self::set_compatibility_stamp`], so that both describe the same log.
+    #[doc(hidden)]
+    pub fn mark_unlisted_addresses(&mut self, is_listed: impl Fn(&Endpoint) -> bool) {
+        for &index in &self.links_to_flush {
+            if let Some(link) = &mut self.links[index] {
+                link.is_address_unlisted = !is_listed(&link.peer.endpoint);
+            }
+        }
+    }
+
     /// Returns the metadata attached to a peer's last Raft response, which identifies the peer's
     /// log and its supported format versions.
     #[doc(hidden)]
@@ -298,11 +309,6 @@ impl Peers {
                 .push(PeerEvent::Failed { from, id, failure });
         };
         let link = self.links[index].as_mut().expect("it was just opened");
-        // An observer may probe an old address in the log, and be a voter by the time that the link
-        // is ready. The original of a cloned sole voter would then take itself for outdated.
-        link.hides_committed_voters = from < 0
-            && (self.local_compatibility_stamp)
-                .is_some_and(|stamp| stamp.committed_voters_position.is_none());
         link.queued_requests.push_back((id, request));
         self.link_index_by_peer.insert(from, index);
         self.resolve_and_connect(ring, index);
@@ -576,13 +582,13 @@ impl Peers {
             self.send_voter_update_if_due(now, index);
         }
         let link = self.links[index].as_mut().expect("still there");
-        let reduced_stamp;
-        let stamp = if link.hides_committed_voters {
-            reduced_stamp = self.local_compatibility_stamp.map(|stamp| SenderMetadata {
-                committed_voters_position: None,
+        let marked_stamp;
+        let stamp = if link.is_address_unlisted {
+            marked_stamp = self.local_compatibility_stamp.map(|stamp| SenderMetadata {
+                is_sent_to_unlisted_address: true,
                 ..stamp
             });
-            &reduced_stamp
+            &marked_stamp
         } else {
             &self.local_compatibility_stamp
         };

@@ -34,7 +34,9 @@ use crate::roles::prospective::Prospective;
 use crate::roles::resigned::Resigned;
 use crate::roles::unattached::Unattached;
 use crate::transfer::eligibility::LeaderEligibility;
-use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, VoterSet};
+use crate::types::{
+    Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, VoterSet,
+};
 use alloc::vec::Vec;
 
 /// The lowest epoch that is rejected, which leaves room to increment an epoch within an `i32`.
@@ -147,8 +149,8 @@ pub struct Raft {
     pub(crate) unlisted_quorum_contact: Option<UnlistedQuorumContact>,
     /// Whether this replica, as leader, lets an emptied voter regain its vote.
     pub(crate) promotes_emptied_voters: bool,
-    /// Whether a leader has reached this process while calling another directory of its node id.
-    pub(crate) was_called_as_other_directory: bool,
+    /// The other directory that a leader was calling when it last reached this process instead.
+    pub(crate) called_as: Option<ReplicaKey>,
     /// The bug injected by the simulator. Empty in production builds.
     #[cfg_attr(not(feature = "mutants"), allow(dead_code))]
     pub(crate) injected_bug: InjectedBug,

@@ -201,7 +201,7 @@ impl Raft {
             rejected_peers: Vec::new(),
             rollback_guard: None,
             unlisted_quorum_contact: None,
-            was_called_as_other_directory: false,
+            called_as: None,
             promotes_emptied_voters: false,
             injected_bug: InjectedBug::default(),
         };

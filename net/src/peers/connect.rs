@@ -69,7 +69,7 @@ impl Peers {
             dialled_address: None,
             source: None,
             is_peer_doubtful: false,
-            hides_committed_voters: false,
+            is_address_unlisted: false,
             connect_failure: None,
             awaiting_data_since: now,
             channel,

@@ -24,8 +24,8 @@ pub(super) struct Link {
     pub(super) source: Option<Source>,
     /// Whether the handshake suggests that the link has reached the wrong node.
     pub(super) is_peer_doubtful: bool,
-    /// Whether requests leave out the position of the committed voters record.
-    pub(super) hides_committed_voters: bool,
+    /// Whether the voter set lacks the address of this link.
+    pub(super) is_address_unlisted: bool,
     /// The failure to report if none of the peer's addresses accepts the connection. It is
     /// `Refused` only if every address tried has refused, since other errors may have a local
     /// cause.

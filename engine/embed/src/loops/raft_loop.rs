@@ -567,8 +567,10 @@ impl RaftLoop {
         let ring = &mut self.ring;
         self.controller_connections.flush(ring);
         if self.peers.needs_flush() {
+            let raft = self.quorum_member.replica.raft();
+            self.peers.set_compatibility_stamp(raft.sender_metadata());
             self.peers
-                .set_compatibility_stamp(self.quorum_member.replica.raft().sender_metadata());
+                .mark_unlisted_addresses(|address| raft.is_listed_address(address));
             self.peers.flush(ring, now.instant);
         }
         if let Some(clients) = &mut self.client_connections {

@@ -52,7 +52,7 @@ impl Raft {
         if let Some(key) = request.voter
             && !self.is_addressed_to_self(key)
         {
-            self.was_called_as_other_directory |= key.id == self.local_id();
+            self.called_as = Some(key);
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
         self.on_voter_table_received(&request.holders, stamp);

@@ -8,10 +8,14 @@
 //! voters. A rightful sole voter has every committed record, and became the only voter after that
 //! one. A leader for which this is not true refuses the request, and its driver stops the node.
 //! The evidence is a committed record, so it stays true however long the request was delayed.
+//!
+//! The original of a clone that has grown finds the same evidence, if a voter of the clone calls it
+//! because of an old address or a wrong bootstrap server. The clone's log does not list the
+//! original's address (see `moved_sole_voter`), so the original only refuses such a request.
 
 use crate::identity::stamp::SenderMetadata;
 use crate::raft::{Raft, State};
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
+use crate::types::{Endpoint, Epoch, Offset, OffsetAndEpoch};
 
 /// The conflict that a sole voter reports when it learns of voters that its log lacks.
 #[doc(hidden)]
@@ -32,6 +36,15 @@ impl Raft {
             let epoch = self.log.epoch_at_offset(record.offset).unwrap_or_default();
             OffsetAndEpoch::new(record.offset, epoch)
         })
+    }
+
+    /// Returns whether the voter set lists a voter at `address`.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn is_listed_address(&self, address: &Endpoint) -> bool {
+        let voters = self.voters().voters();
+        voters.iter().any(|voter| voter.endpoint == *address)
     }
 
     /// Returns whether this replica leads alone, but lacks the peer's committed voters record.

@@ -63,6 +63,9 @@ pub struct SenderMetadata {
     /// The position of the sender's last committed voters record, if that lists several voters.
     /// Leaders and observers send none.
     pub committed_voters_position: Option<OffsetAndEpoch>,
+    /// Whether the request goes to an address that the sender's voter set does not list. The
+    /// transport sets this field for each connection.
+    pub is_sent_to_unlisted_address: bool,
     /// Whether the sender is currently not allowed to become leader.
     pub is_ineligible_to_lead: bool,
     /// Whether the sender is building its key index, so that it could not serve keys as a leader.
@@ -272,6 +275,7 @@ impl Raft {
             requested_log_version: self.requested_log_version(),
             supports_retry_offset_lookup: true,
             committed_voters_position: self.committed_voters_position(),
+            is_sent_to_unlisted_address: false,
             is_ineligible_to_lead: !self.leader_eligibility.may_lead(),
             is_building_key_index: self.is_building_key_index(),
             promotes_emptied_voters: self.announces_promotion_of_emptied_voters(),
@@ -327,8 +331,10 @@ impl Raft {
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
             return self.run_after_input(now, out);
         }
-        if stamp.is_some_and(|stamp| self.is_stale_sole_voter(&stamp)) {
-            self.report_conflict(STALE_SOLE_VOTER_MESSAGE, Some(id), out);
+        if let Some(stamp) = stamp.filter(|stamp| self.is_stale_sole_voter(stamp)) {
+            if !stamp.is_sent_to_unlisted_address {
+                self.report_conflict(STALE_SOLE_VOTER_MESSAGE, Some(id), out);
+            }
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
             return self.run_after_input(now, out);
         }

@@ -38,7 +38,7 @@ impl Raft {
         let old = record.voters.get(local.id);
         let own = &self.config.local_endpoint;
         let is_at_old_address = old.is_some_and(|old| {
-            self.was_called_as_other_directory
+            self.called_as == Some(old.key)
                 || old.endpoint.port == own.port
                     && may_name_same_host(&old.endpoint.host, &own.host)
         });

@@ -239,7 +239,9 @@ impl Raft {
             return;
         }
         if let State::Follower(follower) = &mut self.state {
-            follower.has_reached_leader_address |= is_from_leader_address;
+            // A session stays on its connection if the leader announces another address.
+            follower.has_reached_leader_address |=
+                is_from_leader_address && follower.pipeline_session.is_none();
             follower.leader_promotes_emptied_voters =
                 stamp.is_some_and(|stamp| stamp.promotes_emptied_voters);
             follower.leader_log_start = response.log_start_offset;

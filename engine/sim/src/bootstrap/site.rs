@@ -90,6 +90,9 @@ pub(super) struct BootstrapSim<'a> {
     pub(super) ignores_clone_markers: bool,
     /// The hosts to which stale names still lead, by the port of the name's address.
     pub(super) stale_names: BTreeMap<u16, usize>,
+    /// Whether a leader may send records to another quorum's node. Without quorum names, it cannot
+    /// tell an empty node from its own emptied voter, so the scenario checks the receivers instead.
+    pub(super) may_send_records_to_other_quorum: bool,
 }
 
 impl<'a> BootstrapSim<'a> {
@@ -108,6 +111,7 @@ impl<'a> BootstrapSim<'a> {
             has_clock_skew: rng.chance(500),
             ignores_clone_markers: false,
             stale_names: BTreeMap::new(),
+            may_send_records_to_other_quorum: false,
             rng: rng.fork(),
         }
     }

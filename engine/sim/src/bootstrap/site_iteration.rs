@@ -210,7 +210,8 @@ impl BootstrapSim<'_> {
         let own = &self.hosts[host];
         let other = &self.hosts[requester.host];
         let is_granted = matches!(&response, Response::Vote(vote) if vote.granted);
-        if own.quorum_index != other.quorum_index && (is_granted || !records.is_empty()) {
+        let gives_records = !records.is_empty() && !self.may_send_records_to_other_quorum;
+        if own.quorum_index != other.quorum_index && (is_granted || gives_records) {
             let text = format_args!("responds to host {}: {response:?}", requester.host + 1);
             self.trace.print_line(self.now, host, text);
             let node = own.node.id;

@@ -16,10 +16,11 @@ use quorate_raft::{Endpoint, NodeId, Raft, Role};
 const EXISTING_HOSTS: [usize; 3] = [0, 1, 2];
 const NEW_HOSTS: [usize; 3] = [3, 4, 5];
 
-/// Runs the scenario. No vote or record may pass between the quorums, both must commit, and the
-/// successor must not be stopped.
+/// Runs the scenario. No vote may pass between the quorums, no node may join the other one, both
+/// must commit, and the successor must not be stopped.
 pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Result<(), Violation> {
     let mut site = BootstrapSim::new(scenario.clone(), rng, trace);
+    site.may_send_records_to_other_quorum = true;
     start_quorum(&mut site, 0);
     site.await_commit(&EXISTING_HOSTS)?;
     site.run_for(2 * scenario.fetch_timeout_ms() * MS)?;
@@ -61,7 +62,18 @@ fn start_beside_existing_quorum(site: &mut BootstrapSim<'_>) -> Result<(), Viola
     site.run_for(lag)?;
     site.stale_names.clear();
     site.await_commit(&NEW_HOSTS)?;
-    site.await_commit(&EXISTING_HOSTS)
+    site.await_commit(&EXISTING_HOSTS)?;
+    let history = |host| site.raft(host).map(Raft::history_id);
+    let is_drawn_in = |host: &usize| history(*host) == history(EXISTING_HOSTS[place]);
+    NEW_HOSTS
+        .into_iter()
+        .find(is_drawn_in)
+        .map_or(Ok(()), |host| {
+            Err(Violation::QuorumsMixed {
+                node: site.hosts[EXISTING_HOSTS[place]].node.id,
+                other: site.hosts[host].node.id,
+            })
+        })
 }
 
 fn wake_replaced_follower(site: &mut BootstrapSim<'_>) -> Result<(), Violation> {

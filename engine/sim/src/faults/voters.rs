@@ -10,10 +10,11 @@ use crate::faults::plan::Phase;
 use crate::scenario::FirstCommand;
 use crate::world::node::{DiskLossState, Node};
 use crate::world::queue::{MS, Nanos, S};
-use crate::world::setup::{node_index_to_id, voter_ids};
+use crate::world::setup::{log_dir, node_index_to_id, voter_ids};
 use crate::world::voter_sets::AppendedVoterSet;
 use crate::world::{Event, World};
 use quorate_raft::{NodeId, Raft, ReplicaKey, Role};
+use quorate_storage::read_history;
 
 /// The possible delays between the operator's changes.
 const OPERATOR_CHANGE_INTERVALS: [Nanos; 4] = [200 * MS, 800 * MS, 2 * S, 4 * S];
@@ -157,6 +158,23 @@ impl World {
                 node.disk_loss_state == DiskLossState::Nothing && !node.has_damaged_snapshot()
             })
             && self.nodes[self.scenario.nodes()].running_state.is_none()
+            && !self.has_history_id_that_only_a_stopped_node_knows()
+    }
+
+    /// Returns whether a leader has crashed after it stored the first history id, and before any
+    /// other node learned it. If that voter were removed, the others would generate a second id,
+    /// and the operator would have to reset the first one (docs/repair.md).
+    fn has_history_id_that_only_a_stopped_node_knows(&self) -> bool {
+        let nodes = self.nodes_without_stray_process();
+        let knows_id = |node: &Node| {
+            let running = node.running_state.as_ref();
+            running.is_some_and(|running| running.member.replica.raft().history_id().id != 0)
+        };
+        let has_stored_id = |node: &Node| {
+            let stored = read_history(&node.disk.durable_only(), &log_dir());
+            node.running_state.is_none() && stored.is_ok_and(|stored| stored.history_id.id != 0)
+        };
+        !nodes.iter().any(knows_id) && nodes.iter().any(has_stored_id)
     }
 
     fn random_operator_change(&mut self) -> Option<OperatorChange> {
