@@ -99,6 +99,23 @@ impl Files {
         self.load_identity_for_usage("clientAuth", |usage| usage.client_auth)
     }
 
+    /// Returns why peers would refuse the certificate now, if its dates or its usages are the
+    /// cause. Other faults are left to the functions that load it.
+    pub(crate) fn dates_or_usage_fault(&self, as_server: bool, as_client: bool) -> Option<String> {
+        let path = &self.cert;
+        let chain = load_certificates(path).ok()?;
+        let (_, own) = x509_parser::parse_x509_certificate(&chain[0]).ok()?;
+        let dates = own.validity();
+        if !dates.is_valid() {
+            let (from, to) = (dates.not_before, dates.not_after);
+            return Some(format!("{path} is valid only from {from} to {to}"));
+        }
+        let usage = own.extended_key_usage().ok()??.value;
+        let lacks_usage = (as_server && !usage.server_auth) || (as_client && !usage.client_auth);
+        (lacks_usage && !usage.any)
+            .then(|| format!("{path} lacks the usage serverAuth or clientAuth"))
+    }
+
     fn load_identity_for_usage(
         &self,
         purpose: &str,

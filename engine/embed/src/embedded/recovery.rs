@@ -95,8 +95,8 @@ pub(super) fn recover(
     gap.wait_for_clock_to_pass_start(successor.log_start);
     if remains.is_copy_of_running_node {
         tracing::warn!(
-            "the log looks like a copy of a running node. Its records before offset {} are kept, \
-             which include all from before the copy began",
+            "the log looks like a copy of a running node. Its records before offset {} are kept. \
+             The files do not show how many later records the node had",
             log.log_end
         );
     }

@@ -46,7 +46,8 @@ use quorate_ring::{Appended, SnapshotPace, Waker};
 use quorate_security::{ClientSecurity, Guard};
 use quorate_storage::{
     DeletedFiles, DirGone, DirWatch, FileDisk, Job, JobDone, ReadError, ReadPlan, ReadRequester,
-    SnapshotRead, write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
+    SnapshotRead, read_quorum_state, write_quorum_state, write_quorum_state_without_voters,
+    write_voter_holders,
 };
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
@@ -292,6 +293,21 @@ impl Background {
             }
             Done::ElectionPersisted { seq, result }
         });
+    }
+
+    /// Queues a rewrite of the quorum-state file with the same election and no voter list. The job
+    /// runs in order with the other writes of that file.
+    pub(crate) fn remove_voters_from_quorum_state(&self) {
+        let shared = Arc::clone(&self.job_context);
+        let rewrite = move || {
+            let dir = &shared.log_dir;
+            if let Ok(Some(election)) = read_quorum_state(&FileDisk, dir) {
+                // The old file stays valid after a failure, and the next election replaces it.
+                let _ = write_quorum_state_without_voters(&FileDisk, dir, &election);
+            }
+        };
+        self.workers
+            .submit_job_without_result(WorkerKind::Votes, rewrite);
     }
 
     pub(crate) fn store_holders(&self, version: u64, own: DirectoryId, holders: Vec<Holder>) {

@@ -167,6 +167,8 @@ pub struct RaftLoop {
     was_leader: bool,
     pending_cluster_id: OpenCluster,
     bootstrap_diagnostics: Option<founding::BootstrapDiagnostics>,
+    /// Whether the last write of `quorum-state` by this process included a list of voters.
+    has_voters_in_quorum_state: bool,
     history_file_writer: Option<HistoryFileWriter>,
     access_control_sync: Option<lockout::AccessControlSync>,
     fatal_error: Option<LoopError>,
@@ -213,6 +215,7 @@ impl RaftLoop {
             was_leader: false,
             pending_cluster_id: parts.open_cluster,
             bootstrap_diagnostics: None,
+            has_voters_in_quorum_state: false,
             history_file_writer,
             access_control_sync: guard.map(lockout::AccessControlSync::new),
             fatal_error: None,
@@ -305,6 +308,7 @@ impl RaftLoop {
         let leads = self.quorum_member.replica.raft().role() == quorate_raft::Role::Leader;
         self.controller_connections.set_report_every_close(leads);
         self.write_history_file(now);
+        self.remove_outdated_voters_from_quorum_state();
         self.report_rejected_peers(now);
         self.report_unreachable_peers(now);
         self.forget_departed_nodes(now);

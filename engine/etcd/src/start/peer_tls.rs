@@ -17,6 +17,8 @@ use std::sync::Arc;
 /// The longest name that Linux allows for an in-memory file.
 const MEMFD_NAME_BYTES_MAX: usize = 249;
 
+const LOOPBACK_HOST: &str = "127.0.0.1";
+
 pub type CertificateLoader = fn(&Files) -> Result<Arc<CertifiedKey>, String>;
 
 #[derive(Default)]
@@ -38,6 +40,19 @@ pub fn configure(
     let mut peers = PeerTls::default();
     let files = tls_flags::parse_tls_files(flags, "peer-", cluster.listen_peer_url.is_tls)?;
     let caller = client_certificate_files(flags, files.as_ref())?;
+    if let Some(files) = &files
+        && !has_peers(cluster)
+        && let Some(fault) = certificate_fault(files, caller.as_ref())
+    {
+        tracing::warn!(
+            "{fault}. This member has no peers, so it serves its clients with a temporary peer \
+             certificate. Renew the certificate and restart the member before you add another"
+        );
+        peers.requires_client_cert = !files.authority.is_empty();
+        let host = cluster.advertised_peer_url.host.trim_matches(['[', ']']);
+        let config = with_temporary_certificate(config, host, peers.requires_client_cert)?;
+        return Ok((config, peers));
+    }
     if let Some(files) = files {
         files.load_certificate_rules()?;
         peers.requires_client_cert = !files.authority.is_empty();
@@ -61,7 +76,7 @@ pub fn configure(
     }
     if !peers.requires_client_cert && !flags.get_str("trusted-ca-file").is_empty() {
         if flags.get_str("listen-peer-urls").is_empty() && cluster.other_peer_urls.is_empty() {
-            config = lock_down_peer_port(config)?;
+            config = with_temporary_certificate(config, LOOPBACK_HOST, true)?;
             peers.requires_client_cert = true;
         } else {
             tracing::warn!(
@@ -136,16 +151,40 @@ fn client_certificate_files(
     }
 }
 
-/// Locks down the peer port with a generated certificate whose key only this process has. Used when
-/// clients need certificates and no peers are configured.
-fn lock_down_peer_port(config: Config) -> Result<Config, rcgen::Error> {
-    let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
-    Ok(config
+/// Returns whether the flags or the data directory name any other member.
+fn has_peers(cluster: &ClusterConfig) -> bool {
+    let stored = &cluster.stored_flags;
+    stored.joins || !stored.others.is_empty() || !cluster.other_peer_addresses().is_empty()
+}
+
+/// Returns why peers would refuse the member's certificate, or its separate `caller` certificate.
+fn certificate_fault(own: &Files, caller: Option<&Files>) -> Option<String> {
+    if own.cert.is_empty() {
+        return None;
+    }
+    let is_own_used_as_client = caller.is_none() && !own.authority.is_empty();
+    own.dates_or_usage_fault(true, is_own_used_as_client)
+        .or_else(|| caller?.dates_or_usage_fault(false, true))
+}
+
+/// Gives the peer port a generated certificate whose key only this process has. With
+/// `requires_client_cert`, nobody else can connect. This is only for a member without peers.
+fn with_temporary_certificate(
+    config: Config,
+    host: &str,
+    requires_client_cert: bool,
+) -> Result<Config, rcgen::Error> {
+    let own = rcgen::generate_simple_self_signed([LOOPBACK_HOST, host].map(str::to_owned))?;
+    let config = config
         .set("listener.security.protocol.map", "CONTROLLER:SSL")
-        .set("ssl.client.auth", "required")
         .set("ssl.keystore.certificate.chain", own.cert.pem())
         .set("ssl.keystore.key", own.signing_key.serialize_pem())
-        .set("ssl.truststore.certificates", own.cert.pem()))
+        .set("ssl.truststore.certificates", own.cert.pem());
+    Ok(if requires_client_cert {
+        config.set("ssl.client.auth", "required")
+    } else {
+        config
+    })
 }
 
 /// Enables peer TLS in `config`, with all settings except this member's own certificate.

@@ -218,6 +218,41 @@ fn expired_certificate_is_refused_without_blocking_a_ca_change() {
 }
 
 #[test]
+fn only_a_member_with_peers_needs_a_usable_peer_certificate() {
+    let mut faulty = [(); 3].map(|()| rcgen::CertificateParams::default());
+    faulty[0].not_after = rcgen::date_time_ymd(2001, 1, 1);
+    faulty[1].not_before = rcgen::date_time_ymd(4001, 1, 1);
+    faulty[2].extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ServerAuth];
+    let flags = "--peer-cert-file=faulty.pem --peer-key-file=faulty.key";
+    let install = |members: &Members, params: &rcgen::CertificateParams| {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let certificate = params.self_signed(&key).unwrap();
+        fs::write(members.path("faulty.pem"), certificate.pem()).unwrap();
+        fs::write(members.path("faulty.key"), key.serialize_pem()).unwrap();
+    };
+
+    let mut sole = Members::new(1, "").secured().started();
+    sole.session(0).run("puts a");
+    for params in &faulty {
+        sole.stop(0);
+        install(&sole, params);
+        let words = format!("{} {flags}", sole.words(0));
+        sole.spawn(0, &mut sole.command(PROGRAM, &words));
+        sole.session(0).run("get {key: a} => {kvs: [a]}");
+    }
+    sole.stop(0);
+    let warnings = sole.log(0).matches("temporary peer certificate").count();
+    assert_eq!(warnings, faulty.len());
+    sole.start_all();
+    sole.session(0).run("get {key: a} => {kvs: [a]}");
+
+    let three = Members::new(3, "").secured();
+    install(&three, &faulty[0]);
+    let refusal = three.run(&format!("{} {flags}", three.words(0)));
+    assert_has(&refusal.unwrap_err(), "faulty.pem has expired");
+}
+
+#[test]
 fn sole_member_with_client_cert_auth_blocks_access_to_its_default_peer_port() {
     let mut members = Members::new(1, "").secured();
     // The engine's listener is overridden so that the test does not bind etcd's default peer port.

@@ -10,7 +10,7 @@
 use super::layout::{self, QuorumLayout, VoterSpec};
 use super::screen::Screen;
 use super::status::{self, QuorumStatus, SharedVoterAddresses, SupervisorEvent};
-use super::table::{self, ProcessExit, VoterRow};
+use super::table::{self, ProcessExit, VoterRow, describe_node};
 use super::voter::{VoterProcess, describe_exit_status};
 use super::{DevError, DevOptions, VoterLogging, secure};
 use quorate_raft::{Epoch, NodeId};
@@ -180,8 +180,11 @@ impl Supervisor {
         }
         let row = |row: &VoterRow| {
             format!(
-                "voter {}: clients {}, peers {}, page {}",
-                row.id, row.address, row.peer_address, row.status_page_url
+                "{}: clients {}, peers {}, page {}",
+                describe_node(row.id, self.status.as_ref()),
+                row.address,
+                row.peer_address,
+                row.status_page_url
             )
         };
         let rows: Vec<_> = self.table_rows.iter().map(row).collect();
@@ -360,8 +363,8 @@ impl Supervisor {
         }
         let reason = words.map_or_else(|| how.clone(), |words| format!("{how}: {words}"));
         let message = format!(
-            "voter {id} has stopped ({reason}). To start it again:\nquorate dev --dir {} --only \
-             {id}",
+            "{} has stopped ({reason}). To start it again:\nquorate dev --dir {} --only {id}",
+            describe_node(id, self.status.as_ref()),
             self.dir.display()
         );
         let exited_at_ms = unix_ms();
@@ -409,7 +412,8 @@ impl Supervisor {
         }
         for id in restarted_voters {
             let _ = self.print_line(&format!(
-                "voter {id} still runs, because it was started separately. Stop it there"
+                "{} still runs, because it was started separately. Stop it there",
+                describe_node(id, self.status.as_ref())
             ));
         }
     }

@@ -44,7 +44,7 @@ pub(super) fn format_table(
 ) -> Vec<String> {
     let heading = format!(
         "{:>5}  {:<21}  {:>12}  {:>8}  state",
-        "voter", "clients", "log end", "lag"
+        "node", "clients", "log end", "lag"
     );
     let mut lines = vec![heading];
     lines.extend(
@@ -145,6 +145,20 @@ fn format_end_offset_and_lag(id: NodeId, status: Option<&QuorumStatus>) -> (Stri
 fn find_replica(status: &QuorumStatus, id: NodeId) -> Option<&DescribedReplica> {
     let mut all = status.current_voters.iter().chain(&status.observers);
     all.find(|replica| replica.replica_id == id)
+}
+
+/// Returns the name of a node in messages. The node counts as a voter unless the leader's `status`
+/// says otherwise.
+pub(super) fn describe_node(id: NodeId, status: Option<&QuorumStatus>) -> String {
+    let is_voter = |status: &QuorumStatus| {
+        let mut voters = status.current_voters.iter();
+        voters.any(|voter| voter.replica_id == id)
+    };
+    if status.is_none_or(is_voter) {
+        format!("voter {id}")
+    } else {
+        format!("observer {id}")
+    }
 }
 
 /// Returns a short description of a voter's role or exit status.
@@ -263,6 +277,8 @@ mod tests {
         status.targets[1].error_code = quorate_raft::ErrorCode::REQUEST_TIMED_OUT;
         let lines = format_table(&[voter(1), voter(2), voter(3)], Some(&status), NOW);
         assert!(lines[3].ends_with("observer"));
+        assert_eq!(describe_node(2, Some(&status)), "voter 2");
+        assert_eq!(describe_node(3, Some(&status)), "observer 3");
         assert_eq!(lines[6], "moving   to voters 1,3, waits for 3");
     }
 

@@ -40,8 +40,9 @@ use std::path::{Path, PathBuf};
 /// The default of `quorum.topic.id`.
 const METADATA_TOPIC_ID: [u8; 16] = 1_u128.to_be_bytes();
 
-const NO_DATA_LOSS_TEXT: &str = "no committed record is missing: these directories are a majority \
-                      of the voters. This holds only if none of them is an older copy";
+const NO_DATA_LOSS_TEXT: &str = "no committed record is missing, unless one of these directories \
+    is a backup or another older copy, which this command cannot tell. They are a majority of the \
+    voters";
 
 const DAMAGED_LOG_ADVICE: &str = "Start the surviving voters together, so that they repair each \
                             other. Or restore the damaged file from a copy. Otherwise give only \
@@ -136,11 +137,11 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     }
     let mut lines = vec![format!(
         "node {id} is the only voter now (offset {offset}, epoch {epoch}). Start it on {}, empty \
-         the other nodes, let them join it, and add them with `quorate quorum add-voter`. They \
-         must list node {id}: in --voters or --join for `quorate start`. Use Config::join in a \
-         program, and --initial-cluster-state=existing for quorate-etcd. For `quorate server`, \
-         replace controller.quorum.voters by controller.quorum.bootstrap.servers, and format them \
-         again",
+         the other nodes, let them join it, and add them with `quorate quorum reassign --voters \
+         IDS`. They must list node {id}: in --voters or --join for `quorate start`. Use \
+         Config::join in a program, and --initial-cluster-state=existing for quorate-etcd. For \
+         `quorate server`, replace controller.quorum.voters by \
+         controller.quorum.bootstrap.servers, and format them again",
         best.dir.display()
     )];
     let others = given.iter().filter(|one| one.dir != best.dir);
@@ -286,9 +287,9 @@ fn read_surviving_dir(
     let surviving_log = remains?;
     if surviving_log.is_copy_of_running_node {
         print_line(format_args!(
-            "{} looks like a copy of a running node. Its records before offset {} are kept, which \
-             include all from before the copy began. If it is no copy, its disk has lost the later \
-             records, and another voter may still have them",
+            "{} looks like a copy of a running node. Its records before offset {} are kept. \
+             The files do not show how many later records the node had. If it is no copy, its disk \
+             has lost them, and another voter may still have them",
             dir.display(),
             surviving_log.summary.log_end
         ))?;

@@ -73,6 +73,13 @@ fn quorum_bootstraps_only_with_all_voters_and_survives_restarts() -> TestResult 
     );
     (1..=3).for_each(|id| nodes.wait_for_bootstrap(id));
     nodes.wait_for_voters();
+    for id in 1..=3 {
+        let path = nodes.dir(id).join("__cluster_metadata-0/quorum-state");
+        nodes.wait_for("a quorum-state without the first voters", || {
+            let state = fs::read_to_string(&path).ok()?;
+            (!state.contains("currentVoters")).then_some(())
+        });
+    }
 
     (1..=3).for_each(|id| nodes.kill(id));
     nodes.start(2);

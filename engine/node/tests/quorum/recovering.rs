@@ -113,7 +113,13 @@ fn second_recovery_with_more_directories_picks_the_longest_original_log() -> Tes
     assert_plan(&voters, &[2], &[LOSS_WARNING]);
 
     let second = recover(&voters, &[2, 3], &[]).expect_success();
-    for words in [PROVEN, "node 3 is the only voter now", "never start"] {
+    let advice = "`quorate quorum reassign --voters IDS`";
+    for words in [
+        PROVEN,
+        "node 3 is the only voter now",
+        "never start",
+        advice,
+    ] {
         assert!(second.contains(words), "{second}");
     }
     voters.start(3)?;

@@ -158,6 +158,20 @@ impl WorkerPool {
         ));
     }
 
+    /// Queues a job whose outcome no loop waits for.
+    pub(super) fn submit_job_without_result(
+        &self,
+        thread: WorkerKind,
+        step: impl FnOnce() + Send + 'static,
+    ) {
+        let counted = self.track_queued_job(thread);
+        let job = move |_: &mut WorkerState| {
+            step();
+            drop(counted);
+        };
+        self.enqueue((thread, Box::new(job)));
+    }
+
     /// Asks the `names` worker to spawn a thread for `step`. If spawning fails, `failed` builds the
     /// result.
     pub(super) fn run_on_new_thread(

@@ -182,7 +182,13 @@ fn is_voter_set_settled(raft: &Raft) -> bool {
 }
 
 fn format_voters<'a>(voters: impl IntoIterator<Item = &'a Voter>) -> String {
-    let entry = |voter: &Voter| format!("{}@{}", voter.key.id, voter.endpoint);
+    let entry = |voter: &Voter| {
+        if voter.endpoint.is_known() {
+            format!("{}@{}", voter.key.id, voter.endpoint)
+        } else {
+            voter.key.id.to_string()
+        }
+    };
     Vec::from_iter(voters.into_iter().map(entry)).join(",")
 }
 
@@ -197,6 +203,9 @@ fn promotion_advice(raft: &Raft) -> Option<String> {
 /// Returns a warning if the configured voters differ from those in the log. The configured ones
 /// could bootstrap a second quorum if they all lost their disks.
 fn voter_mismatch_warning(raft: &Raft, listed: &VoterSet) -> Option<String> {
+    if listed.is_empty() || has_same_voters(listed, raft.voters()) {
+        return None;
+    }
     let is_listed = |voter: &Voter| listed.get(voter.key.id).is_some();
     // As after `quorate recover`. A shorter list would be less safe.
     let advice = match raft.voters().voters() {
@@ -210,10 +219,45 @@ fn voter_mismatch_warning(raft: &Raft, listed: &VoterSet) -> Option<String> {
     };
     let listed = format_voters(listed.voters());
     let logged = format_voters(raft.voters().voters());
-    (!listed.is_empty() && !listed.eq_ignore_ascii_case(&logged)).then(|| {
-        format!(
-            "this node lists the voters {listed}, but the log names {logged}. The list in the log \
-             is in effect. {advice}"
-        )
-    })
+    Some(format!(
+        "this node lists the voters {listed}, but the log names {logged}. The list in the log is \
+         in effect. {advice}"
+    ))
+}
+
+/// Compares the ids, and the addresses that the configuration has. It may list only ids.
+fn has_same_voters(listed: &VoterSet, logged: &VoterSet) -> bool {
+    let is_logged = |voter: &Voter| {
+        logged.get(voter.key.id).is_some_and(|logged| {
+            let [listed, logged] = [&voter.endpoint, &logged.endpoint];
+            !listed.is_known()
+                || (listed.port == logged.port && listed.host.eq_ignore_ascii_case(&logged.host))
+        })
+    };
+    listed.voters().len() == logged.voters().len() && listed.voters().iter().all(is_logged)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_raft::{Endpoint, ReplicaKey};
+
+    fn voters(entries: &[(NodeId, &str, u16)]) -> VoterSet {
+        let voter = |&(id, host, port): &(NodeId, &str, u16)| Voter {
+            key: ReplicaKey::of(id),
+            endpoint: Endpoint::new(host, port),
+        };
+        VoterSet::new(entries.iter().map(voter).collect())
+    }
+
+    #[test]
+    fn configured_voters_are_compared_by_their_ids_and_the_addresses_that_they_have() {
+        let logged = voters(&[(1, "one", 9093), (2, "two", 9093)]);
+        let is_same = |listed| has_same_voters(&voters(listed), &logged);
+        assert!(is_same(&[(1, "", 0), (2, "", 0)]));
+        assert!(is_same(&[(1, "ONE", 9093), (2, "", 0)]));
+        assert!(!is_same(&[(1, "one", 9094), (2, "", 0)]));
+        assert!(!is_same(&[(1, "", 0), (3, "", 0)]));
+        assert!(!is_same(&[(1, "", 0)]));
+    }
 }

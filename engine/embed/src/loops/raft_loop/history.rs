@@ -1,4 +1,4 @@
-//! Connects the core with the thread that stores the history of the log.
+//! Connects the core with the threads that store the history of the log and its first voters.
 
 use super::RaftLoop;
 use crate::loops::history_writer::HistoryFileWriter;
@@ -31,6 +31,20 @@ impl RaftLoop {
             tracing::info!("storing log version {version}, which older releases cannot open");
         }
         writer.write(write);
+    }
+
+    /// Removes the voters from `quorum-state` once the log has committed its own. Otherwise the
+    /// file would list the first voters until the next election.
+    pub(super) fn remove_outdated_voters_from_quorum_state(&mut self) {
+        if !self.has_voters_in_quorum_state {
+            return;
+        }
+        let raft = self.quorum_member.replica.raft();
+        let record = raft.voters_record();
+        if record.is_some_and(|record| Some(record.offset) < raft.committed_offset()) {
+            self.has_voters_in_quorum_state = false;
+            self.background_jobs.remove_voters_from_quorum_state();
+        }
     }
 
     /// Writes the final history record on a clean shutdown, so that it covers everything known to

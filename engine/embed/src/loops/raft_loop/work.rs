@@ -139,6 +139,7 @@ impl RaftLoop {
             Work::ReadFault(error) => self.telemetry.on_read_fault(at, &error),
             Work::PersistElection(seq, election) => {
                 let are_voters_logged = self.quorum_member.replica.raft().has_voters_in_log();
+                self.has_voters_in_quorum_state = !are_voters_logged;
                 self.background_jobs
                     .persist_election(seq, election, are_voters_logged);
             }
