@@ -5,6 +5,7 @@
 use quorate_client::{Client, KeyError, Lock, Write};
 use std::error::Error;
 use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 const TTL: Duration = Duration::from_secs(2);
@@ -14,7 +15,16 @@ const TTL: Duration = Duration::from_secs(2);
 pub async fn main() -> Result<(), Box<dyn Error>> {
     let nodes = std::env::var("QUORATE_BOOTSTRAP_SERVER").unwrap_or("127.0.0.1:9092".into());
     let client = quorate_client::connect(nodes).await?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let result = tokio::select! {
+        result = run(&client) => result,
+        _ = terminate.recv() => Ok(()),
+    };
+    client.shutdown(Duration::from_secs(5)).await?;
+    Ok(result?)
+}
 
+async fn run(client: &Client) -> Result<(), KeyError> {
     let name = format!("process-{}", std::process::id());
     let lock = loop {
         match client.lock("controller", &name, TTL).await {
@@ -27,7 +37,7 @@ pub async fn main() -> Result<(), Box<dyn Error>> {
     while lock.regained().await {
         tokio::select! {
             () = lock.lost() => {}
-            result = control(&client, &lock, &name) => result?,
+            result = control(client, &lock, &name) => result?,
         }
     }
     println!("fenced");

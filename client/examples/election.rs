@@ -3,6 +3,7 @@
 //! With a quorum of `quorate dev`: `cargo run -p quorate-client --example election`
 
 use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
 
 /// Connects to the nodes in `QUORATE_BOOTSTRAP_SERVER`, or to `quorate dev`.
 #[tokio::main]
@@ -12,7 +13,8 @@ pub async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let name = format!("process-{}", std::process::id());
     let mut config = client.follow("config/");
     let mut lock = None::<quorate_client::Lock>;
-    let mut stop = std::pin::pin!(tokio::signal::ctrl_c());
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
     loop {
         tokio::select! {
             won = client.lock("leader", &name, Duration::from_secs(2)), if lock.is_none() => {
@@ -26,11 +28,10 @@ pub async fn main() -> Result<(), Box<dyn std::error::Error>> {
                 lock = None;
             }
             changes = config.next() => println!("{} changes: {config:?}", changes?.len()),
-            _ = &mut stop => break,
+            _ = terminate.recv() => break,
+            _ = interrupt.recv() => break,
         }
     }
-    if let Some(lock) = lock {
-        lock.release().await?;
-    }
-    Ok(())
+    // This releases the lock, or leaves its queue.
+    Ok(client.shutdown(Duration::from_secs(5)).await?)
 }

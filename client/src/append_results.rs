@@ -1,6 +1,7 @@
 //! The results that an appender reports. They name records by the numbers that `push` returns.
 
 use crate::key_error::KeyError;
+use crate::sentence::debug_as_display;
 use quorate_raft::Offset;
 use std::fmt;
 use std::ops::Range;
@@ -28,7 +29,7 @@ impl Committed {
 ///
 /// The three ranges of record numbers follow each other, and cover every successful `push`. Any of
 /// them can be empty. The record of a `push` that returns this error is not stored.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[non_exhaustive]
 pub struct AppendError {
     /// The records that are stored.
@@ -64,5 +65,7 @@ impl fmt::Display for AppendError {
         }
     }
 }
+
+debug_as_display!(AppendError);
 
 impl std::error::Error for AppendError {}

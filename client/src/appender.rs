@@ -7,8 +7,9 @@
 
 use crate::append_results::{AppendError, Committed};
 use crate::key_error::KeyError;
+use crate::lock::Lock;
 use crate::pipeline::{
-    Append, Chunk, ChunkWriter, CommitTracker, Pipelines, WriteClass, WriteQueue,
+    Append, Chunk, ChunkWriter, CommitTracker, Fence, Pipelines, WriteClass, WriteQueue,
 };
 use crate::records::now_unix_ms;
 use quorate_format::{BATCH_BYTES_MAX, Codec, Header, NewRecord};
@@ -67,6 +68,7 @@ pub struct Appender {
     queue: Option<Arc<WriteQueue>>,
     commit_tracker: Arc<CommitTracker>,
     codec: Codec,
+    fence: Option<Arc<Fence>>,
     open_chunk: Option<ChunkWriter>,
     /// The closed chunks that may be uncommitted, oldest first.
     closed_chunks: VecDeque<ClosedChunk>,
@@ -93,10 +95,11 @@ impl fmt::Debug for Appender {
 impl Appender {
     pub(crate) fn new(pipelines: Arc<Pipelines>) -> Self {
         Self {
-            commit_tracker: CommitTracker::new(pipelines.clone()),
+            commit_tracker: pipelines.new_commit_tracker(),
             pipelines,
             queue: None,
             codec: Codec::None,
+            fence: None,
             open_chunk: None,
             closed_chunks: VecDeque::new(),
             closed_chunk_bytes: 0,
@@ -113,6 +116,26 @@ impl Appender {
             Compression::Lz4 => Codec::Lz4,
             Compression::Zstd => Codec::Zstd,
         };
+        self
+    }
+
+    /// Stores later records only while `lock` has not been released or taken by another owner.
+    ///
+    /// The leader checks [`Lock::fence`] once for each batch, so this costs almost nothing. The
+    /// first batch that fails the check stops the appender with [`KeyError::ConditionFailed`], and
+    /// the [`AppendError`] says which records are stored.
+    ///
+    /// ```no_run
+    /// # use quorate_client::{AppendError, Client, Lock};
+    /// # async fn example(client: Client, lock: Lock) -> Result<(), AppendError> {
+    /// let mut jobs = client.appender().fenced_by(&lock);
+    /// jobs.push_keyed("jobs/1", "started").await?;
+    /// jobs.flush().await
+    /// # }
+    /// ```
+    pub fn fenced_by(mut self, lock: &Lock) -> Self {
+        self.close_open_chunk();
+        self.fence = Some(Fence::new(&lock.fence()));
         self
     }
 
@@ -167,12 +190,35 @@ impl Appender {
     /// once if the offsets of all pushed records have been returned.
     ///
     /// Calling this method is optional. The appender keeps the newest 65,536 unread results, each
-    /// of which covers at least one batch.
+    /// of which covers at least one batch. There is no result for stored records whose offsets the
+    /// leader cannot find after a lost response.
     ///
     /// # Errors
     /// Fails if the appender has stopped, after returning the offsets of the stored records.
     pub async fn committed(&mut self) -> Result<Option<Committed>, AppendError> {
         poll_fn(|cx| self.commit_tracker.poll_committed(cx)).await
+    }
+
+    /// Waits for the offsets of the next records like [`Self::committed`], but keeps waiting while
+    /// no record is outstanding. So it can be a branch of `select!` without a precondition.
+    ///
+    /// ```no_run
+    /// # use quorate_client::{AppendError, Appender};
+    /// # use tokio::sync::mpsc::Receiver;
+    /// # async fn run(mut log: Appender, mut events: Receiver<String>) -> Result<(), AppendError> {
+    /// loop {
+    ///     tokio::select! {
+    ///         Some(event) = events.recv() => drop(log.push(event).await?),
+    ///         committed = log.next_committed() => println!("{:?}", committed?.offsets),
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`Self::committed`].
+    pub async fn next_committed(&mut self) -> Result<Committed, AppendError> {
+        poll_fn(|cx| self.commit_tracker.poll_next_committed(cx)).await
     }
 
     /// Waits until all pushed records are committed. Their offsets remain available from
@@ -185,20 +231,25 @@ impl Appender {
             .await
     }
 
+    /// Accepts no more records into the open chunk. Returns whether that chunk was full.
+    fn close_open_chunk(&mut self) -> bool {
+        let Some(chunk) = self.open_chunk.take() else {
+            return false;
+        };
+        let memory_bytes = chunk.encoded_bytes + CHUNK_OVERHEAD_BYTES;
+        self.closed_chunks.push_back(ClosedChunk {
+            end_record_number: self.commit_tracker.pushed_record_count(),
+            memory_bytes,
+        });
+        self.closed_chunk_bytes += memory_bytes;
+        self.last_chunk_bytes = chunk.encoded_bytes;
+        chunk.is_full
+    }
+
     async fn push_to_new_chunk(&mut self, record: NewRecord<'_>) -> Result<(), AppendError> {
-        if let Some(chunk) = self.open_chunk.take() {
-            let end_record_number = self.commit_tracker.pushed_record_count();
-            let memory_bytes = chunk.encoded_bytes + CHUNK_OVERHEAD_BYTES;
-            self.closed_chunks.push_back(ClosedChunk {
-                end_record_number,
-                memory_bytes,
-            });
-            self.closed_chunk_bytes += memory_bytes;
-            self.last_chunk_bytes = chunk.encoded_bytes;
-            if chunk.is_full {
-                // The background task may need this thread to send the chunk.
-                yield_now().await;
-            }
+        if self.close_open_chunk() {
+            // The background task may need this thread to send the chunk.
+            yield_now().await;
         }
         self.wait_until_stored(0).await?;
         while self.closed_chunk_bytes >= UNCOMMITTED_BYTES_MAX {
@@ -216,7 +267,8 @@ impl Appender {
 
     /// Opens a chunk with `record`, and hands the chunk to the lane.
     fn queue_chunk(&mut self, record: NewRecord) -> Result<(), KeyError> {
-        if record.single_record_batch_bytes() > BATCH_BYTES_MAX {
+        let fence_bytes = self.fence.as_deref().map_or(0, Fence::encoded_bytes);
+        if record.single_record_batch_bytes() + fence_bytes > BATCH_BYTES_MAX {
             return Err(KeyError::Invalid(
                 "the next record does not fit into a batch of 8 MiB. Split it into smaller records",
             ));
@@ -229,6 +281,7 @@ impl Appender {
         let (chunk, writer) = Chunk::open(
             &self.commit_tracker,
             self.codec,
+            self.fence.clone(),
             record,
             self.last_chunk_bytes,
         );

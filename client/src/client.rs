@@ -71,6 +71,13 @@ impl fmt::Debug for Client {
 /// Connects to the quorum that has these client listeners, such as `"a:9092,b:9092"`. One running
 /// node is enough, because it names the others. Use [`ClientBuilder::new`] for further settings.
 ///
+/// ```no_run
+/// # async fn example() -> Result<(), quorate_client::ClientError> {
+/// let client = quorate_client::connect("a:9092,b:9092").await?;
+/// # Ok(())
+/// # }
+/// ```
+///
 /// # Errors
 /// Fails if an address is malformed, or no leader is found within 30 s.
 pub async fn connect(servers: impl AsRef<str>) -> Result<Client, ClientError> {
@@ -78,6 +85,19 @@ pub async fn connect(servers: impl AsRef<str>) -> Result<Client, ClientError> {
 }
 
 /// A builder for a [`Client`] with timeouts, TLS or authentication.
+///
+/// ```no_run
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// use quorate_client::{ClientBuilder, ClientSecurity};
+///
+/// let client = ClientBuilder::new("a:9092,b:9092")
+///     .deadline(std::time::Duration::from_secs(10))
+///     .security(ClientSecurity::from_file("client.properties".as_ref())?)
+///     .connect()
+///     .await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 #[must_use]
 pub struct ClientBuilder {
@@ -169,13 +189,17 @@ mod backup;
 mod buffered;
 pub(crate) mod follow;
 mod groups;
+pub(crate) mod key_view;
 mod keys;
-mod list;
+pub(crate) mod list;
+pub(crate) mod live_members;
 mod locks;
 mod log_settings;
 mod produce;
 pub(crate) mod reassignment;
 pub(crate) mod records;
+pub(crate) mod shared_keys;
+pub(crate) mod shutdown;
 mod state;
 mod voters;
 pub(crate) mod watch;

@@ -33,6 +33,10 @@ pub(crate) struct LogCursor {
     undecoded_batches: Bytes,
     /// The offset up to which the leader has filtered the last response.
     filter_end_offset: Offset,
+    /// Whether the last response may lack overwritten values. Only a watch finds that out.
+    is_compacted: bool,
+    /// Whether such a response is an error.
+    pub(crate) fails_on_compaction: bool,
     /// The log start offset in the first response. Only `cleanup.policy=delete` advances the log
     /// start.
     initial_log_start: Option<Offset>,
@@ -49,6 +53,8 @@ impl LogCursor {
             key_prefix: Vec::new(),
             undecoded_batches: Bytes::new(),
             filter_end_offset: from,
+            is_compacted: false,
+            fails_on_compaction: false,
             initial_log_start: None,
             log_history_id: 0,
             fetcher: Fetcher::default(),
@@ -67,6 +73,19 @@ impl LogCursor {
             ..KeyFilter::default()
         };
         cursor
+    }
+
+    /// Creates a cursor over the changes of the keys with `prefix`, which notices if compaction may
+    /// have removed some of them.
+    pub(crate) fn for_watch(prefix: &[u8], from: Offset) -> Self {
+        let mut cursor = Self::for_key_prefix(prefix, from, Offset(0));
+        cursor.next_fetch.detects_compaction = true;
+        cursor
+    }
+
+    /// Returns whether the changes that were last decoded may lack overwritten values.
+    pub(crate) fn is_compacted(&self) -> bool {
+        self.is_compacted
     }
 
     pub(crate) fn position(&self) -> Offset {
@@ -116,6 +135,7 @@ impl LogCursor {
         let FetchedRecords {
             result,
             filter_end_offset,
+            is_compacted,
             log_history_id,
             ..
         } = match result {
@@ -129,6 +149,10 @@ impl LogCursor {
         if follows_keys
             && *self.initial_log_start.get_or_insert(result.log_start) < result.log_start
         {
+            return Err(KeyError::ListAgain(self.position()));
+        }
+        self.is_compacted = is_compacted.unwrap_or(false);
+        if self.is_compacted && self.fails_on_compaction {
             return Err(KeyError::ListAgain(self.position()));
         }
         // For keys, the leader itself reports a restore that may have lost a change.

@@ -134,6 +134,8 @@ pub struct Listing {
     pub entries: Vec<Entry>,
     /// The offset at which to start a watch to receive all changes after this listing.
     pub end: Offset,
+    /// Whether a [limit](crate::ListOptions::limit) has left out further entries.
+    pub has_more: bool,
 }
 
 /// A committed put or delete, as reported by a watch.

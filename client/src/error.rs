@@ -1,6 +1,7 @@
 //! Client errors, which identify the server, API and error code involved.
 
 use crate::outbound::{OutboundError, UnsupportedVersion};
+use crate::sentence::debug_as_display;
 use quorate_format::FailedCondition;
 use quorate_raft::ErrorCode;
 use quorate_wire::ApiKey;
@@ -28,7 +29,7 @@ impl fmt::Display for Address {
 }
 
 /// An error returned by a client call.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 pub enum ClientError {
     /// The list of bootstrap addresses is empty.
     #[error("no bootstrap server is given. Name at least one as host:port")]
@@ -118,6 +119,8 @@ pub enum ClientError {
     },
 }
 
+debug_as_display!(ClientError);
+
 /// The cause of a [`ClientError::Connect`] to a node whose log will never be the client's.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}. Check the addresses, or start a new client")]
@@ -165,6 +168,19 @@ impl ClientError {
         let cause = error.into_inner();
         let error = cause.map_or_else(|| kind.into(), |cause| io::Error::new(kind, cause));
         Self::Connect { address, error }
+    }
+
+    /// Turns damaged data on a connection that has worked so far into a lost connection, because a
+    /// new one may work again.
+    pub(crate) fn damage_into_disconnect(self) -> Self {
+        match self {
+            Self::Connect { address, error } => Self::Disconnected { address, error },
+            Self::Protocol { address, error } => {
+                let error = io::Error::other(error);
+                Self::Disconnected { address, error }
+            }
+            other => other,
+        }
     }
 
     /// Returns whether the leader has done nothing, and asks for the request again later.

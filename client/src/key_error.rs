@@ -1,13 +1,14 @@
 //! The error type of appends and the key-value API.
 
 use crate::error::ClientError;
+use crate::sentence::debug_as_display;
 use quorate_format::{BatchError, FailedCondition};
 use quorate_raft::{ErrorCode, Offset};
 use std::sync::Arc;
 
 /// An error from an append or a key-value call. Nothing was stored unless the error is
 /// [`Self::Unknown`].
-#[derive(Clone, Debug, thiserror::Error)]
+#[derive(Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyError {
     /// A condition does not hold.
@@ -21,10 +22,10 @@ pub enum KeyError {
     Failed(Arc<ClientError>),
     /// The log no longer has all changes since this offset, so the caller must list the keys again.
     #[error(
-        "the log does not have all changes from offset {0} on: tombstones have expired, \
-         cleanup.policy=delete has removed keys, the log was restored or recovered, the offset \
-         belongs to another log, or conditions were turned off. List the keys again, and watch \
-         from the end of that list"
+        "the log does not have all changes from offset {0} on: compaction has removed \
+         some, cleanup.policy=delete has removed keys, the log was restored or recovered, the \
+         offset belongs to another log, or conditions were turned off. List the keys again, and \
+         watch from the end of that list"
     )]
     ListAgain(Offset),
     /// An argument is invalid.
@@ -40,6 +41,8 @@ pub enum KeyError {
     )]
     Restored(Offset),
 }
+
+debug_as_display!(KeyError);
 
 impl KeyError {
     /// Returns whether the same call is safe to repeat and may then succeed, because it has stored

@@ -1,19 +1,51 @@
 //! The client of a Quorate quorum, for Rust programs.
 //!
-//! [`Client`] finds the leader and follows it through failovers. It appends record batches, and
-//! reads committed records:
+//! A quorum stores one replicated log, which also serves as a key-value store. [`connect`] returns
+//! a [`Client`], which finds the leader and follows it through failovers. Create one for each
+//! process, and clone it for your tasks. `quorate dev` starts a local quorum for these examples.
 //!
 //! ```no_run
-#![doc = include_str!("../examples/append_and_read.rs")]
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let client = quorate_client::connect("127.0.0.1:9092").await?;
+//!     client.put("config/color", "blue").await?;
+//!     println!("{:?}", client.get("config/color").await?.entry);
+//!     Ok(())
+//! }
 //! ```
 //!
-//! An [`Appender`] is faster if one task has many records to append.
+//! Each of these calls has an example of its own:
 //!
-//! # Keys
+//! | task | calls |
+//! |---|---|
+//! | append to the log, and read it | [`Client::append`], [`Client::appender`], [`Client::records`] |
+//! | change keys | [`Client::put`], [`Client::delete`], [`Client::delete_prefix`] |
+//! | change several keys atomically, or compare and set | [`Client::write`] |
+//! | read keys | [`Client::get`], [`Client::list`], [`Client::list_with`] |
+//! | keep a local copy of keys | [`Client::follow`], [`FollowedKeys::share`] |
+//! | react to each change | [`Client::watch`] |
+//! | elect a leader | [`Client::lock`], [`Client::try_lock`], [`Client::follow_lock_owner`] |
+//! | write only while leading | [`Lock::fence`], [`Appender::fenced_by`] |
+//! | find the live processes | [`Client::register`], [`Client::follow_members`] |
+//! | exit without holding up the others | [`Client::shutdown`] |
 //!
-//! [`Client::get`], [`Client::write`], [`Client::list`] and [`Client::follow`] use the log as a
-//! key-value store. [`Write::only_if`] provides compare-and-set and fencing, and [`Client::lock`]
-//! elects one owner. The quorum must have the setting `conditions=on`.
+//! Everything but the first row needs a quorum with the setting `conditions=on`, which is the
+//! default of `quorate start`.
+//!
+//! # Keys and offsets
+//!
+//! Each record of the log has an [`Offset`]. A key's value is that of its newest record, and the
+//! record's offset is the key's version. [`Write::only_if`] stores a write only if a key still has
+//! the version that you have read.
+//!
+//! # A service
+//!
+//! Several copies of this program can run at once. Each one is registered and follows the
+//! configuration, and one of them leads. On SIGTERM, the next copy takes over at once.
+//!
+//! ```no_run
+#![doc = include_str!("../examples/service.rs")]
+//! ```
 //!
 //! # TLS and authentication
 //!
@@ -29,7 +61,8 @@
 //!
 //! Calls are retried, on other nodes if necessary, until [`ClientOptions::deadline`]. Retries never
 //! duplicate an append. Every call can be cancelled, but an append that is cancelled or times out
-//! may still commit. The client reports reconnects as `tracing` events.
+//! may still commit. A [`KeyError`] says whether anything was stored, and whether a retry can help.
+//! The client reports reconnects as `tracing` events.
 #![forbid(unsafe_code)]
 
 #[cfg(feature = "access")]
@@ -41,6 +74,7 @@ mod appender;
 pub mod blocking_client;
 mod bootstrap;
 mod client;
+mod clock;
 mod connector;
 mod cursor;
 mod discovery;
@@ -66,6 +100,7 @@ mod resumable;
 mod retry;
 mod run;
 mod search;
+mod sentence;
 mod session;
 mod stream;
 mod successor;
@@ -80,15 +115,20 @@ pub use bytes::Bytes;
 #[doc(hidden)]
 pub use client::access::access_storage_request;
 pub use client::follow::FollowedKeys;
+pub use client::key_view::KeyView;
+pub use client::list::ListOptions;
+pub use client::live_members::{LiveMembers, Member};
 #[doc(hidden)]
 pub use client::reassignment::{ReassignmentTracker, format_node_ids};
 pub use client::records::{LogRecord, Records, Start};
+pub use client::shared_keys::SharedKeys;
+pub use client::shutdown::ShutdownError;
 pub use client::watch::{Changes, Watch};
 pub use client::{Client, ClientBuilder, connect};
 pub use entries::{Change, Condition, Entry, Listing, Lookup, Write};
 pub use error::{Address, ClientError};
 pub use key_error::KeyError;
-pub use lock::{Lock, LockOwner, LockOwners};
+pub use lock::{Lock, LockOwner, LockOwners, Registration};
 pub use options::ClientOptions;
 pub use outbound::{OutboundError, UnsupportedVersion};
 pub use outcomes::{FetchResult, OffsetSpec, ProduceAck};

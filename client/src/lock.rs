@@ -13,21 +13,31 @@
 //! decides who tries next, so clients of releases without a queue are excluded too.
 
 mod attempt;
+mod cleanup;
 mod contender;
 mod expiry;
 mod held;
 mod keys;
 mod owner;
+mod registration;
 mod registry;
+mod vacancy;
 mod wakeup;
 
 pub use held::Lock;
 pub use owner::{LockOwner, LockOwners};
+pub use registration::Registration;
+
+pub(crate) use cleanup::Phase;
+pub(crate) use keys::{HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, heartbeat_ttl};
+pub(crate) use owner::OwnerReader;
+pub(crate) use registration::RegistrationRequest;
 
 use crate::connector::Connector;
 use crate::key_error::KeyError;
 use crate::pipeline::Pipelines;
 use attempt::{CancelledAttempts, PendingCall};
+use cleanup::LockCleanup;
 use contender::LockRequest;
 use keys::{LockKeys, TTL_RANGE};
 use registry::LockRegistry;
@@ -53,6 +63,21 @@ impl Locks {
             registry: Arc::new(LockRegistry::new(connector, pipelines)),
             cancelled_attempts: CancelledAttempts::default(),
         }
+    }
+
+    pub(crate) fn cleanup(&self) -> &LockCleanup {
+        &self.registry.cleanup
+    }
+
+    /// Waits until it has acquired a lock.
+    pub(crate) async fn wait_for(
+        &self,
+        name: &[u8],
+        owner: &[u8],
+        ttl: Duration,
+    ) -> Result<Lock, KeyError> {
+        let acquired = self.acquire(name, owner, ttl, true).await?;
+        Ok(acquired.expect("a waiter ends with the lock or an error"))
     }
 
     /// Acquires a lock. Returns `None` only if the call would have to wait, but may not.
@@ -83,6 +108,10 @@ impl Locks {
                 return Ok(Some(lock));
             }
         }
+    }
+
+    pub(crate) fn owner_reader(&self, name: &[u8]) -> OwnerReader {
+        OwnerReader::new(&LockKeys::new(&self.registry, name))
     }
 
     pub(crate) fn follow_owners(&self, name: &[u8]) -> LockOwners {

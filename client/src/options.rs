@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// A timeout that never expires in practice, yet can be added to any point in time.
-const UNLIMITED_TIMEOUT: Duration = Duration::from_hours(24 * 365 * 30);
+pub(crate) const UNLIMITED_TIMEOUT: Duration = Duration::from_hours(24 * 365 * 30);
 
 /// The topic, timeouts and other settings of a [`Client`](crate::Client).
 #[derive(Clone, Debug)]

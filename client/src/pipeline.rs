@@ -24,7 +24,7 @@ mod window;
 mod writes;
 
 pub(crate) use append::Append;
-pub(crate) use chunk::{Chunk, ChunkWriter};
+pub(crate) use chunk::{Chunk, ChunkWriter, Fence};
 pub(crate) use lane::WriteClass;
 pub(crate) use ledger::CommitTracker;
 
@@ -42,7 +42,7 @@ use quorate_wire::get_key::GetKeyResponse;
 use reads::{ReadRequest, ReadResult, ReadWorkload};
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
@@ -65,6 +65,8 @@ pub(crate) enum ReadPriority {
 pub(crate) struct Pipelines {
     connector: Arc<Connector>,
     by_runtime: Mutex<Vec<Pipeline>>,
+    /// The trackers of all appenders, including dropped ones whose records are still being sent.
+    commit_trackers: Mutex<Vec<Weak<CommitTracker>>>,
     encoding_memory_permits: Arc<Semaphore>,
     /// The number of calls that have got their memory after a wait.
     completed_memory_waits: AtomicU64,
@@ -111,9 +113,28 @@ impl Pipelines {
         Self {
             connector: Arc::clone(connector),
             by_runtime: Mutex::default(),
+            commit_trackers: Mutex::default(),
             completed_memory_waits: AtomicU64::new(0),
             encoding_memory_permits: Arc::new(Semaphore::new(ENCODING_MEMORY_BYTES_MAX as usize)),
         }
+    }
+
+    /// Creates the tracker of a new appender.
+    pub(crate) fn new_commit_tracker(self: &Arc<Self>) -> Arc<CommitTracker> {
+        let tracker = CommitTracker::new(self.clone());
+        let mut trackers = lock_ignoring_poison(&self.commit_trackers);
+        if trackers.len() == trackers.capacity() {
+            trackers.retain(|tracker| tracker.strong_count() > 0);
+            let live_count = trackers.len();
+            trackers.reserve(live_count);
+        }
+        trackers.push(Arc::downgrade(&tracker));
+        tracker
+    }
+
+    pub(crate) fn commit_trackers(&self) -> Vec<Arc<CommitTracker>> {
+        let trackers = lock_ignoring_poison(&self.commit_trackers);
+        trackers.iter().filter_map(Weak::upgrade).collect()
     }
 
     /// Queues `append`, whose deadline counts from `began`. The future returns its offset.

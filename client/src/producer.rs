@@ -5,7 +5,8 @@
 
 use bytes::Bytes;
 use quorate_format::{
-    BATCH_BYTES_MAX, BatchBuilder, BatchHeader, copy_with_producer_fields, set_dedup_floor_offset,
+    BATCH_BYTES_MAX, BatchBuilder, BatchHeader, Header, NewRecord, copy_with_producer_fields,
+    set_dedup_floor_offset,
 };
 use quorate_raft::Offset;
 
@@ -64,15 +65,29 @@ impl Producer {
         copy_with_producer_fields(batch, self.id, self.epoch, self.sequence)
     }
 
-    /// Returns one stamped batch with the records of several valid, uncompressed batches.
+    /// Returns one stamped batch with the records of several valid, uncompressed batches. The
+    /// first record also gets `first_header`.
     pub(crate) fn merge_and_stamp_batches<'a>(
         self,
         batches: impl Iterator<Item = &'a [u8]> + Clone,
+        mut first_header: Option<Header>,
     ) -> Vec<u8> {
-        let capacity = batches.clone().map(<[u8]>::len).sum();
+        let header_bytes = first_header.map_or(0, |header| {
+            let record = NewRecord {
+                headers: &[header],
+                ..NewRecord::default()
+            };
+            record.single_record_batch_bytes()
+        });
+        let capacity = batches.clone().map(<[u8]>::len).sum::<usize>() + header_bytes;
         let mut builder =
             BatchBuilder::with_capacity(capacity).idempotent(self.id, self.epoch, self.sequence);
-        batches.for_each(|batch| builder.push_batch(batch));
+        for batch in batches {
+            match first_header.take() {
+                Some(header) => builder.push_batch_with_header(batch, header),
+                None => builder.push_batch(batch),
+            }
+        }
         builder.build()
     }
 

@@ -38,6 +38,8 @@ pub(crate) struct FetchSpec {
     /// because a list never receives the values that earlier tombstones have deleted.
     pub(crate) tombstones_needed_from: Option<Offset>,
     pub(crate) filter: KeyFilter,
+    /// Whether the reader must know if the response comes from the compacted part of the log.
+    pub(crate) detects_compaction: bool,
 }
 
 impl FetchSpec {
@@ -48,6 +50,7 @@ impl FetchSpec {
             max_bytes,
             tombstones_needed_from: None,
             filter: KeyFilter::default(),
+            detects_compaction: false,
         }
     }
 }
@@ -56,6 +59,8 @@ pub(crate) struct FetchedRecords {
     pub(crate) result: FetchResult,
     /// The offset up to which the server has filtered the records, or -1.
     pub(crate) filter_end_offset: Offset,
+    /// Whether the server has read compacted records, if that is known.
+    pub(crate) is_compacted: Option<bool>,
     pub(crate) log_history_id: i64,
     /// The age of the record that the filter has asked about, if the leader reports it.
     pub(crate) queried_record_age: Option<Duration>,
@@ -209,7 +214,15 @@ impl Session {
         self.queue_fetch(spec)?;
         let wait = Duration::from_millis(spec.max_wait_ms.max(0).unsigned_abs().into());
         let response = self.await_response(wait).await?;
-        self.parse_fetch_response(response)
+        let mut fetched = self.parse_fetch_response(response)?;
+        let has_advanced =
+            !fetched.result.records.is_empty() || fetched.filter_end_offset > spec.from_offset;
+        // A leader before release 0.7.0 must be asked. Its compacted part can only have grown.
+        if spec.detects_compaction && has_advanced && fetched.is_compacted.is_none() {
+            let compacted_end = self.list_offsets(OffsetSpec::FirstSegment).await?;
+            fetched.is_compacted = Some(spec.from_offset < compacted_end);
+        }
+        Ok(fetched)
     }
 
     pub(crate) fn queue_fetch(&mut self, spec: &FetchSpec) -> Result<(), ClientError> {
@@ -219,6 +232,7 @@ impl Session {
             max_bytes,
             tombstones_needed_from,
             filter,
+            ..
         } = spec.clone();
         self.require_key_api_support(|| tombstones_needed_from.is_some())?;
         let partition = FetchPartition {
@@ -263,7 +277,9 @@ impl Session {
             log_start: partition.log_start_offset,
         };
         let age_ms = u64::try_from(partition.caught_up_ms_ago).ok();
+        let compacted_end = partition.snapshot_id.end_offset;
         Ok(FetchedRecords {
+            is_compacted: (compacted_end >= Offset(0)).then_some(compacted_end > Offset(0)),
             queried_record_age: age_ms.map(Duration::from_millis),
             result,
             filter_end_offset: partition.next_offset,

@@ -1,11 +1,19 @@
-//! Reads the snapshot and the log of a state machine, for a backup.
+//! The requests that only a backup needs.
 
+use crate::pipeline::ReadPriority;
 use crate::retry::Retry;
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, KeyError, Offset};
 use quorate_wire::ApiKey;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 
 impl Client {
+    /// Returns the end offset of the leader's newest snapshot. This needs `conditions=on`.
+    #[doc(hidden)]
+    pub async fn newest_snapshot_end(&self) -> Result<Offset, KeyError> {
+        let offsets = self.pipelines.log_offsets(ReadPriority::Ordinary).await?;
+        Ok(offsets.snapshot_end)
+    }
+
     #[doc(hidden)]
     pub async fn fetch_state_backup(
         &mut self,

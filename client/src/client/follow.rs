@@ -1,30 +1,45 @@
 //! Keeps a local copy of the keys with a prefix, by listing and then watching them.
+//!
+//! The copy always equals the log at one offset. A list has that property, and so do the whole
+//! batches of a watch. The compacted part of the log does not, because its batches have lost their
+//! overwritten records. A follower that falls behind into that part therefore lists again.
 
 use super::Client;
+use super::key_view::KeyView;
+use super::list::ListOptions;
 use crate::cursor::LogCursor;
 use crate::entries::{Change, Entry, Listing};
 use crate::key_error::KeyError;
 use crate::pipeline::ReadPriority;
 use crate::resumable::{CancelSafeStepper, FollowRetryState};
 use crate::retry::BACKOFF_MIN;
-use bytes::Bytes;
 use quorate_raft::Offset;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::future::poll_fn;
 use tokio::time::sleep;
 
 /// A local copy of the keys with a prefix, created by [`Client::follow`]. The copy changes only
-/// when [`Self::next`] returns.
+/// when [`Self::next`] returns. [`Self::share`] keeps it current in the background instead.
 #[must_use]
 pub struct FollowedKeys {
-    entries: BTreeMap<Bytes, Entry>,
+    view: KeyView,
     has_initial_listing: bool,
-    update_source: CancelSafeStepper<UpdateSource, Result<KeyUpdate, KeyError>>,
+    update_source: UpdateStepper,
 }
 
 impl Client {
-    /// Follows the keys with `prefix`: their current values, and then their changes.
+    /// Follows the keys with `prefix`: their current values, and then their changes. Each state of
+    /// the copy is one that the log has had.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// let mut config = client.follow("config/");
+    /// loop {
+    ///     config.next().await?;
+    ///     println!("{:?}", config.get("config/color"));
+    /// }
+    /// # }
+    /// ```
     pub fn follow(&self, prefix: impl AsRef<[u8]>) -> FollowedKeys {
         let source = UpdateSource {
             client: self.clone(),
@@ -33,9 +48,9 @@ impl Client {
             retry_state: FollowRetryState::default(),
         };
         FollowedKeys {
-            entries: BTreeMap::new(),
+            view: KeyView::new(),
             has_initial_listing: false,
-            update_source: CancelSafeStepper::new(source),
+            update_source: UpdateStepper(CancelSafeStepper::new(source)),
         }
     }
 }
@@ -52,17 +67,10 @@ impl FollowedKeys {
     /// call continues without a gap. An outage is not an error, however long it lasts.
     pub async fn next(&mut self) -> Result<Vec<Change>, KeyError> {
         loop {
-            let step = |mut source: UpdateSource| async move {
-                let update = source.next().await;
-                (source, update)
-            };
-            let changes = match self.update_source.resume_or_start(step).await? {
-                KeyUpdate::Listed(listing) => self.diff_against_listing(listing),
-                KeyUpdate::Changed(changes) => changes,
-            };
+            let update = self.update_source.next().await?;
+            let changes = update.apply_to(&mut self.view);
             if !changes.is_empty() || !self.has_initial_listing {
                 self.has_initial_listing = true;
-                self.apply(&changes);
                 return Ok(changes);
             }
         }
@@ -71,49 +79,33 @@ impl FollowedKeys {
     /// Returns the entry of `key`, which includes the prefix.
     #[must_use]
     pub fn get(&self, key: impl AsRef<[u8]>) -> Option<&Entry> {
-        self.entries.get(key.as_ref())
+        self.view.get(key)
     }
 
     /// Returns all entries, sorted bytewise by key.
     pub fn entries(&self) -> impl ExactSizeIterator<Item = &Entry> {
-        self.entries.values()
+        self.view.entries()
     }
 
-    /// Returns the changes that turn the copy into `listing`, in the order of their offsets.
-    fn diff_against_listing(&self, listing: Listing) -> Vec<Change> {
-        let mut changes = Vec::new();
-        for key in self.entries.keys() {
-            let listed = listing.entries.binary_search_by(|entry| entry.key.cmp(key));
-            if listed.is_err() {
-                changes.push(Change {
-                    key: key.clone(),
-                    value: None,
-                    offset: Offset(listing.end.0 - 1),
-                });
-            }
-        }
-        for entry in listing.entries {
-            if self.get(&entry.key) != Some(&entry) {
-                changes.push(Change {
-                    key: entry.key,
-                    value: Some(entry.value),
-                    offset: entry.offset,
-                });
-            }
-        }
-        changes.sort_by_key(|change| change.offset);
-        changes
+    /// Returns the offset below which the copy has all changes. It has none from there on.
+    #[must_use]
+    pub fn position(&self) -> Offset {
+        self.view.position()
     }
 
-    fn apply(&mut self, changes: &[Change]) {
-        for Change { key, value, offset } in changes.iter().cloned() {
-            match value {
-                Some(value) => self
-                    .entries
-                    .insert(key.clone(), Entry { key, value, offset }),
-                None => self.entries.remove(&key),
-            };
+    /// Returns whether the copy has had no response from a leader for 3 s. That is also the case
+    /// if nobody has called [`Self::next`] for so long.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        self.view.is_cut_off()
+    }
+
+    /// Separates the copy from the source of its updates, after the first list.
+    pub(super) async fn into_parts(mut self) -> Result<(KeyView, UpdateStepper), KeyError> {
+        if !self.has_initial_listing {
+            self.next().await?;
         }
+        Ok((self.view, self.update_source))
     }
 }
 
@@ -124,9 +116,40 @@ impl fmt::Debug for FollowedKeys {
     }
 }
 
-enum KeyUpdate {
+/// The result of one response, which may have no changes.
+pub(super) struct KeyUpdate {
+    content: UpdateContent,
+    position: Offset,
+}
+
+enum UpdateContent {
     Listed(Listing),
     Changed(Vec<Change>),
+}
+
+impl KeyUpdate {
+    /// Updates `view`, and returns the changes that this has made.
+    pub(super) fn apply_to(self, view: &mut KeyView) -> Vec<Change> {
+        let changes = match self.content {
+            UpdateContent::Listed(listing) => view.diff_against_listing(listing),
+            UpdateContent::Changed(changes) => changes,
+        };
+        view.apply(&changes, self.position);
+        changes
+    }
+}
+
+/// An [`UpdateSource`] whose calls can be cancelled.
+pub(super) struct UpdateStepper(CancelSafeStepper<UpdateSource, Result<KeyUpdate, KeyError>>);
+
+impl UpdateStepper {
+    pub(super) async fn next(&mut self) -> Result<KeyUpdate, KeyError> {
+        let step = |mut source: UpdateSource| async move {
+            let update = source.next().await;
+            (source, update)
+        };
+        self.0.resume_or_start(step).await
+    }
 }
 
 struct UpdateSource {
@@ -163,18 +186,23 @@ impl UpdateSource {
 
     async fn list_or_watch(&mut self) -> Result<KeyUpdate, KeyError> {
         if let Some(cursor) = &mut self.watch_cursor {
-            let changes = poll_fn(|cx| cursor.poll_changes(cx, &self.client.connector)).await?;
-            return Ok(KeyUpdate::Changed(changes));
+            poll_fn(|cx| cursor.poll_fetch(cx, &self.client.connector)).await?;
+            let content = UpdateContent::Changed(cursor.decode_changes()?);
+            return Ok(KeyUpdate {
+                content,
+                position: cursor.position(),
+            });
         }
         let listing = self
             .client
-            .list_once(&self.prefix, ReadPriority::Urgent)
+            .list_once(&self.prefix, &ListOptions::new(), ReadPriority::Urgent)
             .await?;
-        self.watch_cursor = Some(LogCursor::for_key_prefix(
-            &self.prefix,
-            listing.end,
-            Offset(0),
-        ));
-        Ok(KeyUpdate::Listed(listing))
+        let mut cursor = LogCursor::for_watch(&self.prefix, listing.end);
+        cursor.fails_on_compaction = true;
+        self.watch_cursor = Some(cursor);
+        Ok(KeyUpdate {
+            position: listing.end,
+            content: UpdateContent::Listed(listing),
+        })
     }
 }

@@ -1,8 +1,9 @@
 //! Writes and reads by key. Many tasks can share these calls.
 
 use super::Client;
+use super::list::ListOptions;
 use crate::appender::Appender;
-use crate::entries::{Lookup, WRITE_TOO_LARGE_ERROR, Write};
+use crate::entries::{Entry, Lookup, WRITE_TOO_LARGE_ERROR, Write};
 use crate::key_error::KeyError;
 use crate::pipeline::{Append, ReadPriority, WriteClass};
 use bytes::Bytes;
@@ -11,6 +12,10 @@ use quorate_raft::Offset;
 use std::sync::Arc;
 use tokio::time::Instant;
 
+/// The number and the total size of the keys that [`Client::delete_prefix`] deletes in one write.
+const DELETED_KEYS_MAX: usize = 100_000;
+const DELETED_KEY_BYTES_MAX: usize = 4 << 20;
+
 impl Client {
     /// Appends the records of a [`batch`](crate::batch) atomically and exactly once. Returns the
     /// offset of the first, after the commit.
@@ -18,6 +23,14 @@ impl Client {
     /// Appends without conditions are stored in the order in which their futures are first polled.
     /// This holds across failovers, for all clones of the client on one runtime. Appends that are
     /// waiting at the same time are sent together, so make many calls at once for a high rate.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// let offset = client.append(quorate_client::batch(["hello", "world"])).await?;
+    /// println!("hello is at offset {offset}");
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// Only [`KeyError::Unknown`] leaves open whether the batch is stored.
@@ -32,12 +45,42 @@ impl Client {
     }
 
     /// Creates an [`Appender`], the fastest way for one task to append a stream of records.
+    ///
+    /// ```no_run
+    /// # use quorate_client::{AppendError, Client};
+    /// # async fn example(client: Client) -> Result<(), AppendError> {
+    /// let mut appender = client.appender();
+    /// for number in 0..1000 {
+    ///     appender.push(format!("event {number}")).await?;
+    /// }
+    /// appender.flush().await
+    /// # }
+    /// ```
     pub fn appender(&self) -> Appender {
         Appender::new(Arc::clone(&self.pipelines))
     }
 
     /// Stores `writes` atomically at consecutive offsets, and returns the first offset. Concurrent
     /// calls can be stored in any order, and do not wait behind plain appends.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// use quorate_client::{KeyError, Write};
+    ///
+    /// // Change two keys together, unless somebody else changes the first one meanwhile.
+    /// let found = client.get("db/host").await?;
+    /// let writes = [
+    ///     Write::put("db/host", "db-2").only_if(found.unchanged()),
+    ///     Write::put("db/port", "5432"),
+    /// ];
+    /// match client.write(&writes).await {
+    ///     Ok(offset) => println!("stored at offset {offset}"),
+    ///     Err(KeyError::ConditionFailed(_)) => println!("another writer was first"),
+    ///     Err(error) => return Err(error),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`KeyError::ConditionFailed`] identifies the failed write and the key's actual offset. See
@@ -69,6 +112,13 @@ impl Client {
 
     /// Sets the value of a key, without a condition.
     ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// client.put("config/color", "blue").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// See [`Self::append`].
     pub async fn put(
@@ -85,13 +135,68 @@ impl Client {
 
     /// Deletes a key unconditionally. Succeeds even if the key does not exist.
     ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// client.delete("config/color").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// See [`Self::append`].
     pub async fn delete(&self, key: impl AsRef<[u8]>) -> Result<Offset, KeyError> {
         self.write(&[Write::delete(key)]).await
     }
 
+    /// Deletes the keys that start with `prefix`, and returns their number.
+    ///
+    /// The call lists the keys and then deletes them, so a key that is created in between remains.
+    /// Up to 100,000 keys with up to 4 MiB of names are deleted in one atomic write. More keys take
+    /// several writes, in the order of the keys, and readers can see the states between those.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// let count = client.delete_prefix("jobs/2026/").await?;
+    /// println!("deleted {count} keys");
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Fails if `prefix` is empty. After [`KeyError::Unknown`], some of the keys may be deleted.
+    pub async fn delete_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, KeyError> {
+        if prefix.as_ref().is_empty() {
+            return Err(KeyError::Invalid(
+                "the prefix is empty, which would delete all keys. Name a prefix",
+            ));
+        }
+        let keys_only = ListOptions::new().keys_only();
+        let entries = self.list_with(prefix, &keys_only).await?.entries;
+        let mut deleted_count = 0;
+        while deleted_count < entries.len() {
+            let deletes = next_deletes(&entries[deleted_count..]);
+            match self.write(&deletes).await {
+                Err(KeyError::Failed(cause)) if deleted_count > 0 => {
+                    return Err(KeyError::Unknown(cause));
+                }
+                result => result?,
+            };
+            deleted_count += deletes.len();
+        }
+        Ok(deleted_count)
+    }
+
     /// Reads a key. The result reflects all writes acknowledged before the call.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// match client.get("config/color").await?.entry {
+    ///     Some(entry) => println!("{:?} at offset {}", entry.value, entry.offset),
+    ///     None => println!("absent"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// Fails if the quorum lacks `conditions=on`, or no leader responds before the deadline.
@@ -103,4 +208,18 @@ impl Client {
             .await?
             .0)
     }
+}
+
+/// Returns the deletes of as many of the first `entries` as one write of a prefix takes.
+fn next_deletes(entries: &[Entry]) -> Vec<Write> {
+    let mut deletes = Vec::new();
+    let mut key_bytes = 0;
+    for entry in entries.iter().take(DELETED_KEYS_MAX) {
+        key_bytes += entry.key.len();
+        if key_bytes > DELETED_KEY_BYTES_MAX && !deletes.is_empty() {
+            break;
+        }
+        deletes.push(Write::delete(&entry.key));
+    }
+    deletes
 }

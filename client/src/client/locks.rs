@@ -1,8 +1,13 @@
-//! The client's methods for distributed locks.
+//! The client's methods for distributed locks and registrations.
 
 use super::Client;
+use super::list::ListOptions;
+use crate::entries::Entry;
 use crate::key_error::KeyError;
-use crate::lock::{Lock, LockOwner, LockOwners};
+use crate::lock::{
+    HEARTBEAT_SUFFIX, LOCK_SUFFIX, Lock, LockOwner, LockOwners, QUEUE_SUFFIX, Registration,
+    RegistrationRequest, heartbeat_ttl,
+};
 use std::time::Duration;
 
 impl Client {
@@ -13,8 +18,21 @@ impl Client {
     /// another one takes the lock after `ttl`. Time in which the quorum cannot commit is not
     /// counted.
     ///
-    /// This method is cancel safe. A call that promptly repeats a cancelled one keeps its place, so
-    /// the method can be a branch of `select!` in a loop.
+    /// This method is cancel safe. A call that repeats a cancelled one within a second, and within
+    /// half of `ttl`, continues it. So the method can be a branch of `select!` in a loop. If the
+    /// other branches can take longer, pin one call outside of the loop.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// use quorate_client::Write;
+    /// use std::time::Duration;
+    ///
+    /// let lock = client.lock("cleanup", "worker-1", Duration::from_secs(10)).await?;
+    /// client.write(&[Write::put("cleanup/state", "done").only_if(lock.fence())]).await?;
+    /// lock.release().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// Fails unless `ttl` is between 100 ms and one day, and longer than a commit takes. See also
@@ -25,14 +43,24 @@ impl Client {
         owner: impl AsRef<[u8]>,
         ttl: Duration,
     ) -> Result<Lock, KeyError> {
-        let acquired = self.locks.acquire(name.as_ref(), owner.as_ref(), ttl, true);
-        Ok(acquired
-            .await?
-            .expect("a waiter ends with the lock or an error"))
+        self.locks
+            .wait_for(name.as_ref(), owner.as_ref(), ttl)
+            .await
     }
 
-    /// Acquires the lock `name`, or returns `None` if it has a live owner or a live waiter. This
-    /// method is cancel safe.
+    /// Acquires the lock `name`, or returns `None` if it has a live owner or a live waiter. If
+    /// the lock is free, its waiters get about 2 s to claim it. This method is cancel safe.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// let ttl = std::time::Duration::from_secs(10);
+    /// match client.try_lock("report", "worker-1", ttl).await? {
+    ///     Some(lock) => lock.release().await?,
+    ///     None => println!("another process makes the report"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// See [`Self::lock`].
@@ -56,8 +84,70 @@ impl Client {
         self.follow_lock_owner(name).current_owner().await
     }
 
+    /// Returns whether `entry` is one of the keys of a lock, and not an application's key with a
+    /// similar name.
+    #[doc(hidden)]
+    pub async fn is_key_of_lock(&self, entry: &Entry) -> Result<bool, KeyError> {
+        if let Some(name) = entry.key.strip_suffix(LOCK_SUFFIX) {
+            let heartbeat = self.get([name, HEARTBEAT_SUFFIX].concat()).await?.entry;
+            return Ok(heartbeat.is_some_and(|found| heartbeat_ttl(&found.value).is_some()));
+        }
+        if let Some(name) = entry.key.strip_suffix(HEARTBEAT_SUFFIX) {
+            let has_lock = self
+                .get([name, LOCK_SUFFIX].concat())
+                .await?
+                .entry
+                .is_some();
+            return Ok(has_lock && heartbeat_ttl(&entry.value).is_some());
+        }
+        let mut components = entry.key.split(|byte| *byte == b'/').skip(1);
+        Ok(components.any(|component| component == &QUEUE_SUFFIX[1..]))
+    }
+
     /// Follows the owner of the lock `name`, without contending for it.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// let mut leaders = client.follow_lock_owner("leader");
+    /// loop {
+    ///     println!("the leader is {:?}", leaders.next().await?);
+    /// }
+    /// # }
+    /// ```
     pub fn follow_lock_owner(&self, name: impl AsRef<[u8]>) -> LockOwners {
         self.locks.follow_owners(name.as_ref())
+    }
+
+    /// Registers this process as `id` under `prefix`, for as long as it keeps the result. Others see
+    /// it, with `value`, in [`Self::follow_members`]. If the process dies, it disappears after `ttl`.
+    ///
+    /// The registration is the lock whose name is `prefix` followed by `id`. So the call waits while
+    /// another live process has the same id. Use the prefix for nothing else.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// let ttl = std::time::Duration::from_secs(10);
+    /// let _registration = client.register("workers/", "worker-1", "10.0.0.7:80", ttl).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`Self::lock`].
+    pub async fn register(
+        &self,
+        prefix: impl AsRef<[u8]>,
+        id: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+        ttl: Duration,
+    ) -> Result<Registration, KeyError> {
+        let request = RegistrationRequest {
+            name: [prefix.as_ref(), id.as_ref()].concat(),
+            value: value.as_ref().to_vec(),
+            ttl,
+        };
+        let keys_only = ListOptions::new().keys_only();
+        let siblings = self.list_with(prefix, &keys_only).await?.entries;
+        Registration::start(&self.locks, request, siblings).await
     }
 }

@@ -82,6 +82,16 @@ pub struct Records {
 impl Client {
     /// Reads the committed records from `start` on.
     ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// let mut records = client.records(quorate_client::Start::Earliest).await?;
+    /// while let Some(record) = records.next().await {
+    ///     println!("{:?}", record?.value);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// Fails if no leader reports the earliest or latest offset before the deadline.
     pub async fn records(&self, start: impl Into<Start>) -> Result<Records, KeyError> {

@@ -11,15 +11,19 @@ use futures_core::{FusedStream, Stream};
 use quorate_raft::Offset;
 use std::fmt;
 use std::future::poll_fn;
+use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 /// The changes to the keys with a given prefix, created by [`Client::watch`]. A watch occupies a
 /// connection while it waits.
 pub struct Watch {
     connector: Arc<Connector>,
     cursor: LogCursor,
+    /// The compacted offsets that the watch has passed since its last changes.
+    pending_skip: Option<Range<Offset>>,
+    last_skip: Option<Range<Offset>>,
 }
 
 impl Watch {
@@ -29,8 +33,24 @@ impl Watch {
         self.cursor.position()
     }
 
+    /// Makes the watch fail with [`KeyError::ListAgain`] where it could skip overwritten values. It
+    /// then returns every change, so applying them leads only through states that have existed.
+    #[must_use]
+    pub fn fail_on_skip(mut self) -> Self {
+        self.cursor.fails_on_compaction = true;
+        self
+    }
+
+    /// Returns the offsets at which the last call of [`Self::next`] may have skipped overwritten
+    /// values, or `None` if it has returned every change.
+    #[must_use]
+    pub fn skipped(&self) -> Option<Range<Offset>> {
+        self.last_skip.clone()
+    }
+
     /// Waits for the next changes. They are in log order, and a batch is never split. On a
-    /// compacted log, a lagging watch skips overwritten values.
+    /// compacted log, a lagging watch skips overwritten values, so that it can return only a part
+    /// of an atomic write. See [`Self::skipped`] and [`Self::fail_on_skip`].
     ///
     /// This method is cancel safe. Its request, its retries and its deadline carry over to the next
     /// call.
@@ -52,7 +72,19 @@ impl Watch {
     }
 
     fn poll_changes(&mut self, cx: &mut Context) -> Poll<Result<Vec<Change>, KeyError>> {
-        self.cursor.poll_changes(cx, &self.connector)
+        loop {
+            ready!(self.cursor.poll_fetch(cx, &self.connector))?;
+            let from = self.position();
+            let changes = self.cursor.decode_changes()?;
+            if self.cursor.is_compacted() {
+                let end = self.position();
+                self.pending_skip.get_or_insert(from..end).end = end;
+            }
+            if !changes.is_empty() {
+                self.last_skip = self.pending_skip.take();
+                return Poll::Ready(Ok(changes));
+            }
+        }
     }
 }
 
@@ -105,7 +137,19 @@ impl FusedStream for Changes {
 
 impl Client {
     /// Watches the keys with `prefix`, starting at offset `from`, or at the current end of the log
-    /// if it is `None`.
+    /// if it is `None`. [`Self::follow`] is easier if you need the current values.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
+    /// let listing = client.list("jobs/").await?;
+    /// let mut watch = client.watch("jobs/", Some(listing.end)).await?.fail_on_skip();
+    /// loop {
+    ///     for change in watch.next().await? {
+    ///         println!("{:?} is now {:?}", change.key, change.value);
+    ///     }
+    /// }
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// See [`Self::get`].
@@ -121,7 +165,9 @@ impl Client {
             .end;
         Ok(Watch {
             connector: Arc::clone(&self.connector),
-            cursor: LogCursor::for_key_prefix(prefix.as_ref(), from.unwrap_or(end), Offset(0)),
+            cursor: LogCursor::for_watch(prefix.as_ref(), from.unwrap_or(end)),
+            pending_skip: None,
+            last_skip: None,
         })
     }
 }

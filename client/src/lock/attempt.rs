@@ -1,8 +1,9 @@
 //! Lets a call of `lock` continue the one that was cancelled just before it.
 //!
 //! A `select!` in a loop cancels and repeats the call whenever another branch is ready. The
-//! contender therefore outlives its call briefly, and keeps its place and its progress. It begins
-//! no claim while no call waits for it.
+//! contender therefore outlives its call briefly, and keeps its place and its progress. It also
+//! claims the lock meanwhile, because a busy loop polls each call only once. That claim has a short
+//! TTL until a call picks it up (`contender`), in case the process is about to exit.
 
 use super::contender::{Contender, LockRequest};
 use super::held::Lock;
@@ -20,7 +21,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 /// The longest time for which a cancelled call keeps its place.
-const CANCELLED_ATTEMPT_TTL: Duration = Duration::from_millis(250);
+const CANCELLED_ATTEMPT_TTL: Duration = Duration::from_secs(1);
 
 /// A running contender. Dropping this value makes it leave the queue, or release the lock.
 struct AcquireAttempt {

@@ -5,14 +5,20 @@
 //! The first waiter watches the owner, and every other waiter watches its predecessor, so a release
 //! wakes one contender. Whoever finds an expired waiter in its way removes that waiter.
 //!
+//! A waiter that has exited or is paused still has a valid heartbeat. So the waiters behind it also
+//! read the lock from time to time, and skip a first waiter that leaves it free (`vacancy`).
+//!
 //! A new contender does not join a queue that stands still in front of a free lock. The first
 //! waiter may be dead, and impatient processes that exit while they wait would otherwise replace
 //! the dead waiters as fast as those expire.
 
+use super::cleanup::{CleanupDuty, Phase};
 use super::expiry::HeartbeatExpiry;
-use super::held::Lock;
+use super::held::{Claim, Lock};
 use super::keys::{Heartbeat, LockKeys, LockState, TTL_RANGE};
+use super::vacancy::Vacancy;
 use super::wakeup::{KeyChangeWait, KeyChangeWatcher, POLL_INTERVAL};
+use crate::clock::BootInstant;
 use crate::entries::{Condition, Write};
 use crate::key_error::KeyError;
 use crate::task::Task;
@@ -27,6 +33,12 @@ const WAITERS_MAX: usize = 1024;
 /// The number of a waiter's heartbeats in one TTL.
 const WAITER_HEARTBEATS_PER_TTL: u32 = 3;
 
+/// The longest TTL of a claim for which no call is waiting. It outlasts a cancelled attempt.
+const UNWANTED_CLAIM_TTL: Duration = Duration::from_secs(2);
+
+const SHUT_DOWN_ERROR: KeyError =
+    KeyError::Invalid("the client has been shut down, so it takes no lock. Create a new client");
+
 /// The arguments of a call, apart from the name of the lock.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct LockRequest {
@@ -36,11 +48,10 @@ pub(super) struct LockRequest {
 }
 
 enum AcquireStepOutcome {
-    /// The lock is claimed with this token, by a write that was sent at this time.
-    Acquired(Offset, Instant),
+    Acquired(Claim),
     Blocked(KeyChangeWait),
-    /// The lock is free, but no call wants it at the moment.
-    Unwanted,
+    /// The lock is free, and the first waiter has a moment left to claim it.
+    Deferred(KeyChangeWait),
     ReadAgain,
 }
 
@@ -53,12 +64,14 @@ pub(super) struct Contender {
     change_watcher: KeyChangeWatcher,
     owner_heartbeat_expiry: HeartbeatExpiry,
     waiter_heartbeat_expiry: HeartbeatExpiry,
+    vacancy: Vacancy,
+    duty: CleanupDuty,
     /// The task that sends the waiter's heartbeats, while this contender may be in the queue.
     heartbeat_task: Option<Task<()>>,
     /// The first waiter for whose claim this contender has waited outside the queue.
     awaited_queue_head: Option<String>,
     /// When the oldest claim was sent that may have been stored.
-    claim_sent_at: Option<Instant>,
+    claim_sent_at: Option<BootInstant>,
     /// When this contender first saw an owner, and the longest TTL of the owners since then.
     owner_seen_at_and_ttl: Option<(Instant, Duration)>,
     /// The number of failed conditions since the last wait.
@@ -74,6 +87,8 @@ impl Contender {
     ) -> Self {
         Self {
             change_watcher: KeyChangeWatcher::new(&keys.registry),
+            vacancy: Vacancy::default(),
+            duty: keys.new_cleanup_duty(),
             keys,
             request,
             claim_id,
@@ -92,7 +107,8 @@ impl Contender {
         let result = self.run_acquire_loop().await;
         let has_written = self.heartbeat_task.take().is_some() || self.claim_sent_at.is_some();
         if has_written && !matches!(result, Ok(Some(_))) {
-            tokio::spawn(delete_contender_keys(self.keys, self.claim_id));
+            let deletion = delete_contender_keys(self.keys, self.claim_id);
+            tokio::spawn(async move { self.duty.finish(deletion.await) });
         }
         result
     }
@@ -101,28 +117,30 @@ impl Contender {
         // A refusal of a new call is a mistake that the caller should see at once. A later one is
         // usually an operator's change, which has one deadline to pass.
         let mut tolerates_refusals_until = None;
+        let cleanup = self.keys.registry.cleanup.clone();
         while self.has_waiting_call.has_changed().is_ok() {
+            if cleanup.has_reached(Phase::LeavingQueues) {
+                return Err(SHUT_DOWN_ERROR);
+            }
             match self.try_acquire_once().await {
-                Ok(AcquireStepOutcome::Acquired(token, sent_at)) => {
+                Ok(AcquireStepOutcome::Acquired(claim)) => {
                     return Ok(Some(Lock::start_heartbeats(
                         &self.keys,
                         &self.heartbeat_value(),
-                        token,
-                        sent_at,
+                        claim,
+                        self.has_waiting_call.clone(),
                     )));
                 }
                 Ok(AcquireStepOutcome::Blocked(_)) if !self.request.may_wait => break,
-                Ok(AcquireStepOutcome::Blocked(wait)) => {
+                Ok(AcquireStepOutcome::Blocked(wait) | AcquireStepOutcome::Deferred(wait)) => {
                     tokio::select! {
                         () = self.change_watcher.wait_for_change(&wait) => {}
                         _ = self.has_waiting_call.wait_for(|_| false) => {}
+                        () = cleanup.reached(Phase::LeavingQueues) => {}
                     }
                     self.write_conflicts = 0;
                     tolerates_refusals_until =
                         Some(Instant::now() + self.keys.registry.call_timeout());
-                }
-                Ok(AcquireStepOutcome::Unwanted) => {
-                    drop(self.has_waiting_call.wait_for(|is_wanted| *is_wanted).await)
                 }
                 Ok(AcquireStepOutcome::ReadAgain) => {}
                 Err(KeyError::ConditionFailed(_)) => back_off(&mut self.write_conflicts).await,
@@ -148,11 +166,14 @@ impl Contender {
                 .await;
         }
         let state = self.keys.read_lock_state().await?;
-        if let Some((token, sent_at)) = state
-            .token_for_claim(&self.claim_id)
-            .zip(self.claim_sent_at)
+        if let Some(fencing_token) = state.token_for_claim(&self.claim_id)
+            && let Some((sent_at, heartbeat)) = self.claim_sent_at.zip(state.owners_heartbeat())
         {
-            return Ok(AcquireStepOutcome::Acquired(token, sent_at));
+            return Ok(AcquireStepOutcome::Acquired(Claim {
+                fencing_token,
+                sent_at,
+                ttl: heartbeat.ttl,
+            }));
         }
         if let Some(heartbeat) = state.owners_heartbeat() {
             let (_, ttl) = self
@@ -161,9 +182,6 @@ impl Contender {
             *ttl = heartbeat.ttl.max(*ttl);
         }
         let place = state.queue_position(&self.claim_id);
-        if let Some(predecessor) = place.and_then(|own| state.waiters().nth(own.checked_sub(1)?)) {
-            return self.await_or_evict_predecessor(&state, predecessor).await;
-        }
         // A busy queue changes with every commit, so a further read would make the join fail.
         if place.is_none() && self.has_queue_changed(&state) && self.try_join_queue(&state).await? {
             return Ok(AcquireStepOutcome::ReadAgain);
@@ -178,31 +196,39 @@ impl Contender {
             .owner_heartbeat_expiry
             .check_owner_heartbeat(&self.keys, &state, self.request.ttl)
             .await?;
-        if place.is_none() {
-            return self.try_acquire_unqueued(&state, for_owner).await;
-        }
-        match for_owner {
-            Some(wait) => Ok(AcquireStepOutcome::Blocked(wait)),
-            None => self.claim_lock(&state).await,
+        let waiters_ahead = place.unwrap_or_else(|| state.waiters().count());
+        let skip_in = (self.vacancy).time_until_skip(&state, for_owner.is_none(), waiters_ahead);
+        match (place, for_owner) {
+            (None, Some(_)) if self.try_join_queue(&state).await? => {
+                Ok(AcquireStepOutcome::ReadAgain)
+            }
+            (None | Some(0), Some(wait)) => Ok(AcquireStepOutcome::Blocked(wait)),
+            (_, None) if waiters_ahead == 0 || skip_in.is_zero() => self.claim_lock(&state).await,
+            (Some(own), _) => {
+                let predecessor = state.waiters().nth(own - 1).expect("it is ahead");
+                let wait = self.await_or_evict_predecessor(&state, predecessor).await?;
+                let blocked =
+                    |wait: KeyChangeWait| AcquireStepOutcome::Blocked(wait.at_most(skip_in));
+                Ok(wait.map_or(AcquireStepOutcome::ReadAgain, blocked))
+            }
+            (None, None) => self.await_first_waiter(&state, skip_in).await,
         }
     }
 
-    async fn try_acquire_unqueued(
+    /// Waits outside the queue for the first waiter to claim the free lock.
+    async fn await_first_waiter(
         &mut self,
         state: &LockState,
-        for_owner: Option<KeyChangeWait>,
+        skip_in: Duration,
     ) -> Result<AcquireStepOutcome, KeyError> {
-        if for_owner.is_some() && self.try_join_queue(state).await? {
-            return Ok(AcquireStepOutcome::ReadAgain);
-        }
-        match (for_owner, state.waiters().next()) {
-            (Some(wait), _) => Ok(AcquireStepOutcome::Blocked(wait)),
-            (None, Some(first)) => {
-                self.awaited_queue_head = Some(first.to_owned());
-                self.await_or_evict_predecessor(state, first).await
-            }
-            (None, None) => self.claim_lock(state).await,
-        }
+        let first = state.waiters().next().expect("a waiter is ahead");
+        let is_queue_moving = self.has_queue_changed(state);
+        self.awaited_queue_head = Some(first.to_owned());
+        Ok(match self.await_or_evict_predecessor(state, first).await? {
+            Some(wait) if is_queue_moving => AcquireStepOutcome::Blocked(wait.at_most(skip_in)),
+            Some(wait) => AcquireStepOutcome::Deferred(wait.at_most(skip_in)),
+            None => AcquireStepOutcome::ReadAgain,
+        })
     }
 
     /// Returns whether there are waiters, and another contender has changed their queue.
@@ -237,12 +263,12 @@ impl Contender {
         }
     }
 
-    /// Waits for the waiter `id`, or removes it if it has expired.
+    /// Returns how to wait for the waiter `id`, or removes it if it has expired.
     async fn await_or_evict_predecessor(
         &mut self,
         state: &LockState,
         id: &str,
-    ) -> Result<AcquireStepOutcome, KeyError> {
+    ) -> Result<Option<KeyChangeWait>, KeyError> {
         let keys = &self.keys;
         let (found, epoch) = keys.get(&keys.waiter_key(id)).await?;
         let check = self.waiter_heartbeat_expiry.check_heartbeat(
@@ -253,7 +279,7 @@ impl Contender {
             self.request.ttl,
         );
         if let Some(wait) = check.await? {
-            return Ok(AcquireStepOutcome::Blocked(wait));
+            return Ok(Some(wait));
         }
         // Usually the waiter has just left, and a read is cheaper than a failed condition.
         if found.entry.is_some()
@@ -264,7 +290,7 @@ impl Contender {
                 .await?;
             self.awaited_queue_head = None;
         }
-        Ok(AcquireStepOutcome::ReadAgain)
+        Ok(None)
     }
 
     /// Writes a heartbeat for an owner whose own has been deleted or lost, so that all contenders
@@ -293,24 +319,33 @@ impl Contender {
         if let Some(ttl) = self.pre_restore_owner_ttl_left() {
             return self.recreate_owner_heartbeat(state, ttl).await;
         }
+        let mut heartbeat = self.heartbeat_value();
         if !*self.has_waiting_call.borrow() {
-            return Ok(AcquireStepOutcome::Unwanted);
+            heartbeat.ttl = heartbeat.ttl.min(UNWANTED_CLAIM_TTL);
         }
+        let ttl = heartbeat.ttl;
         let mut writes = vec![
             Write::put(&keys.lock_key, &self.request.owner).only_if(state.lock_lookup.unchanged()),
-            self.heartbeat_value()
+            heartbeat
                 .to_write(&keys.heartbeat_key)
                 .only_if(state.heartbeat_lookup.unchanged()),
         ];
-        if self.heartbeat_task.is_some() {
-            writes.extend(keys.dequeue_writes(state, &self.claim_id));
+        // The skipped waiters lose their places, so that they do not delay the next owner too.
+        let place = state.queue_position(&self.claim_id);
+        let leaving_count = place.map_or_else(|| state.waiters().count(), |own| own + 1);
+        if leaving_count > 0 || self.heartbeat_task.is_some() {
+            writes.extend(keys.dequeue_front_writes(state, leaving_count));
         }
-        let sent_at = Instant::now();
+        let sent_at = BootInstant::now();
         let result = keys.write(&writes).await;
         if let Err(KeyError::Unknown(_)) = result {
             self.claim_sent_at.get_or_insert(sent_at);
         }
-        Ok(AcquireStepOutcome::Acquired(result?, sent_at))
+        Ok(AcquireStepOutcome::Acquired(Claim {
+            fencing_token: result?,
+            sent_at,
+            ttl,
+        }))
     }
 
     /// Returns for how long an owner whose claim a restore has lost may still rely on the lock.

@@ -53,7 +53,7 @@ impl HeartbeatExpiry {
         let Some(entry) = &found.entry else {
             return Ok(None);
         };
-        let ttl = match Heartbeat::parse(entry) {
+        let ttl = match Heartbeat::parse(&entry.value) {
             Some(heartbeat) if keys.registry.is_claim_abandoned(heartbeat.claim_id) => {
                 return Ok(None);
             }

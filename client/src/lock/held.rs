@@ -1,7 +1,9 @@
 //! An acquired lock, and the task that sends its heartbeats.
 
+use super::cleanup::{CleanupDuty, Phase};
 use super::keys::{Heartbeat, LockKeys};
 use super::registry::ActiveClaim;
+use crate::clock::BootInstant;
 use crate::entries::{Condition, Write};
 use crate::error::ClientError;
 use crate::key_error::KeyError;
@@ -11,10 +13,21 @@ use std::fmt;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{sleep, timeout};
 
 /// The number of heartbeats in one TTL.
 const HEARTBEATS_PER_TTL: u32 = 5;
+
+/// The longest time for which [`Lock::lost`] relies on a timer, because timers stop in a suspend.
+const SUSPEND_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A stored claim of a lock.
+pub(super) struct Claim {
+    pub(super) fencing_token: Offset,
+    pub(super) sent_at: BootInstant,
+    /// The TTL in the claim's own heartbeat.
+    pub(super) ttl: Duration,
+}
 
 /// An acquired lock, created by [`Client::lock`](crate::Client::lock). A background task sends its
 /// heartbeats.
@@ -24,13 +37,14 @@ const HEARTBEATS_PER_TTL: u32 = 5;
 /// external systems.
 ///
 /// Dropping the lock releases it in the background. If the runtime ends first, as at the end of
-/// `main`, the lock expires after its TTL instead. [`Self::release`] avoids that wait.
+/// `main`, the lock expires after its TTL instead. [`Self::release`] and
+/// [`Client::shutdown`](crate::Client::shutdown) avoid that wait.
 #[must_use = "dropping the lock releases it"]
 pub struct Lock {
     keys: LockKeys,
     fencing_token: Offset,
     /// The time until which the lock is certainly held. The channel closes when the lock is gone.
-    held_until: watch::Receiver<Instant>,
+    held_until: watch::Receiver<BootInstant>,
     /// The heartbeat task, or `None` after a release.
     heartbeat_task: Option<Task<()>>,
     runtime: Handle,
@@ -39,16 +53,18 @@ pub struct Lock {
 }
 
 impl Lock {
-    /// Starts the heartbeats for the claim that was sent at `sent_at` and stored at
-    /// `fencing_token`.
+    /// Starts the heartbeats for `claim`. If its TTL is shorter than that of `heartbeat`, they begin
+    /// only when `has_waiting_call` closes, which means that a call has picked the lock up. No short
+    /// heartbeat is ever sent, because a delayed one could replace a longer one.
     pub(super) fn start_heartbeats(
         keys: &LockKeys,
         heartbeat: &Heartbeat,
-        fencing_token: Offset,
-        sent_at: Instant,
+        claim: Claim,
+        has_waiting_call: watch::Receiver<bool>,
     ) -> Self {
+        let fencing_token = claim.fencing_token;
         let (renewals, held_until) =
-            watch::channel(sent_at + heartbeat_validity_period(heartbeat.ttl));
+            watch::channel(claim.sent_at + heartbeat_validity_period(claim.ttl));
         let sender = HeartbeatSender {
             keys: keys.clone(),
             heartbeat_write: [heartbeat
@@ -57,12 +73,13 @@ impl Lock {
             fencing_token,
             ttl: heartbeat.ttl,
             held_until: renewals,
+            _duty: keys.new_cleanup_duty(),
         };
         Self {
             keys: keys.clone(),
             fencing_token,
             held_until,
-            heartbeat_task: Some(Task::spawn(sender.run(sent_at))),
+            heartbeat_task: Some(Task::spawn(sender.run(claim, has_waiting_call))),
             runtime: Handle::current(),
             active_claim: None,
         }
@@ -80,10 +97,11 @@ impl Lock {
         self.keys.fencing_condition(self.fencing_token)
     }
 
-    /// Returns whether a recent heartbeat rules out another owner at this moment.
+    /// Returns whether a recent heartbeat rules out another owner at this moment. Time in which
+    /// the machine was suspended counts toward the heartbeat's age.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        !self.is_permanently_lost() && Instant::now() < *self.held_until.borrow()
+        !self.is_permanently_lost() && BootInstant::now() < *self.held_until.borrow()
     }
 
     /// Waits until the lock is lost, or may be lost because no heartbeat was acknowledged for
@@ -92,7 +110,11 @@ impl Lock {
         let mut renewals = self.held_until.clone();
         while self.is_held() {
             let until = *renewals.borrow_and_update();
-            let _ = timeout_at(until, renewals.changed()).await;
+            let _ = timeout(
+                until.remaining().min(SUSPEND_CHECK_INTERVAL),
+                renewals.changed(),
+            )
+            .await;
         }
     }
 
@@ -109,7 +131,8 @@ impl Lock {
         true
     }
 
-    /// Releases the lock, so that a contender need not wait for the TTL.
+    /// Releases the lock, so that a contender need not wait for the TTL. A lock that is already
+    /// lost is left to its new owner, which is no error.
     ///
     /// # Errors
     /// Fails if the quorum does not take the write. The lock then expires.
@@ -128,9 +151,7 @@ impl Drop for Lock {
     fn drop(&mut self) {
         if self.heartbeat_task.is_some() && !self.is_permanently_lost() {
             let runtime = Handle::try_current().unwrap_or_else(|_| self.runtime.clone());
-            let keys = self.keys.clone();
-            let token = self.fencing_token;
-            runtime.spawn(async move { keys.release(token).await });
+            runtime.spawn(self.keys.release_task(self.fencing_token));
         }
     }
 }
@@ -155,20 +176,41 @@ struct HeartbeatSender {
     heartbeat_write: [Write; 1],
     fencing_token: Offset,
     ttl: Duration,
-    held_until: watch::Sender<Instant>,
+    held_until: watch::Sender<BootInstant>,
+    _duty: CleanupDuty,
 }
 
 impl HeartbeatSender {
+    /// Keeps the lock until it is gone, or a shutdown releases it.
+    async fn run(self, claim: Claim, mut has_waiting_call: watch::Receiver<bool>) {
+        let keep_lock = async {
+            if claim.ttl < self.ttl {
+                drop(has_waiting_call.wait_for(|_| false).await);
+            }
+            self.send_heartbeats(claim.sent_at + claim.ttl / HEARTBEATS_PER_TTL)
+                .await;
+        };
+        tokio::select! {
+            () = keep_lock => return,
+            () = self.keys.registry.cleanup.reached(Phase::ReleasingLocks) => {}
+        }
+        // The owner must see the loss before another one can win. It may then abort this task.
+        let release = self.keys.release_task(self.fencing_token);
+        drop(self.held_until);
+        tokio::spawn(release);
+    }
+
     /// Sends heartbeats until the lock is gone. A refusal for a quota, a permission or a setting
     /// can pass, and says nothing about the lock.
-    async fn run(self, mut sent_at: Instant) {
+    async fn send_heartbeats(&self, mut due_at: BootInstant) {
         let key = &self.keys.lock_key;
         let discovery = &self.keys.registry.connector.discovery;
         let mut restored_at = discovery.restore_detected_at();
         let mut is_failing = false;
         loop {
-            sleep_until(sent_at + self.ttl / HEARTBEATS_PER_TTL).await;
-            sent_at = Instant::now();
+            sleep(due_at.remaining()).await;
+            let sent_at = BootInstant::now();
+            due_at = sent_at + self.ttl / HEARTBEATS_PER_TTL;
             match self.keys.write(&self.heartbeat_write).await {
                 // The restore may have lost the claim of another owner.
                 Ok(_)
@@ -198,7 +240,7 @@ impl HeartbeatSender {
     }
 
     fn has_validity_expired(&self) -> bool {
-        *self.held_until.borrow() <= Instant::now()
+        *self.held_until.borrow() <= BootInstant::now()
     }
 }
 

@@ -10,8 +10,9 @@
 //! A waiter's id and its heartbeat are added and removed in one batch, so no key is orphaned. The
 //! queue is one key because a list by prefix would read the tombstones of all earlier waiters.
 
+use super::cleanup::CleanupDuty;
 use super::registry::LockRegistry;
-use crate::entries::{Condition, Entry, Lookup, Write};
+use crate::entries::{Condition, Lookup, Write};
 use crate::key_error::KeyError;
 use crate::pipeline::{Append, ReadPriority, WriteClass};
 use bytes::Bytes;
@@ -24,6 +25,10 @@ use tokio::time::Instant;
 pub(super) const TTL_RANGE: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_hours(24);
 
+pub(crate) const LOCK_SUFFIX: &[u8] = b"/lock";
+pub(crate) const HEARTBEAT_SUFFIX: &[u8] = b"/heartbeat";
+pub(crate) const QUEUE_SUFFIX: &[u8] = b"/.waiters";
+
 /// The value of a heartbeat.
 pub(super) struct Heartbeat<'a> {
     pub(super) ttl: Duration,
@@ -31,8 +36,8 @@ pub(super) struct Heartbeat<'a> {
 }
 
 impl<'a> Heartbeat<'a> {
-    pub(super) fn parse(entry: &'a Entry) -> Option<Self> {
-        let (ttl_ms, claim_id) = str::from_utf8(&entry.value).ok()?.split_once(' ')?;
+    pub(super) fn parse(value: &'a [u8]) -> Option<Self> {
+        let (ttl_ms, claim_id) = str::from_utf8(value).ok()?.split_once(' ')?;
         let ttl = Duration::from_millis(ttl_ms.parse().ok()?);
         TTL_RANGE.contains(&ttl).then_some(Self { ttl, claim_id })
     }
@@ -40,6 +45,11 @@ impl<'a> Heartbeat<'a> {
     pub(super) fn to_write(&self, key: &[u8]) -> Write {
         Write::put(key, format!("{} {}", self.ttl.as_millis(), self.claim_id))
     }
+}
+
+/// Returns the TTL in the value of a heartbeat.
+pub(crate) fn heartbeat_ttl(value: &[u8]) -> Option<Duration> {
+    Some(Heartbeat::parse(value)?.ttl)
 }
 
 /// The keys of a lock as a client has read them, not necessarily at the same moment.
@@ -70,7 +80,7 @@ impl LockState {
     }
 
     pub(super) fn owners_heartbeat(&self) -> Option<Heartbeat<'_>> {
-        Heartbeat::parse(self.heartbeat_lookup.entry.as_ref()?)
+        Heartbeat::parse(&self.heartbeat_lookup.entry.as_ref()?.value)
     }
 
     /// Returns the token of the claim `id`, if the lock has that claim and no heartbeat since.
@@ -93,10 +103,16 @@ impl LockKeys {
     pub(super) fn new(registry: &Arc<LockRegistry>, name: &[u8]) -> Self {
         Self {
             registry: Arc::clone(registry),
-            lock_key: [name, b"/lock"].concat().into(),
-            heartbeat_key: [name, b"/heartbeat"].concat().into(),
-            queue_key: [name, b"/.waiters"].concat().into(),
+            lock_key: [name, LOCK_SUFFIX].concat().into(),
+            heartbeat_key: [name, HEARTBEAT_SUFFIX].concat().into(),
+            queue_key: [name, QUEUE_SUFFIX].concat().into(),
         }
+    }
+
+    pub(super) fn new_cleanup_duty(&self) -> CleanupDuty {
+        let name_length = self.lock_key.len() - LOCK_SUFFIX.len();
+        let name = self.lock_key.slice(..name_length);
+        self.registry.cleanup.new_duty(name)
     }
 
     pub(super) fn waiter_key(&self, id: &str) -> Vec<u8> {
@@ -155,6 +171,14 @@ impl LockKeys {
         ]
     }
 
+    /// Returns the writes that remove the first `count` waiters from the queue of `state`.
+    pub(super) fn dequeue_front_writes(&self, state: &LockState, count: usize) -> Vec<Write> {
+        let delete = |id| Write::delete(self.waiter_key(id));
+        let mut writes = Vec::from_iter(state.waiters().take(count).map(delete));
+        writes.push(self.replace_queue_write(state, state.waiters().skip(count).collect()));
+        writes
+    }
+
     fn replace_queue_write(&self, state: &LockState, ids: Vec<&str>) -> Write {
         let write = if ids.is_empty() {
             Write::delete(&self.queue_key)
@@ -162,6 +186,12 @@ impl LockKeys {
             Write::put(&self.queue_key, ids.join(" "))
         };
         write.only_if(state.queue_lookup.unchanged())
+    }
+
+    /// Returns a future that releases the lock, and for which a shutdown waits.
+    pub(super) fn release_task(&self, token: Offset) -> impl Future<Output = ()> + use<> {
+        let (keys, duty) = (self.clone(), self.new_cleanup_duty());
+        async move { duty.finish(keys.release(token).await) }
     }
 
     pub(super) async fn release(&self, token: Offset) -> Result<(), KeyError> {

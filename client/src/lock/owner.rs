@@ -64,7 +64,7 @@ impl fmt::Debug for LockOwners {
     }
 }
 
-struct OwnerReader {
+pub(crate) struct OwnerReader {
     keys: LockKeys,
     heartbeat_expiry: HeartbeatExpiry,
     retry_state: FollowRetryState,
@@ -73,7 +73,7 @@ struct OwnerReader {
 }
 
 impl OwnerReader {
-    fn new(keys: &LockKeys) -> Self {
+    pub(super) fn new(keys: &LockKeys) -> Self {
         Self {
             keys: keys.clone(),
             heartbeat_expiry: HeartbeatExpiry::default(),
@@ -107,7 +107,7 @@ impl OwnerReader {
     }
 
     /// Returns the owner, and how to wait for a change.
-    async fn read(&mut self) -> Result<(Option<LockOwner>, KeyChangeWait), KeyError> {
+    pub(crate) async fn read(&mut self) -> Result<(Option<LockOwner>, KeyChangeWait), KeyError> {
         let keys = &self.keys;
         let mut state = keys.read_lock_state().await?;
         let wait = self

@@ -1,5 +1,6 @@
 //! What the locks of one client share: its connections, and the ids of its claims.
 
+use super::cleanup::LockCleanup;
 use crate::connector::Connector;
 use crate::pipeline::Pipelines;
 use crate::task::lock_ignoring_poison;
@@ -26,6 +27,7 @@ pub(super) struct LockRegistry {
     pub(super) connector: Arc<Connector>,
     pub(super) pipelines: Arc<Pipelines>,
     pub(super) watch_permits: Arc<Semaphore>,
+    pub(super) cleanup: LockCleanup,
     /// The random beginning of this client's claim ids.
     claim_id_prefix: String,
     next_claim_number: AtomicU64,
@@ -43,6 +45,7 @@ impl LockRegistry {
             connector: Arc::clone(connector),
             pipelines: Arc::clone(pipelines),
             watch_permits: Arc::new(Semaphore::new(WATCHES_MAX)),
+            cleanup: LockCleanup::new(),
             claim_id_prefix: format!("{:016x}-", u64::from_be_bytes(quorate_security::random())),
             next_claim_number: AtomicU64::new(0),
             active_claim_ids: Mutex::default(),

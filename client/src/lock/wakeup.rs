@@ -23,7 +23,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const LOCK_RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A wait until a key has another value than it had at offset `from_offset`.
-pub(super) struct KeyChangeWait {
+pub(crate) struct KeyChangeWait {
     key: Bytes,
     last_seen_value: Option<Bytes>,
     from_offset: Offset,
@@ -38,6 +38,16 @@ impl KeyChangeWait {
             from_offset: found.end,
             timeout: timeout.min(LOCK_RECHECK_INTERVAL),
         }
+    }
+
+    /// Ends the wait after `timeout` at the latest.
+    pub(super) fn at_most(mut self, timeout: Duration) -> Self {
+        self.timeout = self.timeout.min(timeout);
+        self
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        self.timeout
     }
 
     fn is_ended_by_change(&self, change: &Change) -> bool {

@@ -1,6 +1,6 @@
 //! The records of one call, which are a caller's batch, writes by key or an appender's chunk.
 
-use super::chunk::Chunk;
+use super::chunk::{Chunk, Fence};
 use super::form::MergePolicy;
 use super::queue::Request;
 use crate::entries::{WRITE_TOO_LARGE_ERROR, Write, build_write_batch, check_key};
@@ -12,6 +12,7 @@ use quorate_format::{
     keyed_records, validate_and_detect_conditions,
 };
 use quorate_raft::Offset;
+use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 
 pub(crate) struct Append {
@@ -111,6 +112,11 @@ impl Append {
             .map_or(Codec::None, |chunk| chunk.codec)
     }
 
+    /// Returns the condition that each batch with these records must carry.
+    pub(super) fn fence(&self) -> Option<&Arc<Fence>> {
+        self.appender_chunk.as_ref()?.fence.as_ref()
+    }
+
     /// Returns whether the call has several records that were pushed separately.
     pub(super) fn is_splittable(&self) -> bool {
         self.appender_chunk.is_some() && self.record_count > 1
@@ -136,7 +142,8 @@ impl Append {
 impl Request<Offset> for Append {
     fn on_detached_result(self, result: Result<Offset, KeyError>) {
         let mut chunk = self.appender_chunk.expect("only a chunk is detached");
-        chunk.result_reporter.report_result(result);
+        let cause = result.expect_err("the lane reports stored chunks directly");
+        chunk.result_reporter.report_failure(cause);
     }
 }
 

@@ -6,6 +6,7 @@ use super::queue::{Call, Queue};
 use crate::producer::Producer;
 use quorate_format::{BATCH_HEADER_BYTES, Codec, compress_batch};
 use quorate_raft::Offset;
+use std::sync::Arc;
 
 pub(super) type WriteCall = Call<Append, Offset>;
 
@@ -50,15 +51,17 @@ pub(super) fn take_next_batch_calls(
 fn take_mergeable_calls(queue: &Queue<Append, Offset>, limits: &BatchLimits) -> Vec<WriteCall> {
     let mut bytes_max = limits.merged_bytes_max;
     let mut bytes = BATCH_HEADER_BYTES;
-    let mut codec = None;
+    let mut encoding = None;
     queue.take_while(|call| {
         let append = &mut call.request;
         append.seal_chunk();
         bytes += append.batch.len() - BATCH_HEADER_BYTES;
         bytes_max = append.merge_policy.merged_bytes_max(bytes_max);
-        match codec.replace(append.codec()) {
+        // A failed fence must fail no other caller's records.
+        let own = (append.codec(), append.fence().map(Arc::as_ptr));
+        match encoding.replace(own) {
             None => append.merge_policy != MergePolicy::Verbatim || limits.allows_unsequenced_batch,
-            Some(previous) => limits.may_merge && bytes <= bytes_max && previous == append.codec(),
+            Some(previous) => limits.may_merge && bytes <= bytes_max && previous == own,
         }
     })
 }
@@ -75,9 +78,13 @@ pub(super) fn requeue(queue: &Queue<Append, Offset>, mut calls: Vec<WriteCall>) 
 
 /// Returns one batch of `producer` with the records of `calls`.
 pub(super) fn encode(calls: &[WriteCall], producer: Producer) -> Vec<u8> {
-    let plain = match calls {
-        [call] => producer.stamp_batch(&call.request.batch),
-        _ => producer.merge_and_stamp_batches(calls.iter().map(|call| &call.request.batch[..])),
+    let fence = calls[0].request.fence().map(|fence| fence.header());
+    let plain = match (calls, fence) {
+        ([call], None) => producer.stamp_batch(&call.request.batch),
+        _ => {
+            let batches = calls.iter().map(|call| &call.request.batch[..]);
+            producer.merge_and_stamp_batches(batches, fence)
+        }
     };
     match calls[0].request.codec() {
         Codec::None => plain,

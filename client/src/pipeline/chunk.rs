@@ -7,8 +7,9 @@
 
 use super::form::{KEYLESS_BATCH_BYTES_MAX, MergePolicy};
 use super::ledger::{ChunkResultReporter, CommitTracker};
+use crate::entries::Condition;
 use crate::task::lock_ignoring_poison;
-use quorate_format::{BatchBuilder, Codec, NewRecord, is_condition_header};
+use quorate_format::{BatchBuilder, Codec, Header, NewRecord, is_condition_header};
 use std::sync::{Arc, Mutex};
 
 /// The records of a chunk that is not sealed yet.
@@ -19,10 +20,39 @@ pub(super) struct OpenBatch {
 
 type SharedBatch = Arc<Mutex<Option<OpenBatch>>>;
 
+/// The condition of one fenced appender. It is added to each batch when that is encoded, so no
+/// merge, split or retry can separate records from it.
+pub(crate) struct Fence {
+    header_name: &'static str,
+    header_value: Vec<u8>,
+}
+
+impl Fence {
+    /// An upper bound of the bytes that the lengths of a header add to its record.
+    const LENGTH_BYTES_MAX: usize = 12;
+
+    pub(crate) fn new(condition: &Condition) -> Arc<Self> {
+        Arc::new(Self {
+            header_name: condition.name(),
+            header_value: condition.value(),
+        })
+    }
+
+    pub(super) fn header(&self) -> Header<'_> {
+        (self.header_name, Some(&self.header_value))
+    }
+
+    /// Returns an upper bound of the bytes that the fence adds to a batch.
+    pub(crate) fn encoded_bytes(&self) -> usize {
+        self.header_name.len() + self.header_value.len() + Self::LENGTH_BYTES_MAX
+    }
+}
+
 /// The lane's end of a chunk.
 pub(crate) struct Chunk {
     open_batch: Option<SharedBatch>,
     pub(super) codec: Codec,
+    pub(super) fence: Option<Arc<Fence>>,
     pub(super) result_reporter: ChunkResultReporter,
 }
 
@@ -41,6 +71,7 @@ impl Chunk {
     pub(crate) fn open(
         ledger: &Arc<CommitTracker>,
         codec: Codec,
+        fence: Option<Arc<Fence>>,
         record: NewRecord,
         expected_bytes: usize,
     ) -> (Self, ChunkWriter) {
@@ -58,6 +89,7 @@ impl Chunk {
         let chunk = Self {
             open_batch: Some(Arc::clone(&open_batch)),
             codec,
+            fence,
             result_reporter: ChunkResultReporter::new(ledger, first..first),
         };
         (
@@ -80,11 +112,12 @@ impl Chunk {
 
     /// Replaces a sealed chunk with one for each record.
     pub(super) fn split_per_record(self) -> impl Iterator<Item = Self> {
-        let codec = self.codec;
+        let (codec, fence) = (self.codec, self.fence);
         let receipts = self.result_reporter.split_per_record().into_iter();
         receipts.map(move |result_reporter| Self {
             open_batch: None,
             codec,
+            fence: fence.clone(),
             result_reporter,
         })
     }

@@ -3,6 +3,9 @@
 //! The task takes a connection when there are calls, and returns it when they are done. It sends
 //! and receives at the same time. Calls expire on time in every phase, also while it looks for a
 //! leader.
+//!
+//! A deadline counts only the time in which the task could run. After a pause of the process, the
+//! responses may be waiting in the socket, and the calls may not even have been sent.
 
 use crate::connector::Connector;
 use crate::error::ClientError;
@@ -21,6 +24,9 @@ use tokio::time::{Instant, Sleep, sleep};
 
 /// The number of waiting calls at which the task stops letting other tasks add more.
 const COALESCED_CALLS_MAX: usize = 256;
+
+/// The number of times in one deadline that the task checks whether it has been paused.
+const PAUSE_CHECKS_PER_DEADLINE: u32 = 8;
 
 /// The calls that a pipeline serves, and their state on its connection.
 pub(super) trait Workload {
@@ -84,6 +90,8 @@ pub(super) async fn run(connector: Arc<Connector>, arrival: Arc<Notify>, workloa
         new_call_signal: &arrival,
         workload,
         call_timeout,
+        deadlines_count_from: Instant::now(),
+        next_pause_check_at: None,
         timer: Box::pin(sleep(Duration::ZERO)),
         last_failure: None,
         backoff: Duration::ZERO,
@@ -91,6 +99,7 @@ pub(super) async fn run(connector: Arc<Connector>, arrival: Arc<Notify>, workloa
     };
     loop {
         while driver.workload.oldest_call_started_at().is_none() {
+            driver.next_pause_check_at = None;
             arrival.notified().await;
         }
         let served = match driver
@@ -100,7 +109,7 @@ pub(super) async fn run(connector: Arc<Connector>, arrival: Arc<Notify>, workloa
             Ok(mut session) => {
                 let served = driver.serve_calls(&mut session).await;
                 connector.release_session(session, served.as_ref().err());
-                served
+                served.map_err(ClientError::damage_into_disconnect)
             }
             Err(error) => Err(error),
         };
@@ -115,6 +124,10 @@ struct Driver<'a, W> {
     new_call_signal: &'a Notify,
     workload: W,
     call_timeout: Duration,
+    /// The earliest time from which a deadline counts. Each pause of the task moves it forward.
+    deadlines_count_from: Instant,
+    /// When the task looks at the deadlines again unless it is paused, or `None` without calls.
+    next_pause_check_at: Option<Instant>,
     timer: Pin<Box<Sleep>>,
     /// The error for expired calls, if something has failed since the last response.
     last_failure: Option<Arc<ClientError>>,
@@ -139,30 +152,39 @@ impl<W: Workload> Driver<'_, W> {
     /// Waits for `future`, and meanwhile ends the calls that reach their deadlines.
     async fn await_while_expiring_calls<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
-        let mut due = self
-            .workload
-            .oldest_call_started_at()
-            .map(|began| began + self.call_timeout);
         loop {
+            let due = self.expire_calls(Instant::now());
             if let Some(output) = self.await_unless_call_arrives(due, &mut future).await {
                 return output;
             }
-            due = self.expire_calls(Instant::now());
         }
     }
 
-    /// Ends the calls that have reached their deadlines, and returns the next deadline.
+    /// Ends the calls that have reached their deadlines, and returns when to do so again.
     fn expire_calls(&mut self, now: Instant) -> Option<Instant> {
-        let due = self.workload.oldest_call_started_at()? + self.call_timeout;
-        if now < due {
-            return Some(due);
+        let expected_at = self.next_pause_check_at.take();
+        let mut began = self.oldest_deadline_start()?;
+        if expected_at.is_none_or(|at| at < now) {
+            // The task had no calls, so it runs for the first time since they began, or it is late.
+            began = expected_at.map_or(now, |at| now.min(began + (now - at)));
+            self.deadlines_count_from = began;
         }
-        let error = self
-            .last_failure
-            .clone()
-            .unwrap_or_else(|| deadline_error(self.connector, None));
-        self.workload.expire_calls(now - self.call_timeout, &error);
-        Some(self.workload.oldest_call_started_at()? + self.call_timeout)
+        if began + self.call_timeout <= now {
+            let error = self
+                .last_failure
+                .clone()
+                .unwrap_or_else(|| deadline_error(self.connector, None));
+            self.workload.expire_calls(now - self.call_timeout, &error);
+            began = self.oldest_deadline_start()?;
+        }
+        let check_at = now + self.call_timeout / PAUSE_CHECKS_PER_DEADLINE;
+        self.next_pause_check_at = Some(check_at);
+        Some(check_at.min(began + self.call_timeout))
+    }
+
+    fn oldest_deadline_start(&self) -> Option<Instant> {
+        let began = self.workload.oldest_call_started_at()?;
+        Some(began.max(self.deadlines_count_from))
     }
 
     /// Waits for `future`. Returns `None` if a call arrives first, and no later than `due`.

@@ -71,6 +71,9 @@ struct Batch {
     sent_at: Instant,
     is_merged: bool,
     is_outcome_unknown: bool,
+    /// Whether the leader of the last attempt stores no batch without those before it in its
+    /// sequence.
+    is_sequence_enforced: bool,
 }
 
 impl Batch {
@@ -118,6 +121,9 @@ pub(super) struct WriteLane {
     /// When a batch last got its result. The deadlines of waiting calls count from no earlier, so a
     /// backlog slows its callers down instead of failing them.
     last_result_at: Instant,
+    /// When an ordered lane last stored a batch. No deadline counts from earlier, because each
+    /// batch waits for those before it.
+    last_stored_at: Instant,
 }
 
 impl WriteLane {
@@ -138,6 +144,7 @@ impl WriteLane {
             has_yielded_after_compression: false,
             merged_bytes_max: SMALL_WINDOW_BATCH_BYTES_MAX,
             last_result_at: Instant::now(),
+            last_stored_at: Instant::now(),
         }
     }
 
@@ -148,13 +155,11 @@ impl WriteLane {
             .iter()
             .chain(&self.in_flight_batches);
         let first = batches.find_map(|batch| batch.pending_calls.first());
-        first.map(|call| call.started_at).or_else(|| {
-            Some(
-                self.queue
-                    .oldest_call_started_at()?
-                    .max(self.last_result_at),
-            )
-        })
+        let began = match first {
+            Some(call) => call.started_at,
+            None => (self.queue.oldest_call_started_at()?).max(self.last_result_at),
+        };
+        Some(began.max(self.last_stored_at))
     }
 
     /// Queues as many batches on `session` as the limits allow, and returns their number.
@@ -197,7 +202,8 @@ impl WriteLane {
             && self.send_window.has_capacity()
     }
 
-    fn send_batch(&mut self, session: &mut Session, bytes: Bytes, batch: Batch) {
+    fn send_batch(&mut self, session: &mut Session, bytes: Bytes, mut batch: Batch) {
+        batch.is_sequence_enforced = session.supports_dedup_floor();
         match session.queue_append(bytes) {
             Ok(()) => {
                 self.send_window.on_sent(batch.bytes.len());
@@ -261,6 +267,7 @@ impl WriteLane {
             sent_at: now,
             is_merged,
             is_outcome_unknown: false,
+            is_sequence_enforced: false,
         })
     }
 
@@ -298,7 +305,10 @@ impl WriteLane {
         self.are_later_batches_rejected |= is_logged && self.is_ordered;
         let calls = batch.pending_calls.len();
         match result {
-            Ok(base) => self.on_batch_stored(batch, base),
+            Ok(base) => self.on_batch_stored(batch, Ok(base), now),
+            Err(error) if error.error_code() == Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) => {
+                self.on_batch_stored(batch, Err(Arc::new(error)), now);
+            }
             Err(error) => self.on_batch_rejected(batch, Arc::new(error)),
         }
         if self.unresolved_batches.is_empty() {
@@ -308,12 +318,29 @@ impl WriteLane {
         calls
     }
 
-    fn on_batch_stored(&mut self, batch: Batch, base: Offset) {
-        for call in self.release_producer(batch) {
-            let offset = base + i64::from(call.request.index_in_sent_batch);
-            call.finish(Ok(offset));
+    /// Finishes the calls of a stored batch. `base` is an error if only the offset is lost.
+    fn on_batch_stored(
+        &mut self,
+        batch: Batch,
+        base: Result<Offset, Arc<ClientError>>,
+        now: Instant,
+    ) {
+        let is_sequence_enforced = batch.is_sequence_enforced;
+        for mut call in self.release_producer(batch) {
+            let index = i64::from(call.request.index_in_sent_batch);
+            let offset = base.clone().map(|base| base + index);
+            match &mut call.request.appender_chunk {
+                Some(chunk) => chunk
+                    .result_reporter
+                    .report_stored(offset.ok(), is_sequence_enforced),
+                None => call.finish(offset.map_err(KeyError::Unknown)),
+            }
         }
         if !self.is_ordered {
+            return;
+        }
+        self.last_stored_at = now;
+        if base.is_err() {
             return;
         }
         // A leader before 0.5.0 accepts any sequence number of a producer that it has forgotten.
@@ -338,11 +365,6 @@ impl WriteLane {
                 call.finish(Err(KeyError::ConditionFailed(failed)));
             }
             return self.mark_sequence_broken(error);
-        }
-        if error.error_code() == Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) {
-            // The batch is stored, so the sequence continues. Only the offset is lost.
-            batch.is_outcome_unknown = true;
-            return self.fail_batch(batch, &error);
         }
         if self.is_ordered && self.blocking_error.is_some() {
             // The error may only be a consequence of the earlier one.
@@ -413,6 +435,9 @@ impl WriteLane {
 
     /// Ends the calls that began at or before `cutoff`.
     pub(super) fn expire_calls(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
+        if self.last_stored_at > cutoff {
+            return;
+        }
         for batch in self
             .unresolved_batches
             .iter_mut()

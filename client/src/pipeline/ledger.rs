@@ -8,6 +8,10 @@
 //! The appender learns of a failure only when nothing is in flight, so its error never changes. A
 //! reporter that is dropped without a result counts as a failure. If the appender is gone by then,
 //! the [`CommitTracker`] logs the error.
+//!
+//! Records can be known to be stored although their offsets are not. The leader may have recognized
+//! a retry without finding it, or may have stored a later chunk of the sequence. Such records count
+//! as stored, and have no [`Committed`].
 
 use crate::append_results::{AppendError, Committed};
 use crate::key_error::KeyError;
@@ -40,33 +44,59 @@ struct CommitState {
     stored_record_count: u64,
     unread_commits: VecDeque<Committed>,
     /// Results that wait for the retry of an earlier chunk, by their first record.
-    out_of_order_commits: BTreeMap<u64, Committed>,
+    out_of_order_commits: BTreeMap<u64, StoredChunk>,
+    /// The number of leading records that the sequence numbers of a stored chunk prove to be stored.
+    proven_record_count: u64,
     /// The number from which no record with a result is stored or unknown.
     possibly_stored_count: u64,
     chunks_in_flight: usize,
     failure: Option<KeyError>,
     is_failure_reported: bool,
     waker: Option<Waker>,
+    /// The wakers of the shutdowns that wait in addition to the appender.
+    shutdown_wakers: Vec<Waker>,
+}
+
+struct StoredChunk {
+    /// The number of the first record after the chunk.
+    end_record_number: u64,
+    first_offset: Option<Offset>,
 }
 
 impl CommitState {
-    fn on_stored(&mut self, committed: Committed) {
-        self.out_of_order_commits
-            .insert(committed.records.start, committed);
-        while let Some(next) = self.out_of_order_commits.remove(&self.stored_record_count) {
-            self.stored_record_count = next.records.end;
-            if let Some(last) = self.unread_commits.back_mut()
-                && last.offsets.end == next.offsets.start
-            {
-                last.records.end = next.records.end;
-                last.offsets.end = next.offsets.end;
-                continue;
+    /// Counts the stored chunks that follow the stored records without a gap.
+    fn advance_stored_count(&mut self) {
+        // No retry is going to report the offsets of a gap any more.
+        let is_final = self.failure.is_some() && self.chunks_in_flight == 0;
+        let proven_count = if is_final {
+            self.proven_record_count
+        } else {
+            0
+        };
+        while let Some(next) = self.out_of_order_commits.first_entry()
+            && *next.key() <= self.stored_record_count.max(proven_count)
+        {
+            let (first_number, chunk) = next.remove_entry();
+            self.stored_record_count = chunk.end_record_number;
+            if let Some(offset) = chunk.first_offset {
+                self.keep_offsets(first_number..chunk.end_record_number, offset);
             }
-            if self.unread_commits.len() == UNREAD_OFFSET_RANGES_MAX {
-                self.unread_commits.pop_front();
-            }
-            self.unread_commits.push_back(next);
         }
+    }
+
+    fn keep_offsets(&mut self, records: Range<u64>, first: Offset) {
+        let offsets = first..first + (records.end - records.start).cast_signed();
+        if let Some(last) = self.unread_commits.back_mut()
+            && (last.records.end, last.offsets.end) == (records.start, first)
+        {
+            (last.records.end, last.offsets.end) = (records.end, offsets.end);
+            return;
+        }
+        if self.unread_commits.len() == UNREAD_OFFSET_RANGES_MAX {
+            self.unread_commits.pop_front();
+        }
+        self.unread_commits
+            .push_back(Committed { records, offsets });
     }
 
     /// Returns the failure, once no result is outstanding.
@@ -138,6 +168,41 @@ impl CommitTracker {
         })
     }
 
+    /// Waits for unread offsets, also while no record is outstanding.
+    pub(crate) fn poll_next_committed(&self, cx: &Context) -> Poll<Result<Committed, AppendError>> {
+        self.poll_state(cx, |state| state.unread_commits.pop_front())
+    }
+
+    /// Waits until the first `count` records are stored, on behalf of a shutdown.
+    pub(crate) fn poll_shutdown(&self, cx: &Context, count: u64) -> Poll<Result<(), AppendError>> {
+        let mut state = lock_ignoring_poison(&self.state);
+        if state.stored_record_count >= count {
+            return Poll::Ready(Ok(()));
+        }
+        if let Some(error) = state.final_error(self.pushed_record_count()) {
+            state.is_failure_reported = true;
+            return Poll::Ready(Err(error));
+        }
+        state.shutdown_wakers.push(cx.waker().clone());
+        Poll::Pending
+    }
+
+    pub(crate) fn is_failure_reported(&self) -> bool {
+        lock_ignoring_poison(&self.state).is_failure_reported
+    }
+
+    /// Describes the records of an appender for which a shutdown cannot wait any longer.
+    pub(crate) fn unfinished_error(&self, cause: KeyError) -> AppendError {
+        let stored = lock_ignoring_poison(&self.state).stored_record_count;
+        let pushed = self.pushed_record_count().max(stored);
+        AppendError {
+            stored: 0..stored,
+            unknown: stored..pushed,
+            not_stored: pushed..pushed,
+            cause,
+        }
+    }
+
     fn poll_state<T>(
         &self,
         cx: &Context,
@@ -159,12 +224,15 @@ impl CommitTracker {
     fn update_and_wake(&self, change: impl FnOnce(&mut CommitState)) {
         let mut state = lock_ignoring_poison(&self.state);
         change(&mut state);
+        state.advance_stored_count();
         self.is_stopped.store(state.failure.is_some(), Relaxed);
         let waker = state.waker.take();
+        let shutdown_wakers = std::mem::take(&mut state.shutdown_wakers);
         drop(state);
-        if let Some(waker) = waker {
-            waker.wake();
-        }
+        shutdown_wakers
+            .into_iter()
+            .chain(waker)
+            .for_each(Waker::wake);
     }
 }
 
@@ -245,24 +313,43 @@ impl ChunkResultReporter {
             .update_and_wake(|state| state.chunks_in_flight -= 1);
     }
 
-    pub(super) fn report_result(&mut self, result: Result<Offset, KeyError>) {
+    /// Reports that the chunk is stored, at `first_offset` if that is known. If the leader
+    /// `is_sequence_enforced`, all earlier chunks are stored too.
+    pub(super) fn report_stored(
+        &mut self,
+        first_offset: Option<Offset>,
+        is_sequence_enforced: bool,
+    ) {
+        let records = self.record_numbers.clone();
+        self.finish(|state| {
+            state.possibly_stored_count = state.possibly_stored_count.max(records.end);
+            if is_sequence_enforced {
+                state.proven_record_count = state.proven_record_count.max(records.start);
+            }
+            let chunk = StoredChunk {
+                end_record_number: records.end,
+                first_offset,
+            };
+            state.out_of_order_commits.insert(records.start, chunk);
+        });
+    }
+
+    pub(super) fn report_failure(&mut self, cause: KeyError) {
+        let end = self.record_numbers.end;
+        self.finish(|state| {
+            if matches!(cause, KeyError::Unknown(_)) {
+                state.possibly_stored_count = state.possibly_stored_count.max(end);
+            }
+            state.failure.get_or_insert(cause);
+        });
+    }
+
+    fn finish(&mut self, change: impl FnOnce(&mut CommitState)) {
         let was_in_flight = self.send_stage == ChunkSendStage::InFlight;
         self.send_stage = ChunkSendStage::Finished;
-        let records = self.record_numbers.clone();
         self.commit_tracker.update_and_wake(|state| {
             state.chunks_in_flight -= usize::from(was_in_flight);
-            if matches!(result, Ok(_) | Err(KeyError::Unknown(_))) {
-                state.possibly_stored_count = state.possibly_stored_count.max(records.end);
-            }
-            match result {
-                Ok(base) => {
-                    let offsets = base..base + (records.end - records.start).cast_signed();
-                    state.on_stored(Committed { records, offsets });
-                }
-                Err(cause) => {
-                    state.failure.get_or_insert(cause);
-                }
-            }
+            change(state);
         });
     }
 }
@@ -270,9 +357,9 @@ impl ChunkResultReporter {
 impl Drop for ChunkResultReporter {
     fn drop(&mut self) {
         match self.send_stage {
-            ChunkSendStage::Queued => self.report_result(Err(task_dropped_error().into())),
+            ChunkSendStage::Queued => self.report_failure(task_dropped_error().into()),
             ChunkSendStage::InFlight => {
-                self.report_result(Err(KeyError::Unknown(Arc::new(task_dropped_error()))))
+                self.report_failure(KeyError::Unknown(Arc::new(task_dropped_error())))
             }
             ChunkSendStage::Finished => {}
         }
@@ -305,9 +392,9 @@ mod tests {
     fn offsets_are_reported_in_order_when_a_later_chunk_finishes_first() {
         let ledger = CommitTracker::new(Arc::new(()));
         let mut first = sent(&ledger);
-        sent(&ledger).report_result(Ok(Offset(8)));
+        sent(&ledger).report_stored(Some(Offset(8)), true);
         assert!(next(&ledger).is_none());
-        first.report_result(Ok(Offset(7)));
+        first.report_stored(Some(Offset(7)), true);
         let committed = next(&ledger).unwrap().unwrap().unwrap();
         assert!(committed.iter().eq([(0, Offset(7)), (1, Offset(8))]));
         assert!(matches!(next(&ledger), Some(Ok(None))));
@@ -317,11 +404,11 @@ mod tests {
     fn append_failure_blocks_queued_chunks_and_is_reported_after_in_flight_chunks_end() {
         let ledger = CommitTracker::new(Arc::new(()));
         let [mut stored, lost, mut late, mut refused] = [(); 4].map(|()| sent(&ledger));
-        stored.report_result(Ok(Offset(7)));
+        stored.report_stored(Some(Offset(7)), true);
         drop(lost);
         assert!(!queued(&ledger).try_mark_in_flight());
         assert!(matches!(next(&ledger), Some(Ok(Some(_)))));
-        late.report_result(Ok(Offset(9)));
+        late.report_stored(Some(Offset(9)), false);
         assert!(next(&ledger).is_none());
         refused.on_requeued();
         let error = next(&ledger).unwrap().unwrap_err();
@@ -332,10 +419,36 @@ mod tests {
     }
 
     #[test]
+    fn chunk_in_doubt_counts_as_stored_if_a_later_one_of_its_sequence_is() {
+        let ledger = CommitTracker::new(Arc::new(()));
+        let [expired, mut late, lost] = [(); 3].map(|()| sent(&ledger));
+        drop(expired);
+        late.report_stored(Some(Offset(9)), true);
+        drop(lost);
+        let committed = next(&ledger).unwrap().unwrap().unwrap();
+        assert!(committed.iter().eq([(1, Offset(9))]));
+        let error = next(&ledger).unwrap().unwrap_err();
+        assert_eq!([error.stored, error.unknown], [0..2, 2..3]);
+    }
+
+    #[test]
+    fn chunk_that_is_stored_at_an_unknown_offset_does_not_stop_the_appender() {
+        let ledger = CommitTracker::new(Arc::new(()));
+        for offset in [Some(Offset(7)), None, Some(Offset(9))] {
+            sent(&ledger).report_stored(offset, true);
+        }
+        for expected in [(0, Offset(7)), (2, Offset(9))] {
+            let committed = next(&ledger).unwrap().unwrap().unwrap();
+            assert!(committed.iter().eq([expected]));
+        }
+        assert!(matches!(next(&ledger), Some(Ok(None))));
+    }
+
+    #[test]
     fn oldest_unread_offsets_are_discarded_at_the_limit() {
         let ledger = CommitTracker::new(Arc::new(()));
         for number in 0..UNREAD_OFFSET_RANGES_MAX as i64 + 3 {
-            sent(&ledger).report_result(Ok(Offset(2 * number)));
+            sent(&ledger).report_stored(Some(Offset(2 * number)), true);
         }
         let oldest = next(&ledger).unwrap().unwrap().unwrap();
         assert!(oldest.iter().eq([(3, Offset(6))]));

@@ -2,6 +2,7 @@
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchHeader, stamp};
 use crate::crc::crc32c;
+use crate::record::read_nullable_bytes;
 use crate::varint::{
     put_signed, put_unsigned, read_zigzag_i32, read_zigzag_i64, signed_encoded_len,
 };
@@ -162,6 +163,24 @@ impl BatchBuilder {
         }
     }
 
+    /// Adds all records of another batch like [`Self::push_batch`], and gives the first of them one
+    /// more header.
+    ///
+    /// # Panics
+    /// Panics like [`Self::push_batch`].
+    #[doc(hidden)]
+    pub fn push_batch_with_header(&mut self, batch: &[u8], header: Header<'_>) {
+        let parsed = BatchHeader::parse(batch).expect("a checked batch");
+        let mut rest = &batch[BATCH_HEADER_BYTES..];
+        let first = with_further_header(&mut rest, header).expect("a checked record");
+        self.copy_record(parsed.base_timestamp, &mut &first[..])
+            .expect("a checked record");
+        for _ in 1..parsed.count {
+            self.copy_record(parsed.base_timestamp, &mut rest)
+                .expect("a checked record");
+        }
+    }
+
     /// Returns one builder for each record of `batch`.
     ///
     /// # Panics
@@ -254,6 +273,27 @@ impl BatchBuilder {
         bytes[57..61].copy_from_slice(&self.count.to_be_bytes());
         bytes
     }
+}
+
+/// Takes the first record of `rest`, and returns a copy that has `header` after its own headers.
+fn with_further_header(rest: &mut &[u8], (name, value): Header<'_>) -> Option<Vec<u8>> {
+    let length = usize::try_from(read_zigzag_i32(rest)?).ok()?;
+    let body = rest.split_off(..length)?;
+    let mut fields = body.get(1..)?;
+    read_zigzag_i64(&mut fields)?; // the timestamp
+    read_zigzag_i32(&mut fields)?; // the offset
+    read_nullable_bytes(&mut fields, "").ok()?; // the key
+    read_nullable_bytes(&mut fields, "").ok()?; // the value
+    let mut new_body = body[..body.len() - fields.len()].to_vec();
+    let header_count = read_zigzag_i32(&mut fields)?;
+    put_signed(&mut new_body, i64::from(header_count) + 1);
+    new_body.extend_from_slice(fields);
+    put_nullable_bytes(&mut new_body, Some(name.as_bytes()));
+    put_nullable_bytes(&mut new_body, value);
+    let mut record = Vec::new();
+    put_length(&mut record, new_body.len());
+    record.append(&mut new_body);
+    Some(record)
 }
 
 fn nullable_field_size(bytes: Option<&[u8]>) -> usize {

@@ -106,7 +106,8 @@ pub use record_check::CheckedRecords;
 pub use refusal::RefusedBatchRecord;
 #[doc(hidden)]
 pub use retained::{
-    BatchRecordFilter, KeyedRecord, compress_batch, copy_matching_records, keyed_records,
+    BatchRecordFilter, KeyedRecord, compress_batch, copy_matching_records, copy_without_values,
+    keyed_records,
 };
 #[doc(hidden)]
 pub use snapshot::{

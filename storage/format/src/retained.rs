@@ -161,6 +161,32 @@ pub fn copy_matching_records(
     }
 }
 
+/// Returns a copy of an uncompressed batch with empty values and no headers. Tombstones remain
+/// tombstones. Returns `None` if `batch` is anything else.
+#[doc(hidden)]
+#[must_use]
+pub fn copy_without_values(batch: &[u8]) -> Option<Vec<u8>> {
+    let header = BatchHeader::parse(batch).ok()?;
+    if header.codec() != Codec::None {
+        return None;
+    }
+    let (head, mut rest) = batch.split_at_checked(BATCH_HEADER_BYTES)?;
+    let mut copy = head.to_vec();
+    for _ in 0..header.count {
+        let body = read_record_body(&mut rest)?;
+        let record = parse_keyed_record(&header, body)?;
+        let through_key = &body[..body.len() - record.value_and_headers.len()];
+        put_signed(&mut copy, through_key.len() as i64 + 2);
+        copy.extend_from_slice(through_key);
+        let value_length = if record.has_value { 0 } else { -1 };
+        put_signed(&mut copy, value_length);
+        let header_count = 0;
+        put_signed(&mut copy, header_count);
+    }
+    update_length_count_and_crc(&mut copy, header.count);
+    Some(copy)
+}
+
 /// Walks over `plain`, the decompressed records of a batch. It allocates nothing.
 #[doc(hidden)]
 pub fn keyed_records<'a>(

@@ -10,6 +10,8 @@ mod controller;
 mod counter;
 #[path = "../../../../client/examples/election.rs"]
 mod election;
+#[path = "../../../../client/examples/service.rs"]
+mod service;
 
 use crate::common::keys::{client_of, set_policy, with_conditions};
 use crate::common::{
@@ -393,4 +395,31 @@ fn each_documented_excerpt_matches_its_recipe_source() -> TestResult {
         assert!(is_part, "{file} lacks this excerpt: {block}");
     }
     Ok(())
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn check_service(program: impl Fn() -> Command) -> TestResult {
+    let (voter, client) = quorum().await?;
+    let mut first = start(program(), &voter);
+    first.wait_for_line("stored jobs ");
+    let mut second = start(program(), &voter);
+    let mut members = client.follow_members("copies/");
+    while tokio::time::timeout(WAIT_TIMEOUT, members.next())
+        .await??
+        .len()
+        < 2
+    {}
+    first.signal(Signal::TERM);
+    first.finish();
+    second.wait_for_line("stored jobs ");
+    second.signal(Signal::TERM);
+    second.finish();
+    let left = client.list("").await?.entries;
+    assert!(left.iter().all(|entry| entry.key.starts_with(b"jobs/")));
+    Ok(())
+}
+
+#[test]
+fn rust_service_hands_over_on_sigterm_and_leaves_only_its_jobs() -> TestResult {
+    check_service(rust(service::main))
 }

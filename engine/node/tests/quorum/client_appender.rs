@@ -2,7 +2,7 @@
 
 use super::client_pipeline::headers_from;
 use crate::common::keys::{client_of, lose_responses, records_until, relayed, set_policy};
-use crate::common::{TestResult, WAIT_TIMEOUT, read_all, s, voter, wait_for};
+use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, read_all, s, voter, wait_for};
 use futures_util::FutureExt;
 use quorate_client::protocol::Codec;
 use quorate_client::{
@@ -232,5 +232,109 @@ async fn timeout_classifies_records_as_stored_unknown_or_not_stored() -> TestRes
     network.heal();
     let log = records_until(&client, client.append(batch(["end"])).await?).await?;
     assert!(error.unknown.contains(&(log.len() as u64 - 1)), "{error:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn fence_is_sent_once_for_each_batch_and_fails_no_other_caller() -> TestResult {
+    let voter = voter().start()?;
+    let mut client = client_of(&voter).await?;
+    let lock = client.lock("job", "", s(600)).await?;
+    let mut fenced = client.appender().fenced_by(&lock);
+    let mut other = client.appender();
+    for _ in 0..1000 {
+        fenced.push("fenced").await?;
+    }
+    let (offsets, _) = results(&mut fenced).await;
+    let batch_count = headers_from(&mut client, offsets[0]).await?.len();
+    lock.release().await?;
+    for _ in 0..1000 {
+        let _ = fenced.push("late").await;
+        other.push("other").await?;
+    }
+    other.flush().await?;
+    let error = fenced.flush().await.expect_err("the lock is released");
+    assert!(matches!(error.cause, KeyError::ConditionFailed(_)));
+    assert_eq!([error.stored, error.unknown], [0..1000, 1000..1000]);
+    let log = records_until(&client, client.put("end", "").await?).await?;
+    let with_value = |value: &'static str| {
+        log.iter()
+            .filter(move |record| record.value == Some(value.into()))
+    };
+    assert_eq!(with_value("late").count(), 0);
+    assert_eq!(
+        with_value("other")
+            .filter(|one| one.headers.is_empty())
+            .count(),
+        1000
+    );
+    let conditions = with_value("fenced").flat_map(|record| &record.headers);
+    assert!(batch_count < 10 && conditions.count() == batch_count);
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_part_of_a_split_batch_carries_the_fence() -> TestResult {
+    let voter = voter().start()?;
+    set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
+    let client = client_of(&voter).await?;
+    let lock = client.lock("job", "", s(600)).await?;
+    let mut fenced = client.appender().fenced_by(&lock);
+    for key in ["a", "b", "c"] {
+        let headers = [("own", None)];
+        fenced
+            .push_record(Some(key.as_bytes()), Some(b""), &headers)
+            .await?;
+    }
+    // A compacted log refuses this record, so the client sends each one again on its own.
+    fenced.push("without a key").await?;
+    let (offsets, _) = results(&mut fenced).await;
+    assert_eq!(offsets.len(), 3);
+    for offset in offsets {
+        let record = client.records(offset).await?.next().await;
+        let headers = record.expect("a record")?.headers;
+        let names = Vec::from_iter(headers.iter().map(|(name, _)| name));
+        assert_eq!(names, ["own", "quorate.if.other"]);
+    }
+    Ok(())
+}
+
+#[test]
+fn appender_outlasts_a_pause_of_its_process_that_is_longer_than_the_deadline() -> TestResult {
+    let voter = voter().alone().start()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let client = ClientBuilder::new(voter.bootstrap()).deadline(s(2));
+    let mut appender = runtime.block_on(client.connect())?.appender();
+    runtime.block_on(async {
+        appender.push("first").await?;
+        appender.flush().await?;
+        voter.pause(1)?;
+        appender.push("in flight").await?;
+        assert!(timeout(s(1) / 10, appender.flush()).await.is_err());
+        appender.push("queued").await?;
+        Ok::<_, Box<dyn std::error::Error>>(())
+    })?;
+    voter.resume(1)?;
+    // The runtime does not run between two calls of `block_on`.
+    let pause = Deadline::after(s(3));
+    wait_for("the end of the pause", || {
+        (!pause.is_in_future()).then_some(())
+    });
+    runtime.block_on(appender.flush())?;
+    assert_eq!(read_all(&voter.bootstrap()).len(), 3);
+    Ok(())
+}
+
+#[tokio::test]
+async fn next_committed_waits_while_no_record_is_outstanding() -> TestResult {
+    let voter = voter().start()?;
+    let mut appender = client_of(&voter).await?.appender();
+    for number in 0..2 {
+        assert!(appender.next_committed().now_or_never().is_none());
+        appender.push("value").await?;
+        assert_eq!(appender.next_committed().await?.records, number..number + 1);
+    }
     Ok(())
 }

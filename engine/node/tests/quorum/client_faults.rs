@@ -1,10 +1,12 @@
 //! Drops the client's futures at random points while leaders die and hang and responses are lost.
 //! An appender shares the lane with these calls (`appender.rs`).
+//! Copies of a service elect a leader and follow keys (`service.rs`).
 //! Afterwards, the log must agree with everything that the client has reported.
 //!
 //! `SEED` selects other calls, cancellations and faults. The timing of real nodes still varies.
 
 mod appender;
+mod service;
 
 use super::make_leader;
 use super::older_releases::{FIFTH, release, switch};
@@ -13,7 +15,7 @@ use crate::common::keys::{
     client_with, gzipped, lose_responses, records_until, relayed, set_policy,
 };
 use crate::common::{TestResult, WAIT_TIMEOUT, fault_voters, kill_while_alone, pause, s, wait_for};
-use appender::{Stream, check_streams, push_streams};
+use appender::{Stream, check_streams, count_incomplete, push_streams};
 use fastrand::Rng;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -22,6 +24,7 @@ use quorate_client::{
     Records, Start, Write, batch,
 };
 use quorate_testbed::{Network, Voters};
+use service::{Event, Service, change_pairs, check_jobs, check_views};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
@@ -277,6 +280,16 @@ impl Scenario {
         })
     }
 
+    fn start_compaction(&self) {
+        wait_for("the new policy", || {
+            let finished = set_policy(&self.voters, &["cleanup.policy=compact"]);
+            finished.status.success().then_some(())
+        });
+        wait_for("a compaction", || {
+            (log_start(&self.voters, 1) > Some(0)).then_some(())
+        });
+    }
+
     /// Injects each kind of fault once, in a random order.
     fn inject_faults(&mut self) -> TestResult {
         let mut faults = [0, 1, 2, 3];
@@ -288,18 +301,14 @@ impl Scenario {
         Ok(())
     }
 
-    /// Stops the appender, and checks its records. Returns the log, and how often an appender
-    /// failed.
+    /// Stops the appender, and checks its records. Returns the log, and how many appenders
+    /// lacked a result.
     async fn finish(&mut self) -> TestResult<(Vec<LogRecord>, usize)> {
         self.progress.is_over.store(true, SeqCst);
         let streams = (&mut self.streams).await?;
         let log = records_until(&self.client, self.client.put("end", "").await?).await?;
         check_streams(&log, &streams);
-        let failures = streams
-            .iter()
-            .filter(|stream| stream.error.is_some())
-            .count();
-        Ok((log, failures))
+        Ok((log, count_incomplete(&streams)))
     }
 }
 
@@ -340,13 +349,7 @@ async fn append_results_and_order_stay_correct_when_producer_state_is_evicted() 
 #[tokio::test(flavor = "multi_thread")]
 async fn appender_results_match_the_log_during_faults_and_compaction() -> TestResult {
     let mut scenario = Scenario::start(SMALL).await?;
-    wait_for("the new policy", || {
-        let finished = set_policy(&scenario.voters, &["cleanup.policy=compact"]);
-        finished.status.success().then_some(())
-    });
-    wait_for("a compaction", || {
-        (log_start(&scenario.voters, 1) > Some(0)).then_some(())
-    });
+    scenario.start_compaction();
     scenario.inject_faults()?;
     scenario.finish().await?;
     Ok(())
@@ -368,4 +371,43 @@ async fn appender_results_match_the_log_when_a_leader_of_0_5_0_takes_over() -> T
     scenario.inject_faults()?;
     scenario.finish().await?;
     Ok(())
+}
+
+/// Replaces the leader of a service after each fault of the quorum.
+async fn run_service(ttl: Duration, events: &[Event]) -> TestResult {
+    let mut scenario = Scenario::start(SMALL).await?;
+    scenario.start_compaction();
+    let progress = Arc::clone(&scenario.progress);
+    let is_over = move || progress.is_over.load(SeqCst);
+    let writer = change_pairs(scenario.client.clone(), scenario.rng.fork(), is_over);
+    let writer = tokio::spawn(writer);
+    let mut service = Service::start(scenario.voters.bootstrap(), ttl);
+    let Scenario {
+        rng,
+        voters,
+        network,
+        progress,
+        ..
+    } = &mut scenario;
+    for round in 0..6 {
+        let (fault, event) = (rng.u8(..4), events[round % events.len()]);
+        println!("fault {fault} of the quorum, and then {event:?}");
+        inject(fault, voters, network, progress)?;
+        service.replace_leader(event, round % 2 == 1);
+    }
+    let observations = service.stop();
+    progress.is_over.store(true, SeqCst);
+    check_views(&observations, &writer.await?);
+    check_jobs(&scenario.finish().await?.0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn service_has_a_leader_after_each_deployment_without_waiting_for_a_ttl() -> TestResult {
+    run_service(s(3600), &[Event::Deploy]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn service_has_a_leader_and_true_views_after_each_kill_and_pause() -> TestResult {
+    run_service(s(3), &[Event::Kill, Event::Pause, Event::Deploy]).await
 }

@@ -3,6 +3,7 @@
 use crate::common::keys::{client_of, failure_of, offset_of, with_conditions};
 use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, s, voter};
 use crate::quorum::older_releases::{FIFTH, release, voters_running};
+use futures_util::FutureExt;
 use quorate_client::{Client, Write};
 use std::time::Duration;
 use tokio::runtime::Builder;
@@ -211,4 +212,49 @@ fn exiting_waiters_do_not_prevent_others_from_acquiring_a_free_lock() -> TestRes
         deadline.check("a job gets the lock");
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn waiters_that_leave_a_free_lock_unclaimed_are_skipped_and_removed() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    let exited_waiters = [
+        Write::put("job/.waiters", "b c"),
+        Write::put("job/.waiters/b", "3600000 b"),
+        Write::put("job/.waiters/c", "3600000 c"),
+    ];
+    client.write(&exited_waiters).await?;
+    let began = tokio::time::Instant::now();
+    let first = client.try_lock("job", "", s(600)).await?.expect("the lock");
+    assert!(began.elapsed() >= s(2));
+    assert_eq!(client.list("job/").await?.entries.len(), 2);
+
+    client.write(&exited_waiters).await?;
+    let other = client_of(&voter).await?;
+    let waiter = tokio::spawn(async move { other.lock("job", "", s(600)).await });
+    wait_for_waiters(&client, 3).await?;
+    first.release().await?;
+    let _second = timeout(WAIT_TIMEOUT, waiter).await???;
+    assert_eq!(client.list("job/").await?.entries.len(), 2);
+    Ok(())
+}
+
+#[test]
+fn claim_of_a_cancelled_call_expires_soon_after_its_process_exits() -> TestResult {
+    let voter = voter().start()?;
+    let runtime = || Builder::new_current_thread().enable_all().build();
+    let deadline = Deadline::after(WAIT_TIMEOUT);
+    // A busy machine may discard the cancelled call before it claims the lock.
+    while !runtime()?.block_on(async {
+        deadline.check("a cancelled call claims the lock");
+        let client = client_of(&voter).await?;
+        let mut heartbeats = client.watch("job/heartbeat", None).await?;
+        assert!(client.lock("job", "", s(3600)).now_or_never().is_none());
+        TestResult::<_>::Ok(timeout(s(1), heartbeats.next()).await.is_ok())
+    })? {}
+    runtime()?.block_on(async {
+        let client = client_of(&voter).await?;
+        drop(timeout(WAIT_TIMEOUT, client.lock("job", "", s(3600))).await??);
+        Ok(())
+    })
 }

@@ -260,7 +260,7 @@ impl ConsumerFetches {
                 self.read_next_batches(cx, &reader)
             } else if filters::skip_unneeded_log_ranges(cx, &mut reader) {
                 break ErrorCode::NONE;
-            } else if let Some(read) = self.read_slice_to_filter(cx, &reader) {
+            } else if let Some(read) = self.read_slice_to_filter(cx, &mut reader) {
                 read
             } else {
                 return self.filter_jobs.wait_for_slot(cx.now.instant, reader);

@@ -4,8 +4,10 @@ use crate::key_index::KeyIndex;
 use bytes::Bytes;
 use quorate_format::{
     BatchHeader, BatchRecordFilter, Codec, Decompressor, KeyedRecord, copy_matching_records,
+    copy_without_values,
 };
 use quorate_raft::Offset;
+use quorate_wire::fetch::KeyFilter;
 
 /// Maximum bytes filtered inline on the raft loop, where using a worker thread would cost more.
 pub(crate) const INLINE_FILTER_BYTES_MAX: usize = 8 << 10;
@@ -20,8 +22,17 @@ const LIVE_OFFSETS_MAX: usize = 1 << 16;
 #[derive(Debug)]
 pub(crate) struct RecordSelection {
     pub from: Offset,
-    pub prefix: Bytes,
+    pub filter: KeyFilter,
     pub live_values: Option<LiveValues>,
+}
+
+impl RecordSelection {
+    fn includes_key(&self, key: &[u8]) -> bool {
+        let filter = &self.filter;
+        key.starts_with(filter.prefix.as_deref().unwrap_or_default())
+            && filter.after_key.as_deref().is_none_or(|after| key > after)
+            && filter.end_key.as_deref().is_none_or(|end| key < end)
+    }
 }
 
 /// The live values in a slice, for the first round of a list.
@@ -123,7 +134,7 @@ pub(crate) fn filter_by_key_prefix(
     let live_values = selection.live_values.as_ref();
     let wanted = |record: KeyedRecord<'_>| {
         record.offset >= selection.from
-            && (record.key).is_some_and(|key| key.starts_with(&selection.prefix))
+            && (record.key).is_some_and(|key| selection.includes_key(key))
             && live_values.is_none_or(|live| live.needs_record(record.offset))
     };
     let mut records = Vec::new();
@@ -151,6 +162,11 @@ pub(crate) fn filter_by_key_prefix(
                     break;
                 };
                 records.extend_from_slice(&kept.unwrap_or_default());
+            } else if selection.filter.omits_values
+                && let Some(keys) = copy_without_values(&records[start..])
+            {
+                records.truncate(start);
+                records.extend_from_slice(&keys);
             }
         } else {
             // Pass the batch on, so that the client reports the error as it would without a filter.

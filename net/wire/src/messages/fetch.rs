@@ -156,6 +156,9 @@ message! {
     ///
     /// The response's `next_offset` says how far the server has scanned. The server may still
     /// return records that do not match, and older servers ignore the filter.
+    ///
+    /// From release 0.7.0 on, the end offset in the response's `snapshot_id` is positive if the
+    /// scan has read compacted records, and 0 otherwise.
     #[doc(hidden)]
     pub struct KeyFilter {
         /// The key prefix to match, or `None` for no filtering.
@@ -169,6 +172,12 @@ message! {
         /// The offset of a record whose age the consumer wants, or -1. The leader reports a lower
         /// bound of the time since its commit in `caught_up_ms_ago`.
         age_of: Offset [12 +] [tag 0] [default Offset(-1)] [ignorable];
+        /// The key up to which the consumer needs no record, if any.
+        after_key: Option<Bytes> [12 +] [nullable 12] [tag 1] [ignorable];
+        /// The key from which the consumer needs no record, if any.
+        end_key: Option<Bytes> [12 +] [nullable 12] [tag 2] [ignorable];
+        /// Whether values may be replaced with empty ones, and headers may be left out.
+        omits_values: bool [12 +] [tag 3] [ignorable];
     }
 
     /// A topic whose partitions are removed from the fetch session.

@@ -6,6 +6,7 @@ use futures_util::FutureExt;
 use quorate_client::{
     AppendError, Appender, Client, Committed, Compression, KeyError, LogRecord, Offset,
 };
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
@@ -18,15 +19,16 @@ const STREAM_RECORDS: u64 = 3000;
 #[derive(Default)]
 pub(super) struct Stream {
     pushed: u64,
-    offsets: Vec<Offset>,
-    pub(super) error: Option<AppendError>,
+    /// The offsets by record number. A few may be missing after a lost response.
+    offsets: BTreeMap<u64, Offset>,
+    error: Option<AppendError>,
 }
 
 impl Stream {
     fn on_committed(&mut self, committed: &Committed) {
-        assert_eq!(committed.records.start, self.offsets.len() as u64);
-        self.offsets
-            .extend(committed.iter().map(|(_, offset)| offset));
+        let last_number = self.offsets.keys().next_back();
+        assert!(last_number < Some(&committed.records.start));
+        self.offsets.extend(committed.iter());
     }
 
     /// Pushes small bursts, and cancels every call that does not finish at once.
@@ -55,6 +57,13 @@ impl Stream {
         }
         appender.flush().await
     }
+}
+
+/// Returns the number of streams that lack a result or an offset.
+pub(super) fn count_incomplete(streams: &[Stream]) -> usize {
+    let is_incomplete =
+        |stream: &&Stream| stream.error.is_some() || stream.offsets.len() as u64 != stream.pushed;
+    streams.iter().filter(is_incomplete).count()
 }
 
 /// Runs one appender after another until the test is over.
@@ -97,18 +106,17 @@ pub(super) fn check_streams(log: &[LogRecord], streams: &[Stream]) {
         }
     }
     for (stream, stored) in streams.iter().zip(stored) {
-        assert!(stored.starts_with(&stream.offsets));
+        for (number, offset) in &stream.offsets {
+            assert_eq!(stored.get(*number as usize), Some(offset));
+        }
         let Some(error) = &stream.error else {
-            assert_eq!(
-                [stored.len(), stream.offsets.len()],
-                [stream.pushed as usize; 2]
-            );
+            assert_eq!(stored.len() as u64, stream.pushed);
             continue;
         };
         println!("{error}");
         assert!(matches!(error.cause, KeyError::Unknown(_)));
-        assert_eq!(error.stored.end, stream.offsets.len() as u64);
-        assert!(stored.len() as u64 <= error.unknown.end);
+        assert!(stream.offsets.keys().next_back() < Some(&error.stored.end));
+        assert!((error.stored.end..=error.unknown.end).contains(&(stored.len() as u64)));
         assert_eq!(error.not_stored.end, stream.pushed);
     }
 }

@@ -82,8 +82,10 @@ impl KeyFilterJobs {
 }
 
 pub(super) fn has_invalid_key_filter(partition: &FetchPartition) -> bool {
-    let prefix = partition.key_filter.prefix.as_ref();
-    prefix.is_some_and(|prefix| prefix.len() > KEY_PREFIX_BYTES_MAX || partition.is_repair)
+    let filter = &partition.key_filter;
+    let keys = [&filter.prefix, &filter.after_key, &filter.end_key];
+    let is_too_long = |key: &Bytes| key.len() > KEY_PREFIX_BYTES_MAX;
+    keys.into_iter().flatten().any(is_too_long) || filter.prefix.is_some() && partition.is_repair
 }
 
 /// Configures a new reader with its request's key filter, if there is one.
@@ -93,11 +95,14 @@ pub(super) fn attach_key_filter(cx: &mut Context, reader: &mut ConsumerFetch, as
         reader.partition_mut().caught_up_ms_ago = age_ms.cast_signed();
     }
     let Some(prefix) = &asked.prefix else { return };
+    // Copy the keys, so that a waiting reader does not keep the receive buffer alive.
     reader.key_filter = Some(Box::new(KeyFilter {
-        // Copy the prefix, so that a waiting reader does not keep the receive buffer alive.
         prefix: Some(Bytes::copy_from_slice(prefix)),
+        after_key: asked.after_key.as_deref().map(Bytes::copy_from_slice),
+        end_key: asked.end_key.as_deref().map(Bytes::copy_from_slice),
         ..*asked
     }));
+    reader.partition_mut().snapshot_id.end_offset = Offset(0);
     reader.bytes_max = reader.bytes_max.min(SCAN_SLICE_BYTES_MAX);
     // Respond as soon as one record matches.
     reader.min_bytes_remaining = 0;
@@ -128,6 +133,14 @@ pub(super) fn skip_unneeded_log_ranges(cx: &Context, reader: &mut ConsumerFetch)
         && (reader.next_read_offset >= wanted_end || reader.deadline <= cx.now.instant)
 }
 
+/// Notes in the response if the next read goes to the snapshot, which lacks overwritten values.
+fn report_compacted_read(cx: &Context, reader: &mut ConsumerFetch) {
+    let compacted_end = cx.replica.first_offset_from_segments();
+    if reader.next_read_offset < compacted_end {
+        reader.partition_mut().snapshot_id.end_offset = compacted_end;
+    }
+}
+
 /// Returns whether the reader is a list that the key index cannot serve yet.
 fn awaits_key_index(cx: &Context, reader: &ConsumerFetch) -> bool {
     let list_start = reader.list_start_offset();
@@ -136,8 +149,7 @@ fn awaits_key_index(cx: &Context, reader: &ConsumerFetch) -> bool {
 
 /// Describes the records of `slice` that the reader wants. The reader must not await the index.
 fn select_records(cx: &Context, reader: &ConsumerFetch, slice: &[Bytes]) -> RecordSelection {
-    let filter = reader.key_filter.as_ref();
-    let prefix = filter.and_then(|filter| filter.prefix.clone());
+    let filter = reader.key_filter.as_deref();
     let from = reader.next_read_offset;
     let live_values = reader.list_start_offset().map(|list_start| {
         let index = cx.replica.key_index_for_list(list_start);
@@ -145,7 +157,7 @@ fn select_records(cx: &Context, reader: &ConsumerFetch, slice: &[Bytes]) -> Reco
     });
     RecordSelection {
         from,
-        prefix: prefix.expect("the reader has a filter"),
+        filter: filter.expect("the reader has a filter").clone(),
         live_values,
     }
 }
@@ -169,11 +181,12 @@ impl ConsumerFetches {
     pub(super) fn read_slice_to_filter(
         &mut self,
         cx: &mut Context,
-        reader: &ConsumerFetch,
+        reader: &mut ConsumerFetch,
     ) -> Option<CommittedRead> {
         if awaits_key_index(cx, reader) {
             return Some(CommittedRead::NotAvailable);
         }
+        report_compacted_read(cx, reader);
         if self.has_free_filter_slot() {
             return Some(self.read_next_batches(cx, reader));
         }

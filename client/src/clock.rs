@@ -1,0 +1,32 @@
+//! A monotonic clock that keeps running while the machine is suspended.
+//!
+//! The standard library's and tokio's clocks stop in a suspend. The quorum's time does not, so an
+//! owner that relied on them could wake up with a lock that another process has long taken.
+
+use rustix::time::{ClockId, clock_gettime};
+use std::ops::Add;
+use std::time::Duration;
+
+/// A point in time, measured from the boot of the machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct BootInstant(Duration);
+
+impl BootInstant {
+    pub(crate) fn now() -> Self {
+        let since_boot = clock_gettime(ClockId::Boottime).try_into();
+        Self(since_boot.expect("the time since the boot is not negative"))
+    }
+
+    /// Returns the time from now until this instant, or zero if it has passed.
+    pub(crate) fn remaining(self) -> Duration {
+        self.0.saturating_sub(Self::now().0)
+    }
+}
+
+impl Add<Duration> for BootInstant {
+    type Output = Self;
+
+    fn add(self, duration: Duration) -> Self {
+        Self(self.0 + duration)
+    }
+}
