@@ -476,6 +476,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateGroupLagGrowing",instance="bad"}', value: 1}
 
+  - name: QuorateArchiveStopped
+    interval: 1m
+    input_series:
+      - {series: 'quorate_archive_time_seconds{instance="bad"}', values: 0+60x5 stale}
+      - {series: 'quorate_archive_time_seconds{instance="good"}', values: 0+60x60}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="QuorateArchiveStopped",instance="bad"}', value: 1}
+
   - name: QuorateCertificateExpiring
     interval: 1m
     input_series:

@@ -360,6 +360,17 @@ groups:
             the 1,000 groups that committed most recently. A group that has not committed for two
             days counts as abandoned.
 
+      - alert: QuorateArchiveStopped
+        # The range remembers an archive whose machine or metrics file has vanished.
+        expr: time() - max_over_time(quorate_archive_time_seconds[1d]) > 900
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The archive {{ $labels.archive }} on {{ $labels.instance }} is not being updated.
+          description: >-
+            Nothing since its last run can be restored. See `journalctl -u quorate-archive`, and
+            docs/archive.md#run-it-every-minute.
+
       - alert: QuorateCertificateExpiring
         expr: quorate_certificate_days < 30
         labels: {severity: warning}

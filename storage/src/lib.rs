@@ -104,6 +104,8 @@ pub use tools::backup::{
     Backup, BackupError, NewVoters, SnapshotContents, derived_state_in_snapshot, inspect_snapshot,
     read_backup_access_flags,
 };
+#[doc(hidden)]
+pub use tools::backup_metadata::BackupMetadata;
 pub use tools::checkpoint::CheckpointWriter;
 pub use tools::dump::{BatchDump, Dump, DumpError, Listed, RecordDump, dump};
 pub use tools::fresh_start::{GapRule, OFFSET_GAP};

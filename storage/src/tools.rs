@@ -1,6 +1,7 @@
 //! Offline operations on logs and snapshots: backup, restore, dump, verify and disaster recovery.
 
 pub(crate) mod backup;
+pub(crate) mod backup_metadata;
 pub(crate) mod checkpoint;
 pub(crate) mod dump;
 pub(crate) mod fresh_start;

@@ -51,6 +51,8 @@ pub use quorate_ring::use_built_in_resolver;
 pub use quorate_security::CertificateRules;
 #[doc(hidden)]
 pub use quorate_security::tls_parts;
+#[doc(hidden)]
+pub use quorate_state::driver::replay_backup;
 #[doc(inline)]
 pub use quorate_state::{
     Applied, Committed, Error, Fault, Health, Peer, Pending, Proposal, Record, Save, Snapshot,

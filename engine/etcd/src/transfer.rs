@@ -1,10 +1,11 @@
 //! The subcommands of `quorate-etcd`: `import`, `restore`, `export` and `freeze` migrate data
-//! between clusters, and `upgrade` raises a cluster's state version.
+//! between clusters, `extract` reads an archive, and `upgrade` raises a cluster's state version.
 
 mod access;
 pub mod client;
 mod copy;
 mod export;
+mod extract;
 mod freeze;
 pub mod leases;
 mod progress;
@@ -56,6 +57,8 @@ enum Command {
         #[arg(long)]
         skip_hash_check: bool,
     },
+    /// Write one moment of an archive as a snapshot file for `restore` or etcdutl
+    Extract(extract::ExtractArgs),
     /// Copy the keys and leases of a running cluster into an empty etcd, with new revisions. It
     /// does not copy users and roles
     Export {
@@ -164,6 +167,7 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
             (source.run_copy(async |end| export(&source, end, &to, allow_lower_revisions).await))
                 .await
         }
+        Command::Extract(args) => return extract::extract(&args),
         Command::Freeze(endpoint) => freeze_cluster_writes(&endpoint).await,
         Command::Upgrade { endpoint, to } => upgrade_state_version(&endpoint, to).await,
     }?)

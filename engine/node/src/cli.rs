@@ -9,10 +9,13 @@
 
 mod advice;
 mod append;
+mod archive;
 mod args;
+mod backup_source;
 mod checkpoint;
 mod connect;
 mod copy;
+mod copy_keys;
 mod copy_state;
 mod describe;
 mod error;
@@ -113,6 +116,8 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Checkpoint(args) => checkpoint::run(args),
         Command::Snapshot(SnapshotCommand::Save(args)) => return snapshot::save(&args),
         Command::Snapshot(SnapshotCommand::Inspect(args)) => snapshot::inspect(&args),
+        Command::Archive(command) => return archive::run(&command),
+        Command::CopyKeys(args) => return copy_keys::run(&args),
         Command::Log(LogCommand::Dump(args)) => log::dump(&args),
         Command::Log(LogCommand::Verify(args)) => log::verify(&args),
         Command::Group(command) => return group::run(&command),

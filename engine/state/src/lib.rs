@@ -29,6 +29,7 @@ mod peer;
 mod pending;
 mod progress;
 mod record;
+mod replay;
 mod spec;
 
 pub use error::Error;
@@ -49,5 +50,6 @@ pub mod driver {
     pub use crate::order::{APPLY_QUEUE_BYTES_MAX, ApplierReport, ApplierTask};
     pub use crate::pending::{Promise, forbid_waiting_on_this_thread, may_wait_on_this_thread};
     pub use crate::progress::Progress;
+    pub use crate::replay::replay_backup;
     pub use crate::spec::StateMachineSpec;
 }

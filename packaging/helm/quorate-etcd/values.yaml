@@ -40,6 +40,23 @@ rollout:
   # The pause after a pod is ready. It must exceed the time for which clients cache a pod's address.
   settleSeconds: 35
 
+# A CronJob that keeps a continuous backup on a volume of its own. See docs/archive.md.
+archive:
+  enabled: false
+  # An image from docs/deploy/Dockerfile, which has the command `quorate`.
+  image: quorate:local
+  schedule: "* * * * *"
+  # The period whose moments can be restored.
+  keep: 7d
+  size: 20Gi
+  className: ""
+  # A claim to use instead of a new one.
+  existingClaim: ""
+  # For a secured release, a Secret with archive.properties and the files that it names.
+  secretName: ""
+  # The age of the last success that raises an alert, with monitoring.podMonitor.
+  alertAfterSeconds: 900
+
 # Objects for the Prometheus operator.
 monitoring:
   # A PodMonitor, and an alert for a release without any pod.

@@ -85,6 +85,13 @@ def replace_volumes(release: Release) -> None:
         assert release.metric(index, "quorate_uncounted_voters") == 0
 
 
+def archive(release: Release) -> None:
+    """Turns the CronJob on, and waits for a run that continues the archive."""
+    release.upgrade("archive.enabled=true")
+    logs = "--namespace", release.namespace, "logs", "--selector=batch.kubernetes.io/job-name", "--tail=1"
+    wait_until("the archive gets a piece", lambda: ".piece" in attempt("kubectl", *logs).stdout)
+
+
 def shrink(release: Release) -> None:
     refused = attempt(*release.helm_command("upgrade", "replicas=3"))
     assert refused.returncode != 0 and len(release.ready_pods()) == 5
@@ -118,6 +125,8 @@ def maintain(release: Release, writer: Writer) -> None:
         release.wait_until_ready(3)
     with writer.step("replace each volume"):
         replace_volumes(release)
+    with writer.step("archive", UPGRADE_PAUSE_SECONDS_MAX):
+        archive(release)
 
 
 def passes(release: Release) -> bool:

@@ -2,6 +2,7 @@
 //! the required tools.
 
 mod applications;
+mod archived;
 mod clients;
 mod kubeadm;
 mod kubernetes;

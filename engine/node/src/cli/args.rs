@@ -1,5 +1,6 @@
 //! The clap definitions of all commands and flags. Their doc comments are the help text.
 
+mod archive;
 mod group;
 mod keys;
 mod quorum_address;
@@ -7,6 +8,7 @@ mod recover;
 mod security;
 mod start;
 
+pub(super) use archive::{ArchiveCommand, CopyKeysArgs, MomentArgs, UpdateArgs};
 pub(super) use group::{GroupCommand, OffsetResetTarget};
 pub(super) use keys::KeyCommand;
 use quorum_address::parse_addresses;
@@ -113,6 +115,11 @@ pub(super) enum Command {
     /// Back up a running quorum, or inspect a backup
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
+    /// Back up continuously, and restore any moment
+    #[command(subcommand)]
+    Archive(ArchiveCommand),
+    /// Copy the keys that this quorum lacks from another one, to undo a wrong delete
+    CopyKeys(CopyKeysArgs),
     /// Dump the log files of a node, or verify those of a stopped node
     #[command(subcommand)]
     Log(LogCommand),
@@ -179,6 +186,8 @@ impl Command {
             Self::Tail(args) => Some(&args.quorum.access),
             Self::Checkpoint(args) => Some(&args.quorum.access),
             Self::Snapshot(SnapshotCommand::Save(args)) => Some(&args.bootstrap.quorum.access),
+            Self::Archive(ArchiveCommand::Update(args)) => Some(&args.bootstrap.quorum.access),
+            Self::CopyKeys(args) => Some(&args.quorum.access),
             Self::Group(command) => Some(&command.quorum_args().access),
             Self::User(command) => Some(&command.quorum_or_file().bootstrap.quorum.access),
             Self::Security(SecurityCommand::Copy(args)) => Some(&args.access),
@@ -588,6 +597,9 @@ pub(super) struct SaveArgs {
     /// Path of the backup file to write
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
+    /// End the backup before the batch that has this offset, if the log still has that state
+    #[arg(long, value_name = "OFFSET", value_parser = keys::parse_offset)]
+    pub before_offset: Option<quorate_raft::Offset>,
     #[command(flatten)]
     pub bootstrap: Bootstrap,
     /// Show progress on standard error even if it is not a terminal

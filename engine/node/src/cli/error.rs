@@ -1,5 +1,6 @@
 //! The errors of the commands. Each message is one line that says what to do or where to look.
 
+use quorate_archive::ArchiveError;
 use quorate_client::{ClientError, KeyError};
 use quorate_config::ConfigError;
 use quorate_config::format::FormatError;
@@ -297,6 +298,17 @@ impl Failure {
             Self::Key(error @ KeyError::ListAgain(_)) => (7, error.to_string()),
             Self::Key(error) => (1, error.to_string()),
         }
+    }
+}
+
+/// Returns an error that is printed as `message` alone.
+pub(super) fn invalid_request(message: impl Into<String>) -> CliError {
+    io::Error::new(io::ErrorKind::InvalidInput, message.into()).into()
+}
+
+impl From<ArchiveError> for CliError {
+    fn from(error: ArchiveError) -> Self {
+        invalid_request(error.to_string())
     }
 }
 

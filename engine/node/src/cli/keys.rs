@@ -4,7 +4,9 @@ use super::args::{BootstrapAddresses, KeyCommand};
 use super::connect::{client_options, connect, run_client_command as run_on_quorum};
 use super::error::Failure;
 use super::output::{Output, escape_control_chars, exit_when_stdout_closes, serialize_bytes};
-use quorate_client::{Client, ClientError, Condition, Entry, KeyError, Watch, Write};
+use quorate_client::{
+    Client, ClientError, Condition, Entry, KeyError, ListOptions, Listing, Watch, Write,
+};
 use quorate_format::BATCH_BYTES_MAX;
 use quorate_raft::Offset;
 use quorate_terminal::logging;
@@ -82,6 +84,15 @@ async fn execute(
             printer.print_write_result(client.write(&[write]).await)
         }
         KeyCommand::Delete {
+            key, prefix: true, ..
+        } => {
+            let count = client.delete_prefix(key.as_bytes()).await?;
+            Ok(match printer.is_json_output {
+                true => printer.out.write_json(&json!({ "deleted": count })),
+                false => printer.out.write_line(count),
+            }?)
+        }
+        KeyCommand::Delete {
             key, conditions, ..
         } => {
             let write = conditions
@@ -95,6 +106,7 @@ async fn execute(
                 EntryOutput {
                     key,
                     value: None,
+                    omits_value: false,
                     offset: None,
                     log_end_offset: None,
                 },
@@ -113,26 +125,40 @@ async fn execute(
                 .map(drop)
                 .ok_or_else(|| Failure::Absent(escape_control_chars(key)))
         }
-        KeyCommand::List { prefix, .. } => {
-            let listing = client.list(arg_bytes_or_default(prefix, &[])).await?;
-            let mut entries = listing.entries.iter().map(EntryOutput::from_entry);
-            Ok(match printer.is_json_output {
-                true => printer.out.write_json(&ListOutput {
-                    entries: entries.collect(),
-                    end: listing.end.0,
-                }),
-                false => entries.try_for_each(|entry| printer.print_record(&entry)),
-            }?)
+        KeyCommand::List {
+            prefix,
+            limit,
+            after,
+            keys_only,
+            ..
+        } => {
+            let mut options = ListOptions::new();
+            if let Some(limit) = limit {
+                options = options.limit(limit.get());
+            }
+            if let Some(after) = after {
+                options = options.after(after.as_bytes());
+            }
+            if *keys_only {
+                options = options.keys_only();
+            }
+            let prefix = arg_bytes_or_default(prefix, &[]);
+            let listing = client.list_with(prefix, &options).await?;
+            Ok(printer.print_listing(&listing, limit.is_some(), *keys_only)?)
         }
-        KeyCommand::Watch { prefix, from, .. } => {
+        KeyCommand::Watch {
+            prefix,
+            from,
+            fail_on_skip,
+            ..
+        } => {
             exit_when_stdout_closes()?;
-            print_watch_events(
-                client
-                    .watch(arg_bytes_or_default(prefix, &[]), *from)
-                    .await?,
-                printer,
-            )
-            .await
+            let prefix = arg_bytes_or_default(prefix, &[]);
+            let mut watch = client.watch(prefix, *from).await?;
+            if *fail_on_skip {
+                watch = watch.fail_on_skip();
+            }
+            print_watch_events(watch, printer).await
         }
     }
 }
@@ -147,10 +173,18 @@ async fn print_watch_events(mut watch: Watch, printer: &mut Printer) -> Result<(
             }
             changes => changes?,
         };
+        if let Some(skipped) = watch.skipped() {
+            tracing::warn!(
+                "the offsets {} to {} are compacted, so their overwritten values are skipped",
+                skipped.start,
+                skipped.end.0 - 1
+            );
+        }
         for change in &changes {
             printer.print_record(&EntryOutput {
                 key: &change.key,
                 value: change.value.as_deref(),
+                omits_value: false,
                 offset: Some(change.offset),
                 log_end_offset: None,
             })?;
@@ -190,10 +224,39 @@ impl Printer {
         }
     }
 
-    /// Prints a record as `offset: key = value`, as `offset: key deleted`, or as JSON.
+    fn print_listing(
+        &mut self,
+        listing: &Listing,
+        is_limited: bool,
+        omits_value: bool,
+    ) -> io::Result<()> {
+        let mut entries = listing.entries.iter().map(|entry| EntryOutput {
+            omits_value,
+            ..EntryOutput::from_entry(entry)
+        });
+        if self.is_json_output {
+            return self.out.write_json(&ListOutput {
+                entries: entries.collect(),
+                end: listing.end.0,
+                more: is_limited.then_some(listing.has_more),
+            });
+        }
+        entries.try_for_each(|entry| self.print_record(&entry))?;
+        if listing.has_more {
+            self.out.flush()?;
+            logging::say("there are more keys. To continue, pass the last one to --after\n");
+        }
+        Ok(())
+    }
+
+    /// Prints a record as `offset: key = value`, as `offset: key deleted`, as the key alone, or as
+    /// JSON.
     fn print_record(&mut self, shown: &EntryOutput<'_>) -> io::Result<()> {
         if self.is_json_output {
             return self.out.write_json(shown);
+        }
+        if shown.omits_value {
+            return self.out.write_bytes_line(&[shown.key]);
         }
         let offset = format!("{}: ", shown.offset.unwrap_or_default());
         let verb = if shown.value.is_some() {
@@ -214,6 +277,7 @@ impl Printer {
 struct EntryOutput<'a> {
     key: &'a [u8],
     value: Option<&'a [u8]>,
+    omits_value: bool,
     offset: Option<Offset>,
     log_end_offset: Option<Offset>,
 }
@@ -223,6 +287,7 @@ impl<'a> EntryOutput<'a> {
         Self {
             key: &entry.key,
             value: Some(&entry.value),
+            omits_value: false,
             offset: Some(entry.offset),
             log_end_offset: None,
         }
@@ -233,7 +298,9 @@ impl Serialize for EntryOutput<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
         serialize_bytes(&mut map, "key", Some(self.key))?;
-        serialize_bytes(&mut map, "value", self.value)?;
+        if !self.omits_value {
+            serialize_bytes(&mut map, "value", self.value)?;
+        }
         map.serialize_entry("offset", &self.offset.map(|offset| offset.0))?;
         if let Some(end) = self.log_end_offset {
             map.serialize_entry("end", &end.0)?;
@@ -246,4 +313,6 @@ impl Serialize for EntryOutput<'_> {
 struct ListOutput<'a> {
     entries: Vec<EntryOutput<'a>>,
     end: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    more: Option<bool>,
 }

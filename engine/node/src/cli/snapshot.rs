@@ -1,42 +1,25 @@
 //! `quorate snapshot save` and `inspect`, which back up a running quorum and describe a backup.
 //!
-//! A backup is read through the client API while the quorum keeps running. Besides the committed
-//! records, it holds the voters, log settings, consumer group offsets, users and ACL rules. The
-//! finished file is read back and verified.
+//! A backup is read while the quorum keeps running (`backup_source`). The finished file is read
+//! back and verified.
 
 use super::CliError;
 use super::args::{BootstrapAddresses, InspectArgs, SaveArgs};
-use super::connect::{
-    client_options, client_security, connect, run_client_command as run_on_quorum, unix_ms,
-};
-use super::copy::{
-    copy_log, fetch_cleanup_policy, fetch_condition_settings, lowest_fetchable_offset,
-};
-use super::copy_state::{has_state_machine, save_state_machine_backup};
-use super::error::Failure;
+use super::backup_source::BackupSource;
+use super::connect::{client_options, connect, run_client_command as run_on_quorum, unix_ms};
+use super::error::{Failure, invalid_request};
 use super::output::Output;
-use quorate_client::{Client, ClientError, OffsetSpec, Search, access_storage_request};
+use quorate_client::{Client, Search};
 use quorate_config::meta_properties::java_date;
-use quorate_format::{
-    BatchHeader, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, VoterListener,
-};
-use quorate_raft::{Endpoint, ErrorCode, Offset, ReplicaKey};
-use quorate_security::{
-    BackupAccessSummary, access_tables_for_backup, backup_access_control_flags,
-};
-use quorate_storage::{
-    Backup, DerivedState, FileDisk, GroupOffsets, ProducerLimits, SnapshotContents,
-    derived_state_in_snapshot, inspect_snapshot,
-};
+use quorate_format::{BatchHeader, StateMachineBatch};
+use quorate_raft::{ErrorCode, Offset};
+use quorate_security::BackupAccessSummary;
+use quorate_storage::{Backup, SnapshotContents, derived_state_in_snapshot, inspect_snapshot};
 use quorate_terminal::progress::Meter;
-use quorate_wire::describe_cluster::ENDPOINT_TYPE_BROKER;
-use quorate_wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumResponse};
-use quorate_wire::describe_user_scram_credentials::AccessStatus;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
-use std::sync::Arc;
 
 /// The maximum number of backup attempts. A backup restarts if retention removes unread records or
 /// the cleanup policy changes.
@@ -110,65 +93,12 @@ async fn try_write_backup(
     file: &Path,
     client: &mut Client,
 ) -> Result<bool, CliError> {
-    let cluster = client.describe_cluster().await?;
-    let policy = fetch_cleanup_policy(client).await?;
-    let status = fetch_users_and_acls(client).await?;
-    let access = access_tables_for_backup(&status)?.map(Arc::new);
-    let has_logged_in =
-        cluster.endpoint_type == ENDPOINT_TYPE_BROKER && client_security().user().is_some();
-    let protection = backup_access_control_flags(cluster.security_files, &status, has_logged_in);
-    let cluster_id = cluster.cluster_id;
-    if has_state_machine(client).await? {
-        let voters = backup_voter_set(&client.describe_quorum().await?, policy);
-        let meter = Meter::new("saved", args.progress);
-        return save_state_machine_backup(
-            client,
-            file,
-            &cluster_id,
-            (voters, access),
-            protection,
-            meter,
-        )
-        .await
-        .map(|()| true);
-    }
-    // The leader knows its high watermark once it has responded to this.
-    client.list_offsets(OffsetSpec::Latest).await?;
-    let quorum = client.describe_quorum().await?;
-    let voters = backup_voter_set(&quorum, policy);
-    // Read the group offsets first, so that none points past the end of the copied records.
-    let groups = fetch_group_offsets(client).await?;
-    let mut meter = Meter::new("saved", args.progress);
-    let start = client.list_offsets(OffsetSpec::Earliest).await?;
-    let served = lowest_fetchable_offset(client, start).await?;
-    let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
-    (state.group_offsets, state.access_tables) = (groups, access);
-    state.condition_settings = fetch_condition_settings(client).await?;
-    let state = (state, None);
     let now_ms = unix_ms();
-    let mut backup = Backup::begin_with_state(
-        &FileDisk,
-        file,
-        served,
-        &cluster_id,
-        voters,
-        state,
-        protection,
-        now_ms,
-    )?;
-    // Control records or a restore gap may follow the last record, and their offsets must not be
-    // reused.
-    let mut used = start;
-    for partition in quorum.topics.iter().flat_map(|topic| &topic.partitions) {
-        backup.set_quorum_epoch(partition.leader_epoch);
-        used = used.max(partition.high_watermark);
-    }
-    let add = |_: &BatchHeader, batch: &[u8]| Ok(backup.add(batch)?);
-    match copy_log(client, start, policy, &mut meter, add).await {
-        Ok((end, last_policy)) if last_policy == policy => {
-            backup.finish(end.max(used))?;
-            Ok(true)
-        }
+    let source = BackupSource::read(client, now_ms).await?;
+    let mut backup = source.metadata.clone().begin_backup(file, now_ms)?;
+    backup.set_quorum_epoch(source.epoch);
+    match copy_batches(args, &source, client, &mut backup).await {
+        Ok(Some(end)) => Ok(backup.finish(end).map(|_| true)?),
         failed => {
             backup.give_up();
             failed.map(|_| false)
@@ -176,74 +106,34 @@ async fn try_write_backup(
     }
 }
 
-/// Fetches the users and ACL rules stored in the log. Without permission to read them, returns
-/// a status that lacks them.
-async fn fetch_users_and_acls(client: &mut Client) -> Result<AccessStatus, CliError> {
-    let mut request = access_storage_request();
-    let mut status = client.access_storage_status(request.clone()).await?;
-    if status.is_in_log {
-        client.confirm_leader().await?;
-        request.wants_tables = true;
-        match client.access_storage_status(request).await {
-            Err(error) if error.error_code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
-                tracing::warn!(
-                    "the backup will lack the users and ACLs. To include them, log in as a user \
-                     with the ALTER permission on the cluster"
-                );
-            }
-            whole => status = whole?,
+/// Copies the batches that `args` select, and returns the end of the backup, or `None` if the
+/// cleanup policy has changed.
+async fn copy_batches(
+    args: &SaveArgs,
+    source: &BackupSource,
+    client: &mut Client,
+    backup: &mut Backup<'_>,
+) -> Result<Option<Offset>, CliError> {
+    let mut end = args.before_offset.unwrap_or(Offset(i64::MAX));
+    let add = |header: &BatchHeader, batch: &[u8]| {
+        if header.end_offset() <= end || StateMachineBatch::decode(batch).is_some() {
+            return Ok(backup.add(batch)?);
         }
-    }
-    Ok(status)
-}
-
-/// Fetches the committed offsets of all consumer groups. The result is empty for releases without
-/// groups.
-async fn fetch_group_offsets(client: &mut Client) -> Result<GroupOffsets, CliError> {
-    let mut groups = GroupOffsets::default();
-    let committed = match client.committed_offsets().await {
-        Err(ClientError::Unsupported { .. }) => Vec::new(),
-        committed => committed?,
+        end = end.min(header.base_offset);
+        Ok(())
     };
-    for (group, partition) in committed {
-        let offset = CommittedOffset {
-            offset: partition.committed_offset,
-            epoch: partition.committed_leader_epoch,
-            time_ms: unix_ms(),
-            metadata: partition.metadata.unwrap_or_default(),
-        };
-        groups.set(group, Some(offset));
-    }
-    Ok(groups)
-}
-
-/// Converts a DescribeQuorum response into the voter set stored in a backup.
-fn backup_voter_set(
-    quorum: &DescribeQuorumResponse,
-    policy: Option<CleanupPolicy>,
-) -> LoggedVoters {
-    let partitions = quorum.topics.iter().flat_map(|topic| &topic.partitions);
-    let listeners = |node: &DescribeQuorumNode| {
-        let listeners = node.listeners.iter().map(|listener| VoterListener {
-            name: listener.name.clone(),
-            endpoint: Endpoint::new(&listener.host, listener.port),
-        });
-        listeners.collect()
+    let mut meter = Meter::new("saved", args.progress);
+    let Some(copied) = source.copy_all(client, &mut meter, add).await? else {
+        return Ok(None);
     };
-    let voters = partitions.flat_map(|partition| &partition.current_voters);
-    let voters = voters.map(|voter| {
-        let mut nodes = quorum.nodes.iter();
-        let node = nodes.find(|node| node.node_id == voter.replica_id);
-        LoggedVoter {
-            key: ReplicaKey::new(voter.replica_id, voter.replica_directory_id),
-            listeners: node.map(listeners).unwrap_or_default(),
-            versions: (0, 1),
-        }
-    });
-    LoggedVoters {
-        voters: voters.collect(),
-        policy,
-        ..LoggedVoters::default()
+    match args.before_offset {
+        None => Ok(Some(copied.end)),
+        Some(_) if (copied.exact_from..=copied.end).contains(&end) => Ok(Some(end)),
+        Some(offset) => Err(invalid_request(format!(
+            "the log has the states before the offsets {} to {}, but not before {offset}. An \
+             archive may have an older one: see `quorate archive restore --help`",
+            copied.exact_from, copied.end
+        ))),
     }
 }
 

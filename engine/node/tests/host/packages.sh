@@ -49,6 +49,7 @@ debian() {
   cp "$1" root/quorate.deb
   dpkg="chroot root dpkg --no-triggers --path-include=/usr/share/man/man1/quorate*"
   $dpkg --install /quorate.deb
+  chroot root test -s /lib/systemd/system/quorate-archive.timer -a ! -e /etc/systemd/system/timers.target.wants/quorate-archive.timer
   chroot root test -s /lib/systemd/system/quorate.service -a -s /usr/share/man/man1/quorate.1.gz
   serve chroot root setpriv --reuid quorate --regid quorate --clear-groups /usr/bin/quorate
   chroot root quorate-bench hosts --help

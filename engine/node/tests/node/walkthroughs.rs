@@ -30,6 +30,7 @@ const SETUP: &str = "docs/setup.md";
 const VOTERS: &str = "docs/voters.md";
 const REPAIR: &str = "docs/repair.md";
 const MAINTENANCE: &str = "docs/maintenance.md";
+const ARCHIVE: &str = "docs/archive.md";
 const BACKUP: &str = "docs/backup.md";
 const RETENTION: &str = "docs/retention.md";
 const SECURITY: &str = "docs/security.md";
@@ -81,11 +82,20 @@ const RUN: &[(&str, &str)] = &[
 ];
 
 const PLATFORM: &str = "needs the platform: tests/host/secured_examples.rs uses a stand-in";
+const TAKES_TIME: &str = "needs a history: tests/quorum/archives.rs runs these commands on one";
 const ETCD: &str = "needs etcd's programs: engine/etcd/tests/judges runs them";
 
 /// Sections whose shell blocks cannot run here, and why. Blocks of cargo commands need no entry:
 /// `documentation.rs` checks the packages and tests that they name.
 const NOT_RUN: &[(&str, &str, &str)] = &[
+    (ARCHIVE, "Continuous backup", TAKES_TIME),
+    (ARCHIVE, "Undo a wrong delete", TAKES_TIME),
+    (
+        ARCHIVE,
+        "Run it every minute",
+        "changes services of the machine",
+    ),
+    ("docs/etcd-backup.md", "Restore a moment", ETCD),
     (HELM, "Install", ON_KUBERNETES),
     (HELM, "Upgrade", ON_KUBERNETES),
     (HELM, "Replace a volume or a host", ON_KUBERNETES),

@@ -119,6 +119,33 @@ fn backup_under_load_restores_the_state_at_its_end_offset() {
 }
 
 #[test]
+fn archive_restores_a_state_machine_before_any_command_after_its_snapshot() {
+    let old = Quorum::of(1);
+    let node = old.start(0, None);
+    let (archive, backup) = (old.dir(8), old.dir(9));
+    let (archive, from) = (archive.display(), old.address(0));
+    let update = || {
+        run(
+            &format!("archive|update|{archive}|--bootstrap-controller={from}"),
+            "",
+        )
+    };
+    fill(&node);
+    update().expect_success();
+    let applied = [(); 3].map(|()| commit(&node, "+1"));
+    update().expect_success();
+    let (to, wrong) = (backup.display(), &applied[1]);
+    let restore = format!(
+        "archive|restore|{archive}|{to}|--before-offset={}",
+        wrong.offset
+    );
+    run(&restore, "").expect_success();
+    let new = Quorum::of(1);
+    let restored = Node::start(new.config(0).restore_if_empty(&backup), counter(None)).unwrap();
+    assert_eq!(count(&restored), applied[0].output);
+}
+
+#[test]
 fn backup_without_a_snapshot_is_replayed_once_per_restore() {
     let old = Quorum::of(1);
     let node = old.start(0, None);

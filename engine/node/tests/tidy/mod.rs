@@ -21,6 +21,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("engine/observe/terminal", "quorate-terminal"),
     ("storage/format", "quorate-format"),
     ("storage", "quorate-storage"),
+    ("storage/archive", "quorate-archive"),
     ("net/wire", "quorate-wire"),
     ("engine/observe/problems", "quorate-problems"),
     ("net/security", "quorate-security"),

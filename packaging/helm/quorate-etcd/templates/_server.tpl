@@ -38,3 +38,8 @@ metrics: 2381
 
 {{/* The files that each pod needs from the Secret, besides its own certificate. */}}
 {{- define "server.secretFiles" }}ca.pem{{ end }}
+
+{{/* The flag with which `quorate archive update` finds the cluster. */}}
+{{- define "server.archiveSource" -}}
+--bootstrap-controller={{ include "pod.hosts" . | fromJsonArray | join ":2380," }}:2380
+{{- end }}

@@ -33,3 +33,8 @@ controller: 9093
 
 {{/* The files that each pod needs from the Secret, besides its own certificate. */}}
 {{- define "server.secretFiles" }}ca.pem users.txt secured.properties{{ end }}
+
+{{/* The flag with which `quorate archive update` finds the quorum. */}}
+{{- define "server.archiveSource" -}}
+--bootstrap-server={{ include "pod.hosts" . | fromJsonArray | join ":9092," }}:9092
+{{- end }}

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use quorate_client::{Bytes, Condition};
 use quorate_raft::Offset;
 use std::ffi::OsString;
+use std::num::NonZeroUsize;
 use std::os::unix::ffi::OsStringExt;
 
 #[derive(Debug, Subcommand)]
@@ -52,11 +53,18 @@ Examples:
 Deleting a key that does not exist succeeds. The exit code is 4 if a condition failed, and 6 if the
 outcome is unknown.
 
-Example:
-  quorate delete color --if-offset 5")]
+With --prefix, the command lists the keys, deletes them, and prints their number. Up to 100,000 keys
+with up to 4 MiB of names are deleted atomically. A key that is created meanwhile remains.
+
+Examples:
+  quorate delete color --if-offset 5
+  quorate delete --prefix jobs/2026/")]
     Delete {
         /// Name of the key
         key: OsString,
+        /// Delete all keys that begin with KEY
+        #[arg(long, conflicts_with_all = ["if_offset", "if_other", "if_end"])]
+        prefix: bool,
         #[command(flatten)]
         conditions: Conditions,
         #[command(flatten)]
@@ -67,18 +75,29 @@ Example:
 The leader scans the log and returns only the matching keys. To follow later changes, use --json and
 pass its `end` field to `quorate watch --from`.
 
-Example:
-  quorate list workers/")]
+Examples:
+  quorate list workers/
+  quorate list jobs/ --keys-only --limit 100 --after jobs/0815")]
     List {
         /// Key prefix to match [default: all keys]
         prefix: Option<OsString>,
+        /// Print only the first COUNT keys
+        #[arg(long, value_name = "COUNT")]
+        limit: Option<NonZeroUsize>,
+        /// Print only the keys that sort after this one
+        #[arg(long, value_name = "KEY")]
+        after: Option<OsString>,
+        /// Leave out the values
+        #[arg(long)]
+        keys_only: bool,
         #[command(flatten)]
         shared: KeyArgs,
     },
     /// Print each change of the keys that begin with a prefix
     #[command(after_help = "\
 The exit code is 7 if the log does not contain all changes since the requested offset. In that case,
-run `quorate list` again, and watch from the end offset of that list.
+run `quorate list` again, and watch from the end offset of that list. On a compacted log, a watch that
+lags skips overwritten values, and says so on standard error.
 
 Example:
   quorate watch workers/ --from 4")]
@@ -88,6 +107,9 @@ Example:
         /// Offset from which to print changes [default: the end of the log]
         #[arg(long, value_name = "OFFSET", value_parser = parse_offset)]
         from: Option<Offset>,
+        /// Exit with code 7 instead of skipping overwritten values
+        #[arg(long)]
+        fail_on_skip: bool,
         #[command(flatten)]
         shared: KeyArgs,
     },
@@ -138,7 +160,7 @@ impl Conditions {
     }
 }
 
-fn parse_offset(text: &str) -> Result<Offset, &'static str> {
+pub(super) fn parse_offset(text: &str) -> Result<Offset, &'static str> {
     let number = text.trim().parse().ok().filter(|number| *number >= 0);
     number
         .map(Offset)

@@ -1,0 +1,166 @@
+//! The `extract` subcommand, which turns one moment of an archive into a snapshot file of etcd.
+//!
+//! An archive knows offsets and times, but no revisions. So the command replays the chains into a
+//! store, newest first, until one passes through the revision.
+
+use super::restore::{describe_auth, describe_store};
+use crate::start::directory;
+use crate::state::backup;
+use crate::state::machine::EtcdStateMachine;
+use crate::state::store::Store;
+use clap::Args;
+use quorate_archive::{Catalog, Manifest, Moment, RestorePlan, format_time, parse_time};
+use quorate_engine::{StateMachine, replay_backup};
+use std::error::Error;
+use std::io::BufWriter;
+use std::path::{Path, PathBuf, absolute};
+
+type Result<T> = std::result::Result<T, Box<dyn Error>>;
+
+#[derive(Args)]
+pub struct ExtractArgs {
+    /// The directory of `quorate archive update`
+    archive: PathBuf,
+    /// The snapshot file to create
+    file: PathBuf,
+    /// Select the store at this revision
+    #[arg(long, group = "moment", value_parser = clap::value_parser!(i64).range(1..))]
+    revision: Option<i64>,
+    /// Select the last run that had ended by this time, such as '2027-01-31 14:05' or '10m ago'
+    #[arg(long, group = "moment", value_parser = parse_time)]
+    time: Option<i64>,
+    /// Select the store before the command at this offset of the log
+    #[arg(long, group = "moment", value_name = "OFFSET")]
+    #[arg(value_parser = clap::value_parser!(i64).range(0..))]
+    before_offset: Option<i64>,
+    /// Use only this chain, if a restore or a rollback has used the revision twice
+    #[arg(long, value_name = "NUMBER")]
+    chain: Option<u32>,
+    /// Keep the users and roles of that moment, including those that were removed since. The
+    /// default is those of the archive's newest run
+    #[arg(long)]
+    old_users: bool,
+}
+
+/// An archive, and a file for the backups that are replayed from it.
+struct Replayer {
+    catalog: Catalog,
+    scratch_file: PathBuf,
+}
+
+pub fn extract(args: &ExtractArgs) -> Result<()> {
+    let file = &args.file;
+    if file.exists() {
+        return Err(format!(
+            "{} exists. Choose a name that is not in use",
+            file.display()
+        )
+        .into());
+    }
+    let scratch = absolute(file).and_then(|file| tempfile::tempdir_in(file.with_file_name(".")));
+    let scratch = scratch.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    let replayer = Replayer {
+        catalog: Catalog::read(&args.archive, false)?,
+        scratch_file: scratch.path().join("backup"),
+    };
+    let mut store = match args.revision {
+        Some(revision) => replayer.store_at_revision(revision, args.chain)?,
+        None => {
+            let moment = (args.time.map(Moment::Time))
+                .or(args.before_offset.map(Moment::BeforeOffset))
+                .unwrap_or(Moment::Newest);
+            let plan = replayer.catalog.plan(moment, args.chain)?;
+            println!("selected {}", plan.describe());
+            replayer.replay(&plan, i64::MAX)?
+        }
+    };
+    let users = if args.old_users {
+        "that moment, so logins that were revoked since work again".to_owned()
+    } else {
+        let time = format_time(replayer.use_newest_users(&mut store)?.ended_ms);
+        format!("{time}. Repeat any later removal or password change")
+    };
+    write_snapshot(&store, file, &users)
+}
+
+fn write_snapshot(store: &Store, file: &Path, users: &str) -> Result<()> {
+    directory::write_atomically(file, |out| backup::write(store, BufWriter::new(out)))?;
+    let auth = describe_auth(store);
+    println!("{} has {}{auth}", file.display(), describe_store(store));
+    if !auth.is_empty() {
+        println!("the users and roles are as of {users}");
+    }
+    Ok(())
+}
+
+impl Replayer {
+    /// Replays `plan`, but no further than the first state whose revision has reached `revision`.
+    fn replay(&self, plan: &RestorePlan, revision: i64) -> Result<Store> {
+        let machine = plan.metadata.state.state_machine.as_ref();
+        if machine.is_none_or(|machine| machine.name != EtcdStateMachine::NAME) {
+            return Err(
+                "the archive is not from quorate-etcd. Use `quorate archive restore`".into(),
+            );
+        }
+        plan.write(&self.scratch_file)?;
+        let mut machine = EtcdStateMachine::default();
+        let is_done = |machine: &EtcdStateMachine| machine.lock().store.keys.revision >= revision;
+        replay_backup(&mut machine, &self.scratch_file, is_done)?;
+        let mut store = std::mem::take(&mut machine.lock().store);
+        store.cluster.earlier_terms += u64::from(plan.last_run().epoch.unsigned_abs());
+        Ok(store)
+    }
+
+    fn replay_runs(&self, runs: &[Manifest], revision: i64) -> Result<Store> {
+        let end_offset = runs[runs.len() - 1].end_offset;
+        self.replay(&self.catalog.plan_runs(runs, end_offset)?, revision)
+    }
+
+    fn store_at_revision(&self, revision: i64, chain: Option<u32>) -> Result<Store> {
+        let chains = self.catalog.selected_chains(chain)?;
+        let mut found: Option<(u32, Store)> = None;
+        let mut searched_timeline = None;
+        let mut reason = "it is older than the archive".to_owned();
+        for chain in &chains {
+            let timeline = chain.runs.first().map(|base| base.timeline);
+            if timeline.is_none() || timeline == searched_timeline {
+                continue;
+            }
+            let store = self.replay_runs(&chain.runs, revision)?;
+            let reached = store.keys.revision;
+            if reached > revision {
+                continue;
+            }
+            // The older chains of this timeline end at lower revisions.
+            searched_timeline = timeline;
+            if reached < revision {
+                reason = format!("chain {} ends at revision {reached}", chain.number);
+            } else if let Some((other, _)) = found.replace((chain.number, store)) {
+                return Err(format!(
+                    "the chains {} and {other} both have revision {revision}, because the cluster \
+                     was restored or rolled back between them. Choose one with --chain",
+                    chain.number
+                )
+                .into());
+            }
+        }
+        if let Some(fault) = chains.iter().find_map(|chain| chain.faults.values().next()) {
+            reason = format!("{reason}, and {fault}");
+        }
+        let error = format!(
+            "the archive lacks revision {revision}: {reason}. If the revision is newer, run \
+             `quorate archive update` first"
+        );
+        Ok(found.ok_or(error)?.1)
+    }
+
+    /// Gives `store` the users and roles of the newest run that can be restored, and returns it.
+    fn use_newest_users(&self, store: &mut Store) -> Result<&Manifest> {
+        let mut chains = self.catalog.chains.iter().rev();
+        let newest = chains.find(|chain| !chain.runs.is_empty());
+        let runs = &newest.expect("a moment has been restored").runs;
+        let advice = |error| format!("cannot read the newest users: {error}. See --old-users");
+        store.auth = self.replay_runs(runs, i64::MAX).map_err(advice)?.auth;
+        Ok(&runs[runs.len() - 1])
+    }
+}

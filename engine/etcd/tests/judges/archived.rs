@@ -1,0 +1,90 @@
+//! Brings back Kubernetes objects from the archive of a cluster, with the commands of the manual.
+
+use crate::common::members::Members;
+use crate::common::{PROGRAM, assert_has, output};
+use crate::judges::built;
+use crate::judges::clients::etcdctl;
+use crate::judges::kubernetes::Kubernetes;
+use quorate_testbed::FailureDetection;
+use serde_json::Value;
+use std::path::Path;
+
+/// Runs `quorate archive update` against the peer port of the first member.
+fn update_archive(members: &Members, flags: &str) -> String {
+    let quorate = Path::new(PROGRAM).with_file_name("quorate");
+    let port = members.port(100);
+    let words = format!("archive update archive --bootstrap-controller 127.0.0.1:{port} {flags}");
+    output(&mut members.command(&quorate.to_string_lossy(), &words)).unwrap()
+}
+
+fn restore_in_place(members: &mut Members, snapshot: &str) {
+    members.kill_all();
+    members.shell("mv m0.etcd old.etcd");
+    members
+        .run(&format!("restore {snapshot} --data-dir m0.etcd"))
+        .unwrap();
+    members.start_all();
+}
+
+#[test]
+fn objects_that_were_deleted_by_mistake_come_back_from_the_revision_before() {
+    let members = Members::new(1, "").detection(FailureDetection::Default);
+    let mut members = members.secured().started();
+    members.shell(
+        "cat key.pem cert.pem > peer.pem && printf '%s\\n' security.protocol=SSL \
+         ssl.truststore.location=$PWD/ca.pem ssl.keystore.location=$PWD/peer.pem > peer.properties",
+    );
+    let login = "--command-config peer.properties";
+    let kubernetes = Kubernetes::start(&members);
+    update_archive(&members, login);
+    for name in ["one", "two"] {
+        let create = format!("create configmap {name} --from-literal=name={name}");
+        kubernetes.run(&create).unwrap();
+    }
+    let listed = kubernetes.run("get --raw /api/v1/namespaces/default/configmaps");
+    let listed: Value = serde_json::from_str(&listed.unwrap()).unwrap();
+    let revision = listed["items"][1]["metadata"]["resourceVersion"]
+        .as_str()
+        .unwrap();
+    kubernetes.run("delete configmaps --all").unwrap();
+    assert!(!update_archive(&members, login).contains("new base"));
+    drop(kubernetes);
+
+    let extracted = members.run(&format!("extract archive moment.db --revision {revision}"));
+    assert_has(&extracted.unwrap(), &format!("of revision {revision}"));
+    let status = output(&mut members.command(&built("etcdutl"), "snapshot status moment.db"));
+    assert_has(&status.unwrap(), &format!(", {revision}, "));
+    restore_in_place(&mut members, "moment.db");
+    let kubernetes = Kubernetes::start(&members);
+    let names = kubernetes.run("get configmaps -o jsonpath={.items[*].data.name}");
+    assert_eq!(names.unwrap().trim(), "one two");
+    update_archive(&members, login);
+}
+
+#[test]
+fn extracted_snapshot_lacks_a_user_that_was_deleted_after_its_moment() {
+    let mut members = Members::new(1, "").started();
+    etcdctl(&members, "user add alice:secret");
+    etcdctl(&members, "put key old");
+    update_archive(&members, "");
+    etcdctl(&members, "user delete alice");
+    etcdctl(&members, "put key new");
+    update_archive(&members, "");
+    let with_users = members.run("extract archive old.db --revision 2 --old-users");
+    assert_has(&with_users.unwrap(), "1 users");
+    assert_has(
+        &members
+            .run("extract archive late.db --revision 9")
+            .unwrap_err(),
+        "revision 3",
+    );
+    members
+        .run("extract archive moment.db --revision 2")
+        .unwrap();
+    restore_in_place(&mut members, "moment.db");
+    assert_eq!(
+        etcdctl(&members, "get key --print-value-only").trim(),
+        "old"
+    );
+    assert_eq!(etcdctl(&members, "user list").trim(), "");
+}

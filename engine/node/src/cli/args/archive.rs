@@ -1,0 +1,141 @@
+//! The flags of `quorate archive` and `quorate copy-keys`.
+
+use super::keys::parse_offset;
+use super::quorum_address::{Bootstrap, BootstrapAddresses, Quorum, parse_addresses};
+use clap::{Args, Subcommand};
+use quorate_archive::{Moment, parse_duration, parse_time};
+use quorate_raft::Offset;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+#[derive(Debug, Subcommand)]
+pub(in crate::cli) enum ArchiveCommand {
+    /// Add the records since the last run to an archive, or create it
+    Update(UpdateArgs),
+    /// Check all files of an archive, and list the offsets and times that it can restore
+    #[command(after_help = "\
+The exit code is 1 if a file is damaged, missing or from another archive.
+
+Example:
+  quorate archive verify /var/backups/quorate")]
+    Verify {
+        /// Directory of the archive
+        dir: PathBuf,
+        /// Print one JSON object
+        #[arg(long)]
+        json: bool,
+    },
+    /// Write one moment of an archive as an ordinary backup file
+    #[command(after_help = "\
+Restore the file like any backup, for example with `quorate start --from FILE`. Without --time or
+--before-offset, it has the newest state. Its users and ACLs are those of the newest run, so that a
+login which was revoked after the moment stays revoked.
+
+Examples:
+  quorate archive restore /var/backups/quorate quorum.backup --time '2027-01-31 14:05'
+  quorate archive restore /var/backups/quorate quorum.backup --before-offset 4711")]
+    Restore {
+        #[command(flatten)]
+        moment: MomentArgs,
+        /// Path of the backup file to write
+        file: PathBuf,
+        /// Restore the users and ACLs of that moment, including those that were removed since
+        #[arg(long)]
+        old_users: bool,
+    },
+    /// Serve one moment of an archive from a scratch quorum, until Ctrl-C
+    #[command(after_help = "\
+The quorum has one voter on free loopback ports, and its data is deleted when it stops. If the
+archived quorum is secured, the scratch quorum admits only the certificate in the settings file that
+the command prints. Set TMPDIR to a disk with twice the space of a backup.
+
+Example:
+  quorate archive open /var/backups/quorate --before-offset 4711")]
+    Open {
+        #[command(flatten)]
+        moment: MomentArgs,
+        /// Print one JSON line with the address
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The first run writes a base, which has all that a backup has. Each later run adds one file with the
+new records, so you can run the command every minute. It needs the permissions of `quorate snapshot
+save`. --bootstrap-controller works only for quorate-etcd and embedded state machines.
+
+Example:
+  quorate archive update /var/backups/quorate --keep 7d --bootstrap-server 127.0.0.1:9092")]
+pub(in crate::cli) struct UpdateArgs {
+    /// Directory of the archive
+    pub dir: PathBuf,
+    #[command(flatten)]
+    pub bootstrap: Bootstrap,
+    /// Keep the moments of this last period, such as 7d, and prune older ones [default: keep all]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    pub keep: Option<Duration>,
+    /// Start a new base, for example because `verify` has found a bad file
+    #[arg(long)]
+    pub new_base: bool,
+    /// Continue the archive with this cluster, which has replaced the archived one
+    #[arg(long, value_name = "CLUSTER_ID", allow_hyphen_values = true)]
+    pub accept_cluster: Option<String>,
+    /// After a success, write its time to this file for Prometheus' textfile collector
+    #[arg(long, value_name = "FILE")]
+    pub metrics_file: Option<PathBuf>,
+    /// Show progress on standard error even if it is not a terminal
+    #[arg(long)]
+    pub progress: bool,
+}
+
+/// One moment of an archive.
+#[derive(Debug, Args)]
+pub(in crate::cli) struct MomentArgs {
+    /// Directory of the archive
+    pub dir: PathBuf,
+    /// Select the last run that had ended by this time, such as '2027-01-31 14:05' or '10m ago'
+    #[arg(long, value_parser = parse_time, conflicts_with = "before_offset")]
+    time: Option<i64>,
+    /// Select the state before the batch that has this offset
+    #[arg(long, value_name = "OFFSET", value_parser = parse_offset)]
+    before_offset: Option<Offset>,
+    /// Use only this chain, if a rollback has used the offset twice
+    #[arg(long, value_name = "NUMBER")]
+    pub chain: Option<u32>,
+}
+
+impl MomentArgs {
+    pub(in crate::cli) fn moment(&self) -> Moment {
+        match (self.time, self.before_offset) {
+            (Some(time_ms), _) => Moment::Time(time_ms),
+            (None, Some(offset)) => Moment::BeforeOffset(offset.0),
+            (None, None) => Moment::Newest,
+        }
+    }
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The command prints each key that it has copied. It overwrites no key, and leaves out the keys of
+locks and registrations. The records get new offsets, and none of their old headers.
+
+Example:
+  quorate copy-keys jobs/ --from 127.0.0.1:40123 --bootstrap-server one.example:9092")]
+pub(in crate::cli) struct CopyKeysArgs {
+    /// Prefix of the keys to copy
+    pub prefix: OsString,
+    /// Client addresses of the quorum to copy from, as `quorate archive open` prints them
+    #[arg(long, value_name = "HOST:PORT,..", value_parser = parse_addresses)]
+    pub from: BootstrapAddresses,
+    /// File with the TLS and login settings for that quorum
+    #[arg(long, value_name = "FILE")]
+    pub from_config: Option<PathBuf>,
+    /// Print the keys without copying them
+    #[arg(long)]
+    pub dry_run: bool,
+    #[command(flatten)]
+    pub quorum: Quorum,
+}

@@ -1,0 +1,212 @@
+//! Tests `quorate archive`: its runs under faults, its restores, and its bad files.
+//!
+//! `SEED` selects other writes, faults and moments. The timing of real nodes still varies.
+
+mod files;
+mod model;
+mod undo;
+
+use crate::common::{CommandResult, Started, TestResult, WAIT_TIMEOUT, quorate, run, scratch_dir};
+use quorate_testbed::Voters;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use tempfile::TempDir;
+
+/// The offset and the value of each key.
+type Keys = BTreeMap<String, (i64, String)>;
+
+/// An archive, with a place for the backups that are restored from it.
+struct Archive {
+    scratch: TempDir,
+    dir: String,
+    backup: String,
+}
+
+impl Archive {
+    fn new() -> Self {
+        let scratch = scratch_dir();
+        let path = |name| scratch.path().join(name).display().to_string();
+        Self {
+            dir: path("archive"),
+            backup: path("backup"),
+            scratch,
+        }
+    }
+
+    fn update(&self, voters: &Voters, flags: &[&str]) -> CommandResult {
+        let mut command = voters.client(&["archive", "update", &self.dir]);
+        command.args(flags);
+        run(command, "", WAIT_TIMEOUT)
+    }
+
+    fn update_from(&self, nodes: &Started, flags: &[&str]) -> String {
+        nodes.until_done(&[&["archive", "update", &self.dir], flags].concat())
+    }
+
+    fn verify(&self) -> CommandResult {
+        quorate(
+            &["archive", "verify", &self.dir, "--json"],
+            "",
+            WAIT_TIMEOUT,
+        )
+    }
+
+    fn chains(&self) -> Vec<Value> {
+        let summary: Value = serde_json::from_str(&self.verify().expect_success()).expect("JSON");
+        summary["chains"].as_array().expect("chains").clone()
+    }
+
+    fn restore(&self, flags: &[&str]) -> CommandResult {
+        let _ = fs::remove_file(&self.backup);
+        let words = [&["archive", "restore", &self.dir, &self.backup], flags].concat();
+        quorate(&words, "", WAIT_TIMEOUT)
+    }
+
+    /// Restores a moment, and returns the end offset and the keys of the backup.
+    fn restored(&self, flags: &[&str]) -> (i64, Keys) {
+        self.restore(flags).expect_success();
+        read_backup(&self.backup)
+    }
+
+    /// Returns the paths of all bases and pieces, oldest first.
+    fn files(&self) -> Vec<PathBuf> {
+        let mut paths = vec![PathBuf::from(&self.dir)];
+        for _ in 0..3 {
+            let entries = paths.iter().flat_map(fs::read_dir).flatten().flatten();
+            paths = entries.map(|entry| entry.path()).collect();
+        }
+        paths.sort();
+        paths
+    }
+}
+
+/// Returns the end offset and the keys of a backup file.
+fn read_backup(path: &str) -> (i64, Keys) {
+    let contents = quorate_storage::inspect_snapshot(Path::new(path), &mut drop);
+    let end = contents.expect("a sound backup").info.id.offset.0;
+    let bytes = fs::read(path).expect("a backup");
+    let mut keys = Keys::new();
+    let mut decompressor = quorate_format::Decompressor::new();
+    for (header, range) in quorate_format::batches(&bytes).flatten() {
+        let records = decompressor.records(&bytes[range]).expect("records");
+        for record in records.flatten().filter(|_| !header.is_control()) {
+            let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+            let key = text(record.key.expect("a key"));
+            match record.value {
+                Some(value) => keys.insert(key, (record.offset.0, text(value))),
+                None => keys.remove(&key),
+            };
+        }
+    }
+    (end, keys)
+}
+
+fn single_voter() -> TestResult<Started> {
+    let mut nodes = Started::new(1)?;
+    nodes.start_new(1, &[]);
+    nodes.put("key", "first");
+    Ok(nodes)
+}
+
+#[test]
+fn rollback_starts_a_separate_chain_and_makes_its_offsets_ambiguous() -> TestResult {
+    let (mut nodes, archive) = (single_voter()?, Archive::new());
+    let copy = archive.scratch.path().join("volume");
+    nodes.stop(1);
+    let mut copy_command = std::process::Command::new("cp");
+    assert!(
+        copy_command
+            .arg("-a")
+            .arg(nodes.dir(1))
+            .arg(&copy)
+            .status()?
+            .success()
+    );
+    for value in ["lost", "kept"] {
+        nodes.start(1);
+        nodes.put("key", value);
+        let printed = archive.update_from(&nodes, &[]);
+        assert_eq!(
+            printed.contains("rolled back"),
+            value == "kept",
+            "{printed}"
+        );
+        nodes.stop(1);
+        if value == "lost" {
+            fs::remove_dir_all(nodes.dir(1))?;
+            fs::rename(&copy, nodes.dir(1))?;
+        }
+    }
+    let (end, keys) = archive.restored(&[]);
+    assert_eq!(keys["key"].1, "kept");
+    let offset = format!("--before-offset={end}");
+    assert!(archive.restore(&[&offset]).stderr.contains("--chain"));
+    assert_eq!(archive.restored(&[&offset, "--chain=1"]).1["key"].1, "lost");
+    Ok(())
+}
+
+#[test]
+fn archive_follows_a_restore_in_place_but_refuses_another_cluster() -> TestResult {
+    let (mut nodes, archive) = (single_voter()?, Archive::new());
+    archive.update_from(&nodes, &[]);
+    archive.restore(&[]).expect_success();
+
+    let mut staging = Started::new(1)?;
+    staging.start_new(1, &["--from", &archive.backup]);
+    assert_eq!(staging.get("key"), "first");
+    let refused = staging.run_client(&["archive", "update", &archive.dir]);
+    assert!(refused.stderr.contains("--accept-cluster"), "{refused:?}");
+    assert_eq!(archive.files().len(), 1);
+
+    nodes.kill(1);
+    fs::remove_dir_all(nodes.dir(1))?;
+    nodes.start_new(1, &["--from", &archive.backup]);
+    assert_eq!(nodes.get("key"), "first");
+    assert!(
+        archive
+            .update_from(&nodes, &[])
+            .contains("cannot be restored")
+    );
+    for value in ["second", "third"] {
+        nodes.put("key", value);
+        assert!(!archive.update_from(&nodes, &[]).contains("new base"));
+        assert_eq!(archive.restored(&[]).1["key"].1, value);
+    }
+    assert_eq!(archive.chains().len(), 2);
+    Ok(())
+}
+
+#[test]
+fn pruning_keeps_the_last_chain_that_began_before_the_kept_period() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    let numbers = || Vec::from_iter(archive.chains().iter().map(|one| one["chain"].clone()));
+    archive.update_from(&nodes, &[]);
+    for _ in 0..2 {
+        archive.update_from(&nodes, &["--new-base", "--keep=1h"]);
+    }
+    assert_eq!(numbers(), [1, 2, 3]);
+    // Each chain is older than this period, so the third one is needed until the fourth is.
+    let printed = archive.update_from(&nodes, &["--keep=1ms"]);
+    assert!(printed.contains("pruned 000002") && !printed.contains("cannot be restored"));
+    assert_eq!(numbers(), [3, 4]);
+    Ok(())
+}
+
+#[test]
+fn save_before_an_offset_ends_at_a_whole_batch() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    let first: i64 = nodes.until_done(&["put", "other", ""]).trim().parse()?;
+    nodes.until_done(&["put", "other/", ""]);
+    nodes.until_done(&["delete", "--prefix", "other"]);
+    let save = |offset: i64| {
+        let flag = format!("--before-offset={offset}");
+        nodes.run_client(&["snapshot", "save", &archive.backup, &flag])
+    };
+    save(first + 3).expect_success();
+    let (end, keys) = read_backup(&archive.backup);
+    assert_eq!((end, keys.len()), (first + 2, 3));
+    assert!(save(first + 100).stderr.contains("but not before"));
+    Ok(())
+}

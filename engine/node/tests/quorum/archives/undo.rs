@@ -1,0 +1,106 @@
+//! Runs the recipe that undoes a wrong delete, and checks what a restore does to logins.
+
+use super::{Archive, single_voter};
+use crate::common::{QUORATE, TestResult, WAIT_TIMEOUT, quorate, s};
+use quorate_testbed::Process;
+use rustix::process::Signal;
+use serde_json::Value;
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+
+/// Starts a scratch quorum, and returns it with its description.
+fn open(archive: &Archive, flags: &[&str]) -> TestResult<(Process, Value)> {
+    let mut command = Command::new(QUORATE);
+    command
+        .args(["archive", "open", &archive.dir, "--json"])
+        .args(flags);
+    command.env("TMPDIR", archive.scratch.path());
+    let mut process = Process::spawn(command.stdout(Stdio::piped()))?;
+    let mut line = String::new();
+    BufReader::new(process.stdout.as_mut().expect("piped")).read_line(&mut line)?;
+    Ok((process, serde_json::from_str(&line)?))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleted_keys_come_back_without_locks_and_without_overwriting_newer_ones() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    archive.update_from(&nodes, &[]);
+    for key in ["jobs/a", "jobs/b", "jobs/door/lock"] {
+        nodes.until_done(&["put", key, "old", "--if-absent"]);
+    }
+    let client = quorate_client::connect(nodes.client(1)).await?;
+    let _lock = client.lock("jobs/leader", "", s(3600)).await?;
+    nodes.until_done(&["delete", "--prefix", "jobs/"]);
+    nodes.put("jobs/b", "new");
+
+    archive.update_from(&nodes, &[]);
+    let log = nodes.until_done(&["tail"]);
+    let deletion = log.lines().find(|line| line.ends_with("= (no value)"));
+    let (offset, _) = deletion
+        .and_then(|line| line.split_once(':'))
+        .expect("a deletion");
+    let (mut scratch, opened) = open(&archive, &["--before-offset", offset])?;
+    let from = opened["bootstrap_server"].as_str().expect("an address");
+    let copied = nodes.until_done(&["copy-keys", "jobs/", "--from", from]);
+    assert_eq!(copied, "jobs/a\njobs/door/lock\n");
+    assert_eq!([nodes.get("jobs/a"), nodes.get("jobs/b")], ["old", "new"]);
+
+    let pid = rustix::process::Pid::from_child(&scratch);
+    rustix::process::kill_process(pid, Signal::INT)?;
+    assert!(scratch.wait()?.success());
+    assert_eq!(fs::read_dir(archive.scratch.path())?.count(), 1);
+    Ok(())
+}
+
+#[test]
+fn restore_keeps_a_later_revocation_and_a_scratch_quorum_needs_its_certificate() -> TestResult {
+    let mut nodes = crate::common::Started::new(1)?;
+    let authorizer = "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.\
+                      StandardAuthorizer";
+    nodes.start_new(1, &[authorizer, "--set=super.users=User:ANONYMOUS"]);
+    nodes.put("secret", "value");
+    let archive = Archive::new();
+    let server = format!("--bootstrap-server={}", nodes.client(1));
+    quorate(
+        &["user", "add", "alice", &server],
+        "long password\n",
+        WAIT_TIMEOUT,
+    )
+    .expect_success();
+    archive.update_from(&nodes, &[]);
+    let moment = format!("--before-offset={}", archive.restored(&[]).0);
+    nodes.until_done(&["user", "remove", "alice"]);
+    archive.update_from(&nodes, &[]);
+
+    let has_alice = || {
+        let inspect = ["snapshot", "inspect", &archive.backup, "--json"];
+        quorate(&inspect, "", WAIT_TIMEOUT)
+            .expect_success()
+            .contains("alice")
+    };
+    assert!(
+        archive
+            .restore(&[&moment])
+            .expect_success()
+            .contains("0 users")
+            && !has_alice()
+    );
+    let printed = archive.restore(&[&moment, "--old-users"]).expect_success();
+    assert!(printed.contains("works again: alice") && has_alice());
+
+    let (_scratch, opened) = open(&archive, &[&moment])?;
+    let [address, config] =
+        ["bootstrap_server", "command_config"].map(|name| opened[name].as_str().expect("a text"));
+    let get = [
+        "get",
+        "secret",
+        "--bootstrap-server",
+        address,
+        "--command-config",
+        config,
+    ];
+    assert_eq!(quorate(&get, "", WAIT_TIMEOUT).expect_success(), "value");
+    assert!(!quorate(&get[..4], "", WAIT_TIMEOUT).status.success());
+    Ok(())
+}

@@ -1,0 +1,117 @@
+//! The description of one run, which ends each file of an archive.
+
+use quorate_format::BatchHeader;
+use serde::{Deserialize, Serialize};
+
+/// The number of files in one directory, which bounds the cost of finding the newest.
+const FILES_PER_DIRECTORY: u32 = 1000;
+
+/// The fields that tell a batch from any other that a rolled-back log has at the same offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BatchId {
+    /// The offset of the first record.
+    pub offset: i64,
+    /// The offset after the last record.
+    pub end_offset: i64,
+    /// The epoch of the leader that appended the batch.
+    pub epoch: i32,
+    /// The checksum in the batch's header.
+    pub checksum: u32,
+}
+
+impl From<&BatchHeader> for BatchId {
+    fn from(header: &BatchHeader) -> Self {
+        Self {
+            offset: header.base_offset.0,
+            end_offset: header.end_offset().0,
+            epoch: header.epoch.0,
+            checksum: header.crc,
+        }
+    }
+}
+
+/// A reference to another file of the archive.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileLink {
+    /// The path within the archive.
+    pub path: String,
+    /// The checksum of that file's manifest.
+    pub checksum: u32,
+}
+
+/// What one run has archived. Later releases may add fields.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Manifest {
+    /// The cluster id of the quorum.
+    pub cluster_id: String,
+    /// The history id of the log, or 0 if its release has none.
+    pub history_id: u64,
+    /// The peer addresses of the voters.
+    pub voter_addresses: Vec<String>,
+    /// The number of the chain, which counts from 1.
+    pub chain: u32,
+    /// The number of the run in its chain. The base has the number 0.
+    pub run: u32,
+    /// The number of the first chain since which no restore or rollback has happened.
+    pub timeline: u32,
+    /// Why the run has started a chain, if it has.
+    pub reason: Option<String>,
+    /// The lowest offset before which this file restores an exact state.
+    pub start_offset: i64,
+    /// The offset below which the chain has all records after this run.
+    pub end_offset: i64,
+    /// An epoch that the quorum has reached.
+    pub epoch: i32,
+    /// The newest batch that the next run can compare with the live log.
+    pub last_batch: Option<BatchId>,
+    /// When the run ended by the archiver's clock, in milliseconds since the Unix epoch.
+    pub ended_ms: i64,
+    /// The file of the previous run, even if that belongs to another chain.
+    pub previous: Option<FileLink>,
+    /// The base of the chain, or `None` if this file is the base.
+    pub base: Option<FileLink>,
+    /// The earlier file that has the same metadata, or `None` if this file has its own.
+    pub metadata_file: Option<FileLink>,
+    /// The checksum of that metadata.
+    pub metadata_checksum: u32,
+    /// The size of the batches in this file.
+    pub batch_bytes: u64,
+    /// The size of the metadata in this file.
+    pub metadata_bytes: u64,
+    /// The checksum of the batches and the metadata.
+    pub content_checksum: u32,
+    /// The checksum of this manifest, which the file stores after it.
+    #[serde(skip)]
+    pub checksum: u32,
+}
+
+impl Manifest {
+    /// Returns the path of the file within the archive.
+    #[must_use]
+    pub fn path(&self) -> String {
+        let Self {
+            chain,
+            history_id,
+            run,
+            start_offset,
+            end_offset,
+            ..
+        } = self;
+        let directory = run / FILES_PER_DIRECTORY;
+        let kind = if *run == 0 { "base" } else { "piece" };
+        let name = format!("{run:08}-{start_offset}-{end_offset}.{kind}");
+        format!("{chain:06}-{history_id:016x}/{directory:05}/{name}")
+    }
+
+    pub(crate) fn link(&self) -> FileLink {
+        FileLink {
+            path: self.path(),
+            checksum: self.checksum,
+        }
+    }
+
+    /// Returns the link to the file that has this run's metadata.
+    pub(crate) fn metadata_link(&self) -> FileLink {
+        self.metadata_file.clone().unwrap_or_else(|| self.link())
+    }
+}
