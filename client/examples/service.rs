@@ -26,17 +26,27 @@ pub async fn main() -> Result<(), Box<dyn Error>> {
 
 async fn serve(client: &Client) -> Result<(), KeyError> {
     let id = format!("process-{}", std::process::id());
-    let _registration = client.register("copies/", &id, "an address", TTL).await?;
-    let config = client.follow("config/").share().await?;
+    let _registration = retry(|| client.register("copies/", &id, "an address", TTL)).await?;
+    let config = retry(|| client.follow("config/").share()).await?;
     loop {
-        let lock = match client.lock("leader", &id, TTL).await {
-            Err(error) if error.is_retriable() => continue,
-            result => result?,
-        };
+        let lock = retry(|| client.lock("leader", &id, TTL)).await?;
         println!("leading with token {}", lock.token());
         tokio::select! {
             () = lock.lost() => eprintln!("the lock is lost"),
             Err(error) = lead(client, &lock, &config) => eprintln!("{error}"),
+        }
+    }
+}
+
+/// Repeats a call for as long as the quorum is unavailable.
+async fn retry<T, F>(call: impl Fn() -> F) -> Result<T, KeyError>
+where
+    F: Future<Output = Result<T, KeyError>>,
+{
+    loop {
+        match call().await {
+            Err(error) if error.is_retriable() => eprintln!("{error}"),
+            result => return result,
         }
     }
 }

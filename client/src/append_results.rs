@@ -60,7 +60,11 @@ impl fmt::Display for AppendError {
         }
         match &self.cause {
             KeyError::Unknown(cause) => write!(f, ": {cause}"),
-            KeyError::ConditionFailed(cause) => write!(f, ": {cause}"),
+            KeyError::ConditionFailed(cause) => write!(
+                f,
+                ": a condition has failed, such as the fence of a lock that was released or \
+                 taken. In the refused batch, {cause}"
+            ),
             cause => write!(f, ": {cause}"),
         }
     }

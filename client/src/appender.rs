@@ -123,7 +123,8 @@ impl Appender {
     ///
     /// The leader checks [`Lock::fence`] once for each batch, so this costs almost nothing. The
     /// first batch that fails the check stops the appender with [`KeyError::ConditionFailed`], and
-    /// the [`AppendError`] says which records are stored.
+    /// the [`AppendError`] says which records are stored. If you release or drop the lock, it waits
+    /// for the records that have been pushed until then.
     ///
     /// ```no_run
     /// # use quorate_client::{AppendError, Client, Lock};
@@ -136,6 +137,7 @@ impl Appender {
     pub fn fenced_by(mut self, lock: &Lock) -> Self {
         self.close_open_chunk();
         self.fence = Some(Fence::new(&lock.fence()));
+        lock.add_fenced_appender(&self.commit_tracker);
         self
     }
 

@@ -18,7 +18,8 @@
 //!
 //! | task | calls |
 //! |---|---|
-//! | append to the log, and read it | [`Client::append`], [`Client::appender`], [`Client::records`] |
+//! | append to the log | [`Client::append`], [`Client::appender`] |
+//! | read the log | [`Client::records`] |
 //! | change keys | [`Client::put`], [`Client::delete`], [`Client::delete_prefix`] |
 //! | change several keys atomically, or compare and set | [`Client::write`] |
 //! | read keys | [`Client::get`], [`Client::list`], [`Client::list_with`] |

@@ -16,6 +16,7 @@ mod attempt;
 mod cleanup;
 mod contender;
 mod expiry;
+mod fenced_records;
 mod held;
 mod keys;
 mod owner;
@@ -31,7 +32,7 @@ pub use registration::Registration;
 pub(crate) use cleanup::Phase;
 pub(crate) use keys::{HEARTBEAT_SUFFIX, LOCK_SUFFIX, QUEUE_SUFFIX, heartbeat_ttl};
 pub(crate) use owner::OwnerReader;
-pub(crate) use registration::RegistrationRequest;
+pub(crate) use registration::{RegistrationRequest, remove_if_expired};
 
 use crate::connector::Connector;
 use crate::key_error::KeyError;

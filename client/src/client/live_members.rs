@@ -2,13 +2,14 @@
 //!
 //! A followed prefix shows the registrations and their heartbeats. While those arrive in time, the
 //! follower asks nothing. Otherwise it reads the registration's lock, so that the leader decides by
-//! the heartbeat's age, as it does for any lock.
+//! the heartbeat's age, as it does for any lock. The follower deletes an expired registration
+//! before it reports the change, because that age begins again with each leader.
 
 use super::Client;
 use super::follow::FollowedKeys;
 use crate::entries::Change;
 use crate::key_error::KeyError;
-use crate::lock::{HEARTBEAT_SUFFIX, LOCK_SUFFIX, OwnerReader, heartbeat_ttl};
+use crate::lock::{HEARTBEAT_SUFFIX, LOCK_SUFFIX, OwnerReader, heartbeat_ttl, remove_if_expired};
 use crate::resumable::{CancelSafeStepper, FollowRetryState};
 use bytes::Bytes;
 use quorate_raft::Offset;
@@ -54,6 +55,7 @@ impl Client {
             keys: self.follow(prefix),
             registrations: BTreeMap::new(),
             reported: None,
+            may_delete: true,
             retry_state: FollowRetryState::default(),
         }))
     }
@@ -95,6 +97,8 @@ struct MemberTracker {
     /// The registrations, by the names of their locks.
     registrations: BTreeMap<Bytes, TrackedRegistration>,
     reported: Option<Vec<Member>>,
+    /// Whether no deletion has been refused. A follower may lack the permission to write.
+    may_delete: bool,
     retry_state: FollowRetryState,
 }
 
@@ -156,6 +160,12 @@ impl MemberTracker {
                 continue;
             }
             let (owner, wait) = registration.reader.read().await?;
+            if owner.is_none() && self.may_delete {
+                let removed = remove_if_expired(&self.client.locks, name).await;
+                let is_refused =
+                    |error: KeyError| matches!(error, KeyError::Failed(_)) && !error.is_retriable();
+                self.may_delete = !removed.is_err_and(is_refused);
+            }
             registration.check_at = owner.as_ref().map(|_| Instant::now() + wait.timeout());
             registration.member = owner.map(|owner| Member {
                 id: name.slice(self.prefix_length..),

@@ -118,11 +118,12 @@ impl Client {
         self.locks.follow_owners(name.as_ref())
     }
 
-    /// Registers this process as `id` under `prefix`, for as long as it keeps the result. Others see
-    /// it, with `value`, in [`Self::follow_members`]. If the process dies, it disappears after `ttl`.
+    /// Registers this process as `id` under `prefix`, for as long as it keeps the result. Others
+    /// see it, with `value`, in [`Self::follow_members`]. If the process dies, it disappears after
+    /// `ttl`.
     ///
-    /// The registration is the lock whose name is `prefix` followed by `id`. So the call waits while
-    /// another live process has the same id. Use the prefix for nothing else.
+    /// The registration is the lock whose name is `prefix` followed by `id`. So the call waits
+    /// while another live process has the same id. Use the prefix for nothing else.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {

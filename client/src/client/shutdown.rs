@@ -62,8 +62,9 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// Reports the appenders and the locks that could not be finished. An appender's failure is
-    /// left out if that appender has already returned it.
+    /// Reports the appenders and the locks that could not be finished. An appender that has
+    /// failed before this call is left out if it has returned the failure, or if it was dropped and
+    /// so has logged the failure.
     pub async fn shutdown(&self, time_limit: Duration) -> Result<(), ShutdownError> {
         let began = Instant::now();
         let time_limit = time_limit.min(UNLIMITED_TIMEOUT);

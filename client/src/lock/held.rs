@@ -1,15 +1,18 @@
 //! An acquired lock, and the task that sends its heartbeats.
 
 use super::cleanup::{CleanupDuty, Phase};
+use super::fenced_records::{FencedAppenders, OutstandingRecords};
 use super::keys::{Heartbeat, LockKeys};
 use super::registry::ActiveClaim;
 use crate::clock::BootInstant;
 use crate::entries::{Condition, Write};
 use crate::error::ClientError;
 use crate::key_error::KeyError;
+use crate::pipeline::CommitTracker;
 use crate::task::Task;
 use quorate_raft::Offset;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -36,8 +39,9 @@ pub(super) struct Claim {
 /// write that depends on the lock the condition [`Self::fence`], and pass [`Self::token`] to
 /// external systems.
 ///
-/// Dropping the lock releases it in the background. If the runtime ends first, as at the end of
-/// `main`, the lock expires after its TTL instead. [`Self::release`] and
+/// Dropping the lock releases it in the background, after the records that its
+/// [fenced appenders](crate::Appender::fenced_by) have taken. If the runtime ends first, as at the
+/// end of `main`, the lock expires after its TTL instead. [`Self::release`] and
 /// [`Client::shutdown`](crate::Client::shutdown) avoid that wait.
 #[must_use = "dropping the lock releases it"]
 pub struct Lock {
@@ -48,14 +52,15 @@ pub struct Lock {
     /// The heartbeat task, or `None` after a release.
     heartbeat_task: Option<Task<()>>,
     runtime: Handle,
+    fenced_appenders: FencedAppenders,
     /// The id of the claim, from the moment at which the caller receives the lock.
     pub(super) active_claim: Option<ActiveClaim>,
 }
 
 impl Lock {
-    /// Starts the heartbeats for `claim`. If its TTL is shorter than that of `heartbeat`, they begin
-    /// only when `has_waiting_call` closes, which means that a call has picked the lock up. No short
-    /// heartbeat is ever sent, because a delayed one could replace a longer one.
+    /// Starts the heartbeats for `claim`. If its TTL is shorter than that of `heartbeat`, they
+    /// begin only when `has_waiting_call` closes, which means that a call has picked the lock up.
+    /// No short heartbeat is ever sent, because a delayed one could replace a longer one.
     pub(super) fn start_heartbeats(
         keys: &LockKeys,
         heartbeat: &Heartbeat,
@@ -81,6 +86,7 @@ impl Lock {
             held_until,
             heartbeat_task: Some(Task::spawn(sender.run(claim, has_waiting_call))),
             runtime: Handle::current(),
+            fenced_appenders: FencedAppenders::default(),
             active_claim: None,
         }
     }
@@ -134,12 +140,23 @@ impl Lock {
     /// Releases the lock, so that a contender need not wait for the TTL. A lock that is already
     /// lost is left to its new owner, which is no error.
     ///
+    /// The call first waits, for at most the client's deadline, for the records that the lock's
+    /// fenced appenders have taken.
+    ///
     /// # Errors
     /// Fails if the quorum does not take the write. The lock then expires.
     pub async fn release(mut self) -> Result<(), KeyError> {
+        if let Some(records) = self.fenced_appenders.outstanding_records() {
+            wait_for_fenced_records(&self.keys, records).await;
+        }
         let released = self.keys.release(self.fencing_token).await;
         self.heartbeat_task = None;
         released
+    }
+
+    /// Makes a release wait for the records of the appender that has this tracker.
+    pub(crate) fn add_fenced_appender(&self, tracker: &Arc<CommitTracker>) {
+        self.fenced_appenders.add(tracker);
     }
 
     fn is_permanently_lost(&self) -> bool {
@@ -149,10 +166,31 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        if self.heartbeat_task.is_some() && !self.is_permanently_lost() {
-            let runtime = Handle::try_current().unwrap_or_else(|_| self.runtime.clone());
-            runtime.spawn(self.keys.release_task(self.fencing_token));
+        if self.heartbeat_task.is_none() || self.is_permanently_lost() {
+            return;
         }
+        let runtime = Handle::try_current().unwrap_or_else(|_| self.runtime.clone());
+        let release = self.keys.release_task(self.fencing_token);
+        let Some(records) = self.fenced_appenders.outstanding_records() else {
+            runtime.spawn(release);
+            return;
+        };
+        // Until then, other contenders must see a live owner, also those of this client.
+        let ownership = (self.heartbeat_task.take(), self.active_claim.take());
+        let keys = self.keys.clone();
+        runtime.spawn(async move {
+            wait_for_fenced_records(&keys, records).await;
+            drop(ownership);
+            release.await;
+        });
+    }
+}
+
+/// Waits for `records`, but no longer than a call may take, or than a shutdown waits for them.
+async fn wait_for_fenced_records(keys: &LockKeys, records: OutstandingRecords) {
+    tokio::select! {
+        _ = timeout(keys.registry.call_timeout(), records.settled()) => {}
+        () = keys.registry.cleanup.reached(Phase::ReleasingLocks) => {}
     }
 }
 

@@ -1,7 +1,8 @@
 //! Keeps a process registered under a prefix for as long as it lives.
 //!
-//! A registration is the lock `PREFIX` + `ID`, whose owner's name is the registered value. A process
-//! that dies leaves the two keys of its lock behind, so each new registration removes expired ones.
+//! A registration is the lock `PREFIX` + `ID`, whose owner's name is the registered value. A
+//! process that dies leaves the two keys of its lock behind, and a new leader of the quorum
+//! would count them as live for another TTL. So followers and new registrations remove them.
 
 use super::Locks;
 use super::cleanup::Phase;
@@ -101,11 +102,13 @@ async fn keep_registered(
 async fn remove_expired(locks: Arc<Locks>, entries: Vec<Entry>) {
     let keys = entries.iter().map(|entry| &entry.key);
     for name in keys.filter_map(|key| key.strip_suffix(LOCK_SUFFIX)) {
-        let _ = remove_if_expired(&LockKeys::new(&locks.registry, name)).await;
+        let _ = remove_if_expired(&locks, name).await;
     }
 }
 
-async fn remove_if_expired(keys: &LockKeys) -> Result<(), KeyError> {
+/// Deletes the keys of the registration whose lock is `name`, if it has expired.
+pub(crate) async fn remove_if_expired(locks: &Locks, name: &[u8]) -> Result<(), KeyError> {
+    let keys = &LockKeys::new(&locks.registry, name);
     let state = keys.read_lock_state().await?;
     // Without a heartbeat in the format of locks, the keys belong to the application.
     if state.owners_heartbeat().is_none() {

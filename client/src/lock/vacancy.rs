@@ -1,4 +1,5 @@
-//! Decides when a contender skips the waiters ahead of it, because they leave a free lock unclaimed.
+//! Decides when a contender skips the waiters ahead of it, because they leave a free lock
+//! unclaimed.
 //!
 //! A contender cannot see since when a lock has been free, so it counts from its own first read of
 //! that state. Waiters near the front read more often and skip earlier, which keeps the order of

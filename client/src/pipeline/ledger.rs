@@ -45,7 +45,7 @@ struct CommitState {
     unread_commits: VecDeque<Committed>,
     /// Results that wait for the retry of an earlier chunk, by their first record.
     out_of_order_commits: BTreeMap<u64, StoredChunk>,
-    /// The number of leading records that the sequence numbers of a stored chunk prove to be stored.
+    /// The number of leading records that a stored chunk's sequence numbers prove to be stored.
     proven_record_count: u64,
     /// The number from which no record with a result is stored or unknown.
     possibly_stored_count: u64,
@@ -53,8 +53,8 @@ struct CommitState {
     failure: Option<KeyError>,
     is_failure_reported: bool,
     waker: Option<Waker>,
-    /// The wakers of the shutdowns that wait in addition to the appender.
-    shutdown_wakers: Vec<Waker>,
+    /// The wakers of the shutdowns and releases that wait in addition to the appender.
+    other_wakers: Vec<Waker>,
 }
 
 struct StoredChunk {
@@ -97,6 +97,10 @@ impl CommitState {
         }
         self.unread_commits
             .push_back(Committed { records, offsets });
+    }
+
+    fn is_settled(&self, count: u64) -> bool {
+        self.stored_record_count >= count || (self.failure.is_some() && self.chunks_in_flight == 0)
     }
 
     /// Returns the failure, once no result is outstanding.
@@ -183,7 +187,22 @@ impl CommitTracker {
             state.is_failure_reported = true;
             return Poll::Ready(Err(error));
         }
-        state.shutdown_wakers.push(cx.waker().clone());
+        state.other_wakers.push(cx.waker().clone());
+        Poll::Pending
+    }
+
+    /// Returns whether the first `count` records are stored, or the appender has stopped.
+    pub(crate) fn is_settled(&self, count: u64) -> bool {
+        lock_ignoring_poison(&self.state).is_settled(count)
+    }
+
+    /// Waits for [`Self::is_settled`]. A failure is left for the appender to report.
+    pub(crate) fn poll_settled(&self, cx: &Context, count: u64) -> Poll<()> {
+        let mut state = lock_ignoring_poison(&self.state);
+        if state.is_settled(count) {
+            return Poll::Ready(());
+        }
+        state.other_wakers.push(cx.waker().clone());
         Poll::Pending
     }
 
@@ -227,12 +246,9 @@ impl CommitTracker {
         state.advance_stored_count();
         self.is_stopped.store(state.failure.is_some(), Relaxed);
         let waker = state.waker.take();
-        let shutdown_wakers = std::mem::take(&mut state.shutdown_wakers);
+        let other_wakers = std::mem::take(&mut state.other_wakers);
         drop(state);
-        shutdown_wakers
-            .into_iter()
-            .chain(waker)
-            .for_each(Waker::wake);
+        other_wakers.into_iter().chain(waker).for_each(Waker::wake);
     }
 }
 

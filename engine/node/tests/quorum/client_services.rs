@@ -152,7 +152,9 @@ async fn pages_and_compacted_reads_are_right_on_0_5_0_and_0_6_0() -> TestResult 
     for commit in [FIFTH, LAST_RELEASE] {
         let start = || voters_running(release(commit)).setting(SMALL).start();
         check_pages(&with_conditions(start()?)).await?;
-        check_readers_behind_a_compaction(&with_conditions(start()?)).await?;
+        let voters = with_conditions(start()?);
+        run_client(&voters, &["quorum", "upgrade"]);
+        check_readers_behind_a_compaction(&voters).await?;
     }
     Ok(())
 }
@@ -215,13 +217,11 @@ fn registration_disappears_during_a_pause_and_returns_after_it() -> TestResult {
     let mut members = client.follow_members("workers/");
     let newcomer = other.block_on(async {
         wait_for_members(&mut members, &[]).await?;
+        // A new leader would count keys that are left as live again.
+        assert_eq!(client.list("workers/").await?.entries, []);
         let newcomer = client.register("workers/", "b", "there", s(600)).await?;
         let live = timeout(WAIT_TIMEOUT, members.next()).await??;
         assert_eq!([&live[0].id, &live[0].value], ["b", "there"]);
-        until("the expired keys are removed", async || {
-            Ok(client.list("workers/a").await?.entries.is_empty())
-        })
-        .await?;
         TestResult::<_>::Ok(newcomer)
     })?;
     assert!(newcomer.is_live());
@@ -232,6 +232,45 @@ fn registration_disappears_during_a_pause_and_returns_after_it() -> TestResult {
         drop(newcomer);
         wait_for_members(&mut members, &[]).await
     })
+}
+
+#[test]
+fn new_registration_removes_the_keys_of_an_expired_one() -> TestResult {
+    let voter = voter().start()?;
+    let runtime = || Builder::new_current_thread().enable_all().build();
+    let (paused, other) = (runtime()?, runtime()?);
+    let member = paused.block_on(client_of(&voter))?;
+    let _registration = paused.block_on(member.register("workers/", "a", "", s(1)))?;
+    other.block_on(async {
+        let client = client_of(&voter).await?;
+        let has_expired = async || Ok(client.lock_owner("workers/a").await?.is_none());
+        until("the registration has expired", has_expired).await?;
+        let _newcomer = client.register("workers/", "b", "", s(600)).await?;
+        let is_removed = async || Ok(client.list("workers/a").await?.entries.is_empty());
+        until("the expired keys are removed", is_removed).await
+    })
+}
+
+#[tokio::test]
+async fn lock_that_is_dropped_or_released_does_not_fence_out_its_own_records() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    for is_dropped in [true, false] {
+        let lock = client.lock("job", "", s(600)).await?;
+        let mut appender = client.appender().fenced_by(&lock);
+        for _ in 0..5000 {
+            appender.push([0; 1000]).await?;
+        }
+        if is_dropped {
+            drop(lock);
+        } else {
+            lock.release().await?;
+        }
+        // This client's next claim must not overtake the records either.
+        client.lock("job", "", s(600)).await?.release().await?;
+        appender.flush().await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]
