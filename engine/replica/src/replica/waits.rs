@@ -46,7 +46,13 @@ impl Replica {
             .voters_blocking_bootstrap(now)
             .iter()
             .filter_map(|(id, _)| raft.voters().get(*id))
-            .map(|voter| format!("{}@{}", voter.key.id, voter.endpoint))
+            .map(|voter| {
+                if voter.endpoint.is_known() {
+                    format!("{}@{}", voter.key.id, voter.endpoint)
+                } else {
+                    format!("voter {}", voter.key.id)
+                }
+            })
             .collect();
         let is_restoring = raft.history_id().restore_origin_id != 0 && raft.history_id().id == 0;
         if voters.is_empty() && is_restoring && !has_leader && raft.role() != Role::Leader {
