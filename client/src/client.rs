@@ -316,8 +316,28 @@ impl Client {
         max_wait_ms: i32,
         max_bytes: i32,
     ) -> Result<FetchResult, ClientError> {
-        self.connector.require_client_listener(ApiKey::Fetch)?;
         let spec = FetchSpec::new(from, max_wait_ms, max_bytes);
+        self.fetch_with_spec(spec).await
+    }
+
+    /// Fetches like [`Self::fetch`], but also gets overwritten records that the leader still has.
+    ///
+    /// # Errors
+    /// See [`Self::fetch`].
+    #[doc(hidden)]
+    pub async fn fetch_preferring_uncompacted(
+        &mut self,
+        from: Offset,
+        max_wait_ms: i32,
+        max_bytes: i32,
+    ) -> Result<FetchResult, ClientError> {
+        let mut spec = FetchSpec::new(from, max_wait_ms, max_bytes);
+        spec.filter.prefers_uncompacted = true;
+        self.fetch_with_spec(spec).await
+    }
+
+    async fn fetch_with_spec(&mut self, spec: FetchSpec) -> Result<FetchResult, ClientError> {
+        self.connector.require_client_listener(ApiKey::Fetch)?;
         self.session_lender.leader = None;
         let (fetched, leader) = self.fetcher.fetch(&self.connector, &spec).await?;
         self.session_lender.leader = Some(leader);

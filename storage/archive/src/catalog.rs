@@ -1,4 +1,5 @@
-//! Reads the manifests of a whole archive, and finds the files that are damaged, missing or foreign.
+//! Reads the manifests of a whole archive, and finds the files that are damaged, missing or
+//! foreign.
 
 use crate::error::ArchiveError;
 use crate::file::StoredFile;

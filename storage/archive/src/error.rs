@@ -42,6 +42,16 @@ impl ArchiveError {
         }
     }
 
+    /// Returns the refusal of a restore for which this fault hides the newest users.
+    #[must_use]
+    pub fn hides_newest_users(&self) -> Self {
+        Self::Refused(format!(
+            "{self}, so a login that was revoked could return. Get that file from another copy of \
+             the archive, or run `quorate archive update`. --old-users accepts the users of the \
+             moment"
+        ))
+    }
+
     /// Returns a function that adds the operation and the path to an I/O error.
     pub(crate) fn io(operation: &'static str, path: &Path) -> impl Fn(io::Error) -> Self {
         move |source| Self::Io {

@@ -1,9 +1,9 @@
 //! The archive of a continuous backup: a directory of immutable files. `docs/archive.md` describes
 //! the format. This crate is internal to Quorate's commands, and its API may change in any release.
 //!
-//! Each *run* of the archiver writes one file. The first run of a *chain* writes a *base*, which has
-//! what a backup has. Each later run writes a *piece* with the batches since the run before it. A
-//! restore joins a base and some of its pieces into an ordinary backup file.
+//! Each *run* of the archiver writes one file. The first run of a *chain* writes a *base*, which
+//! has what a backup has. Each later run writes a *piece* with the batches since the run before it.
+//! A restore joins a base and some of its pieces into an ordinary backup file.
 //!
 //! Every file ends with a manifest, which has the checksum of the file's content and that of the
 //! previous file's manifest. So a file that is damaged, missing or foreign is noticed, and named.

@@ -4,7 +4,7 @@ use quorate_format::BatchHeader;
 use serde::{Deserialize, Serialize};
 
 /// The number of files in one directory, which bounds the cost of finding the newest.
-const FILES_PER_DIRECTORY: u32 = 1000;
+pub(crate) const FILES_PER_DIRECTORY: u32 = 1000;
 
 /// The fields that tell a batch from any other that a rolled-back log has at the same offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

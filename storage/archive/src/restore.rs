@@ -137,19 +137,43 @@ impl Catalog {
         StoredFile::open_linked(&self.root, &run.metadata_link())?.read_metadata()
     }
 
-    /// Gives `plan` the users, the ACLs and the protection of the newest run whose metadata is
-    /// intact, and returns that run. A login that was revoked after the moment then stays revoked.
-    pub fn use_newest_users<'a>(&'a self, plan: &mut RestorePlan<'a>) -> &'a Manifest {
+    /// Gives `plan` the users, the ACLs and the protection of the newest run, and returns that run.
+    /// A login that was revoked after the moment then stays revoked.
+    ///
+    /// # Errors
+    /// Fails if the quorum has users, and a bad file may have their newest state.
+    pub fn use_newest_users<'a>(
+        &'a self,
+        plan: &mut RestorePlan<'a>,
+    ) -> Result<&'a Manifest, ArchiveError> {
         let chains = self.chains.iter();
         let runs = chains.flat_map(|chain| chain.runs.iter().chain(&chain.later_runs));
+        let (mut users_run, mut fault) = (plan.last_run(), None);
         for run in runs.rev() {
-            if let Ok(newest) = self.read_metadata(run) {
-                plan.metadata.state.access_tables = newest.state.access_tables;
-                plan.metadata.access_control_flags = newest.access_control_flags;
-                return run;
+            match self.read_metadata(run) {
+                Ok(newest) => {
+                    plan.metadata.state.access_tables = newest.state.access_tables;
+                    plan.metadata.access_control_flags = newest.access_control_flags;
+                    users_run = run;
+                    break;
+                }
+                Err(error) => fault = Some(error),
             }
         }
-        plan.last_run()
+        match fault.as_ref().or_else(|| self.first_fault_after(users_run)) {
+            Some(fault) if plan.metadata.state.access_tables.is_some() => {
+                Err(fault.hides_newest_users())
+            }
+            _ => Ok(users_run),
+        }
+    }
+
+    /// Returns the fault of the first bad file that is newer than `run`, if there is one.
+    #[must_use]
+    pub fn first_fault_after(&self, run: &Manifest) -> Option<&ArchiveError> {
+        let mut faults = self.chains.iter().flat_map(|chain| &chain.faults);
+        let newer = faults.find(|(path, _)| **path > run.path());
+        newer.map(|(_, fault)| fault)
     }
 }
 
@@ -159,7 +183,7 @@ fn runs_until_time<'a>(chains: &[&'a Chain], time_ms: i64) -> Result<&'a [Manife
     let mut doubt = None;
     for chain in chains {
         let has_ended = |run: &Manifest| run.ended_ms <= time_ms;
-        if !chain.runs.is_empty() {
+        if chain.runs.last().is_some_and(|run| run.ended_ms >= time_ms) {
             doubt = None;
         }
         if let Some(error) = chain.fault_error()
@@ -200,9 +224,15 @@ fn runs_before_offset<'a>(
                 let (first, last) = chain.runs.first().zip(chain.runs.last())?;
                 Some(format!("{} to {}", first.start_offset, last.end_offset))
             });
+            let newest_run = chains.iter().find_map(|chain| chain.runs.last());
+            let advice = if newest_run.is_some_and(|run| run.end_offset < offset) {
+                "Run `quorate archive update` first"
+            } else {
+                "Choose one of those"
+            };
             ArchiveError::Refused(format!(
                 "the archive cannot restore the state before offset {offset}, but only before the \
-                 offsets {}. If the offset is newer, run `quorate archive update` first",
+                 offsets {}. {advice}",
                 Vec::from_iter(ranges).join(", ")
             ))
         }));

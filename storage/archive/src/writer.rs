@@ -7,11 +7,11 @@
 use crate::error::ArchiveError;
 use crate::file::{FILE_MODE, NewFile, StoredFile};
 use crate::layout::{chain_directories, file_directories, files, leading_number};
-use crate::manifest::Manifest;
+use crate::manifest::{FILES_PER_DIRECTORY, Manifest};
 use quorate_storage::BackupMetadata;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, lchown};
 use std::path::{Path, PathBuf};
 
 const LOCK_FILE_NAME: &str = ".lock";
@@ -50,6 +50,7 @@ impl ArchiveWriter {
             .mode(FILE_MODE)
             .open(&path);
         let lock = lock.map_err(ArchiveError::io("open", &path))?;
+        give_to_archive_owner(root, &path);
         lock.try_lock().map_err(|error| match error {
             TryLockError::Error(error) => ArchiveError::io("lock", &path)(error),
             TryLockError::WouldBlock => ArchiveError::Refused(format!(
@@ -68,7 +69,7 @@ impl ArchiveWriter {
     }
 
     /// Finds the newest run, or returns `None` for an empty archive. In an intact archive, this
-    /// lists three directories and reads three manifests.
+    /// lists three directories, and reads the newest file and three more manifests.
     ///
     /// # Errors
     /// Fails if the archive cannot be read.
@@ -76,15 +77,16 @@ impl ArchiveWriter {
         let mut newer_fault = None;
         for chain in chain_directories(&self.root)?.iter().rev() {
             for directory in file_directories(&self.root, chain)?.iter().rev() {
-                for name in files(&self.root, directory)?.iter().rev() {
+                let names = files(&self.root, directory)?;
+                for name in names.iter().rev() {
                     match StoredFile::open(&self.root, name) {
-                        Ok(StoredFile { manifest, .. }) => {
+                        Ok(file) => {
                             let base_ended_ms = match newer_fault {
                                 Some(fault) => Err(fault),
-                                None => self.check_chain_of(&manifest),
+                                None => self.check_chain_of(&file, directory, names.len()),
                             };
                             return Ok(Some(Head {
-                                manifest,
+                                manifest: file.manifest,
                                 base_ended_ms,
                             }));
                         }
@@ -97,8 +99,20 @@ impl ArchiveWriter {
         Ok(None)
     }
 
-    /// Checks the files to which `head` links, and returns when its base was made.
-    fn check_chain_of(&self, head: &Manifest) -> Result<i64, ArchiveError> {
+    /// Checks the newest file, the files to which it links, and the number of files in its
+    /// `directory`. Returns when its base was made.
+    fn check_chain_of(
+        &self,
+        newest: &StoredFile,
+        directory: &str,
+        file_count: usize,
+    ) -> Result<i64, ArchiveError> {
+        newest.check_content()?;
+        let head = &newest.manifest;
+        if file_count <= (head.run % FILES_PER_DIRECTORY) as usize {
+            let fault = "has a file that is missing. `quorate archive verify` names it";
+            return Err(ArchiveError::bad_file(&self.root.join(directory), fault));
+        }
         let Some(base) = &head.base else {
             return Ok(head.ended_ms);
         };
@@ -175,6 +189,9 @@ impl ArchiveWriter {
         let temporary = file.finish(metadata, &mut run)?;
         let path = self.root.join(run.path());
         create_directories(path.parent().expect("a file has a directory"))?;
+        for new in path.ancestors().skip(1).take(2).chain([temporary]) {
+            give_to_archive_owner(&self.root, new);
+        }
         fs::rename(temporary, &path).map_err(ArchiveError::io("create", &path))?;
         for directory in path.ancestors().skip(1).take(3) {
             sync_directory(directory)?;
@@ -226,6 +243,16 @@ fn create_directories(path: &Path) -> Result<(), ArchiveError> {
     let mut builder = DirBuilder::new();
     let created = builder.recursive(true).mode(DIRECTORY_MODE).create(path);
     created.map_err(ArchiveError::io("create", path))
+}
+
+/// Lets the usual user of an archive go on after a run as root. Other users cannot change owners,
+/// and share an archive through its group.
+fn give_to_archive_owner(root: &Path, path: &Path) {
+    if let (Ok(archive), Ok(new)) = (fs::metadata(root), fs::symlink_metadata(path))
+        && new.uid() != archive.uid()
+    {
+        let _ = lchown(path, Some(archive.uid()), Some(archive.gid()));
+    }
 }
 
 fn sync_directory(path: &Path) -> Result<(), ArchiveError> {

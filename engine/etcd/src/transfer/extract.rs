@@ -121,6 +121,7 @@ impl Replayer {
         let mut found: Option<(u32, Store)> = None;
         let mut searched_timeline = None;
         let mut reason = "it is older than the archive".to_owned();
+        let mut advice = "If it is newer, run `quorate archive update` first";
         for chain in &chains {
             let timeline = chain.runs.first().map(|base| base.timeline);
             if timeline.is_none() || timeline == searched_timeline {
@@ -129,6 +130,8 @@ impl Replayer {
             let store = self.replay_runs(&chain.runs, revision)?;
             let reached = store.keys.revision;
             if reached > revision {
+                advice = "A later state may have it in its history: extract that state, restore it \
+                          in a scratch cluster, and use `etcdctl get --rev`";
                 continue;
             }
             // The older chains of this timeline end at lower revisions.
@@ -147,10 +150,7 @@ impl Replayer {
         if let Some(fault) = chains.iter().find_map(|chain| chain.faults.values().next()) {
             reason = format!("{reason}, and {fault}");
         }
-        let error = format!(
-            "the archive lacks revision {revision}: {reason}. If the revision is newer, run \
-             `quorate archive update` first"
-        );
+        let error = format!("the archive lacks revision {revision}: {reason}. {advice}");
         Ok(found.ok_or(error)?.1)
     }
 
@@ -161,6 +161,10 @@ impl Replayer {
         let runs = &newest.expect("a moment has been restored").runs;
         let advice = |error| format!("cannot read the newest users: {error}. See --old-users");
         store.auth = self.replay_runs(runs, i64::MAX).map_err(advice)?.auth;
-        Ok(&runs[runs.len() - 1])
+        let run = &runs[runs.len() - 1];
+        match self.catalog.first_fault_after(run) {
+            Some(fault) if store.auth.users().count() > 0 => Err(fault.hides_newest_users().into()),
+            _ => Ok(run),
+        }
     }
 }

@@ -78,6 +78,12 @@ fn extracted_snapshot_lacks_a_user_that_was_deleted_after_its_moment() {
             .unwrap_err(),
         "revision 3",
     );
+    members.shell("cp -a archive damaged && truncate -s 0 damaged/*/*/*.piece");
+    let refused = members.run("extract damaged moment.db --revision 2");
+    assert_has(
+        &refused.unwrap_err(),
+        "a login that was revoked could return",
+    );
     members
         .run("extract archive moment.db --revision 2")
         .unwrap();

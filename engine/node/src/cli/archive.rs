@@ -10,7 +10,6 @@ use super::error::Failure;
 use super::output::print_lines;
 use quorate_archive::{Catalog, RestorePlan, format_time};
 use quorate_security::BackupAccessSummary;
-use std::fs;
 use std::path::Path;
 
 pub(super) fn run(command: &ArchiveCommand) -> Result<(), Failure> {
@@ -27,11 +26,18 @@ pub(super) fn run(command: &ArchiveCommand) -> Result<(), Failure> {
 }
 
 fn restore(args: &MomentArgs, file: &Path, has_old_users: bool) -> Result<(), Failure> {
+    if file.exists() {
+        let text = format!(
+            "{} exists. Choose a name that is not in use",
+            file.display()
+        );
+        return Err(Failure::Refused(text));
+    }
     let catalog = Catalog::read(&args.dir, false)?;
     let mut plan = catalog.plan(args.moment(), args.chain)?;
     let users_run = (!has_old_users).then(|| catalog.use_newest_users(&mut plan));
-    // Write to the target of a symbolic link instead of replacing the link.
-    plan.write(&fs::canonicalize(file).unwrap_or_else(|_| file.to_owned()))?;
+    let users_run = users_run.transpose()?;
+    plan.write(file)?;
     let mut lines = vec![format!("{}: {}", file.display(), plan.describe())];
     lines.extend(describe_users(&plan, users_run.map(|run| run.ended_ms)));
     if let Some(machine) = &plan.metadata.state.state_machine {

@@ -3,11 +3,12 @@
 use super::args::{BootstrapAddresses, CopyKeysArgs};
 use super::connect::{client_options, connect, run_client_command};
 use super::error::Failure;
-use super::output::Output;
-use quorate_client::{Client, ClientBuilder, Condition, Entry, KeyError, ListOptions, Write};
+use super::output::{Output, escape_control_chars};
+use quorate_client::{Client, ClientBuilder, Condition, Entry, KeyError, Write};
 use quorate_security::ClientSecurity;
 use quorate_wire::ListenerKind;
-use std::collections::HashSet;
+use std::collections::HashMap;
+use std::io::{Write as _, stderr};
 use std::os::unix::ffi::OsStrExt;
 
 /// The size up to which keys share a write. A read by key loads the key's whole batch.
@@ -33,15 +34,28 @@ async fn copy_absent_keys(
     target: &Client,
 ) -> Result<(), Failure> {
     let prefix = args.prefix.as_bytes();
-    let keys_only = ListOptions::new().keys_only();
-    let present = target.list_with(prefix, &keys_only).await?.entries;
-    let present = HashSet::<_>::from_iter(present.into_iter().map(|entry| entry.key));
+    let present = target.list(prefix).await?.entries.into_iter();
+    let present = HashMap::<_, _>::from_iter(present.map(|entry| (entry.key, entry.value)));
+    let entries = source.list(prefix).await?.entries;
+    let source_count = entries.len();
     let mut absent = Vec::new();
-    for entry in source.list(prefix).await?.entries {
-        if !present.contains(&entry.key) && !source.is_key_of_lock(&entry).await? {
+    for entry in entries {
+        let value = present.get(&entry.key);
+        if value == Some(&entry.value) || source.is_key_of_lock(&entry).await? {
+            continue;
+        }
+        if value.is_some() {
+            let key = escape_control_chars(&entry.key);
+            writeln!(stderr(), "{key} exists with another value, which stays")?;
+        } else {
             absent.push(entry);
         }
     }
+    let count = absent.len();
+    writeln!(
+        stderr(),
+        "{count} of the source's {source_count} keys with this prefix are absent"
+    )?;
     let mut out = Output::new();
     let mut rest = &absent[..];
     while !rest.is_empty() {

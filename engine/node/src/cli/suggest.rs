@@ -145,7 +145,8 @@ fn best_matches(root: &Command, prefix: &str, typed: &str, next: &str) -> Vec<St
             (true, false) => 3,
             _ => return None,
         };
-        let depth = candidate.command_path.matches(' ').count();
+        let words = candidate.command_path.split(' ');
+        let depth = words.take_while(|word| !word.starts_with("--")).count();
         Some((distance, depth, candidate.is_synonym))
     };
     let Some(best) = candidates.iter().filter_map(rank).min() else {

@@ -161,7 +161,9 @@ fn dashboard_and_alerts_reflect_a_lost_majority() -> TestResult {
     });
 
     for word in words(&fs::read_to_string(packaged_file("alerts.yml"))?) {
-        if word.starts_with("quorate_") || word.starts_with("kafka_") {
+        // The command `quorate archive update` writes its metric to a file.
+        let is_of_node = word.starts_with("quorate_") && !word.starts_with("quorate_archive_");
+        if is_of_node || word.starts_with("kafka_") {
             wait_for(&format!("the leader exports {word}"), || {
                 let leader = voters.admin_address(voters.try_leader()?.leader_id);
                 let metrics = get(&leader, "/metrics").ok()?.body;

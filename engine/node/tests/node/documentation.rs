@@ -35,8 +35,10 @@ fn every_documented_metric_exists() -> TestResult {
         {
             for word in words(code).filter(|word| prefixes.iter().any(|p| word.starts_with(p))) {
                 named += 1;
-                // The tests of `quorate-etcd` check its own metrics.
-                let is_offered = offered.contains(word) || word.starts_with("quorate_etcd_");
+                // The tests of `quorate-etcd` and of archives check their own metrics.
+                let is_offered = offered.contains(word)
+                    || word.starts_with("quorate_etcd_")
+                    || word == "quorate_archive_time_seconds";
                 assert!(is_offered, "{name} names {word}");
             }
         }

@@ -178,6 +178,30 @@ fn archive_follows_a_restore_in_place_but_refuses_another_cluster() -> TestResul
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn compaction_of_a_small_log_between_two_runs_leaves_no_gap() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    let policy = [
+        "--set=cleanup.policy=compact",
+        "--set=delete.retention.ms=1",
+    ];
+    nodes.until_done(&[&["quorum", "policy"], &policy[..]].concat());
+    archive.update_from(&nodes, &[]);
+    let client = quorate_client::connect(nodes.client(1)).await?;
+    client.put("key", "overwritten").await?;
+    let overwrite = client.put("key", "newest").await?;
+    client.put("other", "").await?;
+    nodes.wait_for("a compaction", || {
+        (!nodes.until_done(&["tail"]).contains("overwritten")).then_some(())
+    });
+
+    let printed = archive.update_from(&nodes, &[]);
+    assert!(!printed.contains("new base"), "{printed}");
+    let (_, keys) = archive.restored(&[&format!("--before-offset={overwrite}")]);
+    assert_eq!(keys["key"].1, "overwritten");
+    Ok(())
+}
+
 #[test]
 fn pruning_keeps_the_last_chain_that_began_before_the_kept_period() -> TestResult {
     let (nodes, archive) = (single_voter()?, Archive::new());

@@ -201,7 +201,8 @@ fn crate_dependencies_follow_the_layer_order() {
 
 #[test]
 fn the_etcd_server_uses_only_the_public_api_of_the_engine() {
-    assert_eq!(needs("quorate-etcd"), ["quorate-engine"]);
+    // Only the command `extract` reads archives.
+    assert_eq!(needs("quorate-etcd"), ["quorate-archive", "quorate-engine"]);
     for (path, text) in files("rs")
         .iter()
         .filter(|(path, _)| path.starts_with("engine/etcd"))

@@ -32,6 +32,8 @@ pub(super) struct ConsumerFetch {
     /// The request's key filter. If present, it always has a prefix.
     pub key_filter: Option<Box<KeyFilter>>,
     pub hides_control_records: bool,
+    /// Whether the Fetch comes from an archive, which also wants overwritten records.
+    pub prefers_uncompacted: bool,
     /// Whether the Fetch comes from a node that is repairing its log and needs unmodified batches.
     pub is_log_repair: bool,
     pub deadline: Instant,
@@ -99,6 +101,7 @@ impl ConsumerFetch {
     pub(super) fn shareable_read_params(&self) -> Option<(Offset, usize)> {
         let is_plain = self.requester.connection_set != Lane::Controllers
             && !self.hides_control_records
+            && !self.prefers_uncompacted
             && self.key_filter.is_none()
             && self.min_bytes_remaining <= 1
             && self.next_read_offset == self.requested_offset

@@ -220,6 +220,8 @@ impl ConsumerFetches {
             tombstones_needed_from: asked.tombstones_from,
             key_filter: None,
             hides_control_records: client_exposes_control_records(requester, request),
+            prefers_uncompacted: asked.key_filter.prefers_uncompacted
+                && asked.key_filter.prefix.is_none(),
             is_log_repair: asked.is_repair && requester.connection_set == Lane::Controllers,
             deadline: cx.now.instant.plus_ms(wait_ms),
         };
@@ -291,6 +293,14 @@ impl ConsumerFetches {
 
     #[inline(always)]
     fn read_next_batches(&mut self, cx: &mut Context, reader: &ConsumerFetch) -> CommittedRead {
+        if reader.prefers_uncompacted {
+            let (from, end) = (
+                reader.next_read_offset,
+                reader.readable_end_offset(cx.replica),
+            );
+            let bytes_max = reader.next_read_bytes_max();
+            return cx.replica.read_preferring_uncompacted(from, bytes_max, end);
+        }
         let is_kept = reader.next_read_offset >= cx.replica.earliest_offset();
         let ahead = self
             .read_ahead

@@ -4,6 +4,7 @@
 use super::{PendingRead, ReadId, Replica};
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
+use quorate_format::Cleanup;
 use quorate_raft::{ErrorCode, Offset, Role};
 use quorate_storage::{ReadError, SnapshotInfo, SnapshotRead};
 
@@ -58,12 +59,10 @@ impl Replica {
             _ => return CommittedRead::NotLeader,
         };
         // A consumer that has read all removed records continues at the start of the log.
-        let earliest = self.earliest_offset();
-        let readable_from = self.snapshots.newest().and_then(|info| info.readable_from);
-        if from < readable_from.unwrap_or(earliest).min(earliest) {
+        if from < self.lowest_valid_fetch_offset() {
             return CommittedRead::OutOfRange;
         }
-        let from = from.max(earliest);
+        let from = from.max(self.earliest_offset());
         let Some(high_watermark) = end else {
             return CommittedRead::NotAvailable;
         };
@@ -88,6 +87,32 @@ impl Replica {
             };
         }
         self.read_uncompacted(from, bytes_max, high_watermark)
+    }
+
+    /// Reads like [`Self::read_below`], but returns the batches that compaction has hidden, as long
+    /// as a segment or the in-memory tail still has them. A small log is compacted more often than
+    /// an archive reads it.
+    pub(crate) fn read_preferring_uncompacted(
+        &mut self,
+        from: Offset,
+        bytes_max: usize,
+        end: Option<Offset>,
+    ) -> CommittedRead {
+        let is_available = self.raft.role() == Role::Leader
+            && self.cleanup_policy().cleanup == Cleanup::Compact
+            && from >= self.lowest_valid_fetch_offset()
+            && from >= self.uncompacted_start_offset();
+        match end {
+            Some(end) if is_available && from < end => self.read_uncompacted(from, bytes_max, end),
+            _ => self.read_below(from, bytes_max, end),
+        }
+    }
+
+    /// Returns the offset below which a consumer has missed records that retention has removed.
+    fn lowest_valid_fetch_offset(&self) -> Offset {
+        let earliest = self.earliest_offset();
+        let readable_from = self.snapshots.newest().and_then(|info| info.readable_from);
+        readable_from.unwrap_or(earliest).min(earliest)
     }
 
     /// Returns the first offset that [`Self::read_uncompacted`] can read. The in-memory tail can

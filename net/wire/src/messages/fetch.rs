@@ -178,6 +178,9 @@ message! {
         end_key: Option<Bytes> [12 +] [nullable 12] [tag 2] [ignorable];
         /// Whether values may be replaced with empty ones, and headers may be left out.
         omits_values: bool [12 +] [tag 3] [ignorable];
+        /// Whether a consumer without a prefix wants the batches as they were appended, for as
+        /// long as the server has them, although a compaction has hidden them.
+        prefers_uncompacted: bool [12 +] [tag 4] [ignorable];
     }
 
     /// A topic whose partitions are removed from the fetch session.

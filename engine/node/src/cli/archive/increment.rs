@@ -42,8 +42,9 @@ impl BackupSource {
     ) -> Result<Option<Bytes>, ClientError> {
         let read = match self.content {
             LogContent::Records(_) => {
-                let fetched = client.fetch(from, FETCH_WAIT_MS, FETCH_BYTES_MAX).await;
-                fetched.map(|fetched| fetched.records)
+                let fetch =
+                    client.fetch_preferring_uncompacted(from, FETCH_WAIT_MS, FETCH_BYTES_MAX);
+                fetch.await.map(|fetched| fetched.records)
             }
             LogContent::StateMachine(_) => {
                 let request = FetchStateRequest {
@@ -60,8 +61,8 @@ impl BackupSource {
         }
     }
 
-    /// Returns whether a later run can read this batch again, as long as it is in the log. Consumers
-    /// do not get the control batches at the end of the log.
+    /// Returns whether a later run can read this batch again, as long as it is in the log.
+    /// Consumers do not get the control batches at the end of the log.
     pub(super) fn is_comparable(&self, header: &BatchHeader) -> bool {
         matches!(self.content, LogContent::StateMachine(_)) || !header.is_control()
     }

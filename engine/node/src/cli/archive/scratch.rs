@@ -13,6 +13,7 @@ use quorate_config::sources::Sources;
 use quorate_dev::certs::Authority;
 use quorate_engine::start::restore::restore_if_needed;
 use quorate_engine::start::server::Purpose;
+use quorate_format::Cleanup;
 use quorate_host::run_node;
 use serde_json::json;
 use std::fs::{self, Permissions};
@@ -35,8 +36,14 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
         ));
     }
     let mut is_secured = remove_access_control(&mut plan);
-    catalog.use_newest_users(&mut plan);
+    is_secured |= catalog.use_newest_users(&mut plan).is_err();
     is_secured |= remove_access_control(&mut plan);
+    // Retention would go on removing the records that the operator has come for.
+    if let Some(policy) = &mut plan.metadata.voters.policy
+        && policy.cleanup == Cleanup::Delete
+    {
+        policy.cleanup = Cleanup::Keep;
+    }
     let mut builder = tempfile::Builder::new();
     let private = Permissions::from_mode(0o700);
     let dir = builder

@@ -257,7 +257,13 @@ fn describe(added: &Manifest, previous: Option<&Manifest>) -> Vec<String> {
     )];
     if let Some((reason, previous)) = added.reason.as_ref().zip(previous) {
         lines.push(format!("started a new base, because {reason}"));
-        if added.timeline != previous.timeline || previous.end_offset < added.start_offset {
+        if added.timeline != previous.timeline {
+            lines.push(format!(
+                "any records of the previous log from offset {} on, after {}, cannot be restored",
+                previous.end_offset,
+                format_time(previous.ended_ms)
+            ));
+        } else if previous.end_offset < added.start_offset {
             lines.push(format!(
                 "the states between offset {} at {} and offset {} at {} cannot be restored",
                 previous.end_offset,

@@ -26,6 +26,8 @@ struct ChainSummary<'a> {
     last_time: String,
     runs: usize,
     bytes: u64,
+    #[serde(skip)]
+    timeline: u32,
 }
 
 impl<'a> ChainSummary<'a> {
@@ -45,12 +47,18 @@ impl<'a> ChainSummary<'a> {
             last_time: format_time(last.ended_ms),
             runs: chain.runs.len(),
             bytes: sizes.sum(),
+            timeline: base.timeline,
         })
     }
 
     fn lines(&self, previous: Option<&Self>) -> Vec<String> {
         let mut lines = Vec::new();
-        if let Some(previous) = previous.filter(|old| old.last_offset < self.first_offset) {
+        if let Some(previous) = previous.filter(|old| old.timeline != self.timeline) {
+            lines.push(format!(
+                "gap: no state of the previous log after offset {}",
+                previous.last_offset
+            ));
+        } else if let Some(previous) = previous.filter(|old| old.last_offset < self.first_offset) {
             lines.push(format!(
                 "gap: no state between the offsets {} and {}",
                 previous.last_offset, self.first_offset

@@ -96,8 +96,8 @@ Examples:
     /// Print each change of the keys that begin with a prefix
     #[command(after_help = "\
 The exit code is 7 if the log does not contain all changes since the requested offset. In that case,
-run `quorate list` again, and watch from the end offset of that list. On a compacted log, a watch that
-lags skips overwritten values, and says so on standard error.
+run `quorate list` again, and watch from the end offset of that list. On a compacted log, a watch
+that lags skips overwritten values, and says so on standard error.
 
 Example:
   quorate watch workers/ --from 4")]

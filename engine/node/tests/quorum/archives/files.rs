@@ -3,6 +3,7 @@
 use super::{Archive, single_voter};
 use crate::common::TestResult;
 use std::fs;
+use std::os::unix::fs::{MetadataExt, chown};
 use std::path::Path;
 use std::process::Command;
 
@@ -65,9 +66,50 @@ fn each_file_that_is_damaged_removed_or_swapped_is_named_instead_of_restored() -
     }
     assert_eq!(archive.chains().len(), 1);
 
-    fs::remove_file(&files[0])?;
+    fs::remove_file(&files[1])?;
     assert!(archive.update_from(&nodes, &[]).contains("is missing"));
     assert_eq!(archive.restored(&[]).1["key"].1, "c");
+
+    let newest = archive.files().pop().expect("a base");
+    let mut bytes = fs::read(&newest)?;
+    bytes[7] ^= 1;
+    fs::write(newest, bytes)?;
+    assert!(archive.update_from(&nodes, &[]).contains("is damaged"));
+    assert_eq!(archive.restored(&[]).1["key"].1, "c");
+    Ok(())
+}
+
+#[test]
+fn time_within_a_missing_chain_is_refused_instead_of_getting_an_older_state() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    archive.update_from(&nodes, &[]);
+    archive.update_from(&nodes, &["--new-base"]);
+    nodes.put("key", "second");
+    archive.update_from(&nodes, &[]);
+    let time = archive.chains()[1]["last_time"].clone();
+    let flags = ["--time", time.as_str().expect("a time")];
+    archive.update_from(&nodes, &["--new-base"]);
+    assert_eq!(archive.restored(&flags).1["key"].1, "second");
+
+    let second_base = &archive.files()[2];
+    fs::remove_dir_all(second_base.ancestors().nth(2).expect("a chain"))?;
+    assert!(archive.restore(&flags).stderr.contains("is missing"));
+    Ok(())
+}
+
+#[test]
+fn run_as_root_leaves_its_files_to_the_owner_of_the_archive() -> TestResult {
+    const OWNER: u32 = 65_534;
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    fs::create_dir(&archive.dir)?;
+    // Only root can give the directory away. Another user's files keep that user as their owner.
+    let _ = chown(&archive.dir, Some(OWNER), Some(OWNER));
+    let owner = fs::metadata(&archive.dir)?.uid();
+    archive.update_from(&nodes, &[]);
+    let (base, lock) = (&archive.files()[0], Path::new(&archive.dir).join(".lock"));
+    for path in base.ancestors().take(3).chain([&*lock]) {
+        assert_eq!(fs::metadata(path)?.uid(), owner, "{}", path.display());
+    }
     Ok(())
 }
 
@@ -94,7 +136,7 @@ fn run_that_cannot_write_leaves_the_archive_intact_for_the_next_one() -> TestRes
 }
 
 /// The sample has `key=first` in its base, `key=second` and `gone=` in a piece, and the deletion
-/// of `gone` in another. A second chain has `key=third`.
+/// of `gone` in another. The last piece and a second chain have `key=third`.
 #[test]
 fn archive_of_release_0_7_0_restores_its_moments() -> TestResult {
     let mut archive = Archive::new();
@@ -107,7 +149,27 @@ fn archive_of_release_0_7_0_restores_its_moments() -> TestResult {
     let first_time = chains[0]["first_time"].as_str().expect("a time");
     assert_eq!(values(&["--time", first_time]), ["key=first"]);
     assert_eq!(values(&["--before-offset=7"]), ["gone=", "key=second"]);
-    assert_eq!(values(&["--chain=1"]), ["key=second"]);
+    assert_eq!(values(&["--before-offset=8", "--chain=1"]), ["key=second"]);
+    assert_eq!(values(&["--chain=1"]), ["key=third"]);
     assert_eq!(values(&[]), ["key=third"]);
+    Ok(())
+}
+
+#[test]
+fn only_a_successful_run_updates_the_metrics_file() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    let path = archive.scratch.path().join("archive.prom");
+    let flag = format!("--metrics-file={}", path.display());
+    archive.update_from(&nodes, &[&flag]);
+    let sample = format!(
+        "quorate_archive_time_seconds{{archive=\"{}\"}} ",
+        archive.dir
+    );
+    assert!(fs::read_to_string(&path)?.contains(&sample));
+
+    fs::remove_file(&path)?;
+    let other_cluster = single_voter()?;
+    let refused = other_cluster.run_client(&["archive", "update", &archive.dir, &flag]);
+    assert!(!refused.status.success() && !path.exists(), "{refused:?}");
     Ok(())
 }

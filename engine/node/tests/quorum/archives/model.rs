@@ -104,12 +104,16 @@ async fn random_moments_equal_the_model_after_failovers_compaction_and_killed_ru
             voters.restart(leader.leader_id)?;
         }
         if round > 15 && round % 12 == 0 {
-            // The leader compacts records that the archive lacks.
+            // Each voter compacts records that the archive lacks, and loses them from its memory.
             let last = archive.restored(&[]).0;
-            wait_for("a compaction", || {
-                let start = log_start(&voters, voters.try_leader()?.leader_id)?;
-                (start > last).then_some(())
-            });
+            for id in 1..=3 {
+                wait_for("a compaction", || {
+                    (log_start(&voters, id)? > last).then_some(())
+                });
+                voters.kill(id)?;
+                voters.restart(id)?;
+                load.wait_for_writes();
+            }
         }
     }
     load.is_over.store(true, SeqCst);

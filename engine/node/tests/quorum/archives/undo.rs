@@ -89,6 +89,16 @@ fn restore_keeps_a_later_revocation_and_a_scratch_quorum_needs_its_certificate()
     let printed = archive.restore(&[&moment, "--old-users"]).expect_success();
     assert!(printed.contains("works again: alice") && has_alice());
 
+    // This file has the removal, and a later one refers to it.
+    archive.update_from(&nodes, &[]);
+    fs::remove_file(&archive.files()[1])?;
+    let refused = archive.restore(&[&moment]);
+    assert!(
+        refused.stderr.contains("is missing, so a login"),
+        "{refused:?}"
+    );
+    archive.restore(&[&moment, "--old-users"]).expect_success();
+
     let (_scratch, opened) = open(&archive, &[&moment])?;
     let [address, config] =
         ["bootstrap_server", "command_config"].map(|name| opened[name].as_str().expect("a text"));

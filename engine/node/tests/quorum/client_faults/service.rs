@@ -1,8 +1,8 @@
 //! Copies of a service in the fault test, which are deployed, killed and paused.
 //!
-//! Each copy has a thread and a runtime of its own, so that ending or blocking the runtime acts like
-//! the same fault of a process. A copy waits for the lock in a busy loop, follows `bank:` slowly,
-//! and appends fenced jobs while it leads.
+//! Each copy has a thread and a runtime of its own, so that ending or blocking the runtime acts
+//! like the same fault of a process. A copy waits for the lock in a busy loop, follows `bank:`
+//! slowly, and appends fenced jobs while it leads.
 
 use crate::common::{TestResult, s, wait_for};
 use fastrand::Rng;
@@ -210,8 +210,8 @@ async fn follow_slowly(client: Client, observations: Shared) {
 /// One change of a key, with its offset.
 pub(super) type BankChange = (Offset, Bytes, Option<Bytes>);
 
-/// Changes two keys with each write, until `is_over`. Some keys change rarely, so that a batch loses
-/// only one of its records in a compaction.
+/// Changes two keys with each write, until `is_over`. Some keys change rarely, so that a batch
+/// loses only one of its records in a compaction.
 pub(super) async fn change_pairs(
     client: Client,
     mut rng: Rng,
