@@ -87,7 +87,7 @@ def replace_volumes(release: Release) -> None:
 
 def archive(release: Release) -> None:
     """Turns the CronJob on, and waits for a run that continues the archive."""
-    release.upgrade("archive.enabled=true")
+    release.upgrade("archive.enabled=true", "archive.size=1Gi")
     logs = "--namespace", release.namespace, "logs", "--selector=batch.kubernetes.io/job-name", "--tail=1"
     wait_until("the archive gets a piece", lambda: ".piece" in attempt("kubectl", *logs).stdout)
 
