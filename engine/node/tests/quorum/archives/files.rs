@@ -146,8 +146,8 @@ fn archive_of_release_0_7_0_restores_its_moments() -> TestResult {
         let keys = archive.restored(flags).1.into_iter();
         Vec::from_iter(keys.map(|(key, (_, value))| format!("{key}={value}")))
     };
-    let first_time = chains[0]["first_time"].as_str().expect("a time");
-    assert_eq!(values(&["--time", first_time]), ["key=first"]);
+    assert_eq!(chains[0]["first_time"], "2027-01-03T10:03:01.980Z");
+    assert_eq!(values(&["--before-offset=5", "--chain=1"]), ["key=first"]);
     assert_eq!(values(&["--before-offset=7"]), ["gone=", "key=second"]);
     assert_eq!(values(&["--before-offset=8", "--chain=1"]), ["key=second"]);
     assert_eq!(values(&["--chain=1"]), ["key=third"]);
