@@ -222,10 +222,10 @@ impl Peers {
     /// Tells the links that are about to send whether the voter set lists their addresses. Call
     /// this together with [`Self::set_compatibility_stamp`], so that both describe the same log.
     #[doc(hidden)]
-    pub fn mark_unlisted_addresses(&mut self, is_listed: impl Fn(&Endpoint) -> bool) {
+    pub fn mark_listed_addresses(&mut self, is_listed: impl Fn(&Endpoint) -> bool) {
         for &index in &self.links_to_flush {
             if let Some(link) = &mut self.links[index] {
-                link.is_address_unlisted = !is_listed(&link.peer.endpoint);
+                link.is_address_listed = is_listed(&link.peer.endpoint);
             }
         }
     }
@@ -449,9 +449,13 @@ impl Peers {
                             matches!(response, Response::Fetch(_) | Response::FetchSnapshot(_));
                         // A bootstrap address may lead to many nodes, and any other address may
                         // lead to the right node later. So the next request connects again.
+                        let is_from_other_quorum = handshake::is_from_other_quorum(error);
                         let is_used_up = from < 0
-                            || handshake::is_from_other_quorum(error)
+                            || is_from_other_quorum
                             || link.is_peer_doubtful && !(is_fetching && error.is_none());
+                        if from < 0 && !is_from_other_quorum {
+                            self.voter_address_hints.append(&mut link.address_hints);
+                        }
                         self.pending_events.push(PeerEvent::Response {
                             from,
                             id,
@@ -582,16 +586,10 @@ impl Peers {
             self.send_voter_update_if_due(now, index);
         }
         let link = self.links[index].as_mut().expect("still there");
-        let marked_stamp;
-        let stamp = if link.is_address_unlisted {
-            marked_stamp = self.local_compatibility_stamp.map(|stamp| SenderMetadata {
-                is_sent_to_unlisted_address: true,
-                ..stamp
-            });
-            &marked_stamp
-        } else {
-            &self.local_compatibility_stamp
-        };
+        let mut stamp = self.local_compatibility_stamp;
+        if link.is_address_listed {
+            stamp = stamp.map(|stamp| stamp.for_listed_address(link.address_checksum));
+        }
         while let Some((id, request)) = link.queued_requests.pop_front() {
             let correlation = link.next_correlation_id();
             let worked_us = link
@@ -604,7 +602,7 @@ impl Peers {
                     &self.identity,
                     (&link.peer, version),
                     fetch,
-                    stamp,
+                    &stamp,
                     worked_us,
                 ) {
                 link.protocol_state
@@ -615,7 +613,7 @@ impl Peers {
                     &self.identity,
                     request,
                     correlation,
-                    is_quorate.then_some((*stamp, worked_us)),
+                    is_quorate.then_some((stamp, worked_us)),
                 )
             };
             if is_sent {

@@ -473,7 +473,7 @@ impl Observer {
             StatusDetails {
                 key_index: replica.key_index_stats(),
                 state_machine: replica.state_machine_report(),
-                awaits_promotion: raft.awaits_promotion(),
+                awaits_promotion: raft.awaits_promotion(now.instant),
                 is_storing_history_id: raft.is_storing_history_id(),
                 voters_with_wrong_directory: raft.voters_with_wrong_directory(now.instant).count(),
                 is_majority_disk_full: raft.is_majority_out_of_disk_space(),

@@ -151,6 +151,8 @@ pub struct Raft {
     pub(crate) promotes_emptied_voters: bool,
     /// The other directory that a leader was calling when it last reached this process instead.
     pub(crate) called_as: Option<ReplicaKey>,
+    /// The time at which this process first fetched from a leader.
+    pub(crate) first_fetched_at: Option<Instant>,
     /// The bug injected by the simulator. Empty in production builds.
     #[cfg_attr(not(feature = "mutants"), allow(dead_code))]
     pub(crate) injected_bug: InjectedBug,

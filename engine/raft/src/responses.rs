@@ -231,28 +231,26 @@ impl Raft {
             (Some(leader_id), known) if known.is_some_and(|known| known != leader_id) => {
                 self.requests.on_failure(now, from, &mut self.rng);
                 self.on_second_leader(now, from, out);
+                self.resign_beside_second_leader(now, out);
                 false
             }
-            (Some(leader_id), None) if leader_id == self.local_id() => self.reject_response(
-                "a response names this node as the leader of an epoch that it did not win",
-                now,
-                from,
-                out,
-            ),
+            (Some(leader_id), None) if leader_id == self.local_id() => {
+                let what =
+                    "a response names this node as the leader of an epoch that it did not win";
+                self.report_forgotten_leadership(what, from, out);
+                self.requests.on_failure(now, from, &mut self.rng);
+                false
+            }
             (Some(_), _) => !self.try_follow_reported_leader(now, info, out),
         }
     }
 
-    fn reject_response(
-        &mut self,
-        what: &'static str,
-        now: Instant,
-        from: NodeId,
-        out: &mut Outputs,
-    ) -> bool {
-        self.report_conflict(what, Some(from), out);
-        self.requests.on_failure(now, from, &mut self.rng);
-        false
+    /// Reports a response that names this replica as a leader that it has never been. That is no
+    /// conflict for an empty node, which may have led before it lost its disk.
+    fn report_forgotten_leadership(&mut self, what: &'static str, from: NodeId, out: &mut Outputs) {
+        if !self.must_wait_before_bootstrap() {
+            self.report_conflict(what, Some(from), out);
+        }
     }
 
     /// Starts following the leader in `info` if this replica has none. Returns whether it did.
@@ -285,9 +283,9 @@ impl Raft {
         let mut leader_id = info.leader_id.filter(|id| *id >= 0);
         if leader_id == Some(self.local_id()) {
             // This node has lost its disk, or another one has its id.
-            self.report_conflict(
+            self.report_forgotten_leadership(
                 "a response names this node as the leader of a newer epoch that it does not know",
-                Some(from),
+                from,
                 out,
             );
             leader_id = None;

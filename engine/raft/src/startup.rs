@@ -202,6 +202,7 @@ impl Raft {
             rollback_guard: None,
             unlisted_quorum_contact: None,
             called_as: None,
+            first_fetched_at: None,
             promotes_emptied_voters: false,
             injected_bug: InjectedBug::default(),
         };

@@ -169,6 +169,19 @@ impl Endpoint {
     pub fn is_known(&self) -> bool {
         self.port != 0
     }
+
+    /// Returns a checksum of the address, which is never 0.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn checksum(&self) -> u32 {
+        nonzero_checksum(self.host.bytes().chain(self.port.to_be_bytes()))
+    }
+}
+
+/// Returns the FNV-1a hash of `bytes`, or 1 if that is 0.
+fn nonzero_checksum(bytes: impl Iterator<Item = u8>) -> u32 {
+    let step = |sum: u32, byte| (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    bytes.fold(0x811c_9dc5, step).max(1)
 }
 
 impl ReplicaKey {
@@ -247,6 +260,15 @@ impl VoterSet {
     #[must_use]
     pub fn contains(&self, key: ReplicaKey) -> bool {
         self.get(key.id).is_some_and(|voter| voter.key.matches(key))
+    }
+
+    /// Returns a checksum of the node ids and directory ids, which is never 0.
+    pub(crate) fn keys_checksum(&self) -> u32 {
+        let bytes_of = |voter: &Voter| {
+            let ReplicaKey { id, directory_id } = voter.key;
+            id.to_be_bytes().into_iter().chain(directory_id.0)
+        };
+        nonzero_checksum(self.voters.iter().flat_map(bytes_of))
     }
 }
 

@@ -62,6 +62,7 @@ impl Peers {
             None => Outbound::new(&self.client_id),
         };
         self.links[index] = Some(Link {
+            address_checksum: to.endpoint.checksum(),
             peer: to,
             state: LinkState::Resolving,
             socket: None,
@@ -69,7 +70,7 @@ impl Peers {
             dialled_address: None,
             source: None,
             is_peer_doubtful: false,
-            is_address_unlisted: false,
+            is_address_listed: false,
             connect_failure: None,
             awaiting_data_since: now,
             channel,
@@ -81,6 +82,7 @@ impl Peers {
             in_flight_requests: VecDeque::new(),
             describe_cluster_correlation_id: None,
             address_hints_correlation_id: None,
+            address_hints: Vec::new(),
             describe_cluster_sent_at: None,
             opened_at: now,
             next_correlation_id: 1,

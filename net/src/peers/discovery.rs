@@ -99,8 +99,7 @@ impl Peers {
         if let ApiResponse::DescribeCluster(cluster) = response
             && !is_from_other_cluster(&self.identity, cluster)
         {
-            self.voter_address_hints
-                .extend(raft_wire::client_endpoints(cluster));
+            link.address_hints = raft_wire::client_endpoints(cluster);
         }
         true
     }

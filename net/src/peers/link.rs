@@ -3,7 +3,8 @@
 use crate::raft_wire::{self, Identity};
 use quorate_client::outbound::Outbound;
 use quorate_raft::{
-    DiskTrouble, Instant, Peer, Request, RequestFailure, RequestId, SenderMetadata,
+    DiskTrouble, Endpoint, Instant, NodeId, Peer, Request, RequestFailure, RequestId,
+    SenderMetadata,
 };
 use quorate_security::Channel;
 use quorate_wire::ApiRequest;
@@ -24,8 +25,9 @@ pub(super) struct Link {
     pub(super) source: Option<Source>,
     /// Whether the handshake suggests that the link has reached the wrong node.
     pub(super) is_peer_doubtful: bool,
-    /// Whether the voter set lacks the address of this link.
-    pub(super) is_address_unlisted: bool,
+    /// Whether the voter set lists the address of this link.
+    pub(super) is_address_listed: bool,
+    pub(super) address_checksum: u32,
     /// The failure to report if none of the peer's addresses accepts the connection. It is
     /// `Refused` only if every address tried has refused, since other errors may have a local
     /// cause.
@@ -46,6 +48,9 @@ pub(super) struct Link {
     pub(super) describe_cluster_correlation_id: Option<i32>,
     /// The correlation ID of the pending request for voter addresses.
     pub(super) address_hints_correlation_id: Option<i32>,
+    /// The voter addresses that a probed node has reported. They wait for the response to the
+    /// probe, which shows whether that node belongs to this quorum.
+    pub(super) address_hints: Vec<(NodeId, Endpoint)>,
     pub(super) describe_cluster_sent_at: Option<Instant>,
     /// Whether the peer has reported its client endpoints on this link. They may have changed since
     /// the previous link.

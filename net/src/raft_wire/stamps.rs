@@ -57,7 +57,8 @@ fn compatibility_stamp_to_wire(stamp: SenderMetadata) -> NodeStamp {
         committed_voters_epoch: stamp
             .committed_voters_position
             .map_or(0, |record| record.epoch.0),
-        is_sent_to_unlisted_address: stamp.is_sent_to_unlisted_address,
+        voter_keys_checksum: stamp.voter_keys_checksum.cast_signed(),
+        listed_address_checksum: stamp.listed_address_checksum.cast_signed(),
         is_locked: stamp.is_ineligible_to_lead,
         is_building_key_index: stamp.is_building_key_index,
         fetched_epoch_checksum: epoch_checksum_to_wire(stamp.fetched_epoch_checksum),
@@ -108,7 +109,8 @@ fn compatibility_stamp_from_wire(wire: &NodeStamp) -> Option<SenderMetadata> {
                 Epoch(wire.committed_voters_epoch),
             )
         }),
-        is_sent_to_unlisted_address: wire.is_sent_to_unlisted_address,
+        voter_keys_checksum: wire.voter_keys_checksum.cast_unsigned(),
+        listed_address_checksum: wire.listed_address_checksum.cast_unsigned(),
         is_ineligible_to_lead: wire.is_locked,
         is_building_key_index: wire.is_building_key_index,
         fetched_epoch_checksum: epoch_checksum_from_wire(wire.fetched_epoch_checksum),

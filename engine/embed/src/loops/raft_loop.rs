@@ -574,7 +574,7 @@ impl RaftLoop {
             let raft = self.quorum_member.replica.raft();
             self.peers.set_compatibility_stamp(raft.sender_metadata());
             self.peers
-                .mark_unlisted_addresses(|address| raft.is_listed_address(address));
+                .mark_listed_addresses(|address| raft.is_listed_address(address));
             self.peers.flush(ring, now.instant);
         }
         if let Some(clients) = &mut self.client_connections {

@@ -7,7 +7,7 @@ use crate::common::{Started, TestResult, WAIT_TIMEOUT, get, quorate, run};
 use quorate_testbed::Network;
 use rustix::process::Signal;
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{AddrParseError, SocketAddr};
 use std::process::Command;
 
 const ELSEWHERE: u16 = 10;
@@ -205,7 +205,6 @@ fn clone_of_a_sole_voter_behind_a_nat_grows_without_calling_its_original() -> Te
     // The other nodes reach the clone's advertised address, but the clone itself does not.
     let place = 1 + ELSEWHERE;
     let [inner, outer] = [place, place + 1].map(|place| nodes.peer(place));
-    let port_of = |address: &str| address.parse::<SocketAddr>().map(|parsed| parsed.port());
     let nat = Network::default();
     nat.relay(port_of(&outer)?, 1, port_of(&inner)?)?;
     nat.cut_off(1, [1]);
@@ -229,6 +228,56 @@ fn clone_of_a_sole_voter_behind_a_nat_grows_without_calling_its_original() -> Te
     nodes.stop(1);
     nodes.start(1);
     assert_eq!(nodes.get("key"), "only in the original");
+    Ok(())
+}
+
+#[test]
+fn grown_clone_does_not_disturb_its_original_if_its_addresses_lead_there() -> TestResult {
+    for (originals, misled) in [(&ALL[..1], 1), (ALL, 1), (ALL, 2)] {
+        let mut nodes = quorum(&[1])?;
+        copy_live(&nodes, 1);
+        if originals == ALL {
+            join_two(&mut nodes);
+            nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
+        }
+        let server_of = |place| format!("--bootstrap-server={}", nodes.client(place));
+        let [original, clone] = [1, 3 + ELSEWHERE].map(server_of);
+        let epoch = nodes.describe()["leader_epoch"].clone();
+        assert!(epoch.is_number());
+
+        // The clone gains voters of its own, and gets ahead of the original by several epochs.
+        let first = nodes.peer(1 + ELSEWHERE);
+        nodes.spawn(1 + ELSEWHERE, command_elsewhere(&nodes, 1, ALL));
+        for id in [2, 3] {
+            let own = nodes.peer(id + ELSEWHERE);
+            let flags = ["--join", &first, "--listen-peers", &own];
+            nodes.start_with(
+                id + ELSEWHERE,
+                &[&flags[..], &["--id", &id.to_string()]].concat(),
+            );
+        }
+        nodes.until_done(&["quorum", "reassign", "--voters=1,2,3", "--wait", &clone]);
+        for successor in [3, misled] {
+            nodes.until_done(&["quorum", "transfer", &format!("--to={successor}"), &clone]);
+        }
+
+        // The address of the clone's leader now leads to the original voter with the same id.
+        nodes.kill(misled + ELSEWHERE);
+        let [stale, reached] = [misled + ELSEWHERE, misled].map(|place| nodes.peer(place));
+        let [stale, reached] = [port_of(&stale)?, port_of(&reached)?];
+        // The kernel closes the killed node's ring, and with it the listener, a little later.
+        nodes.wait_for("the port of the killed node", || {
+            Network::default().relay(stale, misled.into(), reached).ok()
+        });
+        nodes.wait_for_log(misled, "a clone of this quorum");
+        nodes.until_done(&["put", "key", "in the clone", &clone]);
+        nodes.until_done(&["put", "other", "in the original", &original]);
+        assert_eq!(nodes.until_done(&["get", "key", &original]), "old");
+        assert_eq!(nodes.until_done(&["list", "other", &clone]), "");
+        let described = nodes.until_done(&["quorum", "describe", "--json", &original]);
+        let described: serde_json::Value = serde_json::from_str(&described)?;
+        assert_eq!(described["leader_epoch"], epoch);
+    }
     Ok(())
 }
 
@@ -269,6 +318,10 @@ fn rollback_to_snapshots_from_around_an_election_loses_no_later_write() -> TestR
     }
     assert_eq!(nodes.get("key"), "old");
     Ok(())
+}
+
+fn port_of(address: &str) -> Result<u16, AddrParseError> {
+    address.parse().map(|parsed: SocketAddr| parsed.port())
 }
 
 fn join_two(nodes: &mut Started) {

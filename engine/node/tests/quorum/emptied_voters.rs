@@ -59,19 +59,31 @@ fn each_voter_may_be_emptied_as_soon_as_the_previous_one_is_ready() -> TestResul
 }
 
 #[test]
-fn emptied_voter_that_spells_its_address_differently_regains_the_vote() -> TestResult {
+fn emptied_voter_that_spells_its_address_differently_is_ready_once_it_votes() -> TestResult {
     let mut nodes = quorum(3)?;
     let old = voting_directory(&nodes, 3);
     let own = nodes.peer(3);
     let respelt = own.replace("127.0.0.1", "localhost");
     nodes.voters = nodes.voters.replace(&own, &respelt);
     nodes.empty(3);
-    nodes.wait_for("the vote", || {
-        let described = nodes.describe();
-        let voters = described["voters"].as_array()?;
-        let is_old = |voter: &Value| voter["directory_id"] == old;
-        (voters.len() == 3 && !voters.iter().any(is_old)).then_some(())
-    });
+    wait_until_ready(&nodes, 3);
+    nodes.kill(2);
+    nodes.put("key", "last");
+    assert_ne!(voting_directory(&nodes, 3), old);
+    Ok(())
+}
+
+#[test]
+fn emptied_leader_counts_no_conflict_after_all_nodes_restart() -> TestResult {
+    let mut nodes = quorum(3)?;
+    nodes.until_done(&["quorum", "transfer", "--to", "1"]);
+    nodes.wait_for_voters();
+    (1..=3).for_each(|id| nodes.kill(id));
+    nodes.empty(1);
+    (2..=3).for_each(|id| nodes.start(id));
+    wait_until_ready(&nodes, 1);
+    let metrics = get(&nodes.admin(1), "/metrics")?.body;
+    assert!(metrics.contains("\nquorate_conflicts_total 0\n"));
     Ok(())
 }
 

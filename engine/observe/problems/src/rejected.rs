@@ -68,6 +68,12 @@ pub fn rejected_peer_problem(rejected: &RejectedPeer) -> Problem {
              two minutes, the node joins that quorum"
                 .to_owned()
         }
+        PeerRejectionReason::Misdirected => {
+            "it has other voters, and has called this node at an address that this quorum does not \
+             list. It probably belongs to a clone of this quorum. Neither log is changed. Correct \
+             the host name that leads here"
+                .to_owned()
+        }
         PeerRejectionReason::Release { needed } => format!(
             "its release cannot read log version {needed}, which this quorum uses, so it gets no \
              records. Upgrade that node"

@@ -11,11 +11,12 @@
 //!
 //! The original of a clone that has grown finds the same evidence, if a voter of the clone calls it
 //! because of an old address or a wrong bootstrap server. The clone's log does not list the
-//! original's address (see `moved_sole_voter`), so the original only refuses such a request.
+//! original's address (see `moved_sole_voter`), so the original only refuses such a request. It
+//! does the same if a name that the clone lists leads to it (see `misdirected`).
 
 use crate::identity::stamp::SenderMetadata;
 use crate::raft::{Raft, State};
-use crate::types::{Endpoint, Epoch, Offset, OffsetAndEpoch};
+use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The conflict that a sole voter reports when it learns of voters that its log lacks.
 #[doc(hidden)]
@@ -36,15 +37,6 @@ impl Raft {
             let epoch = self.log.epoch_at_offset(record.offset).unwrap_or_default();
             OffsetAndEpoch::new(record.offset, epoch)
         })
-    }
-
-    /// Returns whether the voter set lists a voter at `address`.
-    #[doc(hidden)]
-    #[inline]
-    #[must_use]
-    pub fn is_listed_address(&self, address: &Endpoint) -> bool {
-        let voters = self.voters().voters();
-        voters.iter().any(|voter| voter.endpoint == *address)
     }
 
     /// Returns whether this replica leads alone, but lacks the peer's committed voters record.

@@ -231,6 +231,16 @@ impl Raft {
         }
     }
 
+    /// Ends the leadership of this replica after a voter has named another leader for its epoch.
+    ///
+    /// A rollback across a change of the voters can leave two majorities. Both would go on in the
+    /// same epoch, but after an election the side with the older epoch stops.
+    pub(crate) fn resign_beside_second_leader(&mut self, now: Instant, out: &mut Outputs) {
+        if self.rollback_guard.is_some() && matches!(self.state, State::Leader(_)) {
+            self.resign(now, SECOND_LEADER_MESSAGE, out);
+        }
+    }
+
     /// Returns whether `committed` covers an epoch that began after this process started, and the
     /// stored committed offset does not.
     pub(crate) fn is_first_commit_since_startup(&self, committed: Offset) -> bool {

@@ -63,9 +63,11 @@ pub struct SenderMetadata {
     /// The position of the sender's last committed voters record, if that lists several voters.
     /// Leaders and observers send none.
     pub committed_voters_position: Option<OffsetAndEpoch>,
-    /// Whether the request goes to an address that the sender's voter set does not list. The
-    /// transport sets this field for each connection.
-    pub is_sent_to_unlisted_address: bool,
+    /// The checksum of the members of the sender's voter set, or 0 unless its log defines it.
+    pub voter_keys_checksum: u32,
+    /// The checksum of the address to which this request is sent, or 0 unless that voter set
+    /// lists that address. The transport sets this field for each connection.
+    pub listed_address_checksum: u32,
     /// Whether the sender is currently not allowed to become leader.
     pub is_ineligible_to_lead: bool,
     /// Whether the sender is building its key index, so that it could not serve keys as a leader.
@@ -232,6 +234,8 @@ pub enum PeerRejectionReason {
     /// The process belongs to an existing quorum, under a host name that this new node does not
     /// list.
     UnlistedAddress,
+    /// The process has other voters, and has called an address that is foreign to this quorum.
+    Misdirected,
     /// The process runs a release that is too old to read the log.
     Release {
         /// The log format version that the quorum uses.
@@ -275,7 +279,8 @@ impl Raft {
             requested_log_version: self.requested_log_version(),
             supports_retry_offset_lookup: true,
             committed_voters_position: self.committed_voters_position(),
-            is_sent_to_unlisted_address: false,
+            voter_keys_checksum: self.voter_keys_checksum(),
+            listed_address_checksum: 0,
             is_ineligible_to_lead: !self.leader_eligibility.may_lead(),
             is_building_key_index: self.is_building_key_index(),
             promotes_emptied_voters: self.announces_promotion_of_emptied_voters(),
@@ -331,8 +336,14 @@ impl Raft {
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
             return self.run_after_input(now, out);
         }
+        if stamp.is_some_and(|stamp| self.is_misdirected(&stamp)) {
+            let reason = PeerRejectionReason::Misdirected;
+            self.record_rejection(now, id, endpoint.cloned(), reason, out);
+            self.refuse_request(token, request, RefusalReason::OtherVoters, out);
+            return self.run_after_input(now, out);
+        }
         if let Some(stamp) = stamp.filter(|stamp| self.is_stale_sole_voter(stamp)) {
-            if !stamp.is_sent_to_unlisted_address {
+            if !stamp.is_sent_to_unlisted_address() {
                 self.report_conflict(STALE_SOLE_VOTER_MESSAGE, Some(id), out);
             }
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
@@ -510,7 +521,9 @@ impl Raft {
             PeerRejectionReason::History { .. } => "a process whose log has another history",
             PeerRejectionReason::LacksCommitted { .. } => "a divergence below the high watermark",
             // A stale host name causes these for some seconds. They are reported as problems.
-            PeerRejectionReason::Name | PeerRejectionReason::UnlistedAddress => return,
+            PeerRejectionReason::Name
+            | PeerRejectionReason::UnlistedAddress
+            | PeerRejectionReason::Misdirected => return,
             PeerRejectionReason::Release { .. } => "a process whose release cannot read the log",
         };
         self.report_conflict(what, Some(id), out);

@@ -18,6 +18,9 @@ use crate::raft::{Raft, State};
 use crate::types::{Instant, NodeId, ReplicaKey, Voter};
 use alloc::vec::Vec;
 
+/// The number of fetch timeouts within which a leader calls a silent voter at its address.
+const FETCH_TIMEOUTS_UNTIL_CALLED: u64 = 3;
+
 impl Raft {
     pub(crate) fn announces_promotion_of_emptied_voters(&self) -> bool {
         self.promotes_emptied_voters && matches!(self.state, State::Leader(_))
@@ -25,9 +28,12 @@ impl Raft {
 
     /// Returns whether this node has a new directory in the place of a voter, under a leader that
     /// is going to promote it.
+    ///
+    /// A node that spells its host differently knows that it has the voter's address only once the
+    /// leader has called it there. Until that call is overdue, it assumes that it has.
     #[doc(hidden)]
     #[must_use]
-    pub fn awaits_promotion(&self) -> bool {
+    pub fn awaits_promotion(&self, now: Instant) -> bool {
         let (State::Follower(follower), Some(record)) = (&self.state, self.voters_record()) else {
             return false;
         };
@@ -37,10 +43,12 @@ impl Raft {
         let local = self.config.local;
         let old = record.voters.get(local.id);
         let own = &self.config.local_endpoint;
+        let patience_ms = FETCH_TIMEOUTS_UNTIL_CALLED * self.config.fetch_timeout_ms;
+        let may_be_called = (self.first_fetched_at).is_none_or(|at| now.ms_since(at) < patience_ms);
         let is_at_old_address = old.is_some_and(|old| {
             self.called_as == Some(old.key)
                 || old.endpoint.port == own.port
-                    && may_name_same_host(&old.endpoint.host, &own.host)
+                    && (may_be_called || may_name_same_host(&old.endpoint.host, &own.host))
         });
         let Some(reassignment) = &record.reassignment else {
             return is_at_old_address;

@@ -9,13 +9,6 @@
 use crate::raft::{Raft, State};
 use crate::types::{Endpoint, ReplicaKey};
 
-/// Returns the FNV-1a hash of an address, which is never 0.
-fn address_checksum(endpoint: &Endpoint) -> u32 {
-    let bytes = endpoint.host.bytes().chain(endpoint.port.to_be_bytes());
-    let step = |sum: u32, byte| (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    bytes.fold(0x811c_9dc5, step).max(1)
-}
-
 impl Raft {
     /// Returns the checksum of the address at which this observer has reached its leader, or 0.
     #[inline]
@@ -24,7 +17,7 @@ impl Raft {
             (State::Follower(follower), Some(endpoint))
                 if !self.is_voter() && follower.has_reached_leader_address =>
             {
-                address_checksum(endpoint)
+                endpoint.checksum()
             }
             _ => 0,
         }
@@ -45,7 +38,7 @@ impl Raft {
             return false;
         };
         let stamp = (leader.observers.get(observer)).and_then(|one| one.sender_metadata);
-        stamp.is_some_and(|stamp| stamp.leader_address_checksum == address_checksum(address))
+        stamp.is_some_and(|stamp| stamp.leader_address_checksum == address.checksum())
     }
 
     /// Accepts the new address of this sole voter if `observer` has reached it there.

@@ -42,6 +42,8 @@ pub(crate) struct VoterSetHistory {
     local_key: ReplicaKey,
     /// Whether this replica is a current voter. Cached because each commit checks it many times.
     is_local_voter: bool,
+    /// The checksum of the current voters' keys. Cached because each message carries it.
+    keys_checksum: u32,
     /// The first offset of the latest records that list one voter. It outlasts those records,
     /// which a change of address supersedes.
     sole_voter_since_offset: Option<Offset>,
@@ -64,14 +66,16 @@ impl VoterSetHistory {
             records,
             local_key,
             is_local_voter: false,
+            keys_checksum: 0,
             sole_voter_since_offset: None,
         };
-        voters.refresh_is_local_voter();
+        voters.refresh_cached_fields();
         voters
     }
 
-    fn refresh_is_local_voter(&mut self) {
+    fn refresh_cached_fields(&mut self) {
         self.is_local_voter = self.current().contains(self.local_key);
+        self.keys_checksum = self.current().keys_checksum();
         // After a restart, the first record may come from a snapshot, with others missing after it.
         let consecutive = &self.records[usize::from(self.records.len() > 1)..];
         let newest_first = consecutive.iter().rev();
@@ -84,6 +88,10 @@ impl VoterSetHistory {
     /// Returns whether this replica is in the current voter set.
     pub(crate) fn is_local_voter(&self) -> bool {
         self.is_local_voter
+    }
+
+    pub(crate) fn keys_checksum(&self) -> u32 {
+        self.keys_checksum
     }
 
     /// Returns the voter set in effect.
@@ -127,21 +135,21 @@ impl VoterSetHistory {
         let last = self.records.last().map(|last| last.offset);
         assert!(last < Some(record.offset), "{record:?} after {last:?}");
         self.records.push(record);
-        self.refresh_is_local_voter();
+        self.refresh_cached_fields();
     }
 
     /// Replaces all voters records with the one from a snapshot.
     pub(crate) fn reset_from_snapshot(&mut self, record: VotersRecord) {
         self.records = [record].into();
         self.sole_voter_since_offset = None;
-        self.refresh_is_local_voter();
+        self.refresh_cached_fields();
     }
 
     /// Drops the voters records at or after offset `end`.
     pub(crate) fn truncate_to(&mut self, end: Offset) {
         let kept = self.records.partition_point(|record| record.offset < end);
         self.records.truncate(kept);
-        self.refresh_is_local_voter();
+        self.refresh_cached_fields();
     }
 
     /// Drops the voters records that a committed one has superseded.

@@ -244,6 +244,7 @@ impl Raft {
                 is_from_leader_address && follower.pipeline_session.is_none();
             follower.leader_promotes_emptied_voters =
                 stamp.is_some_and(|stamp| stamp.promotes_emptied_voters);
+            self.first_fetched_at.get_or_insert(now);
             follower.leader_log_start = response.log_start_offset;
             follower.leader_cleanup_progress = response.cleanup;
         }

@@ -490,34 +490,6 @@ fn sole_voter_of_a_legacy_log_waits_to_learn_the_history_id_from_observers() {
     }
 }
 
-/// A conflict stops the node. A caller whose log lacks the address may belong to a clone's quorum.
-#[test]
-fn sole_voter_counts_as_outgrown_only_if_the_callers_log_lists_its_address() {
-    for (is_sent_to_unlisted_address, conflicts) in [(true, 0), (false, 1)] {
-        let mut alone = Replica::start(config(1, &[1]), 1, None, log_state(&[(1, 0)], 3));
-        alone.act(|raft, now, out| {
-            let election = ElectionState {
-                epoch: Epoch(1),
-                ..ElectionState::default()
-            };
-            let (log, records) = (log_state(&[(1, 0)], 3), vec![record_of(&[1])]);
-            *raft = Raft::with_voters(config(1, &[]), election, log, records, now, out);
-        });
-        let mut alone = knowing(alone, 5, 3);
-        alone.elapse(1);
-        assert_eq!(alone.raft.role(), Role::Leader);
-        let grown = SenderMetadata {
-            committed_voters_position: Some(at(8, 3)),
-            is_sent_to_unlisted_address,
-            ..stamp(5)
-        };
-        let vote = Request::Vote(pre_vote_request(2, 3, at(9, 3)));
-        let error = send(&mut alone, Some(grown), &vote).error();
-        assert_eq!(error, ErrorCode::INCONSISTENT_VOTER_SET);
-        assert_eq!(alone.conflicts(), conflicts);
-    }
-}
-
 /// Voter 2 was reformatted with static voters, and keeps raising its epoch if a peer does not
 /// support pre-votes. Those epochs must not interrupt the real voters' election.
 #[test]

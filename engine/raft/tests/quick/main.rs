@@ -8,6 +8,7 @@ mod cases;
 #[path = "../common/mod.rs"]
 mod common;
 mod conformance;
+mod copies;
 mod discovery;
 mod elections;
 mod fetches;

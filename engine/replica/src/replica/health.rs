@@ -246,7 +246,7 @@ impl HealthMonitor {
         if raft.lacks_key_index_that_leader_has() {
             health.mark_out_of_date(Fault::Behind);
         }
-        if raft.awaits_promotion() {
+        if raft.awaits_promotion(now) {
             health.fault.get_or_insert(Fault::NotVoting);
         }
         health

@@ -178,7 +178,8 @@ impl BootstrapSim<'_> {
             destination_id: to.id,
             request_id,
         };
-        let sender = (Arc::clone(&own.process_identity), raft.sender_metadata());
+        let stamp = raft.sender_metadata_for(&to.endpoint);
+        let sender = (Arc::clone(&own.process_identity), stamp);
         let mut ports = self.hosts.iter().map(|host| host.node.address.port);
         let stale = self.stale_names.get(&to.endpoint.port).copied();
         match stale.or_else(|| ports.rposition(|port| port == to.endpoint.port)) {

@@ -396,11 +396,14 @@ impl World {
         running: &mut RunningNode,
         work: Work,
     ) -> Result<(), Violation> {
-        let stamp = || running.member.replica.raft().sender_metadata();
+        let raft = running.member.replica.raft();
         match work {
-            Work::Send(to, id, request) => self.send(node, to, id, request, stamp())?,
+            Work::Send(to, id, request) => {
+                let stamp = raft.sender_metadata_for(&to.endpoint);
+                self.send(node, to, id, request, stamp)?;
+            }
             Work::Respond(token, response, records) => {
-                self.respond(node, token.0, response, &records, stamp())?;
+                self.respond(node, token.0, response, &records, raft.sender_metadata())?;
             }
             Work::Answer(answer) => self.dispatch_client_response(node, running, answer)?,
             Work::Log(command) => {

@@ -116,8 +116,11 @@ message! {
         leader_address_checksum: i32 [0 +] [tag 46] [ignorable];
         /// Like `fetched_epoch_checksum`, for the epoch of the sender's last known commit.
         committed_epoch_checksum: i64 [0 +] [tag 47] [ignorable];
-        /// Whether the request goes to an address that the sender's voter set does not list.
-        is_sent_to_unlisted_address: bool [0 +] [tag 48] [ignorable];
+        /// The checksum of the members of the sender's voter set, or 0 unless its log defines it.
+        voter_keys_checksum: i32 [0 +] [tag 49] [ignorable];
+        /// The checksum of the address to which this request is sent, or 0 unless that voter
+        /// set lists that address.
+        listed_address_checksum: i32 [0 +] [tag 50] [ignorable];
     }
 
     /// A node's endpoint, as returned in Fetch and Produce responses.

@@ -1,0 +1,129 @@
+//! Tests how a voter treats the voters of a clone of its quorum, and those of another timeline
+//! after a rollback. Both have its history id.
+
+use crate::replica::*;
+use quorate_raft::*;
+
+/// A voter's node id, and the numbers from which its directory id and its address are made.
+type Member = (NodeId, NodeId, NodeId);
+
+const SOLE_VOTER: &[Member] = &[(1, 1, 1)];
+const ORIGINAL: &[Member] = &[(1, 1, 1), (2, 2, 2), (3, 3, 3)];
+const CLONE: &[Member] = &[(1, 1, 11), (2, 12, 12), (3, 13, 13)];
+
+fn to_voter(&(id, directory, address): &Member) -> Voter {
+    Voter {
+        key: ReplicaKey {
+            id,
+            ..key(directory)
+        },
+        endpoint: endpoint(address),
+    }
+}
+
+/// Opens the member with index `own`, whose log has committed `members` at `voters_offset`.
+fn open(members: &[Member], own: usize, voters_offset: i64) -> Replica {
+    let Voter { key, endpoint } = to_voter(&members[own]);
+    let record = VotersRecord {
+        offset: Offset(voters_offset),
+        voters: VoterSet::new(members.iter().map(to_voter).collect()),
+        order: members.iter().map(|member| member.0).collect(),
+        reassignment: None,
+    };
+    let history = StoredHistory {
+        history_id: HistoryId {
+            restore_origin_id: 0,
+            id: 5,
+        },
+        committed_offset: Offset(voters_offset + 1),
+        joined_epoch: Epoch(1),
+        ..StoredHistory::default()
+    };
+    let election = ElectionState {
+        epoch: Epoch(1),
+        ..ElectionState::default()
+    };
+    let stored = StoredState {
+        voters: vec![record],
+        log_identity: Some((history, 0, 77)),
+        epoch_checksums: Some(Vec::new()),
+        ..StoredState::plain(election, log_state(&[(1, 0)], voters_offset + 1))
+    };
+    let config = Config::with_defaults(key, VoterSet::default(), endpoint);
+    let mut replica = Replica::open(config, stored);
+    replica.elapse(1);
+    replica
+}
+
+/// Lets the second of `members` ask `callee` for its vote in epoch 9, at the address with this
+/// number. Returns whether the callee has refused the caller as a node of another quorum.
+fn is_refused(callee: &mut Replica, members: &[Member], address: NodeId) -> bool {
+    let caller = open(members, 1, 8);
+    let stamp = caller.raft.sender_metadata_for(&endpoint(address));
+    let request = Request::Vote(VoteRequest {
+        replica: to_voter(&members[1]).key,
+        ..vote_request(2, 9, at(9, 1))
+    });
+    let token = callee.new_token();
+    callee.act(|raft, now, out| raft.on_peer_request(now, token, None, stamp, &request, out));
+    let response = callee.answer(token).expect("a response");
+    let is_refused = response.error() == ErrorCode::INCONSISTENT_VOTER_SET;
+    assert_eq!(callee.raft.epoch() < Epoch(9), is_refused, "{response:?}");
+    is_refused
+}
+
+#[test]
+fn voter_refuses_a_voter_of_its_clone_whose_host_name_leads_to_it() {
+    for address in [11, 13] {
+        let mut original = open(ORIGINAL, 0, 5);
+        assert!(is_refused(&mut original, CLONE, address));
+        let reasons = original.raft.rejected_peers().iter();
+        let reasons = Vec::from_iter(reasons.map(|peer| peer.mismatch));
+        assert_eq!(reasons, [PeerRejectionReason::Misdirected]);
+        assert_eq!(original.conflicts(), 0);
+    }
+}
+
+#[test]
+fn voter_accepts_a_caller_that_differs_only_in_its_addresses_or_only_in_its_members() {
+    let renamed: &[Member] = &[(1, 1, 11), (2, 2, 12), (3, 3, 13)];
+    let replaced: &[Member] = &[(1, 1, 1), (2, 12, 12), (3, 13, 3)];
+    // The last name leads to another voter of the same quorum, as after a swap of addresses.
+    for (members, address) in [(renamed, 11), (replaced, 1), (replaced, 3)] {
+        let mut callee = open(ORIGINAL, 0, 5);
+        assert!(!is_refused(&mut callee, members, address), "{members:?}");
+    }
+}
+
+/// A conflict stops the node.
+#[test]
+fn sole_voter_counts_as_outgrown_only_if_the_callers_log_lists_its_address() {
+    for (members, address, conflicts) in [(CLONE, 11, 0), (CLONE, 1, 0), (ORIGINAL, 1, 1)] {
+        let mut alone = open(SOLE_VOTER, 0, 1);
+        assert_eq!(alone.raft.role(), Role::Leader);
+        assert!(is_refused(&mut alone, members, address));
+        assert_eq!(alone.conflicts(), conflicts, "{members:?} at {address}");
+    }
+}
+
+#[test]
+fn leader_resigns_if_a_voter_follows_another_leader_in_its_epoch() {
+    let mut leader = open(ORIGINAL, 0, 5).elected();
+    // The first announcements time out, and are sent again.
+    (0..25).for_each(|_| leader.elapse(100));
+    let epoch = leader.raft.epoch();
+    leader.answer_all(|request| {
+        let response = EpochResponse {
+            error: ErrorCode::INVALID_REQUEST,
+            leader: LeaderInfo {
+                epoch,
+                leader_id: Some(4),
+                endpoint: Some(endpoint(4)),
+            },
+        };
+        matches!(request, Request::BeginQuorumEpoch(_))
+            .then_some(Response::BeginQuorumEpoch(response))
+    });
+    assert!(leader.conflicts() > 0);
+    assert_eq!(leader.raft.role(), Role::Resigned);
+}
