@@ -3,7 +3,7 @@
 
 use crate::error::ArchiveError;
 use crate::file::StoredFile;
-use crate::layout::{chain_directories, file_directories, files, leading_number};
+use crate::layout::{file_directories, files, leading_number, partition_chain_directories};
 use crate::manifest::Manifest;
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -27,6 +27,8 @@ pub struct Catalog {
     pub(crate) root: PathBuf,
     /// The chains. There is at least one.
     pub chains: Vec<Chain>,
+    /// The chain directories of earlier archives in the same place, which are not read.
+    pub earlier_directories: Vec<String>,
 }
 
 impl Catalog {
@@ -37,7 +39,8 @@ impl Catalog {
     pub fn read(root: &Path, checks_content: bool) -> Result<Self, ArchiveError> {
         let mut manifests = HashMap::new();
         let mut faults = BTreeMap::new();
-        for chain in chain_directories(root)? {
+        let (directories, earlier_directories) = partition_chain_directories(root)?;
+        for chain in directories {
             for directory in file_directories(root, &chain)? {
                 for name in files(root, &directory)? {
                     let checked = StoredFile::open(root, &name).and_then(|file| {
@@ -57,7 +60,11 @@ impl Catalog {
             )));
         }
         let root = root.to_owned();
-        Ok(Self { root, chains })
+        Ok(Self {
+            root,
+            chains,
+            earlier_directories,
+        })
     }
 }
 

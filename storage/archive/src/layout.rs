@@ -41,12 +41,31 @@ fn list(
     Ok(paths.into_iter().map(|(_, path)| path).collect())
 }
 
+/// Returns the id of the archive that has the chain directory `name`, or `None` for another name.
+pub(crate) fn archive_id_of(name: &str) -> Option<i64> {
+    let is_history = |text: &str| text.len() == 16 && u64::from_str_radix(text, 16).is_ok();
+    match name.split('-').collect::<Vec<_>>()[..] {
+        [_, history] if is_history(history) => Some(0),
+        [_, history, id] if is_history(history) => id.parse().ok(),
+        _ => None,
+    }
+}
+
+/// Returns the chain directories of the newest archive in `root`, and those of any earlier ones.
+/// Both lists begin with the lowest number.
+pub(crate) fn partition_chain_directories(
+    root: &Path,
+) -> Result<(Vec<String>, Vec<String>), ArchiveError> {
+    let all = list(root, "", |name| archive_id_of(name).is_some())?;
+    let newest = all.iter().filter_map(|name| archive_id_of(name)).max();
+    Ok(all
+        .into_iter()
+        .partition(|name| archive_id_of(name) == newest))
+}
+
 /// Returns the directories of the chains, oldest first.
 pub(crate) fn chain_directories(root: &Path) -> Result<Vec<String>, ArchiveError> {
-    let is_history = |text: &str| text.len() == 16 && u64::from_str_radix(text, 16).is_ok();
-    list(root, "", |name| {
-        name.split_once('-').is_some_and(|(_, id)| is_history(id))
-    })
+    Ok(partition_chain_directories(root)?.0)
 }
 
 /// Returns the directories of a chain that have its files, oldest first.

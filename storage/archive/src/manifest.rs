@@ -42,6 +42,10 @@ pub struct FileLink {
 /// What one run has archived. Later releases may add fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Manifest {
+    /// When the first run of the archive ended, in milliseconds since the Unix epoch, or 0. It
+    /// keeps the files apart from those of an earlier archive that were copied to the same place.
+    #[serde(default)]
+    pub archive_id: i64,
     /// The cluster id of the quorum.
     pub cluster_id: String,
     /// The history id of the log, or 0 if its release has none.
@@ -90,6 +94,7 @@ impl Manifest {
     #[must_use]
     pub fn path(&self) -> String {
         let Self {
+            archive_id,
             chain,
             history_id,
             run,
@@ -100,7 +105,11 @@ impl Manifest {
         let directory = run / FILES_PER_DIRECTORY;
         let kind = if *run == 0 { "base" } else { "piece" };
         let name = format!("{run:08}-{start_offset}-{end_offset}.{kind}");
-        format!("{chain:06}-{history_id:016x}/{directory:05}/{name}")
+        let archive = match archive_id {
+            0 => String::new(),
+            id => format!("-{id}"),
+        };
+        format!("{chain:06}-{history_id:016x}{archive}/{directory:05}/{name}")
     }
 
     pub(crate) fn link(&self) -> FileLink {

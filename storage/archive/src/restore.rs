@@ -4,7 +4,7 @@ use crate::catalog::{Catalog, Chain};
 use crate::error::ArchiveError;
 use crate::file::StoredFile;
 use crate::manifest::Manifest;
-use crate::time::format_time;
+use crate::time::{format_time, now_ms};
 use quorate_format::{StateMachineBatch, StateMachineRecord};
 use quorate_raft::{Epoch, Offset};
 use quorate_storage::BackupMetadata;
@@ -62,7 +62,11 @@ impl Catalog {
         let chains = self.selected_chains(chain)?;
         let runs = match moment {
             Moment::Newest => runs_until_time(&chains, i64::MAX)?,
-            Moment::Time(time_ms) => runs_until_time(&chains, time_ms)?,
+            Moment::Time(time_ms) => {
+                let runs = runs_until_time(&chains, time_ms)?;
+                check_clock_order(&chains, &runs[runs.len() - 1], now_ms())?;
+                runs
+            }
             Moment::BeforeOffset(offset) => runs_before_offset(&chains, offset)?,
         };
         let end_offset = match moment {
@@ -140,6 +144,9 @@ impl Catalog {
     /// Gives `plan` the users, the ACLs and the protection of the newest run, and returns that run.
     /// A login that was revoked after the moment then stays revoked.
     ///
+    /// The moment never loses protection. If the quorum was opened or replaced by an open one
+    /// later, the users are those of the last run that had any.
+    ///
     /// # Errors
     /// Fails if the quorum has users, and a bad file may have their newest state.
     pub fn use_newest_users<'a>(
@@ -149,11 +156,13 @@ impl Catalog {
         let chains = self.chains.iter();
         let runs = chains.flat_map(|chain| chain.runs.iter().chain(&chain.later_runs));
         let (mut users_run, mut fault) = (plan.last_run(), None);
+        let had_users = plan.metadata.state.access_tables.is_some();
         for run in runs.rev() {
             match self.read_metadata(run) {
+                Ok(open) if had_users && open.state.access_tables.is_none() => {}
                 Ok(newest) => {
                     plan.metadata.state.access_tables = newest.state.access_tables;
-                    plan.metadata.access_control_flags = newest.access_control_flags;
+                    plan.metadata.access_control_flags |= newest.access_control_flags;
                     users_run = run;
                     break;
                 }
@@ -205,14 +214,41 @@ fn runs_until_time<'a>(chains: &[&'a Chain], time_ms: i64) -> Result<&'a [Manife
     }))
 }
 
+/// Refuses a run that was chosen by its time, if an earlier run has a later time. One of the two
+/// times is wrong then. A time after `now_ms` is known to be the wrong one.
+fn check_clock_order(
+    chains: &[&Chain],
+    chosen: &Manifest,
+    now_ms: i64,
+) -> Result<(), ArchiveError> {
+    let mut runs = chains.iter().flat_map(|chain| chain.runs.iter().rev());
+    let contradicts = |run: &&Manifest| {
+        (run.chain, run.run) < (chosen.chain, chosen.run)
+            && (chosen.ended_ms + 1..=now_ms).contains(&run.ended_ms)
+    };
+    let Some(earlier) = runs.find(contradicts) else {
+        return Ok(());
+    };
+    Err(ArchiveError::Refused(format!(
+        "the time is ambiguous, because the archiver's clock went back. The run of {} ends at \
+         offset {}, and a later run of {} at offset {}. Choose the moment with --before-offset",
+        format_time(earlier.ended_ms),
+        earlier.end_offset,
+        format_time(chosen.ended_ms),
+        chosen.end_offset
+    )))
+}
+
+/// Selects the oldest chain that has the offset, because a later base has later settings.
 fn runs_before_offset<'a>(
     chains: &[&'a Chain],
     offset: i64,
 ) -> Result<&'a [Manifest], ArchiveError> {
     let mut found = chains
         .iter()
+        .rev()
         .filter_map(|chain| chain.runs_before_offset(offset));
-    let Some(newest) = found.next() else {
+    let Some(oldest) = found.next() else {
         let may_have_it =
             |chain: &&&Chain| (chain.runs.last()).is_none_or(|run| run.end_offset < offset);
         let fault = chains
@@ -237,12 +273,22 @@ fn runs_before_offset<'a>(
             ))
         }));
     };
-    match found.find(|other| other[0].timeline != newest[0].timeline) {
-        None => Ok(newest),
+    // A log that was rolled back later has used the offset again, even if no chain has that state.
+    let reuses_offset = |run: &&Manifest| {
+        run.chain > oldest[0].chain
+            && run.history_id == oldest[0].history_id
+            && offset <= run.end_offset
+    };
+    let last_runs = chains.iter().filter_map(|chain| chain.runs.last());
+    let mut others = found
+        .map(|runs| &runs[0])
+        .chain(last_runs.filter(reuses_offset));
+    match others.find(|other| other.timeline != oldest[0].timeline) {
+        None => Ok(oldest),
         Some(other) => Err(ArchiveError::Refused(format!(
-            "the chains {} and {} both have offset {offset}, because the quorum was rolled back \
-             between them. Choose one with --chain",
-            other[0].chain, newest[0].chain
+            "the logs of the chains {} and {} both have offset {offset}, because the quorum was \
+             rolled back between them. Choose one with --chain",
+            oldest[0].chain, other.chain
         ))),
     }
 }
@@ -302,5 +348,30 @@ impl<'a> RestorePlan<'a> {
                 Err(error)
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_is_ambiguous_only_for_a_run_that_ended_before_an_earlier_one() {
+        let now_ms = 100;
+        let run = |(run, ended_ms)| Manifest {
+            run,
+            ended_ms,
+            ..Manifest::default()
+        };
+        // The clock was far ahead in run 1, and behind in run 3.
+        let chain = Chain {
+            number: 0,
+            runs: (0..).zip([10, 9000, 30, 5, 50]).map(run).collect(),
+            later_runs: Vec::new(),
+            faults: Default::default(),
+        };
+        let is_refused = |run: &&Manifest| check_clock_order(&[&chain], run, now_ms).is_err();
+        let refused = chain.runs.iter().filter(is_refused).map(|run| run.run);
+        assert_eq!(Vec::from_iter(refused), [3]);
     }
 }

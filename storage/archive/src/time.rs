@@ -15,6 +15,10 @@ pub fn format_time(unix_ms: i64) -> String {
     time.map_or_else(|_| unix_ms.to_string(), |time| format!("{time:.3}"))
 }
 
+pub(crate) fn now_ms() -> i64 {
+    Timestamp::now().as_millisecond()
+}
+
 /// Reads a duration such as `7d` or `36 hours`.
 ///
 /// # Errors

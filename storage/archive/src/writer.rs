@@ -6,8 +6,9 @@
 
 use crate::error::ArchiveError;
 use crate::file::{FILE_MODE, NewFile, StoredFile};
-use crate::layout::{chain_directories, file_directories, files, leading_number};
+use crate::layout::{archive_id_of, chain_directories, file_directories, files, leading_number};
 use crate::manifest::{FILES_PER_DIRECTORY, Manifest};
+use crate::time::now_ms;
 use quorate_storage::BackupMetadata;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind};
@@ -142,6 +143,7 @@ impl ArchiveWriter {
         head: Option<&Manifest>,
     ) -> Result<Manifest, ArchiveError> {
         let newest = chain_directories(&self.root)?.pop();
+        run.archive_id = (newest.as_deref().and_then(archive_id_of)).unwrap_or(run.ended_ms);
         run.chain = newest.and_then(|name| leading_number(&name)).unwrap_or(0) + 1;
         if run.timeline == 0 {
             run.timeline = run.chain;
@@ -164,6 +166,7 @@ impl ArchiveWriter {
         head: &Manifest,
     ) -> Result<Manifest, ArchiveError> {
         (run.chain, run.run, run.timeline) = (head.chain, head.run + 1, head.timeline);
+        run.archive_id = head.archive_id;
         run.previous = Some(head.link());
         run.base = head.base.clone().or_else(|| Some(head.link()));
         let mut metadata = metadata.encode();
@@ -200,7 +203,7 @@ impl ArchiveWriter {
     }
 
     /// Removes the oldest chains that no moment from `keep_from_ms` on needs, and returns their
-    /// directories. A chain goes only if the next one's base is that old, and intact.
+    /// directories. A chain goes only if it and the next one's intact base are that old.
     ///
     /// # Errors
     /// Fails if the archive cannot be read or changed.
@@ -219,6 +222,15 @@ impl ArchiveWriter {
             }
         }
         chains.truncate(pruned_count);
+        // The clock may have been behind when the next base was made.
+        let kept_period = keep_from_ms + 1..=now_ms();
+        for index in 0..chains.len() {
+            let ended_ms = self.last_run_ended_ms(&chains[index])?;
+            if ended_ms.is_some_and(|ms| kept_period.contains(&ms)) {
+                chains.truncate(index);
+                break;
+            }
+        }
         let pruned = self.root.join(PRUNED_DIRECTORY_NAME);
         for chain in &chains {
             let path = self.root.join(chain);
@@ -227,6 +239,15 @@ impl ArchiveWriter {
             fs::remove_dir_all(&pruned).map_err(ArchiveError::io("remove", &pruned))?;
         }
         Ok(chains)
+    }
+
+    fn last_run_ended_ms(&self, chain: &str) -> Result<Option<i64>, ArchiveError> {
+        let Some(directory) = file_directories(&self.root, chain)?.pop() else {
+            return Ok(None);
+        };
+        let last = files(&self.root, &directory)?.pop();
+        let last = last.and_then(|name| StoredFile::open(&self.root, &name).ok());
+        Ok(last.map(|file| file.manifest.ended_ms))
     }
 
     fn open_base(&self, chain: &str) -> Result<Option<StoredFile>, ArchiveError> {

@@ -160,7 +160,13 @@ impl Replayer {
         let newest = chains.find(|chain| !chain.runs.is_empty());
         let runs = &newest.expect("a moment has been restored").runs;
         let advice = |error| format!("cannot read the newest users: {error}. See --old-users");
-        store.auth = self.replay_runs(runs, i64::MAX).map_err(advice)?.auth;
+        let auth = self.replay_runs(runs, i64::MAX).map_err(advice)?.auth;
+        if store.auth.is_enabled && !auth.is_enabled {
+            let text = "authentication was on at that moment, but is off in the newest run, so \
+                        the file would be unprotected. --old-users keeps the users of the moment";
+            return Err(text.into());
+        }
+        store.auth = auth;
         let run = &runs[runs.len() - 1];
         match self.catalog.first_fault_after(run) {
             Some(fault) if store.auth.users().count() > 0 => Err(fault.hides_newest_users().into()),

@@ -94,3 +94,20 @@ fn extracted_snapshot_lacks_a_user_that_was_deleted_after_its_moment() {
     );
     assert_eq!(etcdctl(&members, "user list").trim(), "");
 }
+
+#[test]
+fn moment_with_authentication_is_not_extracted_without_it() {
+    let members = Members::new(1, "").started();
+    for command in [
+        "user add root:secret",
+        "user grant-role root root",
+        "auth enable",
+        "--user root:secret put key protected",
+        "--user root:secret auth disable",
+    ] {
+        etcdctl(&members, command);
+    }
+    update_archive(&members, "");
+    let refused = members.run("extract archive moment.db --revision 2");
+    assert_has(&refused.unwrap_err(), "would be unprotected");
+}

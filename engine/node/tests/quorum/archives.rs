@@ -112,7 +112,23 @@ fn single_voter() -> TestResult<Started> {
 
 #[test]
 fn rollback_starts_a_separate_chain_and_makes_its_offsets_ambiguous() -> TestResult {
+    roll_back_between_two_runs(false)
+}
+
+#[test]
+fn rollback_is_noticed_although_compaction_has_passed_the_last_archived_batch() -> TestResult {
+    roll_back_between_two_runs(true)
+}
+
+fn roll_back_between_two_runs(compacts: bool) -> TestResult {
     let (mut nodes, archive) = (single_voter()?, Archive::new());
+    if compacts {
+        let policy = [
+            "--set=cleanup.policy=compact",
+            "--set=delete.retention.ms=1",
+        ];
+        nodes.until_done(&[&["quorum", "policy"], &policy[..]].concat());
+    }
     let copy = archive.scratch.path().join("volume");
     nodes.stop(1);
     let mut copy_command = std::process::Command::new("cp");
@@ -127,6 +143,14 @@ fn rollback_starts_a_separate_chain_and_makes_its_offsets_ambiguous() -> TestRes
     for value in ["lost", "kept"] {
         nodes.start(1);
         nodes.put("key", value);
+        if compacts && value == "kept" {
+            nodes.put("other", "overwritten");
+            nodes.until_done(&["delete", "other"]);
+            nodes.put("last", "");
+            nodes.wait_for("a compaction", || {
+                (!nodes.until_done(&["tail"]).contains("overwritten")).then_some(())
+            });
+        }
         let printed = archive.update_from(&nodes, &[]);
         assert_eq!(
             printed.contains("rolled back"),
@@ -139,9 +163,8 @@ fn rollback_starts_a_separate_chain_and_makes_its_offsets_ambiguous() -> TestRes
             fs::rename(&copy, nodes.dir(1))?;
         }
     }
-    let (end, keys) = archive.restored(&[]);
-    assert_eq!(keys["key"].1, "kept");
-    let offset = format!("--before-offset={end}");
+    assert_eq!(archive.restored(&[]).1["key"].1, "kept");
+    let offset = format!("--before-offset={}", archive.restored(&["--chain=1"]).0);
     assert!(archive.restore(&[&offset]).stderr.contains("--chain"));
     assert_eq!(archive.restored(&[&offset, "--chain=1"]).1["key"].1, "lost");
     Ok(())
@@ -195,10 +218,44 @@ async fn compaction_of_a_small_log_between_two_runs_leaves_no_gap() -> TestResul
         (!nodes.until_done(&["tail"]).contains("overwritten")).then_some(())
     });
 
+    // An operator who has made a mistake may stop the compaction first.
+    nodes.until_done(&["quorum", "policy", "--set=cleanup.policy=keep"]);
     let printed = archive.update_from(&nodes, &[]);
     assert!(!printed.contains("new base"), "{printed}");
     let (_, keys) = archive.restored(&[&format!("--before-offset={overwrite}")]);
     assert_eq!(keys["key"].1, "overwritten");
+    Ok(())
+}
+
+#[test]
+fn offset_is_restored_from_the_run_that_ended_there_instead_of_a_later_base() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    archive.update_from(&nodes, &[]);
+    let moment = format!("--before-offset={}", archive.restored(&[]).0);
+    nodes.put("key", "second");
+    archive.update_from(&nodes, &["--new-base"]);
+    let printed = archive.restore(&[&moment]).expect_success();
+    assert!(printed.contains("of chain 1, the end of"), "{printed}");
+    Ok(())
+}
+
+#[test]
+fn archive_that_began_again_is_not_mixed_with_the_earlier_one_in_its_copy() -> TestResult {
+    let (nodes, lost, bucket) = (single_voter()?, Archive::new(), Archive::new());
+    lost.update_from(&nodes, &[]);
+    lost.update_from(&nodes, &["--new-base"]);
+    nodes.put("key", "second");
+    bucket.update_from(&nodes, &[]);
+    for entry in fs::read_dir(&lost.dir)?.flatten() {
+        fs::rename(entry.path(), Path::new(&bucket.dir).join(entry.file_name()))?;
+    }
+    assert_eq!(bucket.restored(&[]).1["key"].1, "second");
+    let verified = nodes.until_done(&["archive", "verify", &bucket.dir]);
+    assert!(
+        verified.contains("an earlier archive: 000001"),
+        "{verified}"
+    );
+    assert!(!bucket.update_from(&nodes, &["--keep=1h"]).contains("base"));
     Ok(())
 }
 

@@ -4,7 +4,6 @@
 use super::{PendingRead, ReadId, Replica};
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
-use quorate_format::Cleanup;
 use quorate_raft::{ErrorCode, Offset, Role};
 use quorate_storage::{ReadError, SnapshotInfo, SnapshotRead};
 
@@ -99,7 +98,6 @@ impl Replica {
         end: Option<Offset>,
     ) -> CommittedRead {
         let is_available = self.raft.role() == Role::Leader
-            && self.cleanup_policy().cleanup == Cleanup::Compact
             && from >= self.lowest_valid_fetch_offset()
             && from >= self.uncompacted_start_offset();
         match end {

@@ -32,6 +32,17 @@ pub(super) enum Increment {
     RolledBack,
 }
 
+/// Returns whether a different batch has offsets of the `archived` one, and cannot be what
+/// compaction has left of that.
+fn replaces(header: &BatchHeader, archived: BatchId) -> bool {
+    let found = BatchId::from(header);
+    let is_within = archived.offset <= found.offset && found.end_offset <= archived.end_offset;
+    let is_remainder = is_within
+        && found.epoch == archived.epoch
+        && i64::from(header.count) < archived.end_offset - archived.offset;
+    found.offset < archived.end_offset && !is_remainder
+}
+
 impl BackupSource {
     /// Reads the batch that has `from` or follows it, and possibly more. Returns `None` if the log
     /// lacks that offset.
@@ -114,6 +125,11 @@ impl BackupSource {
                 let id = BatchId::from(&header);
                 if let Some(archived) = unchecked.take() {
                     if id != archived {
+                        // Only a base can end with a batch that compaction had changed.
+                        let is_original = head.run > 0 || archived.offset >= head.start_offset;
+                        if is_original && replaces(&header, archived) {
+                            return Ok(Increment::RolledBack);
+                        }
                         return self.explain_difference(client, next).await;
                     }
                 } else if header.base_offset < archived_end {

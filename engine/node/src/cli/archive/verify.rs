@@ -11,6 +11,8 @@ struct ArchiveSummary<'a> {
     chains: Vec<ChainSummary<'a>>,
     /// A message for each bad file.
     faults: Vec<String>,
+    /// The directories of earlier archives in the same place.
+    earlier_directories: &'a [String],
 }
 
 /// The part of a chain that can be restored.
@@ -92,6 +94,7 @@ pub(super) fn run(dir: &Path, as_json: bool) -> Result<(), Failure> {
     let summary = ArchiveSummary {
         chains: catalog.chains.iter().filter_map(ChainSummary::of).collect(),
         faults: faults.map(ToString::to_string).collect(),
+        earlier_directories: &catalog.earlier_directories,
     };
     let mut out = Output::new();
     if as_json {
@@ -102,6 +105,13 @@ pub(super) fn run(dir: &Path, as_json: bool) -> Result<(), Failure> {
             for line in chain.lines(previous.replace(chain)) {
                 out.write_line(line)?;
             }
+        }
+        if !summary.earlier_directories.is_empty() {
+            out.write_line(format!(
+                "not read, because they belong to an earlier archive: {}. To use that archive, \
+                 move these directories to a directory of their own",
+                summary.earlier_directories.join(", ")
+            ))?;
         }
         for fault in &summary.faults {
             out.write_line(format!("bad file: {fault}"))?;

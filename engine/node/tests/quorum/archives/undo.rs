@@ -1,7 +1,7 @@
 //! Runs the recipe that undoes a wrong delete, and checks what a restore does to logins.
 
 use super::{Archive, single_voter};
-use crate::common::{QUORATE, TestResult, WAIT_TIMEOUT, quorate, s};
+use crate::common::{QUORATE, Started, TestResult, WAIT_TIMEOUT, quorate, s};
 use quorate_testbed::Process;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -20,6 +20,13 @@ fn open(archive: &Archive, flags: &[&str]) -> TestResult<(Process, Value)> {
     let mut line = String::new();
     BufReader::new(process.stdout.as_mut().expect("piped")).read_line(&mut line)?;
     Ok((process, serde_json::from_str(&line)?))
+}
+
+fn cluster_id(nodes: &Started) -> String {
+    let archive = Archive::new();
+    archive.update_from(nodes, &[]);
+    let id = &archive.chains()[0]["cluster_id"];
+    id.as_str().expect("a text").to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -55,7 +62,7 @@ async fn deleted_keys_come_back_without_locks_and_without_overwriting_newer_ones
 
 #[test]
 fn restore_keeps_a_later_revocation_and_a_scratch_quorum_needs_its_certificate() -> TestResult {
-    let mut nodes = crate::common::Started::new(1)?;
+    let mut nodes = Started::new(1)?;
     let authorizer = "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.\
                       StandardAuthorizer";
     nodes.start_new(1, &[authorizer, "--set=super.users=User:ANONYMOUS"]);
@@ -88,6 +95,19 @@ fn restore_keeps_a_later_revocation_and_a_scratch_quorum_needs_its_certificate()
     );
     let printed = archive.restore(&[&moment, "--old-users"]).expect_success();
     assert!(printed.contains("works again: alice") && has_alice());
+
+    // An open quorum that replaces this one does not take the protection from its moments.
+    let (open_quorum, continued) = (single_voter()?, Archive::new());
+    let mut copy = Command::new("cp");
+    assert!(
+        copy.args(["-a", &archive.dir, &continued.dir])
+            .status()?
+            .success()
+    );
+    let accept = format!("--accept-cluster={}", cluster_id(&open_quorum));
+    continued.update_from(&open_quorum, &[&accept]);
+    let printed = continued.restore(&["--chain=1"]).expect_success();
+    assert!(printed.contains("0 users"), "{printed}");
 
     // This file has the removal, and a later one refers to it.
     archive.update_from(&nodes, &[]);
