@@ -58,7 +58,7 @@ enum Command {
     HostAgent,
     /// Draw a flamegraph of a node that runs on this host. This needs perf
     Flamegraph(flame::Arguments),
-    /// Measure latency, memory and disk use during one long run with retention
+    /// Measure latency, memory and disk use during one long run
     Soak(soak::Arguments),
     /// Measure the CPU time that each loop of a voter spends on a commit
     Loops(loops::Arguments),

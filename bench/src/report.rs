@@ -161,6 +161,9 @@ fn write(report: Report<'_>) -> Outcome<()> {
         _ => failover::write(&report)?,
     };
     fs::write(&path, text)?;
+    if report.page_name() == "failover" {
+        performance::update_front_page(&report)?;
+    }
     println!("{}", path.display());
     if missed.is_empty() {
         Ok(())
@@ -175,6 +178,10 @@ struct Report<'a> {
 }
 
 impl Report<'_> {
+    fn with_topic(&self, topic: &'static str) -> Self {
+        Self { topic, ..*self }
+    }
+
     fn page_name(&self) -> &str {
         match self.topic {
             "scale" | "peers" => "performance",
@@ -228,6 +235,14 @@ impl Report<'_> {
     /// Returns `short` for a `--quick` report, and `long` otherwise.
     fn full_or_quick<'a>(&self, long: &'a str, short: &'a str) -> &'a str {
         if self.arguments.quick { short } else { long }
+    }
+
+    /// Returns the paragraph that marks the page of a `--quick` report.
+    fn quick_notice(&self) -> &'static str {
+        self.full_or_quick(
+            "",
+            "**This is a quick report. It only shows that each part runs.**\n\n",
+        )
     }
 
     /// Runs a comparison with other systems, and keeps its output as the page's raw data.

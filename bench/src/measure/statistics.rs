@@ -56,6 +56,10 @@ impl Spread {
         })
     }
 
+    pub(crate) fn overlaps(self, other: Self) -> bool {
+        self.lowest <= other.highest && other.lowest <= self.highest
+    }
+
     /// Formats a table cell, which is a dash if nothing was measured.
     pub(crate) fn table_cell(spread: Option<Self>) -> String {
         spread.map_or("-".to_owned(), |spread| {

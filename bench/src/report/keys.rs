@@ -11,6 +11,7 @@ use crate::measure::Outcome;
 use crate::measure::statistics::{format_tiny_value, median_and_range, ratios};
 use crate::measure::table::{self, decimal};
 use crate::systems::quorate::flush_method;
+use std::fs;
 
 const INTRODUCTION: &str = "\
 # Keys and conditions
@@ -18,8 +19,7 @@ const INTRODUCTION: &str = "\
 This page compares [conditional puts and reads by key](../docs/keys.md) with those of etcd and NATS.
 It also shows the cost of many keys. Below 1, a ratio of p50 is a gain, and a ratio of rates is a
 loss. The protocols and features differ here: etcd also pays for gRPC and an ordered index with
-revisions. [etcd.md](etcd.md) compares both through the same API, where the ratios are much
-smaller.\n\n";
+revisions. [etcd.md](etcd.md) compares both through the same API.\n\n";
 
 const CALLS_METHOD_TEXT: &str = "\
 A figure is the median of the rounds, with the lowest and the highest one. A ratio is the median of
@@ -72,6 +72,9 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let starts = report.full_or_quick("3", "1");
     let line = format!("key-index --keys {keys} --rounds {starts}");
     let index: Vec<key_index::Row> = report.run_json(&line, &program)?;
+    let rounds_json = serde_json::to_string_pretty(&calls)?;
+    fs::write(report.file_path("rounds", "json"), rounds_json + "\n")?;
+    table::write_rows(&report.file_path("index", "csv"), &index)?;
     let origin = Provenance {
         others: rival_versions(&arguments.peers_dir).join(", "),
         flush_method: flush_method(&arguments.dir)?.to_owned(),
@@ -85,7 +88,9 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         "{INTRODUCTION}{}\n{origin}\n\nRun `bench/peers/get` first.\n\n{command}\n\
          ## Calls\n\n{}\nEach figure has {rounds} rounds of {seconds} s, each after a warm-up.\n\
          {CALLS_METHOD_TEXT}\n## Many keys\n\n{}\n\
-         The times of start and list are medians of {starts} rounds.\n{INDEX_METHOD_TEXT}",
+         The times of start and list are medians of {starts} rounds.\n{INDEX_METHOD_TEXT}\n\
+         The raw data are [the rounds of the calls](data/keys-rounds.json) and \
+         [the last table](data/keys-index.csv).\n",
         ratio_table(&calls),
         call_table(&calls),
         index_table(&index),

@@ -45,6 +45,16 @@ impl Provenance {
         write_rows(&report.file_path("parts", "csv"), origins)
     }
 
+    /// Returns a line that names the build and the CPUs with which the logs were measured.
+    pub(super) fn short_description(&self) -> String {
+        let cpus = match self.machine.split_once(", family") {
+            Some((model, _)) => format!("{model})"),
+            None => self.machine.clone(),
+        };
+        let build = build_phrase(&self.commit);
+        format!("The logs were measured {build} on {cpus}.\n")
+    }
+
     /// Returns a Markdown code block with the command that reproduces the report.
     pub(super) fn rerun_command(&self, words: &str) -> String {
         cargo_command(&format!("-- report {words} --date {}", self.date))

@@ -4,12 +4,12 @@
 //! Each part stores its results in a CSV file, and the pages are generated from those files. One
 //! part can therefore be measured again while the others keep their results.
 //!
-//! `rivals` writes the front page and the comparison. `text` writes the detail page, with sections
-//! from `costs`, `floor`, `kafka_raft`, `loops` and `timeline`. `pipeline`, `soak` and `volumes`
-//! each write one page.
+//! `text` writes the detail page, with sections from `costs`, `floor`, `kafka_raft`, `loops` and
+//! `timeline`. `front`, `rivals`, `pipeline`, `soak` and `volumes` each write one page.
 
 mod costs;
 mod floor;
+mod front;
 mod kafka_raft;
 mod loops;
 mod pipeline;
@@ -83,7 +83,7 @@ pub(crate) enum Part {
     Fsync,
     /// The CPU time of each loop
     Loops,
-    /// A run of 30 minutes with retention
+    /// A run of 30 minutes with the defaults
     Soak,
     /// The floor and commits in turn
     Floor,
@@ -192,6 +192,7 @@ pub(super) fn write(report: &Report<'_>, missed: &mut Vec<String>) -> Outcome<St
             Err(error) => missed.push(format!("{} ({error})", cli_name(part))),
         }
     }
+    front::write(report)?;
     rivals::write(report, &origins)?;
     fs::write(
         report.out_dir().join("pipeline.md"),
@@ -204,6 +205,15 @@ pub(super) fn write(report: &Report<'_>, missed: &mut Vec<String>) -> Outcome<St
         fs::write(report.out_dir().join("soak.md"), page)?;
     }
     text::write(report)
+}
+
+/// Rewrites an existing front page, after another report has changed one of its figures.
+pub(super) fn update_front_page(report: &Report<'_>) -> Outcome<()> {
+    let report = report.with_topic("performance");
+    if report.out_dir().join("README.md").exists() && Part::Logs.path(&report, "csv").exists() {
+        front::write(&report)?;
+    }
+    Ok(())
 }
 
 /// Measures `part`, and writes its CSV file.
@@ -235,7 +245,7 @@ fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
             &[],
         ),
         Part::Soak => {
-            let line = line("soak --seconds", "1800", "6");
+            let line = line("soak --keep --seconds", "1800", "6");
             part.run_and_save::<IntervalStats>(report, &line, &[part.histograms_flag(report)])
         }
         Part::Reading => {

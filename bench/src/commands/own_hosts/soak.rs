@@ -1,5 +1,4 @@
-//! The `soak` benchmark: one long open loop with retention, and its latency, memory and disk use
-//! over time.
+//! The `soak` benchmark: one long open loop, and its latency, memory and disk use over time.
 //!
 //! A plain writer runs on the same disk, to show whether a stall is the machine's.
 
@@ -34,6 +33,10 @@ pub(crate) struct Arguments {
     /// The log's retention.bytes
     #[arg(long, default_value_t = 1 << 30, value_name = "BYTES")]
     retention: u64,
+    /// Keep all records and the key index, as `quorate start` does by default. The full run then
+    /// needs about 45 GB
+    #[arg(long, conflicts_with = "retention")]
+    keep: bool,
     /// Write the histogram of each interval to this file, in HdrHistogram's log format
     #[arg(long, value_name = "FILE")]
     histograms: Option<PathBuf>,
@@ -62,7 +65,9 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // Fail now, and not after the run.
     let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
     let quorum = Quorum::start(arguments.common.setup().like_production())?;
-    quorum.run_admin(&retention_command(arguments.retention))?;
+    if !arguments.keep {
+        quorum.run_admin(&retention_command(arguments.retention))?;
+    }
     let plan = Plan {
         connections: 1,
         ..Plan::open_loop(arguments.rate.into(), arguments.seconds)

@@ -280,6 +280,19 @@ impl Summary<'_> {
         table
     }
 
+    /// Names the cells in which each run of `rival` is better than each run of `ours`.
+    pub(crate) fn clear_losses(&self, ours: &str, rival: &str) -> Vec<String> {
+        let name_if_lost = |cell @ (load, figure): (Load, Metric)| {
+            let (own, other) = (self.best_result(ours, cell), self.best_result(rival, cell)?);
+            let is_lost = own.is_none_or(|own| {
+                figure.sort_key(other.median) < figure.sort_key(own.median) && !own.overlaps(other)
+            });
+            let figure = figure.label().trim_end_matches(" in ms");
+            is_lost.then(|| format!("{figure} with {}", load.label()))
+        };
+        self.cells().filter_map(name_if_lost).collect()
+    }
+
     /// Returns the points of a system's line. It ends before the first rate that saturates the
     /// system, because latency there only shows how long the run was. A point needs all rounds.
     fn plot_series(&self, system: &str, figure: Metric) -> plot::Series {

@@ -4,6 +4,7 @@ use super::{Part, latency_ratios};
 use crate::commands::local_quorum::settings::Row;
 use crate::measure::Outcome;
 use crate::measure::plot::{self, Labels, Series};
+use crate::measure::statistics::Spread;
 use crate::measure::table::{self, decimal, distinct};
 use crate::report::Report;
 use std::fmt::Write as _;
@@ -32,26 +33,50 @@ pub(super) fn measure(report: &Report<'_>) -> Outcome<()> {
 }
 
 /// The result rows for one network round-trip time.
-struct RoundTripRows<'a>(Vec<&'a Row>);
+struct RoundTripRows<'a> {
+    round_trip_ms: f64,
+    rows: Vec<&'a Row>,
+}
 
-impl RoundTripRows<'_> {
+impl<'a> RoundTripRows<'a> {
+    fn split(rows: &'a [Row]) -> Vec<Self> {
+        let defaults = rows.iter().filter(|row| row.setting == "defaults");
+        let with_delay = |delay: Option<f64>| Self {
+            round_trip_ms: 2.0 * delay.unwrap_or_default(),
+            rows: rows.iter().filter(|row| row.delay_ms == delay).collect(),
+        };
+        let delays = distinct(defaults.map(|row| row.delay_ms));
+        delays.into_iter().map(with_delay).collect()
+    }
+
     fn setting_rows(&self, setting: &str) -> impl Iterator<Item = &Row> {
-        let rows = self.0.iter().copied();
+        let rows = self.rows.iter().copied();
         rows.filter(move |row| row.setting == setting)
     }
 
-    /// Formats the range of p50 ratios for `setting`, over the fixed-rate rows if `has_rate` is set
-    /// and the single-client rows otherwise.
-    fn p50_ratio_range(&self, setting: &str, has_rate: bool) -> String {
+    /// Returns the p50 ratios for `setting`, over the fixed-rate rows if `has_rate` is set and the
+    /// single-client rows otherwise.
+    fn p50_ratios(&self, setting: &str, has_rate: bool) -> Option<Spread> {
         let rows = (self.setting_rows(setting)).filter(|row| row.rate.is_some() == has_rate);
-        let mut ratios: Vec<f64> = rows.map(|row| row.p50_ratio).collect();
-        ratios.retain(|ratio| ratio.is_finite());
-        ratios.sort_by(f64::total_cmp);
-        match ratios[..] {
-            [] => "-".to_owned(),
-            [only] => format!("{only:.2}"),
-            [lowest, .., highest] => format!("{lowest:.2} to {highest:.2}"),
+        let ratios = rows.map(|row| row.p50_ratio);
+        Spread::new(ratios.filter(|ratio| ratio.is_finite()).collect())
+    }
+
+    fn p50_ratio_range(&self, setting: &str, has_rate: bool) -> String {
+        match self.p50_ratios(setting, has_rate) {
+            None => "-".to_owned(),
+            Some(ratios) if ratios.count == 1 => format!("{:.2}", ratios.median),
+            Some(ratios) => format!("{:.2} to {:.2}", ratios.lowest, ratios.highest),
         }
+    }
+
+    /// Returns whether the baseline's ratios under load overlap those of the control.
+    fn is_level(&self) -> bool {
+        let [baseline, control] =
+            [SINGLE_FETCH_SETTING, "control"].map(|setting| self.p50_ratios(setting, true));
+        baseline
+            .zip(control)
+            .is_none_or(|(one, other)| one.overlaps(other))
     }
 
     fn plot_series(&self) -> Vec<Series> {
@@ -87,15 +112,42 @@ impl RoundTripRows<'_> {
     }
 }
 
+/// Returns the main result, if it has been measured.
+pub(super) fn verdict(report: &Report<'_>) -> Outcome<Option<String>> {
+    let rows: Vec<Row> = Part::Pipeline.read_rows(report)?;
+    let distances = RoundTripRows::split(&rows);
+    let (level, different): (Vec<_>, Vec<_>) = distances.iter().partition(|one| one.is_level());
+    let mut sentences = Vec::new();
+    if !different.is_empty() {
+        let ratios = different.iter().map(|one| {
+            let range = one.p50_ratio_range(SINGLE_FETCH_SETTING, true);
+            format!(
+                "{range} times as long at a round trip of {} ms",
+                one.round_trip_ms
+            )
+        });
+        sentences.push(format!(
+            "**Without the pipelined Fetch, the median commit under load takes {}.**",
+            Vec::from_iter(ratios).join(", and ")
+        ));
+    }
+    if !level.is_empty() {
+        let round_trips = Vec::from_iter(level.iter().map(|one| one.round_trip_ms.to_string()));
+        sentences.push(format!(
+            "At {} ms, it is level with one Fetch at a time.",
+            round_trips.join(" and ")
+        ));
+    }
+    Ok((!sentences.is_empty()).then(|| sentences.join(" ")))
+}
+
 /// Draws the plots and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let rows: Vec<Row> = Part::Pipeline.read_rows(report)?;
     let mut summary = table::header(&["round trip", "one client", "under load", "control"]);
     let mut sections = String::new();
-    let defaults = rows.iter().filter(|row| row.setting == "defaults");
-    for delay in distinct(defaults.map(|row| row.delay_ms)) {
-        let distance = RoundTripRows(rows.iter().filter(|row| row.delay_ms == delay).collect());
-        let ms = 2.0 * delay.unwrap_or_default();
+    for distance in RoundTripRows::split(&rows) {
+        let ms = distance.round_trip_ms;
         summary += &table::format_row(&[
             format!("{ms} ms"),
             distance.p50_ratio_range(SINGLE_FETCH_SETTING, false),
@@ -121,8 +173,15 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
             distance.table()
         )?;
     }
+    let baseline = || {
+        rows.iter()
+            .filter(|row| row.setting == SINGLE_FETCH_SETTING)
+    };
     Ok(format!(
         include_str!("pipeline.txt"),
+        verdict = verdict(report)?.unwrap_or_default(),
+        lower_p99_count = baseline().filter(|row| row.p99_ratio < 1.0).count(),
+        load_count = baseline().count(),
         summary = summary,
         sections = sections
     ))

@@ -1,13 +1,14 @@
-//! The front page of the reports and the comparison behind it, from `quorate-bench rivals`.
+//! The comparison with other systems, from `quorate-bench rivals`.
 
 use super::Part;
+use super::front::HEADLINE_COLUMNS;
 use crate::commands::comparisons::rivals::{fsync, tools};
 use crate::measure::Outcome;
 use crate::measure::names::{
     AERON, AERON_PACKED, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD,
     QUORATE_UNBATCHED, ZOOKEEPER,
 };
-use crate::measure::statistics::{Spread, median};
+use crate::measure::statistics::{Spread, format_number, median};
 use crate::measure::sweep::RunResult;
 use crate::measure::sweep::summary::{Load, Metric, Summary, Table};
 use crate::measure::table::{self, decimal, distinct, markdown};
@@ -15,24 +16,7 @@ use crate::report::Report;
 use crate::report::origin::{self, Provenance};
 use std::fs;
 
-/// The entry for the long run in the list of pages.
-const SOAK_LINK_ROW: &str =
-    "| [soak.md](soak.md) | latency, memory and disk use during a long run with retention |\n";
-
 const LOG_RIVALS: [&str; 4] = [AERON, AERON_PACKED, NATS, KAFKA];
-
-const HEADLINE_COLUMNS: [(Load, Metric); 3] = [
-    (Load::Closed(1, 1), Metric::P50),
-    (Load::Open(2000), Metric::P99),
-    (Load::Closed(1024, 1), Metric::Rate),
-];
-
-/// ZooKeeper is fastest with four sessions.
-const STORE_COLUMNS: [(Load, Metric); 3] = [
-    HEADLINE_COLUMNS[0],
-    HEADLINE_COLUMNS[1],
-    (Load::Closed(1024, 4), Metric::Rate),
-];
 
 /// Returns the arguments of `quorate-bench` that measure `part`.
 fn arguments(part: Part) -> &'static str {
@@ -114,21 +98,8 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
     let stores = Summary(&stores);
     let log_losses = logs.loss_table(QUORATE, &LOG_RIVALS);
     let store_losses = stores.loss_table(QUORATE_ETCD, &[ETCD, ZOOKEEPER]);
-    let quick = report.full_or_quick(
-        "",
-        "**This is a quick report. It only shows that each part runs.**\n\n",
-    );
-    let has_soak = Part::Soak.path(report, "csv").exists();
-    let front = format!(
-        include_str!("front.txt"),
-        quick = quick,
-        soak = if has_soak { SOAK_LINK_ROW } else { "" },
-        logs = markdown(&logs.headline_table("logs on one disk", &HEADLINE_COLUMNS)),
-        modelled =
-            markdown(&modelled.headline_table("logs on modelled volumes", &HEADLINE_COLUMNS)),
-        stores = markdown(&stores.headline_table("stores", &STORE_COLUMNS)),
-    );
-    fs::write(report.out_dir().join("README.md"), front)?;
+    let sustained = Part::Sustained.read_rows(report)?;
+    let sustained_shared = Part::SustainedShared.read_rows(report)?;
     let commands = [
         Part::Logs,
         Part::SustainedShared,
@@ -141,13 +112,13 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
     ];
     let comparison = format!(
         include_str!("comparison.txt"),
-        quick = quick,
+        quick = report.quick_notice(),
         logs = markdown(&logs.table()),
         stores = markdown(&stores.table()),
         log_cpus = cpu_table(logs.0),
         modelled = markdown(&modelled.table()),
-        sustained = markdown(&Summary(&Part::Sustained.read_rows(report)?).table()),
-        sustained_shared = markdown(&Summary(&Part::SustainedShared.read_rows(report)?).table()),
+        sustained = long_runs_table(&sustained),
+        sustained_shared = long_runs_table(&sustained_shared),
         modelled_cpus = cpu_table(modelled.0),
         modelled_losses = format_losses(&modelled.loss_table(QUORATE, &LOG_RIVALS)),
         log_losses = format_losses(&log_losses),
@@ -167,6 +138,25 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
         report.out_dir().join("comparison.md"),
         comparison,
     )?)
+}
+
+/// Returns the table of the longer runs, and a sentence on their rare stalls.
+fn long_runs_table(runs: &[RunResult]) -> String {
+    let highest_of = |system: &String| {
+        let own = runs.iter().filter(|run| run.system == *system);
+        let micros = own.filter_map(|run| run.p999_us).reduce(f64::max)?;
+        Some(format!(
+            "{} ms for {system}",
+            format_number(micros / 1e3, 3)
+        ))
+    };
+    let systems = distinct(runs.iter().map(|run| &run.system));
+    let highest = Vec::from_iter(systems.into_iter().filter_map(highest_of));
+    let mut text = markdown(&Summary(runs).table());
+    if !highest.is_empty() {
+        text += &format!("\nThe highest p99.9 of a run was {}.\n", highest.join("; "));
+    }
+    text
 }
 
 /// Returns the median CPU use of each variant of each system, under the loads of the headline.

@@ -1,4 +1,4 @@
-//! The page about one long run with retention.
+//! The page about one long run.
 
 use crate::commands::own_hosts::soak::IntervalStats;
 use crate::measure::control::STALL_US;
@@ -56,14 +56,44 @@ pub(super) fn write(report: &Report<'_>, rows: &[IntervalStats]) -> Outcome<Stri
         plot::time_chart(&report.file_path(file, "svg"), &labels, &series, &[])?;
         pictures += &format!("![{caption}]({})\n\n", report.file_link(file, "svg"));
     }
+    let commits: u64 = rows.iter().map(|row| row.commits).sum();
     Ok(format!(
         include_str!("soak.txt"),
         minutes = format_number(minutes.last().copied().unwrap_or(0.0), 3),
+        rate = format_number(commits as f64 / rows.last().map_or(1.0, |row| row.end_s), 3),
+        verdict = verdict(rows),
         intervals = rows.len(),
         pictures = pictures,
         thirds = thirds,
         stalls = stall_section(rows),
     ))
+}
+
+/// Compares the last third of the run with the first one.
+fn verdict(rows: &[IntervalStats]) -> String {
+    let third = rows.len().div_ceil(3);
+    let compare = |(name, figure): PlotLine, unit: &str| {
+        let spread = |rows: &[IntervalStats]| Spread::new(rows.iter().map(figure).collect());
+        let (first, last) = (
+            spread(&rows[..third])?,
+            spread(&rows[rows.len() - third..])?,
+        );
+        let [before, after] = [first, last].map(|spread| format_number(spread.median, 3));
+        let ranges = if first.overlaps(last) {
+            "overlap"
+        } else {
+            "do not overlap"
+        };
+        Some(format!(
+            "The {name} is {before} {unit} in the first third and {after} {unit} in the last, and \
+             the ranges {ranges}."
+        ))
+    };
+    let sentences = [
+        compare(LATENCY_LINES[0], "ms"),
+        compare(MEMORY_AND_DISK_LINES[0], "MiB"),
+    ];
+    Vec::from_iter(sentences.into_iter().flatten()).join("\n")
 }
 
 /// Lists the intervals with a stall, if the run had a control writer.

@@ -1,0 +1,195 @@
+//! The front page of the reports, which states the main results. Each statement is derived from the
+//! stored data, and is left out if those are missing.
+
+use super::{Part, pipeline};
+use crate::measure::Outcome;
+use crate::measure::names::{
+    AERON, AERON_PACKED, ETCD, FLOOR, KAFKA, NATS, QUORATE, QUORATE_ETCD, QUORATE_UNBATCHED,
+    ZOOKEEPER,
+};
+use crate::measure::statistics::{Spread, format_number};
+use crate::measure::sweep::RunResult;
+use crate::measure::sweep::summary::{Load, Metric, Summary};
+use crate::measure::table::{self, markdown};
+use crate::report::origin::Provenance;
+use crate::report::{Report, failover};
+use std::fs;
+
+/// The entry for the long run in the list of pages.
+const SOAK_LINK_ROW: &str =
+    "| [soak.md](soak.md) | latency, memory and disk use during a long run with the defaults |\n";
+
+const LONE_COMMIT: (Load, Metric) = (Load::Closed(1, 1), Metric::P50);
+const LIGHT_LOAD: (Load, Metric) = (Load::Open(2000), Metric::P50);
+const LOG_RATE: (Load, Metric) = (Load::Closed(1024, 1), Metric::Rate);
+/// ZooKeeper is fastest with four sessions.
+const STORE_RATE: (Load, Metric) = (Load::Closed(1024, 4), Metric::Rate);
+
+pub(super) const HEADLINE_COLUMNS: [(Load, Metric); 3] = [LONE_COMMIT, LIGHT_LOAD, LOG_RATE];
+
+pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
+    let read = |part: Part| part.read_rows::<RunResult>(report);
+    let (logs, modelled) = (read(Part::Logs)?, read(Part::ModelledLogs)?);
+    let stores = read(Part::Stores)?;
+    let [logs, modelled, stores] = [&logs, &modelled, &stores].map(|runs| Summary(runs));
+    let results = [
+        commit_cost(&logs, &modelled),
+        log_rate(&logs),
+        store_result(&stores),
+        failover::verdict(report)?,
+        pipeline::verdict(report)?,
+    ];
+    let results = results.into_iter().flatten();
+    let losses = [
+        losses(
+            "On one disk",
+            &logs,
+            QUORATE,
+            &[AERON, AERON_PACKED, NATS, KAFKA],
+        ),
+        losses("On one disk", &logs, QUORATE_UNBATCHED, &[AERON]),
+        losses(
+            "On volumes",
+            &modelled,
+            QUORATE,
+            &[AERON, AERON_PACKED, NATS, KAFKA],
+        ),
+        losses("On volumes", &modelled, QUORATE_UNBATCHED, &[AERON]),
+        losses(
+            "Among the stores",
+            &stores,
+            QUORATE_ETCD,
+            &[ETCD, ZOOKEEPER],
+        ),
+    ];
+    let origins: Vec<Provenance> = table::read_rows(&report.file_path("parts", "csv"))?;
+    let origin = origins.iter().find(|origin| origin.part == "logs");
+    let has_soak = Part::Soak.path(report, "csv").exists();
+    let page = format!(
+        include_str!("front.txt"),
+        quick = report.quick_notice(),
+        results = String::from_iter(results.map(|result| format!("- {result}\n"))),
+        logs = markdown(&logs.headline_table("logs on one disk", &HEADLINE_COLUMNS)),
+        origin = origin
+            .map(Provenance::short_description)
+            .unwrap_or_default(),
+        losses = match losses.concat() {
+            none if none.is_empty() => "No rival is ahead beyond the ranges.\n".to_owned(),
+            losses => losses,
+        },
+        soak = if has_soak { SOAK_LINK_ROW } else { "" },
+    );
+    Ok(fs::write(report.out_dir().join("README.md"), page)?)
+}
+
+/// Describes the median of `own` relative to that of `other`, whose name follows.
+fn relation(own: Spread, other: Spread) -> String {
+    if own.overlaps(other) {
+        "level with".to_owned()
+    } else {
+        format!("{} times", format_number(own.median / other.median, 2))
+    }
+}
+
+fn commit_cost(logs: &Summary<'_>, modelled: &Summary<'_>) -> Option<String> {
+    let beside_floor = |summary: &Summary<'_>| {
+        let own = summary.best_result(QUORATE, LONE_COMMIT)?;
+        let floor = summary.best_result(FLOOR, LONE_COMMIT)?;
+        Some((format_number(own.median, 3), relation(own, floor)))
+    };
+    let (ms, relation) = beside_floor(logs)?;
+    let mut text = format!(
+        "**A lone commit takes {ms} ms, {relation} the floor**, which does the same disk and \
+         network work without a protocol."
+    );
+    if let Some((ms, relation)) = beside_floor(modelled) {
+        text += &format!(" On modelled cloud volumes, it takes {ms} ms, {relation} the floor.");
+    }
+    Some(text)
+}
+
+/// Lists the relation of `ours` to each of `rivals` in one cell.
+fn relations(
+    summary: &Summary<'_>,
+    cell: (Load, Metric),
+    ours: &str,
+    rivals: &[(&str, &str)],
+) -> Option<(String, String)> {
+    let own = summary.best_result(ours, cell)?;
+    let describe = |(rival, name): &(&str, &str)| {
+        let other = summary.best_result(rival, cell)?;
+        Some(format!("{} {name}", relation(own, other)))
+    };
+    let relations = Vec::from_iter(rivals.iter().filter_map(describe));
+    (!relations.is_empty()).then(|| (format_number(own.median, 3), relations.join(", and ")))
+}
+
+fn log_rate(logs: &Summary<'_>) -> Option<String> {
+    let rivals = [
+        (
+            AERON_PACKED,
+            "the rate of Aeron Cluster with packed records",
+        ),
+        (KAFKA, "that of Kafka"),
+    ];
+    let (rate, relations) = relations(logs, LOG_RATE, QUORATE, &rivals)?;
+    let load = LOG_RATE.0.label();
+    Some(format!(
+        "**The log commits {rate} records a second** with {load}. That is {relations}."
+    ))
+}
+
+fn store_result(stores: &Summary<'_>) -> Option<String> {
+    let beside_etcd = |cell, name| relations(stores, cell, QUORATE_ETCD, &[(ETCD, name)]);
+    let (rate, rate_relation) = beside_etcd(STORE_RATE, "the rate of etcd")?;
+    let (ms, time_relation) = beside_etcd(LONE_COMMIT, "etcd's time")?;
+    Some(format!(
+        "**`quorate-etcd` takes {rate} puts a second, {rate_relation}.** A lone put takes {ms} ms, \
+         {time_relation}."
+    ))
+}
+
+/// Returns a list item for each rival with the cells in which all of its runs were better than all
+/// of `ours`.
+fn losses(place: &str, summary: &Summary<'_>, ours: &str, rivals: &[&str]) -> String {
+    let item = |rival: &&str| {
+        let cells = summary.clear_losses(ours, rival);
+        (!cells.is_empty()).then(|| {
+            let cells = cells.join("; ");
+            format!("- {place}, \"{rival}\" is ahead of \"{ours}\" at: {cells}.\n")
+        })
+    };
+    rivals.iter().filter_map(item).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rates(system: &str, rates: [f64; 3]) -> [RunResult; 3] {
+        rates.map(|rate| RunResult {
+            system: system.to_owned(),
+            in_flight: 1024,
+            connections: 1,
+            commits_per_s: Some(rate),
+            ..RunResult::default()
+        })
+    }
+
+    #[test]
+    fn overlapping_runs_are_level_and_only_a_clear_lead_is_a_loss() {
+        let runs = [
+            rates(QUORATE, [900.0, 1000.0, 1100.0]),
+            rates(AERON_PACKED, [1050.0, 1500.0, 1600.0]),
+            rates(KAFKA, [1900.0, 2000.0, 2100.0]),
+        ];
+        let summary = Summary(runs.as_flattened());
+        let text = log_rate(&summary).unwrap();
+        assert!(text.contains("level with the rate of Aeron"), "{text}");
+        assert!(text.contains("0.5 times that of Kafka"), "{text}");
+        let lost = losses("Here", &summary, QUORATE, &[AERON_PACKED, KAFKA]);
+        assert_eq!(lost.lines().count(), 1, "{lost}");
+        assert!(lost.contains(KAFKA), "{lost}");
+        assert_eq!(store_result(&summary), None);
+    }
+}
