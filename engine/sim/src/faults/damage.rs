@@ -8,7 +8,7 @@ use crate::world::node::{BitFlip, DiskLossState, Input, Node};
 use crate::world::setup::{log_dir, node_index_to_id};
 use bytes::Bytes;
 use quorate_format::{BatchHeader, batches, crc32c, stamp};
-use quorate_raft::Offset;
+use quorate_raft::{Offset, Role};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Disk, SegmentRepair, open_snapshot};
 use std::path::PathBuf;
@@ -32,12 +32,20 @@ impl World {
         let disk = self.nodes[node].disk.clone();
         let names = disk.list(&log_dir()).unwrap_or_default();
         let segments = names.iter().filter(|name| name.ends_with(".log"));
-        let mut segments: Vec<&String> = segments.collect();
+        let segments: Vec<&String> = segments.collect();
         // Spare the newest segments. Recovery reads them, and would refuse to start.
-        segments.truncate(segments.len().saturating_sub(3));
-        let Some(name) = (!segments.is_empty()).then(|| segments[rng.index(segments.len())]) else {
+        let old_count = segments.len().saturating_sub(3);
+        let Some(index) = (old_count > 0).then(|| rng.index(old_count)) else {
             return;
         };
+        // A leader may have the only copy of a record that is not committed.
+        let running = self.nodes[node].running_state.as_ref();
+        let raft = running.map(|running| running.member.replica.raft());
+        let end = segments[index + 1].trim_end_matches(".log").parse().ok();
+        if raft.is_some_and(|raft| raft.role() == Role::Leader && raft.committed_offset() < end) {
+            return;
+        }
+        let name = segments[index];
         self.stats.damaged += u64::from(self.flip_random_bit(node, log_dir().join(name), rng));
     }
 
