@@ -37,7 +37,7 @@ use quorate_client::outbound::LastResponse;
 use quorate_problems::Problems;
 use quorate_problems::throttle::Throttle;
 use quorate_raft::{
-    Endpoint, FetchRequest, Instant, Introduction, NodeId, Peer, Request, RequestFailure,
+    Endpoint, FetchRequest, Instant, Introduction, NodeId, Peer, Raft, Request, RequestFailure,
     RequestId, Response, SenderMetadata,
 };
 use quorate_ring::{CompletionKind, Ring};
@@ -219,13 +219,17 @@ impl Peers {
         self.local_compatibility_stamp = stamp;
     }
 
-    /// Tells the links that are about to send whether the voter set lists their addresses. Call
+    /// Tells the links that are about to send where the voter set of `raft` lists their peers. Call
     /// this together with [`Self::set_compatibility_stamp`], so that both describe the same log.
     #[doc(hidden)]
-    pub fn mark_listed_addresses(&mut self, is_listed: impl Fn(&Endpoint) -> bool) {
+    pub fn set_listed_addresses(&mut self, raft: &Raft) {
         for &index in &self.links_to_flush {
-            if let Some(link) = &mut self.links[index] {
-                link.is_address_listed = is_listed(&link.peer.endpoint);
+            if let Some(link) = &mut self.links[index]
+                && let Some((_, request)) = link.queued_requests.front()
+            {
+                let reached = || link.reached_process().map(|process| process.replica);
+                link.listed_address_checksum =
+                    raft.listed_address_checksum(&link.peer, request, reached);
             }
         }
     }
@@ -586,10 +590,10 @@ impl Peers {
             self.send_voter_update_if_due(now, index);
         }
         let link = self.links[index].as_mut().expect("still there");
-        let mut stamp = self.local_compatibility_stamp;
-        if link.is_address_listed {
-            stamp = stamp.map(|stamp| stamp.for_listed_address(link.address_checksum));
-        }
+        let stamp = self.local_compatibility_stamp.map(|stamp| SenderMetadata {
+            listed_address_checksum: link.listed_address_checksum,
+            ..stamp
+        });
         while let Some((id, request)) = link.queued_requests.pop_front() {
             let correlation = link.next_correlation_id();
             let worked_us = link

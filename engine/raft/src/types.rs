@@ -171,9 +171,7 @@ impl Endpoint {
     }
 
     /// Returns a checksum of the address, which is never 0.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn checksum(&self) -> u32 {
+    pub(crate) fn checksum(&self) -> u32 {
         nonzero_checksum(self.host.bytes().chain(self.port.to_be_bytes()))
     }
 }

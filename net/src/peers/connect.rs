@@ -62,7 +62,6 @@ impl Peers {
             None => Outbound::new(&self.client_id),
         };
         self.links[index] = Some(Link {
-            address_checksum: to.endpoint.checksum(),
             peer: to,
             state: LinkState::Resolving,
             socket: None,
@@ -70,7 +69,7 @@ impl Peers {
             dialled_address: None,
             source: None,
             is_peer_doubtful: false,
-            is_address_listed: false,
+            listed_address_checksum: 0,
             connect_failure: None,
             awaiting_data_since: now,
             channel,

@@ -1,7 +1,6 @@
 //! Checks which process a new Raft link has reached, so that no link to a wrong node is kept.
 
 use super::{PeerEvent, Peers};
-use crate::raft_wire;
 use quorate_raft::{ErrorCode, Instant, Introduction, RequestFailure};
 use quorate_security::SecurityFileSet;
 use quorate_wire::ApiKey;
@@ -24,7 +23,7 @@ impl Peers {
             .version_of(ApiKey::Fetch)
             .filter(|_| is_quorate);
         let versions = link.protocol_state.peer_versions();
-        let process = versions.and_then(|peer| raft_wire::process_from_wire(&peer.process));
+        let process = link.reached_process();
         let security_flags = versions.and_then(|peer| peer.process.first());
         let security_flags = security_flags.map(|one| (one.node_id, one.security_files));
         if !self.check_reached_process(now, index, process.as_ref()) {

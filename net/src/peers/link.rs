@@ -3,7 +3,7 @@
 use crate::raft_wire::{self, Identity};
 use quorate_client::outbound::Outbound;
 use quorate_raft::{
-    DiskTrouble, Endpoint, Instant, NodeId, Peer, Request, RequestFailure, RequestId,
+    DiskTrouble, Endpoint, Instant, Introduction, NodeId, Peer, Request, RequestFailure, RequestId,
     SenderMetadata,
 };
 use quorate_security::Channel;
@@ -25,9 +25,8 @@ pub(super) struct Link {
     pub(super) source: Option<Source>,
     /// Whether the handshake suggests that the link has reached the wrong node.
     pub(super) is_peer_doubtful: bool,
-    /// Whether the voter set lists the address of this link.
-    pub(super) is_address_listed: bool,
-    pub(super) address_checksum: u32,
+    /// The checksum of the address at which the voter set lists the peer, or 0.
+    pub(super) listed_address_checksum: u32,
     /// The failure to report if none of the peer's addresses accepts the connection. It is
     /// `Refused` only if every address tried has refused, since other errors may have a local
     /// cause.
@@ -117,6 +116,11 @@ impl Link {
             worked_us.inspect(|us| raft_wire::say_worked(&mut wire, *us));
             self.protocol_state.enqueue(&wire, correlation).is_ok()
         })
+    }
+
+    /// Returns the identity that the peer has sent in the handshake, if it has.
+    pub(super) fn reached_process(&self) -> Option<Introduction> {
+        raft_wire::process_from_wire(&self.protocol_state.peer_versions()?.process)
     }
 
     /// Schedules the link's replacement at 80 % of its SASL session lifetime, before the peer would

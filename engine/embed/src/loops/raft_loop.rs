@@ -573,8 +573,7 @@ impl RaftLoop {
         if self.peers.needs_flush() {
             let raft = self.quorum_member.replica.raft();
             self.peers.set_compatibility_stamp(raft.sender_metadata());
-            self.peers
-                .mark_listed_addresses(|address| raft.is_listed_address(address));
+            self.peers.set_listed_addresses(raft);
             self.peers.flush(ring, now.instant);
         }
         if let Some(clients) = &mut self.client_connections {

@@ -5,15 +5,20 @@
 //! therefore match. The voter sets do not: the two sides list different addresses, and have added
 //! different directories.
 //!
-//! So each request carries two checksums: one of the listed address that the sender has called,
-//! and one of the members of the sender's voter set. A replica refuses the request only if both
-//! are foreign to it. One difference is normal, because the caller may lag behind a move or a
-//! change of the voters. A caller that lags behind both is refused only at the old address, and
-//! learns the new one from the leader or from a bootstrap server.
+//! So each request carries two checksums: one of the address at which the sender's voter set lists
+//! the receiver, and one of the members of that set. A replica refuses the request only if both are
+//! foreign to it. One difference is normal, because the caller may lag behind a move or a change of
+//! the voters. A caller that lags behind both can still fetch from the new address, which it learns
+//! from the leader or from a bootstrap server.
+//!
+//! A new voter of the clone also probes the original's own address, which the old records of its
+//! log list. That probe must be refused too, or the original would pass for a voter that has moved.
 
 use crate::identity::stamp::SenderMetadata;
+use crate::membership::discovery::is_probe_peer_id;
+use crate::message::Request;
 use crate::raft::Raft;
-use crate::types::Endpoint;
+use crate::types::{Peer, ReplicaKey};
 
 impl Raft {
     /// Returns the checksum of the members of the voter set, or 0 unless the log defines it.
@@ -26,25 +31,45 @@ impl Raft {
         }
     }
 
-    /// Returns whether the voter set lists a voter at `address`.
+    /// Returns the checksum of the address at which the voter set lists the receiver of `request`,
+    /// or 0. `reached` returns the replica that has responded at that peer's address.
     #[doc(hidden)]
     #[inline]
     #[must_use]
-    pub fn is_listed_address(&self, address: &Endpoint) -> bool {
-        let voters = self.voters().voters();
-        voters.iter().any(|voter| voter.endpoint == *address)
+    pub fn listed_address_checksum(
+        &self,
+        to: &Peer,
+        request: &Request,
+        reached: impl FnOnce() -> Option<ReplicaKey>,
+    ) -> u32 {
+        let Some(record) = self.voters_record() else {
+            return 0;
+        };
+        let voters = record.voters.voters();
+        if voters.iter().any(|voter| voter.endpoint == to.endpoint) {
+            return to.endpoint.checksum();
+        }
+        let is_fetch = matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_));
+        if is_fetch && !is_probe_peer_id(to.id) {
+            return 0;
+        }
+        let voter = reached().and_then(|key| voters.iter().find(|voter| voter.key == key));
+        voter.map_or(0, |voter| voter.endpoint.checksum())
     }
 
-    /// Returns the metadata to attach to a request that is sent to `address`.
+    /// Returns the metadata to attach to a request to `to`, where the replica `reached` responds.
     #[doc(hidden)]
     #[must_use]
-    pub fn sender_metadata_for(&self, address: &Endpoint) -> Option<SenderMetadata> {
-        let stamp = self.sender_metadata()?;
-        if self.is_listed_address(address) {
-            Some(stamp.for_listed_address(address.checksum()))
-        } else {
-            Some(stamp)
-        }
+    pub fn sender_metadata_for(
+        &self,
+        to: &Peer,
+        request: &Request,
+        reached: Option<ReplicaKey>,
+    ) -> Option<SenderMetadata> {
+        Some(SenderMetadata {
+            listed_address_checksum: self.listed_address_checksum(to, request, || reached),
+            ..self.sender_metadata()?
+        })
     }
 
     /// Returns whether a replica with another voter set has sent its request to an address that is
@@ -63,17 +88,6 @@ impl Raft {
 }
 
 impl SenderMetadata {
-    /// Returns this metadata for a request to an address that the sender's voter set lists. Static
-    /// voters do not report that address.
-    #[inline]
-    #[must_use]
-    pub fn for_listed_address(mut self, address_checksum: u32) -> Self {
-        if self.voter_keys_checksum != 0 {
-            self.listed_address_checksum = address_checksum;
-        }
-        self
-    }
-
     /// Returns whether the request was sent to an address that the sender's voter set does not
     /// list, such as a bootstrap server. Older releases do not tell.
     pub(crate) fn is_sent_to_unlisted_address(&self) -> bool {

@@ -65,8 +65,8 @@ pub struct SenderMetadata {
     pub committed_voters_position: Option<OffsetAndEpoch>,
     /// The checksum of the members of the sender's voter set, or 0 unless its log defines it.
     pub voter_keys_checksum: u32,
-    /// The checksum of the address to which this request is sent, or 0 unless that voter set
-    /// lists that address. The transport sets this field for each connection.
+    /// The checksum of the address at which that voter set lists the receiver of a request, or 0.
+    /// The transport sets this field for each connection.
     pub listed_address_checksum: u32,
     /// Whether the sender is currently not allowed to become leader.
     pub is_ineligible_to_lead: bool,

@@ -59,11 +59,15 @@ fn open(members: &[Member], own: usize, voters_offset: i64) -> Replica {
 /// number. Returns whether the callee has refused the caller as a node of another quorum.
 fn is_refused(callee: &mut Replica, members: &[Member], address: NodeId) -> bool {
     let caller = open(members, 1, 8);
-    let stamp = caller.raft.sender_metadata_for(&endpoint(address));
     let request = Request::Vote(VoteRequest {
         replica: to_voter(&members[1]).key,
         ..vote_request(2, 9, at(9, 1))
     });
+    let to = Peer {
+        id: 1,
+        endpoint: endpoint(address),
+    };
+    let stamp = caller.raft.sender_metadata_for(&to, &request, Some(key(1)));
     let token = callee.new_token();
     callee.act(|raft, now, out| raft.on_peer_request(now, token, None, stamp, &request, out));
     let response = callee.answer(token).expect("a response");
@@ -73,8 +77,8 @@ fn is_refused(callee: &mut Replica, members: &[Member], address: NodeId) -> bool
 }
 
 #[test]
-fn voter_refuses_a_voter_of_its_clone_whose_host_name_leads_to_it() {
-    for address in [11, 13] {
+fn voter_refuses_a_voter_of_its_clone_at_any_address() {
+    for address in [11, 13, 1] {
         let mut original = open(ORIGINAL, 0, 5);
         assert!(is_refused(&mut original, CLONE, address));
         let reasons = original.raft.rejected_peers().iter();

@@ -178,7 +178,7 @@ impl BootstrapSim<'_> {
             destination_id: to.id,
             request_id,
         };
-        let stamp = raft.sender_metadata_for(&to.endpoint);
+        let stamp = raft.sender_metadata_for(to, &request, None);
         let sender = (Arc::clone(&own.process_identity), stamp);
         let mut ports = self.hosts.iter().map(|host| host.node.address.port);
         let stale = self.stale_names.get(&to.endpoint.port).copied();

@@ -399,7 +399,9 @@ impl World {
         let raft = running.member.replica.raft();
         match work {
             Work::Send(to, id, request) => {
-                let stamp = raft.sender_metadata_for(&to.endpoint);
+                let target = &self.nodes[self.node_index_by_endpoint(&to.endpoint)];
+                let reached = Some(target.process_identity.replica);
+                let stamp = raft.sender_metadata_for(&to, &request, reached);
                 self.send(node, to, id, request, stamp)?;
             }
             Work::Respond(token, response, records) => {

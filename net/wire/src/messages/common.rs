@@ -118,8 +118,7 @@ message! {
         committed_epoch_checksum: i64 [0 +] [tag 47] [ignorable];
         /// The checksum of the members of the sender's voter set, or 0 unless its log defines it.
         voter_keys_checksum: i32 [0 +] [tag 49] [ignorable];
-        /// The checksum of the address to which this request is sent, or 0 unless that voter
-        /// set lists that address.
+        /// The checksum of the address at which that voter set lists the receiver, or 0.
         listed_address_checksum: i32 [0 +] [tag 50] [ignorable];
     }
 
