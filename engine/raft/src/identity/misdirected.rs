@@ -6,7 +6,7 @@
 //! different directories.
 //!
 //! So each request carries two checksums: one of the address at which the sender's voter set lists
-//! the receiver, and one of the members of that set. A replica refuses the request only if both are
+//! the receiver, and one of the members of that set. A voter refuses the request only if both are
 //! foreign to it. One difference is normal, because the caller may lag behind a move or a change of
 //! the voters. A caller that lags behind both can still fetch from the new address, which it learns
 //! from the leader or from a bootstrap server.
@@ -74,10 +74,12 @@ impl Raft {
 
     /// Returns whether a replica with another voter set has sent its request to an address that is
     /// foreign to this quorum.
+    ///
+    /// An observer cannot tell. It may lack the record that promotes it, and have moved since.
     #[inline]
     pub(crate) fn is_misdirected(&self, peer: &SenderMetadata) -> bool {
         let own_keys = self.voter_keys_checksum();
-        if own_keys == 0 || peer.listed_address_checksum == 0 {
+        if own_keys == 0 || peer.listed_address_checksum == 0 || !self.is_voter() {
             return false;
         }
         let listed = self.voters().voters().iter().map(|voter| &voter.endpoint);

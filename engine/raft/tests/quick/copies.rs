@@ -23,7 +23,11 @@ fn to_voter(&(id, directory, address): &Member) -> Voter {
 
 /// Opens the member with index `own`, whose log has committed `members` at `voters_offset`.
 fn open(members: &[Member], own: usize, voters_offset: i64) -> Replica {
-    let Voter { key, endpoint } = to_voter(&members[own]);
+    open_as(members[own], members, voters_offset)
+}
+
+fn open_as(own: Member, members: &[Member], voters_offset: i64) -> Replica {
+    let Voter { key, endpoint } = to_voter(&own);
     let record = VotersRecord {
         offset: Offset(voters_offset),
         voters: VoterSet::new(members.iter().map(to_voter).collect()),
@@ -97,6 +101,13 @@ fn voter_accepts_a_caller_that_differs_only_in_its_addresses_or_only_in_its_memb
         let mut callee = open(ORIGINAL, 0, 5);
         assert!(!is_refused(&mut callee, members, address), "{members:?}");
     }
+}
+
+/// The quorum may need the vote of that observer.
+#[test]
+fn moved_observer_accepts_a_voter_that_knows_of_its_promotion() {
+    let mut observer = open_as((1, 1, 21), &ORIGINAL[1..], 5);
+    assert!(!is_refused(&mut observer, ORIGINAL, 21));
 }
 
 /// A conflict stops the node.
