@@ -8,8 +8,8 @@
 //! So each request carries two checksums: one of the address at which the sender's voter set lists
 //! the receiver, and one of the members of that set. A voter refuses the request only if both are
 //! foreign to it. One difference is normal, because the caller may lag behind a move or a change of
-//! the voters. A caller that lags behind both can still fetch from the new address, which it learns
-//! from the leader or from a bootstrap server.
+//! the voters. A caller that lags behind both can still seek its leader at the new addresses, and
+//! fetch from there.
 //!
 //! A new voter of the clone also probes the original's own address, which the old records of its
 //! log list. That probe must be refused too, or the original would pass for a voter that has moved.
@@ -49,8 +49,12 @@ impl Raft {
         if voters.iter().any(|voter| voter.endpoint == to.endpoint) {
             return to.endpoint.checksum();
         }
-        let is_fetch = matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_));
-        if is_fetch && !is_probe_peer_id(to.id) {
+        let may_be_catching_up = if is_probe_peer_id(to.id) {
+            self.are_probes_seeking_leader()
+        } else {
+            matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_))
+        };
+        if may_be_catching_up {
             return 0;
         }
         let voter = reached().and_then(|key| voters.iter().find(|voter| voter.key == key));

@@ -115,6 +115,11 @@ impl Raft {
         !matches!(self.state, State::Leader(_)) && silent_ms >= self.config.fetch_timeout_ms
     }
 
+    /// Returns whether this replica had lost its leader when it sent the last round of probes.
+    pub(crate) fn are_probes_seeking_leader(&self) -> bool {
+        self.has_lost_leader_contact(self.discovery.last_probe_round_at)
+    }
+
     /// Handles the discovery timer, and sends a round of probes if any are needed.
     pub(crate) fn on_discovery_timer(&mut self, now: Instant, out: &mut Outputs) {
         if self.shutdown != Shutdown::NotAsked || self.has_storage_failed {

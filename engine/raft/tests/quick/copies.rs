@@ -103,6 +103,36 @@ fn voter_accepts_a_caller_that_differs_only_in_its_addresses_or_only_in_its_memb
     }
 }
 
+/// A voter that was removed while the others moved must find them, but a voter of a clone must not
+/// verify the address of the original.
+#[test]
+fn probe_names_the_listed_address_of_its_receiver_only_while_there_is_a_leader() {
+    let mut caller = open(CLONE, 1, 8);
+    let probe = Request::Fetch(fetch_request(2, 0, at(0, 0)));
+    let to = Peer {
+        id: -1_000_000,
+        endpoint: endpoint(1),
+    };
+    let names_address = |caller: &Replica| {
+        let stamp = caller.raft.sender_metadata_for(&to, &probe, Some(key(1)));
+        stamp.expect("a stamp").listed_address_checksum != 0
+    };
+    let process = Introduction {
+        replica: to_voter(&CLONE[1]).key,
+        start: 1,
+        voters: Vec::new(),
+        endpoint: endpoint(12),
+        client_endpoint: None,
+        kraft_version: 1,
+        loads_snapshots: true,
+    };
+    caller.raft.identify(caller.now, process, &[]);
+    caller.elapse(100);
+    assert!(names_address(&caller));
+    (0..30).for_each(|_| caller.elapse(100));
+    assert!(!names_address(&caller));
+}
+
 /// The quorum may need the vote of that observer.
 #[test]
 fn moved_observer_accepts_a_voter_that_knows_of_its_promotion() {
