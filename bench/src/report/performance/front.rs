@@ -25,6 +25,8 @@ const LOG_RATE: (Load, Metric) = (Load::Closed(1024, 1), Metric::Rate);
 /// ZooKeeper is fastest with four sessions.
 const STORE_RATE: (Load, Metric) = (Load::Closed(1024, 4), Metric::Rate);
 
+pub(super) const LOG_RIVALS: [&str; 4] = [AERON, AERON_PACKED, NATS, KAFKA];
+
 pub(super) const HEADLINE_COLUMNS: [(Load, Metric); 3] = [LONE_COMMIT, LIGHT_LOAD, LOG_RATE];
 
 pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
@@ -41,19 +43,9 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
     ];
     let results = results.into_iter().flatten();
     let losses = [
-        losses(
-            "On one disk",
-            &logs,
-            QUORATE,
-            &[AERON, AERON_PACKED, NATS, KAFKA],
-        ),
+        losses("On one disk", &logs, QUORATE, &LOG_RIVALS),
         losses("On one disk", &logs, QUORATE_UNBATCHED, &[AERON]),
-        losses(
-            "On volumes",
-            &modelled,
-            QUORATE,
-            &[AERON, AERON_PACKED, NATS, KAFKA],
-        ),
+        losses("On volumes", &modelled, QUORATE, &LOG_RIVALS),
         losses("On volumes", &modelled, QUORATE_UNBATCHED, &[AERON]),
         losses(
             "Among the stores",

@@ -1,12 +1,11 @@
 //! The comparison with other systems, from `quorate-bench rivals`.
 
 use super::Part;
-use super::front::HEADLINE_COLUMNS;
+use super::front::{HEADLINE_COLUMNS, LOG_RIVALS};
 use crate::commands::comparisons::rivals::{fsync, tools};
 use crate::measure::Outcome;
 use crate::measure::names::{
-    AERON, AERON_PACKED, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD,
-    QUORATE_UNBATCHED, ZOOKEEPER,
+    AERON, ETCD, KAFKA_UNFLUSHED, QUORATE, QUORATE_ETCD, QUORATE_UNBATCHED, ZOOKEEPER,
 };
 use crate::measure::statistics::{Spread, format_number, median};
 use crate::measure::sweep::RunResult;
@@ -15,8 +14,6 @@ use crate::measure::table::{self, decimal, distinct, markdown};
 use crate::report::Report;
 use crate::report::origin::{self, Provenance};
 use std::fs;
-
-const LOG_RIVALS: [&str; 4] = [AERON, AERON_PACKED, NATS, KAFKA];
 
 /// Returns the arguments of `quorate-bench` that measure `part`.
 fn arguments(part: Part) -> &'static str {
