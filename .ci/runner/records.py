@@ -30,7 +30,7 @@ def recorded_trees() -> dict[str, str]:
 
 
 def store(trees: dict[str, str]) -> None:
-    lines = [f"{part:<10}{trees[part]}" for part in table().parts if part in trees]
+    lines = [f"{part:<10} {trees[part]}" for part in table().parts if part in trees]
     (ROOT / PASSED).write_text("\n".join([HEADER, *lines, ""]))
 
 
@@ -62,5 +62,5 @@ def status(_: list[str]) -> list[str]:
     due, trees = due_parts(), recorded_trees()
     for part in table().parts:
         reason = "it passed on another tree" if part in trees else "no pass is recorded"
-        print(f"{part:<10}{f'due: {reason}' if part in due else 'passed'}")
+        print(f"{part:<10} {f'due: {reason}' if part in due else 'passed'}")
     return [f"To run what is due: .ci/release {' '.join(due)}"] if due else []
