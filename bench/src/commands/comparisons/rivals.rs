@@ -56,7 +56,7 @@ pub(crate) struct Arguments {
     control_writer: bool,
     #[command(flatten)]
     sources: LaunchArguments,
-    /// Give each node a volume of its own. Modelled volumes keep up to 6 GiB each in memory, so
+    /// Give each node a volume of its own. Modelled volumes are in memory and hold 6 GiB each, so
     /// shorten the run with --loads or --seconds
     #[arg(long)]
     on_volumes: bool,
