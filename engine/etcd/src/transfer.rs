@@ -43,7 +43,7 @@ enum Command {
     },
     /// Prepare the data directory of one member. Each member of the new cluster needs the same file
     Restore {
-        /// A file written by `import`, or by `etcdctl snapshot save` on etcd or quorate-etcd
+        /// A file written by `import`, `extract`, or `etcdctl snapshot save` on either server
         file: PathBuf,
         /// A new or empty directory
         #[arg(long)]

@@ -52,9 +52,14 @@ async fn copy_absent_keys(
         }
     }
     let count = absent.len();
+    let action = if args.dry_run {
+        "A dry run copies nothing"
+    } else {
+        "Each key is printed once it is copied"
+    };
     writeln!(
         stderr(),
-        "{count} of the source's {source_count} keys with this prefix are absent"
+        "{count} of the source's {source_count} keys with this prefix are absent. {action}"
     )?;
     let mut out = Output::new();
     let mut rest = &absent[..];

@@ -223,9 +223,10 @@ pub enum RecoverError {
     },
     /// Another voter is still accepting connections.
     #[error(
-        "voter {id} accepts connections at {endpoint}. This command is for a quorum that has \
-         permanently lost its majority. Stop that voter first, and give its data directory with \
-         --dir as well. If another process uses that address, add --assume-stopped"
+        "voter {id} accepts connections at {endpoint}. If the quorum has permanently lost its \
+         majority, stop that voter, and give its data directory with --dir as well. If you are \
+         making a separate quorum from a copy, or another process uses that address, leave it \
+         running and add --assume-stopped"
     )]
     VoterRuns {
         /// The ID of the running voter.

@@ -144,6 +144,13 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
          controller.quorum.bootstrap.servers, and format them again",
         best.dir.display()
     )];
+    if args.assume_stopped {
+        lines.push(
+            "if this is a copy of a quorum that still runs, leave the nodes of that quorum as they \
+             are. Start the copy at new addresses, list only those, and add new nodes to it"
+                .to_owned(),
+        );
+    }
     let others = given.iter().filter(|one| one.dir != best.dir);
     let replaced = others.filter(|one| one.surviving_log.previous_recovery_log_start.is_some());
     lines.extend(replaced.map(|one| {

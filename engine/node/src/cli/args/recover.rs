@@ -36,8 +36,8 @@ pub(in crate::cli) struct RecoverArgs {
     /// Do not ask for confirmation, even if committed records may be lost
     #[arg(long, short)]
     pub yes: bool,
-    /// Skip the check that the other voters have stopped. Use this only if another process, such as
-    /// a proxy, responds at the address of a lost voter
+    /// Skip the check that the other voters have stopped. Use this to make a separate quorum from a
+    /// copy, or if another process, such as a proxy, responds at the address of a lost voter
     #[arg(long)]
     pub assume_stopped: bool,
     #[command(flatten)]

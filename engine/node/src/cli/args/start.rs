@@ -10,9 +10,9 @@ use std::path::PathBuf;
 #[command(after_help = "\
 Use the same command for the first start and all later ones. It initializes the data directory if
 that is empty. A new quorum is created only when all listed voters run with empty directories. A
-node that has lost its disk joins as an observer, until `quorate quorum reassign` makes it a voter
-again. So the command is safe in a unit file or a container, as long as one listed voter keeps its
-disk. Keep --voters up to date for that reason.
+node that has lost its disk joins as an observer, and regains its vote once it has caught up at its
+old address. So the command is safe in a unit file or a container, as long as one listed voter keeps
+its disk. Keep --voters up to date for that reason.
 
 Other settings (docs/configuration.md) come from --set, environment variables and --config, in that
 order of precedence. For example, QUORATE_LOG_MAX_BYTES sets log.max.bytes.
