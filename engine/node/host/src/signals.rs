@@ -51,6 +51,24 @@ pub fn end_also_as_process_1() -> io::Result<()> {
     Ok(())
 }
 
+/// Whether the next SIGHUP stops the node. A closing terminal can send several, and the later ones
+/// must not cut the shutdown short.
+static STOPS_ON_HANGUP: AtomicBool = AtomicBool::new(false);
+
+/// Makes the node that this process is about to run stop with its terminal, except under `nohup`.
+#[doc(hidden)]
+pub fn stop_on_hangup() {
+    STOPS_ON_HANGUP.store(!is_ignored(SIGHUP), Ordering::SeqCst);
+}
+
+/// Returns whether this process is set to ignore `signal`.
+fn is_ignored(signal: i32) -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    ignored.unwrap_or(0) & 1 << (signal - 1) != 0
+}
+
 /// Terminates a node that is still opening its log. Recovery is safe to interrupt at any point.
 fn exit_during_startup(signal: i32) -> ! {
     tracing::info!(
@@ -95,9 +113,8 @@ impl NodeSignals {
         let stop = controls.stop_request.clone();
         let run = move || {
             for signal in signals.forever() {
-                if signal == SIGHUP
-                    && let Some(reload) = &controls.reload
-                {
+                let is_reload = signal == SIGHUP && !STOPS_ON_HANGUP.swap(false, Ordering::SeqCst);
+                if is_reload && let Some(reload) = &controls.reload {
                     tracing::info!(
                         "SIGHUP: reloading certificates, users and ACLs. Other settings take \
                          effect at the next start"
@@ -105,7 +122,7 @@ impl NodeSignals {
                     reload.store(true, Ordering::Release);
                     continue;
                 }
-                if signal == SIGHUP {
+                if is_reload {
                     tracing::info!(
                         "SIGHUP has no effect: restart the node to apply a changed configuration"
                     );
@@ -150,11 +167,8 @@ pub fn defer_stop_signals(
     received: &Arc<AtomicUsize>,
     on_signal: impl FnOnce(i32) + Send + 'static,
 ) -> io::Result<()> {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
     let mut wanted = vec![SIGHUP, SIGTERM, SIGINT];
-    wanted.retain(|signal| ignored.unwrap_or(0) & 1 << (signal - 1) == 0);
+    wanted.retain(|&signal| !is_ignored(signal));
     let mut signals = Signals::new(&wanted)?;
     for &signal in &wanted {
         flag::register_usize(signal, Arc::clone(received), signal as usize)?;

@@ -10,6 +10,7 @@ use super::error::Failure;
 use super::output::print_lines;
 use quorate_archive::{Catalog, RestorePlan, format_time};
 use quorate_security::BackupAccessSummary;
+use quorate_storage::BackupMetadata;
 use std::path::Path;
 
 pub(super) fn run(command: &ArchiveCommand) -> Result<(), Failure> {
@@ -50,14 +51,21 @@ fn restore(args: &MomentArgs, file: &Path, has_old_users: bool) -> Result<(), Fa
     Ok(print_lines(&lines)?)
 }
 
+/// Returns whether `metadata` is that of a secured quorum, but without its users and ACLs.
+fn lacks_users(metadata: &BackupMetadata) -> bool {
+    let tables = metadata.state.access_tables.as_deref();
+    let access = BackupAccessSummary::from_tables(tables);
+    let is_secured = tables.is_some() || metadata.access_control_flags != 0;
+    is_secured && (!access.is_stored_in_log || access.is_omitted_from_backup)
+}
+
 /// Says which logins a restore brings back. `newest_ms` is the time of the run that they are from,
 /// unless they are those of the moment.
 fn describe_users(plan: &RestorePlan, newest_ms: Option<i64>) -> Option<String> {
     let tables = plan.metadata.state.access_tables.as_deref();
     let access = BackupAccessSummary::from_tables(tables);
     if !access.is_stored_in_log || access.is_omitted_from_backup {
-        let is_secured = tables.is_some() || plan.metadata.access_control_flags != 0;
-        return is_secured.then(|| "users and rules: not in this file".to_owned());
+        return lacks_users(&plan.metadata).then(|| "users and rules: not in this file".to_owned());
     }
     let counts = format!(
         "{} users, {} rules",

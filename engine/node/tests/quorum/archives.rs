@@ -2,6 +2,7 @@
 //!
 //! `SEED` selects other writes, faults and moments. The timing of real nodes still varies.
 
+mod copies;
 mod files;
 mod model;
 mod undo;
@@ -12,6 +13,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use tempfile::TempDir;
 
 /// The offset and the value of each key.
@@ -103,6 +105,12 @@ fn read_backup(path: &str) -> (i64, Keys) {
     (end, keys)
 }
 
+fn copy_tree(from: &Path, to: &Path) -> TestResult {
+    let status = Command::new("cp").arg("-aT").args([from, to]).status()?;
+    assert!(status.success());
+    Ok(())
+}
+
 fn single_voter() -> TestResult<Started> {
     let mut nodes = Started::new(1)?;
     nodes.start_new(1, &[]);
@@ -131,15 +139,7 @@ fn roll_back_between_two_runs(compacts: bool) -> TestResult {
     }
     let copy = archive.scratch.path().join("volume");
     nodes.stop(1);
-    let mut copy_command = std::process::Command::new("cp");
-    assert!(
-        copy_command
-            .arg("-a")
-            .arg(nodes.dir(1))
-            .arg(&copy)
-            .status()?
-            .success()
-    );
+    copy_tree(&nodes.dir(1), &copy)?;
     for value in ["lost", "kept"] {
         nodes.start(1);
         nodes.put("key", value);

@@ -269,6 +269,14 @@ fn credentials_are_hidden_from_consumers_and_from_their_backups() -> TestResult 
     let said = run(by_reader, "", WAIT_TIMEOUT).expect_success();
     assert!(said.contains("users and rules: not in this file"), "{said}");
     assert!(has_secret(&fs::read(&whole)?) && !has_secret(&fs::read(&partial)?));
+    let archive = secured.file("archive");
+    let by_reader = secured.client(SCRAM, &["archive", "update", &archive.to_string_lossy()])?;
+    let archived = run(by_reader, "", WAIT_TIMEOUT);
+    assert!(archived.status.success(), "{archived:?}");
+    assert!(
+        archived.stderr.contains("does not get the users"),
+        "{archived:?}"
+    );
 
     let said = restore(&mut secured.voters, &whole)?;
     assert!(

@@ -14,7 +14,7 @@ use quorate_dev::certs::Authority;
 use quorate_engine::start::restore::restore_if_needed;
 use quorate_engine::start::server::Purpose;
 use quorate_format::Cleanup;
-use quorate_host::run_node;
+use quorate_host::{run_node, signals};
 use serde_json::json;
 use std::fs::{self, Permissions};
 use std::io;
@@ -76,6 +76,7 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
     restore_if_needed(&config, Some(&backup)).map_err(CliError::from)?;
     fs::remove_file(&backup)?;
     print_address(&plan, clients, client_config.as_deref(), as_json)?;
+    signals::stop_on_hangup();
     Ok(run_node(config, Purpose::Start)?)
 }
 

@@ -1,6 +1,7 @@
 //! `quorate archive update`, which adds a piece to the newest chain, or starts a new one.
 
 use super::increment::Increment;
+use super::lacks_users;
 use crate::cli::args::{BootstrapAddresses, UpdateArgs};
 use crate::cli::backup_source::BackupSource;
 use crate::cli::connect::{client_options, connect, run_client_command, unix_ms};
@@ -80,11 +81,17 @@ impl Run<'_> {
         // A constant time keeps the metadata equal between runs, so that it is stored only once.
         let base_ms = self.head.and_then(|head| head.base_ended_ms.as_ref().ok());
         let source = BackupSource::read(client, base_ms.copied().unwrap_or_else(unix_ms)).await?;
+        if lacks_users(&source.metadata) {
+            tracing::warn!(
+                "the archive does not get the users and ACLs of this secured quorum. If they are \
+                 in files, keep a copy of those. If they are in the log, give this login ALTER on \
+                 the cluster"
+            );
+        }
         let Some(head) = self.head else {
             return self.add_base(client, &source, NewChain::First).await;
         };
         let (old, mut run) = (&head.manifest, new_manifest(&source));
-        self.check_cluster(old, &run, source.is_restored)?;
         if (&old.cluster_id, old.history_id) != (&run.cluster_id, run.history_id) {
             let reason = NewChain::NewTimeline("the quorum was restored or recovered");
             return self.add_base(client, &source, reason).await;
@@ -168,9 +175,11 @@ impl Run<'_> {
         Ok(base)
     }
 
-    /// Refuses a quorum that is neither the archived one nor its replacement. Like a client, the
-    /// archive follows a restored quorum at the old addresses.
-    fn check_cluster(
+    /// Refuses a log that differs from the archived one, unless it has replaced that log. Like a
+    /// client, the archive follows a restored, recovered or rolled back quorum at the old
+    /// addresses. Elsewhere, it may be a copy for staging, whose chains would displace the
+    /// real ones.
+    fn check_replacement(
         &self,
         old: &Manifest,
         new: &Manifest,
@@ -178,15 +187,23 @@ impl Run<'_> {
     ) -> Result<(), CliError> {
         let mut addresses = new.voter_addresses.iter();
         let is_in_place = addresses.any(|address| old.voter_addresses.contains(address));
-        if new.cluster_id == old.cluster_id
-            || is_restored && is_in_place
+        let is_same_cluster = new.cluster_id == old.cluster_id;
+        if is_in_place && (is_same_cluster || is_restored)
             || self.args.accept_cluster.as_ref() == Some(&new.cluster_id)
         {
             return Ok(());
         }
+        let difference = if is_same_cluster {
+            format!(
+                "has another log, and no voter at {}, so it may be a copy",
+                old.voter_addresses.join(" or ")
+            )
+        } else {
+            format!("is cluster {}", new.cluster_id)
+        };
         Err(invalid_request(format!(
-            "{} is the archive of cluster {}, but the quorum is cluster {2}. Correct the address \
-             or the directory. If this quorum has replaced the other one, add --accept-cluster {2}",
+            "{} is the archive of cluster {}, but the quorum {difference}. Correct the address or \
+             the directory. If this quorum has replaced the other one, add --accept-cluster {}",
             self.args.dir.display(),
             old.cluster_id,
             new.cluster_id
@@ -200,6 +217,10 @@ impl Run<'_> {
         reason: NewChain,
     ) -> Result<Option<Manifest>, CliError> {
         let head = self.head.map(|head| &head.manifest);
+        let mut run = new_manifest(source);
+        if let (NewChain::NewTimeline(_), Some(old)) = (&reason, head) {
+            self.check_replacement(old, &run, source.is_restored)?;
+        }
         let mut file = self.writer.new_file()?;
         let mut last_batch = None;
         let add = |header: &BatchHeader, batch: &[u8]| {
@@ -212,7 +233,6 @@ impl Run<'_> {
         let Some(copied) = source.copy_all(client, &mut meter, add).await? else {
             return Ok(None);
         };
-        let mut run = new_manifest(source);
         if client.describe_cluster().await?.history_id != source.history_id {
             return Ok(None);
         }

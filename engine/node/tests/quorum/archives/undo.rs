@@ -1,6 +1,6 @@
 //! Runs the recipe that undoes a wrong delete, and checks what a restore does to logins.
 
-use super::{Archive, single_voter};
+use super::{Archive, copy_tree, single_voter};
 use crate::common::{QUORATE, Started, TestResult, WAIT_TIMEOUT, quorate, s};
 use quorate_testbed::Process;
 use rustix::process::Signal;
@@ -11,7 +11,9 @@ use std::process::{Command, Stdio};
 
 /// Starts a scratch quorum, and returns it with its description.
 fn open(archive: &Archive, flags: &[&str]) -> TestResult<(Process, Value)> {
-    let mut command = Command::new(QUORATE);
+    // The tests themselves may run under `nohup`.
+    let mut command = Command::new("env");
+    command.args(["--default-signal=HUP", QUORATE]);
     command
         .args(["archive", "open", &archive.dir, "--json"])
         .args(flags);
@@ -61,6 +63,24 @@ async fn deleted_keys_come_back_without_locks_and_without_overwriting_newer_ones
 }
 
 #[test]
+fn scratch_quorum_stops_and_deletes_its_data_when_its_terminal_closes() -> TestResult {
+    let (nodes, archive) = (single_voter()?, Archive::new());
+    archive.update_from(&nodes, &[]);
+    let (mut scratch, opened) = open(&archive, &[])?;
+    let address = opened["bootstrap_server"].as_str().expect("an address");
+    let get = ["get", "key", "--bootstrap-server", address];
+    assert_eq!(quorate(&get, "", WAIT_TIMEOUT).expect_success(), "first");
+
+    rustix::process::kill_process(rustix::process::Pid::from_child(&scratch), Signal::HUP)?;
+    let status = nodes.wait_for("the end of the scratch quorum", || {
+        scratch.try_wait().ok()?
+    });
+    assert!(status.success());
+    assert_eq!(fs::read_dir(archive.scratch.path())?.count(), 1);
+    Ok(())
+}
+
+#[test]
 fn restore_keeps_a_later_revocation_and_a_scratch_quorum_needs_its_certificate() -> TestResult {
     let mut nodes = Started::new(1)?;
     let authorizer = "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.\
@@ -98,12 +118,7 @@ fn restore_keeps_a_later_revocation_and_a_scratch_quorum_needs_its_certificate()
 
     // An open quorum that replaces this one does not take the protection from its moments.
     let (open_quorum, continued) = (single_voter()?, Archive::new());
-    let mut copy = Command::new("cp");
-    assert!(
-        copy.args(["-a", &archive.dir, &continued.dir])
-            .status()?
-            .success()
-    );
+    copy_tree(archive.dir.as_ref(), continued.dir.as_ref())?;
     let accept = format!("--accept-cluster={}", cluster_id(&open_quorum));
     continued.update_from(&open_quorum, &[&accept]);
     let printed = continued.restore(&["--chain=1"]).expect_success();
