@@ -20,6 +20,7 @@ use crate::measure::Outcome;
 use crate::measure::rounds::RoundResults;
 use crate::systems::quorate::{FLUSH_METHOD_ENV, flush_method};
 use origin::Provenance;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fs;
@@ -248,8 +249,20 @@ impl Report<'_> {
     /// Runs a comparison with other systems, and keeps its output as the page's raw data.
     fn measure_rounds(&self, line: &str) -> Outcome<RoundResults> {
         let figures: Value = self.run_json(line, &[self.peers_flag()])?;
-        fs::write(self.file_path("rounds", "json"), format!("{figures:#}\n"))?;
+        self.save_json("rounds", &figures)?;
         Ok(serde_json::from_value(figures)?)
+    }
+
+    fn save_json(&self, what: &str, figures: &impl Serialize) -> Outcome<()> {
+        let text = serde_json::to_string_pretty(figures)? + "\n";
+        Ok(fs::write(self.file_path(what, "json"), text)?)
+    }
+
+    /// Stores all figures of a page in one file, and returns a paragraph that links to that file.
+    fn save_and_link_figures(&self, figures: &impl Serialize) -> Outcome<String> {
+        self.save_json("figures", figures)?;
+        let link = self.file_link("figures", "json");
+        Ok(format!("\n[One file]({link}) has the data of this page.\n"))
     }
 
     fn peers_flag(&self) -> String {

@@ -11,7 +11,7 @@ const INTRODUCTION: &str = "\
 This page compares [`quorate-etcd`](../docs/etcd.md) with etcd on the same calls.
 
 **The rows on kills and hangs mostly compare default timeouts.** Quorate's shorter timeout also
-replaces a leader that only stalls. The 7 s of the single client are etcd's request timeout, and a
+replaces a leader that only stalls. The single client can wait for etcd's request timeout, and a
 client that retries sooner does not wait that long.\n\n";
 
 const METHOD: &str = "\

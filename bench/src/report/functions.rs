@@ -3,6 +3,7 @@
 use super::Report;
 use super::origin::Provenance;
 use crate::measure::{Outcome, table};
+use serde::Serialize;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ const CARGO_ARGUMENTS: &str = "bench -p quorate-bench --bench * -- --noplot --wa
                        --measurement-time 1.5";
 
 /// Criterion's results for one microbenchmark.
+#[derive(Serialize)]
 struct Row {
     name: String,
     median_ns: f64,
@@ -35,11 +37,13 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let origin = Provenance::now(report, "functions")?;
     let mut text = format!("{INTRODUCTION}{origin}\n\n");
     text += &origin.rerun_command("functions");
-    Ok(text + "\n" + &run_microbenchmarks()?)
+    let rows = run_microbenchmarks()?;
+    let data_link = report.save_and_link_figures(&rows)?;
+    Ok(text + "\n" + &result_table(rows) + &data_link)
 }
 
-/// Runs `cargo bench` and formats the results as a Markdown table. Requires the source tree.
-fn run_microbenchmarks() -> Outcome<String> {
+/// Runs `cargo bench` and returns its results by name. Requires the source tree.
+fn run_microbenchmarks() -> Outcome<Vec<Row>> {
     let status = Command::new("cargo")
         .args(CARGO_ARGUMENTS.split_whitespace())
         .status()
@@ -51,6 +55,10 @@ fn run_microbenchmarks() -> Outcome<String> {
     let mut rows = Vec::new();
     collect_results(&target.join("criterion"), &mut rows)?;
     rows.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(rows)
+}
+
+fn result_table(rows: Vec<Row>) -> String {
     let mut out = table::header(&["function", "median", "95 % interval", "throughput"]);
     for row in rows {
         let [low, high] = row.interval_ns.map(format_ns);
@@ -64,7 +72,7 @@ fn run_microbenchmarks() -> Outcome<String> {
         let median = format_ns(row.median_ns);
         out += &table::format_row(&[row.name, median, format!("{low} to {high}"), throughput]);
     }
-    Ok(out)
+    out
 }
 
 fn format_ns(ns: f64) -> String {

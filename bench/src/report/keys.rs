@@ -11,7 +11,6 @@ use crate::measure::Outcome;
 use crate::measure::statistics::{format_tiny_value, median_and_range, ratios};
 use crate::measure::table::{self, decimal};
 use crate::systems::quorate::flush_method;
-use std::fs;
 
 const INTRODUCTION: &str = "\
 # Keys and conditions
@@ -72,8 +71,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let starts = report.full_or_quick("3", "1");
     let line = format!("key-index --keys {keys} --rounds {starts}");
     let index: Vec<key_index::Row> = report.run_json(&line, &program)?;
-    let rounds_json = serde_json::to_string_pretty(&calls)?;
-    fs::write(report.file_path("rounds", "json"), rounds_json + "\n")?;
+    report.save_json("rounds", &calls)?;
     table::write_rows(&report.file_path("index", "csv"), &index)?;
     let origin = Provenance {
         others: rival_versions(&arguments.peers_dir).join(", "),

@@ -32,5 +32,5 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
             ("control: plain to plain", decimal(row.control, 2)),
         ]
     });
-    Ok(text)
+    Ok(text + &report.save_and_link_figures(&rows)?)
 }

@@ -6,6 +6,7 @@ use crate::commands::local_quorum::disturbed::{Disturbance, DisturbedRow};
 use crate::commands::storage::{snapshot, start};
 use crate::measure::Outcome;
 use crate::measure::table::{self, decimal};
+use serde_json::json;
 
 const INTRODUCTION: &str = "\
 # Snapshots and starts
@@ -21,9 +22,9 @@ The log has one record for each key, with a value of 200 bytes, so the whole sta
 plain writes write as many bytes to the same disk, with an fsync at the end.\n\n";
 
 const CREATION_ANALYSIS: &str = "
-One thread reads the log, looks up each key in a table in memory, and writes. The look-ups
-take the largest part: the table does not fit into the caches of the processor. Small snapshots take
-a few milliseconds in any case, for their own fsync and that of the directory.\n\n";
+One thread reads the log, looks up each key in a table in memory, and writes. A large table
+does not fit into the caches of the processor. Even a small snapshot waits for its own fsync and
+that of the directory.\n\n";
 
 const COMMIT_LATENCY_INTRO: &str = "\
 ## Commits beside snapshots
@@ -56,7 +57,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         "{origin}\n\n{}\n{CREATION_INTRO}",
         origin.rerun_command("snapshots")
     );
-    text += &table::from_rows(making, |row| {
+    text += &table::from_rows(&making, |row| {
         [
             ("keys", row.keys.to_string()),
             ("bytes", row.snapshot_bytes.to_string()),
@@ -74,7 +75,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         Disturbance::Snapshot => "all voters make a snapshot",
         _ => "a new voter loads one",
     };
-    text += &table::from_rows(beside, |row| {
+    text += &table::from_rows(&beside, |row| {
         [
             ("beside", describe(row.by).to_owned()),
             ("p50 us", decimal(row.p50_us, 0)),
@@ -85,12 +86,13 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         ]
     });
     text += &format!("\n{RESTART_INTRO}");
-    text += &table::from_rows(starts, |row| {
+    text += &table::from_rows(&starts, |row| {
         [
             ("log MB", row.log_mb.to_string()),
             ("seconds", decimal(row.seconds, 2)),
             ("longest", decimal(row.longest_s, 2)),
         ]
     });
-    Ok(text)
+    let figures = json!({"snapshots": making, "commits": beside, "starts": starts});
+    Ok(text + &report.save_and_link_figures(&figures)?)
 }

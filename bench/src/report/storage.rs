@@ -9,6 +9,7 @@ use crate::measure::Outcome;
 use crate::measure::machine::io_engine;
 use crate::measure::table::{self, decimal};
 use quorate_engine::start::flush_probe::{self, Choice};
+use serde_json::json;
 use std::time::Duration;
 
 /// The duration of the flush method comparison, which runs once with idle and once with busy CPUs.
@@ -25,7 +26,7 @@ const RATIO_EXPLANATION: &str = "
 The ratio compares latencies, so lower is better. In the last row, where groups follow each other
 without a pause, it compares bandwidths, so higher is better.
 
-One at a time, most larger groups have higher ratios. The bare ring writes a buffer that is ready,
+With one group at a time, the bare ring writes a buffer that is ready,
 while the engine first copies all batches and computes the checksum of the group. Without a pause,
 the engine does that while the disk works on the group before.\n\n";
 
@@ -60,6 +61,8 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     text += &overlap_section(&log);
     text += &flush_methods_section(&methods);
     text += &log_open_section(&open);
+    let figures = json!({"log": log, "flush_methods": methods, "open": open});
+    text += &report.save_and_link_figures(&figures)?;
     if report.file_path("flame", "svg").exists() {
         text += &format!(
             "\n## Flamegraph\n\n![engine and bare ring, one record at a time]({})\n",

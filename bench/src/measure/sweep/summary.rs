@@ -260,13 +260,8 @@ impl Summary<'_> {
     pub(crate) fn loss_table(&self, ours: &str, rivals: &[&str]) -> Table {
         let mut table = with_headings(&["load", "figure", "faster system", "its result", ours]);
         for cell @ (load, figure) in self.cells() {
-            let own = self.best_result(ours, cell);
             for rival in rivals {
-                let Some(other) = self.best_result(rival, cell) else {
-                    continue;
-                };
-                if own.is_none_or(|own| figure.sort_key(other.median) < figure.sort_key(own.median))
-                {
+                if let Some((own, other)) = self.results_if_behind(ours, rival, cell) {
                     table.push(vec![
                         load.label(),
                         figure.label().to_owned(),
@@ -280,17 +275,35 @@ impl Summary<'_> {
         table
     }
 
-    /// Names the cells in which each run of `rival` is better than each run of `ours`.
+    /// Names each load with the figures in which each run of `rival` is better than each run of
+    /// `ours`.
     pub(crate) fn clear_losses(&self, ours: &str, rival: &str) -> Vec<String> {
-        let name_if_lost = |cell @ (load, figure): (Load, Metric)| {
-            let (own, other) = (self.best_result(ours, cell), self.best_result(rival, cell)?);
-            let is_lost = own.is_none_or(|own| {
-                figure.sort_key(other.median) < figure.sort_key(own.median) && !own.overlaps(other)
-            });
-            let figure = figure.label().trim_end_matches(" in ms");
-            is_lost.then(|| format!("{figure} with {}", load.label()))
-        };
-        self.cells().filter_map(name_if_lost).collect()
+        let mut figures_by_load = BTreeMap::<_, Vec<_>>::new();
+        for cell @ (load, figure) in self.cells() {
+            if let Some((own, other)) = self.results_if_behind(ours, rival, cell)
+                && own.is_none_or(|own| !own.overlaps(other))
+            {
+                let name = figure.label().trim_end_matches(" in ms");
+                figures_by_load.entry(load).or_default().push(name);
+            }
+        }
+        figures_by_load
+            .into_iter()
+            .map(|(load, figures)| format!("{} ({})", load.label(), figures.join(", ")))
+            .collect()
+    }
+
+    /// Returns the results of `ours` and `rival`, if the rival has the better median or the only
+    /// result in a cell.
+    fn results_if_behind(
+        &self,
+        ours: &str,
+        rival: &str,
+        cell @ (_, figure): (Load, Metric),
+    ) -> Option<(Option<Spread>, Spread)> {
+        let (own, other) = (self.best_result(ours, cell), self.best_result(rival, cell)?);
+        own.is_none_or(|own| figure.sort_key(other.median) < figure.sort_key(own.median))
+            .then_some((own, other))
     }
 
     /// Returns the points of a system's line. It ends before the first rate that saturates the

@@ -4,8 +4,8 @@
 use super::{Part, pipeline};
 use crate::measure::Outcome;
 use crate::measure::names::{
-    AERON, AERON_PACKED, ETCD, FLOOR, KAFKA, NATS, QUORATE, QUORATE_ETCD, QUORATE_UNBATCHED,
-    ZOOKEEPER,
+    AERON, AERON_PACKED, ETCD, FLOOR, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD,
+    QUORATE_UNBATCHED, ZOOKEEPER,
 };
 use crate::measure::statistics::{Spread, format_number};
 use crate::measure::sweep::RunResult;
@@ -43,10 +43,16 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
     ];
     let results = results.into_iter().flatten();
     let losses = [
-        losses("On one disk", &logs, QUORATE, &LOG_RIVALS),
-        losses("On one disk", &logs, QUORATE_UNBATCHED, &[AERON]),
-        losses("On volumes", &modelled, QUORATE, &LOG_RIVALS),
-        losses("On volumes", &modelled, QUORATE_UNBATCHED, &[AERON]),
+        log_losses("On one disk", &logs),
+        log_losses("On volumes", &modelled),
+        log_losses(
+            "In longer runs on one disk",
+            &Summary(&read(Part::SustainedShared)?),
+        ),
+        log_losses(
+            "In longer runs on volumes",
+            &Summary(&read(Part::Sustained)?),
+        ),
         losses(
             "Among the stores",
             &stores,
@@ -141,6 +147,13 @@ fn store_result(stores: &Summary<'_>) -> Option<String> {
     ))
 }
 
+/// Returns the [`losses`] of both ways to append. Single requests have only one counterpart.
+fn log_losses(place: &str, logs: &Summary<'_>) -> String {
+    losses(place, logs, QUORATE, &LOG_RIVALS)
+        + &losses(place, logs, QUORATE, &[KAFKA_UNFLUSHED])
+        + &losses(place, logs, QUORATE_UNBATCHED, &[AERON])
+}
+
 /// Returns a list item for each rival with the cells in which all of its runs were better than all
 /// of `ours`.
 fn losses(place: &str, summary: &Summary<'_>, ours: &str, rivals: &[&str]) -> String {
@@ -148,7 +161,7 @@ fn losses(place: &str, summary: &Summary<'_>, ours: &str, rivals: &[&str]) -> St
         let cells = summary.clear_losses(ours, rival);
         (!cells.is_empty()).then(|| {
             let cells = cells.join("; ");
-            format!("- {place}, \"{rival}\" is ahead of \"{ours}\" at: {cells}.\n")
+            format!("- {place}, \"{rival}\" is ahead of \"{ours}\" with {cells}.\n")
         })
     };
     rivals.iter().filter_map(item).collect()
@@ -183,5 +196,17 @@ mod tests {
         assert_eq!(lost.lines().count(), 1, "{lost}");
         assert!(lost.contains(KAFKA), "{lost}");
         assert_eq!(store_result(&summary), None);
+    }
+
+    #[test]
+    fn a_loss_to_kafka_without_an_fsync_is_listed_with_its_load() {
+        let runs = [
+            rates(QUORATE, [900.0, 1000.0, 1100.0]),
+            rates(KAFKA_UNFLUSHED, [1900.0, 2000.0, 2100.0]),
+        ];
+        assert_eq!(
+            log_losses("A", &Summary(runs.as_flattened())),
+            "- A, \"Kafka, no fsync\" is ahead of \"Quorate\" with 1,024 in flight (commits/s).\n"
+        );
     }
 }
