@@ -27,6 +27,15 @@ const STORE_RATE: (Load, Metric) = (Load::Closed(1024, 4), Metric::Rate);
 
 pub(super) const LOG_RIVALS: [&str; 4] = [AERON, AERON_PACKED, NATS, KAFKA];
 
+/// The systems whose rate is compared with ours, each with the words for that rate.
+const RATE_RIVALS: [(&str, &str); 2] = [
+    (
+        AERON_PACKED,
+        "the rate of Aeron Cluster with packed records",
+    ),
+    (KAFKA, "that of Kafka with fsync"),
+];
+
 pub(super) const HEADLINE_COLUMNS: [(Load, Metric); 3] = [LONE_COMMIT, LIGHT_LOAD, LOG_RATE];
 
 pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
@@ -36,7 +45,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
     let [logs, modelled, stores] = [&logs, &modelled, &stores].map(|runs| Summary(runs));
     let results = [
         commit_cost(&logs, &modelled),
-        log_rate(&logs),
+        log_rate(&logs).map(|text| text + &rate_on_volumes(&modelled).unwrap_or_default()),
         store_result(&stores),
         failover::verdict(report)?,
         pipeline::verdict(report)?,
@@ -58,6 +67,10 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
             &stores,
             QUORATE_ETCD,
             &[ETCD, ZOOKEEPER],
+        ),
+        log_losses(
+            "From producer to consumer",
+            &Summary(&read(Part::Delivery)?),
         ),
     ];
     let origins: Vec<Provenance> = table::read_rows(&report.file_path("parts", "csv"))?;
@@ -123,27 +136,26 @@ fn relations(
 }
 
 fn log_rate(logs: &Summary<'_>) -> Option<String> {
-    let rivals = [
-        (
-            AERON_PACKED,
-            "the rate of Aeron Cluster with packed records",
-        ),
-        (KAFKA, "that of Kafka"),
-    ];
-    let (rate, relations) = relations(logs, LOG_RATE, QUORATE, &rivals)?;
+    let (rate, relations) = relations(logs, LOG_RATE, QUORATE, &RATE_RIVALS)?;
     let load = LOG_RATE.0.label();
     Some(format!(
         "**The log commits {rate} records a second** with {load}. That is {relations}."
     ))
 }
 
+fn rate_on_volumes(modelled: &Summary<'_>) -> Option<String> {
+    let (rate, relations) = relations(modelled, LOG_RATE, QUORATE, &RATE_RIVALS)?;
+    Some(format!(" On the volumes, it commits {rate}, {relations}."))
+}
+
 fn store_result(stores: &Summary<'_>) -> Option<String> {
     let beside_etcd = |cell, name| relations(stores, cell, QUORATE_ETCD, &[(ETCD, name)]);
     let (rate, rate_relation) = beside_etcd(STORE_RATE, "the rate of etcd")?;
     let (ms, time_relation) = beside_etcd(LONE_COMMIT, "etcd's time")?;
+    let load = STORE_RATE.0.label();
     Some(format!(
-        "**`quorate-etcd` takes {rate} puts a second, {rate_relation}.** A lone put takes {ms} ms, \
-         {time_relation}."
+        "**`quorate-etcd` takes {rate} puts a second, {rate_relation}**, with {load}. A lone put \
+         takes {ms} ms, {time_relation}."
     ))
 }
 

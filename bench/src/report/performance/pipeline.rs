@@ -134,7 +134,7 @@ pub(super) fn verdict(report: &Report<'_>) -> Outcome<Option<String>> {
     if !level.is_empty() {
         let round_trips = Vec::from_iter(level.iter().map(|one| one.round_trip_ms.to_string()));
         sentences.push(format!(
-            "At {} ms, it is level with one Fetch at a time.",
+            "At {} ms, it is level, because its ratios overlap those of two equal quorums.",
             round_trips.join(" and ")
         ));
     }

@@ -123,6 +123,8 @@ pub(super) fn write(report: &Report<'_>, origins: &[Provenance]) -> Outcome<()> 
         modelled_single_losses = format_losses(&modelled.loss_table(QUORATE_UNBATCHED, &[AERON])),
         store_losses = format_losses(&store_losses),
         unflushed_losses = format_losses(&logs.loss_table(QUORATE, &[KAFKA_UNFLUSHED])),
+        modelled_unflushed_losses =
+            format_losses(&modelled.loss_table(QUORATE, &[KAFKA_UNFLUSHED])),
         delivery = markdown(&Summary(&delivery).table()),
         tools = kafka_tools_table(&Part::Tools.read_rows(report)?),
         fsync = fsync_table(&Part::Fsync.read_rows(report)?),
