@@ -19,6 +19,7 @@ mod layout;
 mod manifest;
 mod restore;
 mod time;
+mod users;
 mod writer;
 
 pub use catalog::{Catalog, Chain};
@@ -27,4 +28,5 @@ pub use file::NewFile;
 pub use manifest::{BatchId, FileLink, Manifest};
 pub use restore::{Moment, RestorePlan};
 pub use time::{format_time, parse_duration, parse_time};
+pub use users::{check_users_continue, first_fault_after};
 pub use writer::{ArchiveWriter, Head};

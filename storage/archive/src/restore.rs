@@ -137,52 +137,8 @@ impl Catalog {
         StoredFile::open_linked(&self.root, &run.link())
     }
 
-    fn read_metadata(&self, run: &Manifest) -> Result<BackupMetadata, ArchiveError> {
+    pub(crate) fn read_metadata(&self, run: &Manifest) -> Result<BackupMetadata, ArchiveError> {
         StoredFile::open_linked(&self.root, &run.metadata_link())?.read_metadata()
-    }
-
-    /// Gives `plan` the users, the ACLs and the protection of the newest run, and returns that run.
-    /// A login that was revoked after the moment then stays revoked.
-    ///
-    /// The moment never loses protection. If the quorum was opened or replaced by an open one
-    /// later, the users are those of the last run that had any.
-    ///
-    /// # Errors
-    /// Fails if the quorum has users, and a bad file may have their newest state.
-    pub fn use_newest_users<'a>(
-        &'a self,
-        plan: &mut RestorePlan<'a>,
-    ) -> Result<&'a Manifest, ArchiveError> {
-        let chains = self.chains.iter();
-        let runs = chains.flat_map(|chain| chain.runs.iter().chain(&chain.later_runs));
-        let (mut users_run, mut fault) = (plan.last_run(), None);
-        let had_users = plan.metadata.state.access_tables.is_some();
-        for run in runs.rev() {
-            match self.read_metadata(run) {
-                Ok(open) if had_users && open.state.access_tables.is_none() => {}
-                Ok(newest) => {
-                    plan.metadata.state.access_tables = newest.state.access_tables;
-                    plan.metadata.access_control_flags |= newest.access_control_flags;
-                    users_run = run;
-                    break;
-                }
-                Err(error) => fault = Some(error),
-            }
-        }
-        match fault.as_ref().or_else(|| self.first_fault_after(users_run)) {
-            Some(fault) if plan.metadata.state.access_tables.is_some() => {
-                Err(fault.hides_newest_users())
-            }
-            _ => Ok(users_run),
-        }
-    }
-
-    /// Returns the fault of the first bad file that is newer than `run`, if there is one.
-    #[must_use]
-    pub fn first_fault_after(&self, run: &Manifest) -> Option<&ArchiveError> {
-        let mut faults = self.chains.iter().flat_map(|chain| &chain.faults);
-        let newer = faults.find(|(path, _)| **path > run.path());
-        newer.map(|(_, fault)| fault)
     }
 }
 

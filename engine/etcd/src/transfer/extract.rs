@@ -5,11 +5,15 @@
 
 use super::restore::{describe_auth, describe_store};
 use crate::start::directory;
+use crate::state::auth::{Auth, User};
 use crate::state::backup;
 use crate::state::machine::EtcdStateMachine;
 use crate::state::store::Store;
 use clap::Args;
-use quorate_archive::{Catalog, Manifest, Moment, RestorePlan, format_time, parse_time};
+use quorate_archive::{
+    Catalog, Manifest, Moment, RestorePlan, check_users_continue, first_fault_after, format_time,
+    parse_time,
+};
 use quorate_engine::{StateMachine, replay_backup};
 use std::error::Error;
 use std::io::BufWriter;
@@ -40,6 +44,9 @@ pub struct ExtractArgs {
     /// default is those of the archive's newest run
     #[arg(long)]
     old_users: bool,
+    /// Keep the last users and roles of this chain, if a later restore has replaced them
+    #[arg(long, value_name = "NUMBER", conflicts_with = "old_users")]
+    users_of_chain: Option<u32>,
 }
 
 /// An archive, and a file for the backups that are replayed from it.
@@ -63,7 +70,7 @@ pub fn extract(args: &ExtractArgs) -> Result<()> {
         catalog: Catalog::read(&args.archive, false)?,
         scratch_file: scratch.path().join("backup"),
     };
-    let mut store = match args.revision {
+    let (chain, mut store) = match args.revision {
         Some(revision) => replayer.store_at_revision(revision, args.chain)?,
         None => {
             let moment = (args.time.map(Moment::Time))
@@ -71,13 +78,14 @@ pub fn extract(args: &ExtractArgs) -> Result<()> {
                 .unwrap_or(Moment::Newest);
             let plan = replayer.catalog.plan(moment, args.chain)?;
             println!("selected {}", plan.describe());
-            replayer.replay(&plan, i64::MAX)?
+            (plan.last_run().chain, replayer.replay(&plan, i64::MAX)?)
         }
     };
     let users = if args.old_users {
         "that moment, so logins that were revoked since work again".to_owned()
     } else {
-        let time = format_time(replayer.use_newest_users(&mut store)?.ended_ms);
+        let run = replayer.use_newest_users(&mut store, chain, args.users_of_chain)?;
+        let time = format_time(run.ended_ms);
         format!("{time}. Repeat any later removal or password change")
     };
     write_snapshot(&store, file, &users)
@@ -116,7 +124,8 @@ impl Replayer {
         self.replay(&self.catalog.plan_runs(runs, end_offset)?, revision)
     }
 
-    fn store_at_revision(&self, revision: i64, chain: Option<u32>) -> Result<Store> {
+    /// Returns the number of the chain that has `revision`, and the store at that revision.
+    fn store_at_revision(&self, revision: i64, chain: Option<u32>) -> Result<(u32, Store)> {
         let chains = self.catalog.selected_chains(chain)?;
         let mut found: Option<(u32, Store)> = None;
         let mut searched_timeline = None;
@@ -151,13 +160,32 @@ impl Replayer {
             reason = format!("{reason}, and {fault}");
         }
         let error = format!("the archive lacks revision {revision}: {reason}. {advice}");
-        Ok(found.ok_or(error)?.1)
+        Ok(found.ok_or(error)?)
+    }
+
+    /// Returns the users and roles after `runs` in a form that can be compared, if there are any.
+    fn users_after(&self, runs: &[Manifest]) -> Result<Option<Auth>> {
+        let auth = self.replay_runs(runs, i64::MAX)?.auth;
+        // A restore changes the revisions, which only invalidate tokens.
+        let without_revision = |user: &User| User {
+            since: 0,
+            ..user.clone()
+        };
+        let users = Vec::from_iter(auth.users().map(without_revision));
+        let roles = auth.roles().cloned().collect();
+        Ok((!users.is_empty()).then(|| Auth::from_parts(auth.is_enabled, 1, users, roles)))
     }
 
     /// Gives `store` the users and roles of the newest run that can be restored, and returns it.
-    fn use_newest_users(&self, store: &mut Store) -> Result<&Manifest> {
-        let mut chains = self.catalog.chains.iter().rev();
-        let newest = chains.find(|chain| !chain.runs.is_empty());
+    /// If `chosen_chain` is given, the later chains do not count.
+    fn use_newest_users(
+        &self,
+        store: &mut Store,
+        moment_chain: u32,
+        chosen_chain: Option<u32>,
+    ) -> Result<&Manifest> {
+        let chains = self.catalog.chains_for_users(moment_chain, chosen_chain)?;
+        let newest = chains.iter().rfind(|chain| !chain.runs.is_empty());
         let runs = &newest.expect("a moment has been restored").runs;
         let advice = |error| format!("cannot read the newest users: {error}. See --old-users");
         let auth = self.replay_runs(runs, i64::MAX).map_err(advice)?.auth;
@@ -166,9 +194,12 @@ impl Replayer {
                         the file would be unprotected. --old-users keeps the users of the moment";
             return Err(text.into());
         }
+        if chosen_chain.is_none() && auth.users().next().is_some() {
+            check_users_continue(chains, |runs| self.users_after(runs))?;
+        }
         store.auth = auth;
         let run = &runs[runs.len() - 1];
-        match self.catalog.first_fault_after(run) {
+        match first_fault_after(chains, run) {
             Some(fault) if store.auth.users().count() > 0 => Err(fault.hides_newest_users().into()),
             _ => Ok(run),
         }

@@ -111,3 +111,34 @@ fn moment_with_authentication_is_not_extracted_without_it() {
     let refused = members.run("extract archive moment.db --revision 2");
     assert_has(&refused.unwrap_err(), "would be unprotected");
 }
+
+#[test]
+fn user_of_an_older_snapshot_enters_an_earlier_moment_only_by_choice() {
+    for restores_old_users in [true, false] {
+        let mut members = Members::new(1, "").started();
+        etcdctl(&members, "user add alice:secret");
+        etcdctl(&members, "user add mallory:secret");
+        etcdctl(&members, "snapshot save old.db");
+        etcdctl(&members, "user delete mallory");
+        update_archive(&members, "");
+        members.run("extract archive newest.db").unwrap();
+        restore_in_place(
+            &mut members,
+            if restores_old_users {
+                "old.db"
+            } else {
+                "newest.db"
+            },
+        );
+        etcdctl(&members, "put key restored");
+        update_archive(&members, "");
+
+        let extract = "extract archive moment.db --chain 1";
+        let mut extracted = members.run(extract);
+        if restores_old_users {
+            assert_has(&extracted.unwrap_err(), "--users-of-chain 1");
+            extracted = members.run(&format!("{extract} --users-of-chain 1"));
+        }
+        assert_has(&extracted.unwrap(), "1 users");
+    }
+}

@@ -1,6 +1,7 @@
 //! `quorate archive`: a continuous backup, and the restore of any of its moments.
 
 mod increment;
+mod replacement;
 mod scratch;
 mod update;
 mod verify;
@@ -21,12 +22,18 @@ pub(super) fn run(command: &ArchiveCommand) -> Result<(), Failure> {
             moment,
             file,
             old_users,
-        } => restore(moment, file, *old_users),
+            users_of_chain,
+        } => restore(moment, file, *old_users, *users_of_chain),
         ArchiveCommand::Open { moment, json } => scratch::run(moment, *json),
     }
 }
 
-fn restore(args: &MomentArgs, file: &Path, has_old_users: bool) -> Result<(), Failure> {
+fn restore(
+    args: &MomentArgs,
+    file: &Path,
+    has_old_users: bool,
+    users_chain: Option<u32>,
+) -> Result<(), Failure> {
     if file.exists() {
         let text = format!(
             "{} exists. Choose a name that is not in use",
@@ -36,7 +43,7 @@ fn restore(args: &MomentArgs, file: &Path, has_old_users: bool) -> Result<(), Fa
     }
     let catalog = Catalog::read(&args.dir, false)?;
     let mut plan = catalog.plan(args.moment(), args.chain)?;
-    let users_run = (!has_old_users).then(|| catalog.use_newest_users(&mut plan));
+    let users_run = (!has_old_users).then(|| catalog.use_newest_users(&mut plan, users_chain));
     let users_run = users_run.transpose()?;
     plan.write(file)?;
     let mut lines = vec![format!("{}: {}", file.display(), plan.describe())];

@@ -6,6 +6,7 @@ mod copies;
 mod files;
 mod model;
 mod undo;
+mod users;
 
 use crate::common::{CommandResult, Started, TestResult, WAIT_TIMEOUT, quorate, run, scratch_dir};
 use quorate_testbed::Voters;

@@ -36,7 +36,7 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
         ));
     }
     let mut is_secured = remove_access_control(&mut plan);
-    is_secured |= catalog.use_newest_users(&mut plan).is_err();
+    is_secured |= catalog.use_newest_users(&mut plan, None).is_err();
     is_secured |= remove_access_control(&mut plan);
     // Retention would go on removing the records that the operator has come for.
     if let Some(policy) = &mut plan.metadata.voters.policy

@@ -2,6 +2,7 @@
 
 use super::increment::Increment;
 use super::lacks_users;
+use super::replacement::{check_move, check_replacement};
 use crate::cli::args::{BootstrapAddresses, UpdateArgs};
 use crate::cli::backup_source::BackupSource;
 use crate::cli::connect::{client_options, connect, run_client_command, unix_ms};
@@ -96,6 +97,7 @@ impl Run<'_> {
             let reason = NewChain::NewTimeline("the quorum was restored or recovered");
             return self.add_base(client, &source, reason).await;
         }
+        check_move(self.args, old, &run).await?;
         let mut file = self.writer.new_file()?;
         let increment = source.copy_increment(client, old, &mut file).await?;
         if !source.has_same_leader(client).await? {
@@ -175,41 +177,6 @@ impl Run<'_> {
         Ok(base)
     }
 
-    /// Refuses a log that differs from the archived one, unless it has replaced that log. Like a
-    /// client, the archive follows a restored, recovered or rolled back quorum at the old
-    /// addresses. Elsewhere, it may be a copy for staging, whose chains would displace the
-    /// real ones.
-    fn check_replacement(
-        &self,
-        old: &Manifest,
-        new: &Manifest,
-        is_restored: bool,
-    ) -> Result<(), CliError> {
-        let mut addresses = new.voter_addresses.iter();
-        let is_in_place = addresses.any(|address| old.voter_addresses.contains(address));
-        let is_same_cluster = new.cluster_id == old.cluster_id;
-        if is_in_place && (is_same_cluster || is_restored)
-            || self.args.accept_cluster.as_ref() == Some(&new.cluster_id)
-        {
-            return Ok(());
-        }
-        let difference = if is_same_cluster {
-            format!(
-                "has another log, and no voter at {}, so it may be a copy",
-                old.voter_addresses.join(" or ")
-            )
-        } else {
-            format!("is cluster {}", new.cluster_id)
-        };
-        Err(invalid_request(format!(
-            "{} is the archive of cluster {}, but the quorum {difference}. Correct the address or \
-             the directory. If this quorum has replaced the other one, add --accept-cluster {}",
-            self.args.dir.display(),
-            old.cluster_id,
-            new.cluster_id
-        )))
-    }
-
     async fn add_base(
         &self,
         client: &mut Client,
@@ -219,7 +186,7 @@ impl Run<'_> {
         let head = self.head.map(|head| &head.manifest);
         let mut run = new_manifest(source);
         if let (NewChain::NewTimeline(_), Some(old)) = (&reason, head) {
-            self.check_replacement(old, &run, source.is_restored)?;
+            check_replacement(self.args, old, &run, source.is_restored)?;
         }
         let mut file = self.writer.new_file()?;
         let mut last_batch = None;

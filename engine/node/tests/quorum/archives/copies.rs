@@ -74,3 +74,18 @@ fn archive_follows_a_move_and_then_a_recovery_in_place() -> TestResult {
     assert_eq!(archive.restored(&[]).1["key"].1, "recovered");
     Ok(())
 }
+
+#[test]
+fn copy_that_continues_the_archived_log_is_refused_while_its_original_runs() -> TestResult {
+    let (mut production, archive) = (single_voter()?, Archive::new());
+    archive.update_from(&production, &[]);
+    let mut staging = copy_elsewhere(&mut production)?;
+    start_and_put(&mut production, "production");
+    start_and_put(&mut staging, "staging");
+
+    let refused = staging.run_client(&["archive", "update", &archive.dir]);
+    assert!(refused.stderr.contains("still runs at"), "{refused:?}");
+    assert!(!archive.update_from(&production, &[]).contains("new base"));
+    assert_eq!(archive.restored(&[]).1["key"].1, "production");
+    Ok(())
+}
