@@ -24,7 +24,8 @@ storage:
   # The default class of the cluster is used if this is empty.
   className: ""
 
-# A member keeps all keys in memory. See "Space and memory" in docs/etcd.md.
+# A member keeps all keys in memory, so raise the request as the store grows. At the default quota,
+# a member can need 5Gi. See "Space and memory" in docs/etcd.md.
 # Set no CPU limit, because throttling delays commits.
 resources:
   requests: {cpu: 500m, memory: 1Gi}

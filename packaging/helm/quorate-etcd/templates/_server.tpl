@@ -10,6 +10,9 @@ metrics: 2381
 
 {{- define "server.args" -}}
 {{- $scheme := ternary "https" "http" (ne .Values.secretName "") }}
+{{- if not (has .Values.clusterState (list "new" "existing")) }}
+{{- fail (printf "clusterState is %v, but must be new or existing" .Values.clusterState) }}
+{{- end }}
 {{- $members := list }}
 {{- range $index, $host := include "pod.hosts" . | fromJsonArray }}
 {{- $members = append $members (printf "%s-%d=%s://%s:2380" $.Release.Name $index $scheme $host) }}
