@@ -191,7 +191,9 @@ impl Replayer {
         let auth = self.replay_runs(runs, i64::MAX).map_err(advice)?.auth;
         if store.auth.is_enabled && !auth.is_enabled {
             let text = "authentication was on at that moment, but is off in the newest run, so \
-                        the file would be unprotected. --old-users keeps the users of the moment";
+                        the file would be unprotected. If a restore has turned it off, name the \
+                        chain before that with --users-of-chain. --old-users keeps the users of \
+                        the moment, including any that were revoked since";
             return Err(text.into());
         }
         if chosen_chain.is_none() && auth.users().next().is_some() {
