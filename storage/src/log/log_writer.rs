@@ -173,6 +173,9 @@ pub struct LogWriter<D: Disk> {
     appended_end: OffsetAndEpoch,
     generation: Generation,
     state: WriterState,
+    /// Stays set if the disk fails later. The commands in between were ignored, so the next one
+    /// would not continue the log.
+    has_begun_to_close: bool,
     next_write_group: WriteGroupBuilder,
     zero_fill_policy: ZeroFillPolicy,
     buffers: WriteBufferPool,
@@ -213,6 +216,7 @@ impl<D: Disk> LogWriter<D> {
             appended_end: end,
             generation: Generation(0),
             state: WriterState::Open,
+            has_begun_to_close: false,
             next_write_group: WriteGroupBuilder::default(),
             zero_fill_policy: ZeroFillPolicy::Write,
             buffers,
@@ -244,17 +248,13 @@ impl<D: Disk> LogWriter<D> {
         }
     }
 
-    fn is_closed(&self) -> bool {
-        matches!(self.state, WriterState::Closing | WriterState::Closed)
-    }
-
     /// Queues a batch at the end of the log. It is durable once a `Flushed` event covers it.
     ///
     /// # Panics
     /// Panics if the batch does not start at the appended end, has an older epoch than the previous
     /// batch, exceeds `BATCH_BYTES_LIMIT`, or disagrees with its encoded header.
     pub fn append(&mut self, batch: StampedBatch) {
-        if self.is_closed() {
+        if self.has_begun_to_close {
             return;
         }
         assert_eq!(
@@ -302,7 +302,7 @@ impl<D: Disk> LogWriter<D> {
     /// # Panics
     /// Panics if `end_offset` is past the appended end.
     pub fn truncate(&mut self, end_offset: Offset, generation: Generation) {
-        if self.is_closed() {
+        if self.has_begun_to_close {
             return;
         }
         assert!(
@@ -324,7 +324,7 @@ impl<D: Disk> LogWriter<D> {
     /// is a segment's base offset or the log end. A `Trimmed` event reports the resulting log
     /// start.
     pub fn trim(&mut self, start: OffsetAndEpoch) {
-        if !self.is_closed() {
+        if !self.has_begun_to_close {
             self.maintenance.requested_log_start = Some(start);
         }
     }
@@ -332,7 +332,7 @@ impl<D: Disk> LogWriter<D> {
     /// Replaces the log and all queued batches with the snapshot that ends at `at`. Later appends
     /// start there. `names_voters` is whether the snapshot contains a voter set.
     pub fn replace(&mut self, at: OffsetAndEpoch, generation: Generation, names_voters: bool) {
-        if self.is_closed() {
+        if self.has_begun_to_close {
             return;
         }
         self.queue.clear();
@@ -374,6 +374,7 @@ impl<D: Disk> LogWriter<D> {
             );
             self.derived_state = producers;
             self.state = WriterState::Closing;
+            self.has_begun_to_close = true;
         }
     }
 

@@ -265,6 +265,21 @@ fn commands_after_close_are_ignored() {
 }
 
 #[test]
+fn commands_after_close_are_still_ignored_after_the_disk_has_failed() {
+    let mut driver = with_group_in_flight();
+    driver.writer.close(None);
+    let append_at = |driver: &mut common::Driver<SimDisk>, offset| {
+        let batch = common::batch(Offset(offset), quorate_raft::Epoch(1), 700, 1);
+        driver.writer.append(batch);
+    };
+    append_at(&mut driver, 2);
+    driver.disk.fail_flush(1);
+    driver.run_until_idle().unwrap_err();
+    append_at(&mut driver, 3);
+    assert!(driver.writer.poll().is_none());
+}
+
+#[test]
 fn batch_larger_than_the_segment_size_gets_its_own_segment() {
     let mut driver = open(&SimDisk::new(), config(8192)).unwrap();
     let mut expected = Vec::new();
