@@ -13,7 +13,7 @@ use crate::identity::bootstrap::Bootstrap;
 use crate::identity::history::LogIdentityTracker;
 use crate::identity::rollback::RollbackGuard;
 use crate::identity::stamp::{RejectedPeer, SenderMetadata};
-use crate::identity::unlisted::UnlistedQuorumContact;
+use crate::identity::unlisted::EarlyContacts;
 use crate::identity::{Introduction, VoterProcessTable};
 use crate::membership::addresses::LearnedAddresses;
 use crate::membership::discovery::Discovery;
@@ -145,8 +145,8 @@ pub struct Raft {
     pub(crate) rejected_peers: Vec<RejectedPeer>,
     /// The checks against a rollback of all voters, or `None` if they are disabled.
     pub(crate) rollback_guard: Option<RollbackGuard>,
-    /// The latest contact with an existing quorum under host names that are not configured.
-    pub(crate) unlisted_quorum_contact: Option<UnlistedQuorumContact>,
+    /// What this node has learned from its peers before it had a history id.
+    pub(crate) early_contacts: EarlyContacts,
     /// Whether this replica, as leader, lets an emptied voter regain its vote.
     pub(crate) promotes_emptied_voters: bool,
     /// The other directory that a leader was calling when it last reached this process instead.

@@ -6,6 +6,7 @@ use crate::election::save_time::VotePersistLatency;
 use crate::identity::bootstrap::{Bootstrap, BootstrapPolicy};
 use crate::identity::history::{HistoryWrite, LogIdentityTracker, StoredHistory};
 use crate::identity::rollback::EpochChecksum;
+use crate::identity::unlisted::EarlyContacts;
 use crate::identity::{Holder, Introduction};
 use crate::membership::addresses::LearnedAddresses;
 use crate::membership::discovery::Discovery;
@@ -200,7 +201,7 @@ impl Raft {
             log_versions: LogFormatVersions::default(),
             rejected_peers: Vec::new(),
             rollback_guard: None,
-            unlisted_quorum_contact: None,
+            early_contacts: EarlyContacts::default(),
             called_as: None,
             first_fetched_at: None,
             promotes_emptied_voters: false,

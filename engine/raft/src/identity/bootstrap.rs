@@ -278,11 +278,15 @@ impl Raft {
     #[doc(hidden)]
     #[must_use]
     pub fn took_part_in_bootstrap(&self) -> bool {
-        self.bootstrap.policy == BootstrapPolicy::All
-            && matches!(
-                self.bootstrap.phase,
-                Phase::Forming | Phase::Listed | Phase::Formed
-            )
+        self.bootstrap.policy == BootstrapPolicy::All && self.is_founder()
+    }
+
+    /// Returns whether this process helps to create a quorum, or has done so since it started.
+    pub(crate) fn is_founder(&self) -> bool {
+        matches!(
+            self.bootstrap.phase,
+            Phase::Forming | Phase::Listed | Phase::Formed
+        )
     }
 
     /// Returns whether this replica is creating a new quorum together with all configured voters,

@@ -443,7 +443,7 @@ impl Raft {
             return Some(PeerRejectionReason::Name);
         }
         let is_unlisted = self.may_be_drawn_into_other_quorum()
-            && self.ignore_if_unlisted_quorum(now, endpoint?, stamp?);
+            && self.ignore_if_unlisted_quorum(now, endpoint?, stamp.unwrap_or_default());
         is_unlisted.then_some(PeerRejectionReason::UnlistedAddress)
     }
 

@@ -86,7 +86,7 @@ impl Raft {
     #[doc(hidden)]
     pub fn on_address_hint(&mut self, now: Instant, id: NodeId, endpoint: Endpoint) {
         // The hints of another quorum would keep a new node in contact with that quorum.
-        if id == self.local_id() || !endpoint.is_known() || self.may_be_drawn_into_other_quorum() {
+        if id == self.local_id() || !endpoint.is_known() || self.seeks_quorum_by_host_names() {
             return;
         }
         let is_news = self.voter_address(id) != Some(&endpoint);

@@ -216,3 +216,50 @@ fn empty_observer_is_not_caught_up_with_a_leader_that_has_no_high_watermark() {
         assert_eq!(description.observers[0].last_caught_up, None);
     }
 }
+
+/// Sends a BeginQuorumEpoch from node 2 at `host`, whose log has the history `id`, or none if that
+/// is 0. Returns whether `node` has entered the new epoch.
+fn follows(node: &mut Replica, host: &str, id: u64) -> bool {
+    let epoch = Epoch(node.raft.epoch().0 + 1);
+    let sender = Introduction {
+        endpoint: Endpoint::new(host, 9093),
+        ..process(key(2))
+    };
+    let mut stamp = SenderMetadata::default();
+    stamp.history_id.id = id;
+    let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
+        voter: Some(key(1)),
+        leader_id: 2,
+        epoch,
+        endpoint: Some(sender.endpoint.clone()),
+        holders: Vec::new(),
+    });
+    let token = node.new_token();
+    node.act(|raft, now, out| {
+        raft.on_peer_request(now, token, Some(&sender), Some(stamp), &request, out);
+    });
+    node.raft.epoch() == epoch
+}
+
+#[test]
+fn founder_with_records_but_no_history_id_ignores_an_unlisted_quorum() {
+    let mut founder = first_leader();
+    assert!(!founder.raft.history_id().is_known());
+    assert!(!follows(&mut founder, "other-quorum", 6));
+    assert!(follows(&mut founder, "node2", 5));
+}
+
+#[test]
+fn founder_follows_a_peer_under_an_alias_that_it_met_before_the_history_began() {
+    let mut founder = first_leader();
+    assert!(follows(&mut founder, "alias", 0));
+    assert!(follows(&mut founder, "alias", 5));
+}
+
+#[test]
+fn empty_node_that_has_met_its_quorum_accepts_only_that_history_from_unlisted_hosts() {
+    let mut node = newcomer();
+    assert!(follows(&mut node, "node2", 5));
+    assert!(!follows(&mut node, "other-quorum", 6));
+    assert!(follows(&mut node, "added-later", 5));
+}
