@@ -68,7 +68,9 @@ pub use identity::gap_clock::{
 pub use identity::history::{BOOTSTRAP_RECORDS_END_MAX, HistoryId, HistoryWrite, StoredHistory};
 pub use identity::name::{QuorumNameHashes, hash_quorum_name};
 pub use identity::outgrown::STALE_SOLE_VOTER_MESSAGE;
-pub use identity::rollback::{EPOCH_CHECKSUMS_AT_STARTUP, EpochChecksum, SECOND_LEADER_MESSAGE};
+pub use identity::rollback::{
+    CommittedEpoch, EPOCH_CHECKSUMS_AT_STARTUP, EpochChecksum, SECOND_LEADER_MESSAGE,
+};
 pub use identity::stamp::{
     FirstBatchFingerprint, LogLineage, PeerRejectionReason, RejectedPeer, SenderMetadata,
 };

@@ -26,6 +26,7 @@ pub use connection::{ConnectionSecurity, Verdict};
 pub use guard::{Gate, Guard};
 pub use logged::backups::{
     BackupAccessSummary, access_tables_for_backup, backup_access_control_flags,
+    describe_added_access,
 };
 pub use logged::changes::PlannedAccessChange;
 pub use logged::promotion::NodeAuthSource;

@@ -30,6 +30,17 @@ impl From<&BatchHeader> for BatchId {
     }
 }
 
+/// The end of the committed log, including the records that an archive does not get as batches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogEnd {
+    /// The offset after the last committed record.
+    pub offset: i64,
+    /// The epoch of that record.
+    pub epoch: i32,
+    /// The checksum of the epoch's first batch, which tells two uses of one epoch apart.
+    pub epoch_checksum: Option<u32>,
+}
+
 /// A reference to another file of the archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileLink {
@@ -52,6 +63,9 @@ pub struct Manifest {
     pub history_id: u64,
     /// The peer addresses of the voters.
     pub voter_addresses: Vec<String>,
+    /// The client addresses of the nodes, if the run has used a client listener.
+    #[serde(default)]
+    pub client_addresses: Vec<String>,
     /// The number of the chain, which counts from 1.
     pub chain: u32,
     /// The number of the run in its chain. The base has the number 0.
@@ -68,6 +82,12 @@ pub struct Manifest {
     pub epoch: i32,
     /// The newest batch that the next run can compare with the live log.
     pub last_batch: Option<BatchId>,
+    /// The end of the log after the run had read the users, unless the leader did not report it.
+    #[serde(default)]
+    pub log_end: Option<LogEnd>,
+    /// Whether this is a base, and its run could not rule out a rollback since the previous run.
+    #[serde(default)]
+    pub may_follow_rollback: bool,
     /// When the run ended by the archiver's clock, in milliseconds since the Unix epoch.
     pub ended_ms: i64,
     /// The file of the previous run, even if that belongs to another chain.

@@ -137,7 +137,11 @@ impl Catalog {
         StoredFile::open_linked(&self.root, &run.link())
     }
 
-    pub(crate) fn read_metadata(&self, run: &Manifest) -> Result<BackupMetadata, ArchiveError> {
+    /// Reads the settings, users and ACLs that the quorum had in `run`.
+    ///
+    /// # Errors
+    /// Fails if the file that has them is bad.
+    pub fn read_metadata(&self, run: &Manifest) -> Result<BackupMetadata, ArchiveError> {
         StoredFile::open_linked(&self.root, &run.metadata_link())?.read_metadata()
     }
 }

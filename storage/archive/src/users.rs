@@ -4,6 +4,17 @@ use crate::catalog::{Catalog, Chain};
 use crate::error::ArchiveError;
 use crate::manifest::Manifest;
 use crate::restore::RestorePlan;
+use quorate_storage::BackupMetadata;
+
+/// The number of differences that a refusal names.
+const NAMED_DIFFERENCES_MAX: usize = 10;
+
+/// Returns whether `metadata` is that of a secured quorum. One whose users are in files has
+/// protection, but no tables.
+#[must_use]
+pub fn is_secured(metadata: &BackupMetadata) -> bool {
+    metadata.state.access_tables.is_some() || metadata.access_control_flags != 0
+}
 
 impl Catalog {
     /// Gives `plan` the users, the ACLs and the protection of the newest run, and returns that run.
@@ -14,8 +25,7 @@ impl Catalog {
     /// later, the users are those of the last run that had any.
     ///
     /// # Errors
-    /// Fails if the quorum has users, and a bad file may have their newest state. Unless a chain
-    /// is chosen, it also fails if a restore or a rollback has replaced them since the moment.
+    /// Fails if the quorum has users, and a bad file may have their newest state.
     pub fn use_newest_users<'a>(
         &'a self,
         plan: &mut RestorePlan<'a>,
@@ -40,16 +50,6 @@ impl Catalog {
         let fault = (fault.as_ref()).or_else(|| first_fault_after(chains, users_run));
         if let Some(fault) = fault.filter(|_| plan.metadata.state.access_tables.is_some()) {
             return Err(fault.hides_newest_users());
-        }
-        if chosen_chain.is_none() && plan.metadata.state.access_tables.is_some() {
-            let count = chains.partition_point(|chain| chain.number <= users_run.chain);
-            check_users_continue(&chains[..count], |runs| {
-                let metadata = self.read_metadata(&runs[runs.len() - 1])?;
-                // A quorum whose users are in files has protection, but no tables.
-                let tables = metadata.state.access_tables;
-                let is_secured = tables.is_some() || metadata.access_control_flags != 0;
-                Ok::<_, ArchiveError>(is_secured.then_some(tables))
-            })?;
         }
         Ok(users_run)
     }
@@ -84,41 +84,56 @@ pub fn first_fault_after<'a>(chains: &'a [Chain], run: &Manifest) -> Option<&'a 
     newer.map(|(_, fault)| fault)
 }
 
-/// Checks that each restore or rollback within `chains` has kept the users. Otherwise either side
-/// may have a login that the other one has revoked, or has never had.
+/// Checks that no restore or rollback within `chains` has added access. A login or a permission
+/// that comes with one may have been revoked before, or may belong to another cluster.
 ///
-/// `users_after` returns the users after the first runs of a chain, or `None` if it is open.
+/// `added_access` gets the runs of a chain and the base of the next one, and describes what only
+/// the base admits.
 ///
 /// # Errors
-/// Fails if the users may have changed in that way, or if `users_after` fails.
-pub fn check_users_continue<Users: PartialEq, Error: From<ArchiveError>>(
+/// Fails if access may have been added in that way, or if `added_access` fails.
+pub fn check_users_continue<Error: From<ArchiveError>>(
     chains: &[Chain],
-    users_after: impl Fn(&[Manifest]) -> Result<Option<Users>, Error>,
+    added_access: impl Fn(&[Manifest], &Manifest) -> Result<Vec<String>, Error>,
 ) -> Result<(), Error> {
     let readable = Vec::from_iter(chains.iter().filter(|chain| !chain.runs.is_empty()));
     for (old, new) in readable.iter().zip(readable.iter().skip(1)) {
-        if old.runs[0].timeline == new.runs[0].timeline {
+        let base = &new.runs[0];
+        let is_replaced = old.runs[0].timeline != base.timeline;
+        if !is_replaced && !base.may_follow_rollback {
             continue;
         }
-        let Some(old_users) = users_after(&old.runs)? else {
-            continue;
-        };
+        let mut added = added_access(&old.runs, base)?;
         let may_hide_a_change = |chain: &Chain| {
             (old.number..new.number).contains(&chain.number) && !chain.faults.is_empty()
         };
-        if chains.iter().any(may_hide_a_change) || users_after(&new.runs[..1])? != Some(old_users) {
-            return Err(replaced_users_error(old.number, new.number, chains).into());
+        if is_replaced && chains.iter().any(may_hide_a_change) {
+            added.push("whatever a bad file of the archive has revoked".to_owned());
         }
+        if added.is_empty() {
+            continue;
+        }
+        let event = match is_replaced {
+            true => "was restored or rolled back",
+            false => "may have been rolled back or copied",
+        };
+        let (old, new, newest) = (old.number, new.number, chains[chains.len() - 1].number);
+        let error = ArchiveError::Refused(format!(
+            "the quorum {event} between the chains {old} and {new}, and then had more access than \
+             before: {}. That may have been revoked, or belong to another cluster. Choose the \
+             users with --users-of-chain {old} for the last ones before that, or \
+             --users-of-chain {newest} for the newest ones",
+            join_first_differences(added)
+        ));
+        return Err(error.into());
     }
     Ok(())
 }
 
-fn replaced_users_error(old: u32, new: u32, chains: &[Chain]) -> ArchiveError {
-    let newest = chains[chains.len() - 1].number;
-    ArchiveError::Refused(format!(
-        "the quorum was restored or rolled back between the chains {old} and {new}, which may have \
-         brought back a revoked login, or the users of another cluster. Choose the users with \
-         --users-of-chain {old} for the last ones before that, or --users-of-chain {newest} for \
-         the newest ones"
-    ))
+fn join_first_differences(mut differences: Vec<String>) -> String {
+    if differences.len() > NAMED_DIFFERENCES_MAX {
+        let others = differences.split_off(NAMED_DIFFERENCES_MAX);
+        differences.push(format!("and {} more", others.len()));
+    }
+    differences.join(", ")
 }

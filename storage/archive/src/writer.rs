@@ -123,6 +123,14 @@ impl ArchiveWriter {
         Ok(StoredFile::open_linked(&self.root, base)?.manifest.ended_ms)
     }
 
+    /// Reads the settings, users and ACLs that the quorum had in an earlier `run`.
+    ///
+    /// # Errors
+    /// Fails if the file that has them is bad.
+    pub fn read_metadata(&self, run: &Manifest) -> Result<BackupMetadata, ArchiveError> {
+        StoredFile::open_linked(&self.root, &run.metadata_link())?.read_metadata()
+    }
+
     /// Starts the file of this run.
     ///
     /// # Errors

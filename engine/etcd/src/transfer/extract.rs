@@ -5,7 +5,7 @@
 
 use super::restore::{describe_auth, describe_store};
 use crate::start::directory;
-use crate::state::auth::{Auth, User};
+use crate::state::auth::Auth;
 use crate::state::backup;
 use crate::state::machine::EtcdStateMachine;
 use crate::state::store::Store;
@@ -18,6 +18,7 @@ use quorate_engine::{StateMachine, replay_backup};
 use std::error::Error;
 use std::io::BufWriter;
 use std::path::{Path, PathBuf, absolute};
+use std::slice;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -44,7 +45,7 @@ pub struct ExtractArgs {
     /// default is those of the archive's newest run
     #[arg(long)]
     old_users: bool,
-    /// Keep the last users and roles of this chain, if a later restore has replaced them
+    /// Keep the last users and roles of this chain, if a later restore may have added access
     #[arg(long, value_name = "NUMBER", conflicts_with = "old_users")]
     users_of_chain: Option<u32>,
 }
@@ -99,6 +100,38 @@ fn write_snapshot(store: &Store, file: &Path, users: &str) -> Result<()> {
         println!("the users and roles are as of {users}");
     }
     Ok(())
+}
+
+/// Describes what a cluster may admit with the users and roles `after`, but not with `before`.
+fn added_access(before: &Auth, after: &Auth) -> Vec<String> {
+    let mut added = Vec::new();
+    if before.users().next().is_none() {
+        return added;
+    }
+    if before.is_enabled && !after.is_enabled {
+        added.push("no authentication".to_owned());
+    }
+    for user in after.users() {
+        let name = &user.name;
+        let Ok(old) = before.user(name) else {
+            added.push(format!("the user {name:?}"));
+            continue;
+        };
+        if old.hash != user.hash {
+            added.push(format!("a password of {name:?}"));
+        }
+        let roles = user.roles.iter().filter(|role| !old.has_role(role));
+        added.extend(roles.map(|role| format!("the role {role:?} of {name:?}")));
+    }
+    for role in after.roles() {
+        let old = before
+            .role(&role.name)
+            .map_or(&[][..], |old| &old.permissions);
+        if role.permissions.iter().any(|one| !old.contains(one)) {
+            added.push(format!("a permission of the role {:?}", role.name));
+        }
+    }
+    added
 }
 
 impl Replayer {
@@ -163,19 +196,6 @@ impl Replayer {
         Ok(found.ok_or(error)?)
     }
 
-    /// Returns the users and roles after `runs` in a form that can be compared, if there are any.
-    fn users_after(&self, runs: &[Manifest]) -> Result<Option<Auth>> {
-        let auth = self.replay_runs(runs, i64::MAX)?.auth;
-        // A restore changes the revisions, which only invalidate tokens.
-        let without_revision = |user: &User| User {
-            since: 0,
-            ..user.clone()
-        };
-        let users = Vec::from_iter(auth.users().map(without_revision));
-        let roles = auth.roles().cloned().collect();
-        Ok((!users.is_empty()).then(|| Auth::from_parts(auth.is_enabled, 1, users, roles)))
-    }
-
     /// Gives `store` the users and roles of the newest run that can be restored, and returns it.
     /// If `chosen_chain` is given, the later chains do not count.
     fn use_newest_users(
@@ -197,7 +217,11 @@ impl Replayer {
             return Err(text.into());
         }
         if chosen_chain.is_none() && auth.users().next().is_some() {
-            check_users_continue(chains, |runs| self.users_after(runs))?;
+            check_users_continue(chains, |runs, base| -> Result<_> {
+                let before = self.replay_runs(runs, i64::MAX)?.auth;
+                let after = self.replay_runs(slice::from_ref(base), i64::MAX)?.auth;
+                Ok(added_access(&before, &after))
+            })?;
         }
         store.auth = auth;
         let run = &runs[runs.len() - 1];

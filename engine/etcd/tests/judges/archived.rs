@@ -136,7 +136,9 @@ fn user_of_an_older_snapshot_enters_an_earlier_moment_only_by_choice() {
         let extract = "extract archive moment.db --chain 1";
         let mut extracted = members.run(extract);
         if restores_old_users {
-            assert_has(&extracted.unwrap_err(), "--users-of-chain 1");
+            let refusal = extracted.unwrap_err();
+            assert_has(&refusal, "before: the user \"mallory\".");
+            assert_has(&refusal, "--users-of-chain 1");
             extracted = members.run(&format!("{extract} --users-of-chain 1"));
         }
         assert_has(&extracted.unwrap(), "1 users");

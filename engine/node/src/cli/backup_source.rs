@@ -19,7 +19,7 @@ use quorate_raft::{Endpoint, Epoch, ErrorCode, Offset, ReplicaKey};
 use quorate_security::{access_tables_for_backup, backup_access_control_flags};
 use quorate_storage::{BackupMetadata, DerivedState, GroupOffsets, ProducerLimits};
 use quorate_terminal::progress::Meter;
-use quorate_wire::describe_cluster::ENDPOINT_TYPE_BROKER;
+use quorate_wire::describe_cluster::{ENDPOINT_TYPE_BROKER, LogEpoch};
 use quorate_wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumResponse};
 use quorate_wire::describe_user_scram_credentials::AccessStatus;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
@@ -30,10 +30,14 @@ pub(super) struct BackupSource {
     pub(super) metadata: BackupMetadata,
     pub(super) history_id: i64,
     pub(super) is_restored: bool,
+    /// The client addresses of the nodes, if the backup uses a client listener.
+    pub(super) client_addresses: Vec<String>,
     pub(super) epoch: Epoch,
     /// The high watermark. Control records or a restore gap may follow the last record, and their
     /// offsets must not be reused.
     pub(super) committed: Offset,
+    /// The newest epochs of the log, which include each change of the users in `metadata`.
+    pub(super) epochs: Vec<LogEpoch>,
     pub(super) content: LogContent,
 }
 
@@ -58,8 +62,11 @@ impl BackupSource {
         let cluster = client.describe_cluster().await?;
         let policy = fetch_cleanup_policy(client).await?;
         let status = fetch_users_and_acls(client).await?;
-        let has_logged_in =
-            cluster.endpoint_type == ENDPOINT_TYPE_BROKER && client_security().user().is_some();
+        let is_client_listener = cluster.endpoint_type == ENDPOINT_TYPE_BROKER;
+        let has_logged_in = is_client_listener && client_security().user().is_some();
+        let nodes = cluster.brokers.iter().filter(|_| is_client_listener);
+        let client_endpoints =
+            nodes.filter_map(|node| Some(Endpoint::new(&node.host, node.port.try_into().ok()?)));
         let access_control_flags =
             backup_access_control_flags(cluster.security_files, &status, has_logged_in);
         let has_machine = has_state_machine(client).await?;
@@ -80,8 +87,10 @@ impl BackupSource {
             },
             history_id: cluster.history_id,
             is_restored: cluster.is_restored,
+            client_addresses: client_endpoints.map(|one| one.to_string()).collect(),
             epoch,
             committed,
+            epochs: Vec::new(),
             content: LogContent::Records(Offset(0)),
         };
         if has_machine {
@@ -89,6 +98,8 @@ impl BackupSource {
         } else {
             source.read_log_state(client, commit_time_ms).await?;
         }
+        // This comes last, because a deposed leader would seem to be rolled back.
+        source.epochs = client.describe_cluster().await?.epochs;
         source.metadata.state.access_tables = access_tables_for_backup(&status)?.map(Arc::new);
         Ok(source)
     }

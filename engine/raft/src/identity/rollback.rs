@@ -34,6 +34,9 @@ pub const EPOCH_CHECKSUMS_AT_STARTUP: usize = 16;
 /// The maximum number of refused leader epochs that are remembered.
 const REFUSED_EPOCHS_MAX: usize = 16;
 
+/// The maximum number of epochs that a leader lists for a client.
+const LISTED_EPOCHS_MAX: usize = 64;
+
 /// The conflict that a replica reports if another node claims the epoch of a known leader.
 #[doc(hidden)]
 pub const SECOND_LEADER_MESSAGE: &str = "a second leader in one epoch";
@@ -44,6 +47,17 @@ pub const SECOND_LEADER_MESSAGE: &str = "a second leader in one epoch";
 pub struct EpochChecksum {
     pub epoch: Epoch,
     pub crc: u32,
+}
+
+/// The committed records of one epoch that a log has.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CommittedEpoch {
+    pub epoch: Epoch,
+    pub start_offset: Offset,
+    pub end_offset: Offset,
+    /// The checksum of the epoch's first batch, if this process has seen that batch.
+    pub crc: Option<u32>,
 }
 
 /// The state of the checks against a rollback.
@@ -104,6 +118,30 @@ impl Raft {
     pub fn start_of_epoch_at(&self, offset: Offset) -> Option<Offset> {
         self.log
             .first_offset_of_epoch(self.log.epoch_at_offset(offset)?)
+    }
+
+    /// Returns the newest epochs of the log in ascending order, so that a client can notice a
+    /// rollback. The list is empty unless this replica leads, and has committed in its epoch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn committed_epochs(&self) -> Vec<CommittedEpoch> {
+        let State::Leader(leader) = &self.state else {
+            return Vec::new();
+        };
+        let Some(high_watermark) = leader.high_watermark else {
+            return Vec::new();
+        };
+        let epochs = self.log.epochs();
+        let newest = &epochs[epochs.len().saturating_sub(LISTED_EPOCHS_MAX)..];
+        let later_starts = newest.iter().skip(1).map(|next| next.start_offset);
+        let describe = |(start, end_offset): (&EpochStart, Offset)| CommittedEpoch {
+            epoch: start.epoch,
+            start_offset: start.start_offset,
+            end_offset,
+            crc: self.log.epoch_checksum(start.epoch).flatten(),
+        };
+        let ends = later_starts.chain([high_watermark]);
+        newest.iter().zip(ends).map(describe).collect()
     }
 
     /// Returns the checksum for the epoch from which this follower fetches.

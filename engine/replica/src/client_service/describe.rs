@@ -20,7 +20,7 @@ use quorate_wire::api_versions::{
 };
 use quorate_wire::apis::api_versions_response;
 use quorate_wire::describe_cluster::{
-    DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
+    DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse, LogEpoch,
 };
 use quorate_wire::describe_quorum::{
     DescribeQuorumListener, DescribeQuorumNode, DescribeQuorumPartitionResponse,
@@ -462,6 +462,7 @@ impl Broker {
             .access_control
             .as_deref()
             .filter(|_| is_for_node);
+        let may_describe_log = !origin.slot.access().hides_topics;
         DescribeClusterResponse {
             security_checksum: guard.map_or(0, Guard::checksum),
             authorizer_checksum: guard.map_or(0, |guard| guard.authorizer_checksum),
@@ -477,6 +478,10 @@ impl Broker {
             observers_known_in_ms: replica.raft().ms_until_observers_known(now.instant) as i64,
             history_id: replica.raft().history_id().id as i64,
             is_restored: replica.raft().history_id().restore_origin_id != 0,
+            epochs: match may_describe_log && !is_for_node {
+                true => log_epochs(replica),
+                false => Vec::new(),
+            },
             endpoint_type: request.endpoint_type,
             cluster_id: self.cluster_id(replica),
             controller_id: controller_id.unwrap_or(-1),
@@ -493,6 +498,17 @@ impl Broker {
             ..Default::default()
         }
     }
+}
+
+fn log_epochs(replica: &Replica) -> Vec<LogEpoch> {
+    let epochs = replica.raft().committed_epochs().into_iter();
+    let epochs = epochs.map(|one| LogEpoch {
+        epoch: one.epoch.0,
+        start_offset: one.start_offset.0,
+        end_offset: one.end_offset.0,
+        checksum: one.crc.map_or(-1, i64::from),
+    });
+    epochs.collect()
 }
 
 fn topic_metadata_error(

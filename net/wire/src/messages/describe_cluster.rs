@@ -79,6 +79,22 @@ message! {
         /// The IP addresses from which voters are connected to the responding node. Only other
         /// nodes get them.
         voter_sources: Vec<VoterSource> [0 +] [tag 10007] [ignorable];
+        /// The newest epochs of the log in ascending order. Only a leader that has committed in
+        /// its epoch lists them, and only for a client that may describe the log.
+        epochs: Vec<LogEpoch> [0 +] [tag 10008] [ignorable];
+    }
+
+    /// The committed records of one epoch that a log has. A Quorate extension.
+    #[doc(hidden)]
+    pub struct LogEpoch {
+        /// The epoch.
+        epoch: i32 [0 +];
+        /// The offset of the first record that the log still has.
+        start_offset: i64 [0 +];
+        /// The offset after the last committed record.
+        end_offset: i64 [0 +];
+        /// The checksum of the epoch's first batch, or -1 if it is unknown.
+        checksum: i64 [0 +];
     }
 
     /// The IP address from which a voter is connected. A Quorate extension.

@@ -12,10 +12,17 @@ use quorate_security::ClientSecurity;
 use quorate_wire::ListenerKind;
 use std::time::Duration;
 
-/// How long the first run after a move looks for a quorum at the old addresses.
+/// How long the first run after a move looks for a quorum at each kind of old address.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
 
-fn shares_an_address(old: &Manifest, new: &Manifest) -> bool {
+/// A listener of the archived quorum, and the settings with which to connect to it.
+struct Route<'a> {
+    addresses: &'a [String],
+    kind: ListenerKind,
+    security: ClientSecurity,
+}
+
+pub(super) fn shares_an_address(old: &Manifest, new: &Manifest) -> bool {
     let mut addresses = new.voter_addresses.iter();
     addresses.any(|address| old.voter_addresses.contains(address))
 }
@@ -54,37 +61,56 @@ pub(super) async fn check_move(
     if old.voter_addresses.is_empty() || shares_an_address(old, new) || is_accepted(args, new) {
         return Ok(());
     }
-    // After a move, the search fails, or finds the same quorum under another name.
-    if !matches!(finds_original(args, old, new).await, Ok(true)) {
-        return Ok(());
+    for route in routes_to_original(args, old) {
+        // After a move, the search fails, or finds the same quorum under another name.
+        if matches!(finds_original(args, &route, old, new).await, Ok(true)) {
+            let addresses = route.addresses.join(" or ");
+            let difference =
+                format!("may be a copy, because its original still runs at {addresses}");
+            return Err(refusal(args, old, new, &difference));
+        }
     }
-    let addresses = old.voter_addresses.join(" or ");
-    let difference = format!("may be a copy, because its original still runs at {addresses}");
-    Err(refusal(args, old, new, &difference))
+    Ok(())
 }
 
-/// Returns whether the old addresses lead to the archived log, but to none of the new voters.
+/// Returns the ways in which this command may reach the quorum of the run `old`.
+fn routes_to_original<'a>(args: &UpdateArgs, old: &'a Manifest) -> Vec<Route<'a>> {
+    let to_peers = |security| Route {
+        addresses: &old.voter_addresses,
+        kind: ListenerKind::Controller,
+        security,
+    };
+    if let Ok((_, ListenerKind::Controller)) = args.bootstrap.addresses() {
+        return vec![to_peers(client_security())];
+    }
+    // The addresses may have a new owner. So a login goes only to a server with a trusted
+    // certificate.
+    let to_clients = Route {
+        addresses: &old.client_addresses,
+        kind: ListenerKind::Client,
+        security: client_security()
+            .without_plaintext_fallback()
+            .unwrap_or_default(),
+    };
+    let mut routes = vec![to_peers(ClientSecurity::default()), to_clients];
+    routes.retain(|route| !route.addresses.is_empty());
+    routes
+}
+
+/// Returns whether `route` leads to the archived log, but to none of the new voters.
 async fn finds_original(
     args: &UpdateArgs,
+    route: &Route<'_>,
     old: &Manifest,
     new: &Manifest,
 ) -> Result<bool, ClientError> {
-    let endpoints = old
-        .voter_addresses
-        .iter()
-        .flat_map(|text| parse_remote(text));
-    let addresses = Vec::from_iter(endpoints.map(|peer| (peer.host.to_string(), peer.port)));
+    let endpoints = route.addresses.iter().flat_map(|text| parse_remote(text));
+    let addresses = Vec::from_iter(endpoints.map(|node| (node.host.to_string(), node.port)));
     let mut options = client_options(&args.bootstrap.quorum.topic);
     options.deadline = SEARCH_TIMEOUT;
-    // A login for the client listener is not sent to addresses that may have a new owner.
-    let security = match args.bootstrap.addresses() {
-        Ok((_, ListenerKind::Controller)) => client_security(),
-        _ => ClientSecurity::default(),
-    };
-    let builder = Client::builder(&addresses, ListenerKind::Controller);
-    let mut client = builder
+    let mut client = Client::builder(&addresses, route.kind)
         .options(options)
-        .security(security)
+        .security(route.security.clone())
         .connect()
         .await?;
     let cluster = client.describe_cluster().await?;

@@ -82,8 +82,10 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
 
 /// Takes the users and the protection out of the backup, and returns whether it had any.
 fn remove_access_control(plan: &mut RestorePlan) -> bool {
-    let has_tables = plan.metadata.state.access_tables.take().is_some();
-    std::mem::take(&mut plan.metadata.access_control_flags) != 0 || has_tables
+    let was_secured = quorate_archive::is_secured(&plan.metadata);
+    plan.metadata.state.access_tables = None;
+    plan.metadata.access_control_flags = 0;
+    was_secured
 }
 
 fn free_addresses() -> io::Result<[SocketAddr; 2]> {

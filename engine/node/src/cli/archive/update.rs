@@ -1,8 +1,9 @@
 //! `quorate archive update`, which adds a piece to the newest chain, or starts a new one.
 
+use super::continuity::{self, Continuity};
 use super::increment::Increment;
-use super::lacks_users;
-use super::replacement::{check_move, check_replacement};
+use super::replacement::{check_move, check_replacement, shares_an_address};
+use super::users::{added_access, lacks_users};
 use crate::cli::args::{BootstrapAddresses, UpdateArgs};
 use crate::cli::backup_source::BackupSource;
 use crate::cli::connect::{client_options, connect, run_client_command, unix_ms};
@@ -23,6 +24,8 @@ const ATTEMPTS_MAX: u32 = 5;
 
 const ROLLED_BACK_REASON: &str = "the log differs from the archive, so the quorum was rolled back";
 const REMOVED_REASON: &str = "compaction or retention has removed records since the previous run";
+const ADDED_ACCESS_REASON: &str =
+    "the users or ACLs admit more, and a rollback cannot be ruled out";
 
 /// Why a run starts a new chain.
 enum NewChain {
@@ -99,7 +102,10 @@ impl Run<'_> {
         }
         check_move(self.args, old, &run).await?;
         let mut file = self.writer.new_file()?;
-        let increment = source.copy_increment(client, old, &mut file).await?;
+        let increment = match compare_logs(old, &source) {
+            Continuity::RolledBack => Increment::RolledBack,
+            _ => source.copy_increment(client, old, &mut file).await?,
+        };
         if !source.has_same_leader(client).await? {
             return Ok(None);
         }
@@ -107,6 +113,9 @@ impl Run<'_> {
             (Increment::RolledBack, _) => NewChain::NewTimeline(ROLLED_BACK_REASON),
             (_, Err(fault)) => NewChain::SameTimeline(fault.to_string()),
             (Increment::Removed, _) => NewChain::SameTimeline(REMOVED_REASON.to_owned()),
+            (Increment::Copied { .. }, Ok(_)) if self.may_revive_access(old, &source)? => {
+                NewChain::SameTimeline(ADDED_ACCESS_REASON.to_owned())
+            }
             (Increment::Copied { end, last_batch }, Ok(_)) => {
                 (run.start_offset, run.end_offset) = (old.end_offset, end.0);
                 (run.last_batch, run.ended_ms) = (last_batch, unix_ms());
@@ -120,6 +129,24 @@ impl Run<'_> {
         };
         drop(file);
         self.add_base(client, &source, reason).await
+    }
+
+    /// Returns whether a log that has the last batch of the run `old` admits more than in that run,
+    /// and may be a copy or have been rolled back. A restore can then choose between two chains.
+    fn may_revive_access(&self, old: &Manifest, source: &BackupSource) -> Result<bool, CliError> {
+        let is_continued = match compare_logs(old, source) {
+            Continuity::Proven => true,
+            Continuity::SameEpochNumber => {
+                old.last_batch.is_some_and(|last| last.epoch == old.epoch)
+            }
+            Continuity::Unknown | Continuity::RolledBack => false,
+        };
+        if is_continued && shares_an_address(old, &new_manifest(source)) {
+            return Ok(false);
+        }
+        let (before, after) = (self.writer.read_metadata(old)?, &source.metadata);
+        let has_changed = before.state.access_tables != after.state.access_tables;
+        Ok(has_changed && !added_access(&before, after).is_empty())
     }
 
     /// Returns why a chain that can be continued should be followed by a new one, if it should.
@@ -211,6 +238,9 @@ impl Run<'_> {
             NewChain::SameTimeline(text) => (Some(text), head.map_or(0, |old| old.timeline)),
             NewChain::NewTimeline(text) => (Some(text.to_owned()), 0),
         };
+        run.may_follow_rollback = head.is_some_and(|old| {
+            compare_logs(old, source) != Continuity::Proven || !shares_an_address(old, &run)
+        });
         run.ended_ms = unix_ms();
         Ok(Some(self.writer.add_base(
             file,
@@ -229,8 +259,20 @@ fn new_manifest(source: &BackupSource) -> Manifest {
         cluster_id: source.metadata.cluster_id.clone(),
         history_id: source.history_id.cast_unsigned(),
         voter_addresses: listeners.map(|one| one.endpoint.to_string()).collect(),
+        client_addresses: source.client_addresses.clone(),
         epoch: source.epoch.0,
+        log_end: continuity::log_end(&source.epochs),
         ..Manifest::default()
+    }
+}
+
+/// Compares the log of `source` with that of the run `old`. A leader before 0.7.0 reports only its
+/// own epoch.
+fn compare_logs(old: &Manifest, source: &BackupSource) -> Continuity {
+    match old.log_end {
+        Some(end) if !source.epochs.is_empty() => continuity::compare(end, &source.epochs),
+        _ if old.epoch == source.epoch.0 => Continuity::SameEpochNumber,
+        _ => Continuity::Unknown,
     }
 }
 

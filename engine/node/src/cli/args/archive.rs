@@ -43,7 +43,7 @@ Examples:
         /// Restore the users and ACLs of that moment, including those that were removed since
         #[arg(long)]
         old_users: bool,
-        /// Restore the last users and ACLs of this chain, if a later restore has replaced them
+        /// Restore the last users and ACLs of this chain, if a later restore may have added access
         #[arg(long, value_name = "NUMBER", conflicts_with = "old_users")]
         users_of_chain: Option<u32>,
     },

@@ -2,9 +2,10 @@
 
 use super::{Archive, copy_tree, single_voter};
 use crate::common::{Started, TestResult, WAIT_TIMEOUT, quorate};
+use std::fs;
 
 /// Stops `original`, and returns a stopped voter at other addresses with a copy of its directory.
-fn copy_elsewhere(original: &mut Started) -> TestResult<Started> {
+pub(super) fn copy_elsewhere(original: &mut Started) -> TestResult<Started> {
     original.stop(1);
     let copy = Started::new(1)?;
     copy_tree(&original.dir(1), &copy.dir(1))?;
@@ -28,6 +29,10 @@ async fn listed_address(nodes: &Started) -> Option<String> {
 fn start_and_put(nodes: &mut Started, value: &str) {
     nodes.start(1);
     nodes.put("key", value);
+    wait_for_new_address(nodes);
+}
+
+pub(super) fn wait_for_new_address(nodes: &Started) {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     nodes.wait_for("the voter to verify its address", || {
         let listed = runtime.block_on(listed_address(nodes))?;
@@ -87,5 +92,37 @@ fn copy_that_continues_the_archived_log_is_refused_while_its_original_runs() -> 
     assert!(refused.stderr.contains("still runs at"), "{refused:?}");
     assert!(!archive.update_from(&production, &[]).contains("new base"));
     assert_eq!(archive.restored(&[]).1["key"].1, "production");
+    Ok(())
+}
+
+#[test]
+fn copy_is_refused_although_the_peers_of_its_original_require_a_certificate() -> TestResult {
+    let archive = Archive::new();
+    let dir = archive.scratch.path().display().to_string();
+    let certs = ["certs", "--dir", &dir, "--node", "n1,127.0.0.1"];
+    quorate(&certs, "", WAIT_TIMEOUT).expect_success();
+    let config = format!("{dir}/node.properties");
+    let settings = format!(
+        "listener.security.protocol.map=CLIENT:PLAINTEXT,CONTROLLER:SSL
+         ssl.client.auth=required
+         ssl.keystore.location={dir}/n1.pem
+         ssl.truststore.location={dir}/ca.pem"
+    );
+    fs::write(&config, settings)?;
+    let flags = ["--config", &config];
+    let mut production = Started::new(1)?;
+    production.start_new(1, &flags);
+    production.put("key", "first");
+    archive.update_from(&production, &[]);
+    let mut staging = copy_elsewhere(&mut production)?;
+    for nodes in [&mut production, &mut staging] {
+        nodes.start_with(1, &flags);
+        nodes.put("key", "second");
+        wait_for_new_address(nodes);
+    }
+
+    let refused = staging.run_client(&["archive", "update", &archive.dir]);
+    let finding = format!("still runs at {}", production.client(1));
+    assert!(refused.stderr.contains(&finding), "{refused:?}");
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Runs the recipe that undoes a wrong delete, and checks what a restore does to logins.
 
+use super::users::voter_with_users;
 use super::{Archive, copy_tree, single_voter};
 use crate::common::{QUORATE, Started, TestResult, WAIT_TIMEOUT, quorate, s};
 use quorate_testbed::Process;
@@ -82,19 +83,8 @@ fn scratch_quorum_stops_and_deletes_its_data_when_its_terminal_closes() -> TestR
 
 #[test]
 fn restore_keeps_a_later_revocation_and_a_scratch_quorum_needs_its_certificate() -> TestResult {
-    let mut nodes = Started::new(1)?;
-    let authorizer = "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.\
-                      StandardAuthorizer";
-    nodes.start_new(1, &[authorizer, "--set=super.users=User:ANONYMOUS"]);
+    let (nodes, archive) = (voter_with_users(&["alice"])?, Archive::new());
     nodes.put("secret", "value");
-    let archive = Archive::new();
-    let server = format!("--bootstrap-server={}", nodes.client(1));
-    quorate(
-        &["user", "add", "alice", &server],
-        "long password\n",
-        WAIT_TIMEOUT,
-    )
-    .expect_success();
     archive.update_from(&nodes, &[]);
     let moment = format!("--before-offset={}", archive.restored(&[]).0);
     nodes.until_done(&["user", "remove", "alice"]);

@@ -1,7 +1,9 @@
-//! Checks which users a moment gets if the quorum was restored after it.
+//! Checks which users a moment gets if the quorum was restored, rolled back or copied after it.
 
-use super::Archive;
+use super::copies::{copy_elsewhere, wait_for_new_address};
+use super::{Archive, copy_tree};
 use crate::common::{Started, TestResult, WAIT_TIMEOUT, quorate};
+use rustix::process::Signal;
 use std::fs;
 
 const WITH_ACLS: [&str; 2] = [
@@ -9,23 +11,35 @@ const WITH_ACLS: [&str; 2] = [
     "--set=super.users=User:ANONYMOUS",
 ];
 
-fn voter_with_users(names: &[&str]) -> TestResult<Started> {
+/// Lets a node start although its log has users. The clients of these tests do not log in.
+const WITHOUT_LOGINS: &str = "--set=quorate.security.downgrade=true";
+
+pub(super) fn voter_with_users(names: &[&str]) -> TestResult<Started> {
     let mut nodes = Started::new(1)?;
     nodes.start_new(1, &WITH_ACLS);
     nodes.put("key", "value");
-    let server = format!("--bootstrap-server={}", nodes.client(1));
     for name in names {
-        let add = ["user", "add", name, &server];
-        quorate(&add, "long password\n", WAIT_TIMEOUT).expect_success();
+        add_user(&nodes, name);
     }
     Ok(nodes)
+}
+
+fn add_user(nodes: &Started, name: &str) {
+    let server = format!("--bootstrap-server={}", nodes.client(1));
+    let add = ["user", "add", name, &server];
+    quorate(&add, "long password\n", WAIT_TIMEOUT).expect_success();
+}
+
+/// Starts the voter, and waits until it serves, without a write that an archive would get.
+fn start_quietly(nodes: &mut Started) {
+    nodes.start_with(1, &[&WITH_ACLS[..], &[WITHOUT_LOGINS]].concat());
+    nodes.get("key");
 }
 
 fn restore_in_place(nodes: &mut Started, backup: &str) -> TestResult {
     nodes.kill(1);
     fs::remove_dir_all(nodes.dir(1))?;
-    // The clients of these tests do not log in.
-    let flags = ["--from", backup, "--set=quorate.security.downgrade=true"];
+    let flags = ["--from", backup, WITHOUT_LOGINS];
     nodes.start_new(1, &[&WITH_ACLS[..], &flags].concat());
     nodes.put("key", "restored");
     Ok(())
@@ -74,9 +88,77 @@ fn revocation_after_a_restore_with_the_same_users_reaches_an_earlier_moment() ->
     archive.update_from(&nodes, &[]);
     archive.restore(&[]).expect_success();
     restore_in_place(&mut nodes, &archive.backup)?;
-    archive.update_from(&nodes, &[]);
     nodes.until_done(&["user", "remove", "mallory"]);
     archive.update_from(&nodes, &[]);
     assert_eq!(users_of_first_chain(&archive, &[]), ["alice"]);
+    Ok(())
+}
+
+#[test]
+fn rollback_that_undoes_only_a_revocation_is_noticed() -> TestResult {
+    for reuses_epoch in [true, false] {
+        let (mut nodes, archive) = (voter_with_users(&["alice", "mallory"])?, Archive::new());
+        let volume = archive.scratch.path().join("volume");
+        if reuses_epoch {
+            nodes.stop(1);
+            copy_tree(&nodes.dir(1), &volume)?;
+            start_quietly(&mut nodes);
+        } else {
+            nodes.pause(1);
+            copy_tree(&nodes.dir(1), &volume)?;
+            nodes.signal(1, Signal::CONT);
+        }
+        nodes.until_done(&["user", "remove", "mallory"]);
+        archive.update_from(&nodes, &[]);
+        nodes.stop(1);
+        fs::remove_dir_all(nodes.dir(1))?;
+        fs::rename(&volume, nodes.dir(1))?;
+        start_quietly(&mut nodes);
+        // The log grows beyond its archived end again.
+        add_user(&nodes, "bob");
+        add_user(&nodes, "carol");
+
+        let printed = archive.update_from(&nodes, &[]);
+        assert!(printed.contains("was rolled back"), "{printed}");
+        let refused = archive.restore(&["--chain=1"]);
+        assert!(refused.stderr.contains("\"mallory\""), "{refused:?}");
+        let users = users_of_first_chain(&archive, &["--users-of-chain=1"]);
+        assert_eq!(users, ["alice"]);
+    }
+    Ok(())
+}
+
+#[test]
+fn user_that_is_added_around_a_restart_or_a_new_base_reaches_an_earlier_moment() -> TestResult {
+    let (mut nodes, archive) = (voter_with_users(&[])?, Archive::new());
+    add_user(&nodes, "bob");
+    archive.update_from(&nodes, &[]);
+    for _ in 0..2 {
+        nodes.kill(1);
+        start_quietly(&mut nodes);
+    }
+    add_user(&nodes, "alice");
+    assert!(!archive.update_from(&nodes, &[]).contains("new base"));
+    add_user(&nodes, "mallory");
+    archive.update_from(&nodes, &["--new-base"]);
+    assert_eq!(users_of_first_chain(&archive, &[]), ["alice", "mallory"]);
+    Ok(())
+}
+
+#[test]
+fn user_that_comes_with_a_move_enters_an_earlier_moment_only_by_choice() -> TestResult {
+    let (mut original, archive) = (voter_with_users(&["alice"])?, Archive::new());
+    archive.update_from(&original, &[]);
+    let mut copy = copy_elsewhere(&mut original)?;
+    start_quietly(&mut copy);
+    wait_for_new_address(&copy);
+    add_user(&copy, "mallory");
+    archive.update_from(&copy, &[]);
+
+    let refused = archive.restore(&["--chain=1"]);
+    assert!(refused.stderr.contains("or copied"), "{refused:?}");
+    let users = |flag| users_of_first_chain(&archive, &[flag]);
+    assert_eq!(users("--users-of-chain=1"), ["alice"]);
+    assert_eq!(users("--users-of-chain=2"), ["alice", "mallory"]);
     Ok(())
 }

@@ -1,11 +1,14 @@
-//! Prepares users and ACL rules for a backup, and summarizes those that a backup contains.
+//! Prepares users and ACL rules for a backup, and summarizes and compares those of backups.
 
 use super::editor::AccessTablesEditor;
 use super::tables::{
     AccessTablesView, HAD_AUTHORIZER_FLAG, IMPORT_COMPLETE_FLAG, OMITTED_FROM_BACKUP_FLAG,
+    SET_ROW_NAMES,
 };
 use crate::SecurityError;
+use crate::login::scram::Hash;
 use crate::node::protection::AccessControlLevel;
+use crate::node::rules::Rights;
 use quorate_format::AccessControlTable;
 use quorate_storage::{
     AccessTables, FileDisk, derived_state_in_snapshot, open_snapshot, read_backup_access_flags,
@@ -61,6 +64,44 @@ pub fn backup_access_control_flags(reported: i8, status: &AccessStatus, has_logg
     protection.has_authorizer |= status.has_authorizer;
     protection.identifies_clients |= has_logged_in;
     protection.to_flags()
+}
+
+/// Describes each difference through which the tables `after` may admit more than `before`.
+#[doc(hidden)]
+#[must_use]
+pub fn describe_added_access(before: &AccessTables, after: &AccessTables) -> Vec<String> {
+    let (before, after) = (AccessTablesView(before), AccessTablesView(after));
+    let has_new_password = |name: &&str| {
+        Hash::ALL.into_iter().any(|hash| {
+            let text =
+                |tables: AccessTablesView<'_>| Some(tables.credential(name, hash)?.to_string());
+            after.has_password(name, hash) && text(after) != text(before)
+        })
+    };
+    let logins = after.user_names().filter(has_new_password);
+    let mut added = Vec::from_iter(logins.map(|name| format!("a password of {name:?}")));
+    let allowed = after
+        .all_rules()
+        .filter(|rule| !rule.is_deny && !before.has_rule(rule));
+    added.extend(allowed.map(|rule| format!("the rule `{rule}`")));
+    let undenied = before
+        .all_rules()
+        .filter(|rule| rule.is_deny && !after.has_rule(rule));
+    added.extend(undenied.map(|rule| format!("the removal of the rule `{rule}`")));
+    let defaults = after.default_permissions();
+    if defaults.difference(before.default_permissions()) != Rights::default() {
+        added.push("the permissions for a resource without rules".to_owned());
+    }
+    // Each of these sets only takes access away.
+    for set in SET_ROW_NAMES {
+        let row = before.0.row(AccessControlTable::Facts, set);
+        let mut members = row.into_iter().flat_map(|row| row.keys());
+        if members.any(|member| !after.is_set_member(set, member)) {
+            let name = String::from_utf8_lossy(set);
+            added.push(format!("a shorter list of {name:?}"));
+        }
+    }
+    added
 }
 
 /// A summary of the users and ACL rules in a snapshot or backup.

@@ -1,6 +1,7 @@
 //! Tests that the access tables grant the same permissions as files, and that the newer password
 //! wins.
 
+use super::backups::describe_added_access;
 use super::editor::AccessTablesEditor;
 use super::local::LocalFileEntries;
 use super::tables::resource_type_row_name;
@@ -218,4 +219,45 @@ fn invariant_check_panics_if_the_acl_count_is_missing() {
         value: None,
     });
     editor.tables_view().check_invariants();
+}
+
+#[test]
+fn undoing_any_revocation_adds_access_but_making_it_does_not() {
+    let rules = "allow READ topic * ann\nallow WRITE topic * ann\ndeny WRITE topic * bob\n";
+    let rules = parse_rules(rules).unwrap();
+    let password = |text| Credential::of_password(Hash::Sha256, text);
+    let mut original = AccessTablesEditor::from_tables(&AccessTables::default());
+    for rule in &rules[..2] {
+        original.add_rule(&rule.into()).unwrap();
+    }
+    let login = ("ann", Hash::Sha256);
+    original.set_password(login, &password("old"), 5).unwrap();
+    let added_by_edit_and_undo = |edit: &dyn Fn(&mut AccessTablesEditor)| {
+        let mut edited = AccessTablesEditor::from_tables(&original.tables);
+        edit(&mut edited);
+        let (old, new) = (&original.tables, &edited.tables);
+        [(old, new), (new, old)].map(|(from, to)| describe_added_access(from, to).join(", "))
+    };
+    let ann = "a password of \"ann\"";
+    let removed = added_by_edit_and_undo(&|tables| tables.remove_password(login, 9));
+    assert_eq!(removed, ["", ann]);
+    let new = password("new");
+    let changed = added_by_edit_and_undo(&|tables| tables.set_password(login, &new, 9).unwrap());
+    assert_eq!(changed, [ann, ann]);
+    let [made, undone] = added_by_edit_and_undo(&|tables| tables.remove_rule(&(&rules[1]).into()));
+    assert!(
+        made.is_empty() && undone.starts_with("the rule `allow WRITE"),
+        "{undone}"
+    );
+    let deny = AclRuleRef::from(&rules[2]);
+    let [made, undone] = added_by_edit_and_undo(&|tables| tables.add_rule(&deny).unwrap());
+    assert!(
+        made.is_empty() && undone.contains("removal of the rule `deny"),
+        "{undone}"
+    );
+    let [made, undone] = added_by_edit_and_undo(&|tables| tables.revoke_password(&new));
+    assert!(
+        made.is_empty() && undone.contains("retired passwords"),
+        "{undone}"
+    );
 }
