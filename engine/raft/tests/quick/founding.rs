@@ -244,6 +244,7 @@ fn follows(node: &mut Replica, host: &str, id: u64) -> bool {
 #[test]
 fn founder_with_records_but_no_history_id_ignores_an_unlisted_quorum() {
     let mut founder = first_leader();
+    assert!(follows(&mut founder, "node2", 0));
     assert!(!founder.raft.history_id().is_known());
     assert!(!follows(&mut founder, "other-quorum", 6));
     assert!(follows(&mut founder, "node2", 5));
