@@ -20,6 +20,7 @@ use std::fmt::Display;
 use std::fs;
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 /// A cluster of `quorate-etcd` or etcd processes on the loopback interface.
 pub struct Members {
@@ -346,6 +347,12 @@ impl Members {
             .as_ref()
             .unwrap()
             .cut_off(id(member), (0..self.count).map(id));
+    }
+
+    /// Delays the traffic between a member and the others. It needs [`Self::relayed`].
+    pub fn set_round_trip(&self, member: u16, round_trip: Duration) {
+        let network = self.network.as_ref().unwrap();
+        network.set_round_trip(id(member), (0..self.count).map(id), round_trip);
     }
 
     pub fn heal(&self) {

@@ -1,9 +1,11 @@
-//! Tests of overload, full disks, long timeouts and rolling upgrades. The full-disk tests need
-//! root.
+//! Tests of overload, full and slow disks, distant members, long timeouts and rolling upgrades.
+//! The tests of disks need root.
 
+mod far_member;
 mod flat_layout;
 mod floods;
 mod full_disk;
 mod handshake;
 mod released_data;
+mod slow_disk;
 mod upgrade;

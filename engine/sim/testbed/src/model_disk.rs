@@ -121,6 +121,20 @@ impl ModelDisk {
         Ok(disk)
     }
 
+    /// Creates an ext4 disk of 320 MiB with a write cache and without delays, like [`Self::new`].
+    ///
+    /// # Errors
+    /// See [`Self::new`].
+    pub fn small_ext4(parent: impl AsRef<Path>) -> io::Result<Self> {
+        let model = DiskModel {
+            bytes: 320 << 20,
+            file_system: FileSystem::Ext4,
+            has_write_cache: true,
+            speed: DiskSpeed::UNLIMITED,
+        };
+        Self::new(parent.as_ref(), model)
+    }
+
     /// Returns the mount point of the disk's file system.
     #[must_use]
     pub fn path(&self) -> PathBuf {
@@ -148,6 +162,15 @@ impl ModelDisk {
     /// Changes the disk's speed until the next power cut.
     pub fn set_speed(&self, speed: DiskSpeed) {
         self.device.set_speed(speed);
+    }
+
+    /// Gives the disk the speed of its model, except that each flush takes `flush`. The change
+    /// lasts until the next power cut.
+    pub fn set_flush_time(&self, flush: Duration) {
+        self.set_speed(DiskSpeed {
+            flush,
+            ..self.model.speed
+        });
     }
 
     /// Makes the disk acknowledge flushes without persisting any data, until the next power cut.

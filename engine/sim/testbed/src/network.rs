@@ -208,6 +208,24 @@ impl Network {
         });
     }
 
+    /// Delays the traffic between `voter` and `others` by half of `round_trip` in each direction.
+    #[doc(hidden)]
+    pub fn set_round_trip(
+        &self,
+        voter: NodeId,
+        others: impl IntoIterator<Item = NodeId>,
+        round_trip: Duration,
+    ) {
+        let way = Way {
+            delay: round_trip / 2,
+            ..Way::default()
+        };
+        for other in others {
+            self.set_way(voter, other, way);
+            self.set_way(other, voter, way);
+        }
+    }
+
     /// Partitions `voter` from `others` in both directions.
     pub fn cut_off(&self, voter: NodeId, others: impl IntoIterator<Item = NodeId>) {
         let cut = Way {
