@@ -28,7 +28,9 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use commands::commit_cost::{costs, echo, loops, stages, writes};
 use commands::comparisons::{compare, etcd_api, keys, kubernetes, libraries, rivals, volumes};
 use commands::help;
-use commands::local_quorum::{disturbed, failover, reading, scale, secured, settings, timeline};
+use commands::local_quorum::{
+    disturbed, failover, reading, scale, secured, settings, slow_voter, timeline, transfer,
+};
 use commands::own_hosts::{commit, flame, floor, hosts, soak};
 use commands::storage::{key_index, log, open, snapshot, start};
 use measure::{Outcome, machine, output};
@@ -135,6 +137,16 @@ enum Command {
     /// The command starts three voters with default timeouts and one client for each. It measures
     /// the time from the fault to the response for the first commit of another leader.
     Failover(failover::Arguments),
+    /// Measure a failover that needs the vote of a follower with a slow disk
+    ///
+    /// The command starts three voters on modelled volumes, which need root. It slows down the
+    /// flushes of one follower, kills the leader, and measures the time to the next commit.
+    SlowVoter(slow_voter::Arguments),
+    /// Measure leadership transfers under load to a distant voter
+    ///
+    /// The command counts the transfers that succeed, and measures the longest time between two
+    /// commits around each of them.
+    Transfer(transfer::Arguments),
     /// Measure the overhead of the storage engine over plain writes and flushes
     ///
     /// The command compares the engine, without a quorum, with a bare ring that does the same
@@ -205,6 +217,8 @@ fn run(command: Command) -> Outcome<()> {
         Command::Echo(arguments) => echo::run(&arguments),
         Command::EchoServer => systems::echo::server::serve(),
         Command::Failover(arguments) => failover::run(&arguments),
+        Command::SlowVoter(arguments) => slow_voter::run(&arguments),
+        Command::Transfer(arguments) => transfer::run(&arguments),
         Command::Floor(arguments) => floor::run(&arguments),
         Command::KeyIndex(arguments) => key_index::run(&arguments),
         Command::Keys(arguments) => keys::run(&arguments),

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 /// The delay between a client's requests, which leaves CPU time for the election.
 const REQUEST_PAUSE: Duration = Duration::from_millis(1);
 
-/// The maximum time to wait for an expected commit.
+/// The default for the maximum time to wait for an expected commit.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// An acknowledged commit, as observed by the client.
@@ -44,6 +44,7 @@ pub(crate) struct LeaderChange {
 /// A handle to the client threads, which stop when it is dropped.
 pub(crate) struct Writers {
     commits: Receiver<Commit>,
+    commit_timeout: Duration,
     should_stop: Arc<AtomicBool>,
 }
 
@@ -68,8 +69,14 @@ impl Writers {
         }
         Ok(Writers {
             commits,
+            commit_timeout: COMMIT_TIMEOUT,
             should_stop,
         })
+    }
+
+    /// Sets the maximum time to wait for an expected commit.
+    pub(crate) fn set_commit_timeout(&mut self, timeout: Duration) {
+        self.commit_timeout = timeout;
     }
 
     /// Blocks until `voter` acknowledges a new commit.
@@ -99,18 +106,33 @@ impl Writers {
         }
     }
 
+    /// Waits for the commit of a request that is sent from now on. Returns the longest time without
+    /// a commit between `start` and that commit, and the voter that acknowledged it.
+    pub(crate) fn longest_pause_since(&mut self, start: Instant) -> Outcome<(Duration, i32)> {
+        let now = Instant::now();
+        let (mut previous, mut longest) = (start, Duration::ZERO);
+        loop {
+            let commit = self.next_commit(|commit| commit.acked_at > previous)?;
+            longest = longest.max(commit.acked_at - previous);
+            previous = commit.acked_at;
+            if commit.sent_at > now {
+                return Ok((longest, commit.voter));
+            }
+        }
+    }
+
     /// Removes and returns all queued commits, without blocking.
     pub(crate) fn drain_commits(&self) -> Vec<Commit> {
         self.commits.try_iter().collect()
     }
 
     fn next_commit(&mut self, matches: impl Fn(&Commit) -> bool) -> Outcome<Commit> {
-        let end = Instant::now() + COMMIT_TIMEOUT;
+        let timeout = self.commit_timeout;
+        let end = Instant::now() + timeout;
         loop {
             let left = end.saturating_duration_since(Instant::now());
             let commit = self.commits.recv_timeout(left);
-            let commit =
-                commit.map_err(|_| format!("no matching commit within {COMMIT_TIMEOUT:?}"))?;
+            let commit = commit.map_err(|_| format!("no matching commit within {timeout:?}"))?;
             if matches(&commit) {
                 return Ok(commit);
             }

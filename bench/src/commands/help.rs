@@ -24,6 +24,8 @@ const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
         "Measure a quorum on this machine",
         &[
             "failover",
+            "slow-voter",
+            "transfer",
             "timeline",
             "disturbed",
             "reading",

@@ -6,4 +6,6 @@ pub(crate) mod reading;
 pub(crate) mod scale;
 pub(crate) mod secured;
 pub(crate) mod settings;
+pub(crate) mod slow_voter;
 pub(crate) mod timeline;
+pub(crate) mod transfer;

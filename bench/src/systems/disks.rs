@@ -95,6 +95,25 @@ impl Volumes {
         })
     }
 
+    /// Prepares fast modelled volumes with write caches, for [`Self::set_flush_time`].
+    pub(crate) fn with_write_caches(parent: &Path) -> Outcome<Self> {
+        ModelDisk::check_machine().map_err(|lack| format!("a modelled volume {lack}"))?;
+        let choice = VolumeArguments {
+            volume: Vec::new(),
+            request_us: 100,
+            flush_us: Some(1000),
+            requests_per_s: 100_000,
+            mb_per_s: 1000,
+            xfs: false,
+        };
+        Self::new(&choice, parent)
+    }
+
+    /// Changes the time of a flush on the modelled volume of node `index`.
+    pub(crate) fn set_flush_time(&self, index: usize, flush: Duration) {
+        self.model_disks[index].set_flush_time(flush);
+    }
+
     /// Gives each modelled volume the memory for `extra_bytes`, and for what it can write in
     /// `time`. The first access to a page is slow in a virtual machine, and would count as the
     /// disk's time.
@@ -111,6 +130,15 @@ impl Volumes {
             base_dir: parent.to_owned(),
             volumes: self.dirs.iter().map(|dir| dir.path().into()).collect(),
             peer_delay: Duration::from_micros(round_trip_us) / 2,
+        }
+    }
+}
+
+impl Drop for Volumes {
+    fn drop(&mut self) {
+        // A slow disk would delay the removal of its directory.
+        for disk in &self.model_disks {
+            disk.set_speed(DiskSpeed::UNLIMITED);
         }
     }
 }

@@ -308,6 +308,19 @@ impl Quorum {
         }
     }
 
+    /// Delays the traffic between voter `id` and the others. The quorum must have relays.
+    pub(crate) fn set_round_trip(&self, id: i32, round_trip: Duration) {
+        let voters = &self.voters;
+        voters
+            .network()
+            .set_round_trip(id, voters.others(id), round_trip);
+    }
+
+    /// Waits for a leader that has committed a record, and returns its epoch.
+    pub(crate) fn epoch(&self) -> Outcome<i32> {
+        Ok(self.voters.leader()?.leader_epoch.0)
+    }
+
     /// Waits until all voters have stayed caught up under one leader, and returns the leader's ID.
     pub(crate) fn wait_until_stable(&self) -> Outcome<i32> {
         let mut caught_up_since: Option<(i32, Instant)> = None;

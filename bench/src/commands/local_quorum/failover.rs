@@ -5,6 +5,9 @@
 //! rejected unless its voter is the leader. The measured time includes the election, the
 //! LeaderChange record, and the client's own commit. Each round uses a fresh quorum, because voters
 //! lengthen their timeout after several leaders have gone silent.
+//!
+//! With `--baseline`, two binaries take turns round by round, so that drift in the machine's speed
+//! affects both.
 
 use crate::clients::key_calls::connect;
 use crate::clients::load::build_batch;
@@ -18,10 +21,11 @@ use crate::systems::quorate::{Quorum, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// Size of a record's value.
-const RECORD_BYTES: usize = 256;
+pub(super) const RECORD_BYTES: usize = 256;
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -44,6 +48,9 @@ pub(crate) struct Arguments {
     /// Additional setting for the voters. Can be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     voter_settings: Vec<String>,
+    /// Another `quorate` program to measure in alternating rounds, such as an older release
+    #[arg(long, value_name = "PATH")]
+    baseline: Option<PathBuf>,
     #[command(flatten)]
     common: CommonArguments,
     /// Keep the data and logs of the voters
@@ -84,48 +91,61 @@ pub(crate) struct FailoverTimes {
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
     pub(crate) max_ms: f64,
+    /// The times of the `--baseline` program in the same run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    baseline: Option<Box<FailoverTimes>>,
 }
 
 /// Measures each fault and prints the figures.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut all = Vec::new();
     for &fault in &arguments.fault {
-        let figures = FailoverTimes::from_latencies(fault, &measure(arguments, fault)?);
+        let figures = measure(arguments, fault)?;
         output::print_line(arguments.common.json, figures.to_text());
         all.push(figures);
     }
     output::print_json(arguments.common.json, &all)
 }
 
-fn measure(arguments: &Arguments, fault: Fault) -> Outcome<Latencies> {
-    let mut latencies = Latencies::default();
+fn measure(arguments: &Arguments, fault: Fault) -> Outcome<FailoverTimes> {
+    let (mut own, mut baseline) = (Latencies::default(), Latencies::default());
     for round in 1..=arguments.rounds {
-        // Use relays only for partitions, because a relay would accept connections for a dead
-        // voter.
-        let mut quorum = Quorum::start(Setup {
-            is_relayed: fault == Fault::Partition,
-            should_keep_data: arguments.keep,
-            settings: arguments.voter_settings.clone(),
-            ..arguments.common.setup()
-        })?;
-        let leader = quorum.wait_until_idle()?;
-        let latency = match arguments.client {
-            ClientKind::Each => time_with_bare_connections(&mut quorum, leader, fault),
-            ClientKind::Quorate => {
-                time_with_client(quorate_client(&quorum)?, &mut quorum, leader, fault)
-            }
-            ClientKind::Librdkafka => {
-                let commit = librdkafka::producer(&quorum.servers(), &arguments.client_set)?;
-                time_with_client(commit, &mut quorum, leader, fault)
-            }
-        }?;
-        latencies.record(latency);
-        eprintln!(
-            "{fault:?}, round {round} of {}: {latency:.1?}",
-            arguments.rounds
-        );
+        let latency = measure_round(arguments, fault, arguments.common.quorate.as_deref())?;
+        own.record(latency);
+        let mut result = format!("{latency:.1?}");
+        if let Some(program) = &arguments.baseline {
+            let latency = measure_round(arguments, fault, Some(program))?;
+            baseline.record(latency);
+            result += &format!(", baseline {latency:.1?}");
+        }
+        eprintln!("{fault:?}, round {round} of {}: {result}", arguments.rounds);
     }
-    Ok(latencies)
+    let mut times = FailoverTimes::from_latencies(fault, &own);
+    if arguments.baseline.is_some() {
+        times.baseline = Some(Box::new(FailoverTimes::from_latencies(fault, &baseline)));
+    }
+    Ok(times)
+}
+
+fn measure_round(arguments: &Arguments, fault: Fault, program: Option<&Path>) -> Outcome<Duration> {
+    // Use relays only for partitions, because a relay would accept connections for a dead voter.
+    let mut quorum = Quorum::start(Setup {
+        is_relayed: fault == Fault::Partition,
+        should_keep_data: arguments.keep,
+        settings: arguments.voter_settings.clone(),
+        ..Setup::new(program, &arguments.common.dir)
+    })?;
+    let leader = quorum.wait_until_idle()?;
+    match arguments.client {
+        ClientKind::Each => time_with_bare_connections(&mut quorum, leader, fault),
+        ClientKind::Quorate => {
+            time_with_client(quorate_client(&quorum)?, &mut quorum, leader, fault)
+        }
+        ClientKind::Librdkafka => {
+            let commit = librdkafka::producer(&quorum.servers(), &arguments.client_set)?;
+            time_with_client(commit, &mut quorum, leader, fault)
+        }
+    }
 }
 
 fn inject_fault(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Instant> {
@@ -187,13 +207,31 @@ impl FailoverTimes {
             p50_ms: ms(latencies.quantile_us(0.5)),
             p99_ms: ms(latencies.quantile_us(0.99)),
             max_ms: ms(latencies.max_us()),
+            baseline: None,
         }
     }
 
     fn to_text(&self) -> String {
+        let mut text = format!(
+            "{:?}, {} rounds: {}",
+            self.fault,
+            self.rounds,
+            self.quantiles()
+        );
+        if let Some(baseline) = &self.baseline {
+            let ratio = self.p50_ms / baseline.p50_ms;
+            text += &format!(
+                "; baseline: {}; ratio of p50: {ratio:.2}",
+                baseline.quantiles()
+            );
+        }
+        text
+    }
+
+    fn quantiles(&self) -> String {
         format!(
-            "{:?}, {} rounds: p50 {} ms, p99 {} ms, max {} ms",
-            self.fault, self.rounds, self.p50_ms, self.p99_ms, self.max_ms
+            "p50 {} ms, p99 {} ms, max {} ms",
+            self.p50_ms, self.p99_ms, self.max_ms
         )
     }
 }
