@@ -129,6 +129,11 @@ fn a_secured_cluster_of_0_5_0_is_upgraded_under_load_and_downgrades() {
 }
 
 #[test]
+fn a_secured_cluster_of_0_6_0_is_upgraded_under_load_and_downgrades() {
+    secured_upgrade_and_downgrade("3b89bb2f");
+}
+
+#[test]
 fn a_secured_cluster_of_the_last_release_is_upgraded_under_load_and_downgrades() {
     secured_upgrade_and_downgrade(LAST_RELEASE);
 }

@@ -7,7 +7,7 @@ use crate::common::{
 };
 use crate::interop::toolchain::Toolchain;
 use crate::quorum::lock_program::{self, TTL as LOCK_TTL};
-use crate::quorum::older_releases::{FIFTH, release, switch, voters_running};
+use crate::quorum::older_releases::{FIFTH, SIXTH, release, switch, voters_running};
 use quorate_client::{Client, ClientOptions, Condition, Entry, KeyError, Lock, Write};
 use quorate_testbed::archives::LAST_RELEASE;
 use quorate_testbed::{Network, Process, Voters};
@@ -334,6 +334,11 @@ async fn history_is_not_linearizable_if_conditions_are_ignored() -> TestResult {
 #[tokio::test(flavor = "multi_thread")]
 async fn history_is_linearizable_on_nodes_of_0_5_0_and_through_their_upgrade() -> TestResult {
     check_history_through_upgrade(FIFTH).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_is_linearizable_on_nodes_of_0_6_0_and_through_their_upgrade() -> TestResult {
+    check_history_through_upgrade(SIXTH).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -13,6 +13,8 @@ mod program;
 #[rustfmt::skip]
 mod v3b89bb2f;
 #[rustfmt::skip]
+mod v5262d064;
+#[rustfmt::skip]
 mod v8a29883e;
 #[rustfmt::skip]
 mod ve9249222;

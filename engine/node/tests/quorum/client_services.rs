@@ -1,7 +1,7 @@
 //! Tests the calls that a service needs around its keys: pages, sharing, registration and shutdown.
 
 use super::client_locks::wait_for_waiters;
-use super::older_releases::{FIFTH, release, voters_running};
+use super::older_releases::{FIFTH, SIXTH, release, voters_running};
 use super::restoring::SMALL;
 use crate::common::keys::{client_of, set_policy, with_conditions};
 use crate::common::{CommandResult, Deadline, TestResult, WAIT_TIMEOUT, quorate, s, voter};
@@ -148,8 +148,8 @@ async fn pages_cover_a_prefix_once_and_a_deleted_prefix_leaves_its_neighbours() 
 }
 
 #[tokio::test]
-async fn pages_and_compacted_reads_are_right_on_0_5_0_and_0_6_0() -> TestResult {
-    for commit in [FIFTH, LAST_RELEASE] {
+async fn pages_and_compacted_reads_are_right_on_0_5_0_and_later_releases() -> TestResult {
+    for commit in [FIFTH, SIXTH, LAST_RELEASE] {
         let start = || voters_running(release(commit)).setting(SMALL).start();
         check_pages(&with_conditions(start()?)).await?;
         let voters = with_conditions(start()?);

@@ -31,6 +31,8 @@ pub const THIRD: &str = RELEASES[2];
 pub const FOURTH: &str = RELEASES[3];
 /// The commit of the fifth release, 0.5.0, which has the same log version as the fourth.
 pub const FIFTH: &str = RELEASES[4];
+/// The commit of the sixth release, 0.6.0, which was the last to read its whole log at each start.
+pub const SIXTH: &str = RELEASES[5];
 
 /// Returns the path of an older release's binary, and builds the release if necessary.
 pub fn release(commit: &str) -> PathBuf {
@@ -119,6 +121,11 @@ fn secured_fifth_release_is_upgraded_under_load_and_downgrades() -> TestResult {
 }
 
 #[test]
+fn secured_sixth_release_is_upgraded_under_load_and_downgrades() -> TestResult {
+    secured_upgrade_and_downgrade(SIXTH)
+}
+
+#[test]
 fn secured_last_release_is_upgraded_under_load_and_downgrades() -> TestResult {
     secured_upgrade_and_downgrade(LAST_RELEASE)
 }
@@ -155,6 +162,11 @@ fn secured_embedded_nodes_of_the_fourth_release_upgrade_under_load_and_downgrade
 #[test]
 fn secured_embedded_nodes_of_the_fifth_release_upgrade_under_load_and_downgrade() -> TestResult {
     embedded_upgrade_and_downgrade(FIFTH)
+}
+
+#[test]
+fn secured_embedded_nodes_of_the_sixth_release_upgrade_under_load_and_downgrade() -> TestResult {
+    embedded_upgrade_and_downgrade(SIXTH)
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Command;
 
 /// The commit of each release, oldest first.
-pub const RELEASES: [&str; 6] = [
-    "ed5a09c", "ab2ce7c", "a60afe8", "8a29883e", "e9249222", "3b89bb2f",
+pub const RELEASES: [&str; 7] = [
+    "ed5a09c", "ab2ce7c", "a60afe8", "8a29883e", "e9249222", "3b89bb2f", "5262d064",
 ];
 
 /// The commit of the release from which most users upgrade.

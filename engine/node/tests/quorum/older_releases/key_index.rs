@@ -1,16 +1,12 @@
 //! Tests the saved key index and the shorter lists together with older releases.
 
-use super::{FIFTH, release, switch};
+use super::{FIFTH, SIXTH, release, switch};
 use crate::common::keys::{KEY_INDEX_FILE, client_of, offset_of};
 use crate::common::{QUORATE, TestResult, WAIT_TIMEOUT, run, voter, wait_for};
 use crate::quorum::ageing::costs_when_young_and_old;
 use quorate_client::Write;
-use quorate_testbed::archives::RELEASES;
 use std::path::Path;
 use std::process::Command;
-
-/// The commit of 0.6.0, the last release that read its whole log at each start.
-const SIXTH: &str = RELEASES[5];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ageing_test_finds_the_costs_that_grow_in_the_sixth_release() -> TestResult {
