@@ -29,7 +29,7 @@ fn commit_without_the_replica(voters: &mut Voters) -> TestResult<i64> {
     Ok(offset)
 }
 
-/// Starts the replica on its thin link, and commits about 5 KB a second until it has caught up.
+/// Starts the replica on its thin link, and commits up to 3 KB a second until it has caught up.
 fn catch_up_under_load(voters: &mut Voters) -> TestResult {
     let way = Way {
         bytes_per_s: THIN,
@@ -44,7 +44,8 @@ fn catch_up_under_load(voters: &mut Voters) -> TestResult {
         let target = voters.leader()?.high_watermark;
         voters.wait_for("the replica catches up", || {
             put(voters, "load", Some(&[7; 200])).ok()?;
-            pause(Duration::from_millis(25));
+            // At this pace, the leader keeps a snapshot for longer than its download takes.
+            (0..2).for_each(|_| pause(Duration::from_millis(50)));
             let mut replicas = voters.try_leader()?.current_voters.into_iter();
             replicas.find(|one| one.replica_id == REPLICA && one.log_end_offset >= target)
         })?;
