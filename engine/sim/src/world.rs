@@ -207,6 +207,10 @@ pub(crate) struct World {
     pub(crate) last_voter_change_or_repair_at: Nanos,
     /// Whether fault injection ends for good after the current quiet period.
     pub(crate) is_last_fault_free_period: bool,
+    /// Whether nodes have the defects that last through the final liveness check.
+    pub(crate) has_slow_parts: bool,
+    /// The most extra time that those defects have earned the quorum in the current quiet period.
+    pub(crate) quiet_period_extension: Nanos,
     /// The time from which leader leases are reliable again after a fault that invalidated them.
     pub(crate) lease_checks_resume_at: Nanos,
     pub(crate) checkers: Checkers,
@@ -285,6 +289,8 @@ impl World {
             has_split_brain_quorum: false,
             last_corruption_found_at: None,
             is_last_fault_free_period: false,
+            has_slow_parts: false,
+            quiet_period_extension: 0,
             lease_checks_resume_at: 0,
             checkers,
             voter_sets: VoterSets::default(),

@@ -9,6 +9,8 @@
 //! the last quiet period, a leader must commit within ten election timeouts and keep its
 //! leadership. Damaged snapshots must be repaired, and a reassignment must finish unless it waits
 //! for a lost disk. All nodes must then catch up within ten more election timeouts.
+//!
+//! The defects of `slow_parts` last through the last quiet period, and extend its deadline.
 
 use crate::checkers::{OpId, Violation};
 use crate::faults::plan::Phase;
@@ -45,6 +47,7 @@ impl World {
             .record_event(self.now, EventSource::World, "a lull begins", 0, 0);
         self.end_transient_faults();
         self.newest_acknowledged_batch = None;
+        self.quiet_period_extension = 0;
         self.phase = Phase::Quiet {
             since: self.now,
             first: self.batch_generator.next_batch_id(),
@@ -86,7 +89,14 @@ impl World {
             return Ok(());
         }
         let timeout = self.scenario.election_timeout_ms * MS;
-        if self.now > since + RESTART_DURATION_MAX + ELECTION_TIMEOUTS_TO_COMMIT_MAX * timeout {
+        if self.has_slow_parts {
+            let extension = self.time_allowed_for_slow_parts();
+            self.quiet_period_extension = self.quiet_period_extension.max(extension);
+        }
+        let allowed = RESTART_DURATION_MAX
+            + ELECTION_TIMEOUTS_TO_COMMIT_MAX * timeout
+            + self.quiet_period_extension;
+        if self.now > since + allowed {
             if self.are_first_commit_witnesses_down() {
                 self.end_fault_free_period();
                 return Ok(());

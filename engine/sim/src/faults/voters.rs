@@ -27,7 +27,7 @@ pub(crate) fn node_id_to_index(id: NodeId) -> usize {
 impl World {
     /// Returns the voter sets that are or may become effective: the last committed set in each log
     /// and all later ones.
-    fn possibly_effective_voter_sets(&self) -> Vec<&AppendedVoterSet> {
+    pub(crate) fn possibly_effective_voter_sets(&self) -> Vec<&AppendedVoterSet> {
         let committed = self.checkers.committed_log.log().end();
         let nodes = 0..self.scenario.nodes();
         let sets = nodes.flat_map(|node| self.voter_sets.possibly_effective_sets(node, committed));
@@ -59,16 +59,8 @@ impl World {
     /// `node`. Returns false while another node is changing the voters, because that node cannot
     /// anticipate the fault.
     pub(crate) fn has_majority_without_node(&self, node: usize) -> bool {
-        let is_sound = |key: &&ReplicaKey| {
-            let place = node_id_to_index(key.id);
-            let other = &self.nodes[place];
-            place != node
-                && key.matches(other.node_config.replica)
-                && other.outage.is_none()
-                && other.disk_loss_state == DiskLossState::Nothing
-                && !other.is_damaged()
-                && self.scenario.misconfigured_sole_voter() != Some(place)
-        };
+        let is_sound =
+            |key: &&ReplicaKey| node_id_to_index(key.id) != node && self.is_voter_usable(key);
         let has_majority =
             |voters: &[ReplicaKey]| voters.iter().filter(is_sound).count() > voters.len() / 2;
         // A node's Raft core may already use a voter set that its log does not show yet.
@@ -93,6 +85,17 @@ impl World {
             .all(core_can)
             && sets.iter().all(|set| has_majority(&set.voters))
             && (!has_first || has_majority(&self.voter_sets.initial_voters))
+    }
+
+    /// Returns whether a voter is free of the lasting faults that keep it out of a majority.
+    pub(crate) fn is_voter_usable(&self, key: &ReplicaKey) -> bool {
+        let place = node_id_to_index(key.id);
+        let node = &self.nodes[place];
+        key.matches(node.node_config.replica)
+            && node.outage.is_none()
+            && node.disk_loss_state == DiskLossState::Nothing
+            && !node.is_damaged()
+            && self.scenario.misconfigured_sole_voter() != Some(place)
     }
 
     /// Returns whether `key` is in any voter set that is or may become effective.

@@ -79,6 +79,15 @@ impl World {
         delay
     }
 
+    /// Returns when I/O that would complete at `at` completes on a disk that adds `delay` to it.
+    fn delayed_by_slow_disk(&mut self, node: usize, at: Nanos, delay: Nanos) -> Nanos {
+        if delay > 0 {
+            let ends_at = &mut self.nodes[node].slow_io_ends_at;
+            *ends_at = (at + delay).max(*ends_at);
+        }
+        at + delay
+    }
+
     /// Starts all I/O that the log writer has ready, unless the member holds its group.
     pub(crate) fn start_io(&mut self, node: usize, running: &mut RunningNode) {
         if running.member.write_hold_deadline().is_some() {
@@ -110,7 +119,8 @@ impl World {
                         writes_mark_before_data: self.rng.chance(500),
                         is_written: false,
                     }));
-                    let is_stepwise = self.rng.chance(SPLIT_IO_STEPS_PER_MILLE);
+                    let is_stepwise = self.rng.chance(SPLIT_IO_STEPS_PER_MILLE)
+                        || self.nodes[node].slow_parts.flush_delay > 0;
                     let (step, steps) = if is_stepwise || overlaps || is_full {
                         (WriteGroupStep::FirstWrite, 1)
                     } else {
@@ -181,7 +191,9 @@ impl World {
             let tenth = self.scenario.election_timeout_ms * MS / 10;
             at += self.rng.between(least * tenth, most * tenth);
         }
-        if next.is_some() {
+        if let Some(task) = &next {
+            let delay = self.nodes[node].slow_parts.task_delay(task);
+            let at = self.delayed_by_slow_disk(node, at, delay);
             running.background_thread.current_task = next;
             let incarnation = self.nodes[node].incarnation;
             self.event_queue.push(
@@ -259,7 +271,10 @@ impl World {
 
     fn schedule_write_group_step(&mut self, node: usize, step: WriteGroupStep) {
         let incarnation = self.nodes[node].incarnation;
-        let at = self.now + self.disk_delay(node) / 2;
+        let mut at = self.now + self.disk_delay(node) / 2;
+        if matches!(step, WriteGroupStep::Flush) {
+            at = self.delayed_by_slow_disk(node, at, self.nodes[node].slow_parts.flush_delay);
+        }
         self.event_queue.push(
             at,
             Event::Group {

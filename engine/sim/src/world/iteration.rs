@@ -23,7 +23,8 @@ impl World {
         if self.nodes[node].outage.is_some() {
             return Ok(());
         }
-        let paused_until = self.nodes[node].paused_until;
+        let place = &self.nodes[node];
+        let paused_until = place.paused_until.max(place.slow_parts.runs_at(self.now));
         if paused_until > self.now {
             self.schedule_node_wakeup(node, paused_until);
             return Ok(());

@@ -390,7 +390,8 @@ impl World {
         let now = self.nodes[leader].clocks(self.now).instant;
         // A paused leader would not respond, and a responding one has handled all earlier input.
         let place = &self.nodes[leader];
-        let is_paused = place.paused_until > self.now || place.outage.is_some();
+        let is_paused = place.paused_until.max(place.slow_parts.runs_at(self.now)) > self.now
+            || place.outage.is_some();
         let running = self.nodes[leader].running_state.as_ref();
         let running = running.filter(|running| !is_paused && running.inbox.is_empty());
         let Some(quorum) = running.and_then(|running| running.member.replica.raft().describe(now))

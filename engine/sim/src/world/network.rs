@@ -66,6 +66,20 @@ struct Link {
     bandwidth_limit: (Nanos, u64),
 }
 
+/// A defect of all links of one node, which [`Network::heal`] does not end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LinkDefect {
+    /// The extra one-way latency.
+    pub(crate) delay: Nanos,
+    /// The time after which TCP first repeats a lost packet, or 0 if no packets are lost.
+    pub(crate) retransmission_timeout: Nanos,
+    /// The bandwidth, if it is limited.
+    pub(crate) bytes_per_s: Option<u64>,
+}
+
+/// The probability, per mille, that a lossy link loses a packet.
+const PACKET_LOSS_PER_MILLE: u64 = 100;
+
 /// The latency multiplier of a slow link.
 const SLOW_LINK_LATENCY_FACTOR: u64 = 100;
 
@@ -83,6 +97,8 @@ pub(crate) struct Network {
     are_random_faults_disabled: bool,
     /// The state of each link, indexed by sender and then receiver.
     links: Vec<Vec<Link>>,
+    /// The lasting defect of each node's links.
+    lasting_defects: Vec<LinkDefect>,
     /// Whether each connection silently drops messages in both directions until it is
     /// re-established. Indexed by requester and then receiver.
     is_half_open: Vec<Vec<bool>>,
@@ -127,6 +143,7 @@ impl Network {
             },
             are_random_faults_disabled: false,
             links: vec![vec![Link::default(); nodes]; nodes],
+            lasting_defects: vec![LinkDefect::default(); nodes],
             is_half_open: vec![vec![false; nodes]; nodes],
             reconnect_counts: vec![vec![0; nodes]; nodes],
             last_ordered_arrival_times: vec![vec![[0; 2]; nodes]; nodes],
@@ -177,10 +194,27 @@ impl Network {
         }
         let is_slow = link.slow_until > now;
         let at = now + self.sample_latency() * if is_slow { SLOW_LINK_LATENCY_FACTOR } else { 1 };
+        let at = at + self.sample_defect_delay(from) + self.sample_defect_delay(to);
         if !self.are_random_faults_disabled && self.rng.chance(self.disconnects_per_mille) {
             return DeliveryOutcome::Breaks(at);
         }
         DeliveryOutcome::Arrives(at)
+    }
+
+    /// Samples the delay that the lasting defect of a node's links adds to a message. TCP doubles
+    /// its timeout with each loss of the same packet.
+    fn sample_defect_delay(&mut self, node: usize) -> Nanos {
+        let defect = self.lasting_defects[node];
+        let (mut delay, mut timeout) = (defect.delay, defect.retransmission_timeout);
+        while timeout > 0 && self.rng.chance(PACKET_LOSS_PER_MILLE) {
+            delay += timeout;
+            timeout *= 2;
+        }
+        delay
+    }
+
+    pub(crate) fn set_lasting_defect(&mut self, node: usize, defect: LinkDefect) {
+        self.lasting_defects[node] = defect;
     }
 
     /// Returns the arrival time of a session request: `at`, or later if it would overtake an
@@ -254,7 +288,9 @@ impl Network {
     /// Returns the bandwidth of a link in bytes per second, if it is throttled.
     pub(crate) fn throttled_bytes_per_s(&self, now: Nanos, from: usize, to: usize) -> Option<u64> {
         let (until, bytes_per_s) = self.links[from][to].bandwidth_limit;
-        (until > now).then_some(bytes_per_s)
+        let lasting = [from, to].map(|node| self.lasting_defects[node].bytes_per_s);
+        let limits = lasting.into_iter().flatten();
+        limits.chain((until > now).then_some(bytes_per_s)).min()
     }
 
     /// Makes all incoming and outgoing connections of a node half-open.

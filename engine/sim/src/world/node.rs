@@ -8,6 +8,7 @@ use crate::clients::access_control::AccessControl;
 use crate::clients::change::OperatorChange;
 use crate::clients::program::{StateMachineAgentInput, StateMachineRuntime};
 use crate::clients::workload::Produced;
+use crate::faults::slow_parts::SlowParts;
 use crate::mutant::Mutant;
 use crate::scenario::Scenario;
 use crate::world::clocks::Clocks;
@@ -109,6 +110,8 @@ pub(crate) struct Node {
     pub(crate) slow_disk_until: Nanos,
     /// The time by which the I/O started during a disk slowdown completes.
     pub(crate) slow_io_ends_at: Nanos,
+    /// The defects that last through the final liveness check.
+    pub(crate) slow_parts: SlowParts,
     /// The corruption injected into the node's disk, if any.
     pub(crate) injected_corruption: Option<BitFlip>,
     pub(crate) clocks: Clocks,
@@ -388,6 +391,7 @@ impl Node {
             paused_until: 0,
             slow_disk_until: 0,
             slow_io_ends_at: 0,
+            slow_parts: SlowParts::default(),
             injected_corruption: None,
             clocks,
         }

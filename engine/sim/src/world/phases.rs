@@ -56,6 +56,11 @@ impl World {
             self.event_queue.push(later, Event::Heal);
             return;
         }
+        if let Some(duration) = self.begin_slow_parts() {
+            self.event_queue.push(self.now + duration, Event::Heal);
+            return;
+        }
+        self.fail_leader_among_slow_parts();
         self.is_last_fault_free_period = true;
         self.begin_fault_free_period();
     }
@@ -65,6 +70,7 @@ impl World {
             .record_event(self.now, EventSource::World, "everything heals", 0, 0);
         self.phase = Phase::Recovering { since: self.now };
         (0..self.scenario.nodes()).for_each(|node| self.install_new_release(node));
+        self.end_slow_parts();
         self.end_transient_faults();
         self.event_queue
             .push(self.now + PROGRESS_CHECK_INTERVAL, Event::Watch);
@@ -85,7 +91,7 @@ impl World {
                         since: self.now,
                         acknowledged,
                     };
-                } else if self.now > since + RESTART_DURATION_MAX {
+                } else if self.now > since.max(self.slow_io_ends_at()) + RESTART_DURATION_MAX {
                     return Err(self.liveness_violation(since, "not all nodes started again"));
                 }
             }
@@ -165,6 +171,11 @@ impl World {
         self.event_queue
             .push(self.now + PROGRESS_CHECK_INTERVAL, Event::Watch);
         Ok(())
+    }
+
+    fn slow_io_ends_at(&self) -> Nanos {
+        let ends = self.nodes.iter().map(|node| node.slow_io_ends_at);
+        ends.max().unwrap_or(0)
     }
 
     /// Returns whether a node has recently detected corruption. A leader then transfers leadership,

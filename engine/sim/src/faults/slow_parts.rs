@@ -1,0 +1,190 @@
+//! Slow disks, links and processes that last through the final liveness check.
+//!
+//! In production, a part is more often slow than dead, and it stays slow while another part fails.
+//! So before the last quiet period, random nodes get defects that do not heal until the quorum has
+//! committed again. The quorum runs with them for a while, and then usually loses its leader.
+//!
+//! The deadline for that commit grows with the slowest part that the best majority needs. A slow
+//! node outside that majority earns no extra time, so an election must not wait for it.
+//!
+//! Disks may take several fetch timeouts for one vote. Delays and pauses stay below the fetch
+//! timeout, because a node that is silent for longer is dead by definition.
+
+use crate::faults::plan::Phase;
+use crate::faults::voters::node_id_to_index;
+use crate::rng::Rng;
+use crate::scenario::TRANSFER_BYTES_PER_S_MIN;
+use crate::trace::EventSource;
+use crate::world::World;
+use crate::world::network::LinkDefect;
+use crate::world::node::{BackgroundTask, Input, Outage};
+use crate::world::queue::{MS, Nanos, S};
+use quorate_raft::ReplicaKey;
+
+/// The flushes that it takes to replace a small file on a journaling file system.
+const FLUSHES_PER_STATE_FILE: u64 = 4;
+
+/// The flushes, round trips or pauses of a needed node that the liveness check allows. One election
+/// and its first commit take about 20, and votes can split.
+const STEPS_TO_COMMIT_MAX: u64 = 80;
+
+/// The lasting defects of one node. A healthy node has the default value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SlowParts {
+    /// The extra time that each flush takes.
+    pub(crate) flush_delay: Nanos,
+    /// The defect of all links to and from the node.
+    link: LinkDefect,
+    /// The time for which a CPU quota stops the process. It then runs for a fifth of that time.
+    throttled_for: Nanos,
+}
+
+impl SlowParts {
+    fn random(rng: &mut Rng, election_timeout: Nanos) -> Self {
+        let mut parts = Self::default();
+        match rng.below(10) {
+            0..4 => parts.flush_delay = rng.between(election_timeout / 5, 2 * election_timeout),
+            4 => parts.link.delay = rng.between(election_timeout / 25, election_timeout / 6),
+            5 => parts.link.retransmission_timeout = election_timeout / 5,
+            6 => {
+                parts.link.bytes_per_s = Some(TRANSFER_BYTES_PER_S_MIN * rng.pick(&[1, 3, 16]) / 2)
+            }
+            7 => parts.throttled_for = rng.between(election_timeout / 10, election_timeout / 2),
+            _ => {}
+        }
+        parts
+    }
+
+    /// Returns the extra time that a background task takes on this disk.
+    pub(crate) fn task_delay(&self, task: &BackgroundTask) -> Nanos {
+        let replaces_file = match task {
+            BackgroundTask::PersistElection { .. }
+            | BackgroundTask::StoreHolders { .. }
+            | BackgroundTask::WriteHistory(_) => true,
+            BackgroundTask::Storage(job) => {
+                matches!(job.name(), "write epoch checkpoint" | "truncate")
+            }
+            _ => false,
+        };
+        u64::from(replaces_file) * FLUSHES_PER_STATE_FILE * self.flush_delay
+    }
+
+    /// Returns when a throttled process runs next, which is `now` unless it is stopped.
+    pub(crate) fn runs_at(&self, now: Nanos) -> Nanos {
+        let period = self.throttled_for + self.throttled_for / 5;
+        match now.checked_rem(period) {
+            Some(phase) if phase < self.throttled_for => now - phase + self.throttled_for,
+            _ => now,
+        }
+    }
+
+    /// Returns the time that these defects may add before a commit, if the node may have to receive
+    /// or send `backlog_bytes` first.
+    fn time_allowed(&self, backlog_bytes: u64) -> Nanos {
+        let link = self.link;
+        let step =
+            self.flush_delay + self.throttled_for + 2 * link.delay + link.retransmission_timeout;
+        let transfer = link.bytes_per_s.map_or(0, |rate| backlog_bytes * S / rate);
+        STEPS_TO_COMMIT_MAX * step + transfer
+    }
+}
+
+impl World {
+    /// Gives random nodes their defects, and returns for how long the quorum should run with them
+    /// before its leader fails. Returns `None` if the run has no such defects or has them already.
+    pub(crate) fn begin_slow_parts(&mut self) -> Option<Nanos> {
+        // The seeds that detect the mutants were chosen without slow parts.
+        let is_wanted = self.scenario.mutant.is_none() && !self.scenario.faults.is_empty();
+        if !is_wanted || self.has_slow_parts {
+            return None;
+        }
+        self.has_slow_parts = true;
+        let rng = &mut self.rng.fork();
+        let election_timeout = self.scenario.election_timeout_ms * MS;
+        let per_mille = rng.pick(&[400, 700, 1000]);
+        for node in 0..self.scenario.nodes() {
+            if rng.chance(per_mille) {
+                let parts = SlowParts::random(rng, election_timeout);
+                let text = format_args!("stays slow: {parts:?}");
+                self.trace.print_line(self.now, node, text);
+                self.set_slow_parts(node, parts);
+            }
+        }
+        Some(rng.between(1, 4 * election_timeout))
+    }
+
+    /// Kills, hangs or stops the leader of a quorum with slow parts, or leaves it alone.
+    pub(crate) fn fail_leader_among_slow_parts(&mut self) {
+        let Some(leader) = self.leader().filter(|_| self.has_slow_parts) else {
+            return;
+        };
+        assert_eq!(self.phase, Phase::Faults, "the quiet period begins later");
+        let rng = &mut self.rng.fork();
+        match rng.below(6) {
+            0..3 => _ = self.begin_outage(leader, Outage::Dead, rng),
+            3 => _ = self.begin_outage(leader, Outage::Hung, rng),
+            4 => self.deliver_input(leader, Input::Shutdown),
+            _ => {}
+        }
+    }
+
+    pub(crate) fn end_slow_parts(&mut self) {
+        if std::mem::take(&mut self.has_slow_parts) {
+            self.trace
+                .record_event(self.now, EventSource::World, "slow parts heal", 0, 0);
+            (0..self.scenario.nodes())
+                .for_each(|node| self.set_slow_parts(node, SlowParts::default()));
+        }
+    }
+
+    fn set_slow_parts(&mut self, node: usize, parts: SlowParts) {
+        self.nodes[node].slow_parts = parts;
+        self.network.set_lasting_defect(node, parts.link);
+    }
+
+    /// Returns the extra time that the slow parts earn the quorum for its next commit.
+    ///
+    /// A leader with a bad link may keep its office, and all records then cross that link.
+    pub(crate) fn time_allowed_for_slow_parts(&self) -> Nanos {
+        let disk_use = self.nodes.iter().map(|node| node.disk.used_room()).max();
+        let backlog_bytes = disk_use.unwrap_or(0);
+        let of_best_majority = |voters: &[ReplicaKey]| {
+            let usable = voters.iter().filter(|key| self.is_voter_usable(key));
+            let nodes = usable.map(|key| &self.nodes[node_id_to_index(key.id)]);
+            let mut times = Vec::from_iter(nodes.map(|n| n.slow_parts.time_allowed(backlog_bytes)));
+            times.sort_unstable();
+            let needed = times.get(voters.len() / 2).or(times.last());
+            needed.copied().unwrap_or(0)
+        };
+        let sets = self.possibly_effective_voter_sets();
+        let sets = sets.iter().map(|set| &set.voters[..]);
+        let of_voters = sets.map(of_best_majority).max();
+        let of_voters =
+            of_voters.unwrap_or_else(|| of_best_majority(&self.voter_sets.initial_voters));
+        let of_leader = self.leader().map_or(0, |leader| {
+            let link_and_process = SlowParts {
+                flush_delay: 0,
+                ..self.nodes[leader].slow_parts
+            };
+            link_and_process.time_allowed(backlog_bytes)
+        });
+        of_voters.max(of_leader)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn throttled_process_runs_for_a_sixth_of_the_time() {
+        let parts = SlowParts {
+            throttled_for: 250,
+            ..SlowParts::default()
+        };
+        let running = (0..3000).filter(|now| parts.runs_at(*now) == *now);
+        assert_eq!(running.count(), 500);
+        assert_eq!(parts.runs_at(310), 550);
+        assert_eq!(SlowParts::default().runs_at(310), 310);
+    }
+}
