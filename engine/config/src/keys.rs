@@ -309,10 +309,10 @@ keys! {
         millisecond_range(1),
         Value("1000"),
         "The time that a candidate waits for a majority of votes before it tries again, plus a \
-         random time of up to the same length. This is also the timeout of a leadership transfer. \
-         Lower values retry a failed election sooner; values below a few network round trips make \
-         elections fail. If fsyncs are slow, the node waits at least four times as long as saving \
-         a vote takes.";
+         random time of up to the same length. This is also the timeout of each of the two steps of \
+         a leadership transfer. Lower values retry a failed election sooner; values below a few \
+         network round trips make elections fail. A candidate waits up to 60 times as long for a \
+         voter that it needs, so slow disks need no higher value.";
     FETCH_TIMEOUT = "controller.quorum.fetch.timeout.ms" also "quorum.fetch.timeout.ms",
         millisecond_range(1),
         Value("2000"),
@@ -394,7 +394,7 @@ keys! {
         Value("1048576"),
         "The maximum size of the records in one Fetch response from the leader. The first batch is \
          always sent whole, even if it is larger. Higher values let a lagging follower catch up in \
-         fewer round trips.";
+         fewer round trips. On a slow link, a follower asks for less by itself.";
     TOPIC_NAME = "quorum.topic.name",
         Kind::Text("1 to 249 of a-z, A-Z, 0-9, '.', '_', '-'"),
         Value("__cluster_metadata"),

@@ -10,13 +10,14 @@
 //! election state behind it is durable (`persistence`).
 //!
 //! The other modules improve availability. `failure_detector` and `early` replace a dead leader
-//! before the fetch timeout, `save_time` adapts timeouts to slow disks, and `epoch_bound` rejects
-//! implausible epochs.
+//! before the fetch timeout, `patience` waits for slow disks, `save_time` spreads the timeouts of
+//! voters whose disks are all slow, and `epoch_bound` rejects implausible epochs.
 
 pub(crate) mod announcement;
 pub(crate) mod early;
 pub(crate) mod epoch_bound;
 pub(crate) mod failure_detector;
+pub(crate) mod patience;
 pub(crate) mod persistence;
 pub(crate) mod save_time;
 pub(crate) mod vote;

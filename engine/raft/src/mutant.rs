@@ -184,6 +184,8 @@ pub(crate) struct InjectedBug {
     #[cfg(feature = "mutants")]
     mutant: Option<Mutant>,
     #[cfg(feature = "mutants")]
+    is_candidate_impatient: bool,
+    #[cfg(feature = "mutants")]
     flushed_end_before_truncation: Offset,
     #[cfg(feature = "mutants")]
     emulated_log_version: Option<u8>,
@@ -198,6 +200,16 @@ impl Raft {
             self.voters =
                 VoterSetHistory::new(self.config.local, self.config.voters.clone(), Vec::new());
         }
+    }
+
+    /// Injects a bug: a candidate gives up its epoch while a needed voter is storing its vote.
+    #[doc(hidden)]
+    pub fn make_candidate_impatient(&mut self) {
+        self.injected_bug.is_candidate_impatient = true;
+    }
+
+    pub(crate) fn has_impatient_candidate_bug(&self) -> bool {
+        self.injected_bug.is_candidate_impatient
     }
 
     /// Emulates an older release that does not identify its log to peers, and reads log format
@@ -265,6 +277,10 @@ impl Raft {
 
     pub(crate) const fn emulated_log_version(&self) -> Option<u8> {
         None
+    }
+
+    pub(crate) const fn has_impatient_candidate_bug(&self) -> bool {
+        false
     }
 
     pub(crate) const fn before_truncation(&self) {}

@@ -7,6 +7,7 @@ use crate::config::{
     Appended, Config, EpochStart, Following, NotLeader, QuorumDescription, RequestFailure,
 };
 use crate::election::failure_detector::ResponseDelayStats;
+use crate::election::patience::ElectionWriteWait;
 use crate::election::persistence::ElectionStateWriter;
 use crate::election::save_time::VotePersistLatency;
 use crate::identity::bootstrap::Bootstrap;
@@ -23,6 +24,7 @@ use crate::message::{LeaderInfo, Request};
 use crate::mutant::{InjectedBug, Mutant};
 use crate::output::{ElectionSeq, Generation, Outputs, RequestId, RequestToken, Role};
 use crate::replication::arrival::TransferRateMeter;
+use crate::replication::fetch_size::FetchSizeLimit;
 use crate::replication::log_view::LogView;
 use crate::replication::snapshot::StoredSnapshot;
 use crate::requests::RequestManager;
@@ -124,10 +126,15 @@ pub struct Raft {
     pub(crate) is_isolated: bool,
     /// The transfer rate measurement for the Fetch response being received.
     pub(crate) fetch_receive_rate: TransferRateMeter,
+    pub(crate) fetch_size_limit: FetchSizeLimit,
+    /// The time until which this replica keeps leading on links below the minimum rate, because a
+    /// resignation has not found a better leader.
+    pub(crate) thin_links_accepted_until: Instant,
     /// The leader's recent response delays, or `None` if fast failure detection is disabled.
     pub(crate) leader_response_delays: Option<ResponseDelayStats>,
     /// The estimated time to persist a vote.
     pub(crate) vote_persist_latency: VotePersistLatency,
+    pub(crate) election_write_wait: ElectionWriteWait,
     /// Elections lost since a leader was last known.
     pub(crate) lost_elections: u32,
     pub(crate) shutdown: Shutdown,
@@ -236,6 +243,7 @@ impl Raft {
     pub fn on_election_persisted(&mut self, now: Instant, seq: ElectionSeq, out: &mut Outputs) {
         self.election.on_persisted(seq);
         self.vote_persist_latency.on_write_completed(now, seq);
+        self.end_election_write_wait(now);
         self.run_after_input(now, out);
     }
 
@@ -252,6 +260,7 @@ impl Raft {
             self.requests.next_deadline(),
             self.session_deadline(),
             self.silence_deadline(),
+            self.keep_alive_deadline(),
             self.discovery.next_check_at,
         ])
     }

@@ -18,6 +18,8 @@
 pub(crate) mod arrival;
 pub(crate) mod cleanup;
 pub(crate) mod confirm;
+pub(crate) mod fetch_size;
+pub(crate) mod keep_alive;
 pub(crate) mod log_view;
 pub(crate) mod pacer;
 pub(crate) mod pipeline;

@@ -19,6 +19,8 @@ pub(crate) enum RequestKind {
     EndQuorumEpoch,
     Fetch,
     FetchSnapshot,
+    /// A Fetch that asks for no records, because the follower is waiting for its disk.
+    KeepAlive,
     /// A discovery probe, which is sent as a Fetch in epoch 0.
     Probe,
 }
@@ -169,7 +171,7 @@ impl RequestManager {
         let later = now.plus_ms(self.request_timeout_ms);
         match self.peer_states.get_mut(&peer).map(|to| &mut to.connection) {
             Some(ConnectionState::Awaiting {
-                kind: RequestKind::Fetch | RequestKind::FetchSnapshot,
+                kind: RequestKind::Fetch | RequestKind::FetchSnapshot | RequestKind::KeepAlive,
                 deadline,
                 ..
             }) => {

@@ -32,7 +32,9 @@ impl Raft {
                 .then_some(RequestKind::Fetch)
         };
         let Some(kind) = kind.or_else(of_session) else {
-            self.on_late_response(now, from, response);
+            if let Response::Fetch(late) = response {
+                self.on_unused_fetch_response(now, from, late);
+            }
             return;
         };
         self.on_voter_reachable(from);
@@ -47,7 +49,9 @@ impl Raft {
             }
             (RequestKind::BeginQuorumEpoch, Response::BeginQuorumEpoch(answer)) => {
                 if self.process_epoch_response(now, from, answer, stamp, out) {
-                    self.on_begin_epoch_acknowledged(from, id);
+                    self.on_begin_epoch_acknowledged(now, from, id);
+                } else if answer.error == ErrorCode::REQUEST_TIMED_OUT {
+                    self.on_voter_storing_epoch(now, from, answer.leader.epoch);
                 }
             }
             (RequestKind::EndQuorumEpoch, Response::EndQuorumEpoch(answer)) => {
@@ -59,6 +63,13 @@ impl Raft {
                 self.leader_eligibility.is_leader_building_key_index =
                     stamp.is_some_and(|stamp| stamp.is_building_key_index);
                 self.on_fetch_response(now, from, answer, batches, voters, stamp, out);
+                self.on_response_complete(now);
+            }
+            (RequestKind::KeepAlive, Response::Fetch(answer)) => {
+                if self.apply_response_leader_info(now, from, &answer.leader, stamp, out) {
+                    self.on_keep_alive_response(now, from, answer, out);
+                }
+                self.adapt_fetch_size(now);
             }
             (RequestKind::Probe, Response::Fetch(answer)) => {
                 self.on_probe_response(now, from, answer.error, &answer.leader, stamp, out);
@@ -67,6 +78,7 @@ impl Raft {
                 if self.apply_response_leader_info(now, from, &answer.leader, stamp, out) {
                     self.on_snapshot_response(now, from, answer, out);
                 }
+                self.on_response_complete(now);
             }
             _ => {
                 self.requests.on_failure(now, from, &mut self.rng);
@@ -75,15 +87,27 @@ impl Raft {
         }
     }
 
-    /// Handles a response to a request that is no longer outstanding.
+    /// Ends the measurements that last until a Fetch or FetchSnapshot is answered.
+    #[inline]
+    fn on_response_complete(&mut self, now: Instant) {
+        if let State::Follower(follower) = &mut self.state {
+            follower.disk_wait = None;
+        }
+        self.adapt_fetch_size(now);
+    }
+
+    /// Handles a Fetch response whose records are ignored, because it is late or answers a
+    /// keep-alive.
     ///
-    /// A late but successful Fetch response from the leader still restarts the fetch timer. When
+    /// A successful response from the leader still restarts the fetch timer. When
     /// the next Fetch arrives on that connection, the leader extends its lease on the assumption
     /// that the timer was restarted.
-    fn on_late_response(&mut self, now: Instant, from: NodeId, response: &Response) {
-        let Response::Fetch(answer) = response else {
-            return;
-        };
+    pub(crate) fn on_unused_fetch_response(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        answer: &FetchResponse,
+    ) {
         let is_of_leader = answer.leader.epoch == self.epoch()
             && answer.leader.leader_id == Some(from)
             && self.leader_id() == Some(from);

@@ -23,7 +23,10 @@ impl Raft {
             State::Unattached(_) => self.look_for_leader(now, out),
             State::Prospective(_) | State::Candidate(_) => self.ask_for_votes(now, out),
             State::Leader(_) => self.announce_leadership(now, out),
-            State::Follower(_) => self.fetch_from_leader(now, out),
+            State::Follower(_) => {
+                self.fetch_from_leader(now, out);
+                self.keep_leader_contact(now, out);
+            }
             State::Resigned(_) => {
                 self.announce_resignation(now, out);
                 self.look_for_leader(now, out);
@@ -237,7 +240,8 @@ impl Raft {
         session: Option<FetchSession>,
         out: &mut Outputs,
     ) {
-        let request = self.fetch_request(position, session);
+        self.fetch_size_limit.before_new_request();
+        let request = Request::Fetch(self.fetch_request(position, session));
         self.send(now, to, RequestKind::Fetch, request, out);
     }
 
@@ -259,19 +263,23 @@ impl Raft {
                 endpoint,
             },
             id: sent.0,
-            request: self.fetch_request(self.log.durable_position(), Some(session)),
+            request: Request::Fetch(self.fetch_request(self.log.durable_position(), Some(session))),
         });
         sent
     }
 
-    fn fetch_request(&self, position: OffsetAndEpoch, session: Option<FetchSession>) -> Request {
+    pub(crate) fn fetch_request(
+        &self,
+        position: OffsetAndEpoch,
+        session: Option<FetchSession>,
+    ) -> FetchRequest {
         assert!(
             position.offset <= self.log.flushed_offset(),
             "a Fetch at {} acknowledges more than is flushed, {}",
             position.offset,
             self.log.flushed_offset()
         );
-        Request::Fetch(FetchRequest {
+        FetchRequest {
             replica: self.config.local,
             current_leader_epoch: self.epoch(),
             fetch_offset: position.offset,
@@ -281,13 +289,13 @@ impl Raft {
             } else {
                 0
             },
-            max_bytes: self.config.fetch_max_bytes,
+            max_bytes: self.fetch_size_limit.max_bytes(self.config.fetch_max_bytes),
             high_watermark: Some(self.committed_offset.unwrap_or(Offset(-1))),
             wants_lag: !self.is_voter(),
             cleanup: None,
             session,
             trouble: self.disk_trouble(),
             connection: 0,
-        })
+        }
     }
 }

@@ -43,6 +43,7 @@ impl Raft {
         }
         if let Some(seq) = self.election.request_write(out) {
             self.vote_persist_latency.on_write_requested(now, seq);
+            self.begin_election_write_wait(now);
         }
         self.maybe_append_leader_change(now, out);
         self.election.release_held_responses(out);
@@ -58,6 +59,7 @@ impl Raft {
     /// Returns the next deadline of the current role.
     pub(crate) fn role_deadline(&self) -> Option<Instant> {
         match &self.state {
+            _ if self.is_waiting_for_election_write() => None,
             State::Leader(leader) => leader.next_deadline(),
             State::Resigned(state) => {
                 let may_leave = self.shutdown == Shutdown::NotAsked && !self.has_storage_failed;
@@ -73,7 +75,7 @@ impl Raft {
 
     #[inline(never)]
     fn on_timer(&mut self, now: Instant, out: &mut Outputs) {
-        if self.postpone_election(now) {
+        if self.postpone_election(now) || self.extend_candidacy(now) {
             return;
         }
         if matches!(self.state, State::Unattached(_)) && self.delay_election_for_wall_clock(now) {

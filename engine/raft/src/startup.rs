@@ -1,6 +1,7 @@
 //! Builds a replica's initial state from its persisted state (Kafka `QuorumState.initialize`).
 
 use crate::config::{Config, LogState};
+use crate::election::patience::ElectionWriteWait;
 use crate::election::persistence::ElectionStateWriter;
 use crate::election::save_time::VotePersistLatency;
 use crate::identity::bootstrap::{Bootstrap, BootstrapPolicy};
@@ -16,6 +17,7 @@ use crate::mutant::InjectedBug;
 use crate::output::{ElectionState, Outputs};
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
 use crate::replication::arrival::TransferRateMeter;
+use crate::replication::fetch_size::FetchSizeLimit;
 use crate::replication::log_view::LogView;
 use crate::requests::RequestManager;
 use crate::rng::Rng;
@@ -188,7 +190,10 @@ impl Raft {
             promotable_nodes: None,
             voter_without_pre_vote: None,
             fetch_receive_rate: TransferRateMeter::default(),
+            fetch_size_limit: FetchSizeLimit::default(),
+            thin_links_accepted_until: Instant::default(),
             vote_persist_latency: VotePersistLatency::default(),
+            election_write_wait: ElectionWriteWait::default(),
             lost_elections: 0,
             shutdown: Shutdown::NotAsked,
             has_storage_failed: false,

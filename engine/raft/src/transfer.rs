@@ -4,8 +4,9 @@
 //! (`quorum.leader.priorities`), because the leader is being removed, or because its disk, state
 //! machine or key index is doing worse than the others'. It has three steps:
 //!
-//! 1. The leader waits for a Fetch which shows that the successor is alive and has all committed
-//!    records. Appends continue, so clients never wait for a dead successor.
+//! 1. The leader waits for a Fetch which shows that the successor is alive, and has the records
+//!    that were committed when the transfer began. Appends continue, so clients never wait for a
+//!    dead successor. A distant successor would never reach a high watermark that keeps rising.
 //! 2. The leader pauses appends until its whole log is committed and flushed by the successor.
 //! 3. The leader resigns and names the successor first. Having the longest log, the successor wins
 //!    immediately, and no appended record is lost.
@@ -13,10 +14,14 @@
 //! Paused appends wait in the node, because rejected clients would search for a leader that does
 //! not exist yet.
 //!
-//! If the transfer takes longer than the election timeout, the transfer is aborted. The voting
-//! rules do not depend on transfers, so safety is unaffected. Priorities play no part in voting
-//! either, because a preferred candidate with a short log could then block every election.
+//! If one of the first two steps takes longer than the election timeout, the transfer is aborted.
+//! A transfer that only seeks a better leader does not begin if the election would be slow (see
+//! `election_cost`). One that must succeed gets extra time for the slow disks.
+//!
+//! The voting rules do not depend on transfers, so safety is unaffected. Priorities play no part in
+//! voting either, because a preferred candidate with a short log could then block every election.
 
+pub(crate) mod election_cost;
 pub(crate) mod eligibility;
 pub(crate) mod full_disk;
 mod key_index;
@@ -30,6 +35,7 @@ use crate::output::{Output, Outputs, RequestToken};
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::roles::leader::Leader;
+use crate::transfer::election_cost::FlushTimer;
 use crate::transfer::slow_disk::{FlushLag, SlowDisk};
 use crate::transfer::trouble::Severity;
 use crate::types::{Instant, NodeId, Offset, ReplicaKey};
@@ -107,17 +113,14 @@ pub(crate) struct Transfer {
     pub(crate) cause: TransferCause,
     /// The time at which the transfer is aborted.
     deadline: Instant,
+    /// The time that each step of the transfer may take, in ms.
+    step_timeout_ms: u64,
     /// The operator's request that waits for the outcome of the transfer, if any.
     requester: Option<RequestToken>,
-    /// Whether the successor has fetched all committed records. Appends are paused from then on.
+    /// The high watermark when the transfer began, or the first one after that.
+    catch_up_target: Option<Offset>,
+    /// Whether the successor has reached `catch_up_target`. Appends are paused from then on.
     is_successor_caught_up: bool,
-}
-
-impl Transfer {
-    /// Records that the successor has flushed its log up to `end`.
-    fn on_fetch(&mut self, end: Offset, high_watermark: Option<Offset>) {
-        self.is_successor_caught_up |= high_watermark.is_some_and(|committed| end >= committed);
-    }
 }
 
 /// A leader's current leadership transfer, and the timers and measurements that can start one.
@@ -137,6 +140,7 @@ pub(crate) struct LeaderTransferState {
     flush_lag: FlushLag,
     /// The time from which late flushes count towards a leadership transfer.
     flush_lag_counted_since: Instant,
+    own_flush_timer: FlushTimer,
 }
 
 impl LeaderTransferState {
@@ -164,6 +168,7 @@ impl LeaderTransferState {
     /// Reports an append at `offset` to the slow disk detection.
     pub(crate) fn on_append(&mut self, now: Instant, offset: Offset) {
         self.flush_lag.on_append(now, offset);
+        self.own_flush_timer.on_write(now, offset);
     }
 
     /// Reports a commit up to `end`, and the leader's flushed offset, to the slow disk detection.
@@ -180,23 +185,34 @@ impl Leader {
             .is_some_and(|transfer| transfer.is_successor_caught_up)
     }
 
-    /// Advances the leadership transfer when its successor fetches.
+    /// Advances the leadership transfer when `voter` fetches from offset `end`.
     ///
     /// The transfer does not advance if the successor may not lead, or if an operator chose a
     /// successor whose disk problems are worse than the leader's (`own`), or that lacks the key
     /// index that the leader has.
-    pub(crate) fn advance_transfer(&mut self, voter: NodeId, end: Offset, own: Severity) {
+    pub(crate) fn advance_transfer(
+        &mut self,
+        now: Instant,
+        voter: NodeId,
+        end: Offset,
+        own: Severity,
+    ) {
         let has_key_index = self.transfer_state.key_index_transfer_at.is_none();
         let is_worse = |voter: &Progress| {
             voter.disk_problems.severity() > own || has_key_index && voter.is_building_key_index()
         };
         if let Some(transfer) = &mut self.transfer_state.active_transfer
             && transfer.successor == voter
+            && !transfer.is_successor_caught_up
             && let Some(voter) = self.voters.get(&voter)
             && !voter.is_ineligible_to_lead()
             && (transfer.cause != TransferCause::Operator || !is_worse(voter))
         {
-            transfer.on_fetch(end, self.high_watermark);
+            transfer.catch_up_target = transfer.catch_up_target.or(self.high_watermark);
+            if transfer.catch_up_target.is_some_and(|target| end >= target) {
+                transfer.is_successor_caught_up = true;
+                transfer.deadline = now.plus_ms(transfer.step_timeout_ms);
+            }
         }
     }
 
@@ -235,6 +251,7 @@ impl Raft {
             key_index_transfer_at: self.first_key_index_transfer_at(now),
             flush_lag: FlushLag::new(),
             flush_lag_counted_since: now.plus_ms(self.config.hand_over.term_min_ms),
+            own_flush_timer: FlushTimer::default(),
         }
     }
 
@@ -303,13 +320,19 @@ impl Raft {
         out: &mut Outputs,
     ) {
         self.abort_transfer(out);
-        let deadline = now.plus_ms(self.config.election_timeout_ms);
+        // An operator can choose another successor, but the other causes must get past slow disks.
+        let step_timeout_ms = match cause {
+            TransferCause::Operator => self.config.election_timeout_ms,
+            _ => self.config.election_timeout_ms + self.log_drain_ms(now, successor),
+        };
         if let State::Leader(leader) = &mut self.state {
             leader.transfer_state.active_transfer = Some(Transfer {
                 successor,
                 cause,
-                deadline,
+                deadline: now.plus_ms(step_timeout_ms),
+                step_timeout_ms,
                 requester,
+                catch_up_target: leader.high_watermark,
                 is_successor_caught_up: false,
             });
         }
@@ -379,6 +402,7 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
+        leader.transfer_state.own_flush_timer.on_flushed(now, end);
         if leader.transfer_state.flush_lag_counted_since > now
             || leader.transfer_state.active_transfer.is_some()
         {
@@ -396,38 +420,49 @@ impl Raft {
             return;
         }
         leader.transfer_state.flush_lag.clear_late_flushes();
-        leader.transfer_state.flush_lag_counted_since = now.plus_ms(hand_over.term_min_ms);
-        self.transfer_for_slow_disk(now, false, out);
+        let next_count_at = now.plus_ms(hand_over.term_min_ms);
+        let mut successors = self.successors_with_healthy_disks(now);
+        // A demoted voter was slow itself, or has failed to take over.
+        successors.retain(|id| self.leader_priority(now, *id).is_some());
+        let Some(successor) = self.first_quickly_elected(now, &successors) else {
+            return;
+        };
+        if let State::Leader(leader) = &mut self.state {
+            leader.transfer_state.flush_lag_counted_since = next_count_at;
+        }
+        self.begin_transfer(now, successor, TransferCause::SlowDisk, None, out);
     }
 
     /// Starts a leadership transfer if the leader's disk has stalled while a majority makes
     /// progress, unless slow disk detection is disabled. This runs on a timer, because a stalled
     /// disk reports no flushes and would eventually block appends.
+    ///
+    /// If the election would be slow, one write must have lasted as long as that election. A disk
+    /// that still completes its writes does less harm than the pause.
     pub(crate) fn transfer_if_disk_stalled(&mut self, now: Instant, out: &mut Outputs) {
         let stall_ms = self.config.fetch_timeout_ms;
         let is_wanted = self.config.hand_over.slow_disk.late_ms > 0;
         let flushed = self.log.flushed_offset();
-        if let State::Leader(leader) = &self.state
-            && leader.transfer_state.active_transfer.is_none()
-            && is_wanted
-            && leader
-                .transfer_state
-                .flush_lag
-                .is_stalled(now, flushed, stall_ms)
-        {
-            self.transfer_for_slow_disk(now, true, out);
+        let State::Leader(leader) = &self.state else {
+            return;
+        };
+        let state = &leader.transfer_state;
+        let is_idle = state.active_transfer.is_none();
+        if !is_wanted || !is_idle || !state.flush_lag.is_stalled(now, flushed, stall_ms) {
+            return;
+        }
+        let stalled_ms = state.own_flush_timer.pending_ms(now);
+        let successors = self.successors_with_healthy_disks(now);
+        let is_worth_the_pause = |id: &NodeId| stalled_ms >= self.slow_election_ms(now, *id);
+        if let Some(successor) = successors.into_iter().find(is_worth_the_pause) {
+            self.begin_transfer(now, successor, TransferCause::SlowDisk, None, out);
         }
     }
 
-    /// Starts a leadership transfer to the best live voter with a healthy disk. Demoted voters are
-    /// eligible only if the leader's disk has stalled (`is_stalled`). Voters that may not lead are
-    /// skipped.
-    ///
-    /// A demoted voter temporarily has the lowest leader priority, because its disk was slow or it
-    /// failed to take over.
-    fn transfer_for_slow_disk(&mut self, now: Instant, is_stalled: bool, out: &mut Outputs) {
+    /// Returns the live voters that have a healthy disk and may lead, best first.
+    fn successors_with_healthy_disks(&self, now: Instant) -> Vec<NodeId> {
         let State::Leader(leader) = &self.state else {
-            return;
+            return Vec::new();
         };
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let is_live = |id: &NodeId| {
@@ -438,16 +473,8 @@ impl Raft {
                     && voter.has_fetched_within(now, fetch_timeout_ms)
             })
         };
-        let successors = self
-            .ranked_successors(now, leader)
-            .into_iter()
-            .map(|key| key.id);
-        let best = successors
-            .filter(is_live)
-            .find(|id| is_stalled || self.leader_priority(now, *id).is_some());
-        if let Some(best) = best {
-            self.begin_transfer(now, best, TransferCause::SlowDisk, None, out);
-        }
+        let successors = self.ranked_successors(now, leader).into_iter();
+        successors.map(|key| key.id).filter(is_live).collect()
     }
 
     /// Checks the outcome of a priority-based leadership transfer once a new leader is known. If
@@ -462,7 +489,9 @@ impl Raft {
     /// out.
     ///
     /// The target of a transfer comes first. The others are ranked by flushed log length, because
-    /// the longest log cannot lose (KIP-595, EndQuorumEpoch), then by disk health and priority.
+    /// the longest log cannot lose (KIP-595, EndQuorumEpoch), then by disk health, disk speed and
+    /// priority.
+    ///
     /// Voters that are building their key index come after those, and voters that may not lead come
     /// last.
     pub(crate) fn ranked_successors(&self, now: Instant, leader: &Leader) -> Vec<ReplicaKey> {
@@ -483,7 +512,8 @@ impl Raft {
                 progress.is_ineligible_to_lead(),
                 progress.is_building_key_index(),
             );
-            (rank, end, severity, preference, progress.key)
+            let is_slow = self.is_too_slow_to_vote(now, progress);
+            (rank, end, severity, is_slow, preference, progress.key)
         });
         voters.iter().map(|progress| progress.key).collect()
     }
@@ -516,7 +546,7 @@ impl Raft {
 
     /// Periodically transfers leadership to the caught-up voter with the highest priority, if it
     /// outranks this leader. Voters that have a disk problem, are building their key index, may not
-    /// lead or are being removed are skipped.
+    /// lead, are being removed or would be slow to elect are skipped.
     pub(crate) fn maybe_transfer_by_priority(&mut self, now: Instant, out: &mut Outputs) {
         let term_min_ms = self.config.hand_over.term_min_ms;
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
@@ -543,10 +573,14 @@ impl Raft {
         let candidates = leader.voters.values().filter(keeps_up);
         let ranked =
             candidates.map(|voter| (self.leader_priority(now, voter.key.id), voter.key.id));
-        let best = ranked.max_by_key(|(preference, id)| (*preference, core::cmp::Reverse(*id)));
         // Starting a transfer would abort the one in progress, which may be an operator's.
         let is_idle = leader.transfer_state.active_transfer.is_none();
-        let found = best.filter(|(preference, _)| is_idle && *preference > own);
+        let mut preferred: Vec<_> = ranked
+            .filter(|(preference, _)| is_idle && *preference > own)
+            .collect();
+        preferred.sort_by_key(|(preference, id)| (core::cmp::Reverse(*preference), *id));
+        let preferred: Vec<NodeId> = preferred.into_iter().map(|(_, id)| id).collect();
+        let found = self.first_quickly_elected(now, &preferred);
         let next_ms = match found {
             Some(_) => term_min_ms,
             None => fetch_timeout_ms,
@@ -554,7 +588,7 @@ impl Raft {
         if let State::Leader(leader) = &mut self.state {
             leader.transfer_state.priority_check_deadline = Some(now.plus_ms(next_ms.max(1)));
         }
-        if let Some((_, id)) = found {
+        if let Some(id) = found {
             self.begin_transfer(now, id, TransferCause::Priority, None, out);
         }
     }

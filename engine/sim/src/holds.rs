@@ -26,6 +26,8 @@ pub struct RunMode {
     pub group_hold: WriteGroupHoldMode,
     /// The mutant `StaleKeyIndexTrusted`: a node loads a saved key index without checking it.
     pub trusts_stale_key_index: bool,
+    /// The mutant `CandidateImpatient`: a candidate does not wait for a slow vote that it needs.
+    pub has_impatient_candidates: bool,
 }
 
 impl From<WriteGroupHoldMode> for RunMode {
@@ -33,6 +35,7 @@ impl From<WriteGroupHoldMode> for RunMode {
         Self {
             group_hold,
             trusts_stale_key_index: false,
+            has_impatient_candidates: false,
         }
     }
 }

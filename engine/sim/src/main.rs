@@ -95,7 +95,7 @@ struct CutArgs {
     #[arg(long, requires = "seed", value_name = "NUMBERS")]
     faults: Option<String>,
     /// Inject no faults after this simulated time, in ms
-    #[arg(long, requires = "seed", value_name = "MS")]
+    #[arg(long, value_name = "MS")]
     faults_until_ms: Option<u64>,
 }
 

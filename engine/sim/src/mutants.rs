@@ -30,8 +30,16 @@ pub fn find_mutants_by_name(part: &str) -> Vec<InjectableBug> {
         name: "StaleKeyIndexTrusted".to_owned(),
         mutant: None,
         mode: RunMode {
-            group_hold: WriteGroupHoldMode::On,
             trusts_stale_key_index: true,
+            ..WriteGroupHoldMode::On.into()
+        },
+    });
+    bugs.push(InjectableBug {
+        name: "CandidateImpatient".to_owned(),
+        mutant: None,
+        mode: RunMode {
+            has_impatient_candidates: true,
+            ..WriteGroupHoldMode::On.into()
         },
     });
     bugs.retain(|bug| bug.name.contains(part));

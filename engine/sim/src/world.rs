@@ -62,7 +62,7 @@ use crate::world::node::{Input, Node, WriteGroupStep};
 use crate::world::queue::{EventQueue, MS, Nanos, S};
 use crate::world::setup::{NodeConfig, formatted_disk, initial_voters, node_index_to_id};
 use crate::world::voter_sets::VoterSets;
-use quorate_raft::{ReplicaKey, RequestFailure, Role};
+use quorate_raft::{Offset, ReplicaKey, RequestFailure, Role};
 use std::collections::BTreeMap;
 
 /// An event scheduled in simulated time.
@@ -211,6 +211,8 @@ pub(crate) struct World {
     pub(crate) has_slow_parts: bool,
     /// The most extra time that those defects have earned the quorum in the current quiet period.
     pub(crate) quiet_period_extension: Nanos,
+    /// The end of the longest log when the current quiet period began.
+    pub(crate) quiet_period_log_end: Offset,
     /// The time from which leader leases are reliable again after a fault that invalidated them.
     pub(crate) lease_checks_resume_at: Nanos,
     pub(crate) checkers: Checkers,
@@ -249,6 +251,9 @@ impl World {
         let network = Network::new(rng.fork(), &scenario);
         // Reserve the last slot for a stray process.
         nodes.push(new_node(scenario.nodes(), &scenario, &mut rng.clone()));
+        for node in &mut nodes {
+            node.is_impatient_candidate = mode.has_impatient_candidates;
+        }
         let checkers = Checkers {
             election_safety: Leaders::default(),
             votes: Votes::default(),
@@ -291,6 +296,7 @@ impl World {
             is_last_fault_free_period: false,
             has_slow_parts: false,
             quiet_period_extension: 0,
+            quiet_period_log_end: Offset(0),
             lease_checks_resume_at: 0,
             checkers,
             voter_sets: VoterSets::default(),

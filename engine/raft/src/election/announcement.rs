@@ -22,6 +22,13 @@ impl Raft {
         let error = self
             .apply_begin_quorum_epoch(now, request, stamp, out)
             .err();
+        let is_accepted = matches!(error, None | Some(ErrorCode::REQUEST_TIMED_OUT));
+        if is_accepted && self.is_election_write_slow(now) {
+            // This error promises nothing, so it need not wait for the disk.
+            let response = self.quorum_epoch_response(Some(ErrorCode::REQUEST_TIMED_OUT));
+            let response = Response::BeginQuorumEpoch(response);
+            return out.push(Output::Respond { token, response });
+        }
         let response = Response::BeginQuorumEpoch(self.quorum_epoch_response(error));
         let output = Output::Respond { token, response };
         self.election.respond_when_durable(token, output, out);

@@ -4,6 +4,10 @@
 //! behind it. This one rule covers every promise that must survive a crash, such as a granted vote
 //! or an acknowledgement in a new epoch. Only responses are queued. Requests are built when they
 //! can be sent, so a request from an earlier state never exists.
+//!
+//! One change is written without holding anything back: the name of the leader, if the replica has
+//! already voted in that epoch. The vote is the only promise of the epoch, and a replica that
+//! forgets its leader in a crash simply looks for it again.
 
 use crate::output::{ElectionSeq, ElectionState, Output, Outputs, RequestToken};
 use alloc::collections::VecDeque;
@@ -17,6 +21,8 @@ pub(crate) struct ElectionStateWriter {
     /// Whether the state changed since the last write was requested. Several changes caused by one
     /// input, such as a new epoch and a vote, share one write.
     is_dirty: bool,
+    /// The sequence number of the latest write that messages must wait for.
+    required_seq: ElectionSeq,
     /// The sequence number of the latest completed write.
     durable_seq: ElectionSeq,
     /// Queued responses, each with the write that it waits for. The number of connections bounds
@@ -30,6 +36,7 @@ impl ElectionStateWriter {
             current_state,
             requested_seq: ElectionSeq(0),
             is_dirty: false,
+            required_seq: ElectionSeq(0),
             durable_seq: ElectionSeq(0),
             held_responses: VecDeque::new(),
         }
@@ -39,9 +46,9 @@ impl ElectionStateWriter {
         &self.current_state
     }
 
-    /// Returns whether the current election state is on disk.
+    /// Returns whether everything that the current election state promises is on disk.
     pub(crate) fn is_durable(&self) -> bool {
-        self.durable_seq == self.requested_seq
+        self.durable_seq >= self.required_seq
     }
 
     /// Sets the election state, and schedules a write if it changed.
@@ -56,14 +63,26 @@ impl ElectionStateWriter {
         {
             assert!(before.matches(after), "{current:?} to {next:?}");
         }
-        if next != *current {
-            self.current_state = next;
+        if next == *current {
+            return;
+        }
+        let only_names_leader =
+            next.voted.is_some() && (next.epoch, next.voted) == (current.epoch, current.voted);
+        self.current_state = next;
+        if only_names_leader {
+            self.schedule_write();
+        } else {
             self.mark_dirty();
         }
     }
 
-    /// Schedules a write even if the election state has not changed.
+    /// Schedules a write that messages wait for, even if the election state has not changed.
     pub(crate) fn mark_dirty(&mut self) {
+        self.schedule_write();
+        self.required_seq = self.requested_seq;
+    }
+
+    fn schedule_write(&mut self) {
         if !self.is_dirty {
             self.is_dirty = true;
             self.requested_seq.0 += 1;
@@ -108,7 +127,7 @@ impl ElectionStateWriter {
             out.push(output);
         } else {
             self.held_responses
-                .push_back((self.requested_seq, token, output));
+                .push_back((self.required_seq, token, output));
         }
     }
 

@@ -14,8 +14,8 @@ use crate::types::Instant;
 /// three sequential writes.
 const WRITES_PER_ELECTION_TIMEOUT: u64 = 4;
 
-/// An estimate of the time to persist the election state. It rises immediately after a slow write
-/// and decays gradually.
+/// An estimate of the time to persist the election state. It is the time of the last write, so a
+/// disk that has recovered delays no later election.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct VotePersistLatency {
     /// The write that is being timed, and when it was requested.
@@ -30,9 +30,7 @@ impl VotePersistLatency {
 
     pub(crate) fn on_write_completed(&mut self, now: Instant, seq: ElectionSeq) {
         if let Some((_, asked_at)) = self.write_in_flight.take_if(|(waiting, _)| *waiting <= seq) {
-            self.estimate_ms = now
-                .ms_since(asked_at)
-                .max(self.estimate_ms - self.estimate_ms.div_ceil(4));
+            self.estimate_ms = now.ms_since(asked_at);
         }
     }
 }
@@ -87,18 +85,14 @@ mod tests {
     }
 
     #[test]
-    fn vote_latency_estimate_jumps_after_a_slow_write_and_decays_after_fast_writes() {
+    fn vote_latency_estimate_follows_the_last_write() {
         let mut time = VotePersistLatency::default();
         time.on_write_requested(ms(0), ElectionSeq(1));
         time.on_write_requested(ms(100), ElectionSeq(2));
         time.on_write_completed(ms(300), ElectionSeq(2));
         assert_eq!(time.estimate_ms, 300, "since the first was asked for");
-        for seq in 3..30 {
-            let before = time.estimate_ms;
-            time.on_write_requested(ms(1000), ElectionSeq(seq));
-            time.on_write_completed(ms(1001), ElectionSeq(seq));
-            assert!(time.estimate_ms < before || before == 1);
-        }
+        time.on_write_requested(ms(1000), ElectionSeq(3));
+        time.on_write_completed(ms(1001), ElectionSeq(3));
         assert_eq!(time.estimate_ms, 1);
     }
 }

@@ -126,6 +126,7 @@ impl Raft {
             return self.try_grant_pre_vote(now, request.replica, is_up_to_date);
         }
         if !matches!(self.state, State::Unattached(_) | State::Prospective(_)) {
+            self.on_rival_candidate(request.replica.id);
             return false;
         }
         let ElectionState {
@@ -170,7 +171,8 @@ impl Raft {
             self.preempt_lagging_candidate(now);
             return false;
         }
-        let granted = self.may_grant_pre_vote(now);
+        let granted =
+            self.may_grant_pre_vote(now) && !self.favours_other_candidate(now, replica.id);
         if granted {
             self.postpone_early_pre_vote(now);
             self.delay_election_for_candidate(now);

@@ -1,24 +1,35 @@
 //! Treats a large response that is still being transferred as proof that the peer is alive.
 //!
-//! An 8 MB batch takes more than six seconds on a 10 Mbit/s link. While bytes flow at
-//! [`RESPONSE_RATE_MIN`] or faster, the follower keeps waiting and the leader does not resign. A
-//! slower link is treated as broken. Longer timeouts would also allow such transfers, but would
-//! delay the detection of every failure.
+//! An 8 MB batch takes more than six seconds on a 10 Mbit/s link. Longer timeouts would allow such
+//! transfers, but would delay the detection of every failure. So a follower waits for as long as
+//! any bytes arrive, and bytes that flow at [`RESPONSE_RATE_MIN`] count as contact on both sides.
+//!
+//! If a majority receives more slowly than that, the leader's own link is probably the bottleneck,
+//! and the leader resigns. It stays if the other voters have no majority without it, or if it was
+//! elected again after such a resignation, because a slow link is then better than none.
 //!
 //! The flow of bytes never renews the leader's read lease, because the kernel acknowledges bytes
 //! even for a suspended process.
 
 use crate::config::Config;
+use crate::output::Outputs;
 use crate::raft::{Raft, State};
+use crate::replication::progress::Progress;
 use crate::types::{Instant, NodeId};
 
-/// The minimum transfer rate, in bytes per second, at which an incomplete response shows that the
-/// peer is alive (1 Mbit/s).
+/// The minimum transfer rate, in bytes per second, at which an incomplete response counts as contact
+/// with the peer (1 Mbit/s). A leader that reaches no majority at this rate makes way for another.
 pub const RESPONSE_RATE_MIN: u64 = 128 * 1024;
 
 /// The number of transfer rate measurements per fetch timeout or request timeout, whichever is
 /// shorter.
 const RATE_SAMPLES_PER_TIMEOUT: u64 = 4;
+
+/// How long a replica accepts links below the minimum rate after it has last needed to.
+const THIN_LINKS_ACCEPTED_MS: u64 = 600_000;
+
+/// The number of responses in one fetch timeout that a lagging replica on a slow link aims for.
+const RESPONSES_PER_FETCH_TIMEOUT: u64 = 4;
 
 /// Bytes that arrived since the rate was last measured.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,24 +59,41 @@ impl TransferRateMeter {
 }
 
 impl Raft {
-    /// Reports that `bytes` more bytes of an incomplete response from `from` have arrived. At a
-    /// sufficient rate, this extends the timeouts that wait for the response.
+    /// Reports that `bytes` more bytes of an incomplete response from `from` have arrived. This
+    /// extends the timeouts that wait for the response.
     pub fn on_response_arriving(&mut self, now: Instant, from: NodeId, bytes: usize) {
         if self.leader_id() == Some(from) {
             self.reset_failure_detector(now);
             self.poll_failure_detector(now);
         }
-        if !self
+        let is_awaited = self.requests.extend_fetch_deadline(now, from)
+            | self.extend_session_deadlines(now, from);
+        if !is_awaited || self.leader_id() != Some(from) {
+            return;
+        }
+        self.fetch_size_limit.on_bytes_arrived(now, bytes);
+        if let State::Follower(follower) = &mut self.state {
+            follower.receiving_until = now.plus_ms(self.config.fetch_timeout_ms);
+        }
+        if self
             .fetch_receive_rate
             .record_bytes(now, bytes, &self.config)
         {
-            return;
-        }
-        let is_awaited = self.requests.extend_fetch_deadline(now, from)
-            | self.extend_session_deadlines(now, from);
-        if is_awaited && self.leader_id() == Some(from) {
             self.on_leader_contact(now);
             self.on_voter_table_confirmed(now);
+        }
+    }
+
+    /// Adapts the size of the next Fetch to the time that the completed response took to arrive.
+    #[inline]
+    pub(crate) fn adapt_fetch_size(&mut self, now: Instant) {
+        if self.fetch_size_limit.is_adapting()
+            && let State::Follower(follower) = &self.state
+        {
+            let is_behind = follower.snapshot_download.is_some()
+                || follower.leader_high_watermark > Some(self.log.end());
+            let target_ms = self.config.fetch_timeout_ms / RESPONSES_PER_FETCH_TIMEOUT;
+            self.fetch_size_limit.on_response(now, is_behind, target_ms);
         }
     }
 
@@ -84,9 +112,40 @@ impl Raft {
         let Some((&id, voter)) = receiving else {
             return;
         };
+        voter.last_delivery_at = Some(now);
         if voter.send_rate.record_bytes(now, bytes, &self.config) {
             self.on_voter_contact(now, id);
             self.mark_receiving_voter_alive(now, id);
+        }
+    }
+
+    /// Resigns because no majority has had contact for the progress timeout, unless a majority is
+    /// receiving slowly and no other leader would do better.
+    pub(crate) fn on_check_quorum_timeout(&mut self, now: Instant, out: &mut Outputs) {
+        let (recent_ms, majority) = (self.config.fetch_timeout_ms, self.voters().majority());
+        let State::Leader(leader) = &mut self.state else {
+            return;
+        };
+        let is_receiving = |voter: &Progress| {
+            let delivered_at = voter.last_delivery_at;
+            delivered_at.is_some_and(|at| now.ms_since(at) < recent_ms)
+        };
+        let is_reached =
+            |voter: &&Progress| is_receiving(voter) || voter.has_fetched_within(now, recent_ms);
+        let reached = leader.voters.values().filter(is_reached).count();
+        if reached + 1 < majority || !leader.voters.values().any(is_receiving) {
+            self.is_isolated = true;
+            return self.resign(now, "no majority of the voters fetches", out);
+        }
+        let is_accepted = now < self.thin_links_accepted_until;
+        let has_replacement = reached >= majority;
+        if has_replacement {
+            self.thin_links_accepted_until = now.plus_ms(THIN_LINKS_ACCEPTED_MS);
+        }
+        if has_replacement && !is_accepted {
+            self.resign_as_too_slow(now, "the links to the other voters are too slow", out);
+        } else {
+            leader.check_quorum_deadline = Some(now.plus_ms((recent_ms / 2).max(1)));
         }
     }
 }

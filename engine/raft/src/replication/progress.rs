@@ -4,6 +4,7 @@ use crate::identity::stamp::SenderMetadata;
 use crate::message::{CleanupReport, FetchRequest};
 use crate::replication::arrival::TransferRateMeter;
 use crate::replication::pipeline::LeaderSession;
+use crate::transfer::election_cost::FlushTimer;
 use crate::transfer::trouble::DiskTrouble;
 use crate::types::{Endpoint, Instant, Offset, ReplicaKey};
 use alloc::collections::BTreeMap;
@@ -67,6 +68,9 @@ pub(crate) struct Progress {
     pub(crate) is_disconnected: bool,
     /// The transfer rate measurement for responses being sent to the replica.
     pub(crate) send_rate: TransferRateMeter,
+    /// The last time at which bytes of a large response reached the replica.
+    pub(crate) last_delivery_at: Option<Instant>,
+    pub(crate) flush_timer: FlushTimer,
     /// Whether the replica has fetched as a Quorate observer. If it has no `endpoint`, its release
     /// does not support voter changes.
     pub(crate) is_quorate_observer: bool,
@@ -103,6 +107,8 @@ impl Progress {
             cleanup_report: None,
             is_disconnected: false,
             send_rate: TransferRateMeter::default(),
+            last_delivery_at: None,
+            flush_timer: FlushTimer::default(),
             is_quorate_observer: false,
             endpoint: None,
             process_start_id: 0,
@@ -141,6 +147,7 @@ impl Progress {
             self.last_caught_up = self.last_caught_up.max(Some(at));
         }
         self.catch_up_target.get_or_insert((log_end, now));
+        self.flush_timer.on_flushed(now, offset);
         self.flushed_end_offset = Some(offset);
         self.last_fetch = Some(now);
         self.leader_end_at_last_fetch = log_end;

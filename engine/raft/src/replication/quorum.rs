@@ -107,6 +107,20 @@ impl VoteTally {
         !self.would_win_with_votes(|id, vote| vote.unwrap_or(!gone.contains(&id)))
     }
 
+    /// Returns whether the voters that have responded would be enough to win, without those that
+    /// have refused and are among the `opponents`.
+    pub(crate) fn could_win_with_responders(&self, opponents: &[NodeId]) -> bool {
+        self.would_win_with_votes(|id, vote| {
+            vote.is_some_and(|granted| granted || !opponents.contains(&id))
+        })
+    }
+
+    /// Returns the voters that refused their vote, ascending by id.
+    pub(crate) fn refusing_voters(&self) -> Vec<NodeId> {
+        let refused = self.votes.iter().filter(|(_, vote)| *vote == Some(false));
+        refused.map(|(id, _)| *id).collect()
+    }
+
     /// Returns the voters that granted their vote, ascending by id.
     pub(crate) fn granting_voters(&self) -> Vec<NodeId> {
         let granted = self.votes.iter().filter(|(_, vote)| *vote == Some(true));

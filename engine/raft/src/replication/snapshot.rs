@@ -22,7 +22,7 @@ use crate::output::{Output, Outputs, RequestToken};
 use crate::raft::{Raft, State};
 use crate::replication::log_view::LogView;
 use crate::requests::RequestKind;
-use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Peer};
+use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Peer, ReplicaKey};
 use alloc::vec::Vec;
 
 /// The upper bound for plausible snapshot offsets. No real log reaches it.
@@ -118,7 +118,10 @@ impl Raft {
     /// far.
     #[must_use]
     pub fn loading_snapshot(&self) -> Option<(OffsetAndEpoch, u64)> {
-        let loading = self.snapshot_download()?;
+        let loading = match &self.state {
+            State::Prospective(state) => state.paused_download.as_ref(),
+            _ => self.snapshot_download(),
+        }?;
         Some((loading.id, loading.stored_bytes))
     }
 
@@ -212,6 +215,18 @@ impl Raft {
         }
     }
 
+    pub(crate) fn is_storing_snapshot_chunk(&self) -> bool {
+        self.snapshot_download()
+            .is_some_and(|loading| loading.is_writing_chunk)
+    }
+
+    /// Returns the download that a follower can continue after a failed pre-vote. On a lossy link,
+    /// a large download would otherwise start again and again.
+    pub(crate) fn resumable_download(&self) -> Option<SnapshotDownload> {
+        let loading = self.snapshot_download().copied();
+        loading.filter(|loading| loading.stored_bytes > 0 && !loading.is_writing_chunk)
+    }
+
     fn abort_snapshot_download(&mut self) {
         if let State::Follower(follower) = &mut self.state {
             follower.snapshot_download = None;
@@ -255,7 +270,7 @@ impl Raft {
             found
         };
         if error.is_none() && !asks_anybody {
-            self.on_snapshot_requested(now, request);
+            self.on_contact_without_acknowledgement(now, request.replica, request.connection);
         }
         let is_wanted = error == ErrorCode::SNAPSHOT_NOT_FOUND && request.id.epoch == ANY_EPOCH;
         if is_wanted && (1..=self.log.end().0).contains(&request.id.offset.0) {
@@ -295,17 +310,22 @@ impl Raft {
         self.snapshots.iter().rfind(fits).copied()
     }
 
-    /// Counts a FetchSnapshot request as contact with the replica, but not as an acknowledgement.
-    fn on_snapshot_requested(&mut self, now: Instant, request: &FetchSnapshotRequest) {
-        let is_voter = self.voters().contains(request.replica);
+    /// Counts a request as contact with the replica, but not as an acknowledgement.
+    pub(crate) fn on_contact_without_acknowledgement(
+        &mut self,
+        now: Instant,
+        replica: ReplicaKey,
+        connection: u64,
+    ) {
+        let is_voter = self.voters().contains(replica);
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        if let Some(progress) = leader.replica_progress_mut(request.replica) {
-            progress.on_snapshot_fetch(now, request.connection);
+        if let Some(progress) = leader.replica_progress_mut(replica) {
+            progress.on_snapshot_fetch(now, connection);
         }
-        if is_voter && request.replica.id != self.local_id() {
-            self.on_voter_contact(now, request.replica.id);
+        if is_voter && replica.id != self.local_id() {
+            self.on_voter_contact(now, replica.id);
         }
     }
 
@@ -352,14 +372,7 @@ impl Raft {
         leader: &Peer,
         out: &mut Outputs,
     ) -> bool {
-        let request = FetchSnapshotRequest {
-            replica: self.config.local,
-            current_leader_epoch: self.epoch(),
-            id: OffsetAndEpoch::default(),
-            position: 0,
-            max_bytes: self.config.fetch_max_bytes,
-            connection: 0,
-        };
+        let epoch = self.epoch();
         let is_ready = self.requests.is_ready(leader.id);
         let State::Follower(follower) = &mut self.state else {
             return false;
@@ -374,10 +387,14 @@ impl Raft {
             return !may_fetch;
         }
         loading.should_fetch_records_next = true;
+        self.fetch_size_limit.before_new_request();
         let request = Request::FetchSnapshot(FetchSnapshotRequest {
+            replica: self.config.local,
+            current_leader_epoch: epoch,
             id: loading.id,
             position: i64::try_from(loading.stored_bytes).unwrap_or(i64::MAX),
-            ..request
+            max_bytes: self.fetch_size_limit.max_bytes(self.config.fetch_max_bytes),
+            connection: 0,
         });
         self.send(
             now,

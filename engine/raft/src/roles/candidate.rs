@@ -1,7 +1,8 @@
 //! The Candidate role: the replica has voted for itself in a new epoch and asks for votes.
 //!
 //! Vote requests are sent once its own vote is durable. After a lost election it starts another
-//! pre-vote with exponential backoff (KIP-595), whereas Kafka waits for the election timeout.
+//! pre-vote with exponential backoff (KIP-595), whereas Kafka waits for the election timeout. An
+//! undecided election can outlast that timeout (see `election::patience`).
 
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Outputs};
@@ -15,10 +16,12 @@ use alloc::vec::Vec;
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate {
     /// The time at which the candidacy started.
-    started_at: Instant,
+    pub(crate) started_at: Instant,
     /// The time at which this election is abandoned.
     pub(crate) election_deadline: Instant,
     pub(crate) tally: VoteTally,
+    /// The voters that refused the pre-vote before this candidacy, and may refuse the next one too.
+    pub(crate) pre_vote_refusers: Vec<NodeId>,
     /// Whether the election is lost and a retry has been scheduled.
     has_lost: bool,
     /// The voters that have yet to be notified that this candidate is shutting down.
@@ -49,7 +52,12 @@ impl Raft {
 
     /// Creates the state for a new candidacy, with a random election deadline.
     pub(crate) fn new_candidate(&mut self, now: Instant) -> Candidate {
+        let pre_vote_refusers = match &self.state {
+            State::Prospective(state) => state.tally.refusing_voters(),
+            _ => Vec::new(),
+        };
         Candidate {
+            pre_vote_refusers,
             started_at: now,
             election_deadline: self.random_election_deadline(now),
             tally: self.new_vote_tally(),

@@ -13,6 +13,7 @@ use crate::message::{BatchMeta, CleanupProgress, FetchResponse, Lag};
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs};
 use crate::raft::{Raft, State};
+use crate::replication::keep_alive::DiskWait;
 use crate::replication::log_view::LogView;
 use crate::replication::pipeline::FollowerSession;
 use crate::replication::snapshot::SnapshotDownload;
@@ -27,6 +28,11 @@ pub(crate) struct Follower {
     /// The time at which the fetch timeout expires. A voter then starts a pre-vote, and an observer
     /// starts granting them.
     pub(crate) fetch_deadline: Instant,
+    /// The time until which a response that arrives too slowly to restart the fetch timer keeps this
+    /// follower from starting a pre-vote.
+    pub(crate) receiving_until: Instant,
+    /// The wait for the disk that keeps this follower from fetching, if any.
+    pub(crate) disk_wait: Option<DiskWait>,
     /// Whether a Fetch from this leader has succeeded. If so, pre-votes are refused while the
     /// leader is alive.
     pub(crate) has_fetched: bool,
@@ -65,6 +71,8 @@ impl Follower {
     pub(crate) fn new(fetch_deadline: Instant) -> Self {
         Self {
             fetch_deadline,
+            receiving_until: Instant::default(),
+            disk_wait: None,
             has_fetched: false,
             has_reached_leader_address: false,
             leader_promotes_emptied_voters: false,
@@ -85,8 +93,11 @@ impl Follower {
 
     /// Returns the time at which this follower starts a pre-vote.
     pub(crate) fn next_deadline(&self) -> Instant {
-        let early = self.early_pre_vote.deadline.unwrap_or(self.fetch_deadline);
-        early.min(self.fetch_deadline)
+        let timeout = match self.leader_resigned {
+            true => self.fetch_deadline,
+            false => self.fetch_deadline.max(self.receiving_until),
+        };
+        self.early_pre_vote.deadline.unwrap_or(timeout).min(timeout)
     }
 }
 

@@ -20,6 +20,7 @@ use crate::node_map::NodeMap;
 use crate::output::{ElectionState, Output, Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
 use crate::replication::confirm::ConfirmationRounds;
+use crate::replication::keep_alive::is_keep_alive;
 use crate::replication::log_view::FetchPositionValidity;
 use crate::replication::pipeline::LeaderSession;
 use crate::replication::progress::{Observers, Progress};
@@ -386,6 +387,19 @@ impl Raft {
             return self.refuse_fetch(token, request.max_bytes, error, out);
         };
         match validity {
+            _ if is_keep_alive(request, stamp) => {
+                if validity == FetchPositionValidity::Valid {
+                    self.record_fetch_acknowledgement(now, request, stamp, out);
+                } else {
+                    self.on_contact_without_acknowledgement(
+                        now,
+                        request.replica,
+                        request.connection,
+                    );
+                }
+                let response = self.fetch_response(ErrorCode::NONE, None, None);
+                self.respond_to_fetch(token, request, response, out);
+            }
             FetchPositionValidity::NeedsSnapshot(Some(id)) => {
                 self.end_leader_session(request.replica);
                 let response = self.snapshot_response(id);
@@ -544,7 +558,7 @@ impl Raft {
         }
         if is_voter {
             leader.has_seen_full_disk_voter |= request.trouble.is_full;
-            leader.advance_transfer(request.replica.id, request.fetch_offset, severity);
+            leader.advance_transfer(now, request.replica.id, request.fetch_offset, severity);
             self.on_voter_contact(now, request.replica.id);
             self.maybe_advance_high_watermark(now, out);
         }
@@ -706,6 +720,12 @@ impl Raft {
         if let Some(session) = leader.pipeline_session_mut(request) {
             session.on_fetch_answered(now, token, records_from.is_some());
         }
+        if let Some(offset) = records_from
+            && let Some(voter) = leader.voters.get_mut(&request.replica.id)
+            && voter.key == request.replica
+        {
+            voter.flush_timer.on_write(now, offset);
+        }
         let mut response = self.fetch_response(ErrorCode::NONE, None, records_from);
         response.next_offset = next_offset.filter(|_| request.session.is_some());
         if request.wants_lag {
@@ -802,9 +822,7 @@ impl Raft {
             return;
         };
         if leader.check_quorum_deadline.is_some_and(|due| due <= now) {
-            self.is_isolated = true;
-            self.resign(now, "no majority of the voters fetches", out);
-            return;
+            return self.on_check_quorum_timeout(now, out);
         }
         if leader
             .begin_quorum_epoch_deadline
@@ -823,7 +841,12 @@ impl Raft {
     }
 
     /// Handles a successful BeginQuorumEpoch response.
-    pub(crate) fn on_begin_epoch_acknowledged(&mut self, from: NodeId, id: RequestId) {
+    pub(crate) fn on_begin_epoch_acknowledged(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        id: RequestId,
+    ) {
         self.requests.on_success(from);
         let is_observer = self.on_confirmation_accepted(id);
         if let State::Leader(leader) = &mut self.state
@@ -832,6 +855,16 @@ impl Raft {
         {
             progress.needs_begin_quorum_epoch = false;
             progress.stored_voter_table_version = progress.sent_voter_table_version;
+            let timeout_ms = self.config.request_timeout_ms;
+            progress.flush_timer.on_probe_answered(now, timeout_ms);
+        }
+    }
+
+    /// Counts it as contact that a voter has accepted this leader of `epoch`, but is still waiting
+    /// for its disk. The voter cannot fetch until then.
+    pub(crate) fn on_voter_storing_epoch(&mut self, now: Instant, from: NodeId, epoch: Epoch) {
+        if epoch == self.epoch() && self.voters().get(from).is_some() {
+            self.on_voter_contact(now, from);
         }
     }
 }

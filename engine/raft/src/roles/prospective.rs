@@ -8,6 +8,7 @@ use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::replication::quorum::VoteTally;
+use crate::replication::snapshot::SnapshotDownload;
 use crate::types::{Instant, NodeId};
 use alloc::vec::Vec;
 
@@ -22,6 +23,8 @@ pub(crate) struct Prospective {
     pub(crate) leader_resigned: bool,
     /// The follower state to restore on failure, if the pre-vote started before the fetch timeout.
     pub(crate) saved_follower_state: Option<SavedFollowerState>,
+    /// The snapshot download that continues if the replica resumes following.
+    pub(crate) paused_download: Option<SnapshotDownload>,
     /// The voters that do not support pre-votes, and so can neither grant nor refuse one.
     pub(crate) voters_without_pre_vote: Vec<NodeId>,
 }
@@ -49,6 +52,7 @@ impl Raft {
             tally: self.new_vote_tally(),
             leader_resigned,
             saved_follower_state: self.follower_state_to_restore(now),
+            paused_download: self.resumable_download(),
             voters_without_pre_vote: Vec::new(),
         };
         if let State::Resigned(_) = self.state {
@@ -175,13 +179,16 @@ impl Raft {
         let State::Prospective(state) = &self.state else {
             unreachable!("left prospective in another state");
         };
-        let saved_follower = state.saved_follower_state;
+        let (saved_follower, download) = (state.saved_follower_state, state.paused_download);
         let epoch = self.epoch();
         let leader_id = self.leader_id();
         match (leader_id, self.leader_endpoint.clone()) {
             (Some(leader_id), Some(endpoint)) if !state.leader_resigned => {
                 self.become_follower(now, epoch, leader_id, endpoint, reason, out);
                 self.resume_following(now, saved_follower);
+                if let State::Follower(follower) = &mut self.state {
+                    follower.snapshot_download = download;
+                }
             }
             _ => self.become_unattached(now, epoch, leader_id, reason, out),
         }

@@ -58,6 +58,22 @@ impl Raft {
         self.enter_role(State::Resigned(resigned), unchanged, None, reason, out);
     }
 
+    /// Resigns like a leader with a slow disk: the replica leaves the election to its successors,
+    /// and gets the lowest leader priority for a while.
+    pub(crate) fn resign_as_too_slow(
+        &mut self,
+        now: Instant,
+        reason: &'static str,
+        out: &mut Outputs,
+    ) {
+        self.resign(now, reason, out);
+        self.lower_leader_priority(now, self.local_id());
+        if let State::Resigned(resigned) = &mut self.state {
+            resigned.leaves_election_to_successors = true;
+            resigned.has_slow_disk = true;
+        }
+    }
+
     /// Creates the state of a resigned leader that has not notified any voter yet.
     pub(crate) fn new_resigned_state(
         &mut self,

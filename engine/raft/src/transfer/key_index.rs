@@ -7,7 +7,8 @@
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::transfer::TransferCause;
-use crate::types::{Instant, ReplicaKey};
+use crate::types::{Instant, NodeId, ReplicaKey};
+use alloc::vec::Vec;
 
 /// How long a build must have lasted before it is worth a transfer.
 const BUILD_DURATION_MIN_MS: u64 = 1_000;
@@ -77,8 +78,10 @@ impl Raft {
         };
         // Starting a transfer would abort the one in progress, which may be an operator's.
         let is_idle = leader.transfer_state.active_transfer.is_none();
-        let mut successors = self.ranked_successors(now, leader).into_iter();
-        let successor = successors.find(is_better).filter(|_| is_idle);
+        let successors = self.ranked_successors(now, leader).into_iter();
+        let successors = successors.filter(|key| is_idle && is_better(key));
+        let successors: Vec<NodeId> = successors.map(|key| key.id).collect();
+        let successor = self.first_quickly_elected(now, &successors);
         let pause_ms = match successor {
             Some(_) => fetch_timeout_ms.saturating_mul(FETCH_TIMEOUTS_BETWEEN_TRANSFERS),
             None => SUCCESSOR_SEARCH_INTERVAL_MS,
@@ -87,7 +90,7 @@ impl Raft {
             leader.transfer_state.key_index_transfer_at = Some(now.plus_ms(pause_ms));
         }
         if let Some(successor) = successor {
-            self.begin_transfer(now, successor.id, TransferCause::KeyIndex, None, out);
+            self.begin_transfer(now, successor, TransferCause::KeyIndex, None, out);
         }
     }
 }

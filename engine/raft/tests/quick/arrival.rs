@@ -1,7 +1,7 @@
 //! Tests of large Fetch responses on slow links, with the default timeouts.
 //!
 //! A transfer that sustains `RESPONSE_RATE_MIN` restarts the timers of both follower and leader,
-//! but never extends the leader's lease.
+//! but never extends the leader's lease. A slower one continues too, unless another voter could lead.
 
 use crate::replica::*;
 use quorate_raft::*;
@@ -42,10 +42,80 @@ fn follower_extends_its_fetch_timeout_only_while_bytes_arrive() {
 }
 
 #[test]
-fn follower_campaigns_when_bytes_arrive_below_the_minimum_rate() {
+fn follower_finishes_a_response_below_the_minimum_rate_but_grants_pre_votes() {
     let mut follower = follower();
-    arrive(&mut follower, 2_000, ENOUGH / 2);
+    arrive(&mut follower, 30_000, ENOUGH / 100);
+    assert_eq!(follower.raft.role(), Role::Follower);
+    assert!(follower.vote(pre_vote_request(3, 3, at(2, 1))).granted);
+    follower.answer_fetch(2, fetch_response(2, 3, None), &[batch(2, 3, 3)]);
+    assert_eq!(follower.raft.log_end_offset(), Offset(3));
+}
+
+#[test]
+fn follower_campaigns_when_a_slow_response_stops_arriving() {
+    let mut follower = follower();
+    arrive(&mut follower, 5_000, ENOUGH / 100);
+    follower.elapse(2_000);
     assert_eq!(follower.raft.role(), Role::Prospective);
+}
+
+/// Returns the size that the follower's outstanding Fetch or FetchSnapshot asks for.
+fn requested_bytes(follower: &Replica) -> i32 {
+    let size = follower.done.iter().rev().find_map(|output| match output {
+        Output::Send { request, .. } => match request {
+            Request::Fetch(fetch) => Some(fetch.max_bytes),
+            Request::FetchSnapshot(fetch) => Some(fetch.max_bytes),
+            _ => None,
+        },
+        _ => None,
+    });
+    size.expect("a request for records")
+}
+
+#[test]
+fn lagging_follower_on_a_thin_link_asks_for_half_a_second_of_records() {
+    let mut follower = follower();
+    arrive(&mut follower, 10_100, 10_000);
+    follower.answer_fetch(2, fetch_response(2, 3, Some(900)), &[batch(2, 3, 3)]);
+    assert_eq!(requested_bytes(&follower), 50_500);
+}
+
+#[test]
+fn follower_asks_for_less_after_a_response_was_lost_halfway() {
+    let mut follower = follower();
+    arrive(&mut follower, 1_000, 10_000);
+    let (from, id, _) = follower.take_sent().pop().expect("a Fetch");
+    let failure = RequestFailure::Disconnected;
+    follower.act(|raft, now, out| raft.on_request_failed(now, from, id, failure, out));
+    assert_eq!(requested_bytes(&follower), 50_000);
+}
+
+#[test]
+fn snapshot_download_continues_after_a_failed_pre_vote() {
+    let (mut follower, id) = (follower(), at(50, 3));
+    let offer = FetchResponse {
+        snapshot: Some(id),
+        ..fetch_response(2, 3, Some(60))
+    };
+    follower.answer_fetch(2, offer.clone(), &[]);
+    follower.answer_all(|_| {
+        Some(Response::FetchSnapshot(FetchSnapshotResponse {
+            error: ErrorCode::NONE,
+            leader: offer.leader.clone(),
+            id,
+            size: 9_000,
+            position: 0,
+            bytes: 4_000,
+        }))
+    });
+    follower.act(|raft, now, out| raft.on_snapshot_stored(now, id, 4_000, out));
+    follower.elapse(2_000);
+    assert_eq!(follower.raft.role(), Role::Prospective);
+    assert_eq!(follower.raft.loading_snapshot(), Some((id, 4_000)));
+    follower.take_sent();
+    follower.begin(2, 3);
+    let (_, _, request) = follower.take_sent().pop().expect("a request");
+    assert!(matches!(request, Request::FetchSnapshot(chunk) if chunk.position == 4_000));
 }
 
 #[test]
@@ -157,14 +227,44 @@ fn leader_with_responses_in_transit_stays_leader_but_has_no_lease() {
     );
 }
 
-#[test]
-fn leader_resigns_when_responses_transfer_below_the_minimum_rate() {
-    let mut leader = Replica::leader();
-    leader.fetch(fetch_request(2, 2, at(4, 2)));
-    for _ in 0..30 {
-        leader.elapse(100);
-        let now = leader.now;
-        leader.raft.on_response_leaving(now, 0, ENOUGH / 2);
+/// Lets each of `voters` fetch once, and then receive its response at half the minimum rate for up
+/// to 30 s. Returns whether the leader has stayed.
+fn stays_on_thin_links(leader: &mut Replica, voters: &[NodeId]) -> bool {
+    let epoch = leader.raft.epoch().0;
+    let connection = |id: NodeId| u64::from(id.unsigned_abs());
+    for id in voters {
+        leader.fetch(FetchRequest {
+            connection: connection(*id),
+            ..fetch_request(*id, epoch, at(3, 1))
+        });
     }
+    (0..300).all(|_| {
+        leader.elapse(100);
+        for id in voters {
+            let now = leader.now;
+            leader
+                .raft
+                .on_response_leaving(now, connection(*id), ENOUGH / 2);
+        }
+        leader.raft.role() == Role::Leader
+    })
+}
+
+#[test]
+fn leader_on_thin_links_resigns_once_and_stays_if_it_is_elected_again() {
+    let mut leader = Replica::leader();
+    assert!(!stays_on_thin_links(&mut leader, &[2, 3]));
     assert_eq!(leader.raft.role(), Role::Resigned);
+    leader.elapse(2_000);
+    leader.take_sent();
+    let mut leader = leader.elected();
+    assert!(stays_on_thin_links(&mut leader, &[2, 3]));
+}
+
+#[test]
+fn leader_on_a_thin_link_stays_if_the_others_have_no_majority() {
+    let mut leader = Replica::leader();
+    assert!(stays_on_thin_links(&mut leader, &[2]));
+    leader.elapse(3_000);
+    assert_eq!(leader.raft.role(), Role::Resigned, "nothing arrives");
 }

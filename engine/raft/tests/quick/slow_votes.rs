@@ -1,7 +1,8 @@
 //! Tests that elections converge when persisting a vote is slow.
 //!
 //! This is a discrete-event simulation. Each replica writes its election states one at a time, with
-//! a random latency, while messages and log flushes take one millisecond.
+//! a random latency, while messages and log flushes take one millisecond. A slow disk adds its flush
+//! time to each log write, and four flushes to each election state and each new epoch in the log.
 
 use crate::replica::config;
 use quorate_raft::*;
@@ -15,6 +16,9 @@ const TRAVEL: u64 = MS;
 
 /// The default of `controller.quorum.election.timeout.ms`, in nanoseconds.
 const ELECTION_TIMEOUT: u64 = 1_000 * MS;
+
+/// The flushes that it takes to replace a state file on ext4.
+const FLUSHES_PER_FILE: u64 = 4;
 
 struct Chance(u64);
 
@@ -42,6 +46,10 @@ struct Node {
     /// The queue of election state writes. The first entry is being written.
     unsaved: VecDeque<ElectionSeq>,
     pending_requests: HashMap<RequestToken, (usize, RequestId)>,
+    /// The extra time of each flush, in nanoseconds.
+    flush_delay: u64,
+    /// The last epoch in the log that the node has begun to write.
+    written_epoch: Epoch,
 }
 
 /// A simulated quorum with a shared clock and a queue of scheduled events.
@@ -81,6 +89,8 @@ impl Quorum {
                 raft: Some(raft),
                 unsaved: VecDeque::new(),
                 pending_requests: HashMap::new(),
+                flush_delay: 0,
+                written_epoch: Epoch(0),
             });
             let index = quorum.nodes.len() - 1;
             quorum.carry_out(index, out);
@@ -97,7 +107,8 @@ impl Quorum {
     fn save_next(&mut self, node: usize) {
         if let Some(seq) = self.nodes[node].unsaved.front().copied() {
             let (least, most) = self.save_ms;
-            let takes = self.chance.between(least * MS, most * MS);
+            let takes = self.chance.between(least * MS, most * MS)
+                + FLUSHES_PER_FILE * self.nodes[node].flush_delay;
             self.schedule(takes, Event::Saved(node, seq));
         }
     }
@@ -125,8 +136,12 @@ impl Quorum {
                     self.respond(node, token, Response::Fetch(response), batch);
                 }
                 Output::AppendLeaderChange { .. } | Output::AppendFetched { .. } => {
-                    let end = raft.log_end_offset();
-                    self.schedule(MS, Event::Flushed(node, generation, end));
+                    let (end, epoch) = (raft.log_end_offset(), raft.last_epoch());
+                    let disk = &mut self.nodes[node];
+                    let is_new_epoch = std::mem::replace(&mut disk.written_epoch, epoch) != epoch;
+                    let flushes = 1 + u64::from(is_new_epoch) * FLUSHES_PER_FILE;
+                    let takes = MS + flushes * disk.flush_delay;
+                    self.schedule(takes, Event::Flushed(node, generation, end));
                 }
                 Output::Truncate {
                     end_offset,
@@ -197,6 +212,7 @@ impl Quorum {
                     raft.on_request_failed(now, from, id, failure, out);
                 });
             }
+            Event::Saved(node, _) if self.nodes[node].raft.is_none() => {}
             Event::Saved(node, seq) => {
                 self.nodes[node].unsaved.pop_front();
                 self.save_next(node);
@@ -246,10 +262,10 @@ impl Quorum {
         leaders.max_by_key(|(_, epoch)| *epoch)
     }
 
-    /// Runs until one leader has lasted for ten seconds. Returns the nanoseconds from this call to
+    /// Runs until one leader has lasted for 30 seconds. Returns the nanoseconds from this call to
     /// that leader's first commit.
     fn time_to_lasting_leader(&mut self) -> u64 {
-        const LASTING: u64 = 10_000 * MS;
+        const LASTING: u64 = 30_000 * MS;
         let begin = self.now;
         let mut leader = None;
         let mut since = begin;
@@ -264,6 +280,42 @@ impl Quorum {
             }
         }
         panic!("no leader stayed within five minutes");
+    }
+
+    /// Starts a healthy quorum, waits for its leader, and then gives the followers the flush times
+    /// in `flush_ms`. A follower with `None` is killed.
+    fn with_slow_followers(flush_ms: &[Option<u64>], seed: u64) -> Self {
+        let voters = i32::try_from(flush_ms.len() + 1).expect("few");
+        let mut quorum = Self::start(voters, (1, 2), seed);
+        quorum.time_to_lasting_leader();
+        let (leader, _) = quorum.leader().expect("it lasted");
+        let followers = (0..quorum.nodes.len()).filter(|node| *node != leader);
+        for (node, flush_ms) in followers.zip(flush_ms) {
+            match flush_ms {
+                Some(ms) => quorum.nodes[node].flush_delay = ms * MS,
+                None => quorum.kill(node),
+            }
+        }
+        quorum
+    }
+
+    /// Ends a node's process, which fails the requests that it has not answered.
+    fn kill(&mut self, node: usize) {
+        self.nodes[node].raft = None;
+        let mut pending = Vec::from_iter(self.nodes[node].pending_requests.drain());
+        pending.sort_by_key(|(token, _)| token.0);
+        for (_, (requester, id)) in pending {
+            self.schedule(TRAVEL, Event::Refused(node, requester, id));
+        }
+    }
+
+    /// Kills the leader. Returns the ms until a lasting leader commits, and the epochs that it took.
+    fn fail_over(&mut self) -> (u64, i32) {
+        let (leader, before) = self.leader().expect("there is a leader");
+        self.kill(leader);
+        let time = self.time_to_lasting_leader();
+        let (_, after) = self.leader().expect("it lasted");
+        (time / MS, after.0 - before.0)
     }
 }
 
@@ -305,5 +357,82 @@ fn leader_is_elected_within_a_few_timeouts_although_fsyncs_take_100_to_300_ms() 
     for voters in [3, 5] {
         let (most, longest) = elections(voters, (200, 600));
         assert!(most <= 6 && longest <= 12, "{most} and {longest} timeouts");
+    }
+}
+
+/// The number of seeds for each combination of disks.
+const SEEDS: u64 = 30;
+
+/// Returns the longest time in ms and the most epochs of several failovers with these followers.
+fn worst_failover(flush_ms: &[Option<u64>]) -> (u64, i32) {
+    let failovers = (1..=SEEDS).map(|seed| Quorum::with_slow_followers(flush_ms, seed).fail_over());
+    failovers.fold((0, 0), |worst, one| {
+        (worst.0.max(one.0), worst.1.max(one.1))
+    })
+}
+
+#[test]
+fn election_that_needs_a_slow_disk_finishes_at_its_pace() {
+    for flush_ms in [200, 500, 800, 1_500, 8_000] {
+        let (ms, epochs) = worst_failover(&[Some(0), Some(flush_ms)]);
+        assert!(ms <= 2_000 + 20 * flush_ms, "{ms} ms at {flush_ms} ms");
+        assert!(epochs <= 2, "{epochs} epochs at {flush_ms} ms");
+    }
+}
+
+#[test]
+fn election_finishes_with_any_mixture_of_slow_disks() {
+    let mixtures: [&[Option<u64>]; 6] = [
+        &[Some(1_500), Some(1_500)],
+        &[Some(300), Some(1_500)],
+        &[None, Some(0), Some(0), Some(1_500)],
+        &[Some(0), Some(0), Some(1_500), Some(1_500)],
+        &[Some(120), Some(120), Some(1_500), Some(1_500)],
+        &[Some(1_500); 4],
+    ];
+    for flush_ms in mixtures {
+        let (ms, epochs) = worst_failover(flush_ms);
+        assert!(ms <= 60 * 1_500, "{ms} ms with {flush_ms:?}");
+        assert!(epochs <= 4, "{epochs} epochs with {flush_ms:?}");
+    }
+}
+
+#[test]
+fn election_does_not_wait_for_a_slow_disk_that_it_does_not_need() {
+    let (ms, _) = worst_failover(&[Some(0), Some(0), Some(0), Some(30_000)]);
+    assert!(ms <= 2_500, "{ms} ms");
+}
+
+#[test]
+fn slow_election_does_not_delay_the_next_failover_on_healthy_disks() {
+    for seed in 1..=SEEDS {
+        let slow = [Some(0), Some(0), Some(1_500), Some(1_500)];
+        let mut quorum = Quorum::with_slow_followers(&slow, seed);
+        let (slow_ms, _) = quorum.fail_over();
+        assert!(slow_ms > 6_000, "the election needed a slow disk");
+        for node in &mut quorum.nodes {
+            node.flush_delay = 0;
+        }
+        let (ms, epochs) = quorum.fail_over();
+        assert!(ms <= 200, "seed {seed}: {ms} ms and {epochs} epochs");
+    }
+}
+
+/// The former leader's vote elects the successor at once, and the first commit then needs a voter
+/// that is still storing the epoch.
+#[test]
+fn successor_of_a_stopped_leader_waits_for_the_slow_voter_without_another_election() {
+    for seed in 1..=SEEDS {
+        let mut quorum = Quorum::with_slow_followers(&[Some(0), Some(1_500)], seed);
+        let (old, before) = quorum.leader().expect("there is a leader");
+        quorum.step(old, |raft, now, out| raft.shutdown(now, out));
+        let leads = |node: &Node| node.raft.as_ref().is_some_and(|r| r.role() == Role::Leader);
+        while !quorum.nodes.iter().any(leads) {
+            quorum.go_on(u64::MAX);
+        }
+        quorum.kill(old);
+        quorum.time_to_lasting_leader();
+        let (_, after) = quorum.leader().expect("it lasted");
+        assert_eq!(after.0, before.0 + 1, "seed {seed}");
     }
 }

@@ -48,6 +48,9 @@ impl World {
         self.end_transient_faults();
         self.newest_acknowledged_batch = None;
         self.quiet_period_extension = 0;
+        let logs = self.checkers.durability_by_node.iter();
+        let log_end = logs.map(|log| log.appended().end()).max();
+        self.quiet_period_log_end = log_end.unwrap_or_default();
         self.phase = Phase::Quiet {
             since: self.now,
             first: self.batch_generator.next_batch_id(),
@@ -84,7 +87,8 @@ impl World {
         let Phase::Quiet { since, first } = self.phase else {
             unreachable!("only a lull is probed");
         };
-        if self.newest_acknowledged_batch >= Some::<OpId>(first) {
+        if self.newest_acknowledged_batch >= Some::<OpId>(first) || self.has_slow_quorum_committed()
+        {
             self.end_fault_free_period();
             return Ok(());
         }

@@ -142,18 +142,30 @@ impl World {
         self.network.set_lasting_defect(node, parts.link);
     }
 
+    /// Returns whether a quorum with slow parts has committed a client's batch that was in no log
+    /// when the quiet period began. Newer batches may wait much longer, because the clients do not
+    /// slow down for a slow disk.
+    pub(crate) fn has_slow_quorum_committed(&self) -> bool {
+        let entries = self.checkers.committed_log.log().entries().iter().rev();
+        let mut new = entries.take_while(|entry| entry.base >= self.quiet_period_log_end);
+        self.has_slow_parts && new.any(|entry| !entry.is_control)
+    }
+
     /// Returns the extra time that the slow parts earn the quorum for its next commit.
     ///
     /// A leader with a bad link may keep its office, and all records then cross that link.
     pub(crate) fn time_allowed_for_slow_parts(&self) -> Nanos {
         let disk_use = self.nodes.iter().map(|node| node.disk.used_room()).max();
         let backlog_bytes = disk_use.unwrap_or(0);
+        // The first commit of a new quorum can need every voter.
+        let needs_all_voters = self.is_nothing_committed();
         let of_best_majority = |voters: &[ReplicaKey]| {
             let usable = voters.iter().filter(|key| self.is_voter_usable(key));
             let nodes = usable.map(|key| &self.nodes[node_id_to_index(key.id)]);
             let mut times = Vec::from_iter(nodes.map(|n| n.slow_parts.time_allowed(backlog_bytes)));
             times.sort_unstable();
-            let needed = times.get(voters.len() / 2).or(times.last());
+            let needed = times.get(voters.len() / 2).filter(|_| !needs_all_voters);
+            let needed = needed.or(times.last());
             needed.copied().unwrap_or(0)
         };
         let sets = self.possibly_effective_voter_sets();

@@ -105,7 +105,7 @@ impl World {
             || self.is_nothing_committed() && self.voter_sets.initial_voters.contains(&key)
     }
 
-    fn is_nothing_committed(&self) -> bool {
+    pub(crate) fn is_nothing_committed(&self) -> bool {
         self.checkers.committed_log.log().end().0 == 0
     }
 

@@ -13,7 +13,10 @@ use crate::world::queue::{MS, Nanos};
 use crate::world::setup::node_index_to_id;
 use crate::world::{FaultFollowUp, NEVER, World};
 use quorate_format::BatchHeader;
-use quorate_raft::{Epoch, Introduction, NodeId, Offset, ReplicaKey, Request, RequestToken, Role};
+use quorate_raft::{
+    Epoch, ErrorCode, Introduction, NodeId, Offset, ReplicaKey, Request, RequestToken, Response,
+    Role,
+};
 use quorate_replica::Work;
 use quorate_replica::member::Stage;
 use quorate_storage::{LogCommand, LogEvent, StampedBatch, StorageError, voters_in};
@@ -147,7 +150,9 @@ impl World {
     fn check_leadership(&mut self, node: usize, running: &RunningNode) -> Result<(), Violation> {
         let raft = running.member.replica.raft();
         let others_needed = raft.voters().majority() - 1;
-        if raft.role() != Role::Leader || others_needed == 0 || self.is_stray_process(node) {
+        // No voter can know of a leader that is still storing its election.
+        let has_taken_office = raft.role() == Role::Leader && raft.last_epoch() == raft.epoch();
+        if !has_taken_office || others_needed == 0 || self.is_stray_process(node) {
             return Ok(());
         }
         let now = self.nodes[node].clocks(self.now).instant;
@@ -213,6 +218,13 @@ impl World {
                 if let Some((response, records)) = &exchange.response {
                     let from = exchange.destination_id;
                     let id = exchange.request_id;
+                    // The voter has accepted the leader, but cannot fetch until its disk is done.
+                    if matches!(response, Response::BeginQuorumEpoch(_))
+                        && response.error() == ErrorCode::REQUEST_TIMED_OUT
+                    {
+                        let leaderships = &mut self.checkers.leader_step_down;
+                        leaderships.on_fetch(now.instant, node_index_to_id(node), from);
+                    }
                     if let Some(process) = &exchange.responder_identity {
                         replica.on_introduced(now, from, process);
                     }

@@ -96,6 +96,8 @@ pub(crate) struct Node {
     pub(crate) emulated_log_version: Option<u8>,
     /// Whether to inject the bug that the node trusts an epoch to be used only once.
     pub(crate) ignores_rollbacks: bool,
+    /// Whether to inject the bug that the node, as a candidate, does not wait for slow votes.
+    pub(crate) is_impatient_candidate: bool,
     /// The address that the node listens on.
     pub(crate) address: Endpoint,
     /// Whether the node is configured to advertise an unreachable address.
@@ -379,6 +381,7 @@ impl Node {
             outage: None,
             emulated_log_version: None,
             ignores_rollbacks: false,
+            is_impatient_candidate: false,
             refuses_connections_until: 0,
             replacement_disk_count: 0,
             node_config,
@@ -559,6 +562,9 @@ impl Node {
         }
         if let Some(mutant) = scenario.mutant.and_then(Mutant::as_raft_mutant) {
             raft.mutate(mutant);
+        }
+        if self.is_impatient_candidate {
+            raft.make_candidate_impatient();
         }
         let stored = StoredLog {
             index,

@@ -296,8 +296,8 @@ fn very_slow_vote_writes_stall_only_voters_without_adaptive_timeouts() {
 fn mutant_that_trusts_a_stale_key_index_is_detected_by_a_wrong_key() {
     let violation = |seed, trusts_stale_key_index| {
         let mode = RunMode {
-            group_hold: WriteGroupHoldMode::On,
             trusts_stale_key_index,
+            ..WriteGroupHoldMode::On.into()
         };
         let (outcome, _) = run_with_group_hold_mode(Scenario::of(seed), mode, false);
         outcome.violation
@@ -308,6 +308,26 @@ fn mutant_that_trusts_a_stale_key_index_is_detected_by_a_wrong_key() {
         matches!(found, Violation::WrongKey { .. }),
         "seed {seed}: {found}"
     );
+    assert_eq!(violation(seed, false), None, "seed {seed}");
+}
+
+#[test]
+fn mutant_that_does_not_wait_for_slow_votes_is_detected_as_a_commit_stall() {
+    let short = Cut {
+        faults_until_ms: Some(4_000),
+        ..Cut::default()
+    };
+    let violation = |seed, has_impatient_candidates| {
+        let mode = RunMode {
+            has_impatient_candidates,
+            ..WriteGroupHoldMode::On.into()
+        };
+        let scenario = Scenario::of(seed).cut_to(&short);
+        run_with_group_hold_mode(scenario, mode, false).0.violation
+    };
+    let found = (0..100).find_map(|seed| Some((seed, violation(seed, true)?)));
+    let (seed, found) = found.expect("the mutant was not found");
+    assert!(is_no_commit(&found), "seed {seed}: {found}");
     assert_eq!(violation(seed, false), None, "seed {seed}");
 }
 
