@@ -41,7 +41,9 @@ impl Raft {
             self.maybe_finish_transfer(now, out);
             self.maybe_assign_history_id(now);
         }
-        if let Some(seq) = self.election.request_write(out) {
+        let is_write_deferred =
+            self.election.has_optional_write() && self.log.durable_position().epoch < self.epoch();
+        if !is_write_deferred && let Some(seq) = self.election.request_write(out) {
             self.vote_persist_latency.on_write_requested(now, seq);
             self.begin_election_write_wait(now);
         }

@@ -7,7 +7,8 @@
 //!
 //! One change is written without holding anything back: the name of the leader, if the replica has
 //! already voted in that epoch. The vote is the only promise of the epoch, and a replica that
-//! forgets its leader in a crash simply looks for it again.
+//! forgets its leader in a crash simply looks for it again. That write waits until the replica has
+//! flushed the epoch's first records, because it would delay them on a slow disk.
 
 use crate::output::{ElectionSeq, ElectionState, Output, Outputs, RequestToken};
 use alloc::collections::VecDeque;
@@ -87,6 +88,11 @@ impl ElectionStateWriter {
             self.is_dirty = true;
             self.requested_seq.0 += 1;
         }
+    }
+
+    /// Returns whether a write is scheduled that no message waits for.
+    pub(crate) fn has_optional_write(&self) -> bool {
+        self.is_dirty && self.required_seq < self.requested_seq
     }
 
     /// Requests the scheduled write, if any, and returns its sequence number. Called once per
