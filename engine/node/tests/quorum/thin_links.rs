@@ -1,5 +1,5 @@
 //! Tests links with little bandwidth. A batch must arrive even if its transfer outlasts the
-//! timeouts, but a link below the minimum rate counts as broken.
+//! timeouts, but a leader that reaches no majority at the minimum rate is replaced.
 
 use crate::common::{
     FailureDetection, RawClient, TestResult, WAIT_TIMEOUT, batch, voters, wait_for,
