@@ -16,7 +16,8 @@ mod streaming;
 mod too_large;
 
 use bytes::Bytes;
-use login::{is_allowed_before_login, not_logged_in_error};
+pub(crate) use login::is_allowed_before_login;
+use login::not_logged_in_error;
 use quorate_security::{ConnectionAccess, Login, SecurityError, Speaker};
 use quorate_wire::apis::RequestError;
 use quorate_wire::frame::{

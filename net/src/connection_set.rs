@@ -12,8 +12,12 @@
 //! client cannot starve small requests. Anything beyond that comes from a shared budget. Memory use
 //! is bounded by the budget plus [`SHARE_BYTES`] per connection, and as much again for one receive
 //! each.
+//!
+//! On a controller listener, neither the connection limit nor the memory budget for responses keeps
+//! a voter out (`callers.rs`).
 
 mod budget;
+mod callers;
 mod delivery;
 pub mod descriptors;
 mod http_pages;
@@ -24,6 +28,7 @@ mod origin;
 mod overflow;
 mod pauses;
 mod pressure;
+mod reserve;
 mod responses;
 mod review;
 mod sockets;
@@ -37,6 +42,7 @@ use open::{ConnectionEntry, ConnectionLimitStatus, OpenConnection, RewriteHooks}
 pub use origin::{ConnectionId, Origin};
 
 use crate::{Connection, ConnectionError, Limits, RequestDecodeCache};
+use callers::{Caller, KnownVoters};
 use delivery::DeliveryTracker;
 use pauses::ResponsePacer;
 use quorate_raft::Instant;
@@ -68,7 +74,7 @@ const MEMORY_WAIT_RETRY_MS: u64 = 20;
 #[derive(Clone, Debug)]
 pub struct SetLimits {
     /// The limit on open connections, shared with other event loops. Excess connections are closed,
-    /// except for a few of the `quorate` command.
+    /// except for those of voters and a few of the `quorate` command.
     pub connections: Arc<ConnectionCount>,
     /// The shared memory budget for partially received and unanswered requests. The first
     /// [`SHARE_BYTES`] of each connection do not count against it.
@@ -150,6 +156,8 @@ pub struct ConnectionSet {
     warning_throttles: WarningThrottles,
     deferred_responses: waits::DeferredResponses,
     http_pages: HttpPages,
+    known_voters: KnownVoters,
+    reserve: reserve::Reserve,
 }
 
 impl ConnectionSet {
@@ -174,6 +182,8 @@ impl ConnectionSet {
             gates,
             editor: None,
             http_pages: HttpPages::default(),
+            known_voters: KnownVoters::default(),
+            reserve: reserve::Reserve::default(),
             connections: Vec::new(),
             free_indices: Vec::new(),
             open_count: 0,
@@ -282,7 +292,9 @@ impl ConnectionSet {
         self.poll_delivery_progress(now);
         if now >= self.next_timeout_scan_at {
             self.next_timeout_scan_at = now.plus_ms(TIMEOUT_SCAN_INTERVAL_MS);
+            self.note_slow_readers(now);
             self.close_idle(now);
+            self.close_idle_for_refused_observers(now);
             self.close_slow_senders(now);
             self.close_expired_over_limit(now);
             self.close_stalled_to_free_memory(now);
@@ -317,10 +329,7 @@ impl ConnectionSet {
     #[inline(never)]
     fn on_accepted(&mut self, now: Instant, listener: usize, socket: OwnedFd) {
         let Some(admission) = self.try_admit_connection() else {
-            self.stats.refused += 1;
-            self.warning_throttles
-                .log_connection_limit(now, &socket, self.open_count);
-            return;
+            return self.record_refusal(&socket);
         };
         // Responses are small and latency-sensitive, so disable Nagle's algorithm.
         let _ = rustix::net::sockopt::set_tcp_nodelay(&socket, true);
@@ -339,9 +348,15 @@ impl ConnectionSet {
             Some(Ok((security, login))) => (security, login, None),
             Some(Err(error)) => (ConnectionSecurity::default(), None, Some(error)),
         };
-        let open =
+        let mut open =
             OpenConnection::new(socket, admission, security, protocol.with_login(login), now);
+        if self.listener_kind == ListenerKind::Controller {
+            open.caller = Caller::Unidentified;
+        }
         self.connections[index as usize].connection = Some(open);
+        if admission == ConnectionLimitStatus::Reserved {
+            self.add_to_reserve(index);
+        }
         self.mark_dirty(index);
         if let Some(error) = fault {
             self.close_unauthorized(index, &error);
@@ -351,7 +366,8 @@ impl ConnectionSet {
     /// Returns whether [`Self::next_request`] may return a request.
     #[must_use]
     pub fn has_ready(&self) -> bool {
-        !self.ready_connections.is_empty() && !self.limits.answers.is_exhausted()
+        !self.ready_connections.is_empty()
+            && (!self.limits.answers.is_exhausted() || self.first_ready_voter().is_some())
     }
 
     /// Returns whether requests are blocked because the response budget is exhausted.
@@ -360,8 +376,8 @@ impl ConnectionSet {
         !self.ready_connections.is_empty() && self.limits.answers.is_exhausted()
     }
 
-    /// Returns the next complete request, visiting connections round-robin. Returns `None` while
-    /// the memory budget for responses is exhausted.
+    /// Returns the next complete request, visiting connections round-robin. While the memory budget
+    /// for responses is exhausted, only voters are served.
     pub fn next_request(&mut self) -> Option<(Origin, ApiRequest)> {
         self.read_request(&mut [RequestDecodeCache::single_use()])
             .map(|(origin, request)| (origin, request.take()))
@@ -374,8 +390,12 @@ impl ConnectionSet {
         &mut self,
         places: &'a mut [RequestDecodeCache; N],
     ) -> Option<(Origin, &'a mut ApiRequest)> {
-        while !self.limits.answers.is_exhausted() {
-            let index = self.ready_connections.pop_front()?;
+        loop {
+            let index = if self.limits.answers.is_exhausted() {
+                self.ready_connections.remove(self.first_ready_voter()?)?
+            } else {
+                self.ready_connections.pop_front()?
+            };
             let is_tight = self.limits.answers.is_at_soft_limit();
             let entry = &mut self.connections[index as usize];
             let Some(open) = entry.connection.as_mut() else {
@@ -452,6 +472,20 @@ impl ConnectionSet {
                             continue;
                         }
                     }
+                    if open.caller.is_provisional() {
+                        open.caller = self.known_voters.identify(open, inbound);
+                        if open.limit_status == ConnectionLimitStatus::Reserved
+                            && let Caller::Observer(_) = open.caller
+                        {
+                            if !self.limits.connections.try_add_connection() {
+                                self.refuse_observer(index);
+                                *last = RequestDecodeCache::default();
+                                continue;
+                            }
+                            open.limit_status = ConnectionLimitStatus::WithinLimit;
+                            self.reserve.remove(index);
+                        }
+                    }
                     open.attach_verified_identity(inbound);
                     if let Some((edit, _)) = self.editor {
                         edit(&open.security, &mut inbound.request, version);
@@ -503,7 +537,6 @@ impl ConnectionSet {
                 }
             }
         }
-        None
     }
 
     /// Returns the IP address from which an open connection comes.
@@ -628,6 +661,9 @@ impl ConnectionSet {
         };
         if !open.is_closing {
             open.is_closing = true;
+            if open.limit_status == ConnectionLimitStatus::Reserved {
+                self.reserve.remove(index);
+            }
             // Whatever is in flight on the socket ends now.
             let _ = rustix::net::shutdown(&open.socket, rustix::net::Shutdown::Both);
             if open.requests_in_flight > 0 || self.should_report_every_close {
@@ -673,6 +709,7 @@ impl ConnectionSet {
         self.limits.answers.release_bytes(counted.response_bytes);
         match admission {
             ConnectionLimitStatus::WithinLimit => self.limits.connections.remove_connection(),
+            ConnectionLimitStatus::Reserved => {}
             ConnectionLimitStatus::Unidentified | ConnectionLimitStatus::Command => {
                 self.limits.connections.remove_over_limit_connection()
             }

@@ -315,9 +315,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.instance }} gets more connections than quorate.connections.max allows.
+            {{ $labels.instance }} gets more connections than it allows.
           description: >-
-            Find the client that opens them, or raise that setting and the open-file limit.
+            Find the client that opens them, or raise quorate.connections.max and the open-file
+            limit. If the listener is a controller listener, raise
+            quorate.controller.connections.max instead.
 
       - alert: QuorateConnectionsBroken
         expr: rate(quorate_connections_broken_total[5m]) > 0

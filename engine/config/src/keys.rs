@@ -536,6 +536,11 @@ keys! {
         "The maximum number of concurrent client connections. The node closes further connections, \
          except for up to 32 from the `quorate` command. If the limit of open files is too low for \
          this number, the node logs a warning and serves fewer.";
+    CONTROLLER_CONNECTIONS_MAX = "quorate.controller.connections.max", count_range(1, 1_000_000),
+        Derived("up to 8192, depending on the limit of open files"),
+        "The maximum number of concurrent connections to the controller listeners, which limits \
+         the number of observers. Voters and commands can still connect when it is reached. If \
+         open files are scarce, an explicit value takes precedence over `quorate.connections.max`.";
     IN_FLIGHT_BYTES_MAX = "quorate.in.flight.max.bytes",
         byte_range(65536, 64 * 1024 * MIB),
         Value("67108864"),
@@ -552,10 +557,11 @@ keys! {
          connections. When the budget is exhausted, clients with unread responses wait, and other \
          clients get at most 64 KiB of records at a time. At 1.5 times the budget, all clients \
          wait, and the node disconnects those that have not read for 5 s. Controller listeners \
-         have a separate budget of the same size.";
+         have a separate budget of the same size, which never makes a voter wait for others.";
     CONNECTION_IDLE = "quorate.connection.idle.ms", millisecond_range(1000), Value("600000"),
         "The idle time after which the node closes a connection. The same limit applies to a \
-         client that does not read a response. A request must arrive within 30 s, or within this \
+         client that does not read a response. A client that receives at least 8 KiB in that time \
+         counts as reading. A request must arrive within 30 s, or within this \
          time if that is shorter. That deadline is extended by one second for every 16 KiB \
          received.";
     ADMIN_LISTENER = "admin.listener",

@@ -283,6 +283,14 @@ impl ServerConfig {
             || described::explicit_value(&self.described, &keys::CONNECTIONS_MAX).is_some()
     }
 
+    /// Returns the limit of connections to the controller listeners, if it was configured.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn controller_connections_max(&self) -> Option<usize> {
+        let value = described::explicit_value(&self.described, &keys::CONTROLLER_CONNECTIONS_MAX);
+        value?.parse().ok()
+    }
+
     /// Returns whether the admin listener was configured explicitly.
     #[doc(hidden)]
     #[must_use]
@@ -341,6 +349,7 @@ impl ServerConfig {
             faults.ok_or_record(values.string_value(key));
         }
         faults.ok_or_record(check_process_roles(&values));
+        faults.ok_or_record(values.int_value::<usize>(&keys::CONTROLLER_CONNECTIONS_MAX));
         let node_id = faults.value_or_default(values.required_int(&keys::NODE_ID));
         let voters: VoterSet = faults.value_or_default(read_voters(&values));
         let bootstrap_servers = faults.value_or_default(read_bootstrap_servers(&values));

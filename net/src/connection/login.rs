@@ -134,7 +134,7 @@ impl Connection {
 }
 
 /// Returns whether `api` is allowed before authentication.
-pub(super) fn is_allowed_before_login(api: ApiKey) -> bool {
+pub(crate) fn is_allowed_before_login(api: ApiKey) -> bool {
     matches!(
         api,
         ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate

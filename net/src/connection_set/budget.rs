@@ -42,6 +42,10 @@ impl ConnectionCount {
         try_increment(&self.open_connections, self.max)
     }
 
+    pub(super) fn max(&self) -> usize {
+        self.max
+    }
+
     pub(super) fn remove_connection(&self) {
         self.open_connections.fetch_sub(1, Ordering::Relaxed);
     }

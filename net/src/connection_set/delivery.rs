@@ -1,5 +1,9 @@
-//! Tracks the delivery of large responses to peers. The kernel buffers megabytes at once, so
-//! progress is measured by the bytes that TCP has acknowledged.
+//! Tracks the delivery of large responses. The kernel buffers megabytes at once, so progress is
+//! measured by the bytes that TCP has acknowledged.
+//!
+//! The progress of peers is reported to the Raft core. On every listener, it also keeps a slow
+//! reader from being closed as idle or stalled: a send completes only after much of the kernel's
+//! buffer has drained, which takes minutes on a slow link.
 
 use super::{ConnectionId, ConnectionSet};
 use quorate_raft::Instant;
@@ -7,6 +11,10 @@ use quorate_ring::delivered;
 
 /// The interval for polling the delivery progress of large responses.
 const POLL_INTERVAL_MS: u64 = 100;
+
+/// The least amount that counts as progress of a reader. A reader that takes a byte now and then
+/// must not keep its memory for ever.
+const READ_PROGRESS_BYTES_MIN: usize = 8 * 1024;
 
 /// The delivery progress of large responses to peers.
 #[derive(Default)]
@@ -88,8 +96,95 @@ impl ConnectionSet {
             });
     }
 
+    /// Marks the connections as active whose peers are still receiving their responses.
+    pub(super) fn note_slow_readers(&mut self, now: Instant) {
+        let entries = self.connections.iter_mut();
+        for open in entries.filter_map(|entry| entry.connection.as_mut()) {
+            let is_large = open.is_sending || open.undelivered_bytes >= 2 * READ_PROGRESS_BYTES_MIN;
+            // A busy connection is in no danger, and needs no system call.
+            if !is_large || now.ms_since(open.last_send_progress_at) < POLL_INTERVAL_MS {
+                continue;
+            }
+            let Ok(reached) = delivered(&open.socket) else {
+                continue;
+            };
+            if reached.bytes >= open.acked_bytes + READ_PROGRESS_BYTES_MIN as u64 {
+                open.acked_bytes = reached.bytes;
+                (open.last_active_at, open.last_send_progress_at) = (now, now);
+            }
+            if reached.is_all {
+                open.undelivered_bytes = 0;
+            }
+        }
+    }
+
     /// Returns how many bytes of large responses each peer has acknowledged since the last call.
     pub fn take_progress(&mut self) -> Vec<(ConnectionId, usize)> {
         std::mem::take(&mut self.delivery_tracker.unreported_acked_bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::connection_set::one_client::SingleClientFixture;
+    use quorate_ring::delivered;
+    use rustix::net::sockopt::{set_socket_recv_buffer_size, set_socket_send_buffer_size};
+    use std::io::Read;
+
+    /// Returns a fixture whose client has begun to receive a response of `bytes`. The node's socket
+    /// buffers far more than the client's, as on a slow link.
+    fn receiving(bytes: usize) -> SingleClientFixture {
+        let mut one = SingleClientFixture::new();
+        set_socket_recv_buffer_size(&one.client, 16 << 10).unwrap();
+        one.client.set_nonblocking(true).unwrap();
+        let open = one.connection_set.connections[0].connection.as_mut();
+        let open = open.unwrap();
+        set_socket_send_buffer_size(&open.socket, 1 << 20).unwrap();
+        open.protocol_state.send_raw(&vec![0; bytes]);
+        one.connection_set.charge_memory_and_mark_dirty(0);
+        // Each iteration sends 64 KiB, until the socket is full.
+        for _ in 0..64 {
+            one.run_iteration();
+        }
+        one
+    }
+
+    /// Reads until 12 KiB more are acknowledged, and lets a second pass. That is about 0.1 Mbit/s.
+    fn read_for_a_second(one: &mut SingleClientFixture) {
+        let acked = |one: &SingleClientFixture| {
+            let open = one.connection_set.connection_by_index(0);
+            let open = open.filter(|open| !open.is_closing).expect("it stays open");
+            delivered(&open.socket).unwrap().bytes
+        };
+        let before = acked(one);
+        while acked(one) < before + (12 << 10) {
+            let _ = one.client.read(&mut [0; 1024]);
+        }
+        one.now = one.now.plus_ms(1_000);
+        one.run_iteration();
+    }
+
+    fn closed_after_a_pause(one: &mut SingleClientFixture) -> u64 {
+        for _ in 0..10 {
+            one.now = one.now.plus_ms(1_000);
+            one.run_iteration();
+        }
+        one.connection_set.stats().idle_closed + one.connection_set.stats().shed
+    }
+
+    #[test]
+    fn slow_reader_outlasts_the_idle_timeout_until_it_stops_reading() {
+        let mut one = receiving(1 << 20);
+        one.connection_set.limits.idle_ms = 2_000;
+        (0..8).for_each(|_| read_for_a_second(&mut one));
+        assert_eq!(closed_after_a_pause(&mut one), 1);
+    }
+
+    #[test]
+    fn slow_reader_is_not_shed_for_memory_until_it_stops_reading() {
+        let mut one = receiving(16 << 20);
+        one.connection_set.limits.answers.charge_bytes(1 << 30);
+        (0..8).for_each(|_| read_for_a_second(&mut one));
+        assert_eq!(closed_after_a_pause(&mut one), 1);
     }
 }

@@ -1,5 +1,6 @@
 //! The state and memory accounting of one accepted connection.
 
+use super::callers::Caller;
 use super::warnings::peer_ip;
 use super::{RECEIVE_BUFFER_BYTES_MIN, SHARE_BYTES};
 use crate::{Connection, Inbound, Slot};
@@ -33,10 +34,13 @@ pub(super) enum ConnectionLimitStatus {
     Unidentified,
     /// The connection is above the limit, and belongs to the `quorate` command.
     Command,
+    /// The connection is above the limit of a controller listener (`reserve.rs`).
+    Reserved,
 }
 
 pub(super) struct OpenConnection {
     pub(super) limit_status: ConnectionLimitStatus,
+    pub(super) caller: Caller,
     pub(super) socket: Arc<OwnedFd>,
     /// The connection's principal, permissions and TLS state.
     pub(super) security: ConnectionSecurity,
@@ -57,6 +61,10 @@ pub(super) struct OpenConnection {
     /// The bytes of the current send buffer that the kernel has accepted.
     pub(super) sent_bytes: usize,
     pub(super) unsent_bytes: usize,
+    /// The bytes handed to the kernel since the peer was last seen to have received everything.
+    pub(super) undelivered_bytes: usize,
+    /// The total that the peer had acknowledged when its reading last counted as progress.
+    pub(super) acked_bytes: u64,
     pub(super) is_in_ready_queue: bool,
     pub(super) needs_flush: bool,
     /// Whether reads are paused for lack of memory.
@@ -77,7 +85,7 @@ pub(super) struct OpenConnection {
     pub(super) charged_memory: MemoryUsage,
     /// When data was last sent or received.
     pub(super) last_active_at: Instant,
-    /// When a send last started or made progress.
+    /// When a send last started or made progress, or the peer was seen to read.
     pub(super) last_send_progress_at: Instant,
     /// When the most recent receive was submitted.
     pub(super) receive_submitted_at: Instant,
@@ -111,6 +119,7 @@ impl OpenConnection {
     ) -> Self {
         Self {
             limit_status,
+            caller: Caller::Client,
             socket: Arc::new(socket),
             security,
             protocol_state,
@@ -122,6 +131,8 @@ impl OpenConnection {
             send_credit_baseline_bytes: 0,
             sent_bytes: 0,
             unsent_bytes: 0,
+            undelivered_bytes: 0,
+            acked_bytes: 0,
             is_in_ready_queue: false,
             needs_flush: false,
             is_waiting_for_memory: false,

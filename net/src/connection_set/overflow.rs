@@ -3,6 +3,8 @@
 //! A few such connections are read up to their first request. The `quorate` command may stay, so
 //! that applications cannot lock out the operator. Any other client is disconnected, and Quorate's
 //! own client is told why. The command's name grants no permission: it authenticates as usual.
+//!
+//! Controller listeners have a policy of their own, in `reserve.rs`.
 
 use super::open::{ConnectionLimitStatus, OpenConnection};
 use super::{ConnectionCount, ConnectionSet};
@@ -11,6 +13,8 @@ use quorate_raft::Instant;
 use quorate_wire::apis::api_versions_response;
 use quorate_wire::hints::ClientHints;
 use quorate_wire::{ApiRequest, ListenerKind};
+use std::os::fd::AsFd;
+use std::sync::Arc;
 
 /// The time in which a connection above the limit must send its first request.
 const FIRST_REQUEST_TIMEOUT_MS: u64 = 1_000;
@@ -29,8 +33,20 @@ impl ConnectionSet {
         if count.try_add_connection() {
             return Some(ConnectionLimitStatus::WithinLimit);
         }
-        (self.listener_kind == ListenerKind::Client && count.try_add_over_limit_connection())
-            .then_some(ConnectionLimitStatus::Unidentified)
+        match self.listener_kind {
+            ListenerKind::Controller => Some(ConnectionLimitStatus::Reserved),
+            ListenerKind::Client => count
+                .try_add_over_limit_connection()
+                .then_some(ConnectionLimitStatus::Unidentified),
+        }
+    }
+
+    /// Counts and logs a connection that the limit has kept out.
+    pub(super) fn record_refusal(&mut self, socket: impl AsFd) {
+        self.stats.refused += 1;
+        let limit = (self.listener_kind, self.limits.connections.max());
+        self.warning_throttles
+            .log_connection_limit(self.now, socket, self.open_count, limit);
     }
 
     /// Closes a connection above the limit. `request` is the one that it has just sent, if any.
@@ -43,9 +59,8 @@ impl ConnectionSet {
             open.send_close_reason(request, TOO_MANY_CONNECTIONS_MESSAGE);
             open.flush_before_close();
         }
-        self.stats.refused += 1;
-        self.warning_throttles
-            .log_connection_limit(self.now, &*open.socket, self.open_count);
+        let socket = Arc::clone(&open.socket);
+        self.record_refusal(&*socket);
         self.close(index);
     }
 
@@ -53,7 +68,7 @@ impl ConnectionSet {
     pub(super) fn close_expired_over_limit(&mut self, now: Instant) {
         let is_crowded = self.limits.connections.is_over_limit_quota_low();
         let is_due = |open: &OpenConnection| match open.limit_status {
-            ConnectionLimitStatus::WithinLimit => false,
+            ConnectionLimitStatus::WithinLimit | ConnectionLimitStatus::Reserved => false,
             ConnectionLimitStatus::Unidentified => {
                 now.ms_since(open.accepted_at) > FIRST_REQUEST_TIMEOUT_MS
             }
@@ -81,6 +96,10 @@ impl OpenConnection {
         inbound: &Inbound,
         count: &ConnectionCount,
     ) -> bool {
+        if self.limit_status == ConnectionLimitStatus::Reserved {
+            // The sender is identified only after its request has been authorized.
+            return true;
+        }
         self.limit_status = ConnectionLimitStatus::Command;
         let is_reader = matches!(inbound.request, ApiRequest::Fetch(_));
         inbound.is_from_cli() && !(is_reader && count.is_over_limit_quota_low())

@@ -134,6 +134,7 @@ impl OpenConnection {
         let is_sent = is_possible && self.protocol_state.send_chunk_zero_copy(send);
         if is_sent {
             (self.last_active_at, self.last_send_progress_at) = (now, now);
+            self.undelivered_bytes += super::SHARE_BYTES;
         }
         is_sent
     }

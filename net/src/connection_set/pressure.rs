@@ -172,7 +172,10 @@ impl ConnectionSet {
     }
 
     /// Closes all connections that satisfy `is_due`, and returns their number.
-    fn close_matching_connections(&mut self, is_due: impl Fn(&OpenConnection) -> bool) -> u64 {
+    pub(super) fn close_matching_connections(
+        &mut self,
+        is_due: impl Fn(&OpenConnection) -> bool,
+    ) -> u64 {
         let mut closed = 0;
         for index in 0..self.connections.len() {
             let open = self.connections[index].connection.as_ref();

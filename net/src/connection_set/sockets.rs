@@ -88,6 +88,7 @@ impl ConnectionSet {
                 open.last_active_at = now;
                 open.last_send_progress_at = now;
                 self.sent_bytes += count as u64;
+                open.undelivered_bytes += count;
                 if buf.is_empty() {
                     open.protocol_state.on_vectored_bytes_sent(count);
                 } else {

@@ -3,6 +3,7 @@
 use quorate_problems::throttle::Throttle;
 use quorate_raft::Instant;
 use quorate_security::SecurityError;
+use quorate_wire::ListenerKind;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd;
 
@@ -76,16 +77,27 @@ impl WarningThrottles {
     }
 
     /// Logs that a connection was rejected by the connection limit.
-    pub(super) fn log_connection_limit(&mut self, now: Instant, socket: impl AsFd, open: usize) {
+    pub(super) fn log_connection_limit(
+        &mut self,
+        now: Instant,
+        socket: impl AsFd,
+        open: usize,
+        (kind, limit): (ListenerKind, usize),
+    ) {
         if let Some(suppressed) = self.connection_limit.admit(now) {
             let peer = format_peer_address(socket);
-            tracing::warn!(
-                %peer,
-                open,
-                suppressed,
-                "refusing a connection: too many are open. Check quorate.connections.max and the \
-                 limit of open files"
-            );
+            let words = match kind {
+                ListenerKind::Client => {
+                    "refusing a connection: too many are open. Check quorate.connections.max and \
+                     the limit of open files"
+                }
+                ListenerKind::Controller => {
+                    "refusing a connection: too many are open on the controller listener, so \
+                     further observers cannot join. Voters still can. Raise \
+                     quorate.controller.connections.max and the limit of open files"
+                }
+            };
+            tracing::warn!(%peer, open, limit, suppressed, "{words}");
         }
     }
 }

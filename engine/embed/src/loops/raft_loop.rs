@@ -307,6 +307,8 @@ impl RaftLoop {
         // restarted follower for a copy. Links to other roles are idle while their process lives.
         let leads = self.quorum_member.replica.raft().role() == quorate_raft::Role::Leader;
         self.controller_connections.set_report_every_close(leads);
+        self.controller_connections
+            .track_voters(self.quorum_member.replica.raft());
         self.write_history_file(now);
         self.remove_outdated_voters_from_quorum_state();
         self.report_rejected_peers(now);

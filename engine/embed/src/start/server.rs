@@ -552,12 +552,12 @@ impl Node {
         let files = process
             .open_files_max()
             .saturating_sub(quorate_observe::admin::connections_max());
-        let wanted = self.config.connections_max;
-        let shares = if self.config.is_connections_max_explicit() {
-            ConnectionShares::within(files, wanted)
-        } else {
-            ConnectionShares::scaled_to_descriptor_limit(files, wanted)
-        };
+        let config = &self.config;
+        let shares = ConnectionShares::configured(
+            files,
+            (config.connections_max, config.is_connections_max_explicit()),
+            config.controller_connections_max(),
+        );
         let limits = self.connection_limits(shares.clients, CLIENT_BUFFER_BYTES, 1);
         let lanes = self.start_client_loops(&placement, clock, &ring, &client_stop, &limits)?;
         let clients = lanes
@@ -568,8 +568,9 @@ impl Node {
             PEER_BUFFER_BYTES,
             FETCH_PIPELINE_DEPTH_MAX,
         );
-        let controllers =
+        let mut controllers =
             self.new_connection_set(ListenerKind::Controller, tags::CONTROLLERS, peer_limits);
+        controllers.track_voters(replica.raft());
         if let Some(link) = link {
             link.durable_progress
                 .get_or_init(|| Arc::clone(background.durable_progress()));

@@ -168,6 +168,7 @@ impl RaftLoop {
                 .driver
                 .on_request(now, replica, (lane, origin), request.take(), has_room);
         }
+        self.controller_connections.note_requested_voters(request);
         self.telemetry.on_request(now.instant, origin, request);
         self.quorum_member
             .on_client_request_by_ref(now, lane, origin, request);
