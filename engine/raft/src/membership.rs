@@ -574,12 +574,10 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        let observers = leader.observers.iter_active(now);
-        let known = leader.voters.values().chain(observers);
-        let fetched = known
-            .filter(|one| one.key.id == id)
-            .map(|one| one.last_fetch);
-        let heard_at = fetched
+        let observers = leader.observers.active_with_id(now, id);
+        let known = leader.voters.get(&id).into_iter().chain(observers);
+        let heard_at = known
+            .map(|one| one.last_fetch)
             .max()
             .flatten()
             .unwrap_or(leader.leading_since)

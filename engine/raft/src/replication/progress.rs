@@ -6,16 +6,16 @@ use crate::replication::arrival::TransferRateMeter;
 use crate::replication::pipeline::LeaderSession;
 use crate::transfer::election_cost::FlushTimer;
 use crate::transfer::trouble::DiskTrouble;
-use crate::types::{Endpoint, Instant, Offset, ReplicaKey};
+use crate::types::{DirectoryId, Endpoint, Instant, NodeId, Offset, ReplicaKey};
 use alloc::collections::BTreeMap;
 
 /// An observer that has not fetched for this long is forgotten (Kafka
 /// `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
 pub(crate) const OBSERVER_SESSION_TIMEOUT_MS: u64 = 300_000;
 
-/// The maximum number of tracked observers. Additional observers are still served. This is only a
-/// safety bound, since 1,000 observers already send 50,000 Fetches per second.
-const OBSERVERS_MAX: usize = 1000;
+/// The maximum number of tracked observers. Additional observers are still served, but cannot
+/// become voters. This is only a safety bound, above the default limit of controller connections.
+const OBSERVERS_MAX: usize = 10_000;
 
 /// The maximum number of observers that may pipeline their Fetches.
 const PIPELINING_OBSERVERS_MAX: usize = 128;
@@ -294,6 +294,18 @@ impl Observers {
         let all = self.progress_by_replica.values();
         all.filter(move |progress| !progress.is_expired(now))
     }
+
+    /// Returns the observers with node id `id` that have not expired, without visiting the others.
+    pub(crate) fn active_with_id(
+        &self,
+        now: Instant,
+        id: NodeId,
+    ) -> impl Iterator<Item = &Progress> {
+        let key = |byte| ReplicaKey::new(id, DirectoryId([byte; 16]));
+        let all = self.progress_by_replica.range(key(0)..=key(u8::MAX));
+        all.map(|(_, progress)| progress)
+            .filter(move |progress| !progress.is_expired(now))
+    }
 }
 
 #[cfg(test)]
@@ -340,7 +352,7 @@ mod tests {
     #[test]
     fn observer_table_is_bounded_and_evicts_idle_observers() {
         let mut observers = Observers::default();
-        for id in 0..1000 {
+        for id in 0..10_000 {
             let progress = observers.get_or_insert(ms(0), ReplicaKey::of(id)).unwrap();
             progress.on_fetch(ms(0), Offset(0), Offset(0));
         }
@@ -351,14 +363,14 @@ mod tests {
         );
         assert!(
             observers
-                .get_or_insert(ms(300_000), ReplicaKey::of(5000))
+                .get_or_insert(ms(300_000), ReplicaKey::of(50_000))
                 .is_none()
         );
-        assert_eq!(observers.iter_active(ms(300_000)).count(), 1000);
+        assert_eq!(observers.iter_active(ms(300_000)).count(), 10_000);
         assert_eq!(observers.iter_active(ms(300_001)).count(), 0);
         assert!(
             observers
-                .get_or_insert(ms(300_001), ReplicaKey::of(5000))
+                .get_or_insert(ms(300_001), ReplicaKey::of(50_000))
                 .is_some()
         );
     }

@@ -33,7 +33,7 @@ use alloc::vec::Vec;
 /// The limit is global, because anonymous observers cannot be told apart.
 ///
 /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
-const PARKED_FETCHES_MAX: usize = 4096;
+const PARKED_FETCHES_MAX: usize = 16_384;
 
 /// A Fetch request that is held until there are new records or a new high watermark.
 #[derive(Clone, Debug)]

@@ -42,6 +42,10 @@ use std::collections::BTreeSet;
 /// The most problems that a node names as causes for the lack of a leader.
 const NO_LEADER_CAUSES_MAX: usize = 4;
 
+/// The most observers that are advertised. Every observer polls the leader for this list, so
+/// without a limit the leader's work would grow with the square of their number.
+const ADVERTISED_OBSERVERS_MAX: usize = 64;
+
 /// Kafka's error code that tells a client to reconnect through its bootstrap servers.
 const REBOOTSTRAP_REQUIRED: ErrorCode = ErrorCode(129);
 
@@ -123,11 +127,21 @@ impl Broker {
             .filter(|_| origin.slot.access().is_node)
     }
     /// Returns the nodes to advertise to clients. Nodes that have lost contact with the leader are
-    /// omitted, because clients would time out on them.
+    /// omitted, because clients would time out on them. So are observers beyond
+    /// [`ADVERTISED_OBSERVERS_MAX`].
     pub(super) fn advertised_nodes(&self, now: Now, replica: &Replica) -> Vec<NodeId> {
+        let raft = replica.raft();
+        let mut observers = 0;
+        let is_advertised = |id: &NodeId| {
+            let is_needed = raft.voters().get(*id).is_some()
+                || [Some(raft.node_id()), raft.leader_id()].contains(&Some(*id));
+            let is_listed = (is_needed || observers < ADVERTISED_OBSERVERS_MAX)
+                && self.is_node_in_contact(now, replica, *id);
+            observers += usize::from(is_listed && !is_needed);
+            is_listed
+        };
         let ids = self.endpoint_directory.iter().map(|(id, _)| id);
-        ids.filter(|id| self.is_node_in_contact(now, replica, *id))
-            .collect()
+        ids.filter(is_advertised).collect()
     }
 
     /// Pairs each node with its endpoint on the client's listener, skipping nodes without that

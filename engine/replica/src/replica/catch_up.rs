@@ -3,7 +3,7 @@
 //! On an idle quorum, a replica catches up as fast as it can. While clients are appending, catch-up
 //! is throttled, because its reads, writes and flushes would delay commits, each of which waits for
 //! one small write. The allowed rate is always higher than the append rate, so the limit never
-//! keeps a replica from catching up.
+//! keeps a replica from catching up. All replicas share that rate, so voters go before observers.
 //!
 //! With [`Pacer::RATE_FROM_DISK_SPEED`], a local disk leaves the pace to the disk budget. A network
 //! volume keeps the default rate, because the budget alone let the p99 of its commits rise by a
@@ -11,7 +11,7 @@
 
 use super::{ReadId, Replica};
 use crate::work::Work;
-use quorate_raft::{Instant, Pacer};
+use quorate_raft::{Instant, Pacer, Request, RequestToken};
 use quorate_storage::{ReadPlan, ReadRequester, SnapshotRead};
 use std::collections::VecDeque;
 
@@ -45,6 +45,8 @@ pub(crate) enum DiskRead {
 pub(crate) struct CatchUpThrottle<R = (ReadId, DiskRead)> {
     rate_limiter: Pacer,
     throttled_reads: VecDeque<R>,
+    /// The queued reads that go before `throttled_reads`.
+    voter_reads: VecDeque<R>,
     /// The number of flushes since the last fast one, if the base rate follows the disk.
     consecutive_slow_flushes: Option<u32>,
 }
@@ -54,6 +56,7 @@ impl<R> CatchUpThrottle<R> {
         Self {
             rate_limiter: Pacer::new(bytes_per_s, CREDIT_PER_APPENDED_BYTE),
             throttled_reads: VecDeque::new(),
+            voter_reads: VecDeque::new(),
             consecutive_slow_flushes: (bytes_per_s == Pacer::RATE_FROM_DISK_SPEED)
                 .then_some(u32::MAX),
         }
@@ -102,8 +105,13 @@ impl<R> CatchUpThrottle<R> {
         self.throttled_reads.push_back(read);
     }
 
+    fn enqueue_voter_read(&mut self, read: R) {
+        self.voter_reads.push_back(read);
+    }
+
     /// Drops the queued reads for which `is_wanted` returns `false`.
-    pub(super) fn retain(&mut self, is_wanted: impl FnMut(&R) -> bool) {
+    pub(super) fn retain(&mut self, mut is_wanted: impl FnMut(&R) -> bool) {
+        self.voter_reads.retain(&mut is_wanted);
         self.throttled_reads.retain(is_wanted);
     }
 
@@ -113,11 +121,13 @@ impl<R> CatchUpThrottle<R> {
             return None;
         }
         self.rate_limiter.refill_budget(now);
-        self.throttled_reads.pop_front()
+        let of_voter = self.voter_reads.pop_front();
+        of_voter.or_else(|| self.throttled_reads.pop_front())
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        (!self.throttled_reads.is_empty()).then(|| self.rate_limiter.next_step_at())
+        let is_waiting = !self.throttled_reads.is_empty() || !self.voter_reads.is_empty();
+        is_waiting.then(|| self.rate_limiter.next_step_at())
     }
 }
 
@@ -129,9 +139,33 @@ impl Replica {
         self.catch_up.record_flush_duration(nanos);
     }
 
+    /// Lets the disk read for `request` go before those of observers, if a voter has sent it. A
+    /// voter that has lost its disk counts too, because the quorum is waiting for it.
+    #[inline(never)]
+    pub(super) fn prefer_request_if_from_voter(&mut self, token: RequestToken, request: &Request) {
+        let id = match request {
+            Request::Fetch(fetch) => fetch.replica.id,
+            Request::FetchSnapshot(fetch) => fetch.replica.id,
+            _ => return,
+        };
+        if self.raft.voters().get(id).is_some() {
+            self.disk_reads.note_voter_request(token);
+        }
+    }
+
     /// Starts a read for a lagging replica, or queues it if the rate limit is exceeded.
-    pub(super) fn start_throttled_read(&mut self, now: Instant, id: ReadId, read: DiskRead) {
-        self.catch_up.enqueue_read((id, read));
+    pub(super) fn start_throttled_read(
+        &mut self,
+        now: Instant,
+        token: RequestToken,
+        id: ReadId,
+        read: DiskRead,
+    ) {
+        if self.disk_reads.is_voter_request(token) {
+            self.catch_up.enqueue_voter_read((id, read));
+        } else {
+            self.catch_up.enqueue_read((id, read));
+        }
         self.start_queued_reads(now);
     }
 
@@ -190,6 +224,16 @@ mod tests {
         let beside_many = sent_in_a_second(100_000) / MIB;
         assert!((200..=240).contains(&beside_many), "{beside_many} MiB");
         assert_eq!(sent_in_a_second(0) / MIB, 1000, "as much as it asks for");
+    }
+
+    #[test]
+    fn reads_of_voters_go_before_those_of_observers_in_their_order_of_arrival() {
+        let mut catch_up = CatchUpThrottle::new(BYTES_PER_S);
+        catch_up.enqueue_read(100);
+        catch_up.enqueue_voter_read(2);
+        catch_up.enqueue_voter_read(3);
+        let started = std::iter::from_fn(|| catch_up.next_allowed_read(Instant(0).plus_ms(1_000)));
+        assert_eq!(Vec::from_iter(started), [2, 3, 100]);
     }
 
     #[test]

@@ -31,7 +31,9 @@ impl Replica {
             match self.log_tail.lend(from, bytes_max, end) {
                 Some(parts) => records = parts,
                 // An error makes the replica ask again after its backoff.
-                None if !self.may_read_segment_files() || !self.disk_reads.has_free_slot() => {
+                None if !self.may_read_segment_files()
+                    || !self.disk_reads.has_free_replica_slot(token) =>
+                {
                     response.error = ErrorCode::UNKNOWN_SERVER_ERROR;
                 }
                 None => {
@@ -42,7 +44,7 @@ impl Replica {
                             response,
                             tell_end,
                         });
-                        self.start_throttled_read(now, id, DiskRead::Log(plan));
+                        self.start_throttled_read(now, token, id, DiskRead::Log(plan));
                         return;
                     }
                 }

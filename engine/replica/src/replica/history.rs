@@ -17,6 +17,9 @@ impl Replica {
         request: &Request,
     ) {
         self.is_replication_only &= matches!(request, Request::Fetch(_));
+        if !self.disk_reads.is_idle() {
+            self.prefer_request_if_from_voter(token, request);
+        }
         let outputs = &mut self.raft_outputs;
         self.raft
             .on_peer_request(now.instant, token, sender, stamp, request, outputs);

@@ -109,7 +109,7 @@ impl Replica {
         let mut stored = self.snapshots.stored_snapshots().iter();
         let info = stored.find(|info| info.id == response.id);
         let info = info.expect("the core knows what is stored");
-        if !self.disk_reads.has_free_slot() {
+        if !self.disk_reads.has_free_replica_slot(token) {
             return self.respond_with_snapshot_error(
                 token,
                 response,
@@ -128,7 +128,7 @@ impl Replica {
         self.snapshot_transfers.pin_snapshot(now, info.id, until_ms);
         let read = SnapshotRead::part(self.segment_index.dir(), info, position, bytes_max);
         let id = self.register_pending_read(PendingRead::Piece { token, response });
-        self.start_throttled_read(now.instant, id, DiskRead::Snapshot(read));
+        self.start_throttled_read(now.instant, token, id, DiskRead::Snapshot(read));
     }
 
     pub(super) fn on_snapshot_chunk_read(

@@ -4,13 +4,21 @@ use crate::work::read_id::ReadId;
 use quorate_raft::{
     FetchResponse, FetchSnapshotResponse, Generation, Offset, ReplicaKey, RequestToken,
 };
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 
 /// Maximum number of concurrent disk reads for replicas and consumers combined.
 const CONCURRENT_READS_MAX: usize = 64;
 
 /// Maximum number of concurrent disk reads for consumers, which leaves slots for lagging replicas.
 const CONSUMER_READS_MAX: usize = 48;
+
+/// Maximum number of concurrent disk reads with those for voters, so that lagging observers cannot
+/// keep a voter from catching up.
+const READS_WITH_VOTERS_MAX: usize = CONCURRENT_READS_MAX + 32;
+
+/// Number of requests of voters that are remembered. A request that needs the disk is answered
+/// within its iteration, so only the latest ones matter.
+const VOTER_REQUESTS_MAX: usize = 64;
 
 pub(super) enum PendingRead {
     Replica {
@@ -51,6 +59,8 @@ pub(super) enum PendingRead {
 pub(super) struct DiskReads {
     reads_in_flight: HashMap<ReadId, (Generation, PendingRead)>,
     next_id: u64,
+    /// The latest requests of voters that arrived while other reads were in flight.
+    voter_requests: VecDeque<RequestToken>,
 }
 
 impl DiskReads {
@@ -93,10 +103,49 @@ impl DiskReads {
         self.reads_in_flight.len() < CONCURRENT_READS_MAX
     }
 
+    #[inline]
+    pub(super) fn is_idle(&self) -> bool {
+        self.reads_in_flight.is_empty()
+    }
+
+    pub(super) fn note_voter_request(&mut self, token: RequestToken) {
+        if self.voter_requests.len() == VOTER_REQUESTS_MAX {
+            self.voter_requests.pop_front();
+        }
+        self.voter_requests.push_back(token);
+    }
+
+    pub(super) fn is_voter_request(&self, token: RequestToken) -> bool {
+        self.voter_requests.contains(&token)
+    }
+
+    /// Returns whether a read may start for the replica that has sent the request `token`.
+    pub(super) fn has_free_replica_slot(&self, token: RequestToken) -> bool {
+        self.has_free_slot()
+            || self.is_voter_request(token) && self.reads_in_flight.len() < READS_WITH_VOTERS_MAX
+    }
+
     pub(super) fn has_free_consumer_slot(&self) -> bool {
         let reads = self.reads_in_flight.values().map(|(_, read)| read);
         let consumers = reads
             .filter(|read| matches!(read, PendingRead::Consumer | PendingRead::Compacted { .. }));
         self.has_free_slot() && consumers.count() < CONSUMER_READS_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn voter_gets_a_read_although_others_hold_all_slots() {
+        let mut reads = DiskReads::default();
+        while reads.has_free_slot() {
+            reads.register_read(Generation::default(), PendingRead::Consumer);
+        }
+        let (voter, observer) = (RequestToken(1), RequestToken(2));
+        reads.note_voter_request(voter);
+        assert!(reads.has_free_replica_slot(voter));
+        assert!(!reads.has_free_replica_slot(observer));
     }
 }
