@@ -50,6 +50,7 @@ mod listeners;
 mod live_backups;
 pub mod lock_program;
 mod logged_access;
+mod many_observers;
 mod moving_voters;
 pub mod older_releases;
 mod overload;
