@@ -38,13 +38,6 @@ impl ConnectionShares {
         Self::configured(descriptors, (clients_wanted, true), None)
     }
 
-    /// Like [`Self::within`], but gives clients more connections if there are descriptors for them.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn scaled_to_descriptor_limit(descriptors: usize, clients_wanted: usize) -> Self {
-        Self::configured(descriptors, (clients_wanted, false), None)
-    }
-
     /// Divides the file descriptors according to a node's settings, and warns if they do not
     /// suffice. Each side gets at least one connection.
     ///
