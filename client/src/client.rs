@@ -171,6 +171,7 @@ macro_rules! at_leader {
                 Ok(mut lease) => {
                     let $session = lease.session();
                     let done = $work.await;
+                    tries.extend(lease.session().transport.progress.take_slow_time());
                     lease.return_session(done.as_ref().err());
                     done
                 }
@@ -249,6 +250,7 @@ impl Client {
         let mut client = Self::new(LeaderDiscovery::new(Settings {
             dialer: Dialer {
                 dns_lookups: DnsLookups::default(),
+                link: Arc::default(),
                 client_id: options.client_id.clone(),
                 security,
             },
@@ -305,7 +307,8 @@ impl Client {
 
     /// Reads committed records starting at offset `from`, waiting up to `max_wait_ms` for the first
     /// one. [`Self::records`] is easier to use. If this call is cancelled, another one with the
-    /// same arguments continues it.
+    /// same arguments continues it. On a slow or unreliable link, the client asks for less than
+    /// `max_bytes`.
     ///
     /// # Errors
     /// Returns `Server` with `OFFSET_OUT_OF_RANGE` if the log has no such offset. Also fails if no

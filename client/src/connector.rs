@@ -81,6 +81,8 @@ impl Connector {
         };
         search.on_failure(error);
         if error.is_retriable() {
+            let has_timed_out = matches!(error, ClientError::Timeout { .. });
+            session.transport.progress.on_failure(has_timed_out);
             self.discovery.on_leader_failed(&session, error);
             self.pool.clear();
         }

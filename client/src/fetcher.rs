@@ -69,6 +69,7 @@ async fn fetch(connector: Arc<Connector>, spec: FetchSpec) -> FetchOutcome {
                 .acquire_session(tries.attempt_timeout(options.answer_timeout))
                 .await?;
             let fetched = session.fetch(&spec).await;
+            tries.extend(session.transport.progress.take_slow_time());
             let leader = session.transport.address().clone();
             connector.release_session(session, fetched.as_ref().err());
             Ok((fetched?, leader))

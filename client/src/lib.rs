@@ -108,6 +108,7 @@ mod successor;
 mod task;
 #[cfg(test)]
 mod tests;
+mod transfer;
 mod transport;
 
 pub use append_results::{AppendError, Committed};

@@ -13,11 +13,13 @@ pub struct ClientOptions {
     /// The topic name of the quorum's log. If empty, the client asks a client listener for it, and
     /// falls back to the default unless the server reports exactly one topic.
     pub topic: String,
-    /// Total time limit of one call, including retries. A read does not expire while its response
-    /// is arriving, nor a write while it waits behind others that are being committed.
+    /// Total time limit of one call, including retries. The time in which a large request or
+    /// response is crossing a slow link does not count. Nor does a write expire while it waits
+    /// behind others that are being committed.
     pub deadline: Duration,
     /// Timeout for connecting, and for silence on a connection that owes a response. A Fetch's wait
-    /// time is added to it. It is shortened when `deadline` is near.
+    /// time is added to it. It is shortened when `deadline` is near. On a slow link, large
+    /// requests get up to six times as long.
     pub answer_timeout: Duration,
     /// Maximum number of batches that [`produce_many`](crate::Client::produce_many) keeps in
     /// flight.

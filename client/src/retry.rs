@@ -36,6 +36,11 @@ impl Retry {
         answer_timeout.min(left.max(self.next_backoff))
     }
 
+    /// Moves the deadline by the time that an attempt has spent on a slow transfer.
+    pub(crate) fn extend(&mut self, slow_time: Duration) {
+        self.deadline = self.deadline.saturating_add(slow_time);
+    }
+
     /// Returns the call's final result, or sleeps for the backoff and returns `None` if the call
     /// should be retried.
     pub(crate) async fn finish_or_back_off<T>(

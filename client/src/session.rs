@@ -235,6 +235,7 @@ impl Session {
             ..
         } = spec.clone();
         self.require_key_api_support(|| tombstones_needed_from.is_some())?;
+        let max_bytes = self.transport.progress.fetch_bytes(max_bytes);
         let partition = FetchPartition {
             fetch_offset: from_offset,
             partition_max_bytes: max_bytes,

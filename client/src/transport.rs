@@ -7,6 +7,7 @@ use crate::error::{Address, ClientError};
 use crate::lookup::DnsLookups;
 use crate::outbound::{Outbound, SOFTWARE_NAME, SOFTWARE_VERSION};
 use crate::stream::Stream;
+use crate::transfer::{LinkEstimate, TransferProgress};
 use quorate_raft::Offset;
 use quorate_security::{Channel, ClientSecurity, SecurityError};
 use quorate_wire::api_versions::ApiVersionsRequest;
@@ -14,6 +15,7 @@ use quorate_wire::hints::ClientHints;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
 use std::future::poll_fn;
 use std::io;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -28,11 +30,13 @@ const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
 #[derive(Clone)]
 pub(crate) struct Dialer {
     pub dns_lookups: DnsLookups,
+    pub link: Arc<LinkEstimate>,
     pub client_id: String,
     pub security: ClientSecurity,
 }
 
 pub(crate) struct Transport {
+    pub(crate) progress: TransferProgress,
     stream: Stream,
     address: Address,
     security: ClientSecurity,
@@ -56,6 +60,7 @@ impl Transport {
     ) -> Result<Self, ClientError> {
         let Dialer {
             dns_lookups,
+            link,
             client_id,
             security,
         } = dialer;
@@ -67,6 +72,7 @@ impl Transport {
             })?;
             let channel = security.channel(&address.host);
             let mut transport = Self {
+                progress: TransferProgress::new(Arc::clone(link)),
                 stream,
                 address: address.clone(),
                 security: security.clone(),
@@ -128,11 +134,6 @@ impl Transport {
         self.protocol.requests_in_flight() > 0
     }
 
-    /// Returns whether a response has been partly received.
-    pub(crate) fn has_partial_response(&self) -> bool {
-        self.protocol.is_receiving()
-    }
-
     /// Returns the server's address.
     pub(crate) fn address(&self) -> &Address {
         &self.address
@@ -173,13 +174,28 @@ impl Transport {
             if let Some(response) = self.next_response()? {
                 break response;
             }
-            let progress =
-                tokio::time::timeout(limit, poll_fn(|cx| self.poll_send_and_receive(cx))).await;
-            progress.map_err(|_| self.timeout_error(limit))??;
+            self.await_sign_of_life(limit).await?;
         };
         match R::try_from(response) {
             Ok(response) => Ok(response),
             Err(_) => panic!("the caller waits for an answer to something else"),
+        }
+    }
+
+    async fn await_sign_of_life(&mut self, timeout: Duration) -> Result<(), ClientError> {
+        let began = Instant::now();
+        let mut limit = timeout;
+        loop {
+            let progress = poll_fn(|cx| self.poll_send_and_receive(cx));
+            if let Ok(progress) = tokio::time::timeout_at(began + limit, progress).await {
+                return progress;
+            }
+            // The size of the upload is known only after it has been written.
+            let extended = self.progress.silence_limit(timeout);
+            if extended <= limit {
+                return Err(self.timeout_error(limit));
+            }
+            limit = extended;
         }
     }
 
@@ -196,6 +212,7 @@ impl Transport {
         Ok(next.map(|(_, response)| {
             // The server has admitted this client after all.
             self.server_hints.close_reason = None;
+            self.progress.on_response(!self.awaits_response());
             response
         }))
     }
@@ -211,6 +228,7 @@ impl Transport {
                 .map(ClientHints::from_response)
                 .unwrap_or_default();
         }
+        self.progress.on_response(true);
         Ok(())
     }
 
@@ -247,7 +265,10 @@ impl Transport {
                     self.partial_write = Some((output, sent));
                     return Ok(was_blocked && has_written);
                 };
-                sent += written.map_err(|error| self.disconnect_error(error))?;
+                let written = written.map_err(|error| self.disconnect_error(error))?;
+                self.progress
+                    .on_written(written, was_blocked, Instant::now());
+                sent += written;
                 has_written = true;
             }
             self.tls_channel.recycle(output, &mut self.protocol);
@@ -275,7 +296,8 @@ impl Transport {
                 Err(self.disconnect_error(io::Error::new(io::ErrorKind::UnexpectedEof, words)))
             }
             Ok(0) => Err(self.disconnect_error(io::ErrorKind::UnexpectedEof.into())),
-            Ok(_) => {
+            Ok(count) => {
+                self.progress.on_received(count, Instant::now());
                 self.check_server_trusted()?;
                 let taken = self
                     .tls_channel

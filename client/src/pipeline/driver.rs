@@ -5,7 +5,8 @@
 //! leader.
 //!
 //! A deadline counts only the time in which the task could run. After a pause of the process, the
-//! responses may be waiting in the socket, and the calls may not even have been sent.
+//! responses may be waiting in the socket, and the calls may not even have been sent. Nor does it
+//! count the time of a slow transfer (`transfer.rs`), for which all calls of the pipeline wait.
 
 use crate::connector::Connector;
 use crate::error::ClientError;
@@ -47,9 +48,6 @@ pub(super) trait Workload {
     fn has_yielded_early(&self) -> bool {
         false
     }
-
-    /// Notes that more of the next response has arrived.
-    fn on_partial_response(&mut self, _now: Instant) {}
 
     /// Handles the response to the oldest request, and returns the number of calls that it
     /// concerns. After an error, the connection is closed.
@@ -124,7 +122,8 @@ struct Driver<'a, W> {
     new_call_signal: &'a Notify,
     workload: W,
     call_timeout: Duration,
-    /// The earliest time from which a deadline counts. Each pause of the task moves it forward.
+    /// The earliest time from which a deadline counts. Each pause of the task and each slow
+    /// transfer moves it forward.
     deadlines_count_from: Instant,
     /// When the task looks at the deadlines again unless it is paused, or `None` without calls.
     next_pause_check_at: Option<Instant>,
@@ -180,6 +179,15 @@ impl<W: Workload> Driver<'_, W> {
         let check_at = now + self.call_timeout / PAUSE_CHECKS_PER_DEADLINE;
         self.next_pause_check_at = Some(check_at);
         Some(check_at.min(began + self.call_timeout))
+    }
+
+    /// Stops the deadlines for `slow_time`, which the connection has just spent on a transfer.
+    fn extend_deadlines(&mut self, slow_time: Duration, now: Instant) {
+        if !slow_time.is_zero()
+            && let Some(began) = self.oldest_deadline_start()
+        {
+            self.deadlines_count_from = now.min(began + slow_time);
+        }
     }
 
     fn oldest_deadline_start(&self) -> Option<Instant> {
@@ -253,13 +261,17 @@ impl<W: Workload> Driver<'_, W> {
                 due = due.into_iter().chain(self.workload.backoff_until()).min();
             }
             let is_waiting = session.transport.awaits_response();
+            let silence_limit = |session: &Session| {
+                let timeout = session.response_timeout;
+                session.transport.progress.silence_limit(timeout)
+            };
             if is_waiting {
                 if probe.is_none() && now - heard_at >= NEW_LEADER_PROBE_DELAY {
                     probe = Some(Box::pin(successor.wait_for_new_leader(Duration::ZERO)));
                 }
                 let silence = match probe {
-                    Some(_) => session.response_timeout,
-                    None => session.response_timeout.min(NEW_LEADER_PROBE_DELAY),
+                    Some(_) => silence_limit(session),
+                    None => silence_limit(session).min(NEW_LEADER_PROBE_DELAY),
                 };
                 due = due.into_iter().chain([heard_at + silence]).min();
             }
@@ -277,20 +289,18 @@ impl<W: Workload> Driver<'_, W> {
                 .is_some()
             {
                 (heard_at, probe) = (Instant::now(), None);
-                self.take_responses(session, heard_at)?;
-            } else if is_waiting && heard_at.elapsed() >= session.response_timeout {
-                return Err(session.transport.timeout_error(session.response_timeout));
+                self.extend_deadlines(session.transport.progress.take_slow_time(), heard_at);
+                self.take_responses(session)?;
+            } else if is_waiting && heard_at.elapsed() >= silence_limit(session) {
+                return Err(session.transport.timeout_error(silence_limit(session)));
             }
         }
     }
 
-    fn take_responses(&mut self, session: &mut Session, now: Instant) -> Result<(), ClientError> {
+    fn take_responses(&mut self, session: &mut Session) -> Result<(), ClientError> {
         let mut calls = 0;
         while let Some(response) = session.transport.next_response()? {
             calls += self.workload.on_response(session, response)?;
-        }
-        if session.transport.has_partial_response() {
-            self.workload.on_partial_response(now);
         }
         if calls > 0 {
             let search = &self.connector.discovery.settings.leader_search;

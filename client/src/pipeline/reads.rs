@@ -57,8 +57,6 @@ pub(super) struct ReadWorkload {
     /// The number of reads that are still to be taken from the back of the queue.
     lifo_reads_left: usize,
     backoff_until: Option<Instant>,
-    /// When a part of the next response last arrived. Its call's deadline counts from no earlier.
-    last_partial_response_at: Option<Instant>,
 }
 
 impl ReadWorkload {
@@ -67,7 +65,6 @@ impl ReadWorkload {
             queue: Arc::clone(queue),
             in_flight_reads: VecDeque::new(),
             backoff_until: None,
-            last_partial_response_at: None,
             window: ReadWindow::new(deadline),
             lifo_reads_left: 0,
         }
@@ -88,17 +85,10 @@ impl ReadWorkload {
 
 impl Workload for ReadWorkload {
     fn oldest_call_started_at(&self) -> Option<Instant> {
-        let others = self
-            .in_flight_reads
-            .iter()
-            .skip(self.last_partial_response_at.is_some().into())
-            .flat_map(|sent| &sent.call);
-        let began = [
-            self.last_partial_response_at,
-            others.map(|call| call.started_at).min(),
-            self.queue.oldest_call_started_at(),
-        ];
-        began.into_iter().flatten().min()
+        let sent = self.in_flight_reads.iter().flat_map(|sent| &sent.call);
+        sent.map(|call| call.started_at)
+            .chain(self.queue.oldest_call_started_at())
+            .min()
     }
 
     fn unsent_call_count(&self) -> usize {
@@ -134,10 +124,6 @@ impl Workload for ReadWorkload {
         }
     }
 
-    fn on_partial_response(&mut self, now: Instant) {
-        self.last_partial_response_at = Some(now);
-    }
-
     fn on_response(
         &mut self,
         session: &mut Session,
@@ -159,7 +145,6 @@ impl Workload for ReadWorkload {
             Err(error) if !error.is_definite_refusal() => return Err(error),
             verdict => verdict,
         };
-        self.last_partial_response_at = None;
         session.remember_busy_error(verdict.as_ref().err());
         let SentRead {
             call,
@@ -184,19 +169,13 @@ impl Workload for ReadWorkload {
     }
 
     fn on_disconnect(&mut self) {
-        self.last_partial_response_at = None;
         self.window.on_disconnect();
         self.queue
             .requeue(self.in_flight_reads.drain(..).filter_map(|sent| sent.call));
     }
 
     fn expire_calls(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
-        self.last_partial_response_at.take_if(|at| *at <= cutoff);
-        for sent in self
-            .in_flight_reads
-            .iter_mut()
-            .skip(self.last_partial_response_at.is_some().into())
-        {
+        for sent in &mut self.in_flight_reads {
             if let Some(call) = sent.call.take_if(|call| call.started_at <= cutoff) {
                 call.finish(Err(KeyError::Failed(Arc::clone(error))));
             }

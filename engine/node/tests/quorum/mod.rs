@@ -15,6 +15,7 @@ mod client_locks;
 mod client_overload;
 mod client_pipeline;
 mod client_services;
+mod client_slow_links;
 mod client_window;
 mod cluster_id;
 mod compacted;
