@@ -1,18 +1,22 @@
 //! Serves FetchState on the leader, which streams the newest snapshot and the following log to a
 //! backup.
 
+mod chunk_sizes;
+
 use super::context::{
     Context, MAJORITY_WAIT_TIMEOUT_MS, NO_MAJORITY_MESSAGE, NOT_LEADER_MESSAGE, Outbox, Requester,
 };
 use bytes::Bytes;
+use chunk_sizes::ChunkSizes;
 use quorate_format::redact_access_batches;
+use quorate_net::connection_set::ConnectionId;
 use quorate_raft::{ConfirmationRound, ErrorCode, Instant, Offset};
+use quorate_replica::client_service::Lane;
 use quorate_replica::replica::{CommittedRead, ReadId};
 use quorate_wire::ApiKey::FetchState;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 use std::collections::VecDeque;
 
-const READ_CHUNK_BYTES: usize = 1024 * 1024;
 /// Maximum number of concurrent FetchState requests. Each backup sends one at a time.
 const CONCURRENT_REQUESTS_MAX: usize = 4;
 /// How long the log is retained for a backup after each of its requests.
@@ -27,6 +31,7 @@ pub(super) struct Backups {
     /// not reflect yet.
     responses_this_iteration: usize,
     retention_holds: RetentionHolds,
+    chunk_sizes: ChunkSizes<(Lane, ConnectionId)>,
 }
 
 /// The log offsets that running backups still need, each with the time at which its retention
@@ -70,6 +75,10 @@ impl Backups {
                 .outbox
                 .respond_not_leader(to, FetchState, NOT_LEADER_MESSAGE);
         };
+        let mut chunk_bytes = || {
+            self.chunk_sizes
+                .next_chunk_bytes((to.0, to.1.connection), now.instant)
+        };
         let read = match u64::try_from(request.position) {
             _ if !has_room
                 || self.awaiting_leadership_check.len()
@@ -93,10 +102,10 @@ impl Backups {
             Ok(_) if request.epoch != cx.raft().epoch() => CommittedRead::OutOfRange,
             Ok(position) => cx
                 .replica
-                .read_snapshot_bytes(now, from, position, READ_CHUNK_BYTES),
+                .read_snapshot_bytes(now, from, position, chunk_bytes()),
             Err(_) => cx
                 .replica
-                .read_log_for_state_machine(from, READ_CHUNK_BYTES, committed),
+                .read_log_for_state_machine(from, chunk_bytes(), committed),
         };
         match read {
             CommittedRead::Records(batches) => {
