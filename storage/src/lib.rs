@@ -52,7 +52,6 @@ pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterS
 pub use log::history_file::{
     read_epoch_checksums, read_first_batch_header, read_history, reset_history_id, write_history,
 };
-pub use log::idle_reads::IdleReads;
 pub use log::job::{Job, JobDone};
 #[doc(hidden)]
 pub use log::key_index_file::{

@@ -12,7 +12,6 @@ pub(crate) mod dir_watch;
 pub mod disk_io;
 pub(crate) mod events;
 pub(crate) mod history_file;
-pub(crate) mod idle_reads;
 pub(crate) mod in_place;
 pub(crate) mod index_file;
 pub(crate) mod job;

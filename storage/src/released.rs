@@ -1,4 +1,6 @@
-//! Paths and functions of release 0.2.0 that the code no longer uses.
+//! Released paths and functions that the code no longer uses.
+
+mod idle_reads;
 
 #[doc(hidden)]
 use crate::error::{Context, Operation};
@@ -9,6 +11,7 @@ use crate::{
     OFFSET_GAP, ProducerBatch, RecoveryError, Restore, SequenceCheck, SequenceError, SnapshotInfo,
     StampedBatch, StorageError, Survivor, open_log, write_quorum_state_without_voters,
 };
+pub use idle_reads::IdleReads;
 pub use quorate_format as format;
 use quorate_format::{BatchHeader, LoggedVoter, LoggedVoters, voters_batch};
 use quorate_raft::{ElectionState, Epoch, Instant, Offset};

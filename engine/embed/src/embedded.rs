@@ -6,7 +6,6 @@ mod ask_leader;
 pub(crate) mod backup;
 mod call_runner;
 pub(crate) mod config;
-mod cpu_share;
 mod directory;
 mod free_port;
 mod lifecycle;

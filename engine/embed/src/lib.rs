@@ -45,6 +45,8 @@ pub use quorate_client as client;
 pub use quorate_observe::admin::exposition;
 #[doc(hidden)]
 pub use quorate_observe::version::BUILD_KIND_SUFFIX;
+#[doc(hidden)]
+pub use quorate_ring::run_as_batch_thread;
 #[doc(inline)]
 pub use quorate_ring::use_built_in_resolver;
 #[doc(inline)]

@@ -221,8 +221,8 @@ impl Pages {
 
     #[allow(clippy::disallowed_methods)] // this loop owns its clock
     fn run(&self, mut connections: Connections, is_over: fn() -> bool) {
-        // Commits take priority over scrapes.
-        quorate_ring::give_way_to_loops();
+        // A scrape must not preempt a commit, but health probes need their share of a busy CPU.
+        quorate_ring::run_as_batch_thread();
         let loops = self.loop_registry();
         let mut next_sample = Instant::now();
         while !is_over() {

@@ -1,4 +1,4 @@
-//! CPU affinity and scheduling priority of threads.
+//! CPU affinity and scheduling policy of threads.
 
 use rustix::io::Errno;
 use rustix::process::{Pid, setpriority_process};
@@ -107,8 +107,17 @@ pub fn unpin_thread_callback() -> impl FnOnce() + Send {
     }
 }
 
-/// Lowers the calling thread's CPU priority in favour of the event loops. Failure is ignored, since
-/// it affects only latency.
+/// Stops the calling thread from preempting an event loop when it wakes up (`SCHED_BATCH`). The
+/// thread keeps its nice value and its I/O priority, and so its full share of a busy CPU or disk.
+/// Failure is ignored, since it affects only latency.
+#[doc(hidden)]
+pub fn run_as_batch_thread() {
+    set_scheduling_policy(libc::SCHED_BATCH);
+}
+
+/// Sets the calling thread's nice value to 10, which cuts its share of a busy CPU to about a tenth.
+/// Nothing urgent may wait for the thread or for its locks. Failure is ignored, since it affects
+/// only latency.
 pub fn give_way_to_loops() {
     let _ = setpriority_process(None, 10);
 }
@@ -135,21 +144,20 @@ fn ensure_io_priority_class() -> bool {
 
 /// Gives the calling thread only the CPU time that no other thread wants (`SCHED_IDLE`). The thread
 /// cannot undo this. If the kernel refuses, [`give_way_to_loops`] applies.
+///
+/// On a busy host, the thread can stop for many seconds at any instruction, even while it holds a
+/// lock of the allocator. Do not use this in a process that runs a node.
 pub fn run_only_when_idle() {
     give_way_to_loops();
-    if !ensure_io_priority_class() {
-        return;
+    if ensure_io_priority_class() {
+        set_scheduling_policy(libc::SCHED_IDLE);
     }
+}
+
+fn set_scheduling_policy(policy: libc::c_int) {
     let priority: libc::c_int = 0;
     // SAFETY: the kernel's sched_param is one integer, which is only read. musl has no wrapper.
-    unsafe {
-        libc::syscall(
-            libc::SYS_sched_setscheduler,
-            0,
-            libc::SCHED_IDLE,
-            &raw const priority,
-        )
-    };
+    unsafe { libc::syscall(libc::SYS_sched_setscheduler, 0, policy, &raw const priority) };
 }
 
 #[cfg(test)]

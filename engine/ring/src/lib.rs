@@ -79,7 +79,7 @@ pub use buffer::{AlignedBuf, BUFFER_ALIGNMENT};
 pub use completion::{Completion, CompletionKind, Counters, Wait};
 pub use cpu::{give_way_to_loops, pin_to_cpu, reserve_cpus, run_only_when_idle};
 #[doc(hidden)]
-pub use cpu::{reapply_cpu_reservation, unpin_thread_callback};
+pub use cpu::{reapply_cpu_reservation, run_as_batch_thread, unpin_thread_callback};
 #[doc(hidden)]
 pub use lease::is_open_elsewhere;
 #[doc(hidden)]

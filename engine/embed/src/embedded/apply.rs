@@ -5,8 +5,8 @@
 //! but get at most half of the thread's time while other work is waiting.
 #![allow(clippy::disallowed_methods)] // this thread times the state
 
-use super::cpu_share::CpuYielder;
 use crate::link::NodeChannels;
+use crate::loops::cpu_share::CpuYielder;
 use crate::thread_group;
 use quorate_state::StateMachine;
 use quorate_state::driver::{APPLY_QUEUE_BYTES_MAX, Applier, ApplierTask};
@@ -35,7 +35,7 @@ pub(super) fn run<S: StateMachine>(
     channels: &NodeChannels,
 ) {
     let last_work_finished_at = Instant::now();
-    let mut share = CpuYielder::new();
+    let mut share = CpuYielder::default();
     let mut worker = ApplyWorker {
         applier: applier.with_snapshot_load_throttle(move || share.yield_if_due()),
         channels,

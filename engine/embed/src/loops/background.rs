@@ -8,11 +8,10 @@
 //! | files | rolls, truncates and closes the log, and preallocates the next segment |
 //! | reads | reads records that are no longer in memory, for consumers and the node itself |
 //! | catch-up | reads records and snapshots for other replicas |
-//! | scans | serves large consumer reads while a CPU is idle |
+//! | scans | serves large consumer reads, so that they do not delay small ones |
 //! | checks | decompresses and validates client batches |
 //! | filters | filters the log for lists and watches |
 //! | snapshots | creates snapshots |
-//! | late-snapshots | creates overdue snapshots, at normal priority |
 //! | searches | looks up offsets by timestamp |
 //! | scrub | reads the log and the snapshot to detect corruption |
 //! | repairs | repairs damaged segments |
@@ -22,9 +21,9 @@
 //! | watch | periodically checks the log directory and the free disk space |
 //!
 //! Workers make no protocol decisions. Each result goes to the mailbox of the loop that submitted
-//! the job. `disk_budget.rs` throttles their disk use in favour of commits.
+//! the job. `disk_budget.rs` throttles their disk use in favour of commits, and
+//! `cpu_share.rs` explains how they share the CPUs with the loops.
 
-mod scans;
 mod threads;
 
 use crate::durable::DurableProgress;
@@ -52,7 +51,6 @@ use quorate_storage::{
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use rustix::fs::statvfs;
-use scans::LogScanThread;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
@@ -123,7 +121,6 @@ pub enum Done {
 pub struct Background {
     job_context: Arc<JobContext>,
     workers: WorkerPool,
-    scan_thread: LogScanThread,
     results: Arc<Mailbox<Done>>,
     /// Stops the directory watcher when the last handle is dropped.
     _dir_watcher_guard: SyncSender<()>,
@@ -210,7 +207,6 @@ impl Background {
             });
         })?;
         Ok(Self {
-            scan_thread: LogScanThread::start(workers.clone())?,
             job_context,
             workers,
             results,
@@ -320,13 +316,21 @@ impl Background {
 
     pub(crate) fn read(&self, id: ReadId, plan: ReadPlan) {
         match plan.requester() {
-            ReadRequester::Replica => self.read_for_replica(id, move |disk, worker| {
-                plan.run_with(disk, &mut worker.read_state, &mut |_| true)
-            }),
+            ReadRequester::Replica => {
+                self.read_for_replica(id, move |disk, worker| worker.read_log(&plan, disk));
+            }
             ReadRequester::Scrub => self.submit_scrub_read(id, move || plan.run(&FileDisk)),
-            _ => self
-                .scan_thread
-                .submit_read(id, plan, Arc::clone(&self.results)),
+            _ => {
+                let thread = if plan.may_wait() {
+                    WorkerKind::Scans
+                } else {
+                    WorkerKind::Reads
+                };
+                self.submit_job(thread, move |worker| Done::Read {
+                    id,
+                    result: worker.read_log(&plan, &FileDisk),
+                });
+            }
         }
     }
 
@@ -369,28 +373,28 @@ impl Background {
     }
 
     pub(crate) fn work_on_snapshot(&self, task: SnapshotTask) {
-        let (thread, per_log_byte) = match &task {
-            // A thread cannot raise its priority again without a privilege.
-            SnapshotTask::Make { plan, .. } if plan.is_overdue_and_expensive() => (
-                WorkerKind::LateSnapshots,
+        let (thread, per_log_byte, yields_cpu) = match &task {
+            SnapshotTask::Make { plan, .. } => (
+                WorkerKind::Snapshots,
                 plan.work_bytes_per_appended_byte(),
+                !plan.is_overdue_and_expensive(),
             ),
-            SnapshotTask::Search(..) => (WorkerKind::Searches, 0),
-            SnapshotTask::Make { plan, .. } => {
-                (WorkerKind::Snapshots, plan.work_bytes_per_appended_byte())
-            }
-            _ => (WorkerKind::Downloads, 0),
+            SnapshotTask::Search(..) => (WorkerKind::Searches, 0, true),
+            _ => (WorkerKind::Downloads, 0, false),
         };
         let share = JobPacer::new(&self.job_context.disk_budget, per_log_byte);
         let appended = self.job_context.appended_bytes.clone();
         let deadline = share.step_start_deadline();
-        self.submit_job(thread, move |_| {
+        self.submit_job(thread, move |worker| {
             let mut pace = SnapshotPace::new(appended);
             let mut step = Some(share.wait_and_begin_step(deadline));
             let done = task.run(&ThrottledDisk(Arc::clone(&share)), &mut |bytes| {
                 drop(step.take());
                 share.record_progress(bytes);
                 pace.pass(bytes);
+                if yields_cpu {
+                    worker.cpu.yield_if_due();
+                }
                 step = Some(share.wait_and_begin_step(share.step_start_deadline()));
                 !thread_group::is_stopping()
             });

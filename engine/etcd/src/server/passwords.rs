@@ -1,5 +1,5 @@
-//! Hashes and verifies passwords with bcrypt, on low-priority threads so that the log's threads are
-//! not delayed.
+//! Hashes and verifies passwords with bcrypt. The work runs on threads of its own, which do not
+//! preempt the log's threads and use at most half of the CPUs.
 
 use crate::api::error::{Error, INVALID_ARGUMENT, Result, UNKNOWN};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -9,9 +9,6 @@ use tokio::sync::{Semaphore, oneshot};
 
 /// The maximum password length. bcrypt would ignore any further bytes.
 const PASSWORD_BYTES_MAX: usize = 72;
-/// The nice increment of bcrypt threads, which gives them a third of the CPU share of a normal
-/// thread.
-const BCRYPT_THREAD_NICENESS: i32 = 5;
 
 pub struct PasswordHasher {
     bcrypt_cost: u32,
@@ -40,19 +37,19 @@ impl PasswordHasher {
         Error::new(UNKNOWN, "bcrypt: password length exceeds 72 bytes")
             .unless(password.len() <= PASSWORD_BYTES_MAX)?;
         let cost = self.bcrypt_cost;
-        let parts = self.run_at_low_priority(move || bcrypt::hash_with_result(password, cost));
+        let parts = self.run_on_batch_thread(move || bcrypt::hash_with_result(password, cost));
         let parts = parts.await?.map_err(|error| Error::new(UNKNOWN, error))?;
         Ok(parts.format_for_version(bcrypt::Version::TwoA).into())
     }
 
     pub async fn verify(&self, password: String, hash: Bytes) -> Result<bool> {
         let verify = move || bcrypt::verify(password, str::from_utf8(&hash).ok()?).ok();
-        Ok(self.run_at_low_priority(verify).await? == Some(true))
+        Ok(self.run_on_batch_thread(verify).await? == Some(true))
     }
 
-    /// Runs `work` on a new low-priority thread. Pool threads cannot be used, because a thread
-    /// cannot raise its priority again.
-    async fn run_at_low_priority<T: Send + 'static>(
+    /// Runs `work` on a new batch thread. A pool thread would keep that scheduling policy for its
+    /// later tasks.
+    async fn run_on_batch_thread<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
@@ -60,7 +57,7 @@ impl PasswordHasher {
         let (done, result) = oneshot::channel();
         let thread = std::thread::Builder::new().name("passwords".into());
         let begun = thread.spawn(move || {
-            let _ = rustix::process::nice(BCRYPT_THREAD_NICENESS);
+            quorate_engine::run_as_batch_thread();
             let _ = done.send(work());
             drop(turn);
         });

@@ -30,6 +30,7 @@ mod quota;
 mod recovery_point;
 mod refusals;
 mod released;
+mod scheduling;
 mod scrub_position;
 mod start;
 mod topic_name;

@@ -33,10 +33,9 @@ enum {
 
 // Linux truncates thread names to 15 bytes.
 static const char *const BACKGROUND_THREADS[] = {
-    "alarm",   "catch-up", "checks",  "cluster",        "downloads", "files",
-    "filters", "freeing",  "history", "late-snapshots", "logging",   "reads",
-    "repairs", "scans",    "scrub",   "searches",       "snapshots", "tracing-appende",
-    "votes",   "witness",
+    "alarm",    "catch-up",  "checks",          "cluster", "downloads", "files", "filters",
+    "freeing",  "history",   "logging",         "reads",   "repairs",   "scans", "scrub",
+    "searches", "snapshots", "tracing-appende", "votes",   "witness",
 };
 
 enum kind { UNKNOWN, OTHER, BACKGROUND, LOOP };

@@ -1,11 +1,13 @@
 //! The queues of the background threads, and their loops.
 
 use super::{BackgroundCounts, Done, Mailbox};
+use crate::loops::cpu_share::CpuYielder;
 use crate::loops::disk_budget::scrub::ScrubThrottle;
 use crate::thread_group;
+use bytes::Bytes;
 use quorate_format::Decompressor;
-use quorate_ring::give_way_to_loops;
-use quorate_storage::ReadState;
+use quorate_ring::run_as_batch_thread;
+use quorate_storage::{Disk, ReadError, ReadPlan, ReadState};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use std::time::Duration;
 
 /// Capacity of each worker's job queue. Far fewer jobs are normally pending: one storage job, one
 /// state file, dozens of reads and one lookup per peer.
-pub(super) const QUEUED_JOBS_MAX: usize = 4096;
+const QUEUED_JOBS_MAX: usize = 4096;
 
 /// Capacity of a loop's result mailbox. It exceeds a job queue's capacity, so that workers never
 /// have to wait for a loop.
@@ -25,15 +27,19 @@ pub(super) const QUEUED_RESULTS_MAX: usize = 4 * QUEUED_JOBS_MAX;
 /// because one delays a concurrent commit about equally whatever its size.
 const PREALLOCATION_PAUSE: Duration = Duration::from_millis(10);
 
-/// Each worker's thread name, and whether it runs at a lower CPU priority.
+/// The number of bytes that a log read validates and copies between two yields of the CPU.
+const READ_BYTES_PER_YIELD: usize = 64 << 10;
+
+/// Each worker's thread name, and whether it gives way to the loops. Such a worker preempts no
+/// other thread when it wakes up, and yields the CPU between two jobs.
 const WORKER_THREAD_SPECS: [(&str, bool); 13] = [
     ("votes", false),
     ("files", false),
     ("reads", true),
+    ("scans", true),
     ("catch-up", true),
     ("scrub", true),
     ("snapshots", true),
-    ("late-snapshots", false),
     ("searches", true),
     ("repairs", true),
     ("downloads", false),
@@ -48,10 +54,10 @@ pub(crate) enum WorkerKind {
     Votes,
     Files,
     Reads,
+    Scans,
     CatchUp,
     Scrub,
     Snapshots,
-    LateSnapshots,
     Searches,
     Repairs,
     Downloads,
@@ -66,8 +72,28 @@ pub(crate) enum WorkerKind {
 #[derive(Default)]
 pub(crate) struct WorkerState {
     pub decompressor: Decompressor,
-    pub read_state: ReadState,
     pub scrub_throttle: ScrubThrottle,
+    pub cpu: CpuYielder,
+    read_state: ReadState,
+}
+
+impl WorkerState {
+    /// Runs a log read, and yields the CPU between its batches.
+    pub(super) fn read_log(
+        &mut self,
+        plan: &ReadPlan,
+        disk: &impl Disk,
+    ) -> Result<Bytes, ReadError> {
+        let mut bytes_since_yield = 0;
+        plan.run_with(disk, &mut self.read_state, &mut |bytes| {
+            bytes_since_yield += bytes;
+            if bytes_since_yield >= READ_BYTES_PER_YIELD {
+                bytes_since_yield = 0;
+                self.cpu.yield_if_due();
+            }
+            true
+        })
+    }
 }
 
 /// A background job that produces a result for a loop.
@@ -83,17 +109,18 @@ pub(super) struct WorkerPool {
 }
 
 /// A guard that counts a job in the queue length metric until dropped.
-pub(super) struct QueuedJobGuard(WorkerKind, Arc<BackgroundCounts>);
+struct QueuedJobGuard(WorkerKind, Arc<BackgroundCounts>);
 
 impl QueuedJobGuard {
     fn queue_length_gauge(&self) -> &AtomicI64 {
         match self.0 {
             WorkerKind::Votes | WorkerKind::Files | WorkerKind::Spare => &self.1.files,
-            WorkerKind::Reads | WorkerKind::CatchUp | WorkerKind::Scrub | WorkerKind::Filters => {
-                &self.1.reads
-            }
+            WorkerKind::Reads
+            | WorkerKind::Scans
+            | WorkerKind::CatchUp
+            | WorkerKind::Scrub
+            | WorkerKind::Filters => &self.1.reads,
             WorkerKind::Snapshots
-            | WorkerKind::LateSnapshots
             | WorkerKind::Searches
             | WorkerKind::Repairs
             | WorkerKind::Downloads => &self.1.snapshots,
@@ -102,7 +129,7 @@ impl QueuedJobGuard {
         }
     }
 
-    pub(super) fn deliver_result(self, results: &Mailbox<Done>, done: Done) {
+    fn deliver_result(self, results: &Mailbox<Done>, done: Done) {
         drop(self);
         assert!(
             results.send(done).is_ok(),
@@ -123,9 +150,11 @@ impl WorkerPool {
             let (queue, orders) = sync_channel(QUEUED_JOBS_MAX);
             thread_group::spawn(name, move || {
                 if gives_way {
-                    give_way_to_loops();
+                    run_as_batch_thread();
+                    run_yielding_worker_loop(&orders);
+                } else {
+                    run_worker_loop(&orders);
                 }
-                run_worker_loop(&orders);
             })?;
             Ok(queue)
         };
@@ -139,7 +168,7 @@ impl WorkerPool {
         })
     }
 
-    pub(super) fn track_queued_job(&self, thread: WorkerKind) -> QueuedJobGuard {
+    fn track_queued_job(&self, thread: WorkerKind) -> QueuedJobGuard {
         let counted = QueuedJobGuard(thread, Arc::clone(&self.job_counts));
         counted.queue_length_gauge().fetch_add(1, Ordering::Relaxed);
         counted
@@ -204,6 +233,17 @@ impl WorkerPool {
             Ok(()) => {}
             Err(TrySendError::Full(_)) => panic!("more than {QUEUED_JOBS_MAX} background tasks"),
             Err(TrySendError::Disconnected(_)) => panic!("a background thread ended"),
+        }
+    }
+}
+
+fn run_yielding_worker_loop(orders: &Receiver<QueuedJob>) {
+    let mut worker = WorkerState::default();
+    while let Ok((_, first)) = orders.recv() {
+        first(&mut worker);
+        for (_, next) in orders.try_iter() {
+            worker.cpu.yield_if_due();
+            next(&mut worker);
         }
     }
 }

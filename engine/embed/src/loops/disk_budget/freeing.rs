@@ -35,7 +35,7 @@ pub(crate) fn spawn_reclaim_thread(
     let queue = DeletedFiles::register_for_dir(log_dir, wake);
     let weak = Arc::downgrade(&queue);
     let budget = Arc::clone(budget);
-    // It keeps the normal CPU priority, because a truncation holds locks that commits need.
+    // It never yields the CPU, because a truncation holds locks that commits need.
     thread_group::spawn("freeing", move || {
         while woken.recv().is_ok() {
             reclaim_deleted_files(&weak, &budget, &woken);

@@ -1,8 +1,17 @@
 //! Lets a long computation share its CPU with the event loops.
 //!
-//! Loading a snapshot keeps the apply thread busy for seconds. A loop that wakes on the same CPU
-//! would wait for the end of the kernel's time slice, which takes longer than a whole commit. The
-//! apply thread cannot lower its priority instead, because it could never raise it again.
+//! A large read or a snapshot keeps its thread busy for milliseconds to seconds. A loop that wakes
+//! on the same CPU would wait for the end of the kernel's time slice, which takes longer than a
+//! whole commit. So the computation yields the CPU between short steps.
+//!
+//! No thread of a node lowers its priority instead. Beside busy processes, a thread with a higher
+//! nice value or `SCHED_IDLE` is off the CPU for up to many seconds at a time, and it cannot raise
+//! its priority again without a privilege. Clients and voters wait for the results of most
+//! background threads. Even a thread for which nobody waits can be preempted while it holds a lock
+//! of the allocator, or halfway through a push to a loop's mailbox, and then stalls the loop.
+//!
+//! A yield has neither problem. The thread chooses the place, and it stops yielding when that takes
+//! too long.
 #![allow(clippy::disallowed_methods)] // measures how long a yield takes
 
 use std::time::{Duration, Instant};
@@ -12,19 +21,21 @@ const YIELD_CREDIT_MAX: Duration = Duration::from_millis(50);
 
 /// Yields the CPU between the steps of a computation, but for at most half of the time, so that
 /// other busy processes cannot starve it.
-pub(super) struct CpuYielder {
+pub(crate) struct CpuYielder {
     /// The earliest time of the next yield.
     next_yield_at: Instant,
 }
 
-impl CpuYielder {
-    pub(super) fn new() -> Self {
+impl Default for CpuYielder {
+    fn default() -> Self {
         Self {
             next_yield_at: Instant::now(),
         }
     }
+}
 
-    pub(super) fn yield_if_due(&mut self) {
+impl CpuYielder {
+    pub(crate) fn yield_if_due(&mut self) {
         let began = Instant::now();
         if self.next_yield_at <= began {
             std::thread::yield_now();
@@ -46,7 +57,7 @@ mod tests {
     fn yielding_on_a_busy_cpu_at_most_doubles_the_run_time() {
         let step = Duration::from_micros(100);
         let time_slice = Duration::from_millis(3);
-        let mut share = CpuYielder::new();
+        let mut share = CpuYielder::default();
         let start = share.next_yield_at + Duration::from_secs(60);
         let mut now = start;
         for _ in 0..10_000 {

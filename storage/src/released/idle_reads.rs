@@ -1,8 +1,7 @@
-//! Starvation detection for the idle-priority read thread.
+//! Starvation detection for a read thread of idle priority. A node has no such thread.
 //!
-//! Consumers of old records should use only the CPU time that commits leave, so their large reads
-//! run at idle priority. Such a thread barely delays commits, but on a busy host it barely runs.
-//! When it falls too far behind, reads go to a normal thread for a while.
+//! A thread of idle priority barely delays commits, but on a busy host it barely runs. When it
+//! falls too far behind, [`IdleReads`] refuses reads for a while, so that another thread gets them.
 
 #![allow(clippy::disallowed_methods)] // the thread measures its own speed
 
