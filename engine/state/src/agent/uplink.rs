@@ -24,8 +24,10 @@ const STATE_REPORT_INTERVAL_MS: u64 = 1_000;
 /// Minimum delay before a request that only reports apply progress.
 const PROGRESS_REPORT_DELAY_MIN_MS: u64 = 5;
 const PROGRESS_REPORT_DELAY_MAX_MS: u64 = 250;
-/// The lowest bandwidth (1 Mbit/s) that request timeouts allow for.
-const BANDWIDTH_BYTES_PER_MS_MIN: usize = 125;
+/// The bandwidth (1 Mbit/s) that the timeout of a request's first attempt allows for.
+const ASSUMED_BYTES_PER_MS: u64 = 125;
+/// The most times that the assumed bandwidth is halved after timeouts.
+const BANDWIDTH_HALVINGS_MAX: u32 = 8;
 const RETRY_BACKOFF_MAX_MS: u64 = 160;
 
 struct InFlightRequest {
@@ -52,6 +54,8 @@ pub(super) struct LeaderLink {
     in_flight_requests: VecDeque<InFlightRequest>,
     backoff_until: Option<Instant>,
     backoff_ms: u64,
+    /// The requests that have timed out since proposals last got through.
+    timeout_count: u32,
     /// Whether the next request is the first one after a failure.
     is_retrying: bool,
     /// When to next report the version and state hashes.
@@ -99,6 +103,14 @@ impl LeaderLink {
             && (is_urgent && silent_ms >= PROGRESS_REPORT_DELAY_MIN_MS
                 || has_passed(own.apply_progress.applied_offset, 1)
                     && silent_ms >= PROGRESS_REPORT_DELAY_MAX_MS)
+    }
+
+    /// Returns the timeout of a request with `bytes` of proposals. Each timeout halves the assumed
+    /// bandwidth, or a large proposal on a thin link would be sent again for ever.
+    fn request_timeout_ms(&self, bytes: usize) -> u64 {
+        let halvings = self.timeout_count.min(BANDWIDTH_HALVINGS_MAX);
+        let travel_ms = ((bytes as u64) << halvings) / ASSUMED_BYTES_PER_MS;
+        MAJORITY_WAIT_TIMEOUT_MS + 500 + travel_ms
     }
 
     fn may_send(&self) -> bool {
@@ -156,12 +168,9 @@ impl LeaderLink {
                 request.states.push((own.build_node_report)(cx));
                 self.next_state_report_at = now.plus_ms(STATE_REPORT_INTERVAL_MS);
             }
-            let travel_ms = request
-                .batches
-                .as_ref()
-                .map_or(0, |all| all.len() / BANDWIDTH_BYTES_PER_MS_MIN);
+            let bytes = request.batches.as_ref().map_or(0, |all| all.len());
             let id = cx.outbox.next_request_id();
-            let deadline = now.plus_ms(MAJORITY_WAIT_TIMEOUT_MS + 500 + travel_ms as u64);
+            let deadline = now.plus_ms(self.request_timeout_ms(bytes));
             self.in_flight_requests.push_back(InFlightRequest {
                 id,
                 epoch,
@@ -206,6 +215,8 @@ impl LeaderLink {
             self.backoff_ms = (2 * self.backoff_ms).clamp(RETRY_DELAY_MS, RETRY_BACKOFF_MAX_MS);
             (self.backoff_until, self.next_state_report_at) =
                 (Some(now.plus_ms(self.backoff_ms)), now);
+            let has_timed_out = response.is_none() && flight.deadline <= now;
+            self.timeout_count = self.timeout_count.saturating_add(has_timed_out.into());
             self.in_flight_requests.clear();
             self.is_retrying = true;
             proposals.mark_for_resend();
@@ -213,7 +224,7 @@ impl LeaderLink {
             return None;
         };
         if !flight.blocks_later_proposals {
-            (self.last_error, self.backoff_ms) = (None, 0);
+            (self.last_error, self.backoff_ms, self.timeout_count) = (None, 0, 0);
         }
         self.majority_applied_offset = (done.applied >= Offset(0)).then_some(done.applied);
         if let Some(last) = flight.last_read_sequence {
@@ -237,5 +248,46 @@ impl LeaderLink {
             .iter()
             .filter_map(|one| one.last_read_sequence);
         assert!(reads.is_sorted_by(|a, b| a < b));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sends `bytes` of proposals over a link on which they take `travel_ms`, and returns whether the
+    /// response came in time.
+    fn send_over_link(link: &mut LeaderLink, bytes: usize, travel_ms: u64) -> bool {
+        let timeout_ms = link.request_timeout_ms(bytes);
+        link.in_flight_requests.push_back(InFlightRequest {
+            id: 1,
+            epoch: Epoch(1),
+            last_read_sequence: None,
+            blocks_later_proposals: false,
+            deadline: Instant(0).plus_ms(timeout_ms),
+        });
+        let response = (travel_ms < timeout_ms).then(ProposeResponse::default);
+        let now = Instant(0).plus_ms(travel_ms.min(timeout_ms));
+        let (mut proposals, mut reads) = Default::default();
+        let epoch = link.on_response(now, 1, response.as_ref(), &mut proposals, &mut reads);
+        epoch.is_some()
+    }
+
+    #[test]
+    fn large_proposal_gets_through_a_thin_link_after_a_few_timeouts() {
+        let mut link = LeaderLink::default();
+        let usual_ms = link.request_timeout_ms(1_000_000);
+        // The link carries 0.2 Mbit/s.
+        let attempts = (1..20).find(|_| send_over_link(&mut link, 1_000_000, 40_000));
+        assert_eq!(attempts, Some(4));
+        assert_eq!(link.request_timeout_ms(1_000_000), usual_ms);
+    }
+
+    #[test]
+    fn timeouts_do_not_lengthen_the_wait_for_a_read() {
+        let mut link = LeaderLink::default();
+        let usual_ms = link.request_timeout_ms(0);
+        assert!((0..20).all(|_| !send_over_link(&mut link, 0, u64::MAX)));
+        assert_eq!(link.request_timeout_ms(0), usual_ms);
     }
 }
