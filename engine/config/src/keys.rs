@@ -309,8 +309,8 @@ keys! {
         millisecond_range(1),
         Value("1000"),
         "The time that a candidate waits for a majority of votes before it tries again, plus a \
-         random time of up to the same length. This is also the timeout of each of the two steps of \
-         a leadership transfer. Lower values retry a failed election sooner; values below a few \
+         random time of up to the same length. This is also the timeout of each of the two steps \
+         of a leadership transfer. Lower values retry a failed election sooner; values below a few \
          network round trips make elections fail. A candidate waits up to 60 times as long for a \
          voter that it needs, so slow disks need no higher value.";
     FETCH_TIMEOUT = "controller.quorum.fetch.timeout.ms" also "quorum.fetch.timeout.ms",

@@ -21,6 +21,7 @@
 //! - `clients.rs` and `faults.rs`: the workload and fault injection
 
 pub(crate) mod clocks;
+pub(crate) mod defects;
 pub(crate) mod disk;
 pub(crate) mod disk_io;
 pub(crate) mod group_hold;

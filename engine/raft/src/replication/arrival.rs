@@ -17,8 +17,9 @@ use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::types::{Instant, NodeId};
 
-/// The minimum transfer rate, in bytes per second, at which an incomplete response counts as contact
-/// with the peer (1 Mbit/s). A leader that reaches no majority at this rate makes way for another.
+/// The minimum transfer rate, in bytes per second, at which an incomplete response counts as
+/// contact with the peer (1 Mbit/s). A leader that reaches no majority at this rate makes way for
+/// another.
 pub const RESPONSE_RATE_MIN: u64 = 128 * 1024;
 
 /// The number of transfer rate measurements per fetch timeout or request timeout, whichever is

@@ -28,8 +28,8 @@ pub(crate) struct Follower {
     /// The time at which the fetch timeout expires. A voter then starts a pre-vote, and an observer
     /// starts granting them.
     pub(crate) fetch_deadline: Instant,
-    /// The time until which a response that arrives too slowly to restart the fetch timer keeps this
-    /// follower from starting a pre-vote.
+    /// The time until which a response that arrives too slowly to restart the fetch timer keeps
+    /// this follower from starting a pre-vote.
     pub(crate) receiving_until: Instant,
     /// The wait for the disk that keeps this follower from fetching, if any.
     pub(crate) disk_wait: Option<DiskWait>,

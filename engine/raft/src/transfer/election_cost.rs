@@ -2,12 +2,13 @@
 //! stop a quorum that is committing.
 //!
 //! A commit needs one flush of a majority, but an election needs more than ten in a row. With a
-//! flush of 700 ms on a needed voter, a transfer would turn slow commits into a pause of ten seconds.
+//! flush of 700 ms on a needed voter, a transfer would turn slow commits into a pause of ten
+//! seconds.
 //!
 //! The leader measures each voter's flush as the time from sending records to their
 //! acknowledgement, which works with every KIP-595 follower. That time includes the network, so a
-//! voter that looks slow is sent a BeginQuorumEpoch to measure the round trip alone. A voter without
-//! recent measurements counts as quick.
+//! voter that looks slow is sent a BeginQuorumEpoch to measure the round trip alone. A voter
+//! without recent measurements counts as quick.
 
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
@@ -116,8 +117,8 @@ impl Raft {
         (flush_ms * FLUSHES_PER_ELECTION).min(self.disk_patience_ms())
     }
 
-    /// Returns the time in ms that slow disks need before the whole log is committed, and flushed by
-    /// `successor`.
+    /// Returns the time in ms that slow disks need before the whole log is committed, and flushed
+    /// by `successor`.
     pub(super) fn log_drain_ms(&self, now: Instant, successor: NodeId) -> u64 {
         self.slow_election_ms(now, successor) * FLUSHES_TO_DRAIN_LOG / FLUSHES_PER_ELECTION
     }
@@ -173,7 +174,8 @@ mod tests {
         Instant::default().plus_ms(ms)
     }
 
-    /// Returns a timer after consecutive writes with the given durations, and the time at their end.
+    /// Returns a timer after consecutive writes with the given durations, and the time at their
+    /// end.
     fn timer_after(durations_ms: &[u64]) -> (FlushTimer, u64) {
         let (mut timer, mut now) = (FlushTimer::default(), 0);
         for (offset, duration_ms) in (0..).zip(durations_ms) {

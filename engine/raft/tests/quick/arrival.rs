@@ -1,7 +1,8 @@
 //! Tests of large Fetch responses on slow links, with the default timeouts.
 //!
 //! A transfer that sustains `RESPONSE_RATE_MIN` restarts the timers of both follower and leader,
-//! but never extends the leader's lease. A slower one continues too, unless another voter could lead.
+//! but never extends the leader's lease. A slower one continues too, unless another voter could
+//! lead.
 
 use crate::replica::*;
 use quorate_raft::*;

@@ -1,8 +1,9 @@
 //! Tests that elections converge when persisting a vote is slow.
 //!
 //! This is a discrete-event simulation. Each replica writes its election states one at a time, with
-//! a random latency, while messages and log flushes take one millisecond. A slow disk adds its flush
-//! time to each log write, and four flushes to each election state and each new epoch in the log.
+//! a random latency, while messages and log flushes take one millisecond. A slow disk adds its
+//! flush time to each log write, and four flushes to each election state and each new epoch in the
+//! log.
 
 use crate::replica::config;
 use quorate_raft::*;
@@ -309,7 +310,8 @@ impl Quorum {
         }
     }
 
-    /// Kills the leader. Returns the ms until a lasting leader commits, and the epochs that it took.
+    /// Kills the leader. Returns the ms until a lasting leader commits, and the epochs that it
+    /// took.
     fn fail_over(&mut self) -> (u64, i32) {
         let (leader, before) = self.leader().expect("there is a leader");
         self.kill(leader);

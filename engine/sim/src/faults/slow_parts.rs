@@ -12,82 +12,12 @@
 
 use crate::faults::plan::Phase;
 use crate::faults::voters::node_id_to_index;
-use crate::rng::Rng;
-use crate::scenario::TRANSFER_BYTES_PER_S_MIN;
 use crate::trace::EventSource;
 use crate::world::World;
-use crate::world::network::LinkDefect;
-use crate::world::node::{BackgroundTask, Input, Outage};
-use crate::world::queue::{MS, Nanos, S};
+use crate::world::defects::SlowParts;
+use crate::world::node::{Input, Outage};
+use crate::world::queue::{MS, Nanos};
 use quorate_raft::ReplicaKey;
-
-/// The flushes that it takes to replace a small file on a journaling file system.
-const FLUSHES_PER_STATE_FILE: u64 = 4;
-
-/// The flushes, round trips or pauses of a needed node that the liveness check allows. One election
-/// and its first commit take about 20, and votes can split.
-const STEPS_TO_COMMIT_MAX: u64 = 80;
-
-/// The lasting defects of one node. A healthy node has the default value.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct SlowParts {
-    /// The extra time that each flush takes.
-    pub(crate) flush_delay: Nanos,
-    /// The defect of all links to and from the node.
-    link: LinkDefect,
-    /// The time for which a CPU quota stops the process. It then runs for a fifth of that time.
-    throttled_for: Nanos,
-}
-
-impl SlowParts {
-    fn random(rng: &mut Rng, election_timeout: Nanos) -> Self {
-        let mut parts = Self::default();
-        match rng.below(10) {
-            0..4 => parts.flush_delay = rng.between(election_timeout / 5, 2 * election_timeout),
-            4 => parts.link.delay = rng.between(election_timeout / 25, election_timeout / 6),
-            5 => parts.link.retransmission_timeout = election_timeout / 5,
-            6 => {
-                parts.link.bytes_per_s = Some(TRANSFER_BYTES_PER_S_MIN * rng.pick(&[1, 3, 16]) / 2)
-            }
-            7 => parts.throttled_for = rng.between(election_timeout / 10, election_timeout / 2),
-            _ => {}
-        }
-        parts
-    }
-
-    /// Returns the extra time that a background task takes on this disk.
-    pub(crate) fn task_delay(&self, task: &BackgroundTask) -> Nanos {
-        let replaces_file = match task {
-            BackgroundTask::PersistElection { .. }
-            | BackgroundTask::StoreHolders { .. }
-            | BackgroundTask::WriteHistory(_) => true,
-            BackgroundTask::Storage(job) => {
-                matches!(job.name(), "write epoch checkpoint" | "truncate")
-            }
-            _ => false,
-        };
-        u64::from(replaces_file) * FLUSHES_PER_STATE_FILE * self.flush_delay
-    }
-
-    /// Returns when a throttled process runs next, which is `now` unless it is stopped.
-    pub(crate) fn runs_at(&self, now: Nanos) -> Nanos {
-        let period = self.throttled_for + self.throttled_for / 5;
-        match now.checked_rem(period) {
-            Some(phase) if phase < self.throttled_for => now - phase + self.throttled_for,
-            _ => now,
-        }
-    }
-
-    /// Returns the time that these defects may add before a commit, if the node may have to receive
-    /// or send `backlog_bytes` first.
-    fn time_allowed(&self, backlog_bytes: u64) -> Nanos {
-        let link = self.link;
-        let step =
-            self.flush_delay + self.throttled_for + 2 * link.delay + link.retransmission_timeout;
-        let transfer = link.bytes_per_s.map_or(0, |rate| backlog_bytes * S / rate);
-        STEPS_TO_COMMIT_MAX * step + transfer
-    }
-}
 
 impl World {
     /// Gives random nodes their defects, and returns for how long the quorum should run with them
@@ -181,22 +111,5 @@ impl World {
             link_and_process.time_allowed(backlog_bytes)
         });
         of_voters.max(of_leader)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn throttled_process_runs_for_a_sixth_of_the_time() {
-        let parts = SlowParts {
-            throttled_for: 250,
-            ..SlowParts::default()
-        };
-        let running = (0..3000).filter(|now| parts.runs_at(*now) == *now);
-        assert_eq!(running.count(), 500);
-        assert_eq!(parts.runs_at(310), 550);
-        assert_eq!(SlowParts::default().runs_at(310), 310);
     }
 }

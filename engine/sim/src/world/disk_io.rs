@@ -47,6 +47,17 @@ const ZERO_FILL_MODES: [ZeroFillPolicy; 4] = [
 ];
 const ZERO_FILL_MODE_DURATION: Nanos = 700 * MS;
 
+/// Returns whether a task replaces a small file that an election or its first commit waits for.
+fn replaces_file(task: &BackgroundTask) -> bool {
+    match task {
+        BackgroundTask::PersistElection { .. }
+        | BackgroundTask::StoreHolders { .. }
+        | BackgroundTask::WriteHistory(_) => true,
+        BackgroundTask::Storage(job) => matches!(job.name(), "write epoch checkpoint" | "truncate"),
+        _ => false,
+    }
+}
+
 impl RunningNode {
     /// Returns the slot of the in-flight write group that `step` applies to.
     fn write_group_for_step(
@@ -192,7 +203,7 @@ impl World {
             at += self.rng.between(least * tenth, most * tenth);
         }
         if let Some(task) = &next {
-            let delay = self.nodes[node].slow_parts.task_delay(task);
+            let delay = u64::from(replaces_file(task)) * self.nodes[node].slow_parts.file_delay();
             let at = self.delayed_by_slow_disk(node, at, delay);
             running.background_thread.current_task = next;
             let incarnation = self.nodes[node].incarnation;

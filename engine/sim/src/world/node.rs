@@ -8,10 +8,10 @@ use crate::clients::access_control::AccessControl;
 use crate::clients::change::OperatorChange;
 use crate::clients::program::{StateMachineAgentInput, StateMachineRuntime};
 use crate::clients::workload::Produced;
-use crate::faults::slow_parts::SlowParts;
 use crate::mutant::Mutant;
 use crate::scenario::Scenario;
 use crate::world::clocks::Clocks;
+use crate::world::defects::SlowParts;
 use crate::world::network::{Exchange, ExchangeId};
 use crate::world::queue::Nanos;
 use crate::world::setup::{

@@ -255,8 +255,8 @@ impl LeaderLink {
 mod tests {
     use super::*;
 
-    /// Sends `bytes` of proposals over a link on which they take `travel_ms`, and returns whether the
-    /// response came in time.
+    /// Sends `bytes` of proposals over a link on which they take `travel_ms`, and returns whether
+    /// the response came in time.
     fn send_over_link(link: &mut LeaderLink, bytes: usize, travel_ms: u64) -> bool {
         let timeout_ms = link.request_timeout_ms(bytes);
         link.in_flight_requests.push_back(InFlightRequest {
