@@ -1,5 +1,6 @@
 //! The sends and receives of accepted connections.
 
+use super::callers::Caller;
 use super::{ConnectionSet, OP_RECEIVE, OP_SEND, OpenConnection, SHARE_BYTES, USER_DATA_OP_SHIFT};
 use quorate_raft::Instant;
 use quorate_ring::Ring;
@@ -11,6 +12,10 @@ use std::io;
 /// Once half this many bytes of a large frame have arrived, the rest may be received directly into
 /// a buffer for that frame.
 const RECEIVE_BUFFER_BYTES_MAX: usize = 32 * 1024;
+
+/// The size from which the delivery of a response to a voter is tracked. A leader that needs this
+/// voter resigns if an untracked response takes longer than the progress timeout.
+const TRACKED_VOTER_RESPONSE_BYTES_MIN: usize = 8 * 1024;
 
 impl ConnectionSet {
     /// Returns the total bytes received and sent on the set's sockets.
@@ -155,7 +160,11 @@ impl ConnectionSet {
                 // The peer has read the earlier bytes, so the time for these begins.
                 (open.is_sending, open.sent_bytes, open.last_send_progress_at) =
                     (true, 0, self.now);
-                if self.listener_kind == ListenerKind::Controller && bytes >= SHARE_BYTES {
+                let tracked_bytes_min = match open.caller {
+                    Caller::Voter(_) => TRACKED_VOTER_RESPONSE_BYTES_MIN,
+                    _ => SHARE_BYTES,
+                };
+                if self.listener_kind == ListenerKind::Controller && bytes >= tracked_bytes_min {
                     large.push(index);
                 }
                 if is_piece {

@@ -53,6 +53,25 @@ fn large_batch_commits_over_low_bandwidth_links_without_an_election() -> TestRes
 }
 
 #[test]
+fn leader_on_a_thin_link_commits_a_large_batch_if_no_other_voter_could_lead() -> TestResult {
+    let mut voters = voters(3)
+        .failure_detection(FailureDetection::Fixed)
+        .network(Network::default())
+        .start()?;
+    let before = voters.leader()?;
+    let leader = before.leader_id;
+    voters.kill(voters.others(leader)[0])?;
+    limit_bandwidth(&voters, leader, u32::try_from(RESPONSE_RATE_MIN * 3 / 4)?);
+    client(&voters, leader)?.send_produce(&batch(&vec![7; LARGE / 10]))?;
+    let after = wait_for("the commit", || {
+        let said = voters.describe(leader)?;
+        (said.high_watermark > before.high_watermark).then_some(said)
+    });
+    assert_eq!(after.leader_epoch, before.leader_epoch);
+    Ok(())
+}
+
+#[test]
 fn leader_on_a_link_below_the_minimum_bandwidth_is_replaced() -> TestResult {
     let voters = voters(3)
         .failure_detection(FailureDetection::Fixed)

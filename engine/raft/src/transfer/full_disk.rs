@@ -120,12 +120,18 @@ impl Raft {
             self.resign(now, cause.reason(), out);
             return;
         }
-        let pause_ms = if has_tried {
+        let mut pause_ms = if has_tried {
             fetch_timeout_ms
         } else {
             self.config.election_timeout_ms
         };
-        leader.transfer_state.disk_problem_transfer_at = Some(now.plus_ms(pause_ms));
+        if cause == TransferCause::DamagedLog {
+            // The next attempt aborts this one, whose two steps may wait for slow disks.
+            pause_ms += 2 * self.log_drain_ms(now, successor);
+        }
+        if let State::Leader(leader) = &mut self.state {
+            leader.transfer_state.disk_problem_transfer_at = Some(now.plus_ms(pause_ms));
+        }
         self.begin_transfer(now, successor, cause, None, out);
     }
 

@@ -211,6 +211,19 @@ fn leader_with_a_stalled_disk_hands_over_although_the_election_is_slow() {
 }
 
 #[test]
+fn leader_with_a_damaged_log_hands_over_although_the_other_disks_are_slow() {
+    let mut load = Load::new(&[], [HEALTHY, disk(1_700), disk(1_700)]);
+    assert_eq!(load.run(9_000), None);
+    let range = OffsetRange {
+        first: Offset(0),
+        end: Offset(1),
+    };
+    let leader = &mut load.leader;
+    leader.act(|raft, now, out| raft.on_log_damaged(now, range, out));
+    assert!(load.run(10_000).is_some());
+}
+
+#[test]
 fn leader_that_stops_or_has_a_full_disk_hands_over_although_the_election_is_slow() {
     let causes: [fn(&mut Raft, Instant, &mut Outputs); 2] = [Raft::shutdown, |raft, now, out| {
         raft.on_disk_room(now, false, out);
