@@ -8,8 +8,8 @@
 //! for 0 bytes. Every KIP-595 leader counts it as contact. Kafka and older releases still return a
 //! batch, which the follower ignores. A keep-alive also reveals a dead leader.
 //!
-//! A full disk gets no keep-alives, and neither does one that has exhausted
-//! [`Raft::disk_patience_ms`]. A leader that needs such a disk should resign.
+//! The keep-alives end after [`Raft::disk_patience_ms`], so that a leader which needs a dead disk
+//! resigns.
 
 use crate::identity::stamp::SenderMetadata;
 use crate::message::{FetchRequest, FetchResponse, Request};
@@ -46,7 +46,6 @@ impl Raft {
         let may_send = !follower.leader_resigned
             && self.session_deadline().is_none()
             && self.requests.is_ready(self.leader_id()?)
-            && !self.is_disk_full()
             && !self.has_storage_failed
             && wait.last_contact_at.ms_since(wait.began_at) < self.disk_patience_ms();
         let interval_ms = self.config.fetch_timeout_ms / KEEP_ALIVES_PER_FETCH_TIMEOUT;

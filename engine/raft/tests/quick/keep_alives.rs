@@ -58,11 +58,14 @@ fn follower_stops_its_keep_alives_once_its_disk_counts_as_dead() {
     assert_eq!(follower.raft.role(), Role::Prospective);
 }
 
+/// A disk counts as full long before its last segment is, so it may still complete the flush.
 #[test]
-fn follower_with_a_full_disk_sends_no_keep_alive() {
+fn follower_with_a_full_disk_reports_that_in_its_keep_alives() {
     let mut follower = flushing_follower();
     follower.act(|raft, now, out| raft.on_disk_room(now, false, out));
-    assert_eq!(answer_fetches(&mut follower, 1_500), []);
+    let fetches = answer_fetches(&mut follower, 1_500);
+    assert_eq!(fetches.len(), 3);
+    assert!(fetches.iter().all(|fetch| fetch.trouble.is_full));
 }
 
 #[test]
