@@ -149,13 +149,16 @@ mod tests {
         one
     }
 
+    /// Returns the bytes that the client has acknowledged, unless its connection was closed.
+    fn acked_bytes(one: &SingleClientFixture) -> Option<u64> {
+        let open = one.connection_set.connection_by_index(0);
+        let open = open.filter(|open| !open.is_closing)?;
+        Some(delivered(&open.socket).unwrap().bytes)
+    }
+
     /// Reads until 12 KiB more are acknowledged, and lets a second pass. That is about 0.1 Mbit/s.
     fn read_for_a_second(one: &mut SingleClientFixture) {
-        let acked = |one: &SingleClientFixture| {
-            let open = one.connection_set.connection_by_index(0);
-            let open = open.filter(|open| !open.is_closing).expect("it stays open");
-            delivered(&open.socket).unwrap().bytes
-        };
+        let acked = |one: &SingleClientFixture| acked_bytes(one).expect("it stays open");
         let before = acked(one);
         while acked(one) < before + (12 << 10) {
             let _ = one.client.read(&mut [0; 1024]);
@@ -164,10 +167,17 @@ mod tests {
         one.run_iteration();
     }
 
+    /// Lets ten seconds pass without an acknowledgement, and counts the closed connections. The
+    /// kernel delays the last acknowledgements by its own clock, so each one restarts the count.
     fn closed_after_a_pause(one: &mut SingleClientFixture) -> u64 {
-        for _ in 0..10 {
+        let mut silent_seconds = 0;
+        let mut before = acked_bytes(one);
+        while silent_seconds < 10 {
             one.now = one.now.plus_ms(1_000);
             one.run_iteration();
+            let acked = acked_bytes(one);
+            silent_seconds = u32::from(acked == before) * (silent_seconds + 1);
+            before = acked;
         }
         one.connection_set.stats().idle_closed + one.connection_set.stats().shed
     }
