@@ -5,7 +5,8 @@
 //! connect, negotiate TLS, API versions and SASL, then send.
 //!
 //! A new request supersedes those in flight. Their link is dropped, so that a vote never waits
-//! behind a long-polling Fetch. Only the Fetches of one session are pipelined.
+//! behind a long-polling Fetch, unless the peer is distant. Otherwise only the Fetches of one
+//! session are pipelined.
 //!
 //! Nothing is sent twice here, because the core owns retries and backoff. Requests forwarded to the
 //! leader use separate links.
@@ -14,6 +15,7 @@ mod announcement;
 mod connect;
 pub mod directory;
 mod discovery;
+mod distance;
 mod event;
 mod forget;
 mod forward;
@@ -289,10 +291,12 @@ impl Peers {
         if let Some(&index) = self.link_index_by_peer.get(&to.id) {
             let link = self.links[index].as_mut().expect("a peer's link exists");
             let is_stuck = !link.protocol_state.is_ready()
-                && now.ms_since(link.opened_at) >= CONNECT_TIMEOUT_MS;
-            let idle =
-                link.in_flight_requests.is_empty() && !is_stuck && !link.is_login_expiring(now);
-            if idle && link.peer.endpoint == to.endpoint {
+                && now.ms_since(link.opened_at) >= CONNECT_TIMEOUT_MS
+                && !link.setup_timer.may_still_complete_step(now);
+            let is_free_soon = (link.in_flight_requests.front())
+                .is_none_or(|(_, _, sent_at)| link.setup_timer.may_still_respond(now, *sent_at));
+            let is_usable = is_free_soon && !is_stuck && !link.is_login_expiring(now);
+            if is_usable && link.peer.endpoint == to.endpoint {
                 link.queued_requests.clear();
                 link.queued_requests.push_back((id, request));
                 self.mark_dirty(index);
@@ -355,6 +359,7 @@ impl Peers {
         match kind {
             CompletionKind::Connected(Ok(())) => {
                 link.state = LinkState::Up;
+                link.setup_timer.on_step_completed(now);
                 self.connect_timeout_counts.remove(&link.peer.id);
                 self.mark_dirty(index);
             }

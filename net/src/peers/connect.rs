@@ -1,5 +1,6 @@
 //! Opens links: resolves the peer's host name and tries each address in order.
 
+use super::distance::SetupTimer;
 use super::link::{ForwardQueue, Link, LinkState, new_socket};
 use super::{OP_CONNECT, Peers, RECEIVE_BUFFER_BYTES, USER_DATA_OP_SHIFT};
 use quorate_client::outbound::Outbound;
@@ -84,6 +85,7 @@ impl Peers {
             address_hints: Vec::new(),
             describe_cluster_sent_at: None,
             opened_at: now,
+            setup_timer: SetupTimer::default(),
             next_correlation_id: 1,
             records_received_at: None,
             has_reported_endpoints: false,
@@ -175,6 +177,7 @@ impl Peers {
                     link.socket = Some(socket);
                     link.state = LinkState::Connecting;
                     link.dialled_address = Some((address, self.now));
+                    link.setup_timer = SetupTimer::start(self.now);
                     link.io_ops_in_flight += 1;
                     return self.abandon_slow_connect(index);
                 }

@@ -1,5 +1,6 @@
 //! One link to another node, and what is sent on it.
 
+use super::distance::SetupTimer;
 use crate::raft_wire::{self, Identity};
 use quorate_client::outbound::Outbound;
 use quorate_raft::{
@@ -55,6 +56,7 @@ pub(super) struct Link {
     /// the previous link.
     pub(super) has_reported_endpoints: bool,
     pub(super) opened_at: Instant,
+    pub(super) setup_timer: SetupTimer,
     pub(super) next_correlation_id: i32,
     /// When records last arrived from the leader, used to measure this follower's processing time.
     /// It is cleared when the next request is sent.

@@ -55,6 +55,9 @@ impl Peers {
             return;
         };
         link.awaiting_data_since = now;
+        if !link.is_handshake_processed {
+            link.setup_timer.on_step_completed(now);
+        }
         self.traffic.received_bytes.add(bytes);
         if link.receive_buffer.is_some() {
             link.protocol_state.input().return_large_frame_buffer(buf);

@@ -1,5 +1,6 @@
 //! Tests for host names that resolve slowly, change, or have several addresses.
 
+mod distance;
 mod forward;
 mod names;
 

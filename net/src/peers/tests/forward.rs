@@ -8,15 +8,15 @@ use quorate_wire::{ApiKey, ListenerKind};
 use std::io::{Read, Write};
 
 /// A leader that responds only when it is told to.
-struct Leader {
-    listener: TcpListener,
+pub(super) struct Leader {
+    pub(super) listener: TcpListener,
     connections: Vec<(TcpStream, Connection)>,
     /// The connection index and response handle of each received request.
     requests: Vec<(usize, Slot)>,
 }
 
 impl Leader {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let (listener, _) = listen();
         listener.set_nonblocking(true).unwrap();
         Self {
@@ -26,7 +26,7 @@ impl Leader {
         }
     }
 
-    fn turn(&mut self) {
+    pub(super) fn turn(&mut self) {
         let kind = ListenerKind::Controller;
         while let Ok((stream, _)) = self.listener.accept() {
             stream.set_nonblocking(true).unwrap();
