@@ -177,7 +177,8 @@ fn describe_replica(progress: &Progress) -> ReplicaDescription {
     ReplicaDescription {
         replica: progress.key,
         log_end_offset: progress.flushed_end_offset,
-        last_fetch: progress.last_fetch,
+        // A Fetch lasts until its response has arrived.
+        last_fetch: progress.last_fetch.max(progress.last_delivery_at),
         last_caught_up: progress.last_caught_up,
         trouble: progress.disk_problems,
     }

@@ -261,6 +261,7 @@ impl Raft {
             self.session_deadline(),
             self.silence_deadline(),
             self.keep_alive_deadline(),
+            self.head_start_deadline(),
             self.discovery.next_check_at,
         ])
     }

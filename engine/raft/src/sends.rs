@@ -128,7 +128,10 @@ impl Raft {
         let State::Resigned(resigned) = &self.state else {
             return;
         };
-        let preferred = resigned.preferred_successors.clone();
+        let mut preferred = resigned.preferred_successors.clone();
+        if resigned.head_start.is_some() {
+            preferred.truncate(1);
+        }
         let has_slow_disk = resigned.has_slow_disk;
         let unacknowledged = resigned.unacknowledged_voters.clone();
         for voter in self.voters_ready_for_request(&unacknowledged) {

@@ -50,6 +50,7 @@ impl Raft {
         self.maybe_append_leader_change(now, out);
         self.election.release_held_responses(out);
         self.request_leadership_confirmation(now, out);
+        self.advance_head_start(now);
         self.send_requests(now, out);
         self.poll_failure_detector(now);
         if self.discovery.next_check_at.is_some_and(|due| due <= now) {

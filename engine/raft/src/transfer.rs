@@ -9,7 +9,7 @@
 //!    dead successor. A distant successor would never reach a high watermark that keeps rising.
 //! 2. The leader pauses appends until its whole log is committed and flushed by the successor.
 //! 3. The leader resigns and names the successor first. Having the longest log, the successor wins
-//!    immediately, and no appended record is lost.
+//!    immediately, and no appended record is lost. A distant successor gets a `head_start`.
 //!
 //! Paused appends wait in the node, because rejected clients would search for a leader that does
 //! not exist yet.
@@ -24,6 +24,7 @@
 pub(crate) mod election_cost;
 pub(crate) mod eligibility;
 pub(crate) mod full_disk;
+pub(crate) mod head_start;
 mod key_index;
 pub(crate) mod slow_disk;
 pub(crate) mod trouble;
@@ -111,6 +112,7 @@ impl TransferCause {
 pub(crate) struct Transfer {
     pub(crate) successor: NodeId,
     pub(crate) cause: TransferCause,
+    began_at: Instant,
     /// The time at which the transfer is aborted.
     deadline: Instant,
     /// The time that each step of the transfer may take, in ms.
@@ -329,6 +331,7 @@ impl Raft {
             leader.transfer_state.active_transfer = Some(Transfer {
                 successor,
                 cause,
+                began_at: now,
                 deadline: now.plus_ms(step_timeout_ms),
                 step_timeout_ms,
                 requester,

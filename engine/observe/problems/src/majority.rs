@@ -55,7 +55,7 @@ impl LostMajority {
             };
             // A node that has returned with an empty disk is not the voter.
             let is_gone = problems.iter().any(concerns_voter) || raft.has_wrong_directory_id(*id);
-            *id != raft.node_id() && is_gone
+            *id != raft.node_id() && is_gone && !raft.is_delivering_to(now, *id)
         };
         let voters = raft.voters().voters();
         let ids = voters.iter().map(|voter| voter.key.id);

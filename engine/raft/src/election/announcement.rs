@@ -103,6 +103,7 @@ impl Raft {
         self.on_leader_resigned(now, &request.preferred_candidates);
         if request.has_slow_disk {
             self.lower_leader_priority(now, request.leader_id);
+            self.accept_thin_links_if_receiving(now);
         }
         Ok(())
     }

@@ -6,7 +6,7 @@
 //!
 //! If a majority receives more slowly than that, the leader's own link is probably the bottleneck,
 //! and the leader resigns. It stays if the other voters have no majority without it, or if it was
-//! elected again after such a resignation, because a slow link is then better than none.
+//! elected after such a resignation, because a slow link is then better than none.
 //!
 //! The flow of bytes never renews the leader's read lease, because the kernel acknowledges bytes
 //! even for a suspended process.
@@ -118,6 +118,27 @@ impl Raft {
             self.on_voter_contact(now, id);
             self.mark_receiving_voter_alive(now, id);
         }
+    }
+
+    /// Handles a leader's resignation for being too slow. If it interrupted a response to this
+    /// follower, the link was the cause. The next leader then stays even if its links are slow too,
+    /// or every voter would resign in turn.
+    pub(crate) fn accept_thin_links_if_receiving(&mut self, now: Instant) {
+        if matches!(&self.state, State::Follower(follower) if follower.receiving_until > now) {
+            self.thin_links_accepted_until = now.plus_ms(THIN_LINKS_ACCEPTED_MS);
+        }
+    }
+
+    /// Returns whether this replica leads, and voter `id` is receiving a large response from it.
+    /// Other requests to that voter may time out meanwhile, although it is alive.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_delivering_to(&self, now: Instant, id: NodeId) -> bool {
+        let State::Leader(leader) = &self.state else {
+            return false;
+        };
+        let delivered_at = leader.voters.get(&id).and_then(|one| one.last_delivery_at);
+        delivered_at.is_some_and(|at| now.ms_since(at) < self.config.fetch_timeout_ms)
     }
 
     /// Resigns because no majority has had contact for the progress timeout, unless a majority is

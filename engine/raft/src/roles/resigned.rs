@@ -8,6 +8,7 @@
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::transfer::TransferCause;
+use crate::transfer::head_start::HeadStart;
 use crate::types::{Instant, NodeId, ReplicaKey};
 use alloc::vec::Vec;
 
@@ -20,6 +21,8 @@ pub(crate) struct Resigned {
     pub(crate) unacknowledged_voters: Vec<NodeId>,
     /// The preferred successors to send in EndQuorumEpoch, best first.
     pub(crate) preferred_successors: Vec<ReplicaKey>,
+    /// The head start of the first preferred successor. No other one is named while it lasts.
+    pub(crate) head_start: Option<HeadStart>,
     /// Whether the leader resigned because of a slow disk.
     pub(crate) has_slow_disk: bool,
     /// Whether the leader resigned during a leadership transfer or with a full disk, and so leaves
@@ -43,12 +46,15 @@ impl Raft {
         let has_slow_disk =
             transfer.is_some_and(|transfer| transfer.cause == TransferCause::SlowDisk);
         let is_transfer_finished = leader.is_transfer_finished(self.log.end());
+        let head_start = self.plan_head_start(now, leader);
         let expected_successor = transfer
             .filter(|transfer| transfer.cause == TransferCause::Priority && is_transfer_finished);
         self.leader_eligibility
             .set_expected_successor(expected_successor.map(|transfer| transfer.successor));
         let defers_to_successors = transfer.is_some() || self.is_disk_full();
-        let mut resigned = self.new_resigned_state(now, preferred);
+        let timer_start = head_start.map_or(now, |start| start.ends_at);
+        let mut resigned = self.new_resigned_state(timer_start, preferred);
+        resigned.head_start = head_start;
         resigned.leaves_election_to_successors = defers_to_successors;
         resigned.has_slow_disk = has_slow_disk;
         if has_slow_disk {
@@ -84,6 +90,7 @@ impl Raft {
             election_deadline: self.random_election_deadline(now),
             unacknowledged_voters: self.other_voters().collect(),
             preferred_successors,
+            head_start: None,
             has_slow_disk: false,
             leaves_election_to_successors: false,
             campaigns_immediately: false,

@@ -8,7 +8,8 @@
 //! The leader measures each voter's flush as the time from sending records to their
 //! acknowledgement, which works with every KIP-595 follower. That time includes the network, so a
 //! voter that looks slow is sent a BeginQuorumEpoch to measure the round trip alone. A voter
-//! without recent measurements counts as quick.
+//! without measurements counts as quick. Measurements do not expire, because an idle quorum has no
+//! evidence that a disk has recovered.
 
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
@@ -25,9 +26,6 @@ const FLUSHES_PER_ELECTION: u64 = 20;
 /// The flushes until a voter has the whole log: the one in progress, the next one, and a margin.
 const FLUSHES_TO_DRAIN_LOG: u64 = 3;
 
-/// The age after which a measurement is forgotten, because the disk of an idle quorum may recover.
-const MEASUREMENT_LIFETIME_MS: u64 = 30_000;
-
 /// Measures how long a voter takes to flush records, one write at a time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FlushTimer {
@@ -35,7 +33,6 @@ pub(crate) struct FlushTimer {
     pending_write: Option<(Offset, Instant)>,
     /// The durations of the last two writes in ms, the newest first.
     durations_ms: [u64; 2],
-    measured_at: Instant,
     /// The time at which a measurement of the round trip began, while it is in progress.
     probed_at: Option<Instant>,
     round_trip_ms: u64,
@@ -51,7 +48,6 @@ impl FlushTimer {
     pub(crate) fn on_flushed(&mut self, now: Instant, end: Offset) {
         if let Some((_, began_at)) = self.pending_write.take_if(|(offset, _)| *offset < end) {
             self.durations_ms = [now.ms_since(began_at), self.durations_ms[0]];
-            self.measured_at = now;
         }
     }
 
@@ -69,12 +65,16 @@ impl FlushTimer {
         self.pending_write.map_or(0, |(_, at)| now.ms_since(at))
     }
 
+    /// Returns how long the last write took until its acknowledgement arrived, in ms.
+    pub(crate) fn last_write_ms(&self) -> u64 {
+        self.durations_ms[0]
+    }
+
     /// Returns the time that a flush is known to take, in ms. A single slow one is ignored once it
     /// has completed.
     fn flush_ms(&self, now: Instant) -> u64 {
-        let is_recent = now.ms_since(self.measured_at) < MEASUREMENT_LIFETIME_MS;
         let [newest, before] = self.durations_ms;
-        let usual_ms = u64::from(is_recent) * newest.min(before);
+        let usual_ms = newest.min(before);
         usual_ms
             .max(self.pending_ms(now))
             .saturating_sub(self.round_trip_ms)
@@ -187,13 +187,13 @@ mod tests {
     }
 
     #[test]
-    fn only_repeated_and_recent_slow_flushes_count() {
+    fn only_repeated_slow_flushes_count_and_idle_time_changes_nothing() {
         let cases: [(&[u64], u64, u64); 5] = [
             (&[], 0, 0),
             (&[2, 9_000], 0, 2),
             (&[700, 800], 0, 700),
             (&[700, 800, 3], 0, 3),
-            (&[700, 800], MEASUREMENT_LIFETIME_MS, 0),
+            (&[700, 800], 3_600_000, 700),
         ];
         for (durations_ms, idle_ms, expected_ms) in cases {
             let (timer, now) = timer_after(durations_ms);

@@ -269,3 +269,34 @@ fn leader_on_a_thin_link_stays_if_the_others_have_no_majority() {
     leader.elapse(3_000);
     assert_eq!(leader.raft.role(), Role::Resigned, "nothing arrives");
 }
+
+#[test]
+fn voter_that_receives_slowly_is_described_as_fetching() {
+    let mut leader = Replica::leader();
+    assert!(stays_on_thin_links(&mut leader, &[2]));
+    let now = leader.now;
+    assert!(leader.raft.is_delivering_to(now, 2));
+    assert!(!leader.raft.is_delivering_to(now, 3));
+    let voters = leader.raft.describe(now).unwrap().voters;
+    assert_eq!(voters[1].last_fetch, Some(now));
+}
+
+#[test]
+fn successor_of_a_leader_on_thin_links_stays_but_that_of_a_slow_disk_does_not() {
+    for was_receiving in [true, false] {
+        let mut voter = Replica::voter(1, Some(2), 3);
+        if was_receiving {
+            voter.raft.on_response_arriving(voter.now, 2, ENOUGH / 2);
+        }
+        voter.take_sent();
+        voter.request(Request::EndQuorumEpoch(EndQuorumEpochRequest {
+            leader_id: 2,
+            epoch: Epoch(1),
+            preferred_candidates: vec![key(3), key(1)],
+            endpoint: Some(endpoint(2)),
+            has_slow_disk: true,
+        }));
+        let mut leader = voter.elected();
+        assert_eq!(stays_on_thin_links(&mut leader, &[2, 3]), was_receiving);
+    }
+}

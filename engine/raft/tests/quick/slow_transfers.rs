@@ -46,6 +46,8 @@ struct Load {
     writers: [Writer; 3],
     /// The BeginQuorumEpoch requests in flight, with the times of their responses.
     announcements: Vec<(NodeId, RequestId, Instant)>,
+    /// The EndQuorumEpoch requests in flight.
+    resignation_requests: Vec<(NodeId, RequestId)>,
     /// The time for which appends have been refused, in ms.
     paused_ms: u64,
 }
@@ -66,6 +68,7 @@ impl Load {
             leader,
             writers,
             announcements: Vec::new(),
+            resignation_requests: Vec::new(),
             paused_ms: 0,
         }
     }
@@ -82,9 +85,13 @@ impl Load {
         for (id, writer) in (1..).zip(&mut self.writers) {
             writer.step(id, &mut self.leader);
         }
+        let mut successor = None;
         for (to, id, request) in self.leader.take_sent() {
             match request {
-                Request::EndQuorumEpoch(end) => return Some(end.preferred_candidates[0].id),
+                Request::EndQuorumEpoch(end) => {
+                    self.resignation_requests.push((to, id));
+                    successor = Some(end.preferred_candidates[0].id);
+                }
                 Request::BeginQuorumEpoch(_) => {
                     let pace = self.writers[usize::try_from(to - 1).unwrap()].pace;
                     let answered_at = now.plus_ms(pace.round_trip_ms);
@@ -102,7 +109,44 @@ impl Load {
             leader.act(|raft, now, out| raft.on_response(now, from, id, &accepted, &[], out));
         }
         self.leader.done.clear();
-        None
+        successor
+    }
+
+    /// Acknowledges the resignation for five seconds, while no voter starts an election. Returns
+    /// the notices that voter 2 gets after the first: the time in ms, and the successors named.
+    fn later_notices(&mut self) -> Vec<(u64, Vec<NodeId>)> {
+        let leader = &mut self.leader;
+        let (resigned_at, info) = (leader.now, leader.raft.leader_info());
+        let accepted = Response::EndQuorumEpoch(EpochResponse {
+            error: ErrorCode::NONE,
+            leader: info.clone(),
+        });
+        let not_leader = Response::Fetch(FetchResponse {
+            error: ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            ..fetch_response(1, info.epoch.0, None)
+        });
+        for (from, id) in self.resignation_requests.drain(..) {
+            leader.act(|raft, now, out| raft.on_response(now, from, id, &accepted, &[], out));
+        }
+        let mut notices = Vec::new();
+        for _ in 0..5_000 / STEP_MS {
+            leader.elapse(STEP_MS);
+            for (from, id, request) in leader.take_sent() {
+                let response = match request {
+                    Request::EndQuorumEpoch(end) => {
+                        let named = end.preferred_candidates.iter().map(|key| key.id);
+                        if from == 2 {
+                            notices.push((leader.now.ms_since(resigned_at), named.collect()));
+                        }
+                        &accepted
+                    }
+                    Request::Fetch(_) => &not_leader,
+                    _ => continue,
+                };
+                leader.act(|raft, now, out| raft.on_response(now, from, id, response, &[], out));
+            }
+        }
+        notices
     }
 
     fn request_transfer(&mut self, to: NodeId) {
@@ -153,6 +197,34 @@ fn transfer_under_load_reaches_a_distant_voter() {
         assert_eq!(load.run(2_000), Some(3), "{round_trip_ms} ms");
         assert!(load.paused_ms <= round_trip_ms + 3 * STEP_MS);
     }
+}
+
+#[test]
+fn near_voter_is_held_back_while_a_distant_successor_may_be_campaigning() {
+    let mut load = Load::new(&[], [HEALTHY, HEALTHY, distance(300)]);
+    assert_eq!(load.run(1_000), None);
+    load.request_transfer(3);
+    assert_eq!(load.run(2_000), Some(3));
+    let mut notices = load.later_notices();
+    let (ended_ms, ranking) = notices.pop().unwrap();
+    assert_eq!(ranking, [3, 2], "the successor may have died");
+    assert!((1_500..2_300).contains(&ended_ms), "{ended_ms} ms");
+    let mut previous_ms = 0;
+    for (at_ms, named) in notices {
+        assert_eq!(named, [3]);
+        assert!(at_ms - previous_ms < 700, "{previous_ms} to {at_ms} ms");
+        previous_ms = at_ms;
+    }
+    assert!(ended_ms - previous_ms < 700);
+}
+
+#[test]
+fn near_successor_gets_no_head_start() {
+    let mut load = Load::new(&[], [HEALTHY; 3]);
+    assert_eq!(load.run(1_000), None);
+    load.request_transfer(3);
+    assert_eq!(load.run(2_000), Some(3));
+    assert_eq!(load.later_notices(), []);
 }
 
 #[test]
