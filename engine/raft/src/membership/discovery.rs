@@ -170,9 +170,12 @@ impl Raft {
             .address_hints
             .iter()
             .map(|(endpoint, _)| endpoint);
-        // A self-formatting node also uses its configured voters as bootstrap servers.
+        // A self-formatting node also uses its configured voters as bootstrap servers. So does a
+        // node on a new disk whose log ends where its former directory was the only voter.
+        let has_nobody_to_ask = !self.is_voter() && self.other_voters().next().is_none();
+        let uses_listed = has_nobody_to_ask || self.bootstrap.formats_own_directory();
         let listed = self.config.voters.voters().iter().map(|one| &one.endpoint);
-        let listed = listed.filter(|one| one.is_known() && self.bootstrap.formats_own_directory());
+        let listed = listed.filter(move |one| one.is_known() && uses_listed);
         let all = servers
             .chain(voters)
             .chain(listed)

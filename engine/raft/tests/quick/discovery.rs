@@ -189,3 +189,34 @@ fn reported_voter_address_is_used_only_after_a_successful_probe() {
     live(&mut replica, 2_500, &[(8, process(2, 2, 8))]);
     assert_eq!(replica.raft.voter_address(2), Some(&endpoint(8)));
 }
+
+#[test]
+fn new_disk_whose_log_names_only_its_former_directory_probes_the_configured_voters() {
+    let former = ReplicaKey { id: 3, ..key(9) };
+    for (sole_voter, expected) in [(former, vec![1, 2]), (key(3), Vec::new())] {
+        let election = ElectionState {
+            epoch: Epoch(1),
+            leader_id: None,
+            voted: None,
+        };
+        let mut stored = StoredState::plain(election, log_state(&[(1, 0)], 3));
+        stored.voters = vec![VotersRecord {
+            offset: Offset(1),
+            voters: VoterSet::new(vec![Voter {
+                key: sole_voter,
+                endpoint: endpoint(3),
+            }]),
+            order: vec![3],
+            reassignment: None,
+        }];
+        stored.process_identities = Some((process(3, 1, 3), Vec::new()));
+        let mut replica = Replica::open(config(3, &[1, 2, 3]), stored);
+        replica.elapse(FETCH_TIMEOUT_MS);
+        let probes = take_probes(&mut replica);
+        let asked: Vec<Endpoint> = probes.into_iter().map(|one| one.0.endpoint).collect();
+        assert_eq!(
+            asked,
+            expected.into_iter().map(endpoint).collect::<Vec<_>>()
+        );
+    }
+}
