@@ -9,6 +9,9 @@
 //!
 //! Disks may take several fetch timeouts for one vote. Delays and pauses stay below the fetch
 //! timeout, because a node that is silent for longer is dead by definition.
+//!
+//! A quorum with a voter that lacks pre-votes gets no slow disks. Its candidates raise the epoch
+//! without asking, which can keep a slow voter from ever campaigning (docs/maintenance.md).
 
 use crate::faults::plan::Phase;
 use crate::faults::voters::node_id_to_index;
@@ -34,7 +37,10 @@ impl World {
         let per_mille = rng.pick(&[400, 700, 1000]);
         for node in 0..self.scenario.nodes() {
             if rng.chance(per_mille) {
-                let parts = SlowParts::random(rng, election_timeout);
+                let mut parts = SlowParts::random(rng, election_timeout);
+                if self.scenario.without_pre_vote.is_some() {
+                    parts.flush_delay = 0;
+                }
                 let text = format_args!("stays slow: {parts:?}");
                 self.trace.print_line(self.now, node, text);
                 self.set_slow_parts(node, parts);
