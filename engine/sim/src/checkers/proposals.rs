@@ -1,13 +1,19 @@
-//! Checks that each proposal is committed at most once, in the order in which its node proposed it,
-//! and that the caller receives the correct result. Each proposal has a unique timestamp, which
+//! Checks that each proposal is committed at most once, in the order in which its process proposed
+//! it, and that the caller receives the correct result. Each proposal has a unique timestamp, which
 //! identifies its batch in the log.
+//!
+//! There is no order across a restart, because the network can deliver a dead process's request
+//! after those of its successor.
 
 use quorate_state::Error;
 use std::collections::BTreeMap;
 
+/// A node's index and incarnation number.
+type Process = (usize, u64);
+
 #[derive(Debug)]
 struct TrackedProposal {
-    node: usize,
+    process: Process,
     required_epoch: Option<u32>,
     offset: Option<u64>,
     is_refused: bool,
@@ -17,8 +23,8 @@ struct TrackedProposal {
 #[derive(Debug, Default)]
 pub(crate) struct ProposalChecker {
     proposals_by_timestamp: BTreeMap<i64, TrackedProposal>,
-    /// The timestamp of each node's last committed proposal.
-    last_committed_by_node: BTreeMap<usize, i64>,
+    /// The timestamp of each process's last committed proposal.
+    last_committed_by_process: BTreeMap<Process, i64>,
 }
 
 impl ProposalChecker {
@@ -26,7 +32,7 @@ impl ProposalChecker {
     /// `now_ms`.
     pub(crate) fn on_proposed(
         &mut self,
-        node: usize,
+        process: Process,
         required_epoch: Option<u32>,
         now_ms: i64,
     ) -> i64 {
@@ -37,7 +43,7 @@ impl ProposalChecker {
         self.proposals_by_timestamp.insert(
             time,
             TrackedProposal {
-                node,
+                process,
                 required_epoch,
                 offset: None,
                 is_refused: false,
@@ -62,8 +68,12 @@ impl ProposalChecker {
             fault("was reported as not committed")
         } else if proposed.required_epoch.is_some_and(|only| only != epoch) {
             fault("is committed in another epoch than it has named")
-        } else if self.last_committed_by_node.insert(proposed.node, time) > Some(time) {
-            fault("follows a later one of its node")
+        } else if self
+            .last_committed_by_process
+            .insert(proposed.process, time)
+            > Some(time)
+        {
+            fault("follows a later one of its process")
         } else {
             Ok(())
         }
@@ -98,10 +108,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn proposal_of_a_dead_process_may_follow_one_of_its_successor() {
+        let mut all = ProposalChecker::default();
+        let [old, new] = [(1, 1), (1, 2)].map(|process| all.on_proposed(process, None, 0));
+        assert_eq!(all.on_committed(new, 5, 1), Ok(()));
+        assert_eq!(all.on_committed(old, 6, 1), Ok(()));
+    }
+
+    #[test]
     fn each_violated_proposal_guarantee_is_detected() {
         let mut all = ProposalChecker::default();
         let [early, good, refused, fenced] =
-            [None, None, None, Some(7)].map(|only| all.on_proposed(1, only, 0));
+            [None, None, None, Some(7)].map(|only| all.on_proposed((1, 1), only, 0));
         assert!(all.on_result(good, &Ok(5)).is_err());
         assert_eq!(all.on_committed(good, 5, 1), Ok(()));
         assert_eq!(all.on_result(good, &Ok(5)), Ok(()));

@@ -155,6 +155,7 @@ impl World {
             return;
         };
         let epoch = running.member.replica.raft().epoch();
+        let process = (node, self.nodes[node].incarnation);
         let now_ms = self.wall_ms();
         let program = self
             .application
@@ -171,7 +172,7 @@ impl World {
         });
         let time = program
             .proposal_checker
-            .on_proposed(node, proposal.only_in_epoch, now_ms);
+            .on_proposed(process, proposal.only_in_epoch, now_ms);
         let made =
             program
                 .state_machine_under_test
