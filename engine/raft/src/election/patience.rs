@@ -136,8 +136,10 @@ impl Raft {
     /// Records that `rival` is a candidate in the same epoch. It has lost the former leader too, so
     /// its earlier refusal of a pre-vote says nothing about the next one.
     pub(crate) fn on_rival_candidate(&mut self, rival: NodeId) {
+        let has_lower_id = rival < self.local_id();
         if let State::Candidate(candidate) = &mut self.state {
             candidate.pre_vote_refusers.retain(|id| *id != rival);
+            candidate.has_rival_with_lower_id |= has_lower_id;
         }
     }
 }

@@ -22,6 +22,8 @@ pub(crate) struct Candidate {
     pub(crate) tally: VoteTally,
     /// The voters that refused the pre-vote before this candidacy, and may refuse the next one too.
     pub(crate) pre_vote_refusers: Vec<NodeId>,
+    /// Whether a voter with a lower id is a candidate in the same epoch.
+    pub(crate) has_rival_with_lower_id: bool,
     /// Whether the election is lost and a retry has been scheduled.
     has_lost: bool,
     /// The voters that have yet to be notified that this candidate is shutting down.
@@ -61,6 +63,7 @@ impl Raft {
             started_at: now,
             election_deadline: self.random_election_deadline(now),
             tally: self.new_vote_tally(),
+            has_rival_with_lower_id: false,
             has_lost: false,
             voters_to_notify_of_withdrawal: Vec::new(),
         }
@@ -163,7 +166,11 @@ impl Raft {
         // Give a winner time to persist its leadership, which takes about as long as the votes did.
         // The random part keeps two candidates from splitting the vote again.
         let winner_ms = u64::from(waits_for_winner) * now.ms_since(state.started_at);
-        let again = now.plus_ms(winner_ms + 1 + self.rng.next_below(pause.max(least_ms)));
+        let random_range_ms = pause.max(least_ms);
+        // If the round trip is longer than that part, the rival with the lowest id goes first.
+        let gives_way = state.has_rival_with_lower_id && winner_ms > random_range_ms;
+        let rival_ms = u64::from(gives_way) * (winner_ms + random_range_ms);
+        let again = now.plus_ms(winner_ms + rival_ms + 1 + self.rng.next_below(random_range_ms));
         state.election_deadline = state.election_deadline.min(again);
     }
 }

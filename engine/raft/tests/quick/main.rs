@@ -25,4 +25,5 @@ mod scenarios;
 mod silence;
 mod slow_transfers;
 mod slow_votes;
+mod split_votes;
 mod transfers;
