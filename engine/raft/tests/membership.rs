@@ -290,6 +290,12 @@ fn three_voters_are_replaced_by_three_others_one_at_a_time() {
     let mut cluster = start(7);
     let mut chance = Chance(7);
     let mut seen = SafetyChecker::default();
+    let knows_observers = |cluster: &Cluster, _: &SafetyChecker| {
+        let view = leader(cluster).and_then(|id| cluster.raft(id).describe(cluster.nodes[&id].now));
+        view.is_some_and(|view| view.observers.len() == 3)
+    };
+    let what = "the observers do not fetch";
+    run_without_faults(&mut cluster, &mut seen, &mut chance, what, knows_observers);
     introduce(&mut cluster);
     let first = leader(&cluster).expect("a leader");
     let target: Vec<ReplicaKey> = [4, 5, 6].map(|id| voter(&cluster, id).key).to_vec();
