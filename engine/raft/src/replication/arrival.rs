@@ -137,8 +137,8 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        let delivered_at = leader.voters.get(&id).and_then(|one| one.last_delivery_at);
-        delivered_at.is_some_and(|at| now.ms_since(at) < self.config.fetch_timeout_ms)
+        let voter = leader.voters.get(&id);
+        voter.is_some_and(|voter| voter.has_received_within(now, self.config.fetch_timeout_ms))
     }
 
     /// Resigns because no majority has had contact for the progress timeout, unless a majority is
@@ -148,10 +148,7 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        let is_receiving = |voter: &Progress| {
-            let delivered_at = voter.last_delivery_at;
-            delivered_at.is_some_and(|at| now.ms_since(at) < recent_ms)
-        };
+        let is_receiving = |voter: &Progress| voter.has_received_within(now, recent_ms);
         let is_reached =
             |voter: &&Progress| is_receiving(voter) || voter.has_fetched_within(now, recent_ms);
         let reached = leader.voters.values().filter(is_reached).count();

@@ -213,6 +213,12 @@ impl Progress {
         self.last_fetch.is_some_and(|at| now.ms_since(at) < ms)
     }
 
+    /// Returns whether bytes of a large response have reached the replica in the last `ms`.
+    pub(crate) fn has_received_within(&self, now: Instant, ms: u64) -> bool {
+        self.last_delivery_at
+            .is_some_and(|at| now.ms_since(at) < ms)
+    }
+
     /// Returns whether the replica fetched within the last `ms` milliseconds and is still
     /// connected.
     pub(crate) fn is_live(&self, now: Instant, ms: u64) -> bool {
