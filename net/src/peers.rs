@@ -22,6 +22,7 @@ mod forward;
 mod handshake;
 mod link;
 mod names;
+mod packet_loss;
 pub(crate) mod reachability;
 mod review;
 pub(crate) mod round_trip;

@@ -6,9 +6,10 @@
 //! covers only the path to the proxy.
 //!
 //! Frequent large responses raise the estimate enough to turn pipelining on, so that a follower
-//! receives records while it writes earlier ones.
+//! receives records while it writes earlier ones. So does packet loss (`packet_loss.rs`).
 
 use super::Peers;
+use super::packet_loss::LossDetector;
 use quorate_raft::Instant;
 use quorate_wire::ApiResponse;
 
@@ -28,8 +29,14 @@ const LEADER_PROCESSING_BYTES_PER_US: u64 = 50;
 /// verified. The first bound is high enough to keep pipelining on, but not to turn it on.
 const RTT_FLOOR_US_BY_RESPONSE_SIZE: [(u64, u64); 2] = [(64 << 10, 400), (128 << 10, 800)];
 
+/// The lower bound on the reported round-trip time while the link loses packets. It selects a
+/// pipeline depth of 8.
+const LOSSY_LINK_RTT_FLOOR_US: u64 = 2_400;
+
 #[derive(Default)]
 pub(crate) struct RoundTripEstimator {
+    /// The only state that outlasts a measurement period.
+    loss_detector: LossDetector,
     period_started_at: Instant,
     response_count: u32,
     shortest_round_trip_us: u64,
@@ -53,6 +60,7 @@ impl RoundTripEstimator {
             let us = (now.0.saturating_sub(sent.0) / 1000).saturating_sub(held_us);
             self.shortest_round_trip_us = self.shortest_round_trip_us.min(us);
             let bytes = response.record_bytes() as u64;
+            self.loss_detector.on_response(sent, now, us, bytes);
             self.smallest_response_bytes = self.smallest_response_bytes.min(bytes);
             for (count, (least, _)) in self
                 .large_response_counts
@@ -75,22 +83,56 @@ impl RoundTripEstimator {
         let frequent = sizes.filter(|(count, _)| **count >= SAMPLES_PER_PERIOD_MIN);
         frequent.map(|(_, (_, as_us))| as_us).fold(us, u64::max)
     }
+
+    /// Ends the measurement period, and returns the round-trip time to report.
+    fn finish_period(&mut self, now: Instant) -> u64 {
+        let us = self.estimate_us();
+        (self.response_count, self.large_response_counts) = (0, [0; 2]);
+        if self.loss_detector.is_lossy(now) {
+            us.max(LOSSY_LINK_RTT_FLOOR_US)
+        } else {
+            us
+        }
+    }
 }
 
 impl Peers {
     /// Returns the round-trip time to the leader, once per measurement period. Frequent large
-    /// responses raise the estimate.
+    /// responses and packet loss raise the estimate.
     pub fn take_round_trip_us(&mut self) -> Option<u64> {
         let period = self.round_trip.as_mut()?;
         let is_over = period.response_count >= SAMPLES_PER_PERIOD_MIN
             && self.now.ms_since(period.period_started_at) >= MEASUREMENT_PERIOD_MS;
-        is_over.then(|| std::mem::take(period).estimate_us())
+        is_over.then(|| period.finish_period(self.now))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_wire::fetch::FetchResponse;
+
+    #[test]
+    fn timeouts_in_different_periods_raise_the_estimate_but_held_fetches_do_not() {
+        for (held_us, expected_us) in [(0, LOSSY_LINK_RTT_FLOOR_US), (199_900, 100)] {
+            let mut estimator = RoundTripEstimator::default();
+            let estimates = [1, 2, 3].map(|second| {
+                let sent = Instant(0).plus_ms(second * 1000);
+                let held = FetchResponse {
+                    held_us,
+                    ..FetchResponse::default()
+                };
+                let prompt = FetchResponse {
+                    held_us: 0,
+                    ..FetchResponse::default()
+                };
+                estimator.on_response(sent, Instant(sent.0 + 100_000), &prompt.into());
+                estimator.on_response(sent, sent.plus_ms(200), &held.into());
+                estimator.finish_period(sent.plus_ms(200))
+            });
+            assert_eq!(estimates, [100, 100, expected_us]);
+        }
+    }
 
     #[test]
     fn large_responses_raise_the_round_trip_estimate_only_if_frequent() {
