@@ -428,8 +428,9 @@ keys! {
          follower sends the next one after it has fsynced the previous records, as in Kafka. With \
          higher values, new records arrive during that fsync. By default, the depth depends on the \
          measured round-trip time: 1 below 0.8 ms, 4 at 1 ms, and 16 at 5.6 ms or more. The depth \
-         is at least 4 while many responses reach 128 KiB. Only Quorate leaders support \
-         pipelining, so the depth is 1 with a Kafka leader.";
+         is at least 4 while many responses reach 128 KiB. It is at least 8 for five minutes after \
+         three Fetches within 30 s have waited for TCP to retransmit a lost packet. Only Quorate \
+         leaders support pipelining, so the depth is 1 with a Kafka leader.";
     FETCH_HW_LINGER = "fetch.hw.linger.ms", millisecond_range(0), Value("5"),
         "The time for which a leader may delay a response that carries only a newer high \
          watermark. If new records arrive during the delay, one response carries both. Higher \
@@ -455,7 +456,8 @@ keys! {
     UNFLUSHED_BYTES_MAX = "log.unflushed.max.bytes", byte_range(MIB, 1024 * MIB), Value("16777216"),
         "The backpressure limit: a leader stops reading client requests while more than this \
          amount of appended data awaits an fsync. Higher values use more memory and make commits \
-         wait longer under overload. It must not be below `log.group.max.bytes`.";
+         wait longer under overload. Connections that append in bulk usually wait much earlier, \
+         without stopping the others. It must not be below `log.group.max.bytes`.";
     LOG_BYTES_MAX = "log.max.bytes", byte_range(-1, i64::MAX), Value("-1"),
         "The size quota of the log, which counts the batches and the newest snapshot. At 90 % of \
          the quota, the node raises an alarm. When the quota is reached, the leader refuses client \
@@ -463,11 +465,11 @@ keys! {
          holds at most an eighth of the quota. -1 means no limit.";
     CATCH_UP_BYTES = "fetch.catch.up.bytes.per.s", byte_range(MIB, 1024 * 1024 * MIB),
         Value("33554432"),
-        "The rate limit, per second, for the leader's disk reads on behalf of all lagging \
-         replicas. The limit applies only while clients append, and the leader adds twice the \
+        "The rate limit, per second, for the records and snapshots that the leader sends to all \
+         lagging replicas. It applies only while clients append, and the leader adds twice the \
          append rate to it. Higher values let replicas catch up sooner, but slow down commits. If \
-         the reads delay the leader's writes, the leader lowers the rate, but not below twice the \
-         append rate. In `quorate-etcd`, and in an embedded node from `Config::new` or \
+         the catch-up delays writes or commits, the leader lowers the rate, but not below twice \
+         the append rate. In `quorate-etcd`, and in an embedded node from `Config::new` or \
          `Config::join`, the default is higher on a fast disk.";
     TAIL_BYTES = "log.tail.bytes", byte_range(MIB, 16 * 1024 * MIB), Value("33554432"),
         "The size of the in-memory cache of the newest records, which serves followers and \

@@ -15,6 +15,7 @@ mod access_import;
 mod admission;
 mod appends;
 mod broker;
+mod bulk_appends;
 mod changes;
 mod checks;
 mod configs;
@@ -56,6 +57,7 @@ use crate::work::batch_check::BatchJobResult;
 pub use crate::work::batch_check::{BatchCheck, BatchChecked, BatchRules};
 pub use crate::work::forward::Forward;
 pub use crate::work::response::{Answer, Lane, Reply};
+use appends::ProducePipeline;
 use broker::Broker;
 pub use broker::{NodeDescription, ServiceOptions};
 use bytes::Bytes;
@@ -90,10 +92,14 @@ impl ClientService {
         producer_ids: ProducerIds,
         options: ServiceOptions,
     ) -> Self {
+        let pending_requests = Waiting {
+            appends: ProducePipeline::new(options.connection_allowance_bytes),
+            ..Waiting::default()
+        };
         Self {
             broker: Broker::new(identity, directory, options),
             producer_ids,
-            pending_requests: Waiting::default(),
+            pending_requests,
             unknown_topics: UnknownTopicLogger::default(),
         }
     }
@@ -161,8 +167,8 @@ impl ClientService {
         self.pending_requests.appends.has_uncommitted_appends()
     }
 
-    /// Returns the number of appends that are waiting to be committed or for a leader to be
-    /// elected.
+    /// Returns the number of appends that are waiting to be committed, for room in the bulk window,
+    /// or for a leader to be elected.
     #[must_use]
     pub fn waiting_appends(&self) -> usize {
         self.pending_requests.appends.len()
@@ -347,11 +353,9 @@ impl ClientService {
     ) {
         let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);
         match checked.result {
-            BatchJobResult::Request(request, validation) => {
-                waiting
-                    .appends
-                    .on_validated(cx, checked.id, request, &validation)
-            }
+            BatchJobResult::Request(request, validation) => waiting
+                .appends
+                .on_validated(cx, checked.id, request, validation),
             BatchJobResult::Keys(header, keys) => {
                 cx.replica.on_keys_hashed(checked.id, &header, keys)
             }
@@ -394,6 +398,7 @@ impl ClientService {
     pub fn on_tick(&mut self, now: Now, replica: &mut Replica, responses: &mut Vec<Answer>) {
         self.sync_access_control(now, replica);
         let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);
+        waiting.appends.resume_bulk_appends(cx);
         waiting.appends.resume_held_appends(cx);
         // Appends that were committed in this iteration must not time out.
         if let Some(high_watermark) = cx.replica.raft().high_watermark()

@@ -10,6 +10,8 @@
 //! - [`member`] combines the two, and adds graceful shutdown.
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod bulk;
 pub mod client_service;
 mod key_index;
 pub mod member;

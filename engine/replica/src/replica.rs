@@ -21,6 +21,7 @@
 mod access_records;
 mod appending;
 mod catch_up;
+mod catch_up_pace;
 mod cleanup;
 mod cleanup_mutant;
 mod clock_check;
@@ -41,6 +42,7 @@ mod loading;
 mod machine;
 mod options;
 mod outputs;
+mod paced_responses;
 mod producers;
 mod quota;
 mod read_results;
@@ -144,6 +146,7 @@ pub struct Replica {
     pub(crate) log_bytes_max: Option<u64>,
     election_state_write: ElectionStateWrite,
     pub(crate) catch_up: CatchUpThrottle,
+    paced_responses: Vec<paced_responses::PacedResponse>,
     snapshot_transfers: SnapshotTransfers,
     pub(crate) state_machine: machine::AttachedStateMachine,
     pub(crate) snapshots: Snapshots,
@@ -214,6 +217,7 @@ impl Replica {
             log_bytes_max: options.log_bytes_max,
             election_state_write: ElectionStateWrite::default(),
             catch_up: CatchUpThrottle::new(options.catch_up_bytes_per_s),
+            paced_responses: Vec::new(),
             snapshot_transfers: SnapshotTransfers::default(),
             state_machine: machine::AttachedStateMachine::default(),
             snapshots: Snapshots::new(options.producer_limits, options.snapshot_interval_bytes),
@@ -301,6 +305,7 @@ impl Replica {
         Instant::earliest([
             self.election_write_retry_at(),
             self.catch_up.next_deadline(),
+            self.paced_response_deadline(),
             self.raft.history_write_deadline(),
             self.derived.replay.next_deadline(),
             self.derived.key_indexer.next_deadline(),
@@ -349,6 +354,7 @@ impl Replica {
     pub fn forget_request(&mut self, token: RequestToken) {
         self.raft.forget_request(token);
         self.disk_reads.cancel_reads(token);
+        self.paced_responses.retain(|paced| paced.token != token);
         self.catch_up
             .retain(|(id, _)| self.disk_reads.is_pending(*id));
     }
@@ -490,6 +496,7 @@ impl Replica {
     pub fn on_tick(&mut self, now: Now) {
         self.retry_election_state_write(now);
         self.start_queued_reads(now.instant);
+        self.send_due_responses(now.instant);
         self.raft.set_wall_clock(now.instant, now.wall_ms);
         self.raft.on_tick(now.instant, &mut self.raft_outputs);
         self.process_raft_outputs(now);

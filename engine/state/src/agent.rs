@@ -21,6 +21,7 @@
 mod admin;
 mod admission;
 mod backups;
+mod bulk_proposals;
 pub(crate) mod context;
 mod feed;
 mod hashes;
@@ -200,6 +201,7 @@ impl Agent {
                     batch,
                     only_in_epoch,
                     needs_version,
+                    is_ordered,
                     caller,
                     ..
                 } => {
@@ -215,9 +217,9 @@ impl Agent {
                     parts.admission_control.enqueue_proposal(
                         cx,
                         open,
-                        needs_version,
-                        versions,
-                        reads,
+                        (needs_version, is_ordered),
+                        (versions, reads),
+                        &parts.proposals,
                     );
                 }
                 CallKind::Read {

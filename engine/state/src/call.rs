@@ -33,6 +33,8 @@ pub(crate) enum CallKind {
         batch: Vec<u8>,
         only_in_epoch: Option<u32>,
         needs_version: u16,
+        /// Whether later proposals of this node must be applied after this one.
+        is_ordered: bool,
         timeout: Duration,
         caller: Arc<dyn AnyPromise>,
     },
@@ -63,6 +65,16 @@ impl AdminCall {
 }
 
 impl Call {
+    /// Allows later proposals to overtake this call, if it is a proposal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unordered(mut self) -> Self {
+        if let CallKind::Propose { is_ordered, .. } = &mut self.0 {
+            *is_ordered = false;
+        }
+        self
+    }
+
     /// Fails the call with `error` without executing it, for example because the node has stopped.
     pub fn fail_with_error(self, error: Error) {
         match self.0 {
@@ -136,6 +148,7 @@ impl CallFactory {
                 batch,
                 only_in_epoch,
                 needs_version,
+                is_ordered: true,
                 timeout,
                 caller,
             }),

@@ -126,15 +126,46 @@ impl<S: StateMachine> Node<S> {
         version: u16,
         proposal: impl Into<Proposal<'a>>,
     ) -> Pending<Applied<S::Output>> {
+        self.submit_call(self.proposal_call(version, &proposal.into()))
+    }
+
+    /// Proposes a command that has no fixed place among this node's other proposals.
+    ///
+    /// Only a few large proposals are uncommitted at a time, and the rest wait on their node. With
+    /// [`propose`](Self::propose), all later proposals of that node wait behind them. Use this
+    /// method for bulk writes that small ones may overtake.
+    ///
+    /// # Errors
+    /// See [`propose`](Self::propose).
+    pub fn propose_unordered<'a>(
+        &self,
+        proposal: impl Into<Proposal<'a>>,
+    ) -> Pending<Applied<S::Output>> {
+        self.propose_unordered_with_version(1, proposal)
+    }
+
+    /// Combines [`Self::propose_unordered`] and [`Self::propose_with_version`].
+    #[doc(hidden)]
+    pub fn propose_unordered_with_version<'a>(
+        &self,
+        version: u16,
+        proposal: impl Into<Proposal<'a>>,
+    ) -> Pending<Applied<S::Output>> {
+        let made = self.proposal_call(version, &proposal.into());
+        self.submit_call(made.map(|(call, pending)| (call.unordered(), pending)))
+    }
+
+    fn proposal_call(
+        &self,
+        version: u16,
+        proposal: &Proposal<'_>,
+    ) -> Result<(Call, Pending<Applied<S::Output>>), Error> {
         #[allow(clippy::disallowed_methods)] // the time of the call
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
-        self.submit_call(self.inner.call_factory.propose::<S>(
-            &proposal.into(),
-            version,
-            now.as_millis() as i64,
-        ))
+        let factory = &self.inner.call_factory;
+        factory.propose::<S>(proposal, version, now.as_millis() as i64)
     }
 
     /// Performs a linearizable read, on any node. `read` sees every proposal that any node applied

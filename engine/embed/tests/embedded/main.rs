@@ -3,6 +3,7 @@
 mod admin;
 mod back_pressure;
 mod bad_input;
+mod bulk;
 mod compacted;
 mod comparisons;
 mod example;

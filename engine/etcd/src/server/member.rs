@@ -331,7 +331,12 @@ impl Member {
                 timeout,
                 ..Proposal::from(&bytes)
             };
-            match self.node.propose_with_version(version, proposal).await {
+            // Concurrent calls have no order, so small ones may overtake large ones.
+            match self
+                .node
+                .propose_unordered_with_version(version, proposal)
+                .await
+            {
                 Ok(applied) => return applied.output,
                 Err(quorate_engine::Error::Busy) if !timeout.is_zero() => {
                     Box::pin(tokio::time::sleep(Duration::from_millis(50))).await

@@ -83,6 +83,7 @@ const PARTS: &[(&str, &[&str])] = &[
             "replica",
             "work",
             "key_index",
+            "bulk",
             "now",
         ],
     ),

@@ -1,7 +1,9 @@
 //! The Produce pipeline. A request may first wait for an election (`held.rs`). It is then validated
-//! (`checks.rs`), appended, and acknowledged after its commit (`produce.rs`).
+//! (`checks.rs`), waits if it is bulk (`bulk_appends.rs`), is appended, and is acknowledged after
+//! its commit (`produce.rs`). Each stage keeps the order of a connection's requests.
 
 use super::broker::Broker;
+use super::bulk_appends::BulkAppends;
 use super::checks::{BatchValidator, ConnectionQueue};
 use super::context::{Context, PendingRequests, Requester};
 use super::held::HeldAppends;
@@ -14,10 +16,14 @@ use quorate_raft::{Instant, Offset};
 use quorate_wire::produce::ProduceRequest;
 use std::mem::take;
 
+/// The bytes of waiting requests that one iteration appends, so that votes and Fetches get a turn.
+const RESUMED_BYTES_PER_ITERATION: usize = 1024 * 1024;
+
 #[derive(Default)]
 pub(super) struct ProducePipeline {
     held_appends: HeldAppends,
     validator: BatchValidator,
+    bulk_appends: BulkAppends,
     commit_queue: CommitQueue,
 }
 
@@ -25,17 +31,23 @@ impl PendingRequests for ProducePipeline {
     fn needs_polling(&self) -> bool {
         self.held_appends.len() > 0
             || self.validator.has_ready_jobs()
+            || self.bulk_appends.may_be_ready()
             || self.commit_queue.needs_polling()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.held_appends.drop_disconnected_requests(is_gone);
         self.validator.drop_disconnected_requests(is_gone);
+        self.bulk_appends.drop_disconnected_requests(is_gone);
         self.commit_queue.forget(is_gone);
     }
 
     fn deadline(&self) -> Option<Instant> {
-        Instant::earliest([self.held_appends.deadline(), self.commit_queue.deadline()])
+        Instant::earliest([
+            self.held_appends.deadline(),
+            self.bulk_appends.deadline(),
+            self.commit_queue.deadline(),
+        ])
     }
 
     fn on_leadership_lost(
@@ -44,14 +56,22 @@ impl PendingRequests for ProducePipeline {
         replica: &Replica,
         responses: &mut Vec<Answer>,
     ) {
+        self.bulk_appends.on_leadership_lost();
         self.commit_queue
             .on_leadership_lost(broker, replica, responses);
     }
 }
 
 impl ProducePipeline {
+    pub(super) fn new(connection_allowance_bytes: usize) -> Self {
+        Self {
+            bulk_appends: BulkAppends::new(connection_allowance_bytes),
+            ..Self::default()
+        }
+    }
+
     pub(super) fn len(&self) -> usize {
-        self.commit_queue.len() + self.held_appends.len()
+        self.commit_queue.len() + self.held_appends.len() + self.bulk_appends.len()
     }
 
     pub(super) fn has_uncommitted_appends(&self) -> bool {
@@ -82,8 +102,91 @@ impl ProducePipeline {
         {
             return self.validate_and_produce(cx, requester, request);
         }
+        self.append_or_queue(cx, requester, request, &mut ValidationResults::default());
+    }
+
+    /// Appends a validated request, unless it must wait as bulk.
+    #[inline(always)]
+    fn append_or_queue(
+        &mut self,
+        cx: &mut Context,
+        requester: Requester,
+        request: &mut ProduceRequest,
+        validation: &mut ValidationResults,
+    ) {
+        if self
+            .bulk_appends
+            .admit_as_small(cx.replica.raft(), &requester)
+        {
+            self.commit_queue
+                .produce(cx, requester, request, validation);
+        } else {
+            self.append_or_queue_bulk(cx, requester, request, validation);
+        }
+    }
+
+    #[inline(never)]
+    fn append_or_queue_bulk(
+        &mut self,
+        cx: &mut Context,
+        requester: Requester,
+        request: &mut ProduceRequest,
+        validation: &mut ValidationResults,
+    ) {
+        let now = cx.now.instant;
+        if self.bulk_appends.has_room(now, &requester) {
+            self.append_bulk(cx, requester, request, validation);
+        } else {
+            self.bulk_appends
+                .push(now, requester, take(request), take(validation));
+        }
+    }
+
+    fn append_bulk(
+        &mut self,
+        cx: &mut Context,
+        requester: Requester,
+        request: &mut ProduceRequest,
+        validation: &ValidationResults,
+    ) {
+        let end_before = cx.replica.raft().log_end_offset();
         self.commit_queue
-            .produce(cx, requester, request, &ValidationResults::default());
+            .produce(cx, requester, request, validation);
+        let end = cx.replica.raft().log_end_offset();
+        // A rejected request or a duplicate takes no room.
+        if end > end_before {
+            self.bulk_appends
+                .on_appended(cx.now.instant, end, requester.origin.frame_bytes);
+        }
+    }
+
+    /// Appends the waiting bulk requests for which the window has room, or rejects all of them if
+    /// this node no longer accepts appends. During a leadership transfer they keep waiting.
+    pub(super) fn resume_bulk_appends(&mut self, cx: &mut Context) {
+        if self.bulk_appends.len() == 0 {
+            return;
+        }
+        let now = cx.now.instant;
+        if !cx.broker.refuses_appends
+            && self
+                .held_appends
+                .is_leader_transfer_pending(now, cx.replica)
+        {
+            return self.bulk_appends.pause(now);
+        }
+        let rejects_all = !cx.broker.accepts_appends(cx.replica);
+        let mut bytes = 0;
+        while (rejects_all || bytes < RESUMED_BYTES_PER_ITERATION)
+            && let Some(mut append) = self.bulk_appends.next_ready(now, rejects_all)
+        {
+            bytes += append.requester.origin.frame_bytes;
+            self.append_bulk(
+                cx,
+                append.requester,
+                &mut append.request,
+                &append.validation,
+            );
+        }
     }
 
     /// Handles a request with a batch that must be decompressed or rewritten.
@@ -99,9 +202,7 @@ impl ProducePipeline {
             cx.replica.key_validation_rules(),
         );
         match self.validator.validate_inline(rules, request) {
-            Some(validation) => self
-                .commit_queue
-                .produce(cx, requester, request, &validation),
+            Some(mut validation) => self.append_or_queue(cx, requester, request, &mut validation),
             None => self.validator.enqueue_job(rules, requester, take(request)),
         }
     }
@@ -115,7 +216,7 @@ impl ProducePipeline {
         cx: &mut Context,
         id: BatchJobId,
         mut request: ProduceRequest,
-        validation: &ValidationResults,
+        mut validation: ValidationResults,
     ) {
         let Some(ConnectionQueue {
             validating_requester,
@@ -130,8 +231,7 @@ impl ProducePipeline {
         {
             self.held_appends.push(validating_requester, request);
         } else {
-            self.commit_queue
-                .produce(cx, validating_requester, &mut request, validation);
+            self.append_or_queue(cx, validating_requester, &mut request, &mut validation);
         }
         while let Some((requester, mut request)) = waiting_requests.pop_front() {
             self.handle_produce(cx, requester, &mut request);
@@ -156,6 +256,7 @@ impl ProducePipeline {
     }
 
     pub(super) fn on_commit(&mut self, cx: &mut Context, high_watermark: Offset) {
+        self.bulk_appends.on_commit(cx.now.instant, high_watermark);
         self.commit_queue
             .on_commit(cx.replica.raft(), high_watermark, cx.responses);
     }

@@ -41,6 +41,9 @@ pub struct ServiceOptions {
     /// The node's access control, which receives the users and ACL rules from the log. It also
     /// tracks the additional client listeners of all nodes.
     pub access_control: Option<Arc<Guard>>,
+    /// The bytes that a connection may append during one commit without counting as bulk. The other
+    /// limits on bulk are in proportion to it. Only tests change it.
+    pub connection_allowance_bytes: usize,
 }
 
 impl ServiceOptions {
@@ -53,6 +56,7 @@ impl ServiceOptions {
             observer_lag_max_ms: None,
             problems: Problems::default(),
             access_control: None,
+            connection_allowance_bytes: crate::bulk::CONNECTION_ALLOWANCE_BYTES,
         }
     }
 }

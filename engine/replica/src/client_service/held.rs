@@ -61,7 +61,7 @@ impl HeldAppends {
 
     /// Returns whether a leadership transfer from this node is still undecided and has not timed
     /// out.
-    fn is_leader_transfer_pending(&mut self, now: Instant, replica: &Replica) -> bool {
+    pub(super) fn is_leader_transfer_pending(&mut self, now: Instant, replica: &Replica) -> bool {
         let raft = replica.raft();
         // The leader may resign in the same step in which it starts the transfer.
         if raft.is_handing_over() || raft.role() == Role::Resigned {

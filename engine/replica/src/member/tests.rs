@@ -1,5 +1,6 @@
 //! Tests of a member's shutdown and failure handling, and the harness for the submodules.
 
+mod bulk;
 mod dropped_responses;
 mod final_errors;
 mod group_hold;
@@ -42,6 +43,8 @@ struct Harness {
     stored_holders: Vec<u64>,
     /// The number of responses that have carried records to a follower.
     replicated: usize,
+    /// The sizes of the appended batches.
+    appended_sizes: Vec<usize>,
 }
 
 fn endpoint() -> Endpoint {
@@ -124,6 +127,7 @@ impl Harness {
             results: Vec::new(),
             stored_holders: Vec::new(),
             replicated: 0,
+            appended_sizes: Vec::new(),
         };
         while harness.member.replica.raft().role() != Role::Leader {
             harness.advance_time(100);
@@ -174,11 +178,18 @@ impl Harness {
                 let replica = &mut self.member.replica;
                 replica.on_response(now, to.id, id, &granted, &Bytes::new());
             }
-            Work::Log(LogCommand::Append(batch)) => self.appended = batch.end_offset,
+            Work::Log(LogCommand::Append(batch)) => {
+                self.appended = batch.end_offset;
+                self.appended_sizes.push(batch.bytes.len());
+            }
             Work::Log(LogCommand::Close(producers)) => {
                 assert!(producers.is_some());
                 self.is_log_closed = true;
             }
+            Work::Answer(Answer {
+                reply: Reply::Silence,
+                ..
+            }) => {}
             Work::Answer(answer) => {
                 let Some(ApiResponse::Produce(response)) = answer.response() else {
                     panic!("{answer:?}")
@@ -226,6 +237,11 @@ impl Harness {
 
     /// Sends `batch` in a Produce request on the given connection.
     fn send(&mut self, connection: u64, timeout_ms: i32, batch: Vec<u8>) {
+        self.send_with_acks(connection, -1, timeout_ms, batch);
+    }
+
+    fn send_with_acks(&mut self, connection: u64, acks: i16, timeout_ms: i32, batch: Vec<u8>) {
+        let frame_bytes = batch.len();
         let partition = ProducePartition {
             index: 0,
             records: Some(batch.into()),
@@ -236,7 +252,7 @@ impl Harness {
             ..Default::default()
         };
         let request = ProduceRequest {
-            acks: -1,
+            acks,
             timeout_ms,
             topic_data: [topic].into(),
             ..Default::default()
@@ -245,7 +261,7 @@ impl Harness {
             connection: ConnectionId::of_number(connection),
             slot: Slot::nowhere(ApiKey::Produce, VERSION),
             version: VERSION,
-            frame_bytes: 0,
+            frame_bytes,
             received: self.now.instant,
         };
         self.member

@@ -4,11 +4,13 @@
 //! is throttled, because its reads, writes and flushes would delay commits, each of which waits for
 //! one small write. The allowed rate is always higher than the append rate, so the limit never
 //! keeps a replica from catching up. All replicas share that rate, so voters go before observers.
+//! `catch_up_pace.rs` lowers the rate while commits are late, and also covers records in memory.
 //!
 //! With [`Pacer::RATE_FROM_DISK_SPEED`], a local disk leaves the pace to the disk budget. A network
 //! volume keeps the default rate, because the budget alone let the p99 of its commits rise by a
 //! quarter. One fast flush identifies a local disk, because load can only make flushes slower.
 
+use super::catch_up_pace::CatchUpPace;
 use super::{ReadId, Replica};
 use crate::work::Work;
 use quorate_raft::{Instant, Pacer, Request, RequestToken};
@@ -44,6 +46,7 @@ pub(crate) enum DiskRead {
 #[derive(Debug)]
 pub(crate) struct CatchUpThrottle<R = (ReadId, DiskRead)> {
     rate_limiter: Pacer,
+    pub(super) pace: CatchUpPace,
     throttled_reads: VecDeque<R>,
     /// The queued reads that go before `throttled_reads`.
     voter_reads: VecDeque<R>,
@@ -55,6 +58,10 @@ impl<R> CatchUpThrottle<R> {
     pub(crate) fn new(bytes_per_s: u64) -> Self {
         Self {
             rate_limiter: Pacer::new(bytes_per_s, CREDIT_PER_APPENDED_BYTE),
+            pace: CatchUpPace::new(match bytes_per_s {
+                Pacer::RATE_FROM_DISK_SPEED => Pacer::DEFAULT_BYTES_PER_S,
+                configured => configured,
+            }),
             throttled_reads: VecDeque::new(),
             voter_reads: VecDeque::new(),
             consecutive_slow_flushes: (bytes_per_s == Pacer::RATE_FROM_DISK_SPEED)
@@ -64,6 +71,7 @@ impl<R> CatchUpThrottle<R> {
 
     pub(crate) fn set_rate(&mut self, bytes_per_s: u64) {
         self.rate_limiter = Pacer::new(bytes_per_s, CREDIT_PER_APPENDED_BYTE);
+        self.pace.set_rate_max(bytes_per_s);
         self.consecutive_slow_flushes = None;
     }
 
@@ -74,12 +82,13 @@ impl<R> CatchUpThrottle<R> {
             } else {
                 slow.saturating_add(1)
             };
-            self.rate_limiter
-                .set_rate(if *slow < CONSECUTIVE_SLOW_FLUSHES_MAX {
-                    LOCAL_DISK_BYTES_PER_S
-                } else {
-                    Pacer::DEFAULT_BYTES_PER_S
-                });
+            let bytes_per_s = if *slow < CONSECUTIVE_SLOW_FLUSHES_MAX {
+                LOCAL_DISK_BYTES_PER_S
+            } else {
+                Pacer::DEFAULT_BYTES_PER_S
+            };
+            self.rate_limiter.set_rate(bytes_per_s);
+            self.pace.set_rate_max(bytes_per_s);
         }
     }
 
@@ -91,7 +100,12 @@ impl<R> CatchUpThrottle<R> {
     /// Caps the requested read size at what the rate limit currently allows.
     pub(super) fn allowed_read_bytes(&mut self, now: Instant, bytes_max: usize) -> usize {
         let budget = self.rate_limiter.budget(now).unwrap_or(usize::MAX);
-        bytes_max.min(budget.max(THROTTLED_READ_BYTES))
+        let bytes_max = bytes_max.min(budget.max(THROTTLED_READ_BYTES));
+        if self.pace.is_lowered() {
+            self.pace.response_bytes_max(now, bytes_max)
+        } else {
+            bytes_max
+        }
     }
 
     /// Charges the bytes actually sent to the rate limit. A single batch can exceed the requested

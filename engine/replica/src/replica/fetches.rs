@@ -1,6 +1,7 @@
 //! Responses to the Fetches of other replicas, with records from memory or from the disk.
 
 use super::catch_up::DiskRead;
+use super::paced_responses::CatchUpResponse;
 use super::{PendingRead, Replica, batches_end_offset};
 use crate::work::Work;
 use bytes::Bytes;
@@ -28,7 +29,17 @@ impl Replica {
         let mut records = Vec::new();
         if let Some(from) = response.records_from {
             let bytes_max = usize::try_from(max_bytes).unwrap_or(0);
-            match self.log_tail.lend(from, bytes_max, end) {
+            let is_lagging = self.catch_up.pace.is_lagging(from);
+            let lent_bytes_max = if is_lagging {
+                self.catch_up.pace.response_bytes_max(now, bytes_max)
+            } else {
+                bytes_max
+            };
+            match self.log_tail.lend(from, lent_bytes_max, end) {
+                Some(parts) if is_lagging => {
+                    let response = CatchUpResponse::Log(response, tell_end);
+                    return self.send_paced(now, token, response, parts);
+                }
                 Some(parts) => records = parts,
                 // An error makes the replica ask again after its backoff.
                 None if !self.may_read_segment_files()
@@ -57,17 +68,31 @@ impl Replica {
     pub(super) fn respond_from_disk(
         &mut self,
         token: RequestToken,
-        mut response: FetchResponse,
+        response: FetchResponse,
         tell_end: Option<ReplicaKey>,
         records: Result<Bytes, ErrorCode>,
+    ) {
+        match records {
+            Ok(bytes) => {
+                self.send_after_disk_read(token, CatchUpResponse::Log(response, tell_end), bytes);
+            }
+            Err(error) => self.respond_after_wait(token, response, tell_end, Err(error)),
+        }
+    }
+
+    /// Sends a Fetch response that has waited for the disk or for the pace of catch-up. If this
+    /// replica has lost its leadership meanwhile, the response carries an error instead of records.
+    pub(super) fn respond_after_wait(
+        &mut self,
+        token: RequestToken,
+        mut response: FetchResponse,
+        tell_end: Option<ReplicaKey>,
+        records: Result<Vec<Bytes>, ErrorCode>,
     ) {
         let leads = self.raft.role() == Role::Leader && self.raft.epoch() == response.leader.epoch;
         let mut parts = Vec::new();
         match records {
-            Ok(bytes) if leads => {
-                self.catch_up.on_bytes_sent(bytes.len());
-                parts.push(bytes);
-            }
+            Ok(records) if leads => parts = records,
             Ok(_) => {
                 response.error = ErrorCode::NOT_LEADER_OR_FOLLOWER;
                 response.leader = self.raft.leader_info();

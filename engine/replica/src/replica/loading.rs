@@ -6,6 +6,7 @@
 //! replaces the log.
 
 use super::catch_up::DiskRead;
+use super::paced_responses::CatchUpResponse;
 use super::snapshots::REPLICA_IDLE_TIMEOUT_MS;
 use super::{PendingRead, Replica, voters_record};
 use crate::now::Now;
@@ -139,12 +140,7 @@ impl Replica {
     ) {
         match result {
             Ok(bytes) => {
-                self.catch_up.on_bytes_sent(bytes.len());
-                self.emit_work(Work::Respond(
-                    token,
-                    Response::FetchSnapshot(response),
-                    vec![bytes],
-                ));
+                self.send_after_disk_read(token, CatchUpResponse::Snapshot(response), bytes);
             }
             Err(error) => {
                 let error = self.on_snapshot_unreadable(error);

@@ -103,9 +103,13 @@ impl Replica {
         count: u32,
     ) -> Result<(), ProduceError> {
         self.check_room(batch)?;
-        self.append_as_leader(now, batch, count)
+        let placed = self
+            .append_as_leader(now, batch, count)
             .map_err(ProduceError::NotLeader)?;
         self.catch_up.on_append(now.instant, batch.len());
+        self.catch_up
+            .pace
+            .on_append(now.instant, batch.len(), placed.end);
         Ok(())
     }
 

@@ -37,6 +37,7 @@ impl Replica {
                 }
                 Output::AppendFetched { count } => self.append_fetched(now, count),
                 Output::Commit { high_watermark } => {
+                    self.catch_up.pace.on_commit(now.instant, high_watermark);
                     self.derived.replay.on_commit(high_watermark);
                     self.emit_work(Work::Committed(high_watermark));
                 }
@@ -109,6 +110,7 @@ impl Replica {
                 leader_id,
                 reason,
             } => {
+                self.catch_up.pace.on_role_change();
                 self.emit_work(Work::Became(role, epoch, leader_id, reason));
             }
             Output::Conflict { what, from } => self.emit_work(Work::Conflict(what, from)),

@@ -112,6 +112,7 @@ impl Replica {
         let placed = self.append_as_leader(now, batch, info.count.unsigned_abs());
         let placed = placed.map_err(ProduceError::NotLeader)?;
         self.catch_up.on_append(now.instant, bytes);
+        self.catch_up.pace.on_append(now.instant, bytes, placed.end);
         Ok(Produced::Appended {
             base_offset: placed.start,
             end_offset: placed.end,

@@ -5,9 +5,12 @@
 //! failure here guarantees that it was not committed. Under overload, rejecting a proposal here is
 //! therefore better than letting it time out later with an unknown outcome.
 //!
+//! Large proposals also need room in the bulk window (`bulk_proposals.rs`).
+//!
 //! Each node has its own window. A limit at the leader would leave the outcome of rejected
 //! proposals unknown, and would let one node crowd out the others.
 
+use super::bulk_proposals::BulkProposals;
 use super::context::{Context, Leadership};
 use super::pace::NodeApplyProgress;
 use super::proposals::{PendingProposal, Proposals};
@@ -39,8 +42,19 @@ enum VersionCheckStage {
     Log(Offset),
 }
 
-struct QueuedProposal {
+/// How a queued proposal relates to the bulk window.
+#[derive(Clone, Copy, PartialEq)]
+enum BulkStatus {
+    /// An ordered proposal, which is classified when it is first in the queue.
+    Undecided,
+    Small,
+    /// An unordered proposal that has already waited for its room.
+    HasRoom,
+}
+
+pub(super) struct QueuedProposal {
     proposal: PendingProposal,
+    bulk_status: BulkStatus,
     required_version: u16,
     version_check: VersionCheckStage,
     /// The time from which the proposal is rejected if the state machine is overloaded. It lies
@@ -64,6 +78,10 @@ pub(super) struct QuorumApplyProgress {
 pub(super) struct AdmissionControl {
     queued_proposals: VecDeque<QueuedProposal>,
     pub flow_control_window: FlowControlWindow,
+    pub bulk_proposals: BulkProposals<QueuedProposal>,
+    /// Whether `queued_proposals` has an entry with [`BulkStatus::HasRoom`]. The window does not
+    /// count that entry yet, so there may be only one.
+    has_promoted_bulk: bool,
     /// When to check again whether queued proposals can proceed. Polling is needed because applying
     /// a batch does not wake the event loop.
     pub retry_at: Option<Instant>,
@@ -75,16 +93,16 @@ pub(super) struct AdmissionControl {
 
 impl AdmissionControl {
     pub(super) fn is_empty(&self) -> bool {
-        self.queued_proposals.is_empty()
+        self.queued_proposals.is_empty() && self.bulk_proposals.unordered.is_empty()
     }
 
     pub(super) fn enqueue_proposal(
         &mut self,
         cx: &Context,
         proposal: PendingProposal,
-        needs_version: u16,
-        versions: &VersionTracker,
-        reads: &mut LinearizableReads,
+        (needs_version, is_ordered): (u16, bool),
+        (versions, reads): (&VersionTracker, &mut LinearizableReads),
+        proposals: &Proposals,
     ) {
         if let Some(error) = proposal.fencing_error(Leadership::from_raft(cx.raft())) {
             return proposal.result_promise.fail(error);
@@ -96,12 +114,37 @@ impl AdmissionControl {
             VersionCheckStage::Needless
         };
         let now = cx.now.instant;
-        self.queued_proposals.push_back(QueuedProposal {
+        let bytes = proposal.batch.len();
+        let bulk_status = if is_ordered {
+            BulkStatus::Undecided
+        } else if self.bulk_proposals.admit_as_small(bytes, proposals) {
+            BulkStatus::Small
+        } else {
+            BulkStatus::HasRoom
+        };
+        let queued = QueuedProposal {
+            bulk_status,
             reject_if_overloaded_at: Instant(now.0 + (proposal.deadline.0 - now.0) / 2),
             required_version: needs_version.max(oldest),
             version_check,
             proposal,
-        });
+        };
+        if bulk_status == BulkStatus::HasRoom {
+            self.bulk_proposals.unordered.push(bytes, queued);
+        } else {
+            self.queued_proposals.push_back(queued);
+        }
+    }
+
+    /// Moves the next unordered bulk proposal to the main queue if the bulk window has room for it.
+    #[inline(never)]
+    fn promote_bulk_proposal(&mut self, now: Instant) {
+        let bulk = &mut self.bulk_proposals;
+        let has_room = |next: &QueuedProposal| bulk.window.has_room(now, next.proposal.batch.len());
+        if !self.has_promoted_bulk && bulk.unordered.first().is_some_and(has_room) {
+            self.queued_proposals.extend(bulk.unordered.pop());
+            self.has_promoted_bulk = true;
+        }
     }
 
     /// Admits or rejects queued proposals in order, stopping at the first that must wait.
@@ -120,7 +163,16 @@ impl AdmissionControl {
         (self.retry_at, self.awaits_majority_apply) = (None, false);
         let apply_ns = cx.shared_progress.average_apply_ns();
         let base = window::base_window_size(apply_ns);
-        while let Some(first) = self.queued_proposals.front_mut() {
+        self.bulk_proposals.release_settled(now, proposals);
+        loop {
+            if !self.bulk_proposals.unordered.is_empty() {
+                self.promote_bulk_proposal(now);
+            }
+            let Some(first) = self.queued_proposals.front_mut() else {
+                return;
+            };
+            let bytes = first.proposal.batch.len();
+            let mut is_bulk = first.bulk_status == BulkStatus::HasRoom;
             // A proposal sent too late would time out with an unknown outcome. Other nodes add to
             // the backlog too.
             let open = (proposals.len() + self.flow_control_window.len()) as u64;
@@ -139,6 +191,15 @@ impl AdmissionControl {
                 };
                 Some(refusal)
             } else if is_in_time && self.flow_control_window.has_capacity(base, proposals.len()) {
+                if first.bulk_status == BulkStatus::Undecided
+                    && !self.bulk_proposals.take_allowance(bytes, proposals)
+                {
+                    // The commit that makes room also starts another iteration.
+                    if !self.bulk_proposals.window.has_room(now, bytes) {
+                        return;
+                    }
+                    is_bulk = true;
+                }
                 None
             } else {
                 let oldest = self.flow_control_window.oldest_unapplied_proposal();
@@ -152,10 +213,23 @@ impl AdmissionControl {
                 }
                 Some(Error::NotCommitted(APPLY_TOO_SLOW_MESSAGE.to_owned()))
             };
-            let QueuedProposal { proposal, .. } =
-                self.queued_proposals.pop_front().expect("it was the first");
+            let QueuedProposal {
+                proposal,
+                bulk_status,
+                ..
+            } = self.queued_proposals.pop_front().expect("it was the first");
+            self.has_promoted_bulk &= bulk_status != BulkStatus::HasRoom;
             match refusal {
                 Some(error) => proposal.result_promise.fail(error),
+                None if is_bulk => {
+                    let before = proposals.last_assigned_sequence();
+                    proposals.enqueue_proposal(cx, proposal);
+                    if proposals.last_assigned_sequence() > before {
+                        self.bulk_proposals
+                            .window
+                            .on_admitted(now, before + 1, bytes);
+                    }
+                }
                 None => proposals.enqueue_proposal(cx, proposal),
             }
         }
@@ -164,13 +238,20 @@ impl AdmissionControl {
     /// Fails the proposals whose `required_leader_epoch` is an epoch that this node no longer
     /// leads.
     pub(super) fn on_leader_change(&mut self, view: Leadership) {
-        self.queued_proposals
-            .retain(|QueuedProposal { proposal, .. }| {
-                let fence = proposal.fencing_error(view);
-                fence
-                    .map(|error| proposal.result_promise.fail(error))
-                    .is_none()
-            });
+        self.bulk_proposals.window.on_leader_change();
+        self.fail_matching_proposals(|proposal| proposal.fencing_error(view));
+    }
+
+    /// Fails each waiting proposal for which `error` returns an error.
+    fn fail_matching_proposals(&mut self, error: impl Fn(&PendingProposal) -> Option<Error>) {
+        let is_kept = |QueuedProposal { proposal, .. }: &QueuedProposal| {
+            let failed = error(proposal).map(|error| proposal.result_promise.fail(error));
+            failed.is_none()
+        };
+        self.queued_proposals.retain(is_kept);
+        self.bulk_proposals.unordered.retain(is_kept);
+        self.has_promoted_bulk &=
+            (self.queued_proposals.iter()).any(|one| one.bulk_status == BulkStatus::HasRoom);
     }
 
     /// Fails the proposals that have timed out, and returns the next deadline.
@@ -179,15 +260,10 @@ impl AdmissionControl {
         now: Instant,
         error: &Error,
     ) -> Option<Instant> {
-        self.queued_proposals
-            .retain(|QueuedProposal { proposal, .. }| {
-                if proposal.deadline <= now {
-                    proposal.result_promise.fail(error.clone());
-                }
-                proposal.deadline > now
-            });
+        self.fail_matching_proposals(|proposal| (proposal.deadline <= now).then(|| error.clone()));
         self.queued_proposals
             .iter()
+            .chain(self.bulk_proposals.unordered.values())
             .map(|one| one.proposal.deadline)
             .min()
     }

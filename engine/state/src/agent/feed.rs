@@ -14,6 +14,7 @@ use crate::order::ApplierTaskKind;
 use bytes::Bytes;
 use quorate_format::{BatchHeader, StateMachineRecord, is_state_hash_check_batch};
 use quorate_raft::{Epoch, Instant, Offset, OffsetAndEpoch};
+use quorate_replica::bulk::BulkWindow;
 use quorate_replica::replica::{CommittedRead, ReadId};
 use std::sync::atomic::Ordering;
 
@@ -27,6 +28,7 @@ pub(super) struct CommitListeners<'a> {
     pub proposals: &'a mut Proposals,
     pub calls_in_applier: &'a mut CallsInApplier,
     pub flow_control_window: &'a mut FlowControlWindow,
+    pub bulk_window: &'a mut BulkWindow,
     pub version_tracker: &'a mut VersionTracker,
 }
 
@@ -194,6 +196,7 @@ impl ApplyFeed {
             proposals,
             calls_in_applier,
             flow_control_window,
+            bulk_window,
             version_tracker,
         } = listeners;
         while !batches.is_empty() {
@@ -207,7 +210,11 @@ impl ApplyFeed {
                 self.next_to_queue.offset
             );
             self.next_to_queue = OffsetAndEpoch::new(end, header.epoch);
-            let caller = proposals.on_committed(cx, &header).map(|open| {
+            let own = proposals.on_committed(cx, &header);
+            let latency_ns =
+                (own.as_ref()).map(|open| cx.now.instant.0.saturating_sub(open.admitted_at.0));
+            bulk_window.on_batch_committed(header.size, latency_ns);
+            let caller = own.map(|open| {
                 flow_control_window.on_committed(cx.now.instant, end, open.admitted_at);
                 calls_in_applier.add_proposal(open.deadline, open.result_promise.clone());
                 open.result_promise

@@ -302,6 +302,7 @@ impl AgentComponents {
             proposals: &mut self.proposals,
             calls_in_applier: &mut self.calls_in_applier,
             flow_control_window: &mut self.admission_control.flow_control_window,
+            bulk_window: &mut self.admission_control.bulk_proposals.window,
             version_tracker: &mut self.version_tracker,
         };
         self.apply_feed.feed_committed_batches(cx, listeners);

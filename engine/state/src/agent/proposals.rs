@@ -90,6 +90,16 @@ impl Proposals {
         self.pending_proposals.len()
     }
 
+    pub(super) fn last_assigned_sequence(&self) -> i64 {
+        self.last_assigned_sequence
+    }
+
+    /// Returns the sequence number up to which all proposals have committed or failed.
+    pub(super) fn last_settled_sequence(&self) -> i64 {
+        let oldest = self.pending_proposals.front();
+        oldest.map_or(self.last_assigned_sequence, |(number, _)| number - 1)
+    }
+
     /// Asserts the invariants that can be checked in constant time. This runs in every loop
     /// iteration, even in release builds.
     pub(super) fn assert_invariants(&self) {

@@ -116,7 +116,6 @@ impl Node {
 
     pub(super) fn client_service_options(&self) -> ServiceOptions {
         ServiceOptions {
-            batch_rules: self.config.batch_rules,
             node: NodeDescription {
                 configs: self.config.described.clone(),
                 log_dir: self.config.log_dir.display().to_string(),
@@ -124,6 +123,7 @@ impl Node {
             observer_lag_max_ms: self.config.observer_lag_max_ms,
             problems: self.admin_state.problems.clone(),
             access_control: Some(Arc::clone(&self.node_security)),
+            ..ServiceOptions::with_rules(self.config.batch_rules)
         }
     }
 
