@@ -5,11 +5,13 @@
 //! - `appender`, `library` and `reader` use `quorate-client`.
 //! - `grpc`, `librdkafka` and `nats` are the clients of other systems.
 //! - `key_calls` is the key-value workload, with `etcd_keys` and `nats_keys` for the rivals.
+//! - `failover_writers` is a light load that retries at the next node, for Quorate and etcd alike.
 
 pub(crate) mod appender;
 pub(crate) mod consumer;
 #[cfg(feature = "peers")]
 pub(crate) mod etcd_keys;
+pub(crate) mod failover_writers;
 #[cfg(feature = "peers")]
 pub(crate) mod grpc;
 pub(crate) mod key_calls;

@@ -136,6 +136,9 @@ enum Command {
     ///
     /// The command starts three voters with default timeouts and one client for each. It measures
     /// the time from the fault to the response for the first commit of another leader.
+    ///
+    /// With --defect, it measures commit latency while a link, the leader's CPU or the disks stay
+    /// slow, also for `quorate-etcd` and etcd, and the time until the quorum heals by itself.
     Failover(failover::Arguments),
     /// Measure a failover that needs the vote of a follower with a slow disk
     ///

@@ -4,6 +4,7 @@
 //! Most measurements run this binary again with `--json`. Each topic has a module that turns the
 //! output into a page. `origin` records where and when results were measured.
 
+mod defects;
 mod etcd;
 mod failover;
 mod functions;
@@ -16,6 +17,7 @@ mod security;
 mod snapshots;
 mod storage;
 
+use crate::commands::local_quorum::failover::defect::Defect;
 use crate::measure::Outcome;
 use crate::measure::rounds::RoundResults;
 use crate::systems::quorate::{FLUSH_METHOD_ENV, flush_method};
@@ -33,19 +35,20 @@ const PUBLISHED_DIR: &str = "perf-reports";
 const QUICK_REPORT_DIR: &str = "target/perf-reports";
 
 /// The pages of `report all`.
-const PAGES: [&str; 9] = [
+const PAGES: [&str; 10] = [
     "performance",
     "etcd",
     "kubernetes",
     "libraries",
     "failover",
+    "defects",
     "keys",
     "security",
     "snapshots",
     "storage",
 ];
 
-const TOPICS: [&str; 13] = [
+const TOPICS: [&str; 14] = [
     "all",
     "performance",
     "scale",
@@ -53,6 +56,7 @@ const TOPICS: [&str; 13] = [
     "storage",
     "functions",
     "failover",
+    "defects",
     "snapshots",
     "security",
     "keys",
@@ -82,8 +86,12 @@ pub(crate) struct Arguments {
     /// The same for the report `kubernetes`
     #[arg(long, value_delimiter = ',', value_name = "PART")]
     kubernetes_part: Vec<kubernetes::parts::Part>,
-    /// Measure nothing, and write the report `performance` or `kubernetes` again from its CSV files
-    #[arg(long, conflicts_with_all = ["part", "kubernetes_part"])]
+    /// The same for the report `defects`, whose parts are the values of `failover --defect`
+    #[arg(long, value_delimiter = ',', hide_possible_values = true)]
+    defect: Vec<Defect>,
+    /// Measure nothing, and write the report `performance`, `kubernetes` or `defects` again from
+    /// its CSV files
+    #[arg(long, conflicts_with_all = ["part", "kubernetes_part", "defect"])]
     redraw: bool,
     /// Skip the pages and parts that have already been measured with this commit
     #[arg(long)]
@@ -94,9 +102,16 @@ pub(crate) struct Arguments {
     /// Directory into which `bench/peers/get` put the other systems
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
-    /// Program of the voters, for the report `keys`. Default: `quorate` beside this program
+    /// Program of the voters, for the reports `keys` and `defects`. Default: `quorate` beside this
+    /// program
     #[arg(long, value_name = "PATH")]
     quorate: Option<String>,
+    /// Program of quorate-etcd, for the report `defects`. Default: the one beside this program
+    #[arg(long, value_name = "PATH")]
+    quorate_etcd: Option<PathBuf>,
+    /// Program of etcd, for the report `defects`. Default: the one in --peers-dir
+    #[arg(long, value_name = "PATH")]
+    etcd: Option<PathBuf>,
     /// Date of the measurement, which the report shows
     #[arg(long, value_name = "YYYY-MM-DD", default_value_t = today())]
     date: String,
@@ -108,8 +123,13 @@ fn today() -> String {
 
 /// Writes a report, and prints the path of its page.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    if arguments.quorate.is_some() && arguments.topic != "keys" {
-        return Err("only the report `keys` takes --quorate. Leave it out".into());
+    if arguments.quorate.is_some() && !matches!(&*arguments.topic, "keys" | "defects") {
+        return Err("only the reports `keys` and `defects` take --quorate. Leave it out".into());
+    }
+    let names_member = arguments.quorate_etcd.is_some() || arguments.etcd.is_some();
+    if names_member && arguments.topic != "defects" {
+        let error = "only the report `defects` takes --quorate-etcd and --etcd. Leave them out";
+        return Err(error.into());
     }
     if arguments.topic != "all" {
         return write(Report {
@@ -141,7 +161,12 @@ fn write(report: Report<'_>) -> Outcome<()> {
     let is_current = || {
         fs::read_to_string(&path).is_ok_and(|page| page.contains(&origin::current_build_phrase()))
     };
-    if !has_parts && (report.arguments.redraw || report.arguments.resume && is_current()) {
+    let keeps_page = if report.arguments.redraw {
+        !(report.page_name() == "defects" && defects::has_data(&report))
+    } else {
+        report.arguments.resume && is_current()
+    };
+    if !has_parts && keeps_page {
         eprintln!("{} keeps its figures", path.display());
         return Ok(());
     }
@@ -159,10 +184,11 @@ fn write(report: Report<'_>) -> Outcome<()> {
         "etcd" => etcd::write(&report)?,
         "kubernetes" => kubernetes::write(&report)?,
         "keys" => keys::write(&report)?,
+        "defects" => defects::write(&report)?,
         _ => failover::write(&report)?,
     };
     fs::write(&path, text)?;
-    if report.page_name() == "failover" {
+    if matches!(report.page_name(), "failover" | "defects") {
         performance::update_front_page(&report)?;
     }
     println!("{}", path.display());

@@ -14,6 +14,7 @@ pub(crate) mod kafka;
 pub(crate) mod nats;
 pub(crate) mod processes;
 pub(crate) mod quorate;
+pub(crate) mod routed;
 pub(crate) mod scratch;
 pub(crate) mod site;
 pub(crate) mod zookeeper;

@@ -12,6 +12,7 @@ use prost::Message;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
+use tokio::time::timeout;
 
 pub(crate) const PUT_PATH: &str = "/etcdserverpb.KV/Put";
 const STATUS_PATH: &str = "/etcdserverpb.Maintenance/Status";
@@ -21,6 +22,9 @@ const KEYS_PER_CLIENT: usize = 10_000;
 
 /// The maximum time to wait for a leader election.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The maximum time to wait for the status of one member.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Message)]
 pub(crate) struct PutRequest {
@@ -46,6 +50,17 @@ struct Response {
     /// The leader's member ID. Only Status responses set it.
     #[prost(uint64, tag = "4")]
     leader: u64,
+    /// The member's Raft term. Only Status responses set it.
+    #[prost(uint64, tag = "6")]
+    raft_term: u64,
+}
+
+impl Response {
+    /// Returns whether this is the Status response of the leader.
+    fn is_from_leader(&self) -> bool {
+        let header = self.header.as_ref();
+        self.leader != 0 && header.is_some_and(|own| own.member_id == self.leader)
+    }
 }
 
 /// Blocks until one of the members is the leader. Fails if there is still no leader after
@@ -82,16 +97,12 @@ struct Writer {
 
 impl Writer {
     async fn put(&mut self) -> Outcome<()> {
-        let put = PutRequest {
+        let request = PutRequest {
             key: format!("{}-{}", self.index, self.put_count % KEYS_PER_CLIENT).into(),
             value: self.value.clone(),
         };
         self.put_count += 1;
-        let response: Response = call_unary(&self.connection, PUT_PATH, &put).await?;
-        if response.header.is_none_or(|header| header.revision == 0) {
-            return Err("the response to a put has no revision".into());
-        }
-        Ok(())
+        put(&self.connection, &request).await
     }
 }
 
@@ -110,16 +121,46 @@ pub(crate) async fn connect_to_leader(
 /// Returns the endpoint of the current leader.
 pub(crate) async fn find_leader(endpoints: &[String]) -> Outcome<&str> {
     for endpoint in endpoints {
-        let status: Response = call_unary(&connect(endpoint).await?, STATUS_PATH, &()).await?;
-        if status.leader != 0
-            && status
-                .header
-                .is_some_and(|own| own.member_id == status.leader)
-        {
+        if status(endpoint).await?.is_from_leader() {
             return Ok(endpoint);
         }
     }
     Err("etcd has no leader".into())
+}
+
+/// Returns the term of the member at `endpoint`, if that member is the leader.
+pub(crate) fn term_if_leader(endpoint: &str) -> Outcome<Option<u64>> {
+    let status = block_on(async { timeout(STATUS_TIMEOUT, status(endpoint)).await? })?;
+    Ok(status.is_from_leader().then_some(status.raft_term))
+}
+
+async fn status(endpoint: &str) -> Outcome<Response> {
+    call_unary(&connect(endpoint).await?, STATUS_PATH, &()).await
+}
+
+/// A connection to one member, which need not be the leader.
+pub(crate) struct PutConnection(SendRequest<Bytes>);
+
+impl PutConnection {
+    pub(crate) async fn open(endpoint: &str) -> Outcome<Self> {
+        connect(endpoint).await.map(Self)
+    }
+
+    pub(crate) async fn put(&self, key: &Bytes, value: &Bytes) -> Outcome<()> {
+        let request = PutRequest {
+            key: key.clone(),
+            value: value.clone(),
+        };
+        put(&self.0, &request).await
+    }
+}
+
+async fn put(connection: &SendRequest<Bytes>, request: &PutRequest) -> Outcome<()> {
+    let response: Response = call_unary(connection, PUT_PATH, request).await?;
+    if response.header.is_none_or(|header| header.revision == 0) {
+        return Err("the response to a put has no revision".into());
+    }
+    Ok(())
 }
 
 pub(crate) async fn connect(endpoint: &str) -> Outcome<SendRequest<Bytes>> {

@@ -98,6 +98,14 @@ fn query_all_servers(
     leader.ok_or(errors)
 }
 
+/// Asks the voter `id` at `server` for the leader. Returns its epoch if it names itself.
+pub(crate) fn epoch_if_leader(server: &str, id: NodeId, topic: &str) -> Outcome<Option<u64>> {
+    let response = fetch_metadata(server, topic, &ClientSecurity::default())?;
+    let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let led = partitions.find(|partition| partition.leader_id == id);
+    Ok(led.and_then(|partition| partition.leader_epoch.0.try_into().ok()))
+}
+
 /// Splits `HOST:PORT`, and removes the brackets of an IPv6 address.
 pub(crate) fn split_address(address: &str) -> Outcome<(&str, u16)> {
     let parts = address

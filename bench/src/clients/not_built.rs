@@ -1,8 +1,9 @@
 //! Stubs for the clients that need the `peers` feature.
 
 use super::key_calls::Call;
-use super::{Batching, BlockingCommit, NO_PEERS_ERROR};
+use super::{Batching, BlockingCommit, NO_PEERS_ERROR, require_peers};
 use crate::measure::{Latencies, Outcome, Plan};
+use bytes::Bytes;
 
 pub(crate) mod etcd_keys {
     use super::*;
@@ -21,6 +22,22 @@ pub(crate) mod grpc {
 
     pub(crate) fn wait_for_leader(_: &[String]) -> Outcome<()> {
         Err(NO_PEERS_ERROR.into())
+    }
+
+    pub(crate) fn term_if_leader(_: &str) -> Outcome<Option<u64>> {
+        Err(NO_PEERS_ERROR.into())
+    }
+
+    pub(crate) struct PutConnection;
+
+    impl PutConnection {
+        pub(crate) async fn open(_: &str) -> Outcome<Self> {
+            require_peers().map(|()| Self)
+        }
+
+        pub(crate) async fn put(&self, _: &Bytes, _: &Bytes) -> Outcome<()> {
+            Err(NO_PEERS_ERROR.into())
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Draws the reports' charts as SVG files.
 
+pub(crate) mod grid;
 mod pens;
 
 use super::Outcome;
@@ -123,7 +124,7 @@ pub(crate) fn line_charts(
     };
     let x = padded_range(points().map(|(x, _)| *x));
     let y = padded_range(points().map(|(_, y)| *y));
-    let (root, pens) = canvas_with_legend(path, labels, &panels[0].1)?;
+    let (root, pens) = canvas_with_legend(path, HEIGHT, labels, &panels[0].1)?;
     for (area, (y_label, series)) in root.split_evenly((1, panels.len())).iter().zip(panels) {
         let mut chart = chart_builder(area)
             .build_cartesian_2d(log_axis(&x, 14 / panels.len()), log_axis(&y, 11))?;
@@ -152,7 +153,7 @@ pub(crate) fn time_chart(
         .chain(events.iter().map(|(at, _)| *at))
         .fold(1.0, f64::max);
     let y = padded_range(points().map(|(_, y)| y));
-    let (root, pens) = canvas_with_legend(path, labels, series)?;
+    let (root, pens) = canvas_with_legend(path, HEIGHT, labels, series)?;
     let lanes = event_label_rows(events, end);
     let mut chart = chart_builder(&root)
         .margin_top(8 + LABEL_ROW_HEIGHT * lanes.iter().flatten().max().map_or(0, |top| top + 1))
@@ -217,12 +218,13 @@ fn new_canvas<'a>(path: &'a Path, height: u32, caption: &str) -> Outcome<Area<'a
 /// Draws the title and the legend. Returns the area below them, and the pen of each series.
 fn canvas_with_legend<'a>(
     path: &'a Path,
+    height: u32,
     labels: &Labels<'_>,
     series: &[Series],
 ) -> Outcome<(Area<'a>, Vec<Pen>)> {
     let root = new_canvas(
         path,
-        HEIGHT,
+        height,
         &format!("{} {LOWER_IS_BETTER}", labels.caption),
     )?;
     let pens = pens::choose(series.iter().map(|(name, _)| &**name));

@@ -91,11 +91,16 @@ impl fmt::Display for Provenance {
 /// follows in parentheses.
 pub(super) fn git_commit() -> &'static str {
     static COMMIT: OnceLock<String> = OnceLock::new();
-    COMMIT.get_or_init(|| {
-        let version = own_quorate()
-            .and_then(|program| capture_stdout(Command::new(program).arg("--version")));
-        commit_and_build_kind(&version.unwrap_or_default())
+    COMMIT.get_or_init(|| match own_quorate() {
+        Ok(program) => commit_of(&program),
+        Err(_) => commit_and_build_kind(""),
     })
+}
+
+/// Works like [`git_commit`], for any `quorate` program.
+pub(super) fn commit_of(program: &Path) -> String {
+    let version = capture_stdout(Command::new(program).arg("--version"));
+    commit_and_build_kind(&version.unwrap_or_default())
 }
 
 /// Takes the commit and the kind of build from the output of `quorate --version`.
@@ -143,7 +148,11 @@ pub(super) fn rival_versions(directory: &Path) -> Vec<String> {
 }
 
 pub(super) fn etcd_version(directory: &Path) -> Option<String> {
-    program_version(&directory.join("etcd"), "etcd Version: ", "etcd")
+    etcd_version_of(&directory.join("etcd"))
+}
+
+pub(super) fn etcd_version_of(program: &Path) -> Option<String> {
+    program_version(program, "etcd Version: ", "etcd")
 }
 
 fn program_version(program: &Path, prefix: &str, name: &str) -> Option<String> {

@@ -97,13 +97,18 @@ impl Volumes {
 
     /// Prepares fast modelled volumes with write caches, for [`Self::set_flush_time`].
     pub(crate) fn with_write_caches(parent: &Path) -> Outcome<Self> {
+        Self::with_bandwidth(parent, 1000)
+    }
+
+    /// Prepares modelled volumes with write caches, which are fast except for their bandwidth.
+    pub(crate) fn with_bandwidth(parent: &Path, mb_per_s: u32) -> Outcome<Self> {
         ModelDisk::check_machine().map_err(|lack| format!("a modelled volume {lack}"))?;
         let choice = VolumeArguments {
             volume: Vec::new(),
             request_us: 100,
             flush_us: Some(1000),
             requests_per_s: 100_000,
-            mb_per_s: 1000,
+            mb_per_s,
             xfs: false,
         };
         Self::new(&choice, parent)

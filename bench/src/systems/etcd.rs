@@ -11,8 +11,11 @@ use std::process::Command;
 /// The offset from a member's client port to its peer port.
 const PEER_PORT_OFFSET: u16 = 100;
 
-/// The flags of a comparison. The quota is large because nothing compacts the history.
-const FLAGS: [&str; 2] = ["--log-level=error", "--quota-backend-bytes=4294967296"];
+/// The flag that sets the quota, which is large because nothing compacts the history.
+pub(super) const QUOTA_FLAG: &str = "--quota-backend-bytes=4294967296";
+
+/// The flags of a comparison.
+const FLAGS: [&str; 2] = ["--log-level=error", QUOTA_FLAG];
 
 /// Returns the binary of `name`, which is [`names::ETCD`] or [`names::QUORATE_ETCD`].
 pub(crate) fn binary_path(name: &str, peers: &Path) -> Outcome<PathBuf> {

@@ -2,6 +2,7 @@
 
 mod common;
 mod costs;
+mod defects;
 mod existing;
 mod failover;
 mod flame;

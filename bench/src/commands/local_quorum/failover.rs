@@ -8,6 +8,13 @@
 //!
 //! With `--baseline`, two binaries take turns round by round, so that drift in the machine's speed
 //! affects both.
+//!
+//! With `--defect`, nothing dies, but one part stays slow. `gray` runs that benchmark.
+
+pub(crate) mod defect;
+pub(crate) mod figures;
+mod gray;
+mod observation;
 
 use crate::clients::key_calls::connect;
 use crate::clients::load::build_batch;
@@ -56,6 +63,8 @@ pub(crate) struct Arguments {
     /// Keep the data and logs of the voters
     #[arg(long)]
     keep: bool,
+    #[command(flatten)]
+    gray: gray::Arguments,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
@@ -98,6 +107,10 @@ pub(crate) struct FailoverTimes {
 
 /// Measures each fault and prints the figures.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
+    if !arguments.gray.defect.is_empty() {
+        let settings = &arguments.voter_settings;
+        return gray::run(&arguments.gray, &arguments.common, settings, arguments.keep);
+    }
     let mut all = Vec::new();
     for &fault in &arguments.fault {
         let figures = measure(arguments, fault)?;

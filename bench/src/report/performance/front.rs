@@ -12,7 +12,7 @@ use crate::measure::sweep::RunResult;
 use crate::measure::sweep::summary::{Load, Metric, Summary};
 use crate::measure::table::{self, markdown};
 use crate::report::origin::Provenance;
-use crate::report::{Report, failover};
+use crate::report::{Report, defects, failover};
 use std::fs;
 
 /// The entry for the long run in the list of pages.
@@ -48,6 +48,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
         log_rate(&logs).map(|text| text + &rate_on_volumes(&modelled).unwrap_or_default()),
         store_result(&stores),
         failover::verdict(report)?,
+        defects::verdict(report)?,
         pipeline::verdict(report)?,
     ];
     let results = results.into_iter().flatten();
@@ -89,6 +90,11 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<()> {
             losses => losses,
         },
         soak = if has_soak { SOAK_LINK_ROW } else { "" },
+        defects = if defects::has_data(report) {
+            defects::LINK_ROW
+        } else {
+            ""
+        },
     );
     Ok(fs::write(report.out_dir().join("README.md"), page)?)
 }
