@@ -64,12 +64,14 @@ impl LossDetector {
 mod tests {
     use super::*;
 
+    /// The send time and the round trip of each Fetch, in milliseconds.
+    type Fetches<'a> = &'a [(u64, u64)];
+
     #[test]
     fn only_repeated_timeouts_mark_a_link_as_lossy_and_only_for_minutes() {
-        // Each Fetch is given by its send time and its round trip in milliseconds.
         let timeouts = [(0, 204), (1_000, 204), (2_000, 204)];
         let renewed = [timeouts, [(200_000, 204), (201_000, 410), (202_000, 204)]].concat();
-        let cases: [(&str, &[(u64, u64)], u64, u64, bool); 9] = [
+        let cases: [(&str, Fetches, u64, u64, bool); 9] = [
             ("three timeouts", &timeouts, 100, 3_000, true),
             ("two timeouts", &timeouts[..2], 100, 3_000, false),
             ("large responses", &timeouts, 1 << 20, 3_000, false),

@@ -14,6 +14,9 @@
 //! Several nodes can propose bulk at once, each through its own window. A probe then queues behind
 //! the other nodes' writes, and only its share of the committed bytes counts towards the base.
 //!
+//! A short queue costs some throughput when commit times vary. So the window is twice as large
+//! while there have been no small writes to protect for a minute.
+//!
 //! A write always passes if no other bulk is in flight, whatever its size.
 
 use quorate_raft::Instant;
@@ -32,6 +35,9 @@ const BASE_LIFETIME_IN_COMMITS: u64 = 50;
 /// The age from which a probe that misses the target replaces the base, because the disk or the
 /// network has become slower.
 const BASE_LIFETIME_AFTER_SLOWDOWN_NS: u64 = 1_000_000_000;
+
+/// How long a small write keeps the window at its normal size.
+const SMALL_WRITE_MEMORY_MS: u64 = 60_000;
 
 #[derive(Debug)]
 struct BulkWrite {
@@ -57,6 +63,9 @@ pub struct BulkWindow {
     committed_log_bytes: u64,
     /// The lowest latency that [`Self::on_batch_committed`] has reported under this leader.
     lowest_latency_ns: u64,
+    /// Whether a small write has been reported since the last bulk write was released.
+    has_new_small_write: bool,
+    expects_small_writes_until: Instant,
 }
 
 impl Default for BulkWindow {
@@ -77,6 +86,8 @@ impl BulkWindow {
             base: None,
             committed_log_bytes: 0,
             lowest_latency_ns: u64::MAX,
+            has_new_small_write: false,
+            expects_small_writes_until: Instant(0),
         }
     }
 
@@ -92,8 +103,10 @@ impl BulkWindow {
     pub fn has_room(&self, now: Instant, bytes: usize) -> bool {
         let limit = if self.needs_probe(now) {
             self.limit_bytes_min
-        } else {
+        } else if self.has_new_small_write || now < self.expects_small_writes_until {
             self.limit_bytes
+        } else {
+            self.limit_bytes.saturating_mul(2)
         };
         self.is_empty() || self.bytes_in_flight + bytes <= limit
     }
@@ -110,16 +123,26 @@ impl BulkWindow {
         });
     }
 
+    /// Records a write of `bytes` bytes that may have to wait behind the bulk, if it is small.
+    #[inline]
+    pub fn on_other_write(&mut self, bytes: usize) {
+        self.has_new_small_write |= bytes <= super::CONNECTION_ALLOWANCE_BYTES;
+    }
+
     /// Records a committed batch of any size and from any node, with its latency if it is this
     /// node's. Only a window that shares the log with other windows needs these reports.
     #[inline]
     pub fn on_batch_committed(&mut self, bytes: usize, latency_ns: Option<u64>) {
+        self.on_other_write(bytes);
         self.committed_log_bytes += bytes as u64;
         self.lowest_latency_ns = self.lowest_latency_ns.min(latency_ns.unwrap_or(u64::MAX));
     }
 
     /// Removes the writes up to `position`, and adapts the limit to their latencies.
     pub fn release_up_to(&mut self, now: Instant, position: i64) {
+        if std::mem::take(&mut self.has_new_small_write) {
+            self.expects_small_writes_until = now.plus_ms(SMALL_WRITE_MEMORY_MS);
+        }
         while let Some(write) = self.writes.pop_front_if(|write| write.position <= position) {
             self.bytes_in_flight -= write.bytes;
             let latency_ns = now.0.saturating_sub(write.admitted_at.0).max(1);

@@ -105,6 +105,7 @@ impl BulkAppends {
             return false;
         }
         let bytes = requester.origin.frame_bytes;
+        self.window.on_other_write(bytes);
         if self.shared_allowance.take(bytes) {
             return true;
         }

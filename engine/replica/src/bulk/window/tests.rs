@@ -37,6 +37,7 @@ fn flood(nodes: usize, bytes: usize, [first, second]: [Path; 2]) -> (u64, u64) {
             window.release_up_to(now, position);
         }
         for (node, window) in windows.iter_mut().enumerate() {
+            window.on_other_write(100);
             while window.has_room(now, bytes) {
                 position += 1;
                 window.on_admitted(now, position, bytes);
@@ -49,6 +50,28 @@ fn flood(nodes: usize, bytes: usize, [first, second]: [Path; 2]) -> (u64, u64) {
     let capacity_bytes = second.mb_per_s * 1_000_000 * SECONDS / 2;
     let mean_queue_ms = queued_ns / (SECONDS * 500) / MS;
     (100 * committed_bytes / capacity_bytes, mean_queue_ms)
+}
+
+#[test]
+fn window_doubles_while_there_are_no_small_writes_to_protect() {
+    for (small_write_at_s, expected_appends) in [(None, 5), (Some(70), 2), (Some(5), 5)] {
+        let mut window = BulkWindow::default();
+        let mut now = Instant(0);
+        for second in 0..100 {
+            if small_write_at_s == Some(second) {
+                window.on_other_write(100);
+            }
+            window.on_admitted(now, second, 900_000);
+            window.release_up_to(now.plus_ms(45), second);
+            now = now.plus_ms(1000);
+        }
+        let mut appends = 0;
+        while window.has_room(now, 900_000) {
+            appends += 1;
+            window.on_admitted(now, 100 + appends, 900_000);
+        }
+        assert_eq!(appends, expected_appends);
+    }
 }
 
 #[test]
