@@ -27,7 +27,8 @@
 //! - `membership` changes the voters, discovers their addresses and upgrades the log version.
 //! - `identity` rejects wrong processes, disks and quorums. It also bootstraps and restores a
 //!   quorum.
-//! - `transfer` moves the leadership, on request or because of a slow or full disk.
+//! - `transfer` moves the leadership, on request or because a part of the leader is slow or full.
+//!   `speed` measures for it which voter would commit fastest.
 #![no_std]
 #![forbid(unsafe_code)]
 #![warn(missing_docs, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
@@ -53,6 +54,7 @@ mod rng;
 mod roles;
 mod sends;
 mod settle;
+mod speed;
 mod startup;
 mod transfer;
 mod types;
@@ -92,8 +94,19 @@ pub use replication::confirm::ConfirmationRound;
 pub use replication::pacer::Pacer;
 pub use replication::pipeline::FETCH_PIPELINE_DEPTH_MAX;
 pub use replication::snapshot::{ANY_EPOCH, StoredSnapshot};
+#[doc(hidden)]
+pub use speed::{
+    diagnosis::SlowPart,
+    meter::SPEED_PROBE_TIMEOUT_MS,
+    report::{
+        BURST_BYTES_MAX, BurstTest, CpuUsage, HostLoad, NodeSpeed, OutgoingProbe, Part, RoundTrip,
+        SpeedProbe, SpeedReport,
+    },
+};
 pub use startup::StoredState;
 pub use transfer::HandOver;
 pub use transfer::slow_disk::SlowDisk;
 pub use transfer::trouble::{DiskTrouble, OffsetRange};
+#[doc(hidden)]
+pub use transfer::{FASTER_VOTER_REASON, PREFERRED_VOTER_REASON};
 pub use types::*;

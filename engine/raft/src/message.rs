@@ -129,8 +129,8 @@ pub struct EndQuorumEpochRequest {
     pub preferred_candidates: Vec<ReplicaKey>,
     /// The leader's endpoint, if sent.
     pub endpoint: Option<Endpoint>,
-    /// Whether the leader resigns because of a slow disk. If so, it gets the lowest leader priority
-    /// for ten minutes.
+    /// Whether the leader resigns because its disk, link or CPU is slow. If so, it gets the lowest
+    /// leader priority for at least ten minutes.
     pub has_slow_disk: bool,
 }
 

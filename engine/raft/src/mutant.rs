@@ -186,6 +186,8 @@ pub(crate) struct InjectedBug {
     #[cfg(feature = "mutants")]
     is_candidate_impatient: bool,
     #[cfg(feature = "mutants")]
+    is_leader_flapping: bool,
+    #[cfg(feature = "mutants")]
     flushed_end_before_truncation: Offset,
     #[cfg(feature = "mutants")]
     emulated_log_version: Option<u8>,
@@ -210,6 +212,16 @@ impl Raft {
 
     pub(crate) fn has_impatient_candidate_bug(&self) -> bool {
         self.injected_bug.is_candidate_impatient
+    }
+
+    /// Injects a bug: a leader hands over to any voter that is faster at the moment.
+    #[doc(hidden)]
+    pub fn make_leader_flap(&mut self) {
+        self.injected_bug.is_leader_flapping = true;
+    }
+
+    pub(crate) fn has_flapping_leader_bug(&self) -> bool {
+        self.injected_bug.is_leader_flapping
     }
 
     /// Emulates an older release that does not identify its log to peers, and reads log format
@@ -280,6 +292,10 @@ impl Raft {
     }
 
     pub(crate) const fn has_impatient_candidate_bug(&self) -> bool {
+        false
+    }
+
+    pub(crate) const fn has_flapping_leader_bug(&self) -> bool {
         false
     }
 

@@ -36,9 +36,11 @@ use crate::roles::prospective::Prospective;
 use crate::roles::resigned::Resigned;
 use crate::roles::unattached::Unattached;
 use crate::transfer::eligibility::LeaderEligibility;
+use crate::transfer::fastest::SpeedState;
 use crate::types::{
     Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, VoterSet,
 };
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 /// The lowest epoch that is rejected, which leaves room to increment an epoch within an `i32`.
@@ -142,6 +144,8 @@ pub struct Raft {
     /// elections.
     pub(crate) has_storage_failed: bool,
     pub(crate) leader_eligibility: LeaderEligibility,
+    /// The measured speed of the voters, or `None` if the driver sends no probes.
+    pub(crate) speed: Option<Box<SpeedState>>,
     pub(crate) bootstrap: Bootstrap,
     /// The record of which process acts as each voter, or `None` if identity checks are disabled.
     pub(crate) voter_process_table: Option<VoterProcessTable>,

@@ -109,6 +109,9 @@ impl Raft {
                 } else {
                     "nobody listens at the leader's address"
                 };
+                if let Some(id) = self.leader_id().filter(|_| !follower.leader_resigned) {
+                    self.leader_eligibility.on_leader_silent(now, id);
+                }
                 self.become_prospective(now, reason, out);
             }
             State::Resigned(_) => self.advance_epoch_after_resigning(now, out),

@@ -198,6 +198,7 @@ impl Raft {
             shutdown: Shutdown::NotAsked,
             has_storage_failed: false,
             leader_eligibility: LeaderEligibility::new(),
+            speed: None,
             leader_response_delays: None,
             has_abandoned_pre_vote: false,
             is_isolated: false,

@@ -1,8 +1,9 @@
 //! Leadership transfer: a leader resigns in favour of a chosen successor.
 //!
 //! A transfer starts on an operator's request, because another voter has a higher priority
-//! (`quorum.leader.priorities`), because the leader is being removed, or because its disk, state
-//! machine or key index is doing worse than the others'. It has three steps:
+//! (`quorum.leader.priorities`) or would commit much faster, because the leader is being removed,
+//! or because its disk, state machine or key index is doing worse than the others'. It has three
+//! steps:
 //!
 //! 1. The leader waits for a Fetch which shows that the successor is alive, and has the records
 //!    that were committed when the transfer began. Appends continue, so clients never wait for a
@@ -23,6 +24,7 @@
 
 pub(crate) mod election_cost;
 pub(crate) mod eligibility;
+pub(crate) mod fastest;
 pub(crate) mod full_disk;
 pub(crate) mod head_start;
 mod key_index;
@@ -36,11 +38,18 @@ use crate::output::{Output, Outputs, RequestToken};
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::roles::leader::Leader;
+use crate::speed::rule::FastestLeaderRule;
 use crate::transfer::election_cost::FlushTimer;
 use crate::transfer::slow_disk::{FlushLag, SlowDisk};
 use crate::transfer::trouble::Severity;
 use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 use alloc::vec::Vec;
+
+/// The reason that a leader gives when it resigns for a voter that would commit much faster.
+pub const FASTER_VOTER_REASON: &str = "another voter would commit faster";
+
+/// The reason that a leader gives when it resigns for a voter with a higher priority.
+pub const PREFERRED_VOTER_REASON: &str = "another voter is preferred";
 
 /// The settings for automatic leadership transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,8 +58,8 @@ pub struct HandOver {
     /// and unlisted voters have priority 0.
     pub priorities: Vec<(NodeId, u32)>,
     /// The minimum time for which a leader serves before it transfers leadership because of
-    /// priorities or a slow disk (`quorum.leader.term.min.ms`). A leader whose disk has stalled
-    /// completely does not wait for this time.
+    /// priorities, a slow disk or a faster voter (`quorum.leader.term.min.ms`). A leader whose disk
+    /// has stalled completely does not wait for this time.
     pub term_min_ms: u64,
     /// The thresholds at which the leader's disk counts as too slow.
     pub slow_disk: SlowDisk,
@@ -79,6 +88,7 @@ pub(crate) enum TransferCause {
     Operator,
     Priority,
     SlowDisk,
+    Speed,
     FullDisk,
     DamagedLog,
     Removal,
@@ -96,8 +106,9 @@ impl TransferCause {
     pub(crate) fn reason(self) -> &'static str {
         match self {
             Self::Operator => "an operator chose another leader",
-            Self::Priority => "another voter is preferred",
+            Self::Priority => PREFERRED_VOTER_REASON,
             Self::SlowDisk => "the disks of the others are faster",
+            Self::Speed => FASTER_VOTER_REASON,
             Self::FullDisk => "the disk is full",
             Self::DamagedLog => "records of the log cannot be read here",
             Self::Removal => "this voter is to be removed",
@@ -143,6 +154,7 @@ pub(crate) struct LeaderTransferState {
     /// The time from which late flushes count towards a leadership transfer.
     flush_lag_counted_since: Instant,
     own_flush_timer: FlushTimer,
+    fastest_rule: FastestLeaderRule,
 }
 
 impl LeaderTransferState {
@@ -243,6 +255,7 @@ impl Raft {
         now: Instant,
         has_peers: bool,
     ) -> LeaderTransferState {
+        let term_ends_at = now.plus_ms(self.config.hand_over.term_min_ms);
         LeaderTransferState {
             disk_problem_transfer_at: self
                 .first_disk_problem_transfer_at(now)
@@ -252,8 +265,9 @@ impl Raft {
             priority_check_deadline: self.first_priority_check_deadline(now),
             key_index_transfer_at: self.first_key_index_transfer_at(now),
             flush_lag: FlushLag::new(),
-            flush_lag_counted_since: now.plus_ms(self.config.hand_over.term_min_ms),
+            flush_lag_counted_since: term_ends_at,
             own_flush_timer: FlushTimer::default(),
+            fastest_rule: FastestLeaderRule::new(self.local_id(), term_ends_at),
         }
     }
 
@@ -280,7 +294,13 @@ impl Raft {
             Some(id) if self.other_voters().any(|voter| voter == id) => {
                 self.begin_transfer(now, id, TransferCause::Operator, Some(token), out);
             }
-            Some(id) if id == self.local_id() => self.respond_to_end_quorum_epoch(token, None, out),
+            Some(id) if id == self.local_id() => {
+                if let State::Leader(leader) = &mut self.state {
+                    let rule = &mut leader.transfer_state.fastest_rule;
+                    rule.on_chosen_by_operator(now);
+                }
+                self.respond_to_end_quorum_epoch(token, None, out);
+            }
             _ => self.respond_to_end_quorum_epoch(token, Some(ErrorCode::INVALID_VOTER_KEY), out),
         }
     }
@@ -325,6 +345,8 @@ impl Raft {
         // An operator can choose another successor, but the other causes must get past slow disks.
         let step_timeout_ms = match cause {
             TransferCause::Operator => self.config.election_timeout_ms,
+            // Each step has to cross the bad link, or to wait for the leader's CPU.
+            TransferCause::Speed => 2 * self.config.election_timeout_ms,
             _ => self.config.election_timeout_ms + self.log_drain_ms(now, successor),
         };
         if let State::Leader(leader) = &mut self.state {
@@ -378,15 +400,14 @@ impl Raft {
     /// Returns a voter's leader priority. Returns `None`, which ranks lowest, while the voter is
     /// demoted.
     ///
-    /// A demoted voter temporarily has the lowest leader priority, because its disk was slow or it
-    /// failed to take over.
+    /// A demoted voter temporarily has the lowest leader priority, because it was too slow as a
+    /// leader, kept failing as one, or failed to take over.
     fn leader_priority(&self, now: Instant, id: NodeId) -> Option<u32> {
         let is_demoted = self.leader_eligibility.has_lowered_priority(now, id);
         (!is_demoted).then(|| self.config.hand_over.priority(id))
     }
 
-    /// Temporarily gives a voter the lowest leader priority, because its disk is slow or it failed
-    /// to take over.
+    /// Demotes a voter. See [`Self::leader_priority`].
     pub(crate) fn lower_leader_priority(&mut self, now: Instant, id: NodeId) {
         let is_voter = self.voters().get(id).is_some();
         self.leader_eligibility
@@ -480,11 +501,17 @@ impl Raft {
         successors.map(|key| key.id).filter(is_live).collect()
     }
 
-    /// Checks the outcome of a priority-based leadership transfer once a new leader is known. If
-    /// the chosen successor did not win, it gets the lowest leader priority for a while.
+    /// Draws the conclusions from an election once its `leader` is known, which is `None` for this
+    /// replica. The successor of a priority-based transfer is demoted if it did not win, and so is
+    /// a former leader that keeps failing.
     pub(crate) fn check_transfer_outcome(&mut self, now: Instant, leader: Option<NodeId>) {
         if let Some(successor) = self.leader_eligibility.take_failed_successor(leader) {
             self.lower_leader_priority(now, successor);
+        }
+        if let Some(former) = self.leader_eligibility.on_leader_known(now, leader)
+            && self.prefers_fastest_leader()
+        {
+            self.lower_leader_priority(now, former);
         }
     }
 
@@ -492,8 +519,8 @@ impl Raft {
     /// out.
     ///
     /// The target of a transfer comes first. The others are ranked by flushed log length, because
-    /// the longest log cannot lose (KIP-595, EndQuorumEpoch), then by disk health, disk speed and
-    /// priority.
+    /// the longest log cannot lose (KIP-595, EndQuorumEpoch), then by disk health, disk speed,
+    /// priority, and the commit latency that they would have.
     ///
     /// Voters that are building their key index come after those, and voters that may not lead come
     /// last.
@@ -516,7 +543,16 @@ impl Raft {
                 progress.is_building_key_index(),
             );
             let is_slow = self.is_too_slow_to_vote(now, progress);
-            (rank, end, severity, is_slow, preference, progress.key)
+            let speed = self.speed_rank(now, leader, id);
+            (
+                rank,
+                end,
+                severity,
+                is_slow,
+                preference,
+                speed,
+                progress.key,
+            )
         });
         voters.iter().map(|progress| progress.key).collect()
     }
@@ -549,7 +585,7 @@ impl Raft {
 
     /// Periodically transfers leadership to the caught-up voter with the highest priority, if it
     /// outranks this leader. Voters that have a disk problem, are building their key index, may not
-    /// lead, are being removed or would be slow to elect are skipped.
+    /// lead, are being removed, or would be slow to elect or sick as leaders are skipped.
     pub(crate) fn maybe_transfer_by_priority(&mut self, now: Instant, out: &mut Outputs) {
         let term_min_ms = self.config.hand_over.term_min_ms;
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
@@ -572,6 +608,7 @@ impl Raft {
                 && !voter.is_building_key_index()
                 && !self.is_voter_being_removed(voter.key)
                 && voter.last_caught_up.is_some_and(recent)
+                && !self.would_hand_back(now, leader, voter.key.id)
         };
         let candidates = leader.voters.values().filter(keeps_up);
         let ranked =

@@ -101,6 +101,10 @@ impl Raft {
         let endpoint = request.endpoint.clone();
         self.accept_leader(now, request.epoch, request.leader_id, endpoint, out)?;
         self.on_leader_resigned(now, &request.preferred_candidates);
+        // A leader that has restarted names no successors.
+        if !request.preferred_candidates.is_empty() {
+            self.leader_eligibility.on_orderly_resignation();
+        }
         if request.has_slow_disk {
             self.lower_leader_priority(now, request.leader_id);
             self.accept_thin_links_if_receiving(now);

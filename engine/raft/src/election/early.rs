@@ -58,12 +58,14 @@ impl Raft {
     /// its successors.
     pub(crate) fn on_leader_presumed_dead(&mut self, now: Instant) {
         let may_ask = self.may_campaign() && self.voter_without_pre_vote.is_none();
-        let State::Follower(follower) = &mut self.state else {
+        let (Some(leader_id), State::Follower(follower)) = (self.leader_id(), &mut self.state)
+        else {
             return;
         };
         if !follower.has_fetched || follower.leader_resigned {
             return;
         }
+        self.leader_eligibility.on_leader_silent(now, leader_id);
         let early = &mut follower.early_pre_vote;
         early.is_leader_presumed_dead = true;
         if may_ask && early.deadline.is_none() {

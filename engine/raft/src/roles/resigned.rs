@@ -7,6 +7,7 @@
 
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
+use crate::speed::report::Part;
 use crate::transfer::TransferCause;
 use crate::transfer::head_start::HeadStart;
 use crate::types::{Instant, NodeId, ReplicaKey};
@@ -23,7 +24,7 @@ pub(crate) struct Resigned {
     pub(crate) preferred_successors: Vec<ReplicaKey>,
     /// The head start of the first preferred successor. No other one is named while it lasts.
     pub(crate) head_start: Option<HeadStart>,
-    /// Whether the leader resigned because of a slow disk.
+    /// Whether the leader resigned because its disk, link or CPU is too slow.
     pub(crate) has_slow_disk: bool,
     /// Whether the leader resigned during a leadership transfer or with a full disk, and so leaves
     /// the next election to its successors. Any other former leader, such as one that restarted,
@@ -43,8 +44,7 @@ impl Raft {
         };
         let preferred = self.live_successors(now, leader);
         let transfer = leader.transfer_state.active_transfer();
-        let has_slow_disk =
-            transfer.is_some_and(|transfer| transfer.cause == TransferCause::SlowDisk);
+        let cause = transfer.map(|transfer| (transfer.cause, transfer.successor));
         let is_transfer_finished = leader.is_transfer_finished(self.log.end());
         let head_start = self.plan_head_start(now, leader);
         let expected_successor = transfer
@@ -56,15 +56,21 @@ impl Raft {
         let mut resigned = self.new_resigned_state(timer_start, preferred);
         resigned.head_start = head_start;
         resigned.leaves_election_to_successors = defers_to_successors;
-        resigned.has_slow_disk = has_slow_disk;
-        if has_slow_disk {
-            self.lower_leader_priority(now, self.local_id());
+        match cause {
+            Some((TransferCause::Operator, id)) => self.announce_operator_choice(now, id),
+            Some((cause @ (TransferCause::SlowDisk | TransferCause::Speed), _)) => {
+                resigned.has_slow_disk = true;
+                self.lower_leader_priority(now, self.local_id());
+                let part = (cause == TransferCause::SlowDisk).then_some(Part::Disk);
+                self.record_failed_part(now, part);
+            }
+            _ => {}
         }
         let unchanged = *self.election_state();
         self.enter_role(State::Resigned(resigned), unchanged, None, reason, out);
     }
 
-    /// Resigns like a leader with a slow disk: the replica leaves the election to its successors,
+    /// Resigns because the links are too slow: the replica leaves the election to its successors,
     /// and gets the lowest leader priority for a while.
     pub(crate) fn resign_as_too_slow(
         &mut self,
@@ -74,6 +80,7 @@ impl Raft {
     ) {
         self.resign(now, reason, out);
         self.lower_leader_priority(now, self.local_id());
+        self.record_failed_part(now, Some(Part::Link));
         if let State::Resigned(resigned) = &mut self.state {
             resigned.leaves_election_to_successors = true;
             resigned.has_slow_disk = true;

@@ -3,14 +3,29 @@
 //! This state outlives a leadership. It only influences who leads, and never whether a vote is
 //! safe. The driver reports the local conditions, and demotions result from leadership transfers.
 
+use crate::node_map::NodeMap;
 use crate::transfer::trouble::{DiskTrouble, OffsetRange, Severity};
 use crate::types::{Instant, NodeId, VoterSet};
-use alloc::vec::Vec;
 use core::mem::replace;
 
-/// How long a voter has the lowest leader priority after it resigned because of a slow disk, or
-/// failed to take over in a leadership transfer.
-const LOWERED_PRIORITY_DURATION_MS: u64 = 600_000;
+/// How long a voter has the lowest leader priority after it was too slow as a leader, failed as one
+/// twice within this time, or failed to take over in a leadership transfer.
+pub(super) const LOWERED_PRIORITY_DURATION_MS: u64 = 600_000;
+
+/// A demotion lasts twice as long as the previous one if that has ended less than this long ago.
+const DEMOTION_MEMORY_MS: u64 = 3_600_000;
+
+const DEMOTION_MAX_MS: u64 = 32 * LOWERED_PRIORITY_DURATION_MS;
+
+/// The time within which a silent leader must be replaced for that to count as its failure.
+const SILENT_LEADER_MEMORY_MS: u64 = 30_000;
+
+/// A period in which a voter has the lowest leader priority.
+#[derive(Clone, Copy, Debug)]
+struct Demotion {
+    ends_at: Instant,
+    length_ms: u64,
+}
 
 /// The local disk problems and past transfer outcomes that influence which voter should lead.
 #[derive(Debug)]
@@ -24,8 +39,12 @@ pub(crate) struct LeaderEligibility {
     disk_problems: DiskTrouble,
     /// Whether this replica has been leader since its current disk problem began.
     has_led_with_disk_problem: bool,
-    /// The voters that temporarily have the lowest leader priority, with the expiry times.
-    deprioritized_voters: Vec<(NodeId, Instant)>,
+    /// The latest demotion of each voter, which may be over.
+    demotions: NodeMap<Demotion>,
+    /// The leader that has last looked dead without having resigned, and when.
+    silent_leader: Option<(NodeId, Instant)>,
+    /// The time at which each voter was last replaced after it had gone silent as the leader.
+    leader_failures: NodeMap<Instant>,
     /// The successor of a priority-based leadership transfer, until the next leader is known.
     expected_successor: Option<NodeId>,
 }
@@ -38,7 +57,9 @@ impl LeaderEligibility {
             is_leader_building_key_index: false,
             disk_problems: DiskTrouble::default(),
             has_led_with_disk_problem: false,
-            deprioritized_voters: Vec::new(),
+            demotions: NodeMap::new(),
+            silent_leader: None,
+            leader_failures: NodeMap::new(),
             expected_successor: None,
         }
     }
@@ -87,19 +108,51 @@ impl LeaderEligibility {
     }
 
     pub(super) fn has_lowered_priority(&self, now: Instant, id: NodeId) -> bool {
-        self.deprioritized_voters
-            .iter()
-            .any(|(voter, until)| *voter == id && *until > now)
+        self.demotions.get(&id).is_some_and(|one| one.ends_at > now)
     }
 
     /// Starts or renews the period in which a voter has the lowest leader priority. Non-voters are
     /// ignored, which bounds the number of entries.
     pub(super) fn lower_leader_priority(&mut self, now: Instant, id: NodeId, is_voter: bool) {
-        self.deprioritized_voters.retain(|(voter, _)| *voter != id);
+        let length_ms = match self.demotions.remove(&id) {
+            Some(last) if last.ends_at > now => last.length_ms,
+            Some(last) if now.ms_since(last.ends_at) < DEMOTION_MEMORY_MS => {
+                (2 * last.length_ms).min(DEMOTION_MAX_MS)
+            }
+            _ => LOWERED_PRIORITY_DURATION_MS,
+        };
         if is_voter {
-            self.deprioritized_voters
-                .push((id, now.plus_ms(LOWERED_PRIORITY_DURATION_MS)));
+            let ends_at = now.plus_ms(length_ms);
+            self.demotions.insert(id, Demotion { ends_at, length_ms });
         }
+    }
+
+    /// Records that the leader `id` looks dead.
+    pub(crate) fn on_leader_silent(&mut self, now: Instant, id: NodeId) {
+        self.silent_leader = Some((id, now));
+    }
+
+    /// Records that the leader has handed over in order, which is no failure.
+    pub(crate) fn on_orderly_resignation(&mut self) {
+        self.silent_leader = None;
+    }
+
+    /// Records who leads now, which is `None` for this replica. Returns the former leader if it has
+    /// just failed for the second time. A single failure may be an ordinary crash.
+    pub(super) fn on_leader_known(
+        &mut self,
+        now: Instant,
+        leader: Option<NodeId>,
+    ) -> Option<NodeId> {
+        let (former, silent_at) = self.silent_leader.take_if(|(id, _)| Some(*id) != leader)?;
+        if now.ms_since(silent_at) >= SILENT_LEADER_MEMORY_MS {
+            return None;
+        }
+        let is_recent = |at: &Instant| now.ms_since(*at) < LOWERED_PRIORITY_DURATION_MS;
+        self.leader_failures.retain(|_, at| is_recent(at));
+        let has_failed_before = self.leader_failures.contains_key(&former);
+        self.leader_failures.insert(former, now);
+        has_failed_before.then_some(former)
     }
 
     /// Records which voter, if any, should win the election after this leader's resignation.
@@ -116,8 +169,7 @@ impl LeaderEligibility {
 
     /// Drops the state of replicas that are no longer voters.
     pub(crate) fn retain_voters(&mut self, voters: &VoterSet) {
-        self.deprioritized_voters
-            .retain(|(id, _)| voters.get(*id).is_some());
+        self.demotions.retain(|id, _| voters.get(*id).is_some());
         self.expected_successor
             .take_if(|id| voters.get(*id).is_none());
     }
@@ -127,12 +179,6 @@ impl LeaderEligibility {
             !self.has_led_with_disk_problem || self.has_disk_problem(),
             "{self:?}"
         );
-        for (index, (id, _)) in self.deprioritized_voters.iter().enumerate() {
-            let is_unique = self.deprioritized_voters[..index]
-                .iter()
-                .all(|(other, _)| other != id);
-            assert!(is_unique, "{self:?}");
-        }
     }
 }
 
@@ -156,5 +202,36 @@ mod tests {
         eligibility.check_invariants();
         eligibility.set_disk_full(true);
         assert!(!eligibility.on_leading_with_disk_problem());
+    }
+
+    fn minutes(count: u64) -> Instant {
+        Instant::default().plus_ms(count * 60_000)
+    }
+
+    #[test]
+    fn demotion_doubles_if_the_voter_fails_again_soon_after_it() {
+        let mut eligibility = LeaderEligibility::new();
+        // The minute of each demotion, and that of its end.
+        for (at, end) in [(0, 10), (1, 11), (13, 33), (35, 75), (200, 210)] {
+            eligibility.lower_leader_priority(minutes(at), 1, true);
+            assert!(eligibility.has_lowered_priority(minutes(end - 1), 1));
+            assert!(!eligibility.has_lowered_priority(minutes(end), 1));
+        }
+    }
+
+    #[test]
+    fn leader_is_demoted_when_it_is_replaced_for_its_second_silence() {
+        let mut eligibility = LeaderEligibility::new();
+        // The minute of a silence of node 1, the next leader, and the demoted voter.
+        for (at, next, demoted) in [(0, 2, None), (20, 2, None), (22, 1, None), (24, 3, Some(1))] {
+            eligibility.on_leader_silent(minutes(at), 1);
+            assert_eq!(
+                eligibility.on_leader_known(minutes(at), Some(next)),
+                demoted
+            );
+        }
+        eligibility.on_leader_silent(minutes(25), 1);
+        eligibility.on_orderly_resignation();
+        assert_eq!(eligibility.on_leader_known(minutes(25), Some(2)), None);
     }
 }

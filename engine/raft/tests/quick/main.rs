@@ -11,6 +11,7 @@ mod conformance;
 mod copies;
 mod discovery;
 mod elections;
+mod fastest_leader;
 mod fetches;
 mod founding;
 mod history;

@@ -3,12 +3,12 @@
 use crate::replica::*;
 use quorate_raft::*;
 
-const STEP_MS: u64 = 10;
+pub const STEP_MS: u64 = 10;
 const TERM_MIN_MS: u64 = 5_000;
 
 /// The disk and the link of a voter, in ms.
 #[derive(Clone, Copy)]
-struct Pace {
+pub struct Pace {
     flush_ms: u64,
     round_trip_ms: u64,
 }
@@ -23,7 +23,7 @@ const fn disk(flush_ms: u64) -> Pace {
     }
 }
 
-const fn distance(round_trip_ms: u64) -> Pace {
+pub const fn distance(round_trip_ms: u64) -> Pace {
     Pace {
         flush_ms: STEP_MS,
         round_trip_ms,
@@ -40,8 +40,8 @@ struct Writer {
 }
 
 /// Leader 1 and its followers 2 and 3, with a client that appends in each step.
-struct Load {
-    leader: Replica,
+pub struct Load {
+    pub leader: Replica,
     /// The writers of voters 1 to 3.
     writers: [Writer; 3],
     /// The BeginQuorumEpoch requests in flight, with the times of their responses.
@@ -53,7 +53,7 @@ struct Load {
 }
 
 impl Load {
-    fn new(priorities: &[(NodeId, u32)], paces: [Pace; 3]) -> Self {
+    pub fn new(priorities: &[(NodeId, u32)], paces: [Pace; 3]) -> Self {
         let mut config = config(1, &[1, 2, 3]);
         config.hand_over.priorities = priorities.to_vec();
         config.hand_over.term_min_ms = TERM_MIN_MS;
@@ -74,7 +74,7 @@ impl Load {
     }
 
     /// Runs for up to `ms`. Returns the first successor that the leader names if it resigns.
-    fn run(&mut self, ms: u64) -> Option<NodeId> {
+    pub fn run(&mut self, ms: u64) -> Option<NodeId> {
         (0..ms / STEP_MS).find_map(|_| self.step())
     }
 
@@ -149,7 +149,7 @@ impl Load {
         notices
     }
 
-    fn request_transfer(&mut self, to: NodeId) {
+    pub fn request_transfer(&mut self, to: NodeId) {
         let request = Request::EndQuorumEpoch(EndQuorumEpochRequest {
             leader_id: 1,
             epoch: Epoch(2),
