@@ -9,7 +9,7 @@
 //! session are pipelined.
 //!
 //! Nothing is sent twice here, because the core owns retries and backoff. Requests forwarded to the
-//! leader use separate links.
+//! leader use separate links, and so do speed probes.
 
 mod announcement;
 mod connect;
@@ -28,6 +28,7 @@ mod review;
 pub(crate) mod round_trip;
 mod sockets;
 mod sources;
+mod speed_probes;
 mod traffic;
 
 pub use event::PeerEvent;

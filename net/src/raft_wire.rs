@@ -5,6 +5,7 @@
 
 mod requests;
 mod responses;
+mod speed;
 mod stamps;
 mod templates;
 #[cfg(test)]
@@ -19,6 +20,10 @@ pub use requests::{
 #[doc(hidden)]
 pub use responses::take_raft_response;
 pub use responses::{response_from_wire, response_to_wire};
+#[doc(hidden)]
+pub use speed::{
+    speed_probe_from_wire, speed_probe_to_wire, speed_report_from_wire, speed_report_to_wire,
+};
 #[doc(hidden)]
 pub use stamps::{
     infer_compatibility_stamp, request_compatibility_stamp, response_compatibility_stamp,

@@ -323,6 +323,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateCommitsSlow",instance="bad"}', value: 1}
 
+  - name: QuorateSlowPart
+    interval: 1m
+    input_series:
+      - {series: 'quorate_slow_part{node="1",part="cpu",instance="one"}', values: 1x60}
+      - {series: 'quorate_slow_part{node="1",part="cpu",instance="two"}', values: 1x60}
+      - {series: 'quorate_slow_part{node="2",part="disk",instance="one"}', values: _x39 1 1 stale}
+    promql_expr_test:
+      - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="QuorateSlowPart",node="1"}', value: 1}
+
   - name: QuorateDiskSlow
     interval: 1m
     input_series:

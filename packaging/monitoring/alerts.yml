@@ -230,6 +230,17 @@ groups:
             Find the slowest stage with `quorate quorum describe`. See
             docs/monitoring.md#why-are-commits-slow.
 
+      - alert: QuorateSlowPart
+        expr: max without (instance, pod) (quorate_slow_part) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The {{ $labels.part }} of node {{ $labels.node }} is slow.
+          description: >-
+            Commits may still be fast, because another voter leads, but they will not be if a
+            healthy voter fails. `quorate quorum describe` shows the delay. See
+            docs/monitoring.md#slow-parts.
+
       - alert: QuorateDiskSlow
         expr: histogram_quantile(0.99, rate(quorate_log_sync_seconds_bucket[5m])) > 0.1
         for: 10m

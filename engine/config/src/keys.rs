@@ -352,11 +352,17 @@ keys! {
          once that voter is caught up. Voters without an entry have priority 0. Votes do not \
          depend on priorities, so another voter leads while the preferred one is down. Set the \
          same value on all nodes.";
+    LEADER_PREFER_FASTEST = "quorum.leader.prefer.fastest", Kind::Bool, Value("true"),
+        "Whether a leader with a bad link, too little CPU time or a distant site transfers \
+         leadership to a voter that would commit much faster, and whether a leader that stops \
+         prefers such a voter. With `false`, the voters still measure each other and report slow \
+         parts. Set the same value on all nodes. \
+         [maintenance.md](maintenance.md#the-fastest-voter-leads) has the conditions.";
     LEADER_TERM_MIN = "quorum.leader.term.min.ms", millisecond_range(0), Value("60000"),
         "The shortest time between an election and a leadership transfer that is caused by \
-         `quorum.leader.priorities` or a slow disk. Lower values move leadership sooner and more \
-         often. Shutdowns, failures, full or stalled disks and `quorate quorum transfer` do not \
-         wait for this time.";
+         `quorum.leader.priorities`, a slow disk or a faster voter. Lower values move leadership \
+         sooner and more often. Shutdowns, failures, full or stalled disks and `quorate quorum \
+         transfer` do not wait for this time.";
     SLOW_DISK_MS = "quorum.leader.slow.disk.ms", millisecond_range(0), Value("20"),
         "The threshold for detecting a slow disk on the leader. A group of appends counts as late \
          if a majority of the voters fsynced it at least this long before the leader did. After \

@@ -238,6 +238,14 @@ impl ServerConfig {
         self.is_key_set_to_value(&keys::ANY_FILE_SYSTEM, "true")
     }
 
+    /// Returns whether the voter that would commit fastest should lead
+    /// (`quorum.leader.prefer.fastest`).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn prefers_fastest_leader(&self) -> bool {
+        !self.is_key_set_to_value(&keys::LEADER_PREFER_FASTEST, "false")
+    }
+
     /// Returns whether bootstrapping a quorum requires all initial voters (`quorum.founding=all`).
     #[doc(hidden)]
     #[must_use]

@@ -6,6 +6,7 @@ use crate::loops::raft_loop::{Parts, RaftLoop};
 use crate::loops::raft_service::{RaftService, Routed};
 use crate::loops::repair::{RepairDone, RepairTask};
 use crate::loops::wait::WaitKind;
+use crate::machine::cpu_usage::SharedCpuUsage;
 use bytes::Bytes;
 use quorate_net::connection_set::Origin;
 use quorate_net::connection_set::{ConnectionSet, SetLimits};
@@ -120,7 +121,15 @@ impl Background {
         counts: Arc<BackgroundCounts>,
         waker: Waker,
     ) -> io::Result<Self> {
-        Self::spawn(log_dir, voters, counts, waker, None, || ())
+        Self::spawn(
+            log_dir,
+            voters,
+            counts,
+            waker,
+            None,
+            &SharedCpuUsage::default(),
+            || (),
+        )
     }
 
     pub fn start_secured(
@@ -130,7 +139,15 @@ impl Background {
         waker: Waker,
         guard: Option<Arc<Guard>>,
     ) -> io::Result<Self> {
-        Self::spawn(log_dir, voters, counts, waker, guard, || ())
+        Self::spawn(
+            log_dir,
+            voters,
+            counts,
+            waker,
+            guard,
+            &SharedCpuUsage::default(),
+            || (),
+        )
     }
 }
 

@@ -13,7 +13,9 @@ mod uncounted;
 
 use crate::admin::STATUS_CACHE_TTL_MS;
 use crate::admin::inquiry::{Change, LeaderQuorumView, NodeStatus, Respondent, StatusDetails};
-use crate::latency::{LatencyReport, LatencySampler, StatusPage};
+use crate::latency::{
+    LatencyReport, LatencySampler, SlowPart, SlowPartLog, StatusPage, VoterMeasurements,
+};
 use crate::metrics::{CommitTrace, Metrics, ReplicationTrace, refusal_of};
 use disk_problems::DiskProblemReporter;
 use quorate_net::connection_set::Origin;
@@ -58,6 +60,7 @@ pub struct Observer {
     next_gauge_update_at: Instant,
     leader_quorum_view: Option<LeaderQuorumView>,
     latency_sampler: LatencySampler,
+    slow_part_log: SlowPartLog,
     status_page: Option<StatusPage>,
     unflushed_bytes_max: usize,
 }
@@ -108,6 +111,7 @@ impl Observer {
             next_gauge_update_at: Instant(0),
             leader_quorum_view: None,
             latency_sampler: LatencySampler::default(),
+            slow_part_log: SlowPartLog::new(),
             status_page: None,
             unflushed_bytes_max: 0,
             read_error_log_throttle: READ_ERROR_LOG_LIMIT,
@@ -272,6 +276,12 @@ impl Observer {
         raft.idle_since.set(worked.0.max(1));
     }
 
+    /// Logs the changes among the quorum's slow parts.
+    #[doc(hidden)]
+    pub fn on_slow_parts(&mut self, now: Instant, parts: &[quorate_raft::SlowPart]) {
+        self.slow_part_log.update(now, parts);
+    }
+
     /// Sets the free space on the log's disk, or `None` if it is unknown.
     pub fn know_disk_free(&mut self, bytes: Option<u64>) {
         self.disk_free_bytes = bytes;
@@ -406,13 +416,19 @@ impl Observer {
         raft: &Raft,
         round_trip_us: impl Fn(NodeId) -> Option<u64>,
     ) -> Option<LatencyReport> {
+        let measurements = |id| VoterMeasurements {
+            speed: raft.voter_speed(id),
+            probe_round_trip_us: raft.voter_round_trip_us(raft.node_id(), id),
+            fetch_round_trip_us: round_trip_us(id),
+        };
         (raft.role() == Role::Leader).then(|| LatencyReport {
             commit_latency: self.latency_sampler.commit_latency_breakdown(
                 now,
                 raft.node_id(),
                 voter_ids(raft),
-                round_trip_us,
+                measurements,
             ),
+            slow_parts: raft.slow_parts().iter().map(SlowPart::new).collect(),
             leader_page: self.status_page.clone(),
         })
     }
@@ -483,6 +499,7 @@ impl Observer {
                 snapshot_failures,
                 consumer_groups,
                 latency,
+                slow_parts: raft.slow_parts().iter().map(SlowPart::new).collect(),
                 leader_quorum_view: self.leader_quorum_view.clone(),
             },
         );

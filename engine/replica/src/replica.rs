@@ -51,6 +51,7 @@ mod repair;
 mod snapshot_repair;
 mod snapshots;
 mod space;
+mod speed;
 mod times;
 mod visible_end;
 mod voters;
@@ -307,6 +308,7 @@ impl Replica {
             self.catch_up.next_deadline(),
             self.paced_response_deadline(),
             self.raft.history_write_deadline(),
+            self.raft.speed_measurement_deadline(),
             self.derived.replay.next_deadline(),
             self.derived.key_indexer.next_deadline(),
             self.key_index_save_deadline(),

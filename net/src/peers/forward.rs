@@ -10,6 +10,7 @@
 
 use super::Peers;
 use super::link::{ForwardQueue, Link};
+use super::speed_probes::SPEED_PROBE_PEER_ID;
 use quorate_raft::{Instant, Peer, RequestFailure};
 use quorate_ring::Ring;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
@@ -88,7 +89,8 @@ impl Peers {
     fn find_forwarding_link(&mut self, now: Instant, leader: &Peer, api: ApiKey) -> Option<usize> {
         let mut found = None;
         for index in 0..self.links.len() {
-            let link = self.links[index].as_ref().filter(|link| !link.is_closing);
+            let link = self.links[index].as_ref();
+            let link = link.filter(|link| !link.is_closing && link.peer.id != SPEED_PROBE_PEER_ID);
             let Some((link, forwards)) =
                 link.and_then(|one| Some((one, one.forward_queue.as_ref()?)))
             else {

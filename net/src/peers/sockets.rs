@@ -1,5 +1,6 @@
 //! The sends and receives of a link.
 
+use super::speed_probes::SPEED_PROBE_PEER_ID;
 use super::{OP_RECEIVE, OP_SEND, PeerEvent, Peers, USER_DATA_OP_SHIFT};
 use quorate_raft::{Instant, RequestFailure};
 use quorate_ring::Ring;
@@ -92,7 +93,10 @@ impl Peers {
                     }
                     break;
                 }
-                Err(_) if link.protocol_state.is_password_hash_pending() => {
+                Err(_)
+                    if link.protocol_state.is_password_hash_pending()
+                        || link.peer.id == SPEED_PROBE_PEER_ID =>
+                {
                     return self.fail_link(index, RequestFailure::Disconnected);
                 }
                 Err(error) => {

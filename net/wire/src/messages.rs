@@ -56,6 +56,8 @@ pub mod propose;
 pub mod remove_raft_voter;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
+#[doc(hidden)]
+pub mod speed_probe;
 pub mod sync_group;
 pub mod update_features;
 pub mod update_raft_voter;

@@ -18,7 +18,7 @@
 //! | downloads | stores and removes snapshots, reserves space, and saves and loads the key index |
 //! | freeing | frees the blocks of deleted segments and snapshots in steps |
 //! | names | spawns a thread for each DNS lookup |
-//! | watch | periodically checks the log directory and the free disk space |
+//! | watch | periodically checks the log directory, the free disk space and the CPU usage |
 //!
 //! Workers make no protocol decisions. Each result goes to the mailbox of the loop that submitted
 //! the job. `disk_budget.rs` throttles their disk use in favour of commits, and
@@ -33,6 +33,7 @@ use crate::loops::disk_budget::zeros::measure_zero_fill_saving_ns;
 use crate::loops::disk_budget::{DiskBudget, freeing};
 pub use crate::loops::mailbox::Mailbox;
 use crate::loops::repair::{RepairDone, RepairTask};
+use crate::machine::cpu_usage::SharedCpuUsage;
 #[doc(hidden)]
 pub use crate::released::Task;
 use crate::thread_group;
@@ -168,7 +169,8 @@ impl JobContext {
 impl Background {
     /// Starts the worker threads for the open log in `log_dir`. `waker` wakes the loop that
     /// receives results, and `node_security` supplies credentials for connecting to peers. The
-    /// `watch_log_directory` thread calls `check_next_start` periodically.
+    /// `watch_log_directory` thread periodically updates `cpu_usage`, with the calling thread as the
+    /// raft loop, and calls `check_next_start`.
     ///
     /// # Errors
     /// Fails if a thread cannot be spawned or the log is missing.
@@ -178,6 +180,7 @@ impl Background {
         job_counts: Arc<BackgroundCounts>,
         waker: Waker,
         node_security: Option<Arc<Guard>>,
+        cpu_usage: &SharedCpuUsage,
         mut check_next_start: impl FnMut() + Send + 'static,
     ) -> io::Result<Self> {
         let results = Mailbox::new(QUEUED_RESULTS_MAX, waker);
@@ -200,8 +203,10 @@ impl Background {
         });
         let mailbox = Arc::clone(&results);
         let watched = Arc::clone(&job_context);
+        let mut sample_cpu_usage = cpu_usage.sampler();
         thread_group::spawn("watch", move || {
             watch_log_directory(&watched.dir_watch, &mailbox, &ended, || {
+                sample_cpu_usage();
                 watched.update_disk_measurements();
                 check_next_start();
             });

@@ -5,6 +5,7 @@
 
 use crate::loops::background::{Background, BackgroundCounts, Done};
 use crate::loops::log_loop::{LogCommand, LogDriver};
+use crate::machine::cpu_usage::SharedCpuUsage;
 use bytes::Bytes;
 use quorate_format::{BatchHeader, stamp};
 use quorate_observe::clock::Clock;
@@ -80,8 +81,15 @@ impl LoneLog {
         let counts = Arc::new(BackgroundCounts::default());
         let dir = config.dir.clone();
         let opened = open_log(FileDisk, config, FIXED_EPOCH)?;
-        let background_jobs =
-            Background::spawn(dir, Vec::new(), counts, ring.waker(), None, || ())?;
+        let background_jobs = Background::spawn(
+            dir,
+            Vec::new(),
+            counts,
+            ring.waker(),
+            None,
+            &SharedCpuUsage::default(),
+            || (),
+        )?;
         let metrics = Arc::new(LogMetrics::default());
         let mut driver = LogDriver::new(
             opened.writer,

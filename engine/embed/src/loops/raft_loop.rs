@@ -36,6 +36,7 @@ mod lockout;
 mod open_cluster;
 mod processes;
 mod requests;
+mod speed;
 pub(crate) mod state;
 mod work;
 
@@ -160,6 +161,7 @@ pub struct RaftLoop {
     stop_request: StopRequest,
     wait_strategy: WaitKind,
     unflushed_bytes_max: usize,
+    external_load: speed::ExternalLoad,
     telemetry: Observer,
     peer_problems: PeerProblemTracker,
     cluster_id_rejections: ClusterIdRejections,
@@ -209,6 +211,7 @@ impl RaftLoop {
             stop_request: parts.stop,
             wait_strategy: parts.wait,
             unflushed_bytes_max: parts.unflushed_bytes_max,
+            external_load: speed::ExternalLoad::default(),
             telemetry: parts.observer,
             peer_problems: PeerProblemTracker::new(parts.problems),
             cluster_id_rejections: ClusterIdRejections::default(),
@@ -285,6 +288,10 @@ impl RaftLoop {
             self.drive_state_machine(now);
         }
         self.tick_connections(now);
+        let raft = self.quorum_member.replica.raft();
+        if raft.is_speed_measurement_due(now.instant) {
+            self.measure_speed(now);
+        }
         if self.stop_request.second_signal().is_some() {
             self.quorum_member.stop_at_once(now);
         } else if self.stop_request.graceful.load(Ordering::Acquire) {

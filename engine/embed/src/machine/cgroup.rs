@@ -59,6 +59,19 @@ impl ControlGroups {
             .any(|text| text.starts_with(|first: char| first.is_ascii_digit()))
     }
 
+    /// Returns the lowest CPU quota in thousandths of a CPU, if there is one.
+    pub(super) fn cpu_quota_millicpus(&self) -> Option<u32> {
+        let quota_of = |dir: &PathBuf| {
+            let read = |name| fs::read_to_string(dir.join(name)).ok();
+            let text = read("cpu.max")
+                .or_else(|| Some(read("cpu.cfs_quota_us")? + " " + &read("cpu.cfs_period_us")?))?;
+            let mut numbers = text.split_whitespace().map(str::parse::<u64>);
+            let (quota_us, period_us) = (numbers.next()?.ok()?, numbers.next()?.ok()?);
+            u32::try_from(quota_us.saturating_mul(1000).checked_div(period_us)?).ok()
+        };
+        self.0.iter().filter_map(quota_of).min()
+    }
+
     /// Returns how often a CPU quota has suspended the groups so far.
     pub(super) fn throttled_periods(&self) -> u64 {
         self.read_control_files(&["cpu.stat"])
@@ -94,6 +107,31 @@ mod tests {
             groups.has_cpu_quota(),
             groups.throttled_periods(),
         )
+    }
+
+    #[test]
+    fn lowest_cpu_quota_is_read_in_both_versions() {
+        let mounts = tempfile::tempdir().unwrap();
+        for (name, content) in [
+            ("pod/cpu.max", "50000 100000\n"),
+            ("pod/node/cpu.max", "max 100000\n"),
+            ("cpu/old/cpu.cfs_quota_us", "5000\n"),
+            ("cpu/old/cpu.cfs_period_us", "20000\n"),
+            ("cpu/cpu.cfs_quota_us", "-1\n"),
+            ("cpu/cpu.cfs_period_us", "100000\n"),
+        ] {
+            let path = mounts.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, content).unwrap();
+        }
+        for (membership, quota) in [
+            ("0::/pod/node", Some(500)),
+            ("3:cpu:/old", Some(250)),
+            ("3:cpu:/", None),
+        ] {
+            let groups = ControlGroups::with_ancestors(mounts.path(), membership);
+            assert_eq!(groups.cpu_quota_millicpus(), quota, "{membership}");
+        }
     }
 
     #[test]

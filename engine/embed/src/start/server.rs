@@ -35,6 +35,7 @@ use crate::loops::client_loop::{ClientLane, ClientLoop, LANE_MAX, LaneOut};
 use crate::loops::history_writer::HistoryFileWriter;
 use crate::loops::raft_loop::{Observer, OpenCluster, Parts, RaftLoop, tags};
 use crate::loops::raft_service::RaftService;
+use crate::machine::cpu_usage::SharedCpuUsage;
 use crate::machine::io_engine;
 use crate::machine::limits::watch_limits;
 use crate::process::{Controls, Process, StopRequest};
@@ -439,12 +440,14 @@ impl Node {
             clock,
             self.config.node_id,
         );
+        let cpu_usage = SharedCpuUsage::default();
         let background = Background::spawn(
             self.config.topic_dir(),
             self.voter_ids(),
             Arc::clone(&self.admin_state.background),
             ring.waker(),
             Some(Arc::clone(&self.node_security)),
+            &cpu_usage,
             next_start::restartability_checker(
                 self.config.clone(),
                 Arc::clone(&self.node_security),
@@ -636,13 +639,15 @@ impl Node {
             .security
             .is_secured()
             .then_some(self.node_security);
+        let prefers_fastest = self.config.prefers_fastest_leader();
         let listed = self
             .config
             .bootstrap_needs_all_voters()
             .then_some(self.config.voters);
         let raft_loop = RaftLoop::start(parts, Some(history), guard)
             .with_bootstrap_diagnostics(listed, is_restoring)
-            .with_listener_problem(own_fault);
+            .with_listener_problem(own_fault)
+            .with_speed_measurement(cpu_usage, prefers_fastest);
         placement.register_and_pin_thread(0, clock);
         let result = raft_loop.run_with_state_machine(state);
         client_stop.store(true, Ordering::Release);

@@ -360,6 +360,7 @@ mod tests {
             ],
             "commit_latency": null,
             "leader_page": null,
+            "slow_parts": [],
             "problems": [
                 {"kind": "unreachable", "id": 3, "address": "h:1", "text": "refused"},
             ],

@@ -109,6 +109,7 @@ pub(crate) struct StatusDetails {
     pub(crate) unflushed_bytes_max: usize,
     pub(crate) leader_quorum_view: Option<LeaderQuorumView>,
     pub(crate) latency: Option<crate::latency::LatencyReport>,
+    pub(crate) slow_parts: Vec<crate::latency::SlowPart>,
 }
 
 /// The leader's DescribeQuorum response and the time at which it arrived.

@@ -37,4 +37,14 @@ pub(super) fn write_quorum_metrics(
     ] {
         page.write_single_metric(name, MetricType::Gauge, help, value as u64);
     }
+    let name = "quorate_slow_part";
+    let help = "1 for each CPU, disk or link of a voter that this node has found to be slow.";
+    page.begin_family(name, MetricType::Gauge, help);
+    for slow in &details.slow_parts {
+        let node = slow.node_id.to_string();
+        let peer = slow.peer_id.map_or("all".to_owned(), |id| id.to_string());
+        let labels = [("node", &*node), ("part", &slow.part), ("peer", &peer)];
+        let label_count = if slow.part == "link" { 3 } else { 2 };
+        page.write_sample(name, &labels[..label_count], 1);
+    }
 }

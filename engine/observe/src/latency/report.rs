@@ -3,18 +3,33 @@
 //! The report travels as JSON in the error message of a successful DescribeQuorum response. Kafka's
 //! clients ignore that field without an error, and older nodes forward it unchanged.
 
+use super::slow_parts::SlowPart;
 use quorate_raft::NodeId;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::SocketAddr;
 
-/// What the leader reports. Both fields are empty if the leader runs an older release.
+/// The wait for a CPU from which a voter's line mentions it.
+const MENTIONED_CPU_WAIT_US: u64 = 1_000;
+
+/// What the leader reports. The fields are empty if the leader runs a release that lacks them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LatencyReport {
     pub commit_latency: Option<CommitLatency>,
     pub leader_page: Option<StatusPage>,
+    #[serde(default)]
+    pub slow_parts: Vec<SlowPart>,
+}
+
+/// A report on the wire. Release 0.7.0 drops a report with a stage that it does not know, so the
+/// report names the closest older stage, and the exact one travels beside it.
+#[derive(Default, Serialize, Deserialize)]
+struct EncodedReport {
+    #[serde(flatten)]
+    report: LatencyReport,
+    exact_stage: Option<Stage>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -39,6 +54,10 @@ pub enum Stage {
     Network,
     /// The leader waits for a voter, and cannot tell its disk from its network.
     Acknowledgement,
+    /// The voter's process does not run, or its loop is busy with other work.
+    Cpu,
+    /// The voter is slow, but neither its disk, its link nor its CPU explains that.
+    Unknown,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -51,6 +70,12 @@ pub struct VoterLatency {
     pub network_us: Option<u64>,
     /// Whether `total_us` is the age of an append that the voter has still not acknowledged.
     pub is_stalled: bool,
+    /// The part of `total_us` in which the voter waited for a CPU.
+    #[serde(default)]
+    pub cpu_us: u64,
+    /// The part of `total_us` that no measurement explains. What remains is the disk.
+    #[serde(default)]
+    pub unknown_us: u64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -83,14 +108,35 @@ impl LatencyReport {
     #[must_use]
     pub fn from_response(response: &DescribeQuorumPartitionResponse) -> Self {
         let text = response.error_message.as_deref().unwrap_or_default();
-        serde_json::from_str(text).unwrap_or_default()
+        let EncodedReport {
+            mut report,
+            exact_stage,
+        } = serde_json::from_str(text).unwrap_or_default();
+        if let (Some(latency), Some(stage)) = (&mut report.commit_latency, exact_stage) {
+            latency.slowest_stage = stage;
+        }
+        report
     }
 
     /// Attaches the report to a response, unless that reports an error.
     pub fn attach_to_response(&self, response: &mut DescribeQuorumPartitionResponse) {
-        if response.error_code.is_none() {
-            response.error_message = serde_json::to_string(self).ok();
+        if !response.error_code.is_none() {
+            return;
         }
+        let mut report = self.clone();
+        let exact_stage = report.commit_latency.as_mut().map(|latency| {
+            let closest = match latency.slowest_stage {
+                Stage::Cpu => Stage::Queue,
+                Stage::Unknown => Stage::Acknowledgement,
+                released => released,
+            };
+            std::mem::replace(&mut latency.slowest_stage, closest)
+        });
+        let encoded = EncodedReport {
+            report,
+            exact_stage,
+        };
+        response.error_message = serde_json::to_string(&encoded).ok();
     }
 
     /// Formats the report. The lines name no role, because scripts search the table for those.
@@ -112,6 +158,8 @@ impl LatencyReport {
                     .map(|voter| format!("  node {}: {voter}", voter.id)),
             );
         }
+        let slow_parts = self.slow_parts.iter();
+        lines.extend(slow_parts.map(|part| format!("slow part: {part}")));
         if let Some(StatusPage { url, only_on_host }) = &self.leader_page {
             let note = only_on_host
                 .as_ref()
@@ -126,29 +174,58 @@ impl LatencyReport {
 }
 
 impl VoterLatency {
-    pub(super) fn slowest_stage(&self) -> (Stage, u64) {
-        match self.network_us.filter(|_| !self.is_stalled) {
-            None => (Stage::Acknowledgement, self.total_us),
-            Some(network_us) if 2 * network_us > self.total_us => (Stage::Network, network_us),
-            Some(network_us) => (Stage::Disk, self.total_us - network_us),
+    pub(super) fn unexplained(id: NodeId, total_us: u64) -> Self {
+        Self {
+            id,
+            total_us,
+            network_us: None,
+            is_stalled: false,
+            cpu_us: 0,
+            unknown_us: 0,
         }
+    }
+
+    fn disk_us(&self) -> u64 {
+        let others = [self.network_us.unwrap_or(0), self.cpu_us, self.unknown_us];
+        others.into_iter().fold(self.total_us, u64::saturating_sub)
+    }
+
+    pub(super) fn slowest_stage(&self) -> (Stage, u64) {
+        let Some(network_us) = self.network_us.filter(|_| !self.is_stalled) else {
+            return (Stage::Acknowledgement, self.total_us);
+        };
+        let others = [
+            (Stage::Network, network_us),
+            (Stage::Cpu, self.cpu_us),
+            (Stage::Unknown, self.unknown_us),
+        ];
+        let slower =
+            |one: (Stage, u64), other: (Stage, u64)| if other.1 > one.1 { other } else { one };
+        others
+            .into_iter()
+            .fold((Stage::Disk, self.disk_us()), slower)
     }
 }
 
 impl fmt::Display for VoterLatency {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let total = format_millis(self.total_us);
-        match self.network_us {
-            _ if self.is_stalled => {
-                write!(f, "no acknowledgement for {} s", self.total_us / 1_000_000)
-            }
-            None => write!(f, "disk and network {total}"),
-            Some(0) => write!(f, "disk {total}"),
-            Some(network_us) => {
-                let disk = format_millis(self.total_us.saturating_sub(network_us));
-                write!(f, "disk {disk}, network {}", format_millis(network_us))
+        if self.is_stalled {
+            return write!(f, "no acknowledgement for {} s", self.total_us / 1_000_000);
+        }
+        let Some(network_us) = self.network_us else {
+            return write!(f, "disk and network {}", format_millis(self.total_us));
+        };
+        write!(f, "disk {}", format_millis(self.disk_us()))?;
+        for (stage, us, least_us) in [
+            (Stage::Network, network_us, 1),
+            (Stage::Cpu, self.cpu_us, MENTIONED_CPU_WAIT_US),
+            (Stage::Unknown, self.unknown_us, 1),
+        ] {
+            if us >= least_us {
+                write!(f, ", {stage} {}", format_millis(us))?;
             }
         }
+        Ok(())
     }
 }
 
@@ -159,10 +236,40 @@ impl fmt::Display for Stage {
             Self::Disk => "disk",
             Self::Network => "network",
             Self::Acknowledgement => "acknowledgement",
+            Self::Cpu => "cpu",
+            Self::Unknown => "unknown cause",
         })
     }
 }
 
-fn format_millis(us: u64) -> String {
+pub(super) fn format_millis(us: u64) -> String {
     format!("{}.{:02} ms", us / 1000, us % 1000 / 10)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_stage_reaches_this_release_and_leaves_the_report_readable_for_an_older_one() {
+        let report = LatencyReport {
+            commit_latency: Some(CommitLatency {
+                mean_us: 102_000,
+                slowest_stage: Stage::Cpu,
+                stage_us: 100_000,
+                voter_id: 1,
+                voters: Vec::new(),
+            }),
+            ..LatencyReport::default()
+        };
+        let mut response = DescribeQuorumPartitionResponse::default();
+        report.attach_to_response(&mut response);
+        let text = response.error_message.as_deref().unwrap();
+        assert!(text.contains(r#""slowest_stage":"queue""#), "{text}");
+        let line = "commit latency 102.00 ms   slowest stage: cpu of node 1 (100.00 ms)";
+        assert_eq!(
+            LatencyReport::from_response(&response).format_lines(1),
+            [line]
+        );
+    }
 }

@@ -151,6 +151,7 @@ impl Replica {
     #[inline]
     pub fn record_flush_duration(&mut self, nanos: u64) {
         self.catch_up.record_flush_duration(nanos);
+        self.raft.record_flush_duration(nanos);
     }
 
     /// Lets the disk read for `request` go before those of observers, if a voter has sent it. A

@@ -1,6 +1,7 @@
 //! Forwards client requests and the status page's quorum query to the leader.
 
 use super::RaftLoop;
+use super::speed::SPEED_PROBE_IDS;
 use quorate_raft::Role;
 use quorate_replica::Now;
 use quorate_replica::client_service::Forward;
@@ -42,6 +43,9 @@ impl RaftLoop {
                     state
                         .driver
                         .on_response(now, &mut self.quorum_member.replica, id, response)
+                }
+                _ if SPEED_PROBE_IDS.contains(&id) => {
+                    self.on_speed_probe_outcome(now, id, response.as_ref())
                 }
                 _ if id == STATUS_PAGE_FORWARD_ID => {
                     self.telemetry.on_leader_quorum_view(now.instant, response)

@@ -64,6 +64,7 @@ impl RaftLoop {
                     self.telemetry.on_answer(&response);
                     self.controller_connections.respond(origin, &response);
                 }
+                Routed::Other(request) if self.serve_speed_probe(now, origin, &request) => {}
                 Routed::Other(mut request) => {
                     self.serve_client_request(now, Lane::Controllers, origin, &mut request);
                 }
@@ -111,6 +112,7 @@ impl RaftLoop {
                 now = self.clock.read();
                 for (origin, mut request) in batch.requests.drain(..) {
                     left = left.saturating_sub(origin.weight(&request));
+                    self.external_load.lane_received_bytes += origin.frame_bytes as u64;
                     self.serve_client_request(now, Lane::Loop(index), origin, &mut request);
                 }
                 let service = &mut self.quorum_member.service;

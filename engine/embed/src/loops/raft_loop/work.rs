@@ -257,6 +257,7 @@ impl RaftLoop {
             Lane::Loop(index) => {
                 if let Some(response) = answer.response() {
                     self.response_budget.charge(response);
+                    self.external_load.lane_sent_bytes += response.record_bytes() as u64;
                 }
                 self.client_loop_responses[index].push(Answer {
                     reply: mem::replace(&mut answer.reply, Reply::Silence),
