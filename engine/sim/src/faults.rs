@@ -21,6 +21,7 @@ pub(crate) mod plan;
 pub(crate) mod policies;
 pub(crate) mod quiet_periods;
 pub(crate) mod releases;
+pub(crate) mod settling;
 pub(crate) mod slow_parts;
 pub(crate) mod strays;
 pub(crate) mod throttling;

@@ -28,6 +28,8 @@ pub struct RunMode {
     pub trusts_stale_key_index: bool,
     /// The mutant `CandidateImpatient`: a candidate does not wait for a slow vote that it needs.
     pub has_impatient_candidates: bool,
+    /// The mutant `LeaderFlaps`: a leader yields to any voter that is faster at the moment.
+    pub has_flapping_leaders: bool,
 }
 
 impl From<WriteGroupHoldMode> for RunMode {
@@ -36,6 +38,7 @@ impl From<WriteGroupHoldMode> for RunMode {
             group_hold,
             trusts_stale_key_index: false,
             has_impatient_candidates: false,
+            has_flapping_leaders: false,
         }
     }
 }

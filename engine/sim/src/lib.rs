@@ -41,9 +41,9 @@ pub use faults::plan::{Fault, Planned, plan_of};
 pub use holds::{RunMode, WriteGroupHoldMode, WriteGroupHoldStats};
 pub use mutant::Mutant;
 pub use rng::Rng;
-#[doc(hidden)]
-pub use run::run_with_group_hold_mode;
 pub use run::{Outcome, run, simulate};
+#[doc(hidden)]
+pub use run::{run_with_group_hold_mode, run_with_lasting_defects};
 pub use scenario::{
     COMMITS_PER_S_MIN, Cut, Delays, FULL_LOAD, FirstCommand, LEADER_CHANGES_MIN, Scenario,
 };

@@ -42,6 +42,14 @@ pub fn find_mutants_by_name(part: &str) -> Vec<InjectableBug> {
             ..WriteGroupHoldMode::On.into()
         },
     });
+    bugs.push(InjectableBug {
+        name: "LeaderFlaps".to_owned(),
+        mutant: None,
+        mode: RunMode {
+            has_flapping_leaders: true,
+            ..WriteGroupHoldMode::On.into()
+        },
+    });
     bugs.retain(|bug| bug.name.contains(part));
     bugs
 }

@@ -3,6 +3,7 @@
 use crate::checkers::Violation;
 use crate::clients::program::SimulatedApplication;
 use crate::clients::two_versions::MixedVersionStateMachine;
+use crate::faults::settling::settling_scenario;
 use crate::holds::{RunMode, WriteGroupHoldMode, WriteGroupHoldStats};
 use crate::machines::{LatestOffsetStateMachine, random_proposal};
 use crate::scenario::Scenario;
@@ -31,7 +32,8 @@ pub struct Outcome {
 }
 
 /// Runs a scenario with Kafka clients. If that passes and the scenario has faults but no mutant,
-/// runs it again with a state machine. If `tell` is set, prints the trace of both runs.
+/// runs it again with a state machine. Every fourth seed then checks that leadership settles under
+/// lasting defects. If `tell` is set, prints the trace of all runs.
 ///
 /// A panic in the code under test is reported as a violation.
 #[must_use]
@@ -65,6 +67,8 @@ pub fn run_with_group_hold_mode(
         )),
         _ => Box::new(MixedVersionStateMachine::new()),
     };
+    // A scenario that was cut short serves to find or to shrink another violation.
+    let checks_settling = scenario.seed.is_multiple_of(4) && scenario.ends_at > 0;
     let (second, more_holds) = run_with_state_machine(scenario, mode, subject, tell);
     outcome.stats += Stats {
         seeds: 0,
@@ -73,7 +77,18 @@ pub fn run_with_group_hold_mode(
     outcome.violation = second.violation;
     outcome.trace_hash ^= second.trace_hash;
     holds += more_holds;
+    if checks_settling && outcome.violation.is_none() {
+        outcome.violation = run_with_lasting_defects(outcome.seed, mode, tell).violation;
+    }
     (outcome, holds)
+}
+
+/// Runs a quorum whose links or processes stay slow, and checks that its leadership settles.
+#[doc(hidden)]
+#[must_use]
+pub fn run_with_lasting_defects(seed: u64, mode: RunMode, tell: bool) -> Outcome {
+    let world = World::new(settling_scenario(seed), mode, None, tell);
+    run_world(world, World::run_with_lasting_defects).0
 }
 
 /// Tests a state machine on one simulated quorum per seed.
@@ -139,9 +154,15 @@ fn run_once(
     program: Option<SimulatedApplication>,
     tell: bool,
 ) -> (Outcome, WriteGroupHoldStats) {
-    let seed = scenario.seed;
-    let mut world = World::new(scenario, mode, program, tell);
-    let result = catch_unwind(AssertUnwindSafe(|| world.run()));
+    run_world(World::new(scenario, mode, program, tell), World::run)
+}
+
+fn run_world(
+    mut world: World,
+    run: fn(&mut World) -> Result<(), Violation>,
+) -> (Outcome, WriteGroupHoldStats) {
+    let seed = world.scenario.seed;
+    let result = catch_unwind(AssertUnwindSafe(|| run(&mut world)));
     let violation = match result {
         Ok(result) => result.err(),
         Err(panic) => Some(Violation::Panicked(panic_message(&*panic).to_owned())),

@@ -36,6 +36,7 @@ pub(crate) mod queue;
 pub(crate) mod service;
 pub(crate) mod setup;
 pub(crate) mod snapshots;
+pub(crate) mod speed_probes;
 pub(crate) mod voter_sets;
 
 use crate::bootstrap;
@@ -51,6 +52,7 @@ use crate::clients::workload::{
     Batches, IdempotentProducer, NonIdempotentProducer, Reader, SlowReaderScan,
 };
 use crate::faults::plan::{Phase, Planned};
+use crate::faults::settling::VoluntaryTransfers;
 use crate::holds::{RunMode, WriteGroupHoldStats};
 use crate::mutant::Mutant;
 use crate::rng::Rng;
@@ -218,6 +220,7 @@ pub(crate) struct World {
     pub(crate) lease_checks_resume_at: Nanos,
     pub(crate) checkers: Checkers,
     pub(crate) voter_sets: VoterSets,
+    pub(crate) voluntary_transfers: VoluntaryTransfers,
     pub(crate) phase: Phase,
     pub(crate) stats: Stats,
     pub(crate) mode: RunMode,
@@ -254,6 +257,7 @@ impl World {
         nodes.push(new_node(scenario.nodes(), &scenario, &mut rng.clone()));
         for node in &mut nodes {
             node.is_impatient_candidate = mode.has_impatient_candidates;
+            node.is_flapping_leader = mode.has_flapping_leaders;
         }
         let checkers = Checkers {
             election_safety: Leaders::default(),
@@ -301,6 +305,7 @@ impl World {
             lease_checks_resume_at: 0,
             checkers,
             voter_sets: VoterSets::default(),
+            voluntary_transfers: VoluntaryTransfers::default(),
             phase: Phase::Faults,
             stats: Stats {
                 seeds: 1,

@@ -41,8 +41,6 @@ impl World {
                 if self.scenario.without_pre_vote.is_some() {
                     parts.flush_delay = 0;
                 }
-                let text = format_args!("stays slow: {parts:?}");
-                self.trace.print_line(self.now, node, text);
                 self.set_slow_parts(node, parts);
             }
         }
@@ -73,7 +71,11 @@ impl World {
         }
     }
 
-    fn set_slow_parts(&mut self, node: usize, parts: SlowParts) {
+    pub(super) fn set_slow_parts(&mut self, node: usize, parts: SlowParts) {
+        if parts != SlowParts::default() {
+            let text = format_args!("stays slow: {parts:?}");
+            self.trace.print_line(self.now, node, text);
+        }
         self.nodes[node].slow_parts = parts;
         self.network.set_lasting_defect(node, parts.link);
     }

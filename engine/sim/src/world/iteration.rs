@@ -80,6 +80,7 @@ impl World {
             }
             self.handle_input(node, running, input)?;
         }
+        self.measure_speed_if_due(node, running);
         self.run_state_machine_agent(node, running)?;
         // These scenarios model a pipeline depth that adapts to the round-trip time.
         if self.scenario.fetch_pipeline_depth == 2 && self.scenario.mutant.is_none() {
@@ -295,6 +296,7 @@ impl World {
             Input::Change(number) => self.deliver_operator_request(node, running, number),
             Input::HangUp { lane, number } => Self::disconnect_client(running, lane, number),
             Input::Agent(input) => self.handle_agent_input(node, running, *input),
+            Input::Speed(message) => self.handle_speed_message(node, running, *message),
             Input::Shutdown => {
                 if running.member.stage() == Stage::Running {
                     self.trace
@@ -496,6 +498,9 @@ impl World {
                 if role == Role::Candidate && !self.is_stray_process(node) {
                     self.checkers.votes.on_candidate(epoch);
                 }
+                if role == Role::Resigned {
+                    self.voluntary_transfers.on_resigned(epoch, reason);
+                }
                 if role == Role::Leader {
                     self.on_leader_elected(node, epoch)?;
                 }
@@ -676,6 +681,7 @@ impl World {
             .election_safety
             .on_leader(node_index_to_id(node), epoch)?;
         self.stats.leader_changes += u64::from(is_new);
+        self.voluntary_transfers.on_elected(epoch);
         Ok(())
     }
 }

@@ -17,6 +17,7 @@ use crate::world::queue::Nanos;
 use crate::world::setup::{
     CONTROLLER_LISTENER_NAME, NodeConfig, client_service, log_config, log_dir, raft_config,
 };
+use crate::world::speed_probes::SpeedMessage;
 use bytes::Bytes;
 use quorate_raft::{
     DirectoryId, ElectionSeq, ElectionState, Endpoint, HistoryWrite, Holder, Instant, Introduction,
@@ -98,6 +99,8 @@ pub(crate) struct Node {
     pub(crate) ignores_rollbacks: bool,
     /// Whether to inject the bug that the node, as a candidate, does not wait for slow votes.
     pub(crate) is_impatient_candidate: bool,
+    /// Whether to inject the bug that the node, as the leader, yields to any faster voter at once.
+    pub(crate) is_flapping_leader: bool,
     /// The address that the node listens on.
     pub(crate) address: Endpoint,
     /// Whether the node is configured to advertise an unreachable address.
@@ -335,6 +338,7 @@ pub(crate) enum Input {
     },
     Shutdown,
     Agent(Box<StateMachineAgentInput>),
+    Speed(Box<SpeedMessage>),
 }
 
 /// Why a node did not start.
@@ -382,6 +386,7 @@ impl Node {
             emulated_log_version: None,
             ignores_rollbacks: false,
             is_impatient_candidate: false,
+            is_flapping_leader: false,
             refuses_connections_until: 0,
             replacement_disk_count: 0,
             node_config,
@@ -525,7 +530,7 @@ impl Node {
             Err(error) => return Err(self.classify_start_error(&error)),
         };
         let mut process = node_config.process_identity(new_process_start_id(disk_id, seed));
-        // The seeds that detect the mutants were chosen without these two features.
+        // The seeds that detect the mutants were chosen without these features.
         let is_current = self.emulated_log_version.is_none() && scenario.mutant.is_none();
         let checksums = (is_current && !self.ignores_rollbacks)
             .then(|| quorate_storage::read_epoch_checksums(&self.disk, &index, &log_state.epochs));
@@ -565,6 +570,12 @@ impl Node {
         }
         if self.is_impatient_candidate {
             raft.make_candidate_impatient();
+        }
+        if self.is_flapping_leader {
+            raft.make_leader_flap();
+        }
+        if is_current {
+            raft.start_measuring_speed(now.instant, true);
         }
         let stored = StoredLog {
             index,

@@ -9,7 +9,8 @@ mod ve9249222;
 use quorate_sim::checkers::Violation;
 use quorate_sim::{
     COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, LEADER_CHANGES_MIN, Mutant, RunMode, S, Scenario,
-    Stats, WriteGroupHoldMode, WriteGroupHoldStats, run, run_with_group_hold_mode, shrink,
+    Stats, WriteGroupHoldMode, WriteGroupHoldStats, run, run_with_group_hold_mode,
+    run_with_lasting_defects, shrink,
 };
 
 /// The minimum number of seeds, kept small to bound the test time. To run more, use
@@ -329,6 +330,27 @@ fn mutant_that_does_not_wait_for_slow_votes_is_detected_as_a_commit_stall() {
     let (seed, found) = found.expect("the mutant was not found");
     assert!(is_no_commit(&found), "seed {seed}: {found}");
     assert_eq!(violation(seed, false), None, "seed {seed}");
+}
+
+#[test]
+fn leadership_settles_under_lasting_defects_unless_the_leader_flaps() {
+    let run_seed = |seed, has_flapping_leaders| {
+        let mode = RunMode {
+            has_flapping_leaders,
+            ..WriteGroupHoldMode::On.into()
+        };
+        run_with_lasting_defects(seed, mode, false)
+    };
+    let mut leader_changes = 0;
+    for seed in 0..8 {
+        let outcome = run_seed(seed, false);
+        assert_eq!(outcome.violation, None, "seed {seed}");
+        leader_changes += outcome.stats.leader_changes - 1;
+    }
+    assert!(leader_changes > 0, "no seed had a sick leader");
+    let found = (0..8).find_map(|seed| run_seed(seed, true).violation);
+    let is_restless = matches!(found, Some(Violation::Restless { .. }));
+    assert!(is_restless, "{found:?}");
 }
 
 #[test]
