@@ -1,6 +1,6 @@
 //! Tests proposals and reads during network partitions.
 
-use crate::quorum::{Counter, Quorum, add, count, fill, leader, with_long_timeout};
+use crate::quorum::{Counter, Quorum, add, count, counter, fill, leader, with_long_timeout};
 use quorate_engine::{Error, Node, Proposal};
 use quorate_testbed::{FailureDetection, Way, wait_for};
 use std::time::Duration;
@@ -98,4 +98,26 @@ fn proposal_covered_by_a_loaded_snapshot_has_an_unknown_outcome() {
         "{outcome:?}"
     );
     assert_eq!(add(&nodes[proposer]), total + 1);
+}
+
+#[test]
+fn leader_whose_links_become_slow_hands_over() {
+    let (quorum, network) = Quorum::relayed(3);
+    let start = |id| {
+        let config = quorum.config(id).format_if_empty();
+        let config = config
+            .set("controller.quorum.election.timeout.ms", 5000)
+            .set("quorum.leader.term.min.ms", 1000);
+        Node::start(config, counter(None)).unwrap()
+    };
+    let nodes = [0, 1, 2].map(start);
+    let [sick, one, other] = roles(&nodes);
+    let others = [one, other].map(|id| id as i32);
+    network.set_round_trip(sick as i32, others, Duration::from_millis(200));
+    wait_for("another leader", || {
+        [one, other]
+            .into_iter()
+            .find(|id| nodes[*id].status().leads)
+    });
+    assert_eq!(add(&nodes[sick]), 1);
 }

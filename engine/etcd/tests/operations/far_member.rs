@@ -1,5 +1,5 @@
-//! Tests MoveLeader under load to a distant member. The two near members commit without it, so it
-//! lags for as long as clients write.
+//! Tests how leadership moves to and from a distant member. The two near members commit without it,
+//! so it lags for as long as clients write.
 
 use crate::common::members::{Members, engine_flag};
 use crate::common::pause;
@@ -36,4 +36,20 @@ fn leadership_moves_to_a_far_member_under_load() {
     operator.run(&format!("move {{targetID: {target}}}"));
     assert_eq!(members.roles()[0], far);
     wait_for_writes(5);
+}
+
+#[test]
+fn leader_whose_links_become_slow_hands_over() {
+    let settings = [
+        ("controller.quorum.election.timeout.ms", "5000"),
+        ("quorum.leader.term.min.ms", "1000"),
+    ];
+    let flags = settings.map(engine_flag).concat();
+    let members = Members::new(3, &flags).relayed().started();
+    let [sick, _, _] = members.roles();
+    members.set_round_trip(sick, Duration::from_millis(200));
+    members.wait_for("another leader", || {
+        (members.roles()[0] != sick).then_some(())
+    });
+    members.session(sick).run("put {key: a, value: b}");
 }

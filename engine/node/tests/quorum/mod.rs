@@ -70,6 +70,7 @@ mod restoring_twice;
 mod retention;
 mod secured;
 mod short_timeouts;
+mod sick_leader;
 mod signals;
 mod silent_leader;
 mod snapshot_space;

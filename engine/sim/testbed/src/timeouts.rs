@@ -16,7 +16,7 @@ pub enum FailureDetection {
     /// The defaults that users run. A busy machine can cause an election at any moment, so the
     /// test must tolerate one.
     Default,
-    /// Kafka's fixed fetch timeout of 2 s, and no leadership transfer because of a slow disk. Use
+    /// Kafka's fixed fetch timeout of 2 s, and no leadership transfer because of a slow part. Use
     /// this for a test that needs a timeout to expire, but scripts which node leads.
     Fixed,
 }
@@ -27,10 +27,12 @@ impl FailureDetection {
     pub fn settings(self) -> &'static [(&'static str, &'static str)] {
         const FETCH_TIMEOUT: &str = "controller.quorum.fetch.timeout.ms";
         const IGNORE_SLOW_DISK: (&str, &str) = ("quorum.leader.slow.disk.ms", "0");
+        // Older releases refuse `quorum.leader.prefer.fastest`, but no test outlasts this term.
+        const LONG_TERM: (&str, &str) = ("quorum.leader.term.min.ms", "3600000");
         match self {
-            Self::Off => &[(FETCH_TIMEOUT, "600000"), IGNORE_SLOW_DISK],
+            Self::Off => &[(FETCH_TIMEOUT, "600000"), IGNORE_SLOW_DISK, LONG_TERM],
             Self::Default => &[],
-            Self::Fixed => &[(FETCH_TIMEOUT, "2000"), IGNORE_SLOW_DISK],
+            Self::Fixed => &[(FETCH_TIMEOUT, "2000"), IGNORE_SLOW_DISK, LONG_TERM],
         }
     }
 }
