@@ -98,6 +98,13 @@ impl BulkWindow {
         self.writes.is_empty()
     }
 
+    /// Returns whether [`Self::release_up_to`] would remove a write.
+    #[inline]
+    #[must_use]
+    pub fn has_write_up_to(&self, position: i64) -> bool {
+        (self.writes.front()).is_some_and(|write| write.position <= position)
+    }
+
     /// Returns whether a bulk write of `bytes` bytes may be appended now.
     #[must_use]
     pub fn has_room(&self, now: Instant, bytes: usize) -> bool {

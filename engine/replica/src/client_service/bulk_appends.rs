@@ -164,7 +164,8 @@ impl BulkAppends {
 
     #[inline]
     pub(super) fn on_commit(&mut self, now: Instant, high_watermark: Offset) {
-        if !self.window.is_empty() {
+        // Each full iteration reports the high watermark again, which must not wake the loop.
+        if self.window.has_write_up_to(high_watermark.0) {
             self.window.release_up_to(now, high_watermark.0);
             self.may_be_ready = self.len > 0;
         }

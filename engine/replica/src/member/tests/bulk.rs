@@ -72,6 +72,16 @@ fn small_append_overtakes_the_bulk_of_other_connections_but_not_of_its_own() {
 }
 
 #[test]
+fn leader_sleeps_while_bulk_waits_and_wakes_when_a_commit_makes_room() {
+    let mut harness = Harness::leader(1);
+    (0..4).for_each(|_| harness.send_kb(1, LARGE_KB));
+    assert!(harness.member.service.next_deadline() > Some(harness.now.instant));
+    harness.report_flush();
+    harness.drain();
+    assert!(harness.member.service.next_deadline() <= Some(harness.now.instant));
+}
+
+#[test]
 fn pipelined_medium_appends_count_as_bulk_and_many_small_connections_do_not() {
     for (connections, appended) in [(1, 20..=60), (200, 200..=200)] {
         let mut harness = Harness::leader(1);
