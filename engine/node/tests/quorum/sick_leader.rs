@@ -13,11 +13,16 @@ const ROUND_TRIP: Duration = Duration::from_millis(200);
 /// Several times as long as a sick leader needs to hand over.
 const OBSERVED_FOR: Duration = Duration::from_secs(45);
 
+const SHORT_TERM: &str = "quorum.leader.term.min.ms=1000";
+
+/// A transfer is aborted after this time, which a stall of the machine must not reach.
+const PATIENT_TRANSFER: &str = "controller.quorum.election.timeout.ms=5000";
+
 fn start_voters(settings: &str) -> TestResult<Voters> {
     let voters = voters(3)
         .network(Network::default())
-        .setting("quorum.leader.term.min.ms=1000")
-        .setting("controller.quorum.election.timeout.ms=5000")
+        .setting(SHORT_TERM)
+        .setting(PATIENT_TRANSFER)
         .setting(settings)
         .start()?;
     Ok(voters)
@@ -27,13 +32,6 @@ fn move_far_away(voters: &Voters, id: NodeId) {
     voters
         .network()
         .set_round_trip(id, voters.others(id), ROUND_TRIP);
-}
-
-/// Returns whether another voter's metrics name a part of the voter `id` as slow.
-fn is_named_slow(voters: &Voters, id: NodeId, part: &str) -> bool {
-    let sample = format!("quorate_slow_part{{node=\"{id}\",part=\"{part}\"");
-    let metrics = get(&voters.admin_address(voters.others(id)[0]), "/metrics");
-    metrics.is_ok_and(|response| response.body.contains(&sample))
 }
 
 fn wait_for_description(voters: &Voters, text: &str) {
@@ -55,9 +53,6 @@ fn leader_whose_links_become_slow_hands_over_and_stays_named() -> TestResult {
     assert_ne!(voters.leader_after(before.leader_epoch)?.leader_id, sick);
     voters.wait_for_log(sick, &[FASTER_VOTER_REASON]);
     wait_for_description(&voters, &format!("slow part: link of node {sick}"));
-    wait_for("the metric", || {
-        is_named_slow(&voters, sick, "link").then_some(())
-    });
     load.wait_for_acks(100);
     load.finish()
         .assert_each_once(&read_all(&voters.bootstrap()));
@@ -66,7 +61,11 @@ fn leader_whose_links_become_slow_hands_over_and_stays_named() -> TestResult {
 
 #[test]
 fn leader_that_rarely_gets_a_cpu_hands_over_and_stays_named() -> TestResult {
-    let voters = start_voters("quorum.leader.prefer.fastest=true")?;
+    // Nodes behind relays would have no admin listeners.
+    let voters = voters(3)
+        .setting(SHORT_TERM)
+        .setting(PATIENT_TRANSFER)
+        .start()?;
     let sick = voters.leader()?.leader_id;
     wait_for("the leader resigns", || {
         voters.pause(sick).unwrap();
@@ -76,7 +75,11 @@ fn leader_that_rarely_gets_a_cpu_hands_over_and_stays_named() -> TestResult {
         voters.log(sick).contains(FASTER_VOTER_REASON).then_some(())
     });
     wait_for_description(&voters, &format!("slow part: cpu of node {sick}"));
-    assert!(is_named_slow(&voters, sick, "cpu"));
+    let sample = format!("quorate_slow_part{{node=\"{sick}\",part=\"cpu\"}} 1");
+    wait_for(&sample, || {
+        let metrics = get(&voters.admin_address(voters.others(sick)[0]), "/metrics").ok()?;
+        metrics.body.contains(&sample).then_some(())
+    });
     assert_ne!(voters.leader()?.leader_id, sick);
     Ok(())
 }
