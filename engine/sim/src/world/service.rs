@@ -116,7 +116,8 @@ impl World {
         commit_group_offset(&mut member.replica, now, op);
         let end = member.replica.raft().log_end_offset();
         let waiting = member.service.waiting_appends();
-        let origin = client_request_origin(op.0, ApiKey::Produce, PRODUCE_VERSION, now);
+        let mut origin = client_request_origin(op.0, ApiKey::Produce, PRODUCE_VERSION, now);
+        origin.frame_bytes = batch.len();
         member.on_client_request(
             now,
             PRODUCER_CONNECTION_LANE,

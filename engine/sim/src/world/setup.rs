@@ -295,13 +295,20 @@ pub(crate) fn client_service(
         bytes_max: 1 << 20,
         for_kraft: false,
     };
+    let defaults = ServiceOptions::with_rules(rules);
+    // Simulated batches are small, so some processes get limits at which they count as bulk.
+    let connection_allowance_bytes = match seed % 4 {
+        0 => 32,
+        _ => defaults.connection_allowance_bytes,
+    };
     ClientService::start(
         Arc::new(identity),
         directory,
         ProducerIds::new(seed),
         ServiceOptions {
             access_control,
-            ..ServiceOptions::with_rules(rules)
+            connection_allowance_bytes,
+            ..defaults
         },
     )
 }
