@@ -235,7 +235,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: The {{ $labels.part }} of node {{ $labels.node }} is slow.
+          summary: "Node {{ $labels.node }} has a slow part: {{ $labels.part }}."
           description: >-
             Commits may still be fast, because another voter leads, but they will not be if a
             healthy voter fails. `quorate quorum describe` shows the delay. See

@@ -403,8 +403,12 @@ impl Raft {
     /// A demoted voter temporarily has the lowest leader priority, because it was too slow as a
     /// leader, kept failing as one, or failed to take over.
     fn leader_priority(&self, now: Instant, id: NodeId) -> Option<u32> {
-        let is_demoted = self.leader_eligibility.has_lowered_priority(now, id);
-        (!is_demoted).then(|| self.config.hand_over.priority(id))
+        (!self.is_demoted(now, id)).then(|| self.config.hand_over.priority(id))
+    }
+
+    pub(crate) fn is_demoted(&self, now: Instant, id: NodeId) -> bool {
+        self.leader_eligibility.has_lowered_priority(now, id)
+            || self.is_reported_as_demoted(now, id)
     }
 
     /// Demotes a voter. See [`Self::leader_priority`].
@@ -512,6 +516,7 @@ impl Raft {
             && self.prefers_fastest_leader()
         {
             self.lower_leader_priority(now, former);
+            self.record_failing_leader(now, former);
         }
     }
 

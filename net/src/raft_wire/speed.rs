@@ -81,6 +81,7 @@ pub fn speed_report_to_wire(report: &SpeedReport, probe: &SpeedProbe) -> ApiResp
         quota_millicpus: speed.cpu.quota_millicpus.map_or(0, to_wire),
         round_trips: round_trips.collect(),
         failed_part: failed_part.map_or(0, |(_, code)| code),
+        is_demoted: report.is_demoted,
         wanted_burst: test.map_or(0, |test| test.number.cast_signed()),
         burst_candidate: test.map_or(0, |test| test.candidate),
         burst_bytes: test.map_or(0, |test| to_wire(test.bytes)),
@@ -135,6 +136,7 @@ pub fn speed_report_from_wire(response: &ApiResponse) -> Option<SpeedReport> {
             (body.finished_burst.cast_unsigned(), took_us)
         }),
         failed_part: failed_part.map(|(part, _)| part),
+        is_demoted: body.is_demoted,
     })
 }
 
@@ -179,6 +181,7 @@ mod tests {
             }),
             finished_burst: Some((14, 15)),
             failed_part: Some(Part::Link),
+            is_demoted: true,
         };
         for report in [full, SpeedReport::default()] {
             let response = speed_report_to_wire(&report, &PROBE);

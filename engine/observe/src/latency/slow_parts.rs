@@ -11,7 +11,7 @@ use std::fmt;
 #[non_exhaustive]
 pub struct SlowPart {
     pub node_id: NodeId,
-    /// `cpu`, `disk` or `link`.
+    /// `cpu`, `disk`, `link`, or `unknown` for a voter that keeps failing as the leader.
     pub part: String,
     /// The other end of a slow link, unless all links of the node are slow.
     pub peer_id: Option<NodeId>,
@@ -26,6 +26,7 @@ impl SlowPart {
             Part::Cpu => "cpu",
             Part::Disk => "disk",
             Part::Link => "link",
+            Part::Unknown => "unknown",
         };
         Self {
             node_id: found.node,
@@ -38,6 +39,7 @@ impl SlowPart {
     fn name(&self) -> String {
         match self.peer_id {
             Some(peer) => format!("{} between nodes {} and {peer}", self.part, self.node_id),
+            None if self.part == "unknown" => format!("unknown part of node {}", self.node_id),
             None => format!("{} of node {}", self.part, self.node_id),
         }
     }
@@ -47,6 +49,7 @@ impl fmt::Display for SlowPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.name();
         match (self.part.as_str(), self.delay_us.map(format_millis)) {
+            ("unknown", _) => write!(f, "{name} (it failed twice as the leader, and is demoted)"),
             (_, None) => write!(
                 f,
                 "{name} (it was too slow to lead in the last ten minutes)"

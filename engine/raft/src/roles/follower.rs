@@ -330,7 +330,11 @@ impl Raft {
         if !gave_up.contains(&error) {
             return;
         }
-        let pause = 1 + self.rng.next_below(self.config.election_backoff_max_ms);
+        // The ranking of the successors may be stuck on the leader's link.
+        let pause = match self.is_demoted(now, self.local_id()) {
+            true => self.config.election_backoff_max_ms,
+            false => 1 + self.rng.next_below(self.config.election_backoff_max_ms),
+        };
         if let State::Follower(follower) = &mut self.state
             && !follower.leader_resigned
         {

@@ -46,6 +46,8 @@ pub(crate) struct Diagnosis {
     best_round_trips: BTreeMap<(NodeId, NodeId), BestRoundTrip>,
     /// How long each suspected part has been slow, and whether that has lasted.
     suspects: BTreeMap<Subject, (Persistence, bool)>,
+    /// The voters that have kept failing as leaders, and until when they are named.
+    failing_leaders: BTreeMap<NodeId, Instant>,
     slow_parts: Vec<SlowPart>,
 }
 
@@ -62,6 +64,10 @@ impl Diagnosis {
             [one, other].contains(&&id) && slow.remaining_ms() < LASTING_MS / 2
         });
         found.map(|((part, ..), _)| *part)
+    }
+
+    pub(crate) fn name_failing_leader(&mut self, id: NodeId, until: Instant) {
+        self.failing_leaders.insert(id, until);
     }
 
     pub(crate) fn update(
@@ -83,10 +89,13 @@ impl Diagnosis {
             persistence.held_ms > 0
         });
         self.slow_parts = self.name_slow_parts(smoothed);
-        for report in reports {
-            let (node, failed) = (report.node, report.failed_part);
-            let is_named = |one: &SlowPart| (one.node, Some(one.part)) == (node, failed);
-            if let Some(part) = failed.filter(|_| !self.slow_parts.iter().any(is_named)) {
+        self.failing_leaders.retain(|_, until| now < *until);
+        let handed_over = (reports.iter()).filter_map(|one| Some((one.node, one.failed_part?)));
+        let failing = self.failing_leaders.keys().map(|id| (*id, Part::Unknown));
+        for (node, part) in handed_over.chain(failing) {
+            let is_named =
+                |one: &SlowPart| one.node == node && [one.part, Part::Unknown].contains(&part);
+            if !self.slow_parts.iter().any(is_named) {
                 self.slow_parts.push(SlowPart {
                     node,
                     part,
@@ -131,8 +140,9 @@ impl Diagnosis {
                 slow.push((Part::Disk, *id, *id));
             }
         }
-        for (ends, link) in &latest.links {
-            if is_much_slower(link.mean_us, self.best_round_trips[ends].us) {
+        for ends in latest.links.keys() {
+            let delay_us = latest.link_delay_us(ends.0, ends.1).unwrap_or(0);
+            if is_much_slower(delay_us, self.best_round_trips[ends].us) {
                 slow.push((Part::Link, ends.0, ends.1));
             }
         }
@@ -207,7 +217,11 @@ mod tests {
         let lossy = |others| three().with_links(1, others, (0, 80));
         let slow_disks = |ids| three().with_nodes(ids, |speed| speed.flush_us = 50_000);
         let every_link = [(1, 2), (1, 3), (2, 3)].map(|(a, b)| (a, Part::Link, Some(b)));
-        let cases: [(Survey, &[Named]); 7] = [
+        let cases: [(Survey, &[Named]); 8] = [
+            (
+                lossy(&[2, 3]).with_nodes(&[1], |speed| speed.stall_us = 90_000),
+                &[(1, Part::Cpu, None)],
+            ),
             (
                 three().with_nodes(&[2], |speed| speed.stall_us = 90_000),
                 &[(2, Part::Cpu, None)],
@@ -236,6 +250,17 @@ mod tests {
         let far = three().with_links(1, &[2, 3], (80, 85));
         assert_eq!(diagnose(&[(600, &far)], &[]), []);
         assert_eq!(diagnose(&[(5, &three()), (87_000, &far)], &[]), []);
+    }
+
+    #[test]
+    fn leader_that_keeps_failing_is_named_for_a_while_without_a_part() {
+        let (mut diagnosis, start) = (Diagnosis::default(), Instant::default());
+        diagnosis.name_failing_leader(2, start.plus_ms(5_000));
+        for (ms, named) in [(4_000, &[(2, Part::Unknown)][..]), (5_000, &[])] {
+            diagnosis.update(start.plus_ms(ms), 1000, &[], &three(), &three());
+            let parts = diagnosis.slow_parts().iter();
+            assert_eq!(Vec::from_iter(parts.map(|one| (one.node, one.part))), named);
+        }
     }
 
     #[test]

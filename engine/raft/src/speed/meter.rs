@@ -43,6 +43,19 @@ const FLUSH_TTL_MS: u64 = 60_000;
 /// The interval over which the peak of a voter's traffic is measured.
 const TRAFFIC_INTERVAL_MS: u64 = 100;
 
+/// How long a burst test lasts. A traffic shaper lets an idle link exceed its rate for a while, so
+/// a single burst would pass where the leader's steady traffic does not.
+const BURST_TEST_MS: u64 = 2_500;
+
+/// A burst test that the leader has asked this voter to run.
+#[derive(Clone, Copy, Debug)]
+struct BurstRun {
+    test: BurstTest,
+    ends_at: Instant,
+    /// The duration of the bursts, in which the last few count most.
+    recent_us: Option<u64>,
+}
+
 #[derive(Clone, Copy, Debug)]
 struct PendingProbe {
     number: u64,
@@ -78,7 +91,9 @@ impl PeerMeter {
         let mut delays = self.round_trips;
         let timed = self.pending_probe.filter(|one| one.burst_number.is_none());
         let age_us = timed.map_or(0, |probe| micros_between(probe.sent_at, now));
-        if self.is_connected && age_us > delays.mean_us().unwrap_or(0) {
+        // Without other measurements, a young probe would pass for a very short round trip.
+        let overdue_us = delays.mean_us().unwrap_or(PERIOD_MS * 1000);
+        if self.is_connected && age_us > overdue_us {
             delays.record(age_us, interval_us);
         }
         Some(RoundTrip {
@@ -131,8 +146,7 @@ pub(crate) struct SpeedMeter {
     traffic: TrafficPeak,
     peers: NodeMap<PeerMeter>,
     last_probe_number: u64,
-    /// The last burst test that the leader has asked for, and whether it has been started.
-    requested_burst: Option<(BurstTest, bool)>,
+    running_burst: Option<BurstRun>,
     finished_burst: Option<(u64, u64)>,
 }
 
@@ -152,7 +166,7 @@ impl SpeedMeter {
             traffic: TrafficPeak::default(),
             peers: NodeMap::new(),
             last_probe_number: 0,
-            requested_burst: None,
+            running_burst: None,
             finished_burst: None,
         }
     }
@@ -227,13 +241,8 @@ impl SpeedMeter {
         if peer.pending_probe.is_some() || now < peer.retry_at {
             return None;
         }
-        let burst = match &mut self.requested_burst {
-            Some((test, is_started @ false)) if test.candidate == to.id && peer.is_connected => {
-                *is_started = true;
-                Some(*test)
-            }
-            _ => None,
-        };
+        let burst = self.running_burst.map(|run| run.test);
+        let burst = burst.filter(|test| test.candidate == to.id && peer.is_connected);
         self.last_probe_number += 1;
         peer.pending_probe = Some(PendingProbe {
             number: self.last_probe_number,
@@ -284,18 +293,41 @@ impl SpeedMeter {
         if is_timed {
             peer.round_trips.record(took_us, interval_us);
         }
-        if let Some(number) = probe.burst_number {
-            self.finished_burst = Some((number, took_us));
-        }
-        if let Some(test) = report.wanted_burst
-            && self.requested_burst.is_none_or(|(known, _)| known != test)
-        {
-            self.requested_burst = Some((test, false));
-        }
+        let wanted_burst = report.wanted_burst;
         (peer.is_connected, peer.consecutive_failures) = (true, 0);
         peer.last_report = Some((now, report));
         if is_timed && took_us.abs_diff(usual_us) >= NOTICEABLE_DELAY_US {
             self.measure_often(now);
+        }
+        if let Some(number) = probe.burst_number {
+            self.on_burst_received(now, number, took_us);
+        }
+        if let Some(test) = wanted_burst {
+            self.on_burst_wanted(now, test);
+        }
+    }
+
+    fn on_burst_wanted(&mut self, now: Instant, test: BurstTest) {
+        let is_running = self.running_burst.is_some_and(|run| run.test == test);
+        let is_finished = self.finished_burst.is_some_and(|one| one.0 == test.number);
+        if !is_running && !is_finished {
+            self.running_burst = Some(BurstRun {
+                test,
+                ends_at: now.plus_ms(BURST_TEST_MS),
+                recent_us: None,
+            });
+        }
+    }
+
+    fn on_burst_received(&mut self, now: Instant, number: u64, took_us: u64) {
+        let run = self.running_burst.as_mut();
+        let Some(run) = run.filter(|run| run.test.number == number) else {
+            return;
+        };
+        let recent_us = (3 * run.recent_us.unwrap_or(took_us) + took_us) / 4;
+        run.recent_us = Some(recent_us);
+        if now >= run.ends_at {
+            (self.running_burst, self.finished_burst) = (None, Some((number, recent_us)));
         }
     }
 
@@ -411,6 +443,52 @@ mod tests {
         assert!((48..=60).contains(&prober.run(60, Some(2), 100)));
         let (peer, round_trip) = prober.meter.own_report(prober.now).round_trips[0];
         assert_eq!((peer, round_trip.mean_us), (2, 100_000));
+    }
+
+    fn start_probe(meter: &mut SpeedMeter, now: Instant) -> OutgoingProbe {
+        let endpoint = Endpoint::new("h", 1);
+        let voters = [Peer { id: 2, endpoint }].to_vec();
+        meter.on_tick(now, HostLoad::default(), voters).remove(0)
+    }
+
+    #[test]
+    fn probe_in_flight_is_no_measurement_until_it_is_overdue() {
+        let Prober { mut meter, now } = Prober::new();
+        let report = SpeedReport {
+            node: 2,
+            ..SpeedReport::default()
+        };
+        let connecting = start_probe(&mut meter, now);
+        meter.on_outcome(now, connecting.number, Some(report));
+        start_probe(&mut meter, now);
+        assert_eq!(meter.own_report(now.plus_ms(40)).round_trips, []);
+        let (_, overdue) = meter.own_report(now.plus_ms(1_500)).round_trips[0];
+        assert_eq!(overdue.mean_us, 1_500_000);
+    }
+
+    #[test]
+    fn burst_test_outlasts_the_credit_of_a_traffic_shaper_and_runs_once() {
+        let Prober { mut meter, mut now } = Prober::new();
+        let report = SpeedReport {
+            node: 2,
+            wanted_burst: Some(BurstTest {
+                number: 7,
+                candidate: 2,
+                bytes: 50_000,
+            }),
+            ..SpeedReport::default()
+        };
+        let mut bursts = 0;
+        for _ in 0..200 {
+            let outgoing = start_probe(&mut meter, now);
+            bursts += u32::from(outgoing.probe.padding_bytes > 0);
+            let took_ms = if bursts > 20 { 100 } else { 1 };
+            meter.on_outcome(now.plus_ms(took_ms), outgoing.number, Some(report.clone()));
+            now = now.plus_ms(took_ms.max(URGENT_INTERVAL_MS));
+        }
+        let (number, took_us) = meter.own_report(now).finished_burst.unwrap();
+        assert!(number == 7 && took_us > 90_000, "{took_us}");
+        assert!((30..40).contains(&bursts), "{bursts}");
     }
 
     #[test]

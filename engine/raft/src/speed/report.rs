@@ -42,10 +42,13 @@ pub struct SpeedReport {
     pub round_trips: Vec<(NodeId, RoundTrip)>,
     /// The test that this voter, as the leader, asks its followers to run.
     pub wanted_burst: Option<BurstTest>,
-    /// The number of the last test that this voter has run, and its duration in µs.
+    /// The number of the last test that this voter has run, and the duration of its bursts in µs.
     pub finished_burst: Option<(u64, u64)>,
     /// The part for which this voter has recently given up its leadership.
     pub failed_part: Option<Part>,
+    /// Whether this voter is demoted because it was too slow as a leader. Its EndQuorumEpoch says so
+    /// too, but a bad link may deliver that only after the next election.
+    pub is_demoted: bool,
 }
 
 /// The speed of a voter's own CPU and disk.
@@ -94,8 +97,8 @@ pub struct HostLoad {
     pub sent_bytes: u64,
 }
 
-/// A test of whether a voter's links could carry the leader's traffic. Each other follower times
-/// one probe whose response has that many bytes.
+/// A test of whether a voter's links could carry the leader's traffic. For a few seconds, each
+/// other follower times probes whose responses have that many bytes.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BurstTest {
@@ -115,4 +118,6 @@ pub enum Part {
     Cpu,
     Disk,
     Link,
+    /// The voter keeps failing as the leader, and no measurement shows why.
+    Unknown,
 }

@@ -9,7 +9,10 @@
 //! 3. The slowness would not follow the leadership. A leader that uses much of the CPU time that it
 //!    gets is loaded, and its waits count for the candidate too, unless the candidate has a larger
 //!    quota. Traffic can fill a link in the same way, so the candidate must pass a burst test: it
-//!    has to send the leader's traffic of 100 ms within 50 ms.
+//!    has to send the leader's traffic of 100 ms within 50 ms, again and again.
+//! 4. The last transfer has helped. Some load shows in no measurement, such as clients that follow
+//!    the leader to another listener. So while its predecessor is demoted, a leader moves only if it
+//!    was fast at first.
 //!
 //! An operator outranks distance. The shortest round trip of each link is ignored if the leader has
 //! the higher priority. After a transfer by hand, it is ignored up to its value at that time. Lost
@@ -33,13 +36,16 @@ const BURST_TIME_MAX_US: u64 = 50_000;
 const BURST_ROUND_TRIPS: u64 = 5;
 
 /// The time before the earliest transfer at which the burst test is prepared.
-const BURST_LEAD_MS: u64 = 3_000;
+const BURST_LEAD_MS: u64 = 5_000;
 
 /// How long the followers have to report a burst test.
-const BURST_TIMEOUT_MS: u64 = 4_000;
+const BURST_TIMEOUT_MS: u64 = 7_000;
 
 /// The first and the longest pause after a failed burst test or transfer.
 const RETRY_MS: (u64, u64) = (2_000, 300_000);
+
+/// How long a leader must be fast to show that slowness does not come with the leadership.
+const PROVEN_FAST_AFTER_MS: u64 = 20_000;
 
 /// The time after the election at which the measurements show what the operator has chosen.
 const OPERATOR_CHOICE_MEASURED_MS: u64 = 3_000;
@@ -63,6 +69,8 @@ pub(crate) struct Situation<'a> {
     pub(crate) voters: &'a LiveVoters,
     /// The voters that may take over, best first.
     pub(crate) candidates: &'a [Candidate],
+    /// Whether another voter has recently been too slow as the leader.
+    pub(crate) has_demoted_voter: bool,
     pub(crate) peak_traffic_bytes: u64,
     /// Each follower with the number and the duration in µs of its last burst test.
     pub(crate) finished_bursts: &'a [(NodeId, (u64, u64))],
@@ -102,6 +110,9 @@ pub(crate) struct FastestLeaderRule {
     chosen_distances_us: NodeMap<u64>,
     preparation: Option<Preparation>,
     failed_attempts: u32,
+    /// How long no candidate has had an advantage.
+    fast_for_ms: u64,
+    has_been_fast: bool,
 }
 
 impl FastestLeaderRule {
@@ -114,6 +125,8 @@ impl FastestLeaderRule {
             chosen_distances_us: NodeMap::new(),
             preparation: None,
             failed_attempts: 0,
+            fast_for_ms: 0,
+            has_been_fast: false,
         }
     }
 
@@ -121,6 +134,7 @@ impl FastestLeaderRule {
     pub(crate) fn on_chosen_by_operator(&mut self, now: Instant) {
         *self = Self {
             chosen_distances_at: Some(now.plus_ms(OPERATOR_CHOICE_MEASURED_MS)),
+            has_been_fast: self.has_been_fast,
             ..Self::new(self.leader, self.stays_until)
         };
     }
@@ -136,9 +150,12 @@ impl FastestLeaderRule {
     pub(crate) fn decide(&mut self, situation: &Situation) -> Verdict {
         self.record_chosen_distances(situation);
         self.update_advantages(situation);
+        self.record_fast_time(situation.period_ms);
         let now = situation.now;
+        let may_move = self.has_been_fast || !situation.has_demoted_voter;
         let is_nearly_due = |candidate: &&Candidate| {
-            self.remaining_ms(now, candidate.id) <= BURST_LEAD_MS
+            may_move
+                && self.remaining_ms(now, candidate.id) <= BURST_LEAD_MS
                 && self.is_much_faster(situation.smoothed, situation.voters, candidate)
         };
         let faster: Vec<&Candidate> = situation.candidates.iter().filter(is_nearly_due).collect();
@@ -154,6 +171,11 @@ impl FastestLeaderRule {
             {
                 self.judge_burst(situation, &suitable)
             }
+            // The bursts themselves may have made the candidate's links slow.
+            (Some(Preparation::Testing { .. }), _) => {
+                self.pause_attempts(now);
+                Verdict::Stay
+            }
             (_, None) => {
                 self.preparation = None;
                 Verdict::Stay
@@ -162,7 +184,7 @@ impl FastestLeaderRule {
                 self.preparation = Some(Preparation::MeasuringTraffic);
                 Verdict::Prepare
             }
-            (Some(_), Some(candidate)) => {
+            (Some(Preparation::MeasuringTraffic), Some(candidate)) => {
                 self.begin_burst(situation, *candidate);
                 Verdict::Prepare
             }
@@ -173,6 +195,16 @@ impl FastestLeaderRule {
         let advantage = self.advantages.get(&candidate).copied();
         let lasting_in_ms = advantage.unwrap_or_default().remaining_ms();
         lasting_in_ms.max(self.stays_until.ms_since(now))
+    }
+
+    fn record_fast_time(&mut self, period_ms: u64) {
+        self.fast_for_ms = match self.advantages.is_empty() {
+            true => self.fast_for_ms + period_ms,
+            false => 0,
+        };
+        if self.fast_for_ms >= PROVEN_FAST_AFTER_MS {
+            (self.has_been_fast, self.failed_attempts) = (true, 0);
+        }
     }
 
     fn record_chosen_distances(&mut self, situation: &Situation) {

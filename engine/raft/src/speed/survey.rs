@@ -3,6 +3,7 @@
 //! A request waits until the leader's process runs, and then until a majority has flushed it. Each
 //! follower adds its link, its own wait for a CPU, and its flush.
 
+use super::NOTICEABLE_DELAY_US;
 use super::report::{NodeSpeed, RoundTrip, SpeedReport};
 use crate::types::NodeId;
 use alloc::collections::BTreeMap;
@@ -63,6 +64,17 @@ impl Survey {
 
     pub(crate) fn link(&self, one: NodeId, other: NodeId) -> Option<RoundTrip> {
         self.links.get(&(one.min(other), one.max(other))).copied()
+    }
+
+    /// Returns the delay that a link can be blamed for. Long waits for a CPU at either end cannot be
+    /// taken out of the mean exactly, so only the shortest round trip is certain then.
+    pub(crate) fn link_delay_us(&self, one: NodeId, other: NodeId) -> Option<u64> {
+        let is_stalling = |id| (self.node(id)).is_some_and(|it| it.stall_us >= NOTICEABLE_DELAY_US);
+        let link = self.link(one, other)?;
+        Some(match is_stalling(one) || is_stalling(other) {
+            true => link.shortest_us,
+            false => link.mean_us,
+        })
     }
 
     /// Returns the time that `follower` needs to acknowledge a record of `leader`.

@@ -157,7 +157,7 @@ impl Raft {
     /// Returns the mean round trip between two voters over the last seconds, if it is known.
     #[must_use]
     pub fn voter_round_trip_us(&self, one: NodeId, other: NodeId) -> Option<u64> {
-        Some(self.speed.as_ref()?.smoothed.link(one, other)?.mean_us)
+        self.speed.as_ref()?.smoothed.link_delay_us(one, other)
     }
 }
 
@@ -173,6 +173,7 @@ impl Raft {
                 _ => None,
             },
             failed_part: failed_part.map(|(part, _)| part),
+            is_demoted: (self.leader_eligibility).has_lowered_priority(now, self.local_id()),
             ..speed.meter.own_report(now)
         })
     }
@@ -223,6 +224,7 @@ impl Raft {
         {
             rule.on_chosen_by_operator(leader.leading_since);
         }
+        let has_demoted_voter = speed.meter.peer_reports(now).any(|one| one.is_demoted);
         let reports = speed.meter.peer_reports(now);
         let finished_bursts = reports.filter_map(|one| Some((one.node, one.finished_burst?)));
         rule.decide(&Situation {
@@ -232,6 +234,7 @@ impl Raft {
             smoothed: &speed.smoothed,
             voters: &voters,
             candidates: &candidates,
+            has_demoted_voter,
             peak_traffic_bytes: speed.meter.peak_traffic_bytes(),
             finished_bursts: &Vec::from_iter(finished_bursts),
         })
@@ -256,6 +259,14 @@ impl Raft {
 
     pub(crate) fn prefers_fastest_leader(&self) -> bool {
         self.speed.as_ref().is_some_and(|one| one.prefers_fastest)
+    }
+
+    /// Returns whether another voter says that it is demoted.
+    pub(super) fn is_reported_as_demoted(&self, now: Instant, id: NodeId) -> bool {
+        let reports = self.speed.iter().map(|one| one.meter.peer_reports(now));
+        reports
+            .flatten()
+            .any(|one| one.node == id && one.is_demoted)
     }
 
     /// Returns this leader and the voters that it hears from. A lossy link can break a connection,
@@ -283,8 +294,7 @@ impl Raft {
                 .voters
                 .get(id)
                 .is_some_and(Progress::is_building_key_index);
-            let is_demoted = self.leader_priority(now, *id).is_none();
-            !lacks_index && (!is_demoted || self.has_flapping_leader_bug())
+            !lacks_index && (!self.is_demoted(now, *id) || self.has_flapping_leader_bug())
         });
         // The length of a log changes with each commit, and the transfer waits for it anyway.
         ids.sort_by_key(|id| {
@@ -346,6 +356,14 @@ impl Raft {
                 learned_at: now,
                 is_applied: false,
             });
+        }
+    }
+
+    /// Makes the diagnosis name a voter that has just been demoted for failing as the leader.
+    pub(super) fn record_failing_leader(&mut self, now: Instant, id: NodeId) {
+        if let Some(speed) = &mut self.speed {
+            let until = now.plus_ms(LOWERED_PRIORITY_DURATION_MS);
+            speed.diagnosis.name_failing_leader(id, until);
         }
     }
 

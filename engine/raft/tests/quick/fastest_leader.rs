@@ -15,6 +15,7 @@ struct MeasuredLoad {
     round_trips: RoundTrips,
     /// The voters that respond to probes. The others run an older release.
     reporting_voters: &'static [NodeId],
+    demoted_voter: Option<NodeId>,
     /// The probes in flight, with the times of their responses.
     probes: Vec<(OutgoingProbe, Instant)>,
 }
@@ -33,6 +34,7 @@ impl MeasuredLoad {
             load,
             round_trips,
             reporting_voters: &[2, 3],
+            demoted_voter: None,
             probes: Vec::new(),
         }
     }
@@ -65,6 +67,7 @@ impl MeasuredLoad {
             history_id: of_leader.history_id,
             round_trips: others.filter(|id| *id != node).map(round_trip).collect(),
             finished_burst: of_leader.wanted_burst.map(|test| (test.number, 0)),
+            is_demoted: self.demoted_voter == Some(node),
             ..SpeedReport::default()
         };
         self.reporting_voters.contains(&node).then_some(report)
@@ -136,6 +139,15 @@ fn distant_leader_stays_if_an_operator_has_chosen_it() {
     assert_eq!(successor.run(60), None);
     successor.round_trips = [300, 300, 0];
     assert!(successor.run(30).is_some(), "only the distance was chosen");
+}
+
+#[test]
+fn voter_that_reports_its_demotion_does_not_get_the_leadership_back() {
+    let mut quorum = MeasuredLoad::new(&[(2, 1)], [0; 3], true);
+    quorum.demoted_voter = Some(2);
+    assert_eq!(quorum.run(60), None);
+    quorum.round_trips = FAR_LEADER;
+    assert_eq!(quorum.run(30), Some(3));
 }
 
 #[test]

@@ -54,6 +54,8 @@ message! {
         /// The part that has cost the voter its leadership: 1 for the CPU, 2 for the disk, 3 for
         /// the link, and 0 for none.
         failed_part: i8 [0 +];
+        /// Whether the voter is demoted because it was too slow as a leader.
+        is_demoted: bool [0 +];
         /// The number of the burst test that the voter asks for as the leader, or 0.
         wanted_burst: i64 [0 +] [tag 0] [ignorable];
         /// The voter that sends the bytes of that test.

@@ -10,6 +10,7 @@ struct Leadership {
     smoothed: Survey,
     voters: LiveVoters,
     has_highest_priority: bool,
+    has_demoted_voter: bool,
     peak_traffic_bytes: u64,
     /// The rate at which the followers can send to each other.
     burst_bytes_per_ms: u64,
@@ -28,6 +29,7 @@ impl Leadership {
                 ids,
             },
             has_highest_priority: false,
+            has_demoted_voter: false,
             peak_traffic_bytes: 10_000,
             burst_bytes_per_ms: 100_000,
             burst_count: 0,
@@ -64,6 +66,7 @@ impl Leadership {
             smoothed: &self.smoothed,
             voters: &self.voters,
             candidates: &candidates,
+            has_demoted_voter: self.has_demoted_voter,
             peak_traffic_bytes: self.peak_traffic_bytes,
             finished_bursts: &finished_bursts,
         });
@@ -214,6 +217,30 @@ fn leader_that_fills_its_link_moves_only_to_a_voter_with_a_faster_one() {
         assert_eq!(leadership.run(3600, &lossy_leader()), successor);
         assert!(leadership.burst_count < 20, "each burst loads the links");
     }
+}
+
+#[test]
+fn successor_of_a_slow_leader_moves_on_only_if_it_was_fast_at_first() {
+    for (fast_s, successor) in [(0, None), (10, None), (30, Some(2))] {
+        let mut leadership = Leadership::of(3);
+        leadership.has_demoted_voter = true;
+        assert_eq!(leadership.run(fast_s, &three()), None);
+        assert_eq!(leadership.run(600, &lossy_leader()), successor);
+    }
+}
+
+#[test]
+fn bursts_that_slow_the_candidate_down_are_repeated_rarely() {
+    let mut leadership = Leadership::of(3);
+    let all_slow = lossy_leader().with_links(2, &[3], (0, 500));
+    for _ in 0..3600 {
+        let survey = match leadership.rule.wanted_burst() {
+            Some(_) => &all_slow,
+            None => &lossy_leader(),
+        };
+        assert_eq!(leadership.run(1, survey), None);
+    }
+    assert!((5..25).contains(&leadership.burst_count));
 }
 
 #[test]
