@@ -94,6 +94,7 @@ pub use replication::confirm::ConfirmationRound;
 pub use replication::pacer::Pacer;
 pub use replication::pipeline::FETCH_PIPELINE_DEPTH_MAX;
 pub use replication::snapshot::{ANY_EPOCH, StoredSnapshot};
+pub use replication::standing::Standing;
 #[doc(hidden)]
 pub use speed::{
     diagnosis::SlowPart,

@@ -126,6 +126,8 @@ pub struct Raft {
     /// Whether this replica failed to reach a majority, as leader or in a pre-vote, and has not
     /// found a leader since.
     pub(crate) is_isolated: bool,
+    /// Whether this replica and its last leader refuse each other (see `standing`).
+    pub(crate) is_refused: bool,
     /// The transfer rate measurement for the Fetch response being received.
     pub(crate) fetch_receive_rate: TransferRateMeter,
     pub(crate) fetch_size_limit: FetchSizeLimit,

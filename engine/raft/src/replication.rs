@@ -26,3 +26,4 @@ pub(crate) mod pipeline;
 pub(crate) mod progress;
 pub(crate) mod quorum;
 pub(crate) mod snapshot;
+pub(crate) mod standing;

@@ -40,6 +40,7 @@ impl Raft {
         self.on_voter_reachable(from);
         self.record_if_refused_as_clone(kind, response);
         if !self.verify_responder_identity(now, from, response, stamp, out) {
+            self.note_refusal(from);
             self.requests.on_failure(now, from, &mut self.rng);
             return;
         }
@@ -139,6 +140,10 @@ impl Raft {
             return self.on_probe_failed(now, from);
         }
         let is_leader = self.leader_id() == Some(from);
+        if is_leader {
+            // The next connection may reach another process, which uses the epoch a second time.
+            self.forget_log_confirmation();
+        }
         if is_leader && failure == RequestFailure::Disconnected {
             // Reconnecting is the fastest way to learn whether the leader is alive.
             self.requests.on_disconnected(now, from, &mut self.rng);
@@ -217,6 +222,11 @@ impl Raft {
         out: &mut Outputs,
     ) {
         if !self.apply_response_leader_info(now, from, &response.leader, stamp, out) {
+            // A leader that refuses this replica's log, name or release hides its epoch.
+            let named = &response.leader;
+            if (named.epoch, named.leader_id) != (self.epoch(), self.leader_id()) {
+                self.note_refusal(from);
+            }
             return;
         }
         match self.state {

@@ -158,6 +158,7 @@ impl Raft {
         };
         self.has_abandoned_pre_vote &= to.1 == from.1;
         self.is_isolated &= to.0 != Role::Leader;
+        self.is_refused &= to.0 != Role::Leader;
         self.state = state;
         self.leader_endpoint = leader_endpoint;
         self.requests.reset();

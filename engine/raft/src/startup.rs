@@ -202,6 +202,7 @@ impl Raft {
             leader_response_delays: None,
             has_abandoned_pre_vote: false,
             is_isolated: false,
+            is_refused: false,
             voter_process_table: None,
             log_identity: LogIdentityTracker::default(),
             log_versions: LogFormatVersions::default(),

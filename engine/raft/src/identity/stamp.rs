@@ -490,6 +490,7 @@ impl Raft {
         mismatch: PeerRejectionReason,
         out: &mut Outputs,
     ) {
+        self.note_refusal(peer);
         let (id, endpoint) = match self.process_at_address(peer) {
             Some(process) => (process.replica.id, Some(process.endpoint.clone())),
             None => (peer, None),

@@ -335,6 +335,7 @@ impl Raft {
     /// whether a download was started.
     pub(crate) fn on_snapshot_offered(
         &mut self,
+        now: Instant,
         id: OffsetAndEpoch,
         from: NodeId,
         out: &mut Outputs,
@@ -343,9 +344,21 @@ impl Raft {
         let is_possible = (0..PLAUSIBLE_OFFSET_MAX).contains(&id.offset.0);
         if !is_possible || id.epoch < Epoch(0) || id.epoch > self.epoch() {
             self.report_conflict("the leader names an impossible snapshot", Some(from), out);
+            self.note_refusal_of_leader();
             return false;
         }
         let keeps_log = self.log.reaches_snapshot_end(id);
+        // Unless this follower has asked for it, a snapshot is meant to replace the log.
+        let is_wanted = matches!(&self.state, State::Follower(follower) if follower.wants_snapshot);
+        let committed = self.known_committed_offset().max(self.log.start());
+        if !keeps_log && !is_wanted {
+            if id.offset < committed || id.offset == committed && self.log_contradicts(id) {
+                self.refuse_leader_that_lacks(now, committed, from, out);
+                return false;
+            }
+            self.is_refused = false;
+            self.forget_log_confirmation();
+        }
         // A stored snapshot that is ahead of the log is downloaded again, because the node crashed
         // before replacing its log.
         let has_it = keeps_log && self.newest_snapshot() == Some(id);
@@ -362,6 +375,13 @@ impl Raft {
                 (!is_needless).then(|| SnapshotDownload::new(id, keeps_log));
         }
         !is_needless
+    }
+
+    /// Returns whether the last record of snapshot `id` has another epoch in the local log. That is
+    /// normal if the node has stored this snapshot, and crashed before replacing its log.
+    fn log_contradicts(&self, id: OffsetAndEpoch) -> bool {
+        let own = self.log.epoch_at_offset(Offset(id.offset.0 - 1));
+        own.is_some_and(|epoch| epoch != id.epoch) && self.newest_snapshot() != Some(id)
     }
 
     /// Requests the next snapshot chunk if one is due. Returns `true` if the download prevents

@@ -36,6 +36,8 @@ pub(crate) struct Follower {
     /// Whether a Fetch from this leader has succeeded. If so, pre-votes are refused while the
     /// leader is alive.
     pub(crate) has_fetched: bool,
+    /// Whether the leader has found this log to be a prefix of its own (see `standing`).
+    pub(crate) is_log_confirmed: bool,
     /// Whether a Fetch to the leader's current address, not to a bootstrap server, has succeeded.
     pub(crate) has_reached_leader_address: bool,
     /// Whether the leader says that it lets an emptied voter regain its vote.
@@ -74,6 +76,7 @@ impl Follower {
             receiving_until: Instant::default(),
             disk_wait: None,
             has_fetched: false,
+            is_log_confirmed: false,
             has_reached_leader_address: false,
             leader_promotes_emptied_voters: false,
             leader_resigned: false,
@@ -260,7 +263,7 @@ impl Raft {
             follower.leader_cleanup_progress = response.cleanup;
         }
         if let Some(id) = response.snapshot {
-            match self.on_snapshot_offered(id, from, out) {
+            match self.on_snapshot_offered(now, id, from, out) {
                 true => self.requests.on_success(from),
                 false => self.requests.on_failure(now, from, &mut self.rng),
             }
@@ -277,14 +280,14 @@ impl Raft {
             None => self.append_fetched_records(response, batches, from, voters, out),
         };
         self.update_session(response, self.log.end() > end);
+        self.is_refused = !taken;
         if let State::Follower(follower) = &mut self.state {
             follower.has_fetched = true;
+            follower.is_log_confirmed = taken && response.diverging.is_none();
             follower.lag = response.lag.map(|lag| (now, lag)).or(follower.lag);
             let log_end = self.log.end();
-            if follower
-                .leader_high_watermark
-                .is_some_and(|committed| committed <= log_end)
-            {
+            let committed = follower.leader_high_watermark;
+            if follower.is_log_confirmed && committed.is_some_and(|offset| offset <= log_end) {
                 self.caught_up_at = Some(now);
             }
         }
@@ -309,6 +312,7 @@ impl Raft {
         if error == ErrorCode::OFFSET_OUT_OF_RANGE {
             let what = "the leader lacks records and has no snapshot of them";
             self.report_conflict(what, Some(from), out);
+            self.note_refusal(from);
         }
         let gave_up = [
             ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -323,6 +327,7 @@ impl Raft {
         ];
         if is_not_accepted.contains(&error) {
             self.on_leader_contact(now);
+            self.note_refusal(from);
         }
         if let State::Follower(follower) = &mut self.state {
             follower.silence_timer.has_error_response = true;
@@ -450,13 +455,7 @@ impl Raft {
             (end, kept) = (self.log.start(), self.log.start());
         }
         if end < kept || diverging.offset < kept {
-            self.refuse_votes_for_current_epoch();
-            self.reject_peer(
-                now,
-                from,
-                PeerRejectionReason::LacksCommitted { committed: kept },
-                out,
-            );
+            self.refuse_leader_that_lacks(now, kept, from, out);
             return false;
         }
         if end >= self.log.end() {
@@ -474,6 +473,20 @@ impl Raft {
             generation,
         });
         true
+    }
+
+    /// Refuses the leader, because it lacks some of the committed records before `committed`.
+    pub(crate) fn refuse_leader_that_lacks(
+        &mut self,
+        now: Instant,
+        committed: Offset,
+        from: NodeId,
+        out: &mut Outputs,
+    ) {
+        self.refuse_votes_for_current_epoch();
+        self.note_refusal_of_leader();
+        let reason = PeerRejectionReason::LacksCommitted { committed };
+        self.reject_peer(now, from, reason, out);
     }
 }
 

@@ -27,4 +27,5 @@ mod silence;
 mod slow_transfers;
 mod slow_votes;
 mod split_votes;
+mod standing;
 mod transfers;
