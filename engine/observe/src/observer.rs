@@ -446,9 +446,9 @@ impl Observer {
             return;
         }
         let raft = replica.raft();
-        let following = raft.following();
-        let hears_leader = following
-            .is_some_and(|leader| leader.has_fetched && leader.fetch_deadline >= now.instant);
+        let following = raft.following().filter(|_| !raft.is_refused());
+        let hears_leader = raft.standing(now.instant).has_leader()
+            && following.is_some_and(|leader| leader.fetch_deadline >= now.instant);
         let record = raft.voters_record();
         let reassignment = record.and_then(|record| record.reassignment.as_ref());
         let targets = reassignment.iter().flat_map(|known| &known.target);
@@ -459,7 +459,7 @@ impl Observer {
             is_voter: raft.is_voter(),
             epoch: raft.epoch(),
             voted: raft.voted(),
-            leader: raft.leader_info(),
+            leader: raft.leader_for_clients(),
             high_watermark: raft.high_watermark(),
             log_start: raft.log_start_offset(),
             log_end: raft.log_end_offset(),

@@ -107,6 +107,7 @@ use snapshots::Snapshots;
 pub use space::SnapshotFailures;
 use std::collections::VecDeque;
 pub use voters::voters_record;
+pub use waits::REFUSED_MESSAGE;
 
 /// Maps a read error to a Kafka error code. Kafka replicas retry after either code, but a consumer
 /// may raise an exception for `CORRUPT_MESSAGE`.

@@ -36,6 +36,8 @@ pub struct Progress {
     average_apply_ns: AtomicU64,
     /// Whether the state machine's `on_request` is running.
     pub(crate) is_handling_request: AtomicBool,
+    /// Whether the replica and its leader refuse each other.
+    pub(crate) is_refused: AtomicBool,
     /// A callback that persists the reason when the local state is found to differ from the
     /// quorum's.
     pub divergence_callback: OnceLock<DivergenceCallback>,
@@ -74,6 +76,14 @@ impl Progress {
             health.mark_out_of_date(Fault::Behind);
         }
         health
+    }
+
+    /// Returns whether the replica and its leader refuse each other, so that the state may hold
+    /// changes that the quorum lacks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_refused(&self) -> bool {
+        self.is_refused.load(Ordering::Relaxed)
     }
 
     pub(crate) fn has_caught_up(&self) -> bool {

@@ -231,6 +231,14 @@ impl<S: StateMachine> Node<S> {
         self.inner.lifecycle.channels.apply_progress.health()
     }
 
+    /// Returns whether this node and its leader refuse each other, so that its state may hold
+    /// changes that the quorum lacks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_refused(&self) -> bool {
+        self.inner.lifecycle.channels.apply_progress.is_refused()
+    }
+
     /// Returns the `host:port` at which peers reach this node. If [`Config::new`] was given port 0,
     /// this contains the assigned port.
     #[must_use]

@@ -121,3 +121,23 @@ fn leader_whose_links_become_slow_hands_over() {
     });
     assert_eq!(add(&nodes[sick]), 1);
 }
+
+#[test]
+fn observer_without_a_running_voter_reports_no_leader_until_one_returns() {
+    let quorum = Quorum::of(1);
+    let voters = quorum.start_all();
+    let observer = Node::start(quorum.joining(1), counter(None)).unwrap();
+    assert_eq!(add(&observer), 1);
+    wait_for("a current observer", || {
+        observer.health().is_current.then_some(())
+    });
+    quorum.wait_for_bootstrap(0..2);
+    drop(voters);
+    wait_for("the loss of the leader", || {
+        let status = observer.status();
+        (status.leader.is_none() && !status.health.is_current).then_some(())
+    });
+    let _voter = quorum.start(0, None);
+    assert_eq!(count(&observer), 1);
+    assert_eq!(observer.status().leader, Some(0));
+}

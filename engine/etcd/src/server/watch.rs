@@ -197,6 +197,11 @@ pub async fn serve(call: &Call, source: &RequestSource, sink: &ResponseSink) -> 
             }))
             .await?;
         }
+        // The client would resume on another member at a revision that the cluster may never have
+        // had, and miss the events before it.
+        if !due.progress_notify_ids.is_empty() && call.member.node.is_refused() {
+            continue;
+        }
         for id in due.progress_notify_ids {
             sink.send(call.encode_reply(&empty_watch_response(call, id, due.revision)))
                 .await?;

@@ -32,6 +32,7 @@ mod metrics;
 mod model;
 mod moving;
 mod returning;
+mod rollbacks;
 mod runbooks;
 mod starts;
 mod state;

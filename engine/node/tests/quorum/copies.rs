@@ -320,6 +320,40 @@ fn rollback_to_snapshots_from_around_an_election_loses_no_later_write() -> TestR
     Ok(())
 }
 
+#[test]
+fn node_that_refuses_its_rolled_back_leader_is_alive_but_names_no_leader() -> TestResult {
+    let mut nodes = quorum(ALL)?;
+    copy_live(&nodes, 1);
+    copy_live(&nodes, 2);
+    nodes.until_done(&["quorum", "transfer", "--to", "3"]);
+    nodes.put("key", "rolled back");
+    nodes.wait_for_voters();
+    (1..=2).for_each(|id| nodes.kill(id));
+    nodes.stop(3);
+    for id in 1..=2 {
+        fs::remove_dir_all(nodes.dir(id))?;
+        fs::rename(nodes.dir(id + ELSEWHERE), nodes.dir(id))?;
+        nodes.start(id);
+    }
+    // The late voter must not be ahead in epochs, or it could win an election.
+    for id in ["1", "2", "1", "2"] {
+        nodes.until_done(&["quorum", "transfer", "--to", id]);
+    }
+    nodes.put("key", "kept");
+    nodes.start(3);
+    nodes.wait_for_log(3, "rolled back");
+    let ready = get(&nodes.admin(3), "/readyz?verbose")?;
+    assert_eq!(ready.status, 503);
+    assert!(ready.body.contains("refuses the other"), "{}", ready.body);
+    assert_eq!(get(&nodes.admin(3), "/livez")?.status, 200);
+    let metrics = get(&nodes.admin(3), "/metrics")?.body;
+    assert!(metrics.contains("raftmetrics_current_leader -1\n"));
+    // A client that knows only this node learns the addresses of the others.
+    let read = nodes.until_done(&["get", "key", "--bootstrap-server", &nodes.client(3)]);
+    assert_eq!(read.trim_end(), "kept");
+    Ok(())
+}
+
 fn port_of(address: &str) -> Result<u16, AddrParseError> {
     address.parse().map(|parsed: SocketAddr| parsed.port())
 }

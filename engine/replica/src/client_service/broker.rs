@@ -183,7 +183,8 @@ impl Broker {
             Role::Leader => self.has_lease || raft.high_watermark().is_none(),
             Role::Follower => {
                 !self.is_lagging_observer
-                    && self.advertised_leader(&raft.leader_info()) == Some(self.identity.node_id)
+                    && self.advertised_leader(&raft.leader_for_clients())
+                        == Some(self.identity.node_id)
             }
             _ => false,
         }

@@ -54,7 +54,7 @@ impl Broker {
             ..Default::default()
         };
         let node_id = if self.supports_consumer_groups(replica) {
-            self.advertised_leader(&replica.raft().leader_info())
+            self.advertised_leader(&replica.raft().leader_for_clients())
                 .unwrap_or(-1)
         } else {
             self.identity.node_id

@@ -178,7 +178,7 @@ impl Broker {
         }
         let start = request.cursor.unwrap_or_default();
         names.retain(|name| (name, 0) >= (&start.topic_name, start.partition_index));
-        let leader = replica.raft().leader_info();
+        let leader = replica.raft().leader_for_clients();
         let topics = names.into_iter().map(|name| {
             let asked = MetadataTopicRequest {
                 name: Some(name),
@@ -215,7 +215,7 @@ impl Broker {
         request: &MetadataRequest,
     ) -> MetadataResponse {
         let version = origin.version;
-        let mut leader = replica.raft().leader_info();
+        let mut leader = replica.raft().leader_for_clients();
         let mut nodes: Vec<_> = self
             .nodes_with_endpoints(origin, self.advertised_nodes(now, replica))
             .collect();
@@ -228,6 +228,7 @@ impl Broker {
         }
         // After a start, the stored leader may be long gone.
         let raft = replica.raft();
+        let is_cut_off = raft.is_cut_off() || raft.is_refused();
         let has_met_leader = raft.role() == Role::Leader || raft.high_watermark().is_some();
         // Given a single broker, Python clients forget all other addresses, but they ignore an
         // empty list. librdkafka accepts an empty list, and may then never connect again.
@@ -240,7 +241,7 @@ impl Broker {
         {
             if !origin.slot.is_librdkafka() {
                 nodes.clear();
-            } else if raft.is_cut_off() {
+            } else if is_cut_off {
                 error_code = REBOOTSTRAP_REQUIRED;
             }
         }
@@ -248,7 +249,7 @@ impl Broker {
         // safe, because every majority includes one of the other voters.
         let own = self.identity.node_id;
         let is_listed = |voter: &NodeId| nodes.iter().any(|(id, _)| id == voter);
-        if raft.is_cut_off()
+        if is_cut_off
             && leader.leader_id.is_none_or(|id| id == own)
             && Self::reported_voter_ids(replica).iter().all(is_listed)
         {
@@ -420,7 +421,7 @@ impl Broker {
             endpoint_type: request.endpoint_type,
             ..Default::default()
         };
-        let leader = replica.raft().leader_info();
+        let leader = replica.raft().leader_for_clients();
         let (controller_id, brokers) = match (request.endpoint_type, connection_set) {
             // Other nodes expect the endpoint of each node's first client listener.
             (ENDPOINT_TYPE_BROKER, Lane::Controllers) => {
@@ -548,10 +549,10 @@ impl Broker {
         now: Now,
         replica: &Replica,
     ) -> DescribeQuorumPartitionResponse {
-        let leader = replica.raft().leader_info();
+        let leader = replica.raft().leader_for_clients();
         let mut message = "this node is not the leader of the quorum".to_owned();
         let lost = replica.diagnose_lost_majority(now.instant, &self.options.problems);
-        if lost.is_some() || replica.raft().role() != Role::Follower {
+        if lost.is_some() || replica.raft().role() != Role::Follower || leader.leader_id.is_none() {
             let problems = self.options.problems.current(now.instant);
             let causes: Vec<String> = lost
                 .iter()

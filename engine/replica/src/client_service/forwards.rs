@@ -83,7 +83,7 @@ impl RequestForwarder {
             _ => return false,
         };
         let raft = cx.replica.raft();
-        let leader = raft.leader_info();
+        let leader = raft.leader_for_clients();
         let alike = self
             .pending_requests
             .iter()
@@ -109,7 +109,7 @@ impl RequestForwarder {
             }
         };
         self.last_request_id += 1;
-        let info = cx.replica.raft().leader_info();
+        let info = cx.replica.raft().leader_for_clients();
         let leader = info.leader_id;
         let forward =
             Forward::new(self.last_request_id, info, request).expect("the leader is known");
@@ -149,7 +149,7 @@ impl RequestForwarder {
             return;
         }
         let now = cx.now.instant;
-        let leader = cx.replica.raft().leader_info().leader_id;
+        let leader = cx.replica.raft().leader_for_clients().leader_id;
         let is_late = |one: &mut ForwardedRequest| {
             one.deadline <= now || (leader.is_some() && leader != one.leader)
         };

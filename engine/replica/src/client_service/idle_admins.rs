@@ -58,7 +58,7 @@ impl IdleAdminConnections {
             requester,
             known_controller: cx
                 .broker
-                .advertised_leader(&cx.replica.raft().leader_info()),
+                .advertised_leader(&cx.replica.raft().leader_for_clients()),
             last_seen_at: cx.now.instant,
         });
     }
@@ -74,7 +74,7 @@ impl IdleAdminConnections {
         // The client would keep its controller if the next response named none.
         let Some(leader) = cx
             .broker
-            .advertised_leader(&cx.replica.raft().leader_info())
+            .advertised_leader(&cx.replica.raft().leader_for_clients())
         else {
             return;
         };

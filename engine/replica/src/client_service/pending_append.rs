@@ -194,7 +194,7 @@ impl PendingAppend {
 
     /// Names the leader in the results that send the client there.
     pub(super) fn add_leader_hint(&mut self, broker: &Broker, replica: &Replica) {
-        let leader = &replica.raft().leader_info();
+        let leader = &replica.raft().leader_for_clients();
         let mut is_named = false;
         for (partition, _) in self.partition_responses_mut() {
             if partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {

@@ -595,7 +595,7 @@ fn add_leader_hint_to_fetch(
     if origin.version < 16 {
         return;
     }
-    let leader = &replica.raft().leader_info();
+    let leader = &replica.raft().leader_for_clients();
     let mut named = false;
     for partition in response
         .responses

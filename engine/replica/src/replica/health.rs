@@ -186,7 +186,7 @@ impl HealthMonitor {
     pub fn sample_progress(&mut self, now: Instant, replica: &Replica) {
         let raft = replica.raft();
         let end = raft.log_end_offset();
-        match raft.following().filter(|leader| leader.has_fetched) {
+        match raft.following().filter(|_| raft.follows_leader(now)) {
             Some(leader) => self.update_caught_up_time(now, end, leader.leader_high_watermark),
             None => self.awaited_high_watermark = None,
         }
@@ -221,7 +221,7 @@ impl HealthMonitor {
         let raft = replica.raft();
         let signs = HealthIndicators {
             is_leader: raft.role() == Role::Leader,
-            has_leader_contact: raft.following().is_some_and(|leader| leader.has_fetched),
+            has_leader_contact: raft.role() == Role::Follower && raft.standing(now).has_leader(),
             has_majority: raft.leads_for_sure(now) && raft.high_watermark().is_some(),
             replication_lag_ms: self.caught_up_at.map(|at| now.ms_since(at)),
             disk_stalled_ms: self.unflushed_since.map(|at| now.ms_since(at)),

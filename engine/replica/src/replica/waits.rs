@@ -11,6 +11,11 @@ const QUORUM_ALREADY_RESTORED_MESSAGE: &str = "this directory has only a backup,
     is lost for good\" in docs/repair.md. To drop them, stop all nodes, move the data of each \
     aside, and restore again";
 
+/// The cause that a node reports while it and its leader refuse each other.
+#[doc(hidden)]
+pub const REFUSED_MESSAGE: &str = "this node does not follow the log of its last leader, because \
+    one of them refuses the other. See the log output of both for the cause";
+
 impl Replica {
     /// Returns why a node with a new directory has no quorum yet.
     #[doc(hidden)]
@@ -79,14 +84,15 @@ impl Replica {
             .filter(|_| self.bootstrap_wait_reason(now).is_none())
     }
 
-    /// Returns what keeps this node itself from taking part in an election. Faults of its peers are
-    /// in the node's list of problems instead.
+    /// Returns what keeps this node itself from electing or following a leader. Faults of its peers
+    /// are in the node's list of problems instead.
     #[doc(hidden)]
     #[must_use]
     pub fn election_blocked_reason(&self, now: Instant) -> Option<String> {
         if self.election_write_retry_at().is_some() {
             return Some("the disk has no space for this node's vote. Free disk space".to_owned());
         }
-        (self.raft.role() != Role::Leader).then(|| self.bootstrap_wait_reason(now))?
+        let wait = (self.raft.role() != Role::Leader).then(|| self.bootstrap_wait_reason(now))?;
+        wait.or_else(|| self.raft.is_refused().then(|| REFUSED_MESSAGE.to_owned()))
     }
 }

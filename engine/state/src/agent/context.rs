@@ -96,7 +96,8 @@ impl Outbox {
     }
 }
 
-/// The current epoch and leader, as seen by the local replica.
+/// The current epoch and leader, as seen by the local replica. A leader that refuses the replica,
+/// or is refused by it, counts as none, so that it gets no proposals or requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Leadership {
     pub epoch: Epoch,
@@ -109,7 +110,7 @@ impl Leadership {
         let role = raft.role();
         let leader = raft
             .leader_id()
-            .filter(|_| matches!(role, Role::Leader | Role::Follower));
+            .filter(|_| matches!(role, Role::Leader | Role::Follower) && !raft.is_refused());
         Self {
             epoch: raft.epoch(),
             leader,

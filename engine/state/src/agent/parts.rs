@@ -22,7 +22,7 @@ use crate::error::Error;
 use crate::peer::fault_wire_code;
 use crate::spec::StateMachineSpec;
 use quorate_raft::{Instant, Offset, OffsetAndEpoch, RestoreGapState};
-use quorate_replica::replica::{Replica, StateMachineReport};
+use quorate_replica::replica::{REFUSED_MESSAGE, Replica, StateMachineReport};
 use quorate_wire::propose::{AdminTask, NodeState, PeerState, ProposeRequest, ProposeResponse};
 
 /// Interval for periodic work, such as checking health and appending the leader's control records.
@@ -124,6 +124,11 @@ impl AgentComponents {
         id: u64,
         response: Option<ProposeResponse>,
     ) -> Result<(), String> {
+        let follows = cx.raft().follows_leader(cx.now.instant);
+        if !follows {
+            self.leader_link
+                .discard_read_indexes(&mut self.linearizable_reads);
+        }
         let epoch = self.leader_link.on_response(
             cx.now.instant,
             id,
@@ -134,8 +139,10 @@ impl AgentComponents {
         let Some((epoch, response)) = epoch.zip(response) else {
             return Ok(());
         };
-        self.apply_feed
-            .on_leader_commit(OffsetAndEpoch::new(response.committed, epoch));
+        if follows {
+            self.apply_feed
+                .on_leader_commit(OffsetAndEpoch::new(response.committed, epoch));
+        }
         if response.states.is_empty() {
             Ok(())
         } else {
@@ -520,6 +527,7 @@ impl AgentComponents {
                  the voters that have the quorum's log, or recover one of them. To bootstrap a \
                  new quorum, stop all nodes before you move their directories aside"
             }
+            _ if cx.raft().is_refused() => REFUSED_MESSAGE,
             _ if self.status_publisher.published_status.leader.is_none() => {
                 "this node knows no leader. A majority of the voters must be running and accept \
                  this node"

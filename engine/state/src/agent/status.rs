@@ -4,8 +4,9 @@ use super::context::{Context, Leadership};
 use super::pace::LagMonitor;
 use crate::machine::Status;
 use crate::order::ApplierTaskKind;
-use quorate_raft::Epoch;
+use quorate_raft::{Epoch, Standing};
 use quorate_replica::replica::{Fault, Health, HealthMonitor};
+use std::sync::atomic::Ordering;
 
 /// A summary of the part of the log that has been queued for the state machine.
 pub(super) struct ApplyQueueSummary {
@@ -53,8 +54,14 @@ impl StatusPublisher {
         let published = &mut self.published_status;
         // Without a majority, a follower keeps returning to its dead leader, which must not be
         // reported.
-        let is_heard = raft.following().is_none_or(|own| own.has_fetched);
-        let leader = view.leader.filter(|_| is_heard);
+        let standing = raft.standing(cx.now.instant);
+        let leader = view.leader.filter(|_| standing.has_leader());
+        if health.is_current && !standing.has_leader() {
+            health.mark_out_of_date(Fault::NoLeader);
+        }
+        cx.shared_progress
+            .is_refused
+            .store(standing == Standing::Refused, Ordering::Relaxed);
         let leads = view.is_leader && fed.epoch == view.epoch && version > 0;
         let epoch = view.epoch.0.cast_unsigned();
         let voters = raft.voters().voters().iter().map(|voter| voter.key.id);

@@ -6,6 +6,9 @@
 //!
 //! A leader that refuses proposals, as on a full disk, can still confirm reads. After a failure,
 //! the waiting reads are therefore retried alone, and the proposals follow when that has succeeded.
+//!
+//! A read index is an offset in the leader's log, and says nothing about a log that differs from
+//! it. So a read index is requested and accepted only while the replica follows its leader.
 
 use super::context::{Context, Leadership, MAJORITY_WAIT_TIMEOUT_MS, RETRY_DELAY_MS};
 use super::pace::NodeApplyProgress;
@@ -131,10 +134,11 @@ impl LeaderLink {
     ) {
         let now = cx.now.instant;
         let epoch = cx.raft().epoch();
+        let follows = cx.raft().follows_leader(now);
         self.backoff_until.take_if(|until| *until <= now);
         while self.may_send() {
             let has_proposals = proposals.as_mut().is_some_and(|own| own.has_unsent(epoch));
-            let last_read_sequence = reads.next_read_index_request();
+            let last_read_sequence = follows.then(|| reads.next_read_index_request()).flatten();
             let has_state = self.next_state_report_at <= now;
             if !has_proposals
                 && last_read_sequence.is_none()
@@ -180,6 +184,15 @@ impl LeaderLink {
             });
             cx.send_to_leader(id, request, deadline);
         }
+    }
+
+    /// Ignores the read indexes that are in flight, so that their reads ask for new ones.
+    #[cold]
+    pub(super) fn discard_read_indexes(&mut self, reads: &mut LinearizableReads) {
+        for request in &mut self.in_flight_requests {
+            request.last_read_sequence = None;
+        }
+        reads.retry_read_index();
     }
 
     /// Returns the id of the oldest request if it has timed out.

@@ -28,9 +28,11 @@ impl RaftLoop {
         if self.telemetry.take_leader_view_request() && raft.role() == Role::Follower {
             let request =
                 DescribeQuorumRequest::for_topic(&self.raft_service.identity().topic_name);
-            if let Some(forward) =
-                Forward::new(STATUS_PAGE_FORWARD_ID, raft.leader_info(), request.into())
-            {
+            if let Some(forward) = Forward::new(
+                STATUS_PAGE_FORWARD_ID,
+                raft.leader_for_clients(),
+                request.into(),
+            ) {
                 self.forward_to_leader(now, forward);
             }
         }
