@@ -74,6 +74,37 @@ fn emptied_voter_that_spells_its_address_differently_is_ready_once_it_votes() ->
 }
 
 #[test]
+fn observer_that_missed_a_replacement_and_new_host_names_catches_up() -> TestResult {
+    let mut nodes = quorum(3)?;
+    let [server, own] = [1, 4].map(|id| nodes.peer(id));
+    let flags = ["--join", &server, "--listen-peers", &own];
+    nodes.start_with(4, &flags);
+    wait_until_ready(&nodes, 4);
+    nodes.stop(4);
+    nodes.empty(3);
+    wait_until_ready(&nodes, 3);
+    nodes.voters = nodes.voters.replace("127.0.0.1", "localhost");
+    for id in 1..=3 {
+        nodes.stop(id);
+        nodes.start(id);
+        wait_until_ready(&nodes, id);
+    }
+    for id in 1..=3 {
+        nodes.wait_for("the new addresses", || {
+            let status = get(&nodes.admin(id), "/api/status").ok()?.body;
+            let has_name =
+                |voter| status.contains(&nodes.peer(voter).replace("127.0.0.1", "localhost"));
+            (1..=3).all(has_name).then_some(())
+        });
+    }
+    nodes.put("key", "last");
+    nodes.wait_for_voters();
+    nodes.start_with(4, &flags);
+    wait_until_ready(&nodes, 4);
+    Ok(())
+}
+
+#[test]
 fn emptied_leader_counts_no_conflict_after_all_nodes_restart() -> TestResult {
     let mut nodes = quorum(3)?;
     nodes.until_done(&["quorum", "transfer", "--to", "1"]);

@@ -11,6 +11,11 @@
 //! the voters. A caller that lags behind both can still seek its leader at the new addresses, and
 //! fetch from there.
 //!
+//! The old addresses may still work, though, as when the voters have only got host names. No leader
+//! calls an observer or a removed voter, so it may never learn the new ones. A clone begins with an
+//! epoch of its own, so such a caller is accepted if its log ends in an epoch of this quorum (see
+//! `rollback`). If the logs no longer allow that comparison, only an observer is accepted.
+//!
 //! A new voter of the clone also probes the original's own address, which the old records of its
 //! log list. That probe must be refused too, or the original would pass for a voter that has moved.
 
@@ -45,16 +50,19 @@ impl Raft {
         let Some(record) = self.voters_record() else {
             return 0;
         };
+        let may_be_catching_up = || match is_probe_peer_id(to.id) {
+            true => self.are_probes_seeking_leader(),
+            false => matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_)),
+        };
+        // Without that checksum, an observer cannot show that it only lags.
+        if !self.is_voter() && may_be_catching_up() && self.fetched_epoch_checksum().is_none() {
+            return 0;
+        }
         let voters = record.voters.voters();
         if voters.iter().any(|voter| voter.endpoint == to.endpoint) {
             return to.endpoint.checksum();
         }
-        let may_be_catching_up = if is_probe_peer_id(to.id) {
-            self.are_probes_seeking_leader()
-        } else {
-            matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_))
-        };
-        if may_be_catching_up {
+        if may_be_catching_up() {
             return 0;
         }
         let voter = reached().and_then(|key| voters.iter().find(|voter| voter.key == key));
@@ -90,6 +98,24 @@ impl Raft {
         let mut known = listed.chain([&self.config.local_endpoint]);
         peer.voter_keys_checksum != own_keys
             && known.all(|address| address.checksum() != peer.listed_address_checksum)
+            && !self.may_only_lag(peer)
+    }
+
+    /// Returns whether the voter set of `peer` may be an earlier one of this quorum.
+    #[cold]
+    fn may_only_lag(&self, peer: &SenderMetadata) -> bool {
+        let Some(last) = peer.fetched_epoch_checksum else {
+            return false;
+        };
+        let has_epoch = self.has_same_epoch(last);
+        match peer.committed_voters_position {
+            // The original of a clone may have grown in the last epoch that the two share.
+            Some(record) => {
+                has_epoch == Some(true)
+                    && record.offset < self.log.end_offset_for_epoch(last.epoch).offset
+            }
+            None => has_epoch != Some(false),
+        }
     }
 }
 

@@ -201,6 +201,15 @@ impl Raft {
         Some(validity)
     }
 
+    /// Returns whether this log has a peer's epoch, with the same first batch. Returns `None` if
+    /// that batch has been deleted, or has not been read.
+    pub(crate) fn has_same_epoch(&self, theirs: EpochChecksum) -> Option<bool> {
+        if self.skips_epoch(theirs.epoch) {
+            return Some(false);
+        }
+        Some(self.log.epoch_checksum(theirs.epoch)?? == theirs.crc)
+    }
+
     /// Returns whether this log has records from before `epoch`, but none of that epoch.
     fn skips_epoch(&self, epoch: Epoch) -> bool {
         let end = self.log.end_offset_for_epoch(epoch);

@@ -103,6 +103,56 @@ fn voter_accepts_a_caller_that_differs_only_in_its_addresses_or_only_in_its_memb
     }
 }
 
+/// Lets `caller` fetch from voter 1 at its original address, after that voter has got a new address
+/// and a disk has been replaced. `crcs` are the checksums that the caller and the voter know for
+/// the only epoch. The voter's log ends at offset 9. Returns whether it refuses the caller.
+fn is_refused_at_old_address(mut caller: Replica, crcs: [Option<u32>; 2]) -> bool {
+    let mut callee = open(&[(1, 1, 11), (2, 2, 12), (3, 13, 13)], 0, 8);
+    let start = EpochStart {
+        epoch: Epoch(1),
+        start_offset: Offset(0),
+    };
+    caller.raft.on_epoch_start_read(start, crcs[0]);
+    callee.raft.on_epoch_start_read(start, crcs[1]);
+    let request = Request::Fetch(fetch_request(caller.raft.node_id(), 1, at(6, 1)));
+    let to = Peer {
+        id: 1,
+        endpoint: endpoint(1),
+    };
+    let stamp = caller.raft.sender_metadata_for(&to, &request, Some(key(1)));
+    let token = callee.new_token();
+    callee.act(|raft, now, out| raft.on_peer_request(now, token, None, stamp, &request, out));
+    callee.answer(token).expect("a response").error() == ErrorCode::INCONSISTENT_VOTER_SET
+}
+
+#[test]
+fn observer_at_an_old_address_is_refused_only_if_it_has_an_epoch_of_a_clone() {
+    for (crcs, expected) in [
+        ([Some(7), Some(7)], false),
+        ([Some(7), None], false),
+        ([None, Some(7)], false),
+        ([Some(7), Some(8)], true),
+    ] {
+        let observer = open_as((4, 4, 4), ORIGINAL, 5);
+        let is_refused = is_refused_at_old_address(observer, crcs);
+        assert_eq!(is_refused, expected, "{crcs:?}");
+    }
+}
+
+#[test]
+fn removed_voter_at_an_old_address_is_accepted_only_if_it_is_known_to_lag() {
+    for (voters_offset, crcs, expected) in [
+        (5, [Some(7), Some(7)], false),
+        (9, [Some(7), Some(7)], true),
+        (5, [Some(7), Some(8)], true),
+        (5, [Some(7), None], true),
+        (5, [None, Some(7)], true),
+    ] {
+        let is_refused = is_refused_at_old_address(open(ORIGINAL, 2, voters_offset), crcs);
+        assert_eq!(is_refused, expected, "{voters_offset} {crcs:?}");
+    }
+}
+
 /// A voter that was removed while the others moved must find them, but a voter of a clone must not
 /// verify the address of the original.
 #[test]
