@@ -164,6 +164,8 @@ pub struct Raft {
     pub(crate) promotes_emptied_voters: bool,
     /// The other directory that a leader was calling when it last reached this process instead.
     pub(crate) called_as: Option<ReplicaKey>,
+    /// The replica that the last probe has found at the address of the voter with this node's id.
+    pub(crate) responding_predecessor: Option<ReplicaKey>,
     /// The time at which this process first fetched from a leader.
     pub(crate) first_fetched_at: Option<Instant>,
     /// The bug injected by the simulator. Empty in production builds.

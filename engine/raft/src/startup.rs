@@ -210,6 +210,7 @@ impl Raft {
             rollback_guard: None,
             early_contacts: EarlyContacts::default(),
             called_as: None,
+            responding_predecessor: None,
             first_fetched_at: None,
             promotes_emptied_voters: false,
             injected_bug: InjectedBug::default(),

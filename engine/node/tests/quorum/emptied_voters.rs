@@ -8,6 +8,9 @@ use std::time::Duration;
 /// The place, with its own directory and ports, of a process that has a voter's id by mistake.
 const MISTYPED: u16 = 12;
 
+/// The place of a new machine for voter 3.
+const MOVED: u16 = 13;
+
 /// Several times the silence after which a leader may replace a voter's directory.
 const LONG_SILENCE: Duration = s(8);
 
@@ -104,6 +107,52 @@ fn observer_that_missed_a_replacement_and_new_host_names_catches_up() -> TestRes
     Ok(())
 }
 
+/// Starts a new directory for voter 3 at a new address, which its list of voters has too.
+fn start_third_voter_elsewhere(nodes: &mut Started) {
+    let listed = nodes.voters.replace(&nodes.peer(3), &nodes.peer(MOVED));
+    nodes.start_with(MOVED, &["--id", "3", "--voters", &listed]);
+}
+
+fn wait_until_unready_for_its_vote(nodes: &Started, place: u16) {
+    nodes.wait_for("the reason", || {
+        let response = get(&nodes.admin(place), "/readyz?verbose").ok()?;
+        (response.status == 503 && response.body.contains("[-]vote")).then_some(())
+    });
+}
+
+#[test]
+fn emptied_voter_at_a_new_address_is_unready_until_it_is_reassigned() -> TestResult {
+    let mut nodes = quorum(3)?;
+    let old = voting_directory(&nodes, 3);
+    nodes.kill(3);
+    start_third_voter_elsewhere(&mut nodes);
+    wait_until_unready_for_its_vote(&nodes, MOVED);
+    assert_not_replaced(&nodes, 3, &old);
+    assert_eq!(get(&nodes.admin(MOVED), "/readyz")?.status, 503);
+    nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
+    wait_until_ready(&nodes, MOVED);
+    nodes.kill(1);
+    nodes.put("key", "last");
+    Ok(())
+}
+
+#[test]
+fn node_with_a_voters_id_is_ready_if_that_voter_runs_or_it_has_only_joined() -> TestResult {
+    let mut nodes = quorum(3)?;
+    nodes.until_done(&["quorum", "transfer", "--to", "1"]);
+    start_third_voter_elsewhere(&mut nodes);
+    wait_until_ready(&nodes, MOVED);
+    nodes.kill(3);
+    wait_until_unready_for_its_vote(&nodes, MOVED);
+
+    nodes.kill(MOVED);
+    let [server, own] = [1, MISTYPED].map(|place| nodes.peer(place));
+    let flags = ["--id", "3", "--join", &server, "--listen-peers", &own];
+    nodes.start_with(MISTYPED, &flags);
+    wait_until_ready(&nodes, MISTYPED);
+    Ok(())
+}
+
 #[test]
 fn emptied_leader_counts_no_conflict_after_all_nodes_restart() -> TestResult {
     let mut nodes = quorum(3)?;
@@ -126,10 +175,7 @@ fn emptied_voter_alone_is_unready_while_another_voter_is_down() -> TestResult {
     nodes.start_with(6, &["--join", &server, "--listen-peers", &own]);
     nodes.kill(5);
     nodes.empty(4);
-    nodes.wait_for("the reason", || {
-        let response = get(&nodes.admin(4), "/readyz?verbose").ok()?;
-        (response.status == 503 && response.body.contains("[-]vote")).then_some(())
-    });
+    wait_until_unready_for_its_vote(&nodes, 4);
     assert_not_replaced(&nodes, 4, &old);
     for id in [1, 2, 3, 6] {
         wait_until_ready(&nodes, id);

@@ -343,6 +343,7 @@ impl Raft {
         endpoint: &Endpoint,
         found: ProbeResult,
     ) {
+        self.note_predecessor_probe(endpoint, found);
         for mut claim in core::mem::take(&mut self.learned_addresses.unverified_addresses) {
             if claim.endpoint == *endpoint {
                 let is_it = found == ProbeResult::Process(claim.replica, claim.process_start_id)

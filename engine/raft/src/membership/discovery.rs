@@ -135,6 +135,7 @@ impl Raft {
         hints.retain(|(_, at)| now.ms_since(*at) < memory_ms);
         let mut wanted = self.addresses_to_check(now);
         wanted.extend(self.possibly_cloned_voter_addresses(now));
+        wanted.extend(self.predecessor_address());
         if self.is_searching_for_peers(now) {
             wanted.extend(self.known_addresses());
         }

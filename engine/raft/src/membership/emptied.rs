@@ -10,12 +10,18 @@
 //!
 //! If the old directory returns, for example because its volume was not mounted, it is an observer
 //! in turn, and regains the vote in the same way.
+//!
+//! A new directory at another address needs an operator's reassignment. It is not ready until then,
+//! or a script that replaces one machine after another would end the majority. That applies only if
+//! the node's own configuration lists it as a voter, and only while the old directory does not
+//! respond to the node's probes. Any other node with a voter's id is an ordinary observer.
 
 use crate::identity::Introduction;
 use crate::identity::unlisted::may_name_same_host;
+use crate::membership::addresses::ProbeResult;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
-use crate::types::{Instant, NodeId, ReplicaKey, Voter};
+use crate::types::{Endpoint, Instant, NodeId, ReplicaKey, Voter};
 use alloc::vec::Vec;
 
 /// The number of fetch timeouts within which a leader calls a silent voter at its address.
@@ -26,8 +32,8 @@ impl Raft {
         self.promotes_emptied_voters && matches!(self.state, State::Leader(_))
     }
 
-    /// Returns whether this node has a new directory in the place of a voter, under a leader that
-    /// is going to promote it.
+    /// Returns whether this node has a new directory in the place of a voter, and lacks the vote
+    /// until its leader or an operator promotes it.
     ///
     /// A node that spells its host differently knows that it has the voter's address only once the
     /// leader has called it there. Until that call is overdue, it assumes that it has.
@@ -50,13 +56,44 @@ impl Raft {
                 || old.endpoint.port == own.port
                     && (may_be_called || may_name_same_host(&old.endpoint.host, &own.host))
         });
+        let replaces_silent_voter = (self.configured_predecessor())
+            .is_some_and(|old| self.responding_predecessor != Some(old.key));
+        let is_replacement = is_at_old_address || replaces_silent_voter;
         let Some(reassignment) = &record.reassignment else {
-            return is_at_old_address;
+            return is_replacement;
         };
         let has_own_id = |keys: &[ReplicaKey]| keys.iter().any(|key| key.id == local.id);
         has_own_id(&reassignment.target)
-            && (is_at_old_address
+            && (is_replacement
                 || reassignment.target.contains(&local) && has_own_id(&reassignment.original))
+    }
+
+    /// Returns the voter that has this node's id and another directory, if the configuration lists
+    /// this node as a voter.
+    fn configured_predecessor(&self) -> Option<&Voter> {
+        let id = self.local_id();
+        self.config.voters.get(id).filter(|_| !self.is_voter())?;
+        self.voters_record()?.voters.get(id)
+    }
+
+    /// Returns the address to probe in order to learn whether the old directory of this node's id
+    /// still runs.
+    pub(crate) fn predecessor_address(&self) -> Option<Endpoint> {
+        let old = &self.configured_predecessor()?.endpoint;
+        (old.is_known() && *old != self.config.local_endpoint).then(|| old.clone())
+    }
+
+    /// Records whether a probe of `endpoint` has found the old directory of this node's id.
+    pub(crate) fn note_predecessor_probe(&mut self, endpoint: &Endpoint, found: ProbeResult) {
+        if let Some(old) = self.configured_predecessor()
+            && old.endpoint == *endpoint
+        {
+            self.responding_predecessor = match found {
+                ProbeResult::Nobody => None,
+                ProbeResult::Unnamed => Some(old.key),
+                ProbeResult::Process(replica, _) => Some(replica),
+            };
+        }
     }
 
     /// Starts the promotion of the fetching `process` if it is an emptied voter and that is safe.

@@ -102,7 +102,7 @@ impl fmt::Display for Fault {
             Self::NotVoting => {
                 "this node has a new data directory, and does not vote yet. It regains its vote \
                  once all other voters are in sync, no reassignment is pending, and the leader \
-                 reaches it at its address"
+                 reaches it at the old address. At a new address, reassign the same voters"
             }
             Self::Damaged => {
                 "records of this node are damaged. Start the other voters, so that the node can \
