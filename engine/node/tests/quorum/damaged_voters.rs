@@ -151,3 +151,41 @@ fn corrupt_record_in_the_last_block_of_an_idle_log_is_repaired() -> TestResult {
     assert!(fs::read(&segment)? == sound);
     Ok(())
 }
+
+#[test]
+fn damage_in_an_uncommitted_record_ends_when_that_record_is_truncated() -> TestResult {
+    // The leader must keep appending without a majority.
+    let patient = fault_voters(3).setting("controller.quorum.progress.timeout.ms=600000");
+    let mut voters = patient.start()?;
+    make_leader(&voters, 1);
+    let mut clients = Vec::new();
+    for _ in 0..3 {
+        clients.push(RawClient::connect(&voters.address(1))?);
+    }
+    voters.kill_all(&[2, 3])?;
+    // The later records prove that the damaged one was durable, and is no torn write.
+    let segment = voters.log_dir(1).join("00000000000000000000.log");
+    for (number, client) in (VICTIM_BYTE..).zip(&mut clients) {
+        let value = [number; 10_000];
+        client.send_produce(&batch(&value))?;
+        wait_for("the record on the disk", || {
+            let bytes = fs::read(&segment).ok()?;
+            let mut blocks = bytes.chunks(4_096);
+            blocks.any(|block| block == &value[..4_096]).then_some(())
+        });
+    }
+    voters.stop(1)?;
+    corrupt_record(&voters, 1);
+    voters.start(1)?;
+    voters.wait_for_log(1, &["cannot read offsets"]);
+    voters.pause(1)?;
+    voters.start(2)?;
+    voters.start(3)?;
+    run_until_success(&voters, &["put", "key", "value"]);
+    voters.resume(1)?;
+    wait_for("a ready node without damage", || {
+        let ready = get(&voters.admin_address(1), "/readyz?verbose").ok()?;
+        (ready.status == 200 && !ready.body.contains("amage")).then_some(())
+    });
+    stop_and_compare(&mut voters)
+}

@@ -81,6 +81,7 @@ impl Replica {
                 generation,
             } => {
                 self.log_tail.truncate(end_offset);
+                self.forget_damage_from(now, end_offset);
                 self.derived
                     .on_truncate(self.raft.log_start_offset(), end_offset);
                 self.emit_work(Work::Log(LogCommand::Truncate {
@@ -100,7 +101,10 @@ impl Replica {
                 id,
                 generation,
                 names_voters,
-            } => self.replace_log_with_snapshot(now, id, generation, names_voters),
+            } => {
+                self.forget_damage_from(now, Offset(0));
+                self.replace_log_with_snapshot(now, id, generation, names_voters);
+            }
             Output::PersistElection { seq, election } => {
                 self.persist_election(seq, election);
             }

@@ -4,6 +4,7 @@
 //! reads the whole log slowly, with a day between passes. After a restart, the scrub first
 //! completes the pass that was interrupted. Damaged ranges are reported to the Raft core and
 //! repaired one segment at a time, with exponential backoff if no voter can supply the records.
+//! Damage in records that are truncated is forgotten, because no other voter has a copy of them.
 //! `snapshot_repair.rs` does the same for snapshots.
 
 use super::{PendingRead, ReadId, Replica, batches_end_offset};
@@ -65,6 +66,8 @@ impl RepairAttempts {
 pub(super) struct LogDamage {
     /// The damaged offset range in each segment, by the segment's base offset.
     damaged_ranges: BTreeMap<Offset, OffsetRange>,
+    /// Whether a truncation has removed damage that the Raft core still knows of.
+    has_unreported_truncation: bool,
     is_repairing: bool,
     repair_attempts: RepairAttempts,
     /// The next offset to scrub.
@@ -155,8 +158,31 @@ impl Replica {
         }
     }
 
+    /// Forgets the damage in the records from offset `end` on, which the log no longer has.
+    pub(super) fn forget_damage_from(&mut self, now: Now, end: Offset) {
+        let keep = |range: &mut OffsetRange| {
+            range.end = range.end.min(end);
+            range.first < end
+        };
+        self.damaged_records.take_if(|range| !keep(range));
+        let damage = &mut self.log_damage;
+        let mut ranges = damage.damaged_ranges.iter();
+        let Some((&base, _)) = ranges.find(|(_, range)| range.end > end) else {
+            return;
+        };
+        damage.damaged_ranges.retain(|_, range| keep(range));
+        damage.repair_attempts = RepairAttempts::default();
+        damage.has_unreported_truncation = true;
+        // Only one range is known for each segment, so its remaining records may be damaged too.
+        damage.next_scrub_offset = damage.next_scrub_offset.min(base);
+        damage.next_scrub_at = damage.next_scrub_at.min(now.instant);
+    }
+
     /// Advances the background scrub, and starts a repair if one is due.
     pub(super) fn scrub_and_repair(&mut self, now: Now) {
+        if std::mem::take(&mut self.log_damage.has_unreported_truncation) {
+            self.report_repair_state(now);
+        }
         if !self.may_read_segment_files() {
             return;
         }
@@ -306,6 +332,8 @@ impl Replica {
                 self.log_damage.repair_attempts = RepairAttempts::default();
                 self.report_repair_state(now);
             }
+            // The records were truncated during the repair.
+            _ if !self.log_damage.damaged_ranges.contains_key(&repair.base()) => {}
             Ok(Repaired::Lacking(offset)) => {
                 if self.log_damage.repair_attempts.record_failure() {
                     tracing::error!(
