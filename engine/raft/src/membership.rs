@@ -21,6 +21,7 @@ pub(crate) mod discovery;
 mod emptied;
 pub(crate) mod formats;
 mod moved_sole_voter;
+mod replaced_targets;
 pub(crate) mod upgrade;
 pub(crate) mod voters;
 
@@ -809,6 +810,10 @@ impl Raft {
         else {
             return;
         };
+        if let Some(next) = self.retarget_reassignment(now, &reassignment) {
+            self.append_next_voter_set(now, record.voters.clone(), next, out);
+            return;
+        }
         match self.next_reassignment_step(now, &record.voters, &reassignment.target) {
             ReassignmentStep::Write(voters) if self.has_live_majority(now, &voters) => {
                 let needs = self.responses_required_for_next_set(now, &voters);

@@ -154,6 +154,25 @@ fn node_with_a_voters_id_is_ready_if_that_voter_runs_or_it_has_only_joined() -> 
 }
 
 #[test]
+fn reassignment_to_a_stopped_observer_ends_with_its_successor_as_a_voter() -> TestResult {
+    let mut nodes = quorum(3)?;
+    let [server, own] = [1, 4].map(|id| nodes.peer(id));
+    let flags = ["--join", &server, "--listen-peers", &own];
+    nodes.start_with(4, &flags);
+    wait_until_ready(&nodes, 4);
+    nodes.kill(4);
+    fs::remove_dir_all(nodes.dir(4))?;
+    nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3,4"]);
+    nodes.start_with(4, &flags);
+    nodes.wait_for("four voters", || {
+        (nodes.describe()["voters"].as_array()?.len() == 4).then_some(())
+    });
+    nodes.kill(1);
+    nodes.put("key", "last");
+    Ok(())
+}
+
+#[test]
 fn emptied_leader_counts_no_conflict_after_all_nodes_restart() -> TestResult {
     let mut nodes = quorum(3)?;
     nodes.until_done(&["quorum", "transfer", "--to", "1"]);

@@ -249,6 +249,58 @@ fn node_id_of_a_lost_disk_resolves_to_its_replacement() {
     });
 }
 
+/// Replaces the disk of an observer or a former voter while it is a target. Returns the target
+/// with that id after a long time, and the keys of the old and the new directory.
+fn target_after_disk_loss(was_voter: bool) -> (ReplicaKey, [ReplicaKey; 2]) {
+    let mut cluster = start(36);
+    let first = leader(&cluster).expect("a leader");
+    let id = if was_voter {
+        other_voters(&cluster, first)[1]
+    } else {
+        4
+    };
+    let old = voter(&cluster, id).key;
+    crash(&mut cluster, &[id, 6]);
+    if was_voter {
+        let mut others = voters_of(&cluster, first);
+        others.retain(|other| *other != id);
+        others.push(6);
+        insist(&mut cluster, |cluster| reassign(cluster, &others));
+        settle(&mut cluster, "the dead voter stays", |cluster| {
+            voters_of(cluster, first).len() == 2
+        });
+        insist(&mut cluster, |cluster| {
+            request(cluster, first, Raft::cancel_reassignment).expect("a running leader")
+        });
+    } else {
+        insist(&mut cluster, |cluster| reassign(cluster, &[1, 2, 3, id]));
+    }
+    cluster.dead.retain(|dead| *dead != id);
+    cluster.add(id, &[], ElectionState::default());
+    let node = cluster.nodes.get_mut(&id).expect("a replica");
+    node.config.local.directory_id.0[0] = 7;
+    let new = node.config.local;
+    cluster.start(id);
+    run_for(&mut cluster, first, 10_000);
+    let record = cluster.raft(first).voters_record().expect("a record");
+    let targets = record.reassignment.iter().flat_map(|known| &known.target);
+    let voters = record.voters.voters().iter().map(|voter| &voter.key);
+    let target = targets.chain(voters).find(|key| key.id == id);
+    (*target.expect("a target"), [old, new])
+}
+
+#[test]
+fn reassignment_moves_from_a_dead_observer_to_its_new_directory() {
+    let (target, [_, new]) = target_after_disk_loss(false);
+    assert_eq!(target, new);
+}
+
+#[test]
+fn cancelled_reassignment_keeps_waiting_for_the_original_directory() {
+    let (target, [old, _]) = target_after_disk_loss(true);
+    assert_eq!(target, old);
+}
+
 #[test]
 fn removed_voter_does_not_depose_a_live_leader() {
     let mut cluster = start_with(&[1, 2, 3, 4], 32);
