@@ -335,6 +335,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateSlowPart",node="1"}', value: 1}
 
+  - name: QuorateSlowPart for a link that is named on and off
+    interval: 15s
+    input_series:
+      - series: 'quorate_slow_part{node="3",part="link",peer="all",instance="one"}'
+        values: 1 1 stale _ 1 1 stale _ 1 1 stale _ 1 1 stale _ 1 1
+    promql_expr_test:
+      - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="QuorateSlowPart",node="3"}', value: 1}
+
   - name: QuorateDiskSlow
     interval: 1m
     input_series:

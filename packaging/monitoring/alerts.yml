@@ -231,11 +231,14 @@ groups:
             docs/monitoring.md#why-are-commits-slow.
 
       - alert: QuorateSlowPart
-        expr: max without (instance, pod) (quorate_slow_part) == 1
-        for: 2m
+        # A lossy link is named on and off, and as one link or as all links of its node.
+        expr: max without (instance, pod) (max_over_time(quorate_slow_part[1m])) == 1
+        for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} has a slow part: {{ $labels.part }}."
+          summary: >-
+            Node {{ $labels.node }} has a slow part: {{ $labels.part }}{{ with $labels.peer }}
+            (other end: {{ . }}){{ end }}.
           description: >-
             Commits may still be fast, because another voter leads, but they will not be if a
             healthy voter fails. `quorate quorum describe` shows the delay. See
