@@ -8,6 +8,7 @@
 //! histograms in `metrics` cannot do that, and they do not distinguish the followers.
 
 mod attribution;
+mod millis;
 mod recent;
 mod report;
 mod round_trip;

@@ -169,8 +169,8 @@ impl JobContext {
 impl Background {
     /// Starts the worker threads for the open log in `log_dir`. `waker` wakes the loop that
     /// receives results, and `node_security` supplies credentials for connecting to peers. The
-    /// `watch_log_directory` thread periodically updates `cpu_usage`, with the calling thread as the
-    /// raft loop, and calls `check_next_start`.
+    /// `watch_log_directory` thread periodically updates `cpu_usage`, with the calling thread as
+    /// the raft loop, and calls `check_next_start`.
     ///
     /// # Errors
     /// Fails if a thread cannot be spawned or the log is missing.

@@ -3,6 +3,7 @@
 //! The report travels as JSON in the error message of a successful DescribeQuorum response. Kafka's
 //! clients ignore that field without an error, and older nodes forward it unchanged.
 
+use super::millis::format_millis;
 use super::slow_parts::SlowPart;
 use quorate_raft::NodeId;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
@@ -240,10 +241,6 @@ impl fmt::Display for Stage {
             Self::Unknown => "unknown cause",
         })
     }
-}
-
-pub(super) fn format_millis(us: u64) -> String {
-    format!("{}.{:02} ms", us / 1000, us % 1000 / 10)
 }
 
 #[cfg(test)]

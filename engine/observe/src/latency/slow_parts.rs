@@ -1,6 +1,6 @@
 //! The slow parts of a quorum, as the log, `quorate quorum describe` and the status page name them.
 
-use super::report::format_millis;
+use super::millis::format_millis;
 use quorate_problems::throttle::Throttle;
 use quorate_raft::{Instant, NodeId, Part};
 use serde::{Deserialize, Serialize};

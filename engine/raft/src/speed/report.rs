@@ -46,8 +46,8 @@ pub struct SpeedReport {
     pub finished_burst: Option<(u64, u64)>,
     /// The part for which this voter has recently given up its leadership.
     pub failed_part: Option<Part>,
-    /// Whether this voter is demoted because it was too slow as a leader. Its EndQuorumEpoch says so
-    /// too, but a bad link may deliver that only after the next election.
+    /// Whether this voter is demoted because it was too slow as a leader. Its EndQuorumEpoch says
+    /// so too, but a bad link may deliver that only after the next election.
     pub is_demoted: bool,
 }
 

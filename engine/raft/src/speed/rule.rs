@@ -11,8 +11,8 @@
 //!    quota. Traffic can fill a link in the same way, so the candidate must pass a burst test: it
 //!    has to send the leader's traffic of 100 ms within 50 ms, again and again.
 //! 4. The last transfer has helped. Some load shows in no measurement, such as clients that follow
-//!    the leader to another listener. So while its predecessor is demoted, a leader moves only if it
-//!    was fast at first.
+//!    the leader to another listener. So while its predecessor is demoted, a leader moves only if
+//!    it was fast at first.
 //!
 //! An operator outranks distance. The shortest round trip of each link is ignored if the leader has
 //! the higher priority. After a transfer by hand, it is ignored up to its value at that time. Lost

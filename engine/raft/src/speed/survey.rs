@@ -66,8 +66,8 @@ impl Survey {
         self.links.get(&(one.min(other), one.max(other))).copied()
     }
 
-    /// Returns the delay that a link can be blamed for. Long waits for a CPU at either end cannot be
-    /// taken out of the mean exactly, so only the shortest round trip is certain then.
+    /// Returns the delay that a link can be blamed for. Long waits for a CPU at either end cannot
+    /// be taken out of the mean exactly, so only the shortest round trip is certain then.
     pub(crate) fn link_delay_us(&self, one: NodeId, other: NodeId) -> Option<u64> {
         let is_stalling = |id| (self.node(id)).is_some_and(|it| it.stall_us >= NOTICEABLE_DELAY_US);
         let link = self.link(one, other)?;
