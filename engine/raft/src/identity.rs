@@ -265,8 +265,6 @@ pub(crate) struct VoterProcessTable {
     pub(crate) refused_peers: Vec<RefusedPeer>,
     /// The processes that are, or may be, clones of other voters.
     pub(crate) suspected_clones: Vec<clones::SuspectedClone>,
-    /// Whether the leader has refused this process as a clone.
-    pub(crate) is_local_process_clone: bool,
     /// The latest epoch in which this replica is known to have led, or followed a leader.
     pub(crate) leader_epoch: Epoch,
 }
@@ -442,7 +440,6 @@ impl Raft {
             last_request_at: now,
             refused_peers: Vec::new(),
             suspected_clones: Vec::new(),
-            is_local_process_clone: false,
             leader_epoch: self
                 .leader_id()
                 .map_or(self.log.last_epoch(), |_| self.epoch()),
@@ -479,7 +476,7 @@ impl Raft {
                     error = ErrorCode::DUPLICATE_VOTER;
                 }
             }
-            self.refuse_with_error(token, request, error, out);
+            self.refuse_request(token, request, error, out);
             self.run_after_input(now, out);
             return;
         }

@@ -69,10 +69,7 @@ pub use identity::gap_clock::{
 };
 pub use identity::history::{BOOTSTRAP_RECORDS_END_MAX, HistoryId, HistoryWrite, StoredHistory};
 pub use identity::name::{QuorumNameHashes, hash_quorum_name};
-pub use identity::outgrown::STALE_SOLE_VOTER_MESSAGE;
-pub use identity::rollback::{
-    CommittedEpoch, EPOCH_CHECKSUMS_AT_STARTUP, EpochChecksum, SECOND_LEADER_MESSAGE,
-};
+pub use identity::rollback::{CommittedEpoch, EPOCH_CHECKSUMS_AT_STARTUP, EpochChecksum};
 pub use identity::stamp::{
     FirstBatchFingerprint, LogLineage, PeerRejectionReason, RejectedPeer, SenderMetadata,
 };
@@ -85,7 +82,7 @@ pub use membership::voters::{Reassignment, VotersRecord};
 pub use membership::{VoterChange, VoterChangeError};
 pub use message::*;
 #[cfg(feature = "mutants")]
-pub use mutant::Mutant;
+pub use mutant::{Guard, Mutant};
 pub use output::*;
 pub use raft::Raft;
 pub use replication::arrival::RESPONSE_RATE_MIN;

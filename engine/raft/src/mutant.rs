@@ -178,6 +178,21 @@ impl Mutant {
     ];
 }
 
+/// A guard of the module `identity` that the simulator can disable. These bugs are not variants of
+/// [`Mutant`], because that enum is released.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Guard {
+    /// Replicas compare the first batches of their epochs.
+    Rollback,
+    /// A new node ignores a quorum under a host name that it does not list.
+    Unlisted,
+    /// A sole voter stops if other voters have continued its log.
+    Outgrown,
+    /// A voter refuses the voters of a clone of its quorum.
+    Misdirected,
+}
+
 /// The bug injected into a replica, and the extra state that it needs.
 #[derive(Debug, Default)]
 pub(crate) struct InjectedBug {
@@ -187,6 +202,8 @@ pub(crate) struct InjectedBug {
     is_candidate_impatient: bool,
     #[cfg(feature = "mutants")]
     is_leader_flapping: bool,
+    #[cfg(feature = "mutants")]
+    disabled_guard: Option<Guard>,
     #[cfg(feature = "mutants")]
     flushed_end_before_truncation: Offset,
     #[cfg(feature = "mutants")]
@@ -208,6 +225,19 @@ impl Raft {
     #[doc(hidden)]
     pub fn make_candidate_impatient(&mut self) {
         self.injected_bug.is_candidate_impatient = true;
+    }
+
+    /// Injects a bug: `guard` never applies.
+    #[doc(hidden)]
+    pub fn disable_guard(&mut self, guard: Guard) {
+        self.injected_bug.disabled_guard = Some(guard);
+        if guard == Guard::Rollback {
+            self.rollback_guard = None;
+        }
+    }
+
+    pub(crate) fn is_guard_disabled(&self, guard: Guard) -> bool {
+        self.injected_bug.disabled_guard == Some(guard)
     }
 
     pub(crate) fn has_impatient_candidate_bug(&self) -> bool {
@@ -296,6 +326,10 @@ impl Raft {
     }
 
     pub(crate) const fn has_flapping_leader_bug(&self) -> bool {
+        false
+    }
+
+    pub(crate) const fn is_guard_disabled(&self, _guard: Guard) -> bool {
         false
     }
 

@@ -162,6 +162,8 @@ pub struct Raft {
     pub(crate) early_contacts: EarlyContacts,
     /// Whether this replica, as leader, lets an emptied voter regain its vote.
     pub(crate) promotes_emptied_voters: bool,
+    /// The evidence that this process runs on a copy of a directory, and must stop.
+    pub(crate) clone_evidence: Option<&'static str>,
     /// The other directory that a leader was calling when it last reached this process instead.
     pub(crate) called_as: Option<ReplicaKey>,
     /// The replica that the last probe has found at the address of the voter with this node's id.

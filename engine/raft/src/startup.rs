@@ -209,6 +209,7 @@ impl Raft {
             rejected_peers: Vec::new(),
             rollback_guard: None,
             early_contacts: EarlyContacts::default(),
+            clone_evidence: None,
             called_as: None,
             responding_predecessor: None,
             first_fetched_at: None,

@@ -518,9 +518,7 @@ impl RaftLoop {
             }
         }
         self.peer_events = events;
-        if self.quorum_member.replica.raft().is_clone() {
-            self.mark_as_clone_and_stop(now, "the leader accepted that process");
-        }
+        self.stop_if_clone(now);
     }
 
     #[inline(never)]

@@ -86,18 +86,6 @@ impl RaftService {
         &self.identity.cluster_id
     }
 
-    /// Returns whether node `id` is connected to this node, and has shown this history id.
-    pub(crate) fn is_peer_connected(&self, id: NodeId, history: u64) -> bool {
-        self.inbound_peers.values().any(|sender| {
-            let caller = sender
-                .process_identity
-                .as_ref()
-                .map(|process| process.replica.id);
-            let shown = sender.history_stamp.map_or(0, |stamp| stamp.history_id.id);
-            caller == Some(id) && shown != 0 && shown == history
-        })
-    }
-
     /// Returns the processes that are connected to this node.
     pub(crate) fn connected_peers(&self) -> impl Iterator<Item = (ConnectionId, &Introduction)> {
         let peers = self.inbound_peers.iter();

@@ -74,6 +74,17 @@ pub fn rejected_peer_problem(rejected: &RejectedPeer) -> Problem {
              the host name that leads here"
                 .to_owned()
         }
+        PeerRejectionReason::Outgrown => {
+            "it has continued this node's log with more voters, so this node's directory is an \
+             outdated copy. This node stops"
+                .to_owned()
+        }
+        PeerRejectionReason::GrownClone => {
+            "it has voters that this quorum has never had, so it probably belongs to a clone of \
+             this quorum. Neither log is changed. Remove this node's address from its --join or \
+             --voters"
+                .to_owned()
+        }
         PeerRejectionReason::Release { needed } => format!(
             "its release cannot read log version {needed}, which this quorum uses, so it gets no \
              records. Upgrade that node"

@@ -41,16 +41,6 @@ impl Raft {
         &mut self,
         token: RequestToken,
         request: &Request,
-        reason: RefusalReason,
-        out: &mut Outputs,
-    ) {
-        self.refuse_with_error(token, request, reason.error_code(), out);
-    }
-
-    pub(crate) fn refuse_with_error(
-        &mut self,
-        token: RequestToken,
-        request: &Request,
         error: ErrorCode,
         out: &mut Outputs,
     ) {
@@ -76,7 +66,7 @@ impl Raft {
                 bytes: 0,
             }),
         };
-        if error == RefusalReason::OtherVoters.error_code() {
+        if error == ErrorCode::INCONSISTENT_VOTER_SET {
             // Hide the leader, so that the sender does not follow it.
             match &mut response {
                 Response::Vote(answer) => answer.leader = Default::default(),

@@ -11,7 +11,7 @@
 //!
 //! A restarted clone has a new start id, and shares all other ids with its original. So only the
 //! clone itself can remember what it is. The leader responds to it with `DUPLICATE_VOTER`, and the
-//! clone's driver records that in the directory and stops (see [`Raft::is_clone`]).
+//! clone's driver records that in the directory and stops (see [`Raft::clone_evidence`]).
 //!
 //! Two rules keep both processes from being stopped, one by each of two leaders:
 //!
@@ -81,15 +81,13 @@ impl VoterProcessTable {
 }
 
 impl Raft {
-    /// Returns whether the leader has proven that it accepts another running process with a copy of
-    /// this directory. The driver must then mark the directory durably, and stop.
+    /// Returns the evidence, for the operator, if this process has been proven to run on a copy of
+    /// a directory. The driver must then mark the directory durably, and stop.
     #[doc(hidden)]
     #[must_use]
     #[inline]
-    pub fn is_clone(&self) -> bool {
-        self.voter_process_table
-            .as_ref()
-            .is_some_and(|own| own.is_local_process_clone)
+    pub fn clone_evidence(&self) -> Option<&'static str> {
+        self.clone_evidence
     }
 
     pub(crate) fn is_proven_clone(&self, replica: ReplicaKey, start: u64) -> bool {
@@ -224,9 +222,9 @@ impl Raft {
         // the leader follows no node, so it sends only probes.
         let is_heeded = !matches!(self.state, State::Leader(_))
             && (kind == RequestKind::Fetch || fetch.leader.leader_id == Some(self.local_id()));
-        if let Some(identities) = &mut self.voter_process_table {
-            identities.is_local_process_clone |=
-                is_heeded && fetch.leader.epoch >= identities.leader_epoch;
+        let table = self.voter_process_table.as_ref();
+        if is_heeded && table.is_some_and(|table| fetch.leader.epoch >= table.leader_epoch) {
+            self.clone_evidence = Some("the leader accepted that process");
         }
     }
 }

@@ -7,20 +7,19 @@
 //! So each request of a voter carries the position of a committed voters record that lists several
 //! voters. A rightful sole voter has every committed record, and became the only voter after that
 //! one. A leader for which this is not true refuses the request, and its driver stops the node.
-//! The evidence is a committed record, so it stays true however long the request was delayed.
+//! The evidence is a committed record, so it stays true however long the request was delayed. A
+//! leader sends no such position, but nobody can lead a rightful sole voter's epoch or a later one.
 //!
 //! The original of a clone that has grown finds the same evidence, if a voter of the clone calls it
 //! because of an old address or a wrong bootstrap server. The clone's log does not list the
 //! original's address (see `moved_sole_voter`), so the original only refuses such a request. It
 //! does the same if a name that the clone lists leads to it (see `misdirected`).
 
-use crate::identity::stamp::SenderMetadata;
+use crate::identity::stamp::{PeerRejectionReason, SenderMetadata};
+use crate::message::Request;
+use crate::mutant::Guard;
 use crate::raft::{Raft, State};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
-
-/// The conflict that a sole voter reports when it learns of voters that its log lacks.
-#[doc(hidden)]
-pub const STALE_SOLE_VOTER_MESSAGE: &str = "a voter that was added after this directory was copied";
 
 impl Raft {
     /// Returns the position of the last committed voters record, if it lists several voters. The
@@ -39,20 +38,36 @@ impl Raft {
         })
     }
 
-    /// Returns whether this replica leads alone, but lacks the peer's committed voters record.
-    pub(crate) fn is_stale_sole_voter(&self, peer: &SenderMetadata) -> bool {
-        let (State::Leader(_), Some(alone_since), Some(record)) = (
-            &self.state,
-            self.voters.sole_voter_since_offset(),
-            peer.committed_voters_position,
-        ) else {
-            return false;
+    /// Returns the reason to reject `request` if this replica leads alone, but the sender's log has
+    /// continued with other voters. Sets [`Raft::clone_evidence`] if that log lists this address.
+    #[inline]
+    pub(crate) fn check_sole_voter_is_current(
+        &mut self,
+        peer: &SenderMetadata,
+        request: &Request,
+    ) -> Option<PeerRejectionReason> {
+        let alone_since = self.voters.sole_voter_since_offset()?;
+        let is_lacking = |record: OffsetAndEpoch| {
+            let own_epoch = self.log.epoch_at_offset(record.offset);
+            record.offset >= alone_since
+                || record.epoch > Epoch(0) && own_epoch.is_some_and(|own| own != record.epoch)
         };
-        let own_epoch = self.log.epoch_at_offset(record.offset);
-        let has_other_epoch =
-            record.epoch > Epoch(0) && own_epoch.is_some_and(|own| own != record.epoch);
+        let is_rival = |id, epoch| id >= 0 && id != self.local_id() && epoch >= self.epoch();
+        let has_continued = match request {
+            Request::BeginQuorumEpoch(begin) => is_rival(begin.leader_id, begin.epoch),
+            Request::EndQuorumEpoch(end) => is_rival(end.leader_id, end.epoch),
+            _ => false,
+        } || peer.committed_voters_position.is_some_and(is_lacking);
         let is_same_log = peer.history_id.id != 0 && peer.history_id == self.history_id();
-        is_same_log && (record.offset >= alone_since || has_other_epoch)
+        let leads = matches!(self.state, State::Leader(_));
+        if !(leads && is_same_log && has_continued) || self.is_guard_disabled(Guard::Outgrown) {
+            return None;
+        }
+        if peer.is_sent_to_unlisted_address() {
+            return Some(PeerRejectionReason::GrownClone);
+        }
+        self.clone_evidence = Some("that process added voters, which have continued the log");
+        Some(PeerRejectionReason::Outgrown)
     }
 
     /// Returns whether `committed` covers the addition of a second voter, and the stored committed

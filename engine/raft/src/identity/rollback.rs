@@ -38,8 +38,7 @@ const REFUSED_EPOCHS_MAX: usize = 16;
 const LISTED_EPOCHS_MAX: usize = 64;
 
 /// The conflict that a replica reports if another node claims the epoch of a known leader.
-#[doc(hidden)]
-pub const SECOND_LEADER_MESSAGE: &str = "a second leader in one epoch";
+pub(crate) const SECOND_LEADER_MESSAGE: &str = "a second leader in one epoch";
 
 /// The checksum of the first batch of an epoch.
 #[doc(hidden)]

@@ -7,15 +7,15 @@
 //! [`Raft::load_history`] is called.
 
 use crate::config::RequestFailure;
+use crate::error_code::ErrorCode;
+use crate::identity::Introduction;
 use crate::identity::gap::RestoreGapState;
 use crate::identity::history::HistoryId;
 use crate::identity::name::QuorumNameHashes;
-use crate::identity::outgrown::STALE_SOLE_VOTER_MESSAGE;
 use crate::identity::rollback::EpochChecksum;
-use crate::identity::{Introduction, RefusalReason};
 use crate::membership::voters::VotersRecord;
 use crate::message::{BatchMeta, Request, Response};
-use crate::mutant::Mutant;
+use crate::mutant::{Guard, Mutant};
 use crate::output::{Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
@@ -236,6 +236,11 @@ pub enum PeerRejectionReason {
     UnlistedAddress,
     /// The process has other voters, and has called an address that is foreign to this quorum.
     Misdirected,
+    /// The process shows that this sole voter is an outdated copy, which must stop.
+    Outgrown,
+    /// The process has voters that this sole voter lacks, but its log does not list this node's
+    /// address. So it belongs to a clone of this quorum.
+    GrownClone,
     /// The process runs a release that is too old to read the log.
     Release {
         /// The log format version that the quorum uses.
@@ -307,54 +312,58 @@ impl Raft {
         request: &Request,
         out: &mut Outputs,
     ) {
-        let (id, wants_records) = match request {
-            Request::Vote(vote) => (vote.replica.id, false),
-            Request::BeginQuorumEpoch(begin) => (begin.leader_id, false),
-            Request::EndQuorumEpoch(end) => (end.leader_id, false),
-            Request::Fetch(fetch) => (fetch.replica.id, true),
-            Request::FetchSnapshot(fetch) => (fetch.replica.id, true),
+        let id = match request {
+            Request::Vote(vote) => vote.replica.id,
+            Request::BeginQuorumEpoch(begin) => begin.leader_id,
+            Request::EndQuorumEpoch(end) => end.leader_id,
+            Request::Fetch(fetch) => fetch.replica.id,
+            Request::FetchSnapshot(fetch) => fetch.replica.id,
         };
         let id = sender.map_or(id, |sender| sender.replica.id);
         let endpoint = sender.map(|sender| &sender.endpoint);
-        if let Some(reason) = self.reason_to_ignore_quorum(now, endpoint, stamp) {
+        if let Some(reason) = self.check_sender_quorum(now, id, endpoint, stamp, request, out) {
             self.record_rejection(now, id, endpoint.cloned(), reason, out);
-            self.refuse_request(token, request, RefusalReason::OtherVoters, out);
-            return self.run_after_input(now, out);
+        } else {
+            self.clear_rejection(id, endpoint);
+            if self.check_peer_restore_gap(id, stamp, out) {
+                return self.admit_request(now, token, sender, request, stamp.as_ref(), out);
+            }
+        }
+        // Kafka and all releases know this code. It names no leader, so the sender cannot join.
+        self.refuse_request(token, request, ErrorCode::INCONSISTENT_VOTER_SET, out);
+        self.run_after_input(now, out);
+    }
+
+    /// Applies the guards that compare the sender's quorum with this one, in their order. Returns
+    /// the first reason to reject the request.
+    #[inline]
+    fn check_sender_quorum(
+        &mut self,
+        now: Instant,
+        id: NodeId,
+        endpoint: Option<&Endpoint>,
+        stamp: Option<SenderMetadata>,
+        request: &Request,
+        out: &mut Outputs,
+    ) -> Option<PeerRejectionReason> {
+        if let Some(reason) = self.reason_to_ignore_quorum(now, endpoint, stamp) {
+            return Some(reason);
         }
         self.update_bootstrap_from_peer(now, id, stamp);
-        let too_old = || {
-            self.check_peer_can_read_log(stamp)
-                .filter(|_| wants_records)
-        };
-        if let Some(mismatch) = self.history_mismatch(stamp).or_else(too_old) {
-            self.record_rejection(now, id, endpoint.cloned(), mismatch, out);
-            if !wants_records {
-                let origin = stamp.map_or(0, |stamp| stamp.history_id.restore_origin_id);
-                self.step_down_for_existing_quorum(now, origin, out);
+        let mismatch = self.history_mismatch(stamp);
+        if matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_)) {
+            if let Some(reason) = mismatch.or_else(|| self.check_peer_can_read_log(stamp)) {
+                return Some(reason);
             }
-            // This response names no leader, so the sender cannot use it to join.
-            self.refuse_request(token, request, RefusalReason::OtherVoters, out);
-            return self.run_after_input(now, out);
+        } else if mismatch.is_some() {
+            self.step_down_for_existing_quorum(now, stamp?.history_id.restore_origin_id, out);
+            return mismatch;
         }
-        if stamp.is_some_and(|stamp| self.is_misdirected(&stamp)) {
-            let reason = PeerRejectionReason::Misdirected;
-            self.record_rejection(now, id, endpoint.cloned(), reason, out);
-            self.refuse_request(token, request, RefusalReason::OtherVoters, out);
-            return self.run_after_input(now, out);
+        let stamp = stamp.as_ref()?;
+        if self.is_misdirected(stamp) && !self.is_guard_disabled(Guard::Misdirected) {
+            return Some(PeerRejectionReason::Misdirected);
         }
-        if let Some(stamp) = stamp.filter(|stamp| self.is_stale_sole_voter(stamp)) {
-            if !stamp.is_sent_to_unlisted_address() {
-                self.report_conflict(STALE_SOLE_VOTER_MESSAGE, Some(id), out);
-            }
-            self.refuse_request(token, request, RefusalReason::OtherVoters, out);
-            return self.run_after_input(now, out);
-        }
-        self.clear_rejection(id, endpoint);
-        if !self.check_peer_restore_gap(id, stamp, out) {
-            self.refuse_request(token, request, RefusalReason::OtherVoters, out);
-            return self.run_after_input(now, out);
-        }
-        self.admit_request(now, token, sender, request, stamp.as_ref(), out);
+        self.check_sole_voter_is_current(stamp, request)
     }
 
     /// Handles a response from a peer. It is dropped unless request `id` to `from` is outstanding.
@@ -443,6 +452,7 @@ impl Raft {
             return Some(PeerRejectionReason::Name);
         }
         let is_unlisted = self.may_be_drawn_into_other_quorum()
+            && !self.is_guard_disabled(Guard::Unlisted)
             && self.ignore_if_unlisted_quorum(now, endpoint?, stamp.unwrap_or_default());
         is_unlisted.then_some(PeerRejectionReason::UnlistedAddress)
     }
@@ -524,7 +534,11 @@ impl Raft {
             // A stale host name causes these for some seconds. They are reported as problems.
             PeerRejectionReason::Name
             | PeerRejectionReason::UnlistedAddress
-            | PeerRejectionReason::Misdirected => return,
+            | PeerRejectionReason::Misdirected
+            | PeerRejectionReason::GrownClone => return,
+            PeerRejectionReason::Outgrown => {
+                "a voter that was added after this directory was copied"
+            }
             PeerRejectionReason::Release { .. } => "a process whose release cannot read the log",
         };
         self.report_conflict(what, Some(id), out);

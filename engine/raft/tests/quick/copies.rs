@@ -62,6 +62,16 @@ fn open_as(own: Member, members: &[Member], voters_offset: i64) -> Replica {
 /// Lets the second of `members` ask `callee` for its vote in epoch 9, at the address with this
 /// number. Returns whether the callee has refused the caller as a node of another quorum.
 fn is_refused(callee: &mut Replica, members: &[Member], address: NodeId) -> bool {
+    is_refused_at(callee, members, address, Some(key(1)))
+}
+
+/// Works like [`is_refused`], given the replica that the caller has found at that address.
+fn is_refused_at(
+    callee: &mut Replica,
+    members: &[Member],
+    address: NodeId,
+    reached: Option<ReplicaKey>,
+) -> bool {
     let caller = open(members, 1, 8);
     let request = Request::Vote(VoteRequest {
         replica: to_voter(&members[1]).key,
@@ -71,7 +81,7 @@ fn is_refused(callee: &mut Replica, members: &[Member], address: NodeId) -> bool
         id: 1,
         endpoint: endpoint(address),
     };
-    let stamp = caller.raft.sender_metadata_for(&to, &request, Some(key(1)));
+    let stamp = caller.raft.sender_metadata_for(&to, &request, reached);
     let token = callee.new_token();
     callee.act(|raft, now, out| raft.on_peer_request(now, token, None, stamp, &request, out));
     let response = callee.answer(token).expect("a response");
@@ -190,14 +200,46 @@ fn moved_observer_accepts_a_voter_that_knows_of_its_promotion() {
     assert!(!is_refused(&mut observer, ORIGINAL, 21));
 }
 
-/// A conflict stops the node.
 #[test]
-fn sole_voter_counts_as_outgrown_only_if_the_callers_log_lists_its_address() {
-    for (members, address, conflicts) in [(CLONE, 11, 0), (CLONE, 1, 0), (ORIGINAL, 1, 1)] {
+fn sole_voter_stops_as_outgrown_only_if_the_callers_log_lists_its_address() {
+    use PeerRejectionReason::{GrownClone, Misdirected, Outgrown};
+    for (members, address, reached, reason) in [
+        (CLONE, 11, Some(key(1)), Misdirected),
+        (CLONE, 1, Some(key(1)), Misdirected),
+        (CLONE, 1, None, GrownClone),
+        (ORIGINAL, 1, Some(key(1)), Outgrown),
+    ] {
         let mut alone = open(SOLE_VOTER, 0, 1);
         assert_eq!(alone.raft.role(), Role::Leader);
-        assert!(is_refused(&mut alone, members, address));
-        assert_eq!(alone.conflicts(), conflicts, "{members:?} at {address}");
+        assert!(is_refused_at(&mut alone, members, address, reached));
+        assert_eq!(alone.raft.rejected_peers()[0].mismatch, reason);
+        assert_eq!(alone.raft.clone_evidence().is_some(), reason == Outgrown);
+    }
+}
+
+/// An announcement of an earlier epoch may have been delayed since before the quorum shrank.
+#[test]
+fn sole_voter_stops_if_another_node_leads_its_log_in_its_epoch_or_a_later_one() {
+    for (epochs_ahead, stops) in [(-1, false), (0, true), (3, true)] {
+        let mut alone = open(SOLE_VOTER, 0, 1);
+        let epoch = alone.raft.epoch().0 + epochs_ahead;
+        let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
+            voter: None,
+            epoch: Epoch(epoch),
+            leader_id: 2,
+            endpoint: Some(endpoint(2)),
+            holders: Vec::new(),
+        });
+        let to = Peer {
+            id: 1,
+            endpoint: endpoint(1),
+        };
+        let rival = open(ORIGINAL, 1, 8).elected();
+        let stamp = rival.raft.sender_metadata_for(&to, &request, None);
+        let token = alone.new_token();
+        alone.act(|raft, now, out| raft.on_peer_request(now, token, None, stamp, &request, out));
+        assert_eq!(alone.raft.clone_evidence().is_some(), stops, "{epoch}");
+        assert_eq!(alone.raft.role(), Role::Leader);
     }
 }
 

@@ -403,6 +403,6 @@ fn clone_rejection_from_a_stale_leader_does_not_stop_the_process() {
             ..fetch_response(3, epoch, None)
         };
         follower.answer_fetch(3, response, &[]);
-        assert_eq!(follower.raft.is_clone(), is_clone);
+        assert_eq!(follower.raft.clone_evidence().is_some(), is_clone);
     }
 }

@@ -31,7 +31,7 @@ impl BootstrapSim<'_> {
         let incarnation = node.incarnation;
         let mut running = node.running_state.take().expect("it runs");
         self.handle_input(host, &mut running, now, step);
-        let is_clone = running.member.replica.raft().is_clone();
+        let is_clone = running.member.replica.raft().clone_evidence().is_some();
         self.hosts[host].is_clone |= is_clone;
         if self.hosts[host].node.disk.is_crashed() || is_clone && !self.ignores_clone_markers {
             self.crash(host);

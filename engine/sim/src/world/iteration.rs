@@ -109,7 +109,7 @@ impl World {
         // A mutant must be detected by the checkers, not by internal assertions.
         if self.scenario.mutant.is_none() {
             running.member.replica.raft().check_invariants();
-            let is_clone = running.member.replica.raft().is_clone();
+            let is_clone = running.member.replica.raft().clone_evidence().is_some();
             assert!(
                 !is_clone || self.is_stray_process(node),
                 "a real node is taken for a clone"

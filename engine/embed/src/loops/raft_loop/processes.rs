@@ -68,33 +68,22 @@ impl RaftLoop {
         self
     }
 
+    /// Stops the node if the Raft core has found that it runs on a copy of a directory.
+    #[inline]
+    pub(super) fn stop_if_clone(&mut self, now: Now) {
+        if let Some(evidence) = self.quorum_member.replica.raft().clone_evidence() {
+            self.mark_as_clone_and_stop(now, evidence);
+        }
+    }
+
     /// Marks the directory as a clone, and stops the node. The write blocks the loop, so that no
     /// other leader accepts this process before the marker is durable.
     #[cold]
-    pub(super) fn mark_as_clone_and_stop(&mut self, now: Now, evidence: &str) {
+    fn mark_as_clone_and_stop(&mut self, now: Now, evidence: &str) {
         if self.stop_reason.is_none() {
             let refusal = clone_marker::write(self.quorum_member.replica.log_dir(), evidence);
             self.quorum_member.replica.request_full_iteration();
             self.stop_with_reason(now, &refusal);
-        }
-    }
-
-    /// Stops a sole voter that was leading when `rival` turned out to lead its log, or to have
-    /// committed without it. That is possible only if this directory predates the other voters.
-    pub(super) fn stop_if_stale_sole_voter(&mut self, now: Now, rival: Option<NodeId>) {
-        let raft = self.quorum_member.replica.raft();
-        let is_alone = matches!(raft.voters().voters(), [only] if only.key.id == raft.node_id());
-        let has_rival = rival.is_some_and(|id| {
-            id != raft.node_id()
-                && self
-                    .raft_service
-                    .is_peer_connected(id, raft.history_id().id)
-        });
-        if self.was_leader && is_alone && has_rival && raft.has_voters_in_log() {
-            self.mark_as_clone_and_stop(
-                now,
-                "that process added voters, which have continued the log",
-            );
         }
     }
 

@@ -119,7 +119,6 @@ impl RaftLoop {
                 tracing::info!(?role, %epoch, leader, reason, "state changed");
                 let is_unknown = self.quorum_member.replica.raft().is_unknown_to_leader();
                 self.peers.announce_voter(is_unknown.then_some(epoch));
-                self.stop_if_stale_sole_voter(now, leader_id);
                 self.was_leader = role == quorate_raft::Role::Leader;
             }
             // Bootstrap diagnostics log the cause once, whereas conflicts would repeat endlessly.
@@ -129,12 +128,8 @@ impl RaftLoop {
             Work::Conflict(what, from) => {
                 self.telemetry.on_conflict(at, what, from);
                 self.report_restore_conflict(at, what, from);
-                let is_rival = [
-                    quorate_raft::SECOND_LEADER_MESSAGE,
-                    quorate_raft::STALE_SOLE_VOTER_MESSAGE,
-                ]
-                .contains(&what);
-                self.stop_if_stale_sole_voter(now, from.filter(|_| is_rival));
+                // The core reports a conflict whenever a request proves this node to be a copy.
+                self.stop_if_clone(now);
             }
             Work::ReadFault(error) => self.telemetry.on_read_fault(at, &error),
             Work::PersistElection(seq, election) => {
