@@ -1,18 +1,6 @@
-//! Distinguishes a node that has moved from a clone, before the node listens.
-//!
-//! Both start with a known directory at a new address. So the node asks who runs at its old
-//! address. It holds the lock of its directory by then, so a process that responds with the same
-//! directory must have a copy. The node then marks itself as a clone. Anything else, including
-//! silence, counts as a move, and the leader decides if the original appears later.
-//!
-//! There are two sources for the old address. The file `quorate-address` has that of the last
-//! start, and also covers observers and static voters. The log has the one that the quorum has
-//! accepted, and also covers directories of releases without that file.
-//!
-//! The original may itself have moved since the copy was taken. So the node also asks the other
-//! voters for its address.
-//!
-//! A sole voter that knows no other node asks nothing, because its clone is a quorum of its own.
+//! Asks who runs at a starting node's old addresses, and marks the node as a clone if its original
+//! responds. [`StartingNode`] decides whom to ask, and what the responses mean. The file
+//! `quorate-address` records the address of the last start.
 
 use super::error::ServerError;
 use super::opened::LoadedState;
@@ -22,7 +10,7 @@ use quorate_config::meta_properties::write_durably;
 use quorate_config::{ServerConfig, parse_remote};
 use quorate_net::raft_wire::process_from_wire;
 use quorate_raft::{DirectoryId, Endpoint, Introduction, NodeId, ReplicaKey, new_process_start_id};
-use quorate_replica::replica::voters_record;
+use quorate_replica::replica::{OldAddresses, StartingNode, voters_record};
 use quorate_security::ClientSecurity;
 use quorate_wire::api_versions::{ApiVersionsRequest, PeerProcess};
 use quorate_wire::describe_cluster::{DescribeClusterRequest, ENDPOINT_TYPE_CONTROLLER};
@@ -50,20 +38,30 @@ pub(super) fn detect_cloned_directory(
     if let Some(refusal) = clone_marker::read(&dir).map_err(failed)? {
         return Ok(Some(refusal));
     }
-    let own = ReplicaKey::new(config.node_id, directory_id);
-    let start = new_process_start_id(opened.log_incarnation_id, 0);
     let recorded = read_address(&dir.join(ADDRESS_FILE)).map_err(failed)?;
-    let old = old_addresses(config, own, opened, recorded.as_ref());
-    for (address, process) in probe_old_addresses(&old, own.id, security).map_err(failed)? {
-        if process.shares_directory_with(own, start) {
-            let evidence = format!("node {} still responded at {address}", own.id);
-            return Ok(Some(clone_marker::write(&dir, &evidence)));
-        }
+    let listener = config.raft_listener();
+    let current = &listener.advertised;
+    let newest = opened.log.voters.last();
+    let record = newest.and_then(|set| voters_record(&listener.name, set));
+    let id = config.node_id;
+    let node = StartingNode {
+        replica: ReplicaKey::new(id, directory_id),
+        start_id: new_process_start_id(opened.log_incarnation_id, 0),
+        address: current,
+        recorded_address: recorded.as_ref(),
+        logged_voters: record.as_ref().map(|record| &record.voters),
+        configured_voters: &config.voters,
+        bootstrap_servers: &config.bootstrap_servers,
+    };
+    let old = node.old_addresses();
+    let responses = probe_old_addresses(&old, id, security).map_err(failed)?;
+    if let Some(address) = node.find_original(responses) {
+        let evidence = format!("node {id} still responded at {address}");
+        return Ok(Some(clone_marker::write(&dir, &evidence)));
     }
     for address in &old.own_addresses {
         tracing::info!("this node no longer responds at {address}, so it has moved");
     }
-    let current = &config.raft_listener().advertised;
     // A node must start on a full disk.
     if recorded.as_ref() != Some(current)
         && let Err(error) = write_durably(&dir, ADDRESS_FILE, format!("{current}\n").as_bytes())
@@ -82,45 +80,6 @@ fn read_address(path: &Path) -> io::Result<Option<Endpoint>> {
             "{}: {error}. Make the file readable, or remove it",
             path.display()
         ))),
-    }
-}
-
-/// The addresses at which a node at a new address looks for its original.
-#[derive(Default)]
-struct OldAddresses {
-    own_addresses: Vec<Endpoint>,
-    other_voters: Vec<Endpoint>,
-}
-
-fn old_addresses(
-    config: &ServerConfig,
-    own: ReplicaKey,
-    opened: &LoadedState,
-    recorded: Option<&Endpoint>,
-) -> OldAddresses {
-    let listener = config.raft_listener();
-    let newest = opened.log.voters.last();
-    let record = newest.and_then(|set| voters_record(&listener.name, set));
-    let logged = record.as_ref().map(|record| &record.voters);
-    let listed = logged.and_then(|voters| voters.get(own.id));
-    let listed = listed.filter(|voter| voter.key.matches(own));
-    let mut addresses = Vec::from_iter(recorded.cloned());
-    addresses.extend(listed.map(|voter| voter.endpoint.clone()));
-    addresses.retain(|address| *address != listener.advertised);
-    addresses.dedup();
-    let voters = logged.unwrap_or(&config.voters).voters();
-    let is_own = |server: &Endpoint| *server == listener.advertised || addresses.contains(server);
-    let is_alone = matches!(voters, [only] if only.key.matches(own))
-        && config.bootstrap_servers.iter().all(is_own);
-    if is_alone || addresses.is_empty() {
-        return OldAddresses::default();
-    }
-    let others = voters
-        .iter()
-        .filter(|voter| voter.key.id != own.id && voter.endpoint.is_known());
-    OldAddresses {
-        own_addresses: addresses,
-        other_voters: others.map(|voter| voter.endpoint.clone()).collect(),
     }
 }
 
