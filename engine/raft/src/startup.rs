@@ -96,8 +96,8 @@ impl Raft {
     ///
     /// A former leader that is still a voter starts as resigned, and a former candidate must run
     /// again in a newer epoch. A sole voter leads a new epoch as soon as that is durable, unless it
-    /// may not start elections yet or must first listen for an existing quorum. The election state
-    /// is always rewritten.
+    /// may not start elections yet or must first listen for an existing quorum or for added voters.
+    /// The election state is always rewritten.
     ///
     /// `store_history` persists a new history id or the bootstrap markers, and returns whether it
     /// succeeded.
@@ -223,7 +223,11 @@ impl Raft {
     fn start(&mut self, now: Instant, out: &mut Outputs) {
         self.election.mark_dirty();
         self.emit_role_change("started", out);
-        if self.is_only_voter() && self.may_campaign() && !self.must_wait_before_bootstrap() {
+        if self.is_only_voter()
+            && self.may_campaign()
+            && !self.must_wait_before_bootstrap()
+            && !self.wait_for_added_voters(now)
+        {
             self.become_prospective(now, "this is the only voter", out);
         }
         self.run_after_input(now, out);

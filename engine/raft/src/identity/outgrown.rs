@@ -10,6 +10,9 @@
 //! The evidence is a committed record, so it stays true however long the request was delayed. A
 //! leader sends no such position, but nobody can lead a rightful sole voter's epoch or a later one.
 //!
+//! Until it is called, the copy would serve old data, and accept writes that are then lost. So a
+//! sole voter whose configuration lists other voters waits for a fetch timeout before it leads.
+//!
 //! The original of a clone that has grown finds the same evidence, if a voter of the clone calls it
 //! because of an old address or a wrong bootstrap server. The clone's log does not list the
 //! original's address (see `moved_sole_voter`), so the original only refuses such a request. It
@@ -19,7 +22,7 @@ use crate::identity::stamp::{PeerRejectionReason, SenderMetadata};
 use crate::message::Request;
 use crate::mutant::Guard;
 use crate::raft::{Raft, State};
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
+use crate::types::{Epoch, Instant, Offset, OffsetAndEpoch};
 
 impl Raft {
     /// Returns the position of the last committed voters record, if it lists several voters. The
@@ -38,8 +41,19 @@ impl Raft {
         })
     }
 
-    /// Returns the reason to reject `request` if this replica leads alone, but the sender's log has
-    /// continued with other voters. Sets [`Raft::clone_evidence`] if that log lists this address.
+    /// Postpones the election of a restarted sole voter if other voters may have continued its log.
+    /// Returns whether it did.
+    pub(crate) fn wait_for_added_voters(&mut self, now: Instant) -> bool {
+        let (State::Resigned(resigned), 2..) = (&mut self.state, self.config.voters.len()) else {
+            return false;
+        };
+        resigned.election_deadline = now.plus_ms(self.config.fetch_timeout_ms);
+        resigned.campaigns_immediately = true;
+        true
+    }
+
+    /// Returns the reason to reject `request` if this replica has led alone, but the sender's log
+    /// has continued with other voters. Sets [`Raft::clone_evidence`] if it lists this address.
     #[inline]
     pub(crate) fn check_sole_voter_is_current(
         &mut self,
@@ -59,8 +73,8 @@ impl Raft {
             _ => false,
         } || peer.committed_voters_position.is_some_and(is_lacking);
         let is_same_log = peer.history_id.id != 0 && peer.history_id == self.history_id();
-        let leads = matches!(self.state, State::Leader(_));
-        if !(leads && is_same_log && has_continued) || self.is_guard_disabled(Guard::Outgrown) {
+        let has_led = matches!(self.state, State::Leader(_) | State::Resigned(_));
+        if !(has_led && is_same_log && has_continued) || self.is_guard_disabled(Guard::Outgrown) {
             return None;
         }
         if peer.is_sent_to_unlisted_address() {

@@ -27,6 +27,16 @@ fn open(members: &[Member], own: usize, voters_offset: i64) -> Replica {
 }
 
 fn open_as(own: Member, members: &[Member], voters_offset: i64) -> Replica {
+    open_with_config(own, members, voters_offset, &[])
+}
+
+/// Works like [`open_as`]. If voters are `configured`, the replica led before its restart.
+fn open_with_config(
+    own: Member,
+    members: &[Member],
+    voters_offset: i64,
+    configured: &[Member],
+) -> Replica {
     let Voter { key, endpoint } = to_voter(&own);
     let record = VotersRecord {
         offset: Offset(voters_offset),
@@ -45,6 +55,7 @@ fn open_as(own: Member, members: &[Member], voters_offset: i64) -> Replica {
     };
     let election = ElectionState {
         epoch: Epoch(1),
+        leader_id: (!configured.is_empty()).then_some(key.id),
         ..ElectionState::default()
     };
     let stored = StoredState {
@@ -53,7 +64,8 @@ fn open_as(own: Member, members: &[Member], voters_offset: i64) -> Replica {
         epoch_checksums: Some(Vec::new()),
         ..StoredState::plain(election, log_state(&[(1, 0)], voters_offset + 1))
     };
-    let config = Config::with_defaults(key, VoterSet::default(), endpoint);
+    let configured = VoterSet::new(configured.iter().map(to_voter).collect());
+    let config = Config::with_defaults(key, configured, endpoint);
     let mut replica = Replica::open(config, stored);
     replica.elapse(1);
     replica
@@ -215,6 +227,21 @@ fn sole_voter_stops_as_outgrown_only_if_the_callers_log_lists_its_address() {
         assert_eq!(alone.raft.rejected_peers()[0].mismatch, reason);
         assert_eq!(alone.raft.clone_evidence().is_some(), reason == Outgrown);
     }
+}
+
+#[test]
+fn sole_voter_waits_for_a_call_before_it_leads_only_if_its_configuration_lists_others() {
+    let restart = |configured| open_with_config(SOLE_VOTER[0], SOLE_VOTER, 1, configured);
+    assert_eq!(restart(SOLE_VOTER).raft.role(), Role::Leader);
+    let [mut outgrown, mut shrunk] = [ORIGINAL, ORIGINAL].map(restart);
+    for alone in [&mut outgrown, &mut shrunk] {
+        alone.elapse(1_900);
+        assert_eq!(alone.raft.role(), Role::Resigned);
+    }
+    assert!(is_refused(&mut outgrown, ORIGINAL, 1));
+    assert!(outgrown.raft.clone_evidence().is_some());
+    (0..2).for_each(|_| shrunk.elapse(100));
+    assert_eq!(shrunk.raft.role(), Role::Leader);
 }
 
 /// An announcement of an earlier epoch may have been delayed since before the quorum shrank.
