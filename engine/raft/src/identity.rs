@@ -31,7 +31,8 @@
 //! of ApiVersions. Kafka nodes send none, so only their directory is known. The checks are inactive
 //! until [`Raft::identify`] is called.
 //!
-//! This module holds the state, and `admission` makes the decisions.
+//! This module holds the state, and `admission` makes the decisions. `docs/identity.md` lists all
+//! guards in their order.
 
 pub(crate) mod admission;
 pub(crate) mod bootstrap;

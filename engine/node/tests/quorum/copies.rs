@@ -1,4 +1,4 @@
-//! Runs the table "Copies of a data directory" of docs/backup.md, for one voter and for all.
+//! Runs the table "What a node does on a copy" of docs/identity.md, for one voter and for all.
 //!
 //! The harness numbers places, each with its own directory and addresses. Voter `id` begins at
 //! place `id`, and its copies are at place `id + ELSEWHERE`.
@@ -39,7 +39,10 @@ const TABLE: [Row; 11] = [
 
 #[test]
 fn each_copied_directory_scenario_behaves_as_documented() -> TestResult {
-    let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/backup.md"))?;
+    let manual = fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/identity.md"
+    ))?;
     for (name, routine, ids, value) in TABLE {
         println!("{name}, for the voters {ids:?}");
         assert!(manual.contains(&format!("\n| {name} |")));
