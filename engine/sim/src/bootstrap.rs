@@ -12,14 +12,19 @@
 //! No committed record may be lost, and no vote or record may pass between two quorums. Restored
 //! voters must agree on one offset gap, and a second restore must continue beyond the first. Of a
 //! clone and its original, only the one that was not accepted may stop.
+//!
+//! `sequences` uses the same simulator, but lists its scenarios with a program instead of a script.
 
 mod clones;
 mod joiners;
 mod names;
 mod restores;
 mod rollbacks;
+pub mod sequences;
 mod site;
+mod site_application;
 mod site_iteration;
+mod site_network;
 mod stale_names;
 
 use crate::checkers::Violation;

@@ -35,6 +35,8 @@ mod subject;
 mod trace;
 mod world;
 
+#[doc(hidden)]
+pub use bootstrap::sequences;
 pub use clients::workload::{Batches, Produced};
 pub use faults::plan::{Fault, Planned, plan_of};
 #[doc(hidden)]

@@ -10,6 +10,7 @@ mod batch;
 mod mutants;
 #[allow(clippy::disallowed_methods)] // real processes need the real clock
 mod real;
+mod sequence_command;
 
 use batch::SeedBatch;
 use clap::Parser;
@@ -80,6 +81,8 @@ struct Args {
 enum Command {
     /// Run real voters on this machine, with the same checkers
     Real(real::Arguments),
+    /// Run every short sequence of an operator's actions, such as copies and rollbacks
+    Sequences(sequence_command::Arguments),
 }
 
 /// What of the seed's run to leave out; a failing seed says which.
@@ -124,6 +127,9 @@ fn main() -> ExitCode {
         return run_with_real_processes(arguments);
     }
     std::panic::set_hook(Box::new(|_| {}));
+    if let Some(Command::Sequences(arguments)) = &args.command {
+        return sequence_command::run(arguments);
+    }
     let jobs = args.jobs.or(available_parallelism().ok());
     let batch = SeedBatch {
         first_seed: args.first_seed,

@@ -12,7 +12,7 @@ use crate::trace::Trace;
 use crate::world::queue::{MS, S};
 use crate::world::setup::{NodeConfig, empty_disk, log_dir, node_index_to_id};
 use bytes::Bytes;
-use quorate_raft::{Offset, Raft, Role};
+use quorate_raft::{Guard, Offset, Raft, Role};
 use quorate_replica::replica::CommittedRead;
 use quorate_storage::Disk;
 
@@ -28,7 +28,7 @@ fn run_rollback(site: &mut BootstrapSim<'_>, ignores_rollbacks: bool) -> Result<
     for host in HOSTS {
         let node_config = NodeConfig::new(&site.scenario, node_index_to_id(host), 0);
         site.add_host(0, node_config, empty_disk());
-        site.hosts[host].node.ignores_rollbacks = ignores_rollbacks;
+        site.hosts[host].node.disabled_guard = ignores_rollbacks.then_some(Guard::Rollback);
         site.start_host_after_random_delay(host, S);
     }
     site.await_commit(&HOSTS)?;

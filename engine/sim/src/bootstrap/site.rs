@@ -1,6 +1,7 @@
-//! The small simulator for the bootstrap scenarios: hosts, a network and an event queue. The event
-//! loop of a running node is in `site_iteration.rs`.
+//! The small simulator for the bootstrap scenarios: hosts and an event queue. The event loop of a
+//! running node is in `site_iteration.rs`, and the network in `site_network.rs`.
 
+use super::site_application::{Application, ForwardedCall};
 use crate::checkers::Violation;
 use crate::clients::workload::Batches;
 use crate::rng::Rng;
@@ -13,11 +14,12 @@ use crate::world::queue::{EventQueue, MS, Nanos, S};
 use crate::world::setup::NodeConfig;
 use bytes::Bytes;
 use quorate_raft::{
-    Introduction, NodeId, OffsetAndEpoch, Raft, Request, RequestFailure, RequestId, Response,
-    SenderMetadata,
+    Endpoint, Introduction, NodeId, OffsetAndEpoch, Raft, Request, RequestFailure, RequestId,
+    RequestToken, Response, SenderMetadata, Voter,
 };
 use quorate_storage::sim_disk::SimDisk;
-use std::collections::BTreeMap;
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The offset added to all wall clocks. Simulated clocks start in 2023, but a restore derives its
@@ -33,6 +35,14 @@ pub(super) struct Host {
     pub(super) should_run: bool,
     /// Whether all messages to and from the node are dropped.
     pub(super) is_isolated: bool,
+    /// The network that the host is in. No message passes between two networks.
+    pub(super) network: u8,
+    /// The hosts that have connected to the running process.
+    pub(super) callers: BTreeSet<usize>,
+    /// The state machine of the running process, in scenarios that have one.
+    pub(super) application: Option<Application>,
+    /// The address of the last start, as the node has recorded it in its directory.
+    pub(super) recorded_address: Option<Endpoint>,
     /// Whether the node has marked its directory as a clone, and so does not start again.
     pub(super) is_clone: bool,
     pub(super) is_disk_busy: bool,
@@ -59,11 +69,19 @@ pub(super) type SenderIdentity = (Arc<Introduction>, Option<SenderMetadata>);
 pub(super) enum HostEvent {
     Start,
     Timer,
+    /// The scenario has called the node directly, so its loop has work.
+    Wake,
     /// The disk completes its next operation.
     Disk,
     Request(Requester, SenderIdentity, Box<Request>),
-    Response(Requester, SenderIdentity, Box<Response>, Bytes),
+    /// A response with its records, and the voters' addresses if it answers a probe.
+    Response(Requester, SenderIdentity, Box<Response>, Bytes, Vec<Voter>),
     Failed(Requester, RequestFailure),
+    /// A process has exited, which closes its connection and abandons the requests on it.
+    Left(Arc<Introduction>, Vec<RequestToken>),
+    Forwarded(ForwardedCall, Box<ApiRequest>),
+    /// The response to the forwarded call with this id, or `None` if the connection has failed.
+    ForwardedResponse(u64, Option<Box<ApiResponse>>),
 }
 
 pub(super) struct BootstrapSim<'a> {
@@ -75,8 +93,8 @@ pub(super) struct BootstrapSim<'a> {
     /// Scheduled events as `(host, incarnation, event)`. An event with an incarnation number is
     /// dropped if the host has restarted since.
     pub(super) event_queue: EventQueue<(usize, Option<u64>, HostEvent)>,
-    /// The senders of received requests that still await a response, by request token.
-    pub(super) pending_requesters: BTreeMap<u64, Requester>,
+    /// The receivers and senders of the requests that still await a response, by request token.
+    pub(super) pending_requesters: BTreeMap<u64, (usize, Requester)>,
     pub(super) request_token_counter: u64,
     pub(super) batch_generator: Batches,
     /// The end of the committed log of each quorum.
@@ -93,6 +111,11 @@ pub(super) struct BootstrapSim<'a> {
     /// Whether a leader may send records to another quorum's node. Without quorum names, it cannot
     /// tell an empty node from its own emptied voter, so the scenario checks the receivers instead.
     pub(super) may_send_records_to_other_quorum: bool,
+    /// Whether each node runs a state machine. The scenario then makes the writes itself, and
+    /// judges the nodes by their answers instead of their logs and messages.
+    pub(super) runs_applications: bool,
+    /// With applications, the hosts that have taken a leader of another quorum for their own.
+    pub(super) mixed_hosts: BTreeSet<usize>,
 }
 
 impl<'a> BootstrapSim<'a> {
@@ -112,6 +135,8 @@ impl<'a> BootstrapSim<'a> {
             ignores_clone_markers: false,
             stale_names: BTreeMap::new(),
             may_send_records_to_other_quorum: false,
+            runs_applications: false,
+            mixed_hosts: BTreeSet::new(),
             rng: rng.fork(),
         }
     }
@@ -134,6 +159,10 @@ impl<'a> BootstrapSim<'a> {
             quorum_index,
             should_run: false,
             is_isolated: false,
+            network: 0,
+            callers: BTreeSet::new(),
+            application: None,
+            recorded_address: None,
             is_clone: false,
             is_disk_busy: false,
             next_wakeup_at: 0,
@@ -164,6 +193,16 @@ impl<'a> BootstrapSim<'a> {
         if self.hosts[host].should_run {
             self.start_host_after_random_delay(host, S);
         }
+    }
+
+    /// Kills a node's process and does not restart it. Unlike after a power cut, the disk keeps
+    /// unflushed data, and the peers see the connections close.
+    pub(super) fn kill(&mut self, host: usize) {
+        self.trace.record_event(self.now, host, "stops", 0, 0);
+        let own = &mut self.hosts[host];
+        (own.node.running_state, own.application) = (None, None);
+        own.should_run = false;
+        self.close_connections(host);
     }
 
     /// Stops injecting crashes and message loss.
@@ -234,7 +273,6 @@ impl<'a> BootstrapSim<'a> {
         let is_running = self.hosts[host].node.running_state.is_some();
         match step {
             HostEvent::Start if is_running || !self.hosts[host].should_run => Ok(()),
-            HostEvent::Start if self.hosts[host].is_clone && !self.ignores_clone_markers => Ok(()),
             HostEvent::Start => self.start_host(host),
             HostEvent::Request(requester, ..) if !is_running => {
                 self.send_to_requester(
@@ -242,6 +280,10 @@ impl<'a> BootstrapSim<'a> {
                     requester,
                     HostEvent::Failed(requester, RequestFailure::Refused),
                 );
+                Ok(())
+            }
+            HostEvent::Forwarded(call, _) if !is_running => {
+                self.respond_to_forwarded_call(host, call, None);
                 Ok(())
             }
             _ if !is_running => Ok(()),
@@ -254,38 +296,39 @@ impl<'a> BootstrapSim<'a> {
         }
     }
 
-    fn start_host(&mut self, host: usize) -> Result<(), Violation> {
+    /// Starts a node's process now, unless it finds that it is a clone.
+    pub(super) fn start_host(&mut self, host: usize) -> Result<(), Violation> {
+        if self.hosts[host].is_clone && !self.ignores_clone_markers {
+            return Ok(());
+        }
         let seed = self.rng.next_u64();
         let own = &mut self.hosts[host];
         (own.is_disk_busy, own.next_wakeup_at) = (false, 0);
+        own.callers.clear();
         match own
             .node
             .start_without_reading_log(self.now, &self.scenario, seed)
         {
-            Ok(()) => self.run_iteration(host, HostEvent::Timer),
+            Ok(()) if self.finds_original_at_old_address(host) => {
+                self.trace
+                    .record_event(self.now, host, "finds its original", 0, 0);
+                let own = &mut self.hosts[host];
+                (own.is_clone, own.node.running_state) = (true, None);
+                Ok(())
+            }
+            Ok(()) => {
+                let own = &mut self.hosts[host];
+                own.recorded_address = Some(own.node.address.clone());
+                if self.runs_applications {
+                    own.application = Some(Application::attach(&mut own.node, seed));
+                }
+                self.run_iteration(host, HostEvent::Timer)
+            }
             Err(StartError::Crashed) => {
                 self.crash(host);
                 Ok(())
             }
-            Err(error) => Err(error.into_violation(own.node.id)),
+            Err(error) => Err(error.into_violation(self.hosts[host].node.id)),
         }
-    }
-
-    /// Schedules the delivery of a message, unless it is randomly lost or either host is isolated.
-    pub(super) fn send(
-        &mut self,
-        from: usize,
-        (to, incarnation): (usize, Option<u64>),
-        step: HostEvent,
-    ) {
-        let is_lost = self.crashes_per_mille > 0 && self.rng.chance(20);
-        if !is_lost && !self.hosts[from].is_isolated && !self.hosts[to].is_isolated {
-            let at = self.now + self.scenario.network.healthy().next(&mut self.rng);
-            self.event_queue.push(at, (to, incarnation, step));
-        }
-    }
-
-    pub(super) fn send_to_requester(&mut self, from: usize, requester: Requester, step: HostEvent) {
-        self.send(from, (requester.host, Some(requester.incarnation)), step);
     }
 }

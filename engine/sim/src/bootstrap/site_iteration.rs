@@ -4,12 +4,12 @@
 use super::site::{BootstrapSim, HostEvent, Requester};
 use crate::checkers::Violation;
 use crate::world::node::{BackgroundTask, RunningNode};
-use crate::world::queue::{MS, Nanos};
+use crate::world::queue::{MS, Nanos, S};
 use crate::world::setup::{NodeConfig, log_dir};
 use bytes::Bytes;
 use quorate_raft::{
-    Offset, OffsetAndEpoch, Peer, Raft, Request, RequestFailure, RequestId, RequestToken, Response,
-    Role,
+    ErrorCode, Instant, Offset, OffsetAndEpoch, Raft, RequestToken, Response, Role,
+    is_probe_peer_id,
 };
 use quorate_replica::{Now, Work};
 use quorate_storage::sim_disk::SimDisk;
@@ -31,12 +31,20 @@ impl BootstrapSim<'_> {
         let incarnation = node.incarnation;
         let mut running = node.running_state.take().expect("it runs");
         self.handle_input(host, &mut running, now, step);
-        let is_clone = running.member.replica.raft().clone_evidence().is_some();
-        self.hosts[host].is_clone |= is_clone;
-        if self.hosts[host].node.disk.is_crashed() || is_clone && !self.ignores_clone_markers {
+        if let Some(evidence) = running.member.replica.raft().clone_evidence() {
+            self.hosts[host].is_clone = true;
+            if !self.ignores_clone_markers {
+                let text = format_args!("is a clone: {evidence}");
+                self.trace.print_line(self.now, host, text);
+                self.kill(host);
+                return Ok(());
+            }
+        }
+        if self.hosts[host].node.disk.is_crashed() {
             self.crash(host);
             return Ok(());
         }
+        self.run_application(host, &mut running, now)?;
         running.member.finish_turn(now);
         while let Some(work) = running.member.next_work(now) {
             self.execute_work(host, &mut running, work)?;
@@ -47,11 +55,20 @@ impl BootstrapSim<'_> {
         tasks.extend(write.map(BackgroundTask::WriteHistory));
         self.schedule_disk_io(host, &mut running);
         let own = &mut self.hosts[host];
-        let due = running.member.next_deadline();
+        let application = own.application.as_ref();
+        let due = Instant::earliest([
+            running.member.next_deadline(),
+            application.and_then(|one| one.agent.deadline(&running.member.replica)),
+        ]);
         let due = due.map_or(Nanos::MAX, |at| {
             own.node.instant_to_sim_time(at).max(self.now + 1)
         });
-        let due = due.min(self.now + APPEND_INTERVAL);
+        let pause_max = if self.runs_applications {
+            10 * S
+        } else {
+            APPEND_INTERVAL
+        };
+        let due = due.min(self.now + pause_max);
         if due < own.next_wakeup_at || own.next_wakeup_at <= self.now {
             own.next_wakeup_at = due;
             self.event_queue
@@ -69,18 +86,23 @@ impl BootstrapSim<'_> {
             // Also propose to a leader that has no high watermark yet. It must either reject the
             // record or keep it.
             HostEvent::Timer
-                if replica.raft().role() == Role::Leader && own.next_append_at <= self.now =>
+                if !self.runs_applications
+                    && replica.raft().role() == Role::Leader
+                    && own.next_append_at <= self.now =>
             {
                 own.next_append_at = self.now + APPEND_INTERVAL;
                 let produced = self.batch_generator.next(0, now.wall_ms);
                 let _refused = replica.append_proposal(now, &produced.batch, produced.records);
             }
-            HostEvent::Timer => {}
+            HostEvent::Timer | HostEvent::Wake => {}
             HostEvent::Disk => self.run_next_disk_operation(host, running, now),
             HostEvent::Request(requester, (process, stamp), request) => {
                 self.request_token_counter += 1;
                 self.pending_requesters
-                    .insert(self.request_token_counter, requester);
+                    .insert(self.request_token_counter, (host, requester));
+                if !is_probe_peer_id(requester.destination_id) {
+                    own.callers.insert(requester.host);
+                }
                 let token = RequestToken(self.request_token_counter);
                 replica.on_stamped_request(now, token, Some(&process), stamp, &request);
             }
@@ -93,8 +115,12 @@ impl BootstrapSim<'_> {
                 (process, stamp),
                 response,
                 records,
+                voters,
             ) => {
                 replica.on_introduced(now, destination_id, &process);
+                for voter in voters {
+                    replica.on_address_hint(now, voter.key.id, voter.endpoint);
+                }
                 replica.on_stamped_response(
                     now,
                     (destination_id, request_id),
@@ -110,6 +136,21 @@ impl BootstrapSim<'_> {
                     requester.request_id,
                     failure,
                 );
+            }
+            HostEvent::Left(process, abandoned) => {
+                for token in abandoned {
+                    replica.forget_request(token);
+                }
+                replica.on_sender_left(now, &process);
+            }
+            HostEvent::Forwarded(call, request) => {
+                let application = own.application.as_mut().expect("each node has one");
+                application.on_forwarded_call(running, now, call, *request);
+            }
+            HostEvent::ForwardedResponse(id, response) => {
+                let application = own.application.as_mut().expect("it has made the call");
+                let response = response.map(|response| *response);
+                application.agent.on_response(now, replica, id, response);
             }
         }
     }
@@ -144,6 +185,7 @@ impl BootstrapSim<'_> {
                     .push_back(BackgroundTask::ReadSnapshot { id, read });
             }
             Work::Snapshot(task) => background.tasks.push_back(BackgroundTask::Snapshot(task)),
+            Work::Committed(_) if self.runs_applications => {}
             Work::Committed(end) => return self.on_commit(host, raft, end),
             Work::Became(role, epoch, _, reason) => {
                 let text = format_args!("becomes {role:?} in epoch {epoch}: {reason}");
@@ -163,38 +205,6 @@ impl BootstrapSim<'_> {
         Ok(())
     }
 
-    fn send_request(
-        &mut self,
-        host: usize,
-        raft: &Raft,
-        to: &Peer,
-        request_id: RequestId,
-        request: Request,
-    ) {
-        let own = &self.hosts[host].node;
-        let requester = Requester {
-            host,
-            incarnation: own.incarnation,
-            destination_id: to.id,
-            request_id,
-        };
-        let stamp = raft.sender_metadata_for(to, &request, None);
-        let sender = (Arc::clone(&own.process_identity), stamp);
-        let mut ports = self.hosts.iter().map(|host| host.node.address.port);
-        let stale = self.stale_names.get(&to.endpoint.port).copied();
-        match stale.or_else(|| ports.rposition(|port| port == to.endpoint.port)) {
-            Some(to) => {
-                let step = HostEvent::Request(requester, sender, Box::new(request));
-                self.send(host, (to, None), step);
-            }
-            None => self.send_to_requester(
-                host,
-                requester,
-                HostEvent::Failed(requester, RequestFailure::Refused),
-            ),
-        }
-    }
-
     /// Sends a response, after checking that it gives no vote or record to a node of another
     /// quorum.
     fn respond(
@@ -205,14 +215,23 @@ impl BootstrapSim<'_> {
         mut response: Response,
         records: Bytes,
     ) -> Result<(), Violation> {
-        let Some(requester) = self.pending_requesters.remove(&token.0) else {
+        let Some((_, requester)) = self.pending_requesters.remove(&token.0) else {
             return Ok(());
         };
         let own = &self.hosts[host];
         let other = &self.hosts[requester.host];
         let is_granted = matches!(&response, Response::Vote(vote) if vote.granted);
         let gives_records = !records.is_empty() && !self.may_send_records_to_other_quorum;
-        if own.quorum_index != other.quorum_index && (is_granted || gives_records) {
+        let is_foreign = own.quorum_index != other.quorum_index;
+        if is_foreign && self.runs_applications {
+            let is_served = matches!(
+                response.error(),
+                ErrorCode::NONE | ErrorCode::DUPLICATE_VOTER
+            );
+            if is_served && raft.role() == Role::Leader {
+                self.mixed_hosts.insert(requester.host);
+            }
+        } else if is_foreign && (is_granted || gives_records) {
             let text = format_args!("responds to host {}: {response:?}", requester.host + 1);
             self.trace.print_line(self.now, host, text);
             let node = own.node.id;
@@ -226,7 +245,13 @@ impl BootstrapSim<'_> {
             Arc::clone(&own.node.process_identity),
             raft.sender_metadata(),
         );
-        let step = HostEvent::Response(requester, sender, Box::new(response), records);
+        // A probe's connection also asks for the voters, whose addresses count once the response
+        // shows that both nodes belong to one quorum.
+        let has_hints = is_probe_peer_id(requester.destination_id)
+            && response.error() != ErrorCode::INCONSISTENT_VOTER_SET;
+        let voters = has_hints.then(|| raft.voters_with_current_addresses().voters().to_vec());
+        let voters = voters.unwrap_or_default();
+        let step = HostEvent::Response(requester, sender, Box::new(response), records, voters);
         self.send_to_requester(host, requester, step);
         Ok(())
     }

@@ -20,9 +20,9 @@ use crate::world::setup::{
 use crate::world::speed_probes::SpeedMessage;
 use bytes::Bytes;
 use quorate_raft::{
-    DirectoryId, ElectionSeq, ElectionState, Endpoint, HistoryWrite, Holder, Instant, Introduction,
-    LogState, NodeId, Offset, Outputs, Raft, Request, RequestFailure, RequestId, SenderMetadata,
-    StoredState, VotersRecord, new_process_start_id,
+    DirectoryId, ElectionSeq, ElectionState, Endpoint, Guard, HistoryWrite, Holder, Instant,
+    Introduction, LogState, NodeId, Offset, Outputs, Raft, Request, RequestFailure, RequestId,
+    SenderMetadata, StoredState, VotersRecord, new_process_start_id,
 };
 use quorate_replica::Now;
 use quorate_replica::client_service::Lane;
@@ -95,8 +95,8 @@ pub(crate) struct Node {
     pub(crate) replacement_disk_count: u8,
     /// The highest log version that the node can read, if it runs an older release.
     pub(crate) emulated_log_version: Option<u8>,
-    /// Whether to inject the bug that the node trusts an epoch to be used only once.
-    pub(crate) ignores_rollbacks: bool,
+    /// The identity guard that an injected bug disables, if any.
+    pub(crate) disabled_guard: Option<Guard>,
     /// Whether to inject the bug that the node, as a candidate, does not wait for slow votes.
     pub(crate) is_impatient_candidate: bool,
     /// Whether to inject the bug that the node, as the leader, yields to any faster voter at once.
@@ -384,7 +384,7 @@ impl Node {
             advertises_wrong_address: false,
             outage: None,
             emulated_log_version: None,
-            ignores_rollbacks: false,
+            disabled_guard: None,
             is_impatient_candidate: false,
             is_flapping_leader: false,
             refuses_connections_until: 0,
@@ -532,7 +532,7 @@ impl Node {
         let mut process = node_config.process_identity(new_process_start_id(disk_id, seed));
         // The seeds that detect the mutants were chosen without these features.
         let is_current = self.emulated_log_version.is_none() && scenario.mutant.is_none();
-        let checksums = (is_current && !self.ignores_rollbacks)
+        let checksums = is_current
             .then(|| quorate_storage::read_epoch_checksums(&self.disk, &index, &log_state.epochs));
         let mut state = StoredState {
             epoch_checksums: checksums,
@@ -567,6 +567,9 @@ impl Node {
         }
         if let Some(mutant) = scenario.mutant.and_then(Mutant::as_raft_mutant) {
             raft.mutate(mutant);
+        }
+        if let Some(guard) = self.disabled_guard {
+            raft.disable_guard(guard);
         }
         if self.is_impatient_candidate {
             raft.make_candidate_impatient();

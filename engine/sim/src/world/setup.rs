@@ -179,6 +179,8 @@ pub(crate) struct NodeConfig {
     pub(crate) addresses: Vec<Endpoint>,
     /// Whether the node uses the stable host names of all other nodes as bootstrap servers.
     pub(crate) uses_dns_bootstrap_servers: bool,
+    /// The node's own list of bootstrap servers, which overrides the other choices.
+    pub(crate) bootstrap_servers: Vec<Endpoint>,
     /// The hash of the quorum name, if one is configured.
     pub(crate) quorum_name_hash: Option<u64>,
 }
@@ -200,6 +202,7 @@ impl NodeConfig {
             endpoint: endpoint(id),
             addresses: Vec::new(),
             uses_dns_bootstrap_servers: false,
+            bootstrap_servers: Vec::new(),
             quorum_name_hash: None,
         }
     }
@@ -236,7 +239,12 @@ pub(crate) fn raft_config(scenario: &Scenario, node_config: &NodeConfig, seed: u
     Config {
         local: node_config.replica,
         voters: voter_set(&node_config.voters, &node_config.addresses),
-        bootstrap: if node_config.uses_dns_bootstrap_servers {
+        bootstrap: if !node_config.bootstrap_servers.is_empty() {
+            let servers = (2..).zip(node_config.bootstrap_servers.iter().cloned());
+            servers
+                .map(|(at, endpoint)| Peer { id: -at, endpoint })
+                .collect()
+        } else if node_config.uses_dns_bootstrap_servers {
             peers_by_dns_name(scenario, node_config.replica.id)
         } else if scenario.bootstrap {
             bootstrap_servers(scenario.voters)

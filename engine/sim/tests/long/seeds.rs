@@ -2,6 +2,7 @@
 
 #[rustfmt::skip]
 mod a60afe8;
+mod sequences;
 mod users;
 #[rustfmt::skip]
 mod ve9249222;
