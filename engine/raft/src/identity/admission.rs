@@ -19,6 +19,33 @@ use alloc::vec::Vec;
 /// replace it.
 const FETCH_TIMEOUTS_BEFORE_REPLACEMENT: u64 = 3;
 
+/// The message with which a process claims to be a voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Claim {
+    /// An announcement or a request for a snapshot.
+    Call,
+    PreVote,
+    Vote,
+    /// A Fetch from this offset that this leader would serve.
+    Fetch(Offset),
+    /// A response at the voter's own address.
+    Response,
+}
+
+/// The relation of a process to the holder of the voter id that it claims.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Claimant {
+    Holder,
+    /// No holder is known with which the process could be compared.
+    Unknown,
+    /// The process has the holder's directory, and the holder is gone.
+    Restarted,
+    /// The process has the holder's directory, and the holder seems to be alive.
+    Rival,
+    /// The process lacks the holder's records and votes, or the voter id is vacant.
+    OtherDisk,
+}
+
 impl Raft {
     pub(crate) fn refuse_process(
         &mut self,
@@ -97,9 +124,6 @@ impl Raft {
         if let Some(clone) = sender.filter(is_copy) {
             return Some((RefusalReason::CopiedDirectory, clone.replica));
         }
-        if self.has_voters_in_log() {
-            return self.check_dynamic_voter_identity(now, sender?, request);
-        }
         // A process keeps sending its configured list even after its log defines the voters.
         if let Some(sender) = sender
             && self.has_conflicting_voters(sender)
@@ -107,143 +131,145 @@ impl Raft {
         {
             return Some((RefusalReason::OtherVoters, sender.replica));
         }
+        let is_logged = self.has_voters_in_log();
         let replica = match request {
+            _ if is_logged => sender?.replica,
             Request::Vote(vote) => vote.replica,
             Request::Fetch(fetch) => fetch.replica,
             Request::FetchSnapshot(fetch) => fetch.replica,
             Request::BeginQuorumEpoch(_) | Request::EndQuorumEpoch(_) => sender?.replica,
         };
+        if !self.claims_voter_id(replica) || !replica.directory_id.is_defined() {
+            return None;
+        }
         let start = sender
             .filter(|sender| sender.replica == replica)
             .map_or(0, |sender| sender.start);
         let own = &identities.own_identity;
-        if self.voters().get(replica.id).is_none() || !replica.directory_id.is_defined() {
-            return None;
-        }
-        if replica.id == own.replica.id {
+        if replica == own.replica {
             // A replica may ask itself when it looks for the leader.
-            let reason = if replica.directory_id != own.replica.directory_id {
-                RefusalReason::OtherDirectory
-            } else if start != own.start && start != 0 {
-                RefusalReason::CopiedDirectory
-            } else {
-                return None;
-            };
-            return Some((reason, replica));
+            let is_copy = start != own.start && start != 0 && !self.is_mutant(Mutant::CopyHeard);
+            return is_copy.then_some((RefusalReason::CopiedDirectory, replica));
         }
-        let refused = match request {
-            Request::Vote(_) if self.awaits_unanimous_bootstrap() => None,
-            Request::Vote(vote) => {
-                self.check_candidate_identity(now, replica, start, vote.pre_vote)
-            }
-            Request::Fetch(fetch) if self.validate_fetch_request(fetch).is_none() => {
-                let endpoint = sender.map(|sender| &sender.endpoint);
-                self.check_fetcher_identity(now, replica, start, fetch.fetch_offset, endpoint)
-            }
-            _ => None,
-        };
-        refused.map(|reason| (reason, replica))
-    }
-
-    /// Returns whether a process must be treated as having lost its voter's records and votes. This
-    /// is the case if either:
-    ///
-    /// - The process has the voter's directory id, but runs on a wiped disk.
-    /// - The voter id is vacant, meaning that its directory is being replaced.
-    fn is_disk_wiped(&self, replica: ReplicaKey, start: u64) -> bool {
-        let identities = self.voter_process_table.as_ref();
-        let held = identities.and_then(|identities| identities.voter_processes.get(&replica.id));
-        let is_wiped = |held: &VoterProcessEntry| {
-            let is_same = held.process.directory_id == replica.directory_id;
-            held.has_no_accepted_process()
-                || is_same && are_on_different_disks(held.process.start, start)
-        };
-        held.is_some_and(is_wiped) && !self.is_mutant(Mutant::EmptiedVoterHeard)
-    }
-
-    /// Checks a request's sender when the log defines the voters. A different directory id is then
-    /// simply a different replica, so only copied, wiped and rolled-back directories are refused.
-    fn check_dynamic_voter_identity(
-        &mut self,
-        now: Instant,
-        sender: &Introduction,
-        request: &Request,
-    ) -> Option<(RefusalReason, ReplicaKey)> {
-        let replica = sender.replica;
-        // Only a real vote or a Fetch served by this leader registers a process as the holder,
-        // because copies send other requests to every node.
-        let is_own = replica == self.voter_process_table.as_ref()?.own_identity.replica;
-        let counts = match request {
-            Request::Vote(vote) => !vote.pre_vote,
-            // A copy of the leader never gets beyond its search for a leader.
-            Request::Fetch(fetch) if !is_own && self.validate_fetch_request(fetch).is_some() => {
-                return None;
-            }
-            Request::Fetch(_) => true,
-            Request::BeginQuorumEpoch(_)
-            | Request::EndQuorumEpoch(_)
-            | Request::FetchSnapshot(_) => false,
-        };
-        if !self.voters().contains(replica) {
-            return None;
-        }
-        if self.is_disk_wiped(replica, sender.start) {
-            let is_heard = match request {
-                Request::Vote(_) => false,
-                Request::Fetch(_) => self.try_replace_voter_directory(now, replica, sender.start),
-                _ => return None,
-            };
-            if !is_heard {
+        let claim = match request {
+            _ if replica.id == own.replica.id && !is_logged => {
                 return Some((RefusalReason::OtherDirectory, replica));
             }
-        }
-        // Somebody may have restored an old copy of the directory.
-        let has_lost = match request {
-            Request::Fetch(fetch) if fetch.replica == replica => {
-                Some(fetch.fetch_offset) < self.acknowledged_by(replica.id)
-                    && !self.may_replace_voter_directory(now, replica.id)
-            }
-            _ => false,
+            Request::Vote(_) if self.awaits_unanimous_bootstrap() => return None,
+            Request::Vote(vote) if vote.pre_vote => Claim::PreVote,
+            Request::Vote(_) => Claim::Vote,
+            Request::Fetch(fetch) if self.validate_fetch_request(fetch).is_some() => return None,
+            Request::Fetch(fetch) => Claim::Fetch(fetch.fetch_offset),
+            _ if is_logged => Claim::Call,
+            _ => return None,
         };
-        let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let hears_copies = self.is_mutant(Mutant::CopyHeard);
-        let is_voter = self.is_voter();
-        let identities = self
-            .voter_process_table
-            .as_mut()
-            .filter(|_| !hears_copies)?;
-        let copy = Some((RefusalReason::CopiedDirectory, replica));
-        if is_own {
-            return copy.filter(|_| sender.start != identities.own_identity.start);
-        }
-        let known = identities
-            .voter_processes
-            .get(&replica.id)
-            .map(|held| held.process);
-        let is_same = known.is_some_and(|known| known.directory_id == replica.directory_id);
-        let is_other_start = known.is_some_and(|known| known.start != sender.start);
-        if is_same && is_other_start && identities.is_voter_alive(replica.id, now, fetch_timeout_ms)
-        {
-            return copy;
-        }
-        if is_same && is_other_start && has_lost {
-            return Some((RefusalReason::LostRecords, replica));
-        }
-        if !counts {
+        let endpoint = sender.map(|sender| &sender.endpoint);
+        let reason = self.check_claim(now, replica, start, endpoint, claim)?;
+        Some((reason, replica))
+    }
+
+    /// Returns whether `replica` would count as a voter. If the log lists the directories, another
+    /// directory with a voter's node id is simply an observer.
+    fn claims_voter_id(&self, replica: ReplicaKey) -> bool {
+        let voter = self.voters().get(replica.id);
+        voter.is_some_and(|voter| voter.key.matches(replica) || !self.has_voters_in_log())
+    }
+
+    /// Compares a process with the holder of its voter id. A `start` id of 0, as of a Kafka node,
+    /// is never taken for a second process.
+    fn classify_claimant(&self, now: Instant, replica: ReplicaKey, start: u64) -> Option<Claimant> {
+        let table = self.voter_process_table.as_ref()?;
+        let Some(held) = table.voter_processes.get(&replica.id) else {
+            return Some(Claimant::Unknown);
+        };
+        let is_same_directory = held.process.directory_id == replica.directory_id;
+        let is_wiped = held.has_no_accepted_process()
+            || is_same_directory && are_on_different_disks(held.process.start, start);
+        // A log that defines the voters lists this directory, so the holder is outdated instead.
+        let is_stray = !is_same_directory && !self.has_voters_in_log();
+        Some(
+            if is_stray || is_wiped && !self.is_mutant(Mutant::EmptiedVoterHeard) {
+                Claimant::OtherDisk
+            } else if is_same_directory && [0, held.process.start].contains(&start) {
+                Claimant::Holder
+            } else if !is_same_directory
+                || held.process.start == 0
+                || self.is_mutant(Mutant::CopyHeard)
+            {
+                Claimant::Unknown
+            } else if table.is_voter_alive(replica.id, now, self.config.fetch_timeout_ms) {
+                Claimant::Rival
+            } else {
+                Claimant::Restarted
+            },
+        )
+    }
+
+    /// Returns the reason to refuse a process that claims to be another voter. If there is none,
+    /// a claim that counts towards a majority makes the process the holder.
+    fn check_claim(
+        &mut self,
+        now: Instant,
+        replica: ReplicaKey,
+        start: u64,
+        endpoint: Option<&Endpoint>,
+        claim: Claim,
+    ) -> Option<RefusalReason> {
+        let id = replica.id;
+        let is_new_holder = match (self.classify_claimant(now, replica, start)?, claim) {
+            (Claimant::Holder, _) => false,
+            (Claimant::OtherDisk, Claim::Call) => return None,
+            (Claimant::OtherDisk, _) if self.is_mutant(Mutant::StrayHeard) => return None,
+            (Claimant::OtherDisk, Claim::Fetch(_))
+                if self.try_replace_voter_directory(now, replica, start) =>
+            {
+                false
+            }
+            (Claimant::OtherDisk, Claim::Response) if self.is_other_of_two_lost(now, id) => true,
+            (Claimant::OtherDisk, _) => return Some(RefusalReason::OtherDirectory),
+            // Reaching the process directly overrides what other nodes have reported.
+            (Claimant::Rival, Claim::Response) => true,
+            (Claimant::Rival, _) => return Some(RefusalReason::CopiedDirectory),
+            // Somebody may have restored an old copy of the directory.
+            (Claimant::Restarted, Claim::Fetch(offset))
+                if Some(offset) < self.acknowledged_by(id)
+                    && !self.may_replace_voter_directory(now, id) =>
+            {
+                return Some(RefusalReason::LostRecords);
+            }
+            (Claimant::Restarted | Claimant::Unknown, _) => true,
+        };
+        // Copies send these to every node.
+        if matches!(claim, Claim::Call | Claim::PreVote) {
             return None;
         }
-        if is_voter && (!is_same || is_other_start) {
-            identities.set_voter_process(replica.id, now, replica.directory_id, sender.start);
+        let is_logged = self.has_voters_in_log();
+        let keeps_table = self.is_voter() || !is_logged;
+        let table = self.voter_process_table.as_mut()?;
+        if is_new_holder && keeps_table {
+            table.set_voter_process(id, now, replica.directory_id, start);
         }
-        if matches!(request, Request::Fetch(_)) {
-            identities.mark_voter_fetching(replica.id, now, Some(&sender.endpoint));
-        } else {
-            identities.mark_voter_seen(replica.id, now, Some(&sender.endpoint));
+        match (claim, is_logged) {
+            (Claim::Fetch(_), _) => table.mark_voter_fetching(id, now, endpoint),
+            (Claim::Vote, true) | (Claim::Response, false) => {
+                table.mark_voter_seen(id, now, endpoint)
+            }
+            _ => return None,
         }
-        if !identities.refused_peers.is_empty() {
-            identities.clear_refusal(replica, sender.start);
+        if claim != Claim::Response && !table.refused_peers.is_empty() {
+            table.clear_refusal(replica, start);
         }
         None
+    }
+
+    /// Returns whether voter `id` is the only other voter, and has been silent for long enough to
+    /// be replaced. This replica is then the only one left, and is trivially in sync.
+    fn is_other_of_two_lost(&self, now: Instant, id: NodeId) -> bool {
+        let replacement_ms = FETCH_TIMEOUTS_BEFORE_REPLACEMENT * self.config.fetch_timeout_ms;
+        let table = self.voter_process_table.as_ref();
+        let held = table.and_then(|table| table.voter_processes.get(&id));
+        self.voters().len() == 2
+            && held.is_some_and(|held| now.ms_since(held.last_seen_at) >= replacement_ms)
     }
 
     /// Returns whether a process's static voter list conflicts with the local one.
@@ -260,92 +286,6 @@ impl Raft {
             && !own.eq(process.voters.iter().copied())
             && counts()
             && !self.is_mutant(Mutant::OtherVotersHeard)
-    }
-
-    /// Checks the identity of a Vote request's sender, and returns the reason to refuse it, if any.
-    fn check_candidate_identity(
-        &mut self,
-        now: Instant,
-        replica: ReplicaKey,
-        start: u64,
-        pre_vote: bool,
-    ) -> Option<RefusalReason> {
-        let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let hears_strays = self.is_mutant(Mutant::StrayHeard);
-        let hears_copies = self.is_mutant(Mutant::CopyHeard);
-        let is_wiped = self.is_disk_wiped(replica, start);
-        let identities = self.voter_process_table.as_mut()?;
-        let is_alive = identities.is_voter_alive(replica.id, now, fetch_timeout_ms);
-        let known = identities
-            .voter_processes
-            .get(&replica.id)
-            .map(|held| held.process);
-        let is_other = known.is_some_and(|known| known.directory_id != replica.directory_id);
-        if (is_other || is_wiped) && !hears_strays {
-            return Some(RefusalReason::OtherDirectory);
-        }
-        let is_other_start = known.is_some_and(|known| known.start != start);
-        let tells_start = start != 0 && known.is_none_or(|known| known.start != 0);
-        if is_other_start && tells_start && is_alive && !hears_copies {
-            return Some(RefusalReason::CopiedDirectory);
-        }
-        // A pre-vote changes nothing.
-        if !pre_vote && (known.is_none() || is_other_start && start != 0) {
-            identities.set_voter_process(replica.id, now, replica.directory_id, start);
-        }
-        None
-    }
-
-    /// Checks the identity of a process that fetches as a voter, and returns the reason to refuse
-    /// it, if any.
-    fn check_fetcher_identity(
-        &mut self,
-        now: Instant,
-        replica: ReplicaKey,
-        start: u64,
-        offset: Offset,
-        endpoint: Option<&Endpoint>,
-    ) -> Option<RefusalReason> {
-        if self.is_mutant(Mutant::StrayHeard) {
-            return None;
-        }
-        let id = replica.id;
-        let hears_copies = self.is_mutant(Mutant::CopyHeard);
-        let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let acknowledged = self.acknowledged_by(id);
-        let is_wiped = self.is_disk_wiped(replica, start);
-        let identities = self.voter_process_table.as_mut()?;
-        let is_alive = identities.is_voter_alive(id, now, fetch_timeout_ms);
-        let known = identities.voter_processes.get(&id).map(|held| held.process);
-        match known {
-            None => identities.set_voter_process(id, now, replica.directory_id, start),
-            Some(known) if known.directory_id == replica.directory_id && !is_wiped => {
-                let is_restarted = start != known.start && start != 0;
-                if is_restarted && known.start != 0 && !hears_copies {
-                    if is_alive {
-                        return Some(RefusalReason::CopiedDirectory);
-                    }
-                    if Some(offset) < acknowledged && !self.may_replace_voter_directory(now, id) {
-                        return Some(RefusalReason::LostRecords);
-                    }
-                }
-                let identities = self.voter_process_table.as_mut()?;
-                if is_restarted {
-                    identities.set_voter_process(id, now, replica.directory_id, start);
-                }
-            }
-            Some(_) => {
-                if !self.try_replace_voter_directory(now, replica, start) {
-                    return Some(RefusalReason::OtherDirectory);
-                }
-            }
-        }
-        let identities = self.voter_process_table.as_mut()?;
-        identities.mark_voter_fetching(id, now, endpoint);
-        if !identities.refused_peers.is_empty() {
-            identities.clear_refusal(replica, start);
-        }
-        None
     }
 
     /// Advances the replacement of a voter's lost data directory, and returns whether `replica` is
@@ -568,12 +508,7 @@ impl Raft {
     /// Checks the process that responds at the address of voter `from`, and returns the reason to
     /// refuse its vote, if any.
     ///
-    /// The directory has to match and must not have been wiped. With only two voters, a new
-    /// directory is accepted once the old one has been silent for long enough. Reaching the process
-    /// directly overrides the start id that other nodes have reported, unless the process has a
-    /// live successor, because the address may be a stale host name.
-    ///
-    /// A start id identifies one run of a process, and changes with each restart.
+    /// A process that has a live successor is refused, because the address may be a stale name.
     pub(crate) fn check_responding_voter(
         &mut self,
         now: Instant,
@@ -582,7 +517,8 @@ impl Raft {
         is_vote: bool,
         stamp: Option<&SenderMetadata>,
     ) -> Option<RefusalReason> {
-        let ReplicaKey { id, directory_id } = responding.replica;
+        let Introduction { replica, start, .. } = *responding;
+        let id = replica.id;
         // If the log lists the directory, so does the Vote request, and a different directory
         // rejects it. During a unanimous bootstrap, no directory holds an id yet.
         if id != from || self.voters().get(id).is_none() || self.awaits_unanimous_bootstrap() {
@@ -596,42 +532,17 @@ impl Raft {
         if self.has_live_successor(now, responding) {
             return is_vote.then_some(RefusalReason::CopiedDirectory);
         }
-        let is_voter = self.voters().contains(responding.replica);
-        let is_wiped = is_voter && self.is_disk_wiped(responding.replica, responding.start);
-        if self.has_voters_in_log() && !is_wiped {
-            let are_voters = is_voter && self.is_voter();
-            if let Some(identities) = self.voter_process_table.as_mut().filter(|_| are_voters) {
-                let known = identities
-                    .voter_processes
-                    .get(&id)
-                    .map(|held| held.process.start);
-                if id != identities.own_identity.replica.id && known != Some(responding.start) {
-                    identities.set_voter_process(id, now, directory_id, responding.start);
-                }
-            }
+        if id == self.local_id() || !self.claims_voter_id(replica) {
             return None;
         }
-        let is_mutant = self.is_mutant(Mutant::StrayHeard);
-        let replacement_ms = FETCH_TIMEOUTS_BEFORE_REPLACEMENT * self.config.fetch_timeout_ms;
-        let is_pair = self.voters().len() == 2;
-        let identities = self.voter_process_table.as_mut()?;
-        if id == identities.own_identity.replica.id {
-            return None;
-        }
-        match identities.voter_processes.get(&id) {
-            Some(held) if held.process.directory_id != directory_id || is_wiped => {
-                // With two voters, this replica is the only one left, and is trivially in sync.
-                let is_lost = is_pair && now.ms_since(held.last_seen_at) >= replacement_ms;
-                if !is_lost {
-                    return (is_vote && !is_mutant).then_some(RefusalReason::OtherDirectory);
-                }
-                identities.set_voter_process(id, now, directory_id, responding.start);
-            }
-            Some(held) if held.process.start == responding.start => {}
-            _ => identities.set_voter_process(id, now, directory_id, responding.start),
-        }
-        identities.mark_voter_seen(id, now, Some(&responding.endpoint));
-        None
+        let reason = self.check_claim(
+            now,
+            replica,
+            start,
+            Some(&responding.endpoint),
+            Claim::Response,
+        );
+        reason.filter(|_| is_vote)
     }
 
     /// Adopts the leader's table of which process acts as each voter. Returns whether the resulting
