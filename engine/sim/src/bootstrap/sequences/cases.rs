@@ -7,7 +7,7 @@ use super::action::Action;
 use super::deployment::{Deployment, ORIGINAL, SEPARATE, STRANGER};
 use super::outcome::Promise;
 use crate::faults::voters::node_id_to_index;
-use quorate_raft::{NodeId, PeerRejectionReason};
+use quorate_raft::{NodeId, PeerRejectionReason, RefusalReason};
 use std::collections::BTreeSet;
 
 /// A situation in which the guards cannot keep a promise.
@@ -75,7 +75,7 @@ impl Case {
     /// Returns the remedy, unless the whole quorum needs a recovery.
     pub(super) fn remedy(self) -> Option<Remedy> {
         match self {
-            Self::LostAddresses => Some(Remedy::Restart),
+            Self::UnseenCopy | Self::LostAddresses => Some(Remedy::Restart),
             Self::LostMajority => None,
             _ => Some(Remedy::Wipe),
         }
@@ -207,6 +207,13 @@ impl Deployment<'_> {
             (Case::UnseenCopy, Promise::KeepsRunning) => {
                 own.quorum_index == ORIGINAL && mistakes.unseen_originals.contains(&own.node.id)
             }
+            (Case::UnseenCopy, Promise::Follows) => self.site.raft(host).is_some_and(|raft| {
+                raft.refused_peers().any(|peer| {
+                    peer.reason == RefusalReason::CopiedDirectory
+                        && raft.leader_id() == Some(peer.replica.id)
+                        && mistakes.unseen_originals.contains(&peer.replica.id)
+                })
+            }),
             (Case::WrongJoin, Promise::AnswersCorrectly | Promise::Follows) => {
                 mistakes.wrong_joiners.contains(&host)
             }
