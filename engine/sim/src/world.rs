@@ -258,6 +258,7 @@ impl World {
         for node in &mut nodes {
             node.is_impatient_candidate = mode.has_impatient_candidates;
             node.is_flapping_leader = mode.has_flapping_leaders;
+            node.measures_speed = true;
         }
         let checkers = Checkers {
             election_safety: Leaders::default(),

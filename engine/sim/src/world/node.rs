@@ -101,6 +101,8 @@ pub(crate) struct Node {
     pub(crate) is_impatient_candidate: bool,
     /// Whether to inject the bug that the node, as the leader, yields to any faster voter at once.
     pub(crate) is_flapping_leader: bool,
+    /// Whether the node probes the other voters. The bootstrap scenarios carry no probes.
+    pub(crate) measures_speed: bool,
     /// The address that the node listens on.
     pub(crate) address: Endpoint,
     /// Whether the node is configured to advertise an unreachable address.
@@ -387,6 +389,7 @@ impl Node {
             disabled_guard: None,
             is_impatient_candidate: false,
             is_flapping_leader: false,
+            measures_speed: false,
             refuses_connections_until: 0,
             replacement_disk_count: 0,
             node_config,
@@ -577,7 +580,7 @@ impl Node {
         if self.is_flapping_leader {
             raft.make_leader_flap();
         }
-        if is_current {
+        if is_current && self.measures_speed {
             raft.start_measuring_speed(now.instant, true);
         }
         let stored = StoredLog {

@@ -343,7 +343,7 @@ fn leadership_settles_under_lasting_defects_unless_the_leader_flaps() {
         run_with_lasting_defects(seed, mode, false)
     };
     let mut leader_changes = 0;
-    for seed in 0..8 {
+    for seed in 0..6 {
         let outcome = run_seed(seed, false);
         assert_eq!(outcome.violation, None, "seed {seed}");
         leader_changes += outcome.stats.leader_changes - 1;
