@@ -34,8 +34,8 @@ const ROUND_PAUSE: Nanos = 1_200 * MS;
 /// The rounds after which the operator gives up waiting for an action, and takes the next one.
 pub(super) const ACTION_ROUNDS_MAX: usize = 8;
 
-/// The records that follow a backup at once. After a rollback, the quorum stays below these offsets,
-/// so a node that still has them is ahead of every read index.
+/// The records that follow a backup at once. After a rollback, the quorum stays below these
+/// offsets, so a node that still has them is ahead of every read index.
 const RECORDS_AFTER_BACKUP: usize = 200;
 
 /// The contents of a data directory.
