@@ -7,7 +7,7 @@ use super::action::Action;
 use super::deployment::{Deployment, ORIGINAL, SEPARATE, STRANGER};
 use super::outcome::Promise;
 use crate::faults::voters::node_id_to_index;
-use quorate_raft::{NodeId, PeerRejectionReason, RefusalReason};
+use quorate_raft::{NodeId, PeerRejectionReason, Raft, RefusalReason};
 use std::collections::BTreeSet;
 
 /// A situation in which the guards cannot keep a promise.
@@ -198,6 +198,11 @@ impl Deployment<'_> {
                 mistakes.has_restored_removed_voters && self.leader(own.quorum_index).is_none()
             }
             (Case::Twins, _) if self.quorums[SEPARATE].hosts.is_empty() => false,
+            (Case::Twins, Promise::Follows)
+                if mistakes.has_copied_majority && self.is_refused_as_copy(host) =>
+            {
+                true
+            }
             (Case::Twins, _) if mistakes.has_copied_majority => !self.site.mixed_hosts.is_empty(),
             (Case::Twins, Promise::AnswersCorrectly | Promise::Follows) => {
                 let is_voter = self.quorums[own.quorum_index].voters.contains(&own.node.id);
@@ -232,6 +237,14 @@ impl Deployment<'_> {
         self.reports(host, |why| {
             matches!(why, PeerRejectionReason::LacksCommitted { .. })
         })
+    }
+
+    /// Returns whether another node refuses the process of `host` as a copy.
+    fn is_refused_as_copy(&self, host: usize) -> bool {
+        let start = self.site.hosts[host].node.process_identity.start;
+        let rafts = (0..self.site.hosts.len()).filter_map(|other| self.site.raft(other));
+        let mut refused = rafts.flat_map(Raft::refused_peers);
+        refused.any(|peer| peer.start == start && peer.reason == RefusalReason::CopiedDirectory)
     }
 
     /// Returns whether no address in the log or the command of `host` leads to a running peer.
