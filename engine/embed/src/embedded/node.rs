@@ -18,6 +18,9 @@ use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+/// A call that has not been submitted, with the handle for its result.
+type PreparedCall<T> = Result<(Call, Pending<T>), Error>;
+
 /// A handle to a running node with the state machine `S`. Clones refer to the same node and can be
 /// used from any thread or task.
 ///
@@ -159,7 +162,7 @@ impl<S: StateMachine> Node<S> {
         &self,
         version: u16,
         proposal: &Proposal<'_>,
-    ) -> Result<(Call, Pending<Applied<S::Output>>), Error> {
+    ) -> PreparedCall<Applied<S::Output>> {
         #[allow(clippy::disallowed_methods)] // the time of the call
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
@@ -289,7 +292,7 @@ impl<S: StateMachine> Node<S> {
         self.inner.lifecycle.wait_until_stopped()
     }
 
-    pub(super) fn submit_call<T>(&self, made: Result<(Call, Pending<T>), Error>) -> Pending<T> {
+    pub(super) fn submit_call<T>(&self, made: PreparedCall<T>) -> Pending<T> {
         let lifecycle = &self.inner.lifecycle;
         match lifecycle.check_running().and(made) {
             Ok((call, pending)) => {

@@ -3,6 +3,8 @@
 //! The core needs this to tell a leader that is short of CPU time because of its load from one on a
 //! sick host. The kernel's files are read on a background thread, because some of them take locks.
 
+#![allow(clippy::disallowed_methods)] // a worker thread takes the samples
+
 use super::cgroup::ControlGroups;
 use quorate_raft::CpuUsage;
 use std::fs;

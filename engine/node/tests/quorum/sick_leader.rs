@@ -1,6 +1,8 @@
 //! Tests that a leader with a bad link or too little CPU time hands over, that the diagnosis names
 //! the sick part, and that leadership stays where a transfer is not wanted.
 
+#![allow(clippy::disallowed_methods)] // the rule acts only on what lasts
+
 use super::transfer::ensure_leader;
 use crate::common::{Load, TestResult, WAIT_TIMEOUT, get, read_all, run, voters, wait_for};
 use quorate_raft::{FASTER_VOTER_REASON, NodeId};
