@@ -23,6 +23,7 @@ mod rollbacks;
 pub mod sequences;
 mod site;
 mod site_application;
+mod site_calls;
 mod site_iteration;
 mod site_network;
 mod stale_names;

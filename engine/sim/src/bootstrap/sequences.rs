@@ -21,12 +21,15 @@ mod action;
 mod cases;
 mod clients;
 mod deployment;
+mod mistakes;
 mod operator;
 mod outcome;
+mod promise;
 
 pub use action::Sequence;
 pub use cases::Case;
-pub use outcome::{Finding, Outcome, Promise};
+pub use outcome::{Finding, Outcome};
+pub use promise::Promise;
 pub use quorate_raft::Guard;
 
 use super::site::BootstrapSim;

@@ -3,15 +3,13 @@
 //! The state is the list of all writes, so one linearizable read shows everything that a node
 //! claims. Applying takes no simulated time.
 
-use super::site::{BootstrapSim, HostEvent};
-use crate::checkers::Violation;
 use crate::world::node::{Node, RunningNode};
 use crate::world::setup::client_request_origin;
 use quorate_replica::Now;
-use quorate_replica::client_service::{Lane, Reply};
-use quorate_state::driver::{Agent, Applier, Call, Limits, StateMachineSpec};
+use quorate_replica::client_service::Lane;
+use quorate_state::driver::{Agent, Applier, Limits, StateMachineSpec};
 use quorate_state::{Committed, Save, Snapshot, StateMachine};
-use quorate_wire::{ApiRequest, ApiResponse};
+use quorate_wire::ApiRequest;
 use std::io::{self, Read};
 
 /// The numbers of all applied writes, in their order.
@@ -52,17 +50,17 @@ impl StateMachine for WriteList {
 /// The return address of a call that an agent has forwarded to its leader.
 #[derive(Clone, Copy)]
 pub(super) struct ForwardedCall {
-    host: usize,
-    incarnation: u64,
-    id: u64,
+    pub(super) host: usize,
+    pub(super) incarnation: u64,
+    pub(super) id: u64,
 }
 
 /// The agent and the state of a running node.
 pub(super) struct Application {
     pub(super) agent: Agent,
-    applier: Applier<WriteList>,
+    pub(super) applier: Applier<WriteList>,
     /// The calls that other nodes have forwarded. The index serves as the connection number.
-    received_calls: Vec<ForwardedCall>,
+    pub(super) received_calls: Vec<ForwardedCall>,
 }
 
 impl Application {
@@ -98,86 +96,5 @@ impl Application {
         self.received_calls.push(call);
         let replica = &mut running.member.replica;
         (self.agent).on_request(now, replica, (Lane::Controllers, origin), request, true);
-    }
-}
-
-impl BootstrapSim<'_> {
-    /// Passes a call of the application to a running node.
-    pub(super) fn call(&mut self, host: usize, call: Call) -> Result<(), Violation> {
-        let own = &mut self.hosts[host];
-        let now = own.node.clocks(self.now);
-        let running = own.node.running_state.as_mut().expect("it runs");
-        let agent = &mut own.application.as_mut().expect("it has one").agent;
-        agent.on_application_call(now, &mut running.member.replica, call);
-        self.run_iteration(host, HostEvent::Wake)
-    }
-
-    /// Runs a node's agent and its state machine until both are idle, and sends their messages.
-    pub(super) fn run_application(
-        &mut self,
-        host: usize,
-        running: &mut RunningNode,
-        now: Now,
-    ) -> Result<(), Violation> {
-        let own = &mut self.hosts[host];
-        let Some(Application {
-            agent,
-            applier,
-            received_calls,
-        }) = &mut own.application
-        else {
-            return Ok(());
-        };
-        let replica = &mut running.member.replica;
-        agent.run_iteration(now, replica, false);
-        while !agent.outbox.applier_tasks.is_empty() {
-            for task in std::mem::take(&mut agent.outbox.applier_tasks) {
-                if let Some(report) = applier.execute_task(task, &own.node.disk) {
-                    agent.on_applier_report(now, replica, report);
-                }
-            }
-            agent.run_iteration(now, replica, false);
-        }
-        agent.check_invariants();
-        if let Some(reason) = agent.stop_reason() {
-            return Err(Violation::State(format!("node {}: {reason}", own.node.id)));
-        }
-        let incarnation = own.node.incarnation;
-        let requests = std::mem::take(&mut agent.outbox.requests_to_leader);
-        let responses = Vec::from_iter(agent.outbox.responses.drain(..).map(|answer| {
-            let Reply::Response(response) = answer.reply else {
-                unreachable!("an agent responds")
-            };
-            let index = answer.origin.connection.number() as usize;
-            (received_calls[index], response)
-        }));
-        for (call, response) in responses {
-            self.respond_to_forwarded_call(host, call, Some(response));
-        }
-        for (forward, _) in requests {
-            let call = ForwardedCall {
-                host,
-                incarnation,
-                id: forward.id,
-            };
-            match self.resolve(&forward.leader.endpoint) {
-                Some(leader) => {
-                    let step = HostEvent::Forwarded(call, Box::new(forward.request));
-                    self.send(host, (leader, None), step);
-                }
-                None => self.respond_to_forwarded_call(host, call, None),
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) fn respond_to_forwarded_call(
-        &mut self,
-        from: usize,
-        call: ForwardedCall,
-        response: Option<ApiResponse>,
-    ) {
-        let step = HostEvent::ForwardedResponse(call.id, response.map(Box::new));
-        self.send(from, (call.host, Some(call.incarnation)), step);
     }
 }

@@ -82,7 +82,7 @@ impl fmt::Display for Action {
             Grow => f.write_str("grow"),
             GrowCopy => f.write_str("grow copy"),
             Shrink => f.write_str("shrink"),
-            MisdirectToStranger => f.write_str("misdirect 1 to stranger"),
+            MisdirectToStranger => f.write_str("misdirect 1 to other quorum"),
             MisdirectToCopy => f.write_str("misdirect 1 to copy"),
             MisdirectToOriginal => f.write_str("misdirect copy to 1"),
         }

@@ -5,10 +5,9 @@
 
 use super::action::Action;
 use super::deployment::{Deployment, ORIGINAL, SEPARATE, STRANGER};
-use super::outcome::Promise;
+use super::promise::Promise;
 use crate::faults::voters::node_id_to_index;
 use quorate_raft::{NodeId, PeerRejectionReason, Raft, RefusalReason};
-use std::collections::BTreeSet;
 
 /// A situation in which the guards cannot keep a promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,29 +81,14 @@ impl Case {
     }
 }
 
-/// The mistakes of the operator so far.
-#[derive(Default)]
-pub(super) struct Mistakes {
-    pub(super) original_history_id: u64,
-    /// Whether the last voter with a log has been wiped.
-    has_wiped_all_voters: bool,
-    /// Whether all voters have been rolled back.
-    has_rolled_back_all_voters: bool,
-    /// Whether a majority of the voters has lacked writes while one of them was rolled back.
-    has_forgetful_majority: bool,
-    /// Whether an unreachable voter has been rolled back to when it was the only voter.
-    has_unreachable_sole_voter: bool,
-    /// Whether a sole voter has been rolled back to when there were other voters.
-    has_restored_removed_voters: bool,
-    /// The nodes that were unreachable at their address when their copy started.
-    unseen_originals: BTreeSet<NodeId>,
-    /// Whether several voters have been copied together.
-    has_copied_majority: bool,
-    /// The hosts that have joined the stranger.
-    wrong_joiners: BTreeSet<usize>,
-}
-
 impl Deployment<'_> {
+    /// Returns whether node `id` is cut off, or its name leads elsewhere.
+    fn is_unreachable(&self, id: NodeId) -> bool {
+        let host = self.host(id);
+        let own = &self.site.hosts[host];
+        own.is_isolated || self.site.resolve(&own.node.address) != Some(host)
+    }
+
     /// Records whether `action`, which is about to be carried out, is one of the known mistakes.
     pub(super) fn note_mistake(&mut self, action: Action) {
         let voters = &self.quorums[ORIGINAL].voters;
@@ -117,16 +101,13 @@ impl Deployment<'_> {
             Action::RollBack(id) => {
                 self.mistakes.has_rolled_back_all_voters |= *voters == [id];
                 let was_alone = self.backups.len() == 2;
-                let is_isolated = self.site.hosts[self.host(id)].is_isolated;
                 self.mistakes.has_unreachable_sole_voter |=
-                    was_alone && voters.len() > 1 && is_isolated;
+                    was_alone && voters.len() > 1 && self.is_unreachable(id);
                 self.mistakes.has_restored_removed_voters |= !was_alone && voters.len() == 1;
             }
             Action::RollBackAll => self.mistakes.has_rolled_back_all_voters = true,
             Action::Copy(id) => {
-                let host = self.host(id);
-                let own = &self.site.hosts[host];
-                if own.is_isolated || self.site.resolve(&own.node.address) != Some(host) {
+                if self.is_unreachable(id) {
                     self.mistakes.unseen_originals.insert(id);
                 }
             }

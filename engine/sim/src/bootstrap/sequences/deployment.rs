@@ -5,8 +5,8 @@
 //! command only when it starts. Clients call every machine that runs, including the copies.
 
 use super::action::OBSERVER;
-use super::cases::Mistakes;
 use super::clients::Clients;
+use super::mistakes::Mistakes;
 use crate::bootstrap::site::{BootstrapSim, HostEvent};
 use crate::checkers::Violation;
 use crate::trace::EventSource;
@@ -213,7 +213,7 @@ impl<'a> Deployment<'a> {
             ORIGINAL if self.copies.contains(&host) => format!("the copy of node {id}"),
             ORIGINAL => format!("node {id}"),
             SEPARATE => format!("node {id} of the copy"),
-            _ => "the stranger".to_owned(),
+            _ => "the unrelated node".to_owned(),
         }
     }
 

@@ -2,25 +2,13 @@
 
 use super::cases::{Case, Remedy};
 use super::deployment::Deployment;
+use super::promise::Promise;
 use crate::checkers::Violation;
 use std::collections::BTreeSet;
 use std::fmt;
 
 /// The rounds of calls within which each node must follow once the network works.
 const FINAL_ROUNDS_MAX: usize = 16;
-
-/// What a sequence must keep true for each node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Promise {
-    /// The node has every acknowledged write if it follows in the end.
-    KeepsWrites,
-    /// The node gives no wrong answer.
-    AnswersCorrectly,
-    /// The node is not stopped as a clone, unless its directory is a copy.
-    KeepsRunning,
-    /// The node follows its leader in the end.
-    Follows,
-}
 
 /// A promise that a node has broken.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -65,7 +65,7 @@ fn each_disabled_guard_breaks_a_promise_that_no_case_explains() {
     for guard in MUTANTS {
         let text = match guard {
             Guard::Rollback => "1: roll back all, partition 4, roll back 1",
-            Guard::Unlisted => "3: partition 1, partition 3, misdirect 1 to stranger, wipe 2",
+            Guard::Unlisted => "3: partition 1, partition 3, misdirect 1 to other quorum, wipe 2",
             Guard::Outgrown => "1: grow, partition 1, roll back 1",
             Guard::Misdirected => "1: copy 1, grow copy, misdirect copy to 1",
         };
