@@ -37,6 +37,7 @@ pub(crate) mod service;
 pub(crate) mod setup;
 pub(crate) mod snapshots;
 pub(crate) mod speed_probes;
+pub(crate) mod voluntary_transfers;
 pub(crate) mod voter_sets;
 
 use crate::bootstrap;
@@ -52,7 +53,6 @@ use crate::clients::workload::{
     Batches, IdempotentProducer, NonIdempotentProducer, Reader, SlowReaderScan,
 };
 use crate::faults::plan::{Phase, Planned};
-use crate::faults::settling::VoluntaryTransfers;
 use crate::holds::{RunMode, WriteGroupHoldStats};
 use crate::mutant::Mutant;
 use crate::rng::Rng;
@@ -64,6 +64,7 @@ use crate::world::network::{ExchangeId, Network};
 use crate::world::node::{Input, Node, WriteGroupStep};
 use crate::world::queue::{EventQueue, MS, Nanos, S};
 use crate::world::setup::{NodeConfig, formatted_disk, initial_voters, node_index_to_id};
+use crate::world::voluntary_transfers::VoluntaryTransfers;
 use crate::world::voter_sets::VoterSets;
 use quorate_raft::{Offset, ReplicaKey, RequestFailure, Role};
 use std::collections::BTreeMap;
