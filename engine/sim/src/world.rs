@@ -36,6 +36,7 @@ pub(crate) mod queue;
 pub(crate) mod service;
 pub(crate) mod setup;
 pub(crate) mod snapshots;
+pub(crate) mod speed_message;
 pub(crate) mod speed_probes;
 pub(crate) mod voluntary_transfers;
 pub(crate) mod voter_sets;

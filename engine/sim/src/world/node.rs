@@ -17,7 +17,7 @@ use crate::world::queue::Nanos;
 use crate::world::setup::{
     CONTROLLER_LISTENER_NAME, NodeConfig, client_service, log_config, log_dir, raft_config,
 };
-use crate::world::speed_probes::SpeedMessage;
+use crate::world::speed_message::SpeedMessage;
 use bytes::Bytes;
 use quorate_raft::{
     DirectoryId, ElectionSeq, ElectionState, Endpoint, Guard, HistoryWrite, Holder, Instant,

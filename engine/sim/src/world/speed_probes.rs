@@ -6,23 +6,9 @@
 use crate::faults::addresses::ConnectOutcome;
 use crate::world::network::DeliveryOutcome;
 use crate::world::node::{Input, RunningNode};
+use crate::world::speed_message::{Prober, SpeedMessage};
 use crate::world::{Event, World};
-use quorate_raft::{HostLoad, OutgoingProbe, SpeedProbe, SpeedReport};
-
-/// A probe or its outcome, on the way to a node.
-pub(crate) enum SpeedMessage {
-    Probe(Prober, SpeedProbe),
-    /// The outcome of a probe, by its number. The report is missing if the probe has failed.
-    Outcome(u64, Option<SpeedReport>),
-}
-
-/// The process that waits for a report.
-#[derive(Clone, Copy)]
-pub(crate) struct Prober {
-    node: usize,
-    incarnation: u64,
-    probe_number: u64,
-}
+use quorate_raft::{HostLoad, OutgoingProbe, SpeedReport};
 
 impl World {
     /// Lets a node take the measurements that are due, and sends its probes.

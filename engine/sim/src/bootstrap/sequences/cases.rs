@@ -106,10 +106,8 @@ impl Deployment<'_> {
                 self.mistakes.has_restored_removed_voters |= !was_alone && voters.len() == 1;
             }
             Action::RollBackAll => self.mistakes.has_rolled_back_all_voters = true,
-            Action::Copy(id) => {
-                if self.is_unreachable(id) {
-                    self.mistakes.unseen_originals.insert(id);
-                }
+            Action::Copy(id) if self.is_unreachable(id) => {
+                self.mistakes.unseen_originals.insert(id);
             }
             Action::CopyAll => self.mistakes.has_copied_majority = voters.len() > 1,
             _ => {}
