@@ -265,13 +265,20 @@ impl Raft {
     /// Returns the latest time at which [`Raft::on_tick`] must be called. Any input may change it.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
+        // This runs several times for each commit, so it skips the timers of the other roles.
+        let extra_deadline = match self.state {
+            State::Follower(_) => Instant::earliest([
+                self.session_deadline(),
+                self.silence_deadline(),
+                self.keep_alive_deadline(),
+            ]),
+            State::Resigned(_) => self.head_start_deadline(),
+            _ => None,
+        };
         Instant::earliest([
             self.role_deadline(),
             self.requests.next_deadline(),
-            self.session_deadline(),
-            self.silence_deadline(),
-            self.keep_alive_deadline(),
-            self.head_start_deadline(),
+            extra_deadline,
             self.discovery.next_check_at,
         ])
     }

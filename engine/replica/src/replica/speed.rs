@@ -5,7 +5,7 @@
 
 use super::Replica;
 use crate::now::Now;
-use quorate_raft::{HostLoad, OutgoingProbe, SpeedProbe, SpeedReport};
+use quorate_raft::{HostLoad, Instant, OutgoingProbe, SpeedProbe, SpeedReport};
 
 #[doc(hidden)]
 impl Replica {
@@ -26,13 +26,22 @@ impl Replica {
 
     /// See [`Raft::on_speed_probe`](quorate_raft::Raft::on_speed_probe).
     pub fn on_speed_probe(&mut self, now: Now, probe: &SpeedProbe) -> Option<SpeedReport> {
-        self.request_full_iteration();
-        self.raft.on_speed_probe(now.instant, probe)
+        let due = self.raft.speed_measurement_deadline();
+        let report = self.raft.on_speed_probe(now.instant, probe);
+        self.reschedule_measurement_if_moved(due);
+        report
     }
 
     /// See [`Raft::on_speed_report`](quorate_raft::Raft::on_speed_report).
     pub fn on_speed_report(&mut self, now: Now, number: u64, report: Option<SpeedReport>) {
-        self.request_full_iteration();
+        let due = self.raft.speed_measurement_deadline();
         self.raft.on_speed_report(now.instant, number, report);
+        self.reschedule_measurement_if_moved(due);
+    }
+
+    fn reschedule_measurement_if_moved(&mut self, scheduled_at: Option<Instant>) {
+        if self.raft.speed_measurement_deadline() != scheduled_at {
+            self.request_full_iteration();
+        }
     }
 }
