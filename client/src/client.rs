@@ -379,6 +379,19 @@ impl Client {
         at_leader!(self, |session| session.describe_cluster(kind))
     }
 
+    /// Returns the racks of the nodes that serve clients and are in contact with the leader.
+    ///
+    /// # Errors
+    /// Fails if no leader responds before the deadline, or if it is a Kafka controller.
+    #[doc(hidden)]
+    pub async fn node_racks(&mut self) -> Result<Vec<(NodeId, String)>, ClientError> {
+        let kind = ListenerKind::Client;
+        let cluster = at_leader!(self, |session| session.describe_cluster(kind))?;
+        let nodes = cluster.brokers.into_iter();
+        let racks = nodes.filter_map(|node| Some((node.broker_id, node.rack?)));
+        Ok(racks.collect())
+    }
+
     /// Asks the leader to transfer leadership to `successor`. Returns once the successor has caught
     /// up and the leader has resigned. Requires a controller listener.
     ///

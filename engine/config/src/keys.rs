@@ -305,6 +305,10 @@ keys! {
          address. With `quorate start` or in an embedded node, a node with an empty directory \
          joins only a quorum of the same name. The quorum stores the name at bootstrap, or as soon \
          as all voters are configured with it. Later changes have no effect.";
+    RACK = "broker.rack", Kind::Text("any text of at most 255 bytes"), Derived("none"),
+        "The rack or availability zone of this node. Consumers that name the same rack \
+         [read from this node](clients.md#read-from-the-nearest-node) instead of a leader in \
+         another rack. The rack has no effect on elections or commits.";
     ELECTION_TIMEOUT = "controller.quorum.election.timeout.ms" also "quorum.election.timeout.ms",
         millisecond_range(1),
         Value("1000"),
@@ -328,9 +332,11 @@ keys! {
          values let clients leave a partitioned leader sooner. With a value below the fetch \
          timeout, a leader may resign although the other voters would still follow it.";
     OBSERVER_LAG_MAX = "observer.max.lag.ms", millisecond_range(0), Value("0"),
-        "An observer that has lagged behind the committed log for longer than this refuses reads, \
-         so that clients look for another node. 0 turns this off. Observers serve reads only while \
-         the leader has no client listener, for example when the leader is a Kafka controller.";
+        "An observer that has lagged behind the committed log for longer than this refuses all \
+         reads, so that its clients move to another node. With 0, only the reader's own limit \
+         applies, which is 5 s for Kafka's consumers. Under a Kafka controller, readers have no \
+         limit of their own. An idle observer confirms its position every 500 ms, so choose 1000 \
+         or more.";
     ELECTION_BACKOFF_MAX = "controller.quorum.election.backoff.max.ms"
         also "quorum.election.jitter.max.ms",
         millisecond_range(0),

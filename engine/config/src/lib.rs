@@ -268,6 +268,14 @@ impl ServerConfig {
         given.map(str::trim).filter(|name| !name.is_empty())
     }
 
+    /// Returns the value of `broker.rack`, if it is set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rack(&self) -> Option<&str> {
+        let given = described::explicit_value(&self.described, &keys::RACK);
+        given.map(str::trim).filter(|rack| !rack.is_empty())
+    }
+
     /// Returns whether the node picks the CPUs of its loops itself (`quorate.pin.cpus=auto`).
     #[doc(hidden)]
     #[must_use]
@@ -392,6 +400,7 @@ impl ServerConfig {
         // Adding fields would break the public API, so methods read these keys from `described`.
         faults.value_or_default(values.bool_value(&keys::ANY_FILE_SYSTEM));
         faults.value_or_default(values.bool_value(&keys::NEW_ADDRESSES));
+        faults.value_or_default(values.check_length(&keys::RACK, 255));
         faults.value_or_default(
             values.parse_choice(&keys::FOUNDING, &[("majority", ()), ("all", ())]),
         );

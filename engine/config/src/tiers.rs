@@ -28,6 +28,7 @@ Most installations need only these settings. The flags of `quorate start` cover 
         &keys::ADVERTISED_LISTENERS,
         &keys::ADMIN_LISTENER,
         &keys::QUORUM_NAME,
+        &keys::RACK,
         &keys::TOPIC_NAME,
         &keys::LOG_BYTES_MAX,
         &keys::FETCH_TIMEOUT,

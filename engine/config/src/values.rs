@@ -282,6 +282,18 @@ impl ConfigValues {
         }
     }
 
+    /// Checks that the value of `key` has at most `bytes_max` bytes.
+    pub(super) fn check_length(
+        &self,
+        key: &'static Key,
+        bytes_max: usize,
+    ) -> Result<(), ConfigError> {
+        match self.string_value(key)? {
+            Some(text) if text.len() > bytes_max => Err(self.invalid_value_error(key, None)),
+            _ => Ok(()),
+        }
+    }
+
     /// Builds the error for a missing required key.
     pub(super) fn missing_key_error(&self, key: &'static Key) -> ConfigError {
         ConfigError::MissingKey {

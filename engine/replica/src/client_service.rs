@@ -37,6 +37,7 @@ mod produce;
 mod produced_batch;
 mod producer_ids;
 mod promotions;
+mod rack_redirects;
 mod read_ahead;
 mod reader;
 mod reads;
@@ -272,6 +273,7 @@ impl ClientService {
                 // A sole voter confirms its leadership immediately.
                 serve_confirmed_requests(cx, waiting);
             }
+            ApiRequest::Fetch(request) if waiting.redirects.redirect(cx, requester, request) => {}
             ApiRequest::Fetch(request) => waiting.readers.handle_fetch(cx, requester, request),
             ApiRequest::Metadata(request) => {
                 waiting.admins.track_connection(cx, requester);

@@ -9,14 +9,19 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Loads and validates the node's certificates, users and ACL rules.
+/// Loads and validates the node's certificates, users and ACL rules. The result also tracks the
+/// listeners and racks of all nodes.
 pub(super) fn load_security(
     config: &ServerConfig,
     problems: &Problems,
 ) -> Result<Arc<Guard>, ServerError> {
     let data_dir = Some(config.log_dir.clone());
     let opened = Guard::load(config.security.clone(), problems.clone(), data_dir);
-    opened.map_err(security_error(config))
+    let guard = opened.map_err(security_error(config))?;
+    if let Some(rack) = config.rack() {
+        guard.set_own_rack(rack);
+    }
+    Ok(guard)
 }
 
 /// Returns a function that attributes a security error to the node's configuration.

@@ -16,6 +16,7 @@ use quorate_wire::describe_quorum::{
     DescribeQuorumPartitionResponse, DescribeQuorumResponse, DescribedReplica,
 };
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -25,6 +26,9 @@ use tokio::time::timeout;
 const VOTER_DOWN_THRESHOLD_MS: i64 = 3_000;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long to wait for the racks. Without them, the description is still worth printing.
+const RACKS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The number of consecutive polls in which a node must report a lost majority before the command
 /// gives up. That leaves time to find a leader from which only this node is cut off.
@@ -72,16 +76,21 @@ struct Replica {
     last_fetch_timestamp: i64,
     /// The time at which the replica was last caught up, in milliseconds since the Unix epoch.
     last_caught_up_timestamp: i64,
+    /// The replica's `broker.rack`. It is left out unless the replica has one and serves clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rack: Option<String>,
 }
 
 /// Sends DescribeQuorum to the leader and prints the response as a table or JSON.
 pub(super) fn run(args: &DescribeArgs) -> Result<(), CliError> {
     let (BootstrapAddresses(ref addresses), kind) = args.bootstrap.addresses()?;
     let options = client_options(&args.bootstrap.quorum.topic);
-    let response = run_on_quorum(async |search| {
+    let (response, racks) = run_on_quorum(async |search| {
         let describe = async {
             let mut client = connect(addresses, kind, options, search.clone()).await?;
-            Ok(client.describe_quorum().await?)
+            let response = client.describe_quorum().await?;
+            let racks = timeout(RACKS_TIMEOUT, client.node_racks()).await;
+            Ok((response, racks.ok().and_then(Result::ok)))
         };
         if args.json {
             // Scripts rely on the full deadline while they wait for a quorum to start.
@@ -90,7 +99,11 @@ pub(super) fn run(args: &DescribeArgs) -> Result<(), CliError> {
             run_unless_majority_lost(&search, describe).await
         }
     })?;
-    let quorum = QuorumReport::from_response(&response).ok_or(CliError::NoQuorum)?;
+    let mut quorum = QuorumReport::from_response(&response).ok_or(CliError::NoQuorum)?;
+    let racks = BTreeMap::from_iter(racks.unwrap_or_default());
+    for replica in quorum.voters.iter_mut().chain(&mut quorum.observers) {
+        replica.rack = racks.get(&replica.id).cloned();
+    }
     if let Some(lost) = quorum.lost_majority() {
         logging::say(&format!("{lost}\n"));
     }
@@ -239,6 +252,7 @@ impl Replica {
             lag: lag.map_or(-1, |leader| leader.saturating_sub(end).max(0)),
             last_fetch_timestamp: replica.last_fetch_timestamp,
             last_caught_up_timestamp: replica.last_caught_up_timestamp,
+            rack: None,
         }
     }
 
@@ -251,13 +265,15 @@ impl Replica {
             0.. => format!("{} ms ago", now_ms.saturating_sub(at_ms).max(0)),
             _ => "-".to_owned(),
         };
+        let rack = self.rack.as_ref().map(|rack| format!("  rack {rack}"));
         format!(
-            "{:>5}  {role:<8}  {:>12}  {:>10}  {:>14}  {:>14}",
+            "{:>5}  {role:<8}  {:>12}  {:>10}  {:>14}  {:>14}{}",
             self.id,
             known(self.log_end_offset),
             known(self.lag),
             ago(self.last_fetch_timestamp),
             ago(self.last_caught_up_timestamp),
+            rack.unwrap_or_default(),
         )
     }
 }

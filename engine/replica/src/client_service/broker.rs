@@ -129,6 +129,10 @@ impl Broker {
         same_name.or_else(|| access.further_listener.is_none().then(|| first.clone()))
     }
 
+    pub(super) fn rack_of(&self, id: NodeId) -> Option<String> {
+        self.options.access_control.as_ref()?.rack_of(id)
+    }
+
     /// Returns the cluster id, or an empty string if it is not known yet.
     pub(super) fn cluster_id(&self, replica: &Replica) -> String {
         let known = self.identity.known_cluster_id();
@@ -208,7 +212,7 @@ impl Broker {
                 node_id,
                 host: host.to_string(),
                 port: i32::from(port),
-                rack: None,
+                rack: self.rack_of(node_id),
             })
         };
         self.advertised_leader(leader)

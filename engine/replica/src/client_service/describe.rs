@@ -164,8 +164,8 @@ impl Broker {
         }
     }
 
-    /// Builds the DescribeTopicPartitions response. It has the same content as Metadata and never
-    /// needs pagination.
+    /// Builds the DescribeTopicPartitions response. Unlike Metadata, it lists no observers as
+    /// replicas, because Kafka's reassignment tool reads it. It never needs pagination.
     pub(super) fn describe_topic_partitions(
         &self,
         now: Now,
@@ -260,10 +260,11 @@ impl Broker {
             node_id,
             host: endpoint.host.to_string(),
             port: i32::from(endpoint.port),
-            rack: None,
+            rack: self.rack_of(node_id),
         });
+        let brokers: Vec<_> = brokers.collect();
         // Version 0 asks for all topics with an empty list, later ones with null.
-        let topics = match &request.topics {
+        let mut topics: Vec<_> = match &request.topics {
             asked if origin.slot.access().hides_topics => {
                 let denied = |asked| MetadataTopic {
                     topic_id: Uuid::ZERO,
@@ -284,9 +285,12 @@ impl Broker {
                     .collect()
             }
         };
+        for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            add_observers_with_racks(partition, &brokers);
+        }
         MetadataResponse {
             error_code,
-            brokers: brokers.collect(),
+            brokers,
             cluster_id: Some(self.cluster_id(replica)),
             controller_id: self.advertised_leader(&leader).unwrap_or(-1),
             topics,
@@ -507,10 +511,22 @@ impl Broker {
                     listeners: addresses.map_or(Vec::new(), |all| all.listeners_of(broker_id)),
                     host: endpoint.host.to_string(),
                     port: i32::from(endpoint.port),
+                    rack: self.rack_of(broker_id),
                     ..Default::default()
                 })
                 .collect(),
             ..Default::default()
+        }
+    }
+}
+
+/// Lists the observers that have a rack as replicas, because Java's consumer refuses to read from
+/// any other node. They also count as in sync, so that no tool reports the log as under-replicated.
+fn add_observers_with_racks(partition: &mut MetadataPartition, nodes: &[MetadataBroker]) {
+    for node in nodes.iter().filter(|node| node.rack.is_some()) {
+        if !partition.replica_nodes.contains(&node.node_id) {
+            partition.replica_nodes.push(node.node_id);
+            partition.isr_nodes.push(node.node_id);
         }
     }
 }

@@ -12,6 +12,7 @@ use super::groups::ConsumerGroups;
 use super::idle_admins::IdleAdminConnections;
 use super::key_reads::KeyReads;
 use super::list_offsets::TimestampSearches;
+use super::rack_redirects::RackRedirects;
 use super::reads::ConsumerFetches;
 use crate::replica::Replica;
 use crate::work::response::Answer;
@@ -54,6 +55,8 @@ waiting! {
     appends: ProducePipeline,
     /// Fetch requests waiting for records, a disk read or a key filter.
     readers: ConsumerFetches,
+    /// Consumers that name a rack, waiting to be sent to a replica there.
+    redirects: RackRedirects,
     /// GetKey requests waiting for the key index, a commit or a disk read.
     key_reads: KeyReads,
     /// Voter and policy changes waiting to be accepted or committed.

@@ -45,7 +45,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::SyncSender;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// How long the security settings of two nodes may differ before a problem is reported. Brief
 /// differences are normal, because the nodes' files are not updated simultaneously.
@@ -54,7 +54,7 @@ const CONFIG_MISMATCH_GRACE_MS: u64 = 60_000;
 /// Mutable state about peers and about the health of this node's security files.
 #[derive(Default)]
 pub(super) struct PeerAndFileStatus {
-    /// The client listeners of the other nodes.
+    /// The client listeners and racks of the other nodes.
     peer_client_listeners: BTreeMap<NodeId, Vec<LeaderEndpoint>>,
     /// The principal and source address of each node that has connected.
     peer_identities: BTreeMap<NodeId, (Principal, IpAddr)>,
@@ -95,6 +95,7 @@ pub struct Guard {
     /// log's users or ACL rules change, and when the node starts or stops refusing clients.
     security_generation: AtomicU64,
     peer_and_file_status: Mutex<PeerAndFileStatus>,
+    own_rack: OnceLock<String>,
     pub(super) file_change_sender: Mutex<Option<SyncSender<QueuedFileChange>>>,
     /// The directory in which the node records which security files it has loaded.
     pub(super) data_dir: Option<PathBuf>,
@@ -128,6 +129,7 @@ impl Guard {
             settings,
             security_generation: AtomicU64::new(1),
             peer_and_file_status: Mutex::default(),
+            own_rack: OnceLock::new(),
             file_change_sender: Mutex::default(),
             data_dir,
             is_locked_out: AtomicBool::new(false),

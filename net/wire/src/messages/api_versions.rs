@@ -42,7 +42,7 @@ message! {
         kraft_version: i16 [3 +];
         /// Whether the node can catch up from a snapshot.
         loads_snapshots: bool [3 +] [tag 0] [ignorable];
-        /// All client listeners of the node.
+        /// All client listeners of the node, followed by an entry for its rack if it has one.
         client_listeners: Vec<LeaderEndpoint> [3 +] [tag 1] [ignorable];
         /// Bit flags that describe the sender's security setup, or 0 if not reported.
         ///

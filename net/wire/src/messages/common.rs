@@ -130,7 +130,7 @@ message! {
         host: String [0 +];
         /// TCP port.
         port: i32 [0 +];
-        /// The node's rack. Quorate never sets it.
+        /// The node's rack (`broker.rack`), if it has one.
         rack: Option<String> [0 +] [nullable 0];
     }
 

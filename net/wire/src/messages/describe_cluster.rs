@@ -116,11 +116,12 @@ message! {
         host: String [0 +];
         /// TCP port.
         port: i32 [0 +];
-        /// The node's rack. Quorate never sets it.
+        /// The node's rack (`broker.rack`), if it has one.
         rack: Option<String> [0 +] [nullable 0];
         /// Whether the broker is fenced. Quorate never sets it.
         is_fenced: bool [2 +] [ignorable];
-        /// All client listeners of the node, sent only to other nodes. A Quorate extension.
+        /// All client listeners of the node, followed by an entry for its rack if it has one. A
+        /// Quorate extension that is sent only to other nodes.
         listeners: Vec<LeaderEndpoint> [0 +] [tag 10000] [ignorable];
     }
 }

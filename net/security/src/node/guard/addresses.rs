@@ -1,13 +1,62 @@
 //! Tracks each node's client listeners, so that a client is directed to listeners with the same
 //! name as the one it used.
+//!
+//! A node's rack is the last entry in its list of listeners, under a name that no listener can
+//! have. It therefore reaches the other nodes together with the addresses, and changes with them.
+//! Releases that know no racks store the entry and pass it on, but never look it up.
 
 use super::Guard;
 use crate::settings::ListenerSettings;
 use quorate_raft::{Endpoint, NodeId};
 use quorate_wire::{LeaderEndpoint, ListenerKind};
 
+/// The name of the entry whose host is the node's rack. Commas separate the listeners in the
+/// configuration, so no listener has this name.
+const RACK_ENTRY_NAME: &str = ",rack";
+
+fn rack_in(listeners: &[LeaderEndpoint]) -> Option<&str> {
+    let last = listeners.last()?;
+    (last.name == RACK_ENTRY_NAME).then_some(&last.host)
+}
+
 impl Guard {
-    /// Returns the advertised client listeners of this node.
+    /// Sets the rack of this node. Call this once, before the node contacts its peers.
+    #[doc(hidden)]
+    pub fn set_own_rack(&self, rack: &str) {
+        self.own_rack.get_or_init(|| rack.to_owned());
+    }
+
+    /// Returns the rack of this node, without taking a lock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn own_rack(&self) -> Option<&str> {
+        self.own_rack.get().map(String::as_str)
+    }
+
+    /// Returns the rack of `node`, if it is known to have one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rack_of(&self, node: NodeId) -> Option<String> {
+        if node == self.settings.node_id {
+            return self.own_rack.get().cloned();
+        }
+        let status = self.peer_and_file_status();
+        rack_in(status.peer_client_listeners.get(&node)?).map(str::to_owned)
+    }
+
+    /// Returns the other nodes that are in `rack`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn peers_in_rack(&self, rack: &str) -> Vec<NodeId> {
+        let status = self.peer_and_file_status();
+        let peers = status.peer_client_listeners.iter();
+        peers
+            .filter(|(id, all)| **id != self.settings.node_id && rack_in(all) == Some(rack))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    /// Returns the advertised client listeners of this node, followed by the entry for its rack.
     #[must_use]
     pub fn own_listeners(&self) -> Vec<LeaderEndpoint> {
         let clients = self.settings.listeners.iter();
@@ -17,7 +66,12 @@ impl Guard {
             host: listener.advertised.host.to_string(),
             port: listener.advertised.port,
         };
-        clients.map(endpoint).collect()
+        let rack = self.own_rack().map(|rack| LeaderEndpoint {
+            name: RACK_ENTRY_NAME.to_owned(),
+            host: rack.to_owned(),
+            port: 0,
+        });
+        clients.map(endpoint).chain(rack).collect()
     }
 
     /// Returns the known client listeners of `node`.
