@@ -40,10 +40,12 @@ mod promotions;
 mod rack_redirects;
 mod read_ahead;
 mod reader;
+mod reader_stats;
 mod reads;
 mod reassignments;
 mod refusals;
 mod rejection;
+mod replica_reads;
 mod retry_search;
 mod unknown_topics;
 mod unsupported;
@@ -71,6 +73,8 @@ use quorate_raft::{ErrorCode, Instant, Offset, Role};
 use quorate_security::{SecurityError, answer_without_security};
 use quorate_wire::fetch::FetchResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
+#[doc(hidden)]
+pub use reader_stats::ReaderStats;
 use std::sync::Arc;
 use unknown_topics::UnknownTopicLogger;
 use waiting::Waiting;
@@ -181,11 +185,43 @@ impl ClientService {
         self.pending_requests.readers.len()
     }
 
+    /// Returns the statistics of the consumers that fetch from this node.
+    #[doc(hidden)]
+    #[inline]
+    pub fn reader_stats(&mut self) -> &mut ReaderStats {
+        &mut self.pending_requests.readers.stats
+    }
+
     /// Returns when [`Self::on_tick`] should next be called.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
+        let readers = self.has_ready_fetches().then_some(Instant(0));
+        Instant::earliest([readers, self.timer_deadline()])
+    }
+
+    /// Returns whether readers wait for their turn, which the next iteration gives them.
+    #[inline]
+    pub(crate) fn has_ready_fetches(&self) -> bool {
+        self.pending_requests.readers.has_ready_fetches()
+    }
+
+    /// Ends a short iteration by serving the rest of its share of readers.
+    pub(crate) fn serve_readers(
+        &mut self,
+        now: Now,
+        replica: &mut Replica,
+        responses: &mut Vec<Answer>,
+    ) {
+        self.broker.check_lease(now, replica);
+        let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);
+        waiting.readers.finish_iteration(cx);
+    }
+
+    /// Returns the earliest deadline that needs a full iteration.
+    pub(crate) fn timer_deadline(&self) -> Option<Instant> {
         Instant::earliest([
             self.pending_requests.deadline(),
+            self.pending_requests.readers.stats.deadline(),
             self.broker.access_table_publisher.deadline(),
         ])
     }
@@ -302,7 +338,11 @@ impl ClientService {
         high_watermark: Offset,
         responses: &mut Vec<Answer>,
     ) {
-        if self.broker.access_table_publisher.has_uncommitted_changes() {
+        // A follower can learn of a removed permission and of later commits from one response.
+        let publisher = &self.broker.access_table_publisher;
+        if publisher.has_uncommitted_changes()
+            || self.waiting_fetches() > 0 && !publisher.has_published_log(replica)
+        {
             self.broker.sync_access_control(now, replica);
         }
         let (cx, waiting) = &mut self.context_and_pending_requests(now, replica, responses);

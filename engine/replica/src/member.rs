@@ -123,9 +123,15 @@ impl Member {
     /// Returns when [`Self::finish_turn`] must next be called, even if no input arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
+        let readers = self.service.has_ready_fetches().then_some(Instant(0));
+        Instant::earliest([readers, self.timer_deadline()])
+    }
+
+    /// Returns the earliest deadline that needs a full iteration.
+    fn timer_deadline(&self) -> Option<Instant> {
         Instant::earliest([
             self.replica.next_deadline(),
-            self.service.next_deadline(),
+            self.service.timer_deadline(),
             self.voter_table_store_retry_at,
             self.shutdown_stage_deadline,
         ])

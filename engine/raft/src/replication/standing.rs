@@ -82,6 +82,16 @@ impl Raft {
         self.standing(now) == Standing::Follows
     }
 
+    /// Returns a lower bound on the time for which this follower has lacked committed records, or
+    /// `None` if it has never had them all. Unlike [`Raft::behind_ms`], it leaves out the time for
+    /// which an idle leader holds a Fetch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lag_ms(&self, now: Instant) -> Option<u64> {
+        let held_ms = u64::from(self.config.fetch_max_wait_ms.unsigned_abs());
+        Some(self.behind_ms(now)?.saturating_sub(held_ms))
+    }
+
     /// Returns whether the standing is [`Standing::Refused`], which does not depend on the time.
     #[doc(hidden)]
     #[must_use]

@@ -84,6 +84,14 @@ impl AccessTablePublisher {
         checked != 0 && u64::from(checked) < self.oldest_valid_acl_generation
     }
 
+    /// Returns whether access control has received every user and ACL record of the local log.
+    #[inline]
+    pub(super) fn has_published_log(&self, replica: &Replica) -> bool {
+        self.log_generation == Some(replica.raft().generation())
+            && (replica.derived_state())
+                .is_some_and(|log| are_same_tables(&log.access_tables, &self.last_seen_tables))
+    }
+
     /// Strips user and ACL data from batches that a consumer reads, starting at offset `from`.
     #[inline]
     pub(super) fn redact_access_records(
@@ -92,10 +100,7 @@ impl AccessTablePublisher {
         from: Offset,
         records: &mut [Bytes],
     ) {
-        let is_known = self.log_generation == Some(replica.raft().generation())
-            && (replica.derived_state())
-                .is_some_and(|log| are_same_tables(&log.access_tables, &self.last_seen_tables));
-        if from < self.access_records_end || !is_known {
+        if from < self.access_records_end || !self.has_published_log(replica) {
             for part in records {
                 *part = redact_access_batches(std::mem::take(part));
             }

@@ -69,7 +69,9 @@ pub(crate) struct Broker {
     /// Whether this node's leader lease is valid. Only meaningful on the leader.
     pub(super) has_lease: bool,
     /// Whether this node is an observer that has lagged for too long to serve reads.
-    is_lagging_observer: bool,
+    pub(super) is_lagging_observer: bool,
+    /// The time of the last call of [`Self::check_lease`].
+    pub(super) lease_checked_at: Instant,
     /// Whether appends are rejected because the node is shutting down.
     pub(super) refuses_appends: bool,
     pub(super) access_table_publisher: AccessTablePublisher,
@@ -89,6 +91,7 @@ impl Broker {
             options,
             has_lease: true,
             is_lagging_observer: false,
+            lease_checked_at: Instant(0),
             refuses_appends: false,
             access_table_publisher: AccessTablePublisher::default(),
             delayed_voter_promotions: Vec::new(),
@@ -97,10 +100,10 @@ impl Broker {
 
     pub(super) fn check_lease(&mut self, now: Now, replica: &Replica) {
         let raft = replica.raft();
+        self.lease_checked_at = now.instant;
         self.has_lease = raft.leads_for_sure(now.instant);
         self.is_lagging_observer = self.options.observer_lag_max_ms.is_some_and(|max_ms| {
-            let behind_ms = raft.behind_ms(now.instant);
-            !raft.is_voter() && behind_ms.is_none_or(|ms| ms > max_ms)
+            !raft.is_voter() && raft.lag_ms(now.instant).is_none_or(|ms| ms > max_ms)
         });
     }
 

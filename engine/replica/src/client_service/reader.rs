@@ -1,6 +1,8 @@
 //! The state of one consumer Fetch, and the logic that decides when it has enough records.
 
+use super::broker::Broker;
 use super::context::Requester;
+use super::replica_reads::FetchSource;
 use crate::replica::{Replica, batches_end_offset};
 use crate::work::response::Lane;
 use bytes::Bytes;
@@ -36,6 +38,12 @@ pub(super) struct ConsumerFetch {
     pub prefers_uncompacted: bool,
     /// Whether the Fetch comes from a node that is repairing its log and needs unmodified batches.
     pub is_log_repair: bool,
+    /// The lag up to which a follower or an observer may serve the Fetch, if one may.
+    pub replica_lag_max_ms: Option<u64>,
+    /// Whether the Fetch has waited for a commit.
+    pub was_parked: bool,
+    /// The time since which the Fetch has had something to read: its arrival or its last wake-up.
+    pub ready_since: Instant,
     pub deadline: Instant,
 }
 
@@ -50,6 +58,19 @@ pub(super) fn client_exposes_control_records(requester: Requester, request: &Fet
 impl ConsumerFetch {
     pub(super) fn partition_mut(&mut self) -> &mut FetchPartitionResponse {
         &mut self.response.responses[self.response_position.0].partitions[self.response_position.1]
+    }
+
+    /// Returns the capacity in which this node serves the Fetch, or `None` if it must refuse.
+    #[inline]
+    pub(super) fn source(&self, broker: &Broker, replica: &Replica) -> Option<FetchSource> {
+        broker.fetch_source(replica, self.replica_lag_max_ms)
+    }
+
+    /// Returns the key prefix if the Fetch waits only for records with that prefix. A list also
+    /// waits for an offset.
+    pub(super) fn watched_prefix(&self) -> Option<&Bytes> {
+        let filter = self.key_filter.as_ref()?;
+        (filter.prefix.as_ref()).filter(|_| filter.wanted_end == Offset(i64::MAX))
     }
 
     /// Returns the size limit of the next read.
@@ -96,9 +117,9 @@ impl ConsumerFetch {
         }
     }
 
-    /// Returns the offset and size limit of a Fetch that needs no special handling. Readers with
+    /// Returns the offset and the limits of a Fetch that needs no special handling. Readers with
     /// equal values can share one read.
-    pub(super) fn shareable_read_params(&self) -> Option<(Offset, usize)> {
+    pub(super) fn shareable_read_params(&self) -> Option<(Offset, usize, Option<u64>)> {
         let is_plain = self.requester.connection_set != Lane::Controllers
             && !self.hides_control_records
             && !self.prefers_uncompacted
@@ -106,7 +127,11 @@ impl ConsumerFetch {
             && self.min_bytes_remaining <= 1
             && self.next_read_offset == self.requested_offset
             && self.tombstones_needed_from < Offset(0);
-        is_plain.then_some((self.requested_offset, self.bytes_max))
+        is_plain.then_some((
+            self.requested_offset,
+            self.bytes_max,
+            self.replica_lag_max_ms,
+        ))
     }
 
     /// Moves the reader to `end` after its key filter has scanned all earlier records.

@@ -1,34 +1,45 @@
 //! Serves consumer Fetch requests. Consumers see only committed records, whatever replica id they
 //! claim.
 //!
-//! Records in memory are returned immediately. Otherwise a Fetch waits in one of three places:
+//! A Fetch that arrives while other readers wait for their turn joins them (`reads/ready.rs`). At its
+//! turn, records in memory are returned immediately. Otherwise it waits in one of three places:
 //!
-//! - `parked_fetches`, until new records are committed or its wait time expires;
+//! - `parked_fetches`, until a commit concerns it or its wait time expires, and then for a new turn;
 //! - `disk_reads_in_flight`, while its disk read is in progress;
-//! - `busy`, until a disk read slot is free.
+//! - `disk_read_queue`, until a disk read slot is free.
 //!
 //! Responses shrink as the memory budget runs low. `reads/filters.rs` adds the steps for a Fetch
-//! with a key filter.
+//! with a key filter, and `replica_reads.rs` says when a node that does not lead serves a Fetch.
 
 mod filters;
+mod parked;
+mod ready;
+mod responses;
+mod watches;
 
 use super::broker::Broker;
 use super::context::{Context, PendingRequests, Requester, non_negative_ms};
-use super::known_errors::error_for_version;
 use super::read_ahead::ReadAhead;
 use super::reader::{ConsumerFetch, client_exposes_control_records};
+use super::reader_stats::ReaderStats;
+use super::replica_reads::{FetchSource, replica_lag_max_ms};
 use crate::now::Now;
 use crate::replica::{CommittedRead, ReadId, Replica};
 use crate::work::response::{Answer, Lane};
 use bytes::Bytes;
 use filters::KeyFilterJobs;
-use quorate_net::connection_set::{AnswerRoom, Origin, SHARE_BYTES};
+use parked::ParkedFetches;
+use quorate_net::connection_set::{AnswerRoom, SHARE_BYTES};
 use quorate_raft::{Epoch, ErrorCode, Instant, Offset};
+use quorate_wire::ApiResponse;
 use quorate_wire::fetch::{
     FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
     FetchTopicResponse,
 };
-use quorate_wire::{ApiKey, ApiResponse};
+use ready::ReadyFetches;
+use responses::{
+    add_leader_hint_to_fetch, empty_response, fetch_error_response, fill_response_offsets,
+};
 use std::collections::{HashMap, VecDeque};
 
 /// Maximum bytes of records in one response (Kafka's default `fetch.max.bytes`).
@@ -44,10 +55,8 @@ const RECYCLED_RESPONSES_MAX: usize = 1024;
 
 /// All pending consumer Fetch requests.
 pub(super) struct ConsumerFetches {
-    /// Readers that are waiting for more records to be committed.
-    parked_fetches: Vec<ConsumerFetch>,
-    /// A lower bound on the deadlines of the parked readers.
-    earliest_parked_deadline: Option<Instant>,
+    ready_fetches: ReadyFetches,
+    parked_fetches: ParkedFetches,
     disk_reads_in_flight: HashMap<ReadId, ConsumerFetch>,
     /// Readers queued for a free disk read slot.
     disk_read_queue: VecDeque<ConsumerFetch>,
@@ -56,8 +65,7 @@ pub(super) struct ConsumerFetches {
     filter_jobs: KeyFilterJobs,
     /// Allocations from sent single-partition responses, kept for reuse.
     recycled_responses: Vec<Vec<FetchTopicResponse>>,
-    /// An empty vector that is swapped with `parked_fetches` to avoid allocating on each commit.
-    woken_fetches_buffer: Vec<ConsumerFetch>,
+    pub stats: ReaderStats,
     /// The remaining memory budget for responses, refreshed by the event loop.
     pub response_budget: AnswerRoom,
 }
@@ -65,15 +73,15 @@ pub(super) struct ConsumerFetches {
 impl Default for ConsumerFetches {
     fn default() -> Self {
         Self {
-            parked_fetches: Vec::new(),
-            earliest_parked_deadline: None,
+            ready_fetches: ReadyFetches::default(),
+            parked_fetches: ParkedFetches::default(),
             disk_reads_in_flight: HashMap::new(),
             disk_read_queue: VecDeque::new(),
             disk_retry_at: Instant(0),
             read_ahead: ReadAhead::default(),
             filter_jobs: KeyFilterJobs::default(),
             recycled_responses: Vec::new(),
-            woken_fetches_buffer: Vec::new(),
+            stats: ReaderStats::default(),
             response_budget: AnswerRoom {
                 plenty: usize::MAX,
                 last: usize::MAX,
@@ -88,8 +96,8 @@ impl PendingRequests for ConsumerFetches {
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.parked_fetches
-            .retain(|reader| !is_gone(reader.requester));
+        self.ready_fetches.drop_disconnected_requests(is_gone);
+        self.parked_fetches.drop_disconnected_requests(is_gone);
         self.disk_read_queue
             .retain(|reader| !is_gone(reader.requester));
         self.disk_reads_in_flight
@@ -102,7 +110,7 @@ impl PendingRequests for ConsumerFetches {
         let filters =
             (self.has_filter_work().then_some(Instant(0))).or(self.filter_jobs.deadline());
         Instant::earliest([
-            self.earliest_parked_deadline,
+            self.parked_fetches.deadline(),
             self.read_ahead.deadline(),
             busy,
             filters,
@@ -115,17 +123,17 @@ impl PendingRequests for ConsumerFetches {
         replica: &Replica,
         responses: &mut Vec<Answer>,
     ) {
-        self.earliest_parked_deadline = None;
-        let refuse = |reader| {
-            fetch_error_response(broker, replica, reader, ErrorCode::NOT_LEADER_OR_FOLLOWER)
-        };
-        responses.extend(self.parked_fetches.drain(..).map(refuse));
+        self.parked_fetches.wake_all(|reader| {
+            let error = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+            responses.push(fetch_error_response(broker, replica, reader, error));
+        });
     }
 }
 
 impl ConsumerFetches {
     pub(super) fn len(&self) -> usize {
-        self.parked_fetches.len()
+        self.ready_fetches.len()
+            + self.parked_fetches.len()
             + self.disk_reads_in_flight.len()
             + self.disk_read_queue.len()
             + self.filter_jobs.len()
@@ -223,10 +231,49 @@ impl ConsumerFetches {
             prefers_uncompacted: asked.key_filter.prefers_uncompacted
                 && asked.key_filter.prefix.is_none(),
             is_log_repair: asked.is_repair && requester.connection_set == Lane::Controllers,
+            replica_lag_max_ms: replica_lag_max_ms(request, asked),
+            was_parked: false,
+            ready_since: cx.now.instant,
             deadline: cx.now.instant.plus_ms(wait_ms),
         };
         filters::attach_key_filter(cx, &mut reader, &asked.key_filter);
-        self.serve_or_queue_fetch(cx, reader);
+        if reader.is_log_repair || reader.source(cx.broker, cx.replica).is_none() {
+            return self.serve_or_queue_fetch(cx, reader);
+        }
+        self.stats.on_fetch(requester, reader.deadline);
+        self.ready_fetches.push(cx.now.instant, reader);
+        self.serve_ready_fetches(cx);
+    }
+
+    /// Returns whether readers wait for their turn, so that the loop must not sleep.
+    #[inline]
+    pub(super) fn has_ready_fetches(&self) -> bool {
+        !self.ready_fetches.is_empty()
+    }
+
+    /// Serves the rest of this iteration's share of readers.
+    pub(super) fn finish_iteration(&mut self, cx: &mut Context) {
+        self.serve_ready_fetches(cx);
+        self.ready_fetches.begin_next_share();
+    }
+
+    /// Serves ready readers in turn, until the iteration has used its share.
+    fn serve_ready_fetches(&mut self, cx: &mut Context) {
+        // The read that the last response came from.
+        let mut last = None;
+        while let Some(mut reader) = self.ready_fetches.next_turn(cx.now.instant, cx.replica) {
+            let read = reader.shareable_read_params();
+            let responses = cx.responses.len();
+            if read.is_some()
+                && read == last
+                && self.reuse_previous_response_records(cx, &mut reader)
+            {
+                cx.respond(reader.requester, reader.response);
+            } else {
+                self.serve_or_queue_fetch(cx, reader);
+                last = read.filter(|_| cx.responses.len() > responses);
+            }
+        }
     }
 
     /// Responds to a Fetch if possible, and otherwise queues it.
@@ -252,9 +299,9 @@ impl ConsumerFetches {
         let share = self.response_budget.plenty.saturating_sub(reserved) / 2;
         reader.bytes_max = reader.bytes_max.min(share.max(SHARE_BYTES));
         let error = loop {
-            if !cx.broker.serves_reads(cx.replica) {
+            let Some(source) = reader.source(cx.broker, cx.replica) else {
                 break ErrorCode::NOT_LEADER_OR_FOLLOWER;
-            }
+            };
             if reader.needs_removed_tombstones(cx.replica) {
                 break ErrorCode::OFFSET_OUT_OF_RANGE;
             }
@@ -279,9 +326,16 @@ impl ConsumerFetches {
                 CommittedRead::Pending(id) => return self.wait_for_disk(id, reader),
                 CommittedRead::Busy => return self.wait_for_memory(cx.now, reader),
                 CommittedRead::AtEnd | CommittedRead::NotAvailable if may_wait => {
-                    return self.park_fetch(reader);
+                    return self.parked_fetches.park(cx.replica, reader);
                 }
                 CommittedRead::AtEnd => break ErrorCode::NONE,
+                // A reader of a replica is better off at another node.
+                CommittedRead::NotAvailable
+                    if reader.was_parked && source == FetchSource::Leader =>
+                {
+                    let response = empty_response(cx.broker, cx.replica, reader);
+                    return cx.responses.push(response);
+                }
                 CommittedRead::NotAvailable => break ErrorCode::OFFSET_NOT_AVAILABLE,
                 CommittedRead::OutOfRange => break ErrorCode::OFFSET_OUT_OF_RANGE,
                 CommittedRead::NotLeader => break ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -311,13 +365,6 @@ impl ConsumerFetches {
             cx.replica
                 .read_below(reader.next_read_offset, reader.next_read_bytes_max(), end)
         })
-    }
-
-    #[inline(always)]
-    fn park_fetch(&mut self, reader: ConsumerFetch) {
-        self.earliest_parked_deadline =
-            Instant::earliest([self.earliest_parked_deadline, Some(reader.deadline)]);
-        self.parked_fetches.push(reader);
     }
 
     fn wait_for_memory(&mut self, now: Now, reader: ConsumerFetch) {
@@ -385,6 +432,7 @@ impl ConsumerFetches {
         let Some(mut reader) = self.disk_reads_in_flight.remove(&id) else {
             return self.read_ahead.on_disk_read(id, records.ok());
         };
+        let is_served = reader.source(cx.broker, cx.replica).is_some();
         match records {
             _ if reader.is_log_repair => {
                 cx.responses.push(self.log_repair_response(reader, records))
@@ -394,9 +442,9 @@ impl ConsumerFetches {
             }
             // A compacted log may have nothing more from there on.
             Ok(records) if records.is_empty() && reader.deadline > cx.now.instant => {
-                self.park_fetch(reader);
+                self.parked_fetches.park(cx.replica, reader);
             }
-            Ok(records) if cx.broker.serves_reads(cx.replica) => {
+            Ok(records) if is_served => {
                 self.read_ahead
                     .maybe_prefetch(cx.now.instant, &reader, &records);
                 match reader.process_batches(cx.replica, vec![records]) {
@@ -408,7 +456,7 @@ impl ConsumerFetches {
                 }
             }
             // The log has changed or is damaged, so the client must retry.
-            Err(error) if cx.broker.serves_reads(cx.replica) => {
+            Err(error) if is_served => {
                 cx.responses
                     .push(fetch_error_response(cx.broker, cx.replica, reader, error));
             }
@@ -430,8 +478,7 @@ impl ConsumerFetches {
             reader.requested_offset,
             &mut records,
         );
-        self.response_budget
-            .take(records.iter().map(Bytes::len).sum());
+        self.account_for_records(cx.now, &reader, records.iter().map(Bytes::len).sum());
         let collected = &mut reader.partition_mut().records;
         if collected.is_empty() {
             *collected = records;
@@ -442,37 +489,28 @@ impl ConsumerFetches {
         cx.respond(reader.requester, reader.response);
     }
 
+    /// Charges the records of a response to the memory budget, the iteration and the statistics.
+    fn account_for_records(&mut self, now: Now, reader: &ConsumerFetch, bytes: usize) {
+        self.response_budget.take(bytes);
+        self.ready_fetches.on_records_sent(bytes);
+        self.stats
+            .on_records_sent(now.instant, reader.ready_since, bytes);
+    }
+
     fn wait_for_disk(&mut self, id: ReadId, reader: ConsumerFetch) {
         let other = self.disk_reads_in_flight.insert(id, reader);
         assert!(other.is_none(), "two readers wait for one read");
     }
 
-    /// Wakes the parked readers after the high watermark has advanced.
+    /// Wakes the parked readers that an advance of the high watermark concerns.
     pub(super) fn on_commit(&mut self, cx: &mut Context) {
-        self.earliest_parked_deadline = None;
-        if self.parked_fetches.is_empty() {
-            return;
+        let (now, ready) = (cx.now.instant, &mut self.ready_fetches);
+        ready.on_commit(now);
+        if self.parked_fetches.len() > 0 {
+            self.parked_fetches
+                .on_commit(cx.replica, |reader| ready.push(now, reader));
+            self.serve_ready_fetches(cx);
         }
-        let mut woken = std::mem::replace(
-            &mut self.parked_fetches,
-            std::mem::take(&mut self.woken_fetches_buffer),
-        );
-        // The read that the last response came from.
-        let mut last = None;
-        for mut reader in woken.drain(..) {
-            let read = reader.shareable_read_params();
-            let responses = cx.responses.len();
-            if read.is_some()
-                && read == last
-                && self.reuse_previous_response_records(cx, &mut reader)
-            {
-                cx.respond(reader.requester, reader.response);
-            } else {
-                self.serve_or_queue_fetch(cx, reader);
-                last = read.filter(|_| cx.responses.len() > responses);
-            }
-        }
-        self.woken_fetches_buffer = woken;
     }
 
     /// Copies the previous response's records into the reader's response. Returns `false` if there
@@ -488,44 +526,35 @@ impl ConsumerFetches {
             && let bytes @ 1.. = from.records.iter().map(Bytes::len).sum()
             && bytes <= SHARE_BYTES.min(self.response_budget.last)
         {
-            self.response_budget.take(bytes);
+            self.account_for_records(cx.now, reader, bytes);
             let to = reader.partition_mut();
             to.records = cx.replica.recycled_record_buffer();
             to.records.extend_from_slice(&from.records);
             to.log_start_offset = from.log_start_offset;
             to.high_watermark = from.high_watermark;
             to.last_stable_offset = from.last_stable_offset;
+            if let Some(FetchSource::Replica { behind_ms }) = reader.source(cx.broker, cx.replica) {
+                reader.partition_mut().caught_up_ms_ago = behind_ms.cast_signed();
+            }
             return true;
         }
         false
     }
 
-    /// Completes fetches that have timed out, and retries those queued for the disk.
+    /// Ends a full iteration: wakes the fetches that have timed out, serves the rest of the share,
+    /// and retries the fetches that are queued for the disk.
     ///
     /// If response memory is exhausted, all parked fetches are completed. A parked Fetch blocks
     /// later responses on its connection, and those may be what holds the memory.
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
-        let is_exhausted = self.response_budget.last == 0;
-        if self
-            .earliest_parked_deadline
-            .is_some_and(|at| is_exhausted || at <= cx.now.instant)
-        {
-            let due =
-                |reader: &mut ConsumerFetch| is_exhausted || reader.deadline <= cx.now.instant;
-            for mut reader in self.parked_fetches.extract_if(.., due).collect::<Vec<_>>() {
-                if reader.stop_waiting_for_min_bytes() {
-                    self.serve_or_queue_fetch(cx, reader);
-                } else {
-                    cx.responses
-                        .push(empty_response(cx.broker, cx.replica, reader));
-                }
-            }
-            self.earliest_parked_deadline = self
-                .parked_fetches
-                .iter()
-                .map(|reader| reader.deadline)
-                .min();
+        let (now, ready) = (cx.now.instant, &mut self.ready_fetches);
+        let wake = |reader| ready.push(now, reader);
+        match self.response_budget.last {
+            0 => self.parked_fetches.wake_all(wake),
+            _ => self.parked_fetches.wake_due(now, wake),
         }
+        self.finish_iteration(cx);
+        self.stats.on_tick(now);
         if !self.disk_read_queue.is_empty() && cx.now.instant >= self.disk_retry_at {
             self.retry_queued_fetches(cx);
         }
@@ -560,85 +589,7 @@ fn fetch_partition_error(
     }
     leader_epoch_error(replica, partition.current_leader_epoch)
 }
-fn fetch_error_response(
-    broker: &Broker,
-    replica: &Replica,
-    mut reader: ConsumerFetch,
-    error: ErrorCode,
-) -> Answer {
-    // Report the filter's progress first. The client's next Fetch gets the error.
-    if !reader.has_skipped_records() {
-        reader.partition_mut().error_code =
-            error_for_version(ApiKey::Fetch, reader.requester.origin.version, error);
-    }
-    fill_response_offsets(broker, replica, &mut reader);
-    add_leader_hint_to_fetch(
-        broker,
-        replica,
-        reader.requester.origin,
-        &mut reader.response,
-    );
-    reader
-        .requester
-        .to_client_response(ApiResponse::Fetch(reader.response))
-}
-/// Adds the current leader to a Fetch response that has a stale-leader error.
-///
-/// As in Kafka, this is skipped before version 16, which introduced the leader's address.
-/// kafka-python stalls on the id of a node that it does not know.
-fn add_leader_hint_to_fetch(
-    broker: &Broker,
-    replica: &Replica,
-    origin: Origin,
-    response: &mut FetchResponse,
-) {
-    if origin.version < 16 {
-        return;
-    }
-    let leader = &replica.raft().leader_for_clients();
-    let mut named = false;
-    for partition in response
-        .responses
-        .iter_mut()
-        .flat_map(|topic| &mut topic.partitions)
-    {
-        let stale = matches!(
-            partition.error_code,
-            ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH
-        );
-        if stale {
-            partition.current_leader = broker.leader_id_and_epoch(leader);
-            named = true;
-        }
-    }
-    if named {
-        response.node_endpoints = broker.leader_endpoints(origin, leader);
-    }
-}
-/// Builds the response for a Fetch that stops waiting without any records.
-fn empty_response(broker: &Broker, replica: &Replica, reader: ConsumerFetch) -> Answer {
-    let error = match replica.raft().high_watermark() {
-        Some(_) if broker.serves_reads(replica) => ErrorCode::NONE,
-        Some(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        None => ErrorCode::OFFSET_NOT_AVAILABLE,
-    };
-    fetch_error_response(broker, replica, reader, error)
-}
-fn fill_response_offsets(broker: &Broker, replica: &Replica, reader: &mut ConsumerFetch) {
-    let end = match reader
-        .readable_end_offset(replica)
-        .filter(|_| broker.serves_reads(replica))
-    {
-        // Only hidden batches follow. The client must not expect more.
-        Some(end) if end == reader.response_start_offset => Some(reader.requested_offset),
-        end => end,
-    };
-    let partition = reader.partition_mut();
-    let earliest = replica.earliest_offset();
-    partition.log_start_offset = end.map_or(earliest, |end| end.min(earliest));
-    let end = end.unwrap_or(Offset(-1));
-    (partition.high_watermark, partition.last_stable_offset) = (end, end);
-}
+
 /// Returns an error code if the client specified a leader epoch other than the current one.
 pub(super) fn leader_epoch_error(replica: &Replica, epoch: Epoch) -> Option<ErrorCode> {
     let own = replica.raft().epoch();

@@ -40,7 +40,8 @@ impl Member {
         self.iteration_schedule.last_was_replication_only = !is_due && self.can_skip_housekeeping();
         if self.iteration_schedule.last_was_replication_only {
             if self.service.waiting_fetches() > 0 {
-                self.service.look_who_leads(now, &self.replica);
+                self.service
+                    .serve_readers(now, &mut self.replica, &mut self.responses);
             }
             self.replica.finish_fast_path_iteration(now);
         } else {
@@ -69,16 +70,19 @@ impl Member {
                     let others = [
                         full_at,
                         self.replica.background_deadline(),
-                        self.service.next_deadline(),
+                        self.service.timer_deadline(),
                         self.voter_table_store_retry_at,
                     ];
                     self.iteration_schedule.next_full_iteration_at =
                         Instant::earliest(others).unwrap_or_default();
-                    self.next_deadline()
+                    self.timer_deadline()
                 }
             };
-        // The end of a hold is not stored in `next_iteration_at`, because it needs no full
-        // iteration.
+        // Neither the turn of readers nor the end of a hold is stored in `next_iteration_at`,
+        // because they need no full iteration.
+        if self.service.has_ready_fetches() {
+            return Some(Instant(0));
+        }
         Instant::earliest([
             self.iteration_schedule.next_iteration_at,
             self.write_hold_deadline(),

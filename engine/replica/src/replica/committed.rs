@@ -145,6 +145,17 @@ impl Replica {
         }
     }
 
+    /// Reads batches as they were appended, if the in-memory tail has them. `end` must not exceed
+    /// the high watermark.
+    pub(crate) fn read_from_memory(
+        &mut self,
+        from: Offset,
+        bytes_max: usize,
+        end: Offset,
+    ) -> Option<Vec<Bytes>> {
+        self.log_tail.lend(from, bytes_max, end)
+    }
+
     /// Returns whether a consumer can get the record at `offset` without a disk read.
     pub(crate) fn serves_from_memory(&self, offset: Offset) -> bool {
         offset >= self.first_offset_from_segments()

@@ -102,7 +102,8 @@ pub(crate) struct FilterResult {
     pub has_failed: bool,
 }
 
-fn iter_batches(slice: &[Bytes]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
+/// Returns the header and the bytes of each batch in `slice`.
+pub(crate) fn iter_batches(slice: &[Bytes]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
     slice.iter().flat_map(|part| {
         let mut rest = &part[..];
         std::iter::from_fn(move || {

@@ -181,6 +181,9 @@ message! {
         /// Whether a consumer without a prefix wants the batches as they were appended, for as
         /// long as the server has them, although a compaction has hidden them.
         prefers_uncompacted: bool [12 +] [tag 4] [ignorable];
+        /// The time within which a follower or an observer must have had all committed records to
+        /// serve the Fetch, or -1 if only the leader may. It reports its lag in `caught_up_ms_ago`.
+        replica_lag_max_ms: i32 [12 +] [tag 5] [default -1] [ignorable];
     }
 
     /// A topic whose partitions are removed from the fetch session.
@@ -249,7 +252,8 @@ message! {
         /// The leader's log end offset if the request set `wants_lag`, otherwise -1.
         leader_end: Offset [12 +] [tag 10000] [default Offset(-1)] [ignorable];
         /// The milliseconds since the observer was last caught up, or -1 for never. Sent with
-        /// `leader_end`. For a consumer, the age that its key filter has asked for, or -1.
+        /// `leader_end`. For a consumer, the age that its key filter has asked for, the lag of the
+        /// follower or observer that responds, or -1.
         caught_up_ms_ago: i64 [12 +] [tag 10001] [default -1] [ignorable];
         /// The offset at which a pipelined or key-filtered Fetch continues, or -1 if not reported.
         next_offset: Offset [12 +] [tag 10002] [default Offset(-1)] [ignorable] [varies 1];

@@ -1,0 +1,71 @@
+//! Counts a node's readers, the bytes that it sends them, and their waits, for the metrics.
+
+use super::context::{ConnectionKey, Requester};
+use foldhash::HashMap;
+use quorate_raft::Instant;
+
+/// The time after the end of a Fetch's wait for which its connection still counts as a reader.
+const READER_IDLE_MS: u64 = 5_000;
+
+/// Maximum number of waits that are kept until the driver takes them.
+const UNREPORTED_WAITS_MAX: usize = 1024;
+
+/// Statistics of the consumers that fetch from a node.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct ReaderStats {
+    /// The connections that have fetched recently, each with the time until which it counts.
+    readers: HashMap<ConnectionKey, Instant>,
+    next_expiry_at: Option<Instant>,
+    sent_bytes: u64,
+    unreported_waits_ns: Vec<u64>,
+}
+
+impl ReaderStats {
+    /// Returns the number of connections that have a pending Fetch, or have had one recently.
+    #[must_use]
+    pub fn reader_count(&self) -> usize {
+        self.readers.len()
+    }
+
+    /// Returns the bytes of records that were sent to consumers since the start.
+    #[must_use]
+    pub fn sent_bytes(&self) -> u64 {
+        self.sent_bytes
+    }
+
+    /// Passes the wait of each response since the last call to `report`, in nanoseconds. A wait
+    /// lasts from the moment at which the node had both the Fetch and its committed records.
+    #[inline]
+    pub fn report_waits(&mut self, report: impl FnMut(u64)) {
+        if !self.unreported_waits_ns.is_empty() {
+            self.unreported_waits_ns.drain(..).for_each(report);
+        }
+    }
+
+    pub(super) fn on_fetch(&mut self, requester: Requester, deadline: Instant) {
+        let counts_until = deadline.plus_ms(READER_IDLE_MS);
+        self.readers.insert(requester.connection(), counts_until);
+        self.next_expiry_at.get_or_insert(counts_until);
+    }
+
+    pub(super) fn on_records_sent(&mut self, now: Instant, ready_since: Instant, bytes: usize) {
+        self.sent_bytes += bytes as u64;
+        if bytes > 0 && self.unreported_waits_ns.len() < UNREPORTED_WAITS_MAX {
+            let wait_ns = now.0.saturating_sub(ready_since.0);
+            self.unreported_waits_ns.push(wait_ns);
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.next_expiry_at
+    }
+
+    /// Stops counting the connections that no longer fetch.
+    pub(super) fn on_tick(&mut self, now: Instant) {
+        if self.next_expiry_at.is_some_and(|at| at <= now) {
+            self.readers.retain(|_, counts_until| *counts_until > now);
+            self.next_expiry_at = (!self.readers.is_empty()).then(|| now.plus_ms(1_000));
+        }
+    }
+}
