@@ -273,6 +273,7 @@ impl Raft {
                 self.keep_alive_deadline(),
             ]),
             State::Resigned(_) => self.head_start_deadline(),
+            State::Leader(ref leader) => leader.observer_share.has_deferred().then_some(Instant(0)),
             _ => None,
         };
         Instant::earliest([
@@ -301,10 +302,18 @@ impl Raft {
     }
 
     /// Responds to parked Fetches that have new data, and sends pending leadership confirmation
-    /// requests. Call this once per event loop iteration, after all inputs.
+    /// requests. Call this once per event loop iteration, after all inputs. If many observers
+    /// wait, it answers only some of them, and [`Self::next_deadline`] is then in the past.
     ///
     /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     pub fn finish_turn(&mut self, now: Instant, out: &mut Outputs) {
+        self.renew_observer_share();
+        self.continue_turn(now, out);
+    }
+
+    /// Repeats [`Self::finish_turn`] within one iteration, after its outputs were executed.
+    #[doc(hidden)]
+    pub fn continue_turn(&mut self, now: Instant, out: &mut Outputs) {
         self.respond_to_ready_fetches(now, out);
         self.request_leadership_confirmation(now, out);
     }

@@ -21,6 +21,7 @@ pub(crate) mod confirm;
 pub(crate) mod fetch_size;
 pub(crate) mod keep_alive;
 pub(crate) mod log_view;
+pub(crate) mod observer_share;
 pub(crate) mod pacer;
 pub(crate) mod pipeline;
 pub(crate) mod progress;

@@ -552,14 +552,12 @@ impl Replica {
     }
 
     fn respond_to_parked_fetches(&mut self, now: Now) {
-        loop {
-            self.raft.finish_turn(now.instant, &mut self.raft_outputs);
-            if self.raft_outputs.is_empty() {
-                break;
-            }
+        self.raft.finish_turn(now.instant, &mut self.raft_outputs);
+        while !self.raft_outputs.is_empty() {
+            self.process_raft_outputs(now);
             // The next Fetch of a session may pick up the records that did not fit in this
             // response.
-            self.process_raft_outputs(now);
+            self.raft.continue_turn(now.instant, &mut self.raft_outputs);
         }
     }
 

@@ -22,6 +22,7 @@ use crate::raft::{Raft, State};
 use crate::replication::confirm::ConfirmationRounds;
 use crate::replication::keep_alive::is_keep_alive;
 use crate::replication::log_view::FetchPositionValidity;
+use crate::replication::observer_share::ObserverShare;
 use crate::replication::pipeline::LeaderSession;
 use crate::replication::progress::{Observers, Progress};
 use crate::replication::quorum::majority_offset;
@@ -40,6 +41,8 @@ const PARKED_FETCHES_MAX: usize = 16_384;
 struct ParkedFetch {
     token: RequestToken,
     request: FetchRequest,
+    /// Whether the Fetch counts towards the share of observers, because it comes from one.
+    awaits_turn: bool,
     deadline: Instant,
     /// The leader's high watermark when the Fetch was parked. A higher one triggers a response.
     ///
@@ -86,6 +89,7 @@ pub(crate) struct Leader {
     /// The Fetches that are waiting for new data, in arrival order. See [`PARKED_FETCHES_MAX`] for
     /// the limit.
     parked_fetches: Vec<ParkedFetch>,
+    pub(crate) observer_share: ObserverShare,
     /// The earliest time at which records delayed by pipeline pacing must be sent.
     paced_send_deadline: Option<Instant>,
     pub(crate) leading_since: Instant,
@@ -131,9 +135,12 @@ impl Leader {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
+        // Deferred observers wait for the next iteration, whatever their deadlines.
+        let has_deferred = self.observer_share.has_deferred();
         let parked = self
             .parked_fetches
             .iter()
+            .filter(|parked| !(has_deferred && parked.awaits_turn))
             .map(|parked| parked.deadline)
             .min();
         let [trouble, transfer, review] = self.transfer_state.deadlines();
@@ -270,6 +277,7 @@ impl Raft {
             transfer_state,
             newer_epoch_seen_period: None,
             parked_fetches: Vec::new(),
+            observer_share: ObserverShare::default(),
             paced_send_deadline: None,
             leading_since: now,
             is_withholding_records: false,
@@ -687,9 +695,13 @@ impl Raft {
             }
             let is_full = !is_voter && leader.parked_fetches.len() >= PARKED_FETCHES_MAX;
             if leader.has_records_for_replica(log_end, request.replica, request.fetch_offset)
+                && (is_voter || leader.observer_share.has_turn_or_defer())
                 || wait_ms == 0
                 || is_full
             {
+                if !is_voter {
+                    leader.observer_share.use_turn();
+                }
                 self.respond_with_records(now, token, &request, out);
                 return;
             }
@@ -697,6 +709,7 @@ impl Raft {
         leader.parked_fetches.push(ParkedFetch {
             token,
             request,
+            awaits_turn: !is_voter,
             deadline: now.plus_ms(wait_ms),
             high_watermark: leader.high_watermark,
         });
@@ -745,6 +758,16 @@ impl Raft {
         })
     }
 
+    /// Lets a leader answer another share of the observers.
+    #[inline]
+    pub(crate) fn renew_observer_share(&mut self) {
+        if let State::Leader(leader) = &mut self.state {
+            let is_committing = leader.high_watermark < Some(self.log.end());
+            let parked_count = leader.parked_fetches.len();
+            leader.observer_share.renew(parked_count, is_committing);
+        }
+    }
+
     /// Responds to the parked Fetches for which there are new records.
     ///
     /// If only the high watermark has changed, the response is delayed briefly, because it would
@@ -779,13 +802,18 @@ impl Raft {
         voter: NodeId,
         out: &mut Outputs,
     ) {
-        self.release_due_parked_fetches(now, out, |_, _, parked| {
-            parked.request.replica.id == voter
-        });
+        let is_of_node = |parked: &ParkedFetch| parked.request.replica.id == voter;
+        if let State::Leader(leader) = &mut self.state {
+            for parked in &mut leader.parked_fetches {
+                parked.awaits_turn &= !is_of_node(parked);
+            }
+        }
+        self.release_due_parked_fetches(now, out, |_, _, parked| is_of_node(parked));
     }
 
-    /// Responds to the parked Fetches for which `is_due` holds. They are evaluated one by one,
-    /// because a response affects the next Fetch of the same session.
+    /// Responds to the parked Fetches for which `is_due` holds, but only to a share of those of
+    /// observers. They are evaluated one by one, because a response affects the next Fetch of the
+    /// same session.
     ///
     /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     fn release_due_parked_fetches(
@@ -803,8 +831,12 @@ impl Raft {
             let State::Leader(leader) = &mut self.state else {
                 unreachable!("no answer ends a leadership");
             };
-            let is_due = is_due(leader, log_end, parked);
+            let has_turn = !parked.awaits_turn || leader.observer_share.has_turn_or_defer();
+            let is_due = has_turn && is_due(leader, log_end, parked);
             if is_due {
+                if parked.awaits_turn {
+                    leader.observer_share.use_turn();
+                }
                 self.respond_with_records(now, parked.token, &parked.request, out);
             }
             !is_due

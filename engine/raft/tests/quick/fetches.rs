@@ -617,3 +617,61 @@ fn responses_awaiting_a_disk_write_are_sent_before_responses_caused_by_timers() 
         .collect();
     assert_eq!(answered, [held, parked]);
 }
+
+/// Returns the tokens of the Fetches that `out` answers with records.
+fn served_tokens(out: Outputs) -> Vec<RequestToken> {
+    let served = out.into_iter().filter_map(|output| match output {
+        Output::RespondFetch {
+            token, response, ..
+        } => response.records_from.and(Some(token)),
+        _ => None,
+    });
+    served.collect()
+}
+
+#[test]
+fn many_observers_are_answered_in_turn_and_never_delay_a_voter() {
+    let mut leader = Replica::leader();
+    leader.fetch(fetch_request(2, 2, at(4, 2)));
+    let waiting_fetch = |id| {
+        Request::Fetch(FetchRequest {
+            high_watermark: Some(Offset(4)),
+            ..fetch_request(id, 2, at(4, 2))
+        })
+    };
+    let mut observers: Vec<_> = (100..300)
+        .map(|id| leader.request(waiting_fetch(id)))
+        .collect();
+    let voter = leader.request(waiting_fetch(2));
+    let now = leader.now;
+    leader.raft.append(now, 1).expect("the leader");
+
+    let mut out = Outputs::new();
+    leader.raft.finish_turn(now, &mut out);
+    leader.raft.continue_turn(now, &mut out);
+    // An observer that arrives now has records too, but must not overtake the others.
+    let latecomer = leader.new_token();
+    (leader.raft).on_request(now, latecomer, &waiting_fetch(300), &mut out);
+    observers.push(latecomer);
+    let mut served = served_tokens(out);
+    assert_eq!(served.pop(), Some(voter));
+    assert_eq!(served, observers[..4]);
+
+    // The waits of the deferred observers end, which must not release them all at once.
+    let now = now.plus_ms(600);
+    while served.len() < observers.len() {
+        assert!(leader.raft.next_deadline() <= Some(now));
+        let mut out = Outputs::new();
+        leader.raft.on_tick(now, &mut out);
+        leader.raft.finish_turn(now, &mut out);
+        let share = served_tokens(out);
+        assert!((1..=16).contains(&share.len()), "{}", share.len());
+        served.extend(share);
+    }
+    assert_eq!(served, observers);
+    leader.raft.finish_turn(now, &mut Outputs::new());
+    assert!(
+        leader.raft.next_deadline() > Some(now),
+        "the loop may sleep"
+    );
+}
