@@ -5,6 +5,10 @@
 //! which preserves each connection's request order. When the request mailbox is full, the loop
 //! keeps its batch and tries again shortly.
 //!
+//! The raft loop can produce responses for readers faster than this loop can send them. They wait in
+//! a queue, of which each iteration sends a share, so that acknowledgements and new requests do not
+//! wait behind them.
+//!
 //! Without client loops, which is the default on few cores, the raft loop serves clients itself.
 
 use crate::loops::background::Mailbox;
@@ -15,7 +19,8 @@ use quorate_observe::clock::Clock;
 use quorate_observe::metrics::SetMetrics;
 use quorate_replica::client_service::Answer;
 use quorate_ring::{Completion, Ring, Wait};
-use quorate_wire::ApiRequest;
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -57,6 +62,9 @@ const REQUEST_BATCH_COST_MAX: usize = 256 * 1024;
 /// in-flight requests are normally reached first.
 pub const LANE_MAX: usize = 1024;
 
+/// Maximum number of Fetch responses that one iteration sends.
+const FETCH_RESPONSES_PER_ITERATION: usize = 16;
+
 /// An event loop that serves client connections and relays their requests to the raft loop.
 pub struct ClientLoop {
     ring: Ring,
@@ -65,6 +73,8 @@ pub struct ClientLoop {
     response_budget: Arc<AnswerBudget>,
     mailboxes: ClientLane,
     pending_batch: LaneIn,
+    /// The Fetch responses that wait for their turn.
+    fetch_responses: VecDeque<Answer>,
     should_stop: Arc<AtomicBool>,
     wait_strategy: WaitKind,
     metrics: Arc<SetMetrics>,
@@ -90,6 +100,7 @@ impl ClientLoop {
             response_budget,
             mailboxes,
             pending_batch: LaneIn::default(),
+            fetch_responses: VecDeque::new(),
             should_stop,
             wait_strategy,
             metrics,
@@ -104,12 +115,7 @@ impl ClientLoop {
         let mut completions: Vec<Completion> = Vec::new();
         while !self.should_stop.load(Ordering::Acquire) && !thread_group::is_stopping() {
             let now = self.clock.read().instant;
-            while let Some(mut responses) = self.mailboxes.answers.receive() {
-                responses
-                    .drain(..)
-                    .for_each(|response| self.send_response(response));
-                self.mailboxes.answers.recycle(responses);
-            }
+            self.send_responses();
             self.send_requests();
             self.connections.on_tick(&mut self.ring, now);
             self.connections.flush(&mut self.ring);
@@ -123,6 +129,25 @@ impl ClientLoop {
             }
         }
         Ok(())
+    }
+
+    /// Sends the raft loop's responses, but only a share of those to Fetches.
+    fn send_responses(&mut self) {
+        while let Some(mut responses) = self.mailboxes.answers.receive() {
+            for answer in responses.drain(..) {
+                match answer.response() {
+                    Some(ApiResponse::Fetch(_)) => self.fetch_responses.push_back(answer),
+                    _ => self.send_response(answer),
+                }
+            }
+            self.mailboxes.answers.recycle(responses);
+        }
+        for _ in 0..FETCH_RESPONSES_PER_ITERATION {
+            let Some(answer) = self.fetch_responses.pop_front() else {
+                return;
+            };
+            self.send_response(answer);
+        }
     }
 
     /// Sends pending requests to the raft loop until its mailbox is full.
@@ -167,6 +192,9 @@ impl ClientLoop {
     }
 
     fn next_wait_mode(&self) -> Wait {
+        if !self.fetch_responses.is_empty() {
+            return Wait::No;
+        }
         if !self.pending_batch.is_empty() {
             // The raft loop's mailbox is full, so retry soon.
             return Wait::Until {
@@ -189,6 +217,7 @@ mod tests {
     use super::*;
     use quorate_net::Limits;
     use quorate_net::connection_set::{ConnectionCount, RequestBudget, SetLimits};
+    use quorate_replica::client_service::{Lane, Reply};
     use quorate_ring::RingConfig;
     use quorate_wire::ListenerKind;
     use std::io::Write;
@@ -226,12 +255,8 @@ mod tests {
         )
     }
 
-    #[test]
-    fn the_loop_sleeps_only_when_no_connection_is_ready() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        client.write_all(&REQUEST).unwrap();
-        let mut server = client_loop(listener);
+    /// Runs the loop's connections until one of them has a request.
+    fn receive_request(server: &mut ClientLoop) {
         let now = server.clock.instant();
         let ring = &mut server.ring;
         let connections = &mut server.connections;
@@ -245,6 +270,47 @@ mod tests {
             }
             connections.has_ready().then_some(())
         });
+    }
+
+    #[test]
+    fn other_responses_overtake_the_fetch_responses_beyond_one_share() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        client.write_all(&REQUEST).unwrap();
+        let mut server = client_loop(listener);
+        receive_request(&mut server);
+        let (origin, _) = server.connections.next_request().unwrap();
+        let answer = |origin, response| Answer {
+            lane: Lane::Loop(0),
+            origin,
+            reply: Reply::Response(response),
+        };
+        // The readers had the same slot before, and have disconnected.
+        let reader = Origin {
+            connection: ConnectionId::of_number(origin.connection.number() + (1 << 32)),
+            ..origin
+        };
+        let fetch = || answer(reader, ApiResponse::Fetch(Default::default()));
+        let mut answers: Vec<_> = std::iter::repeat_with(fetch).take(100).collect();
+        answers.push(answer(origin, ApiResponse::ApiVersions(Default::default())));
+        assert!(server.mailboxes.answers.send_and_replace(&mut answers));
+
+        server.send_responses();
+        assert_eq!(server.connections.request_bytes(), 0, "it is answered");
+        assert_eq!(
+            server.fetch_responses.len(),
+            100 - FETCH_RESPONSES_PER_ITERATION
+        );
+        assert!(matches!(server.next_wait_mode(), Wait::No));
+    }
+
+    #[test]
+    fn the_loop_sleeps_only_when_no_connection_is_ready() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        client.write_all(&REQUEST).unwrap();
+        let mut server = client_loop(listener);
+        receive_request(&mut server);
 
         assert!(matches!(server.next_wait_mode(), Wait::No));
         server.send_requests();
