@@ -28,6 +28,7 @@ mod process;
 mod prometheus;
 mod quorum_metrics;
 mod raft_loop_metrics;
+pub(crate) mod reader_metrics;
 mod status;
 mod traffic_metrics;
 

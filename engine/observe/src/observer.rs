@@ -13,6 +13,7 @@ mod uncounted;
 
 use crate::admin::STATUS_CACHE_TTL_MS;
 use crate::admin::inquiry::{Change, LeaderQuorumView, NodeStatus, Respondent, StatusDetails};
+use crate::admin::reader_metrics::ReaderMetrics;
 use crate::latency::{
     LatencyReport, LatencySampler, SlowPart, SlowPartLog, StatusPage, VoterMeasurements,
 };
@@ -23,6 +24,7 @@ use quorate_problems::Problems;
 use quorate_problems::throttle::Throttle;
 use quorate_raft::{ErrorCode, Instant, NodeId, Offset, Raft, Role};
 use quorate_replica::Now;
+use quorate_replica::client_service::ReaderStats;
 use quorate_replica::replica::{HealthMonitor, LogSize, QuotaLevel, Replica};
 use quorate_storage::{LogDone, LogEvent, ReadError, StampedBatch};
 use quorate_wire::{ApiRequest, ApiResponse};
@@ -42,6 +44,7 @@ pub struct Observer {
     metrics: Arc<Metrics>,
     commit_tracker: CommitTrace,
     replication_tracker: ReplicationTrace,
+    reader_metrics: Arc<ReaderMetrics>,
     status_responder: Respondent,
     iteration_appends: IterationAppendTotals,
     /// The time at which this replica started its current election. Cleared once a leader is known.
@@ -93,6 +96,7 @@ impl Observer {
             commit_tracker: CommitTrace::new(Arc::clone(&metrics.commits), slow),
             replication_tracker: ReplicationTrace::new(Arc::clone(&metrics.replication)),
             metrics,
+            reader_metrics: Arc::default(),
             status_responder,
             iteration_appends: IterationAppendTotals::default(),
             election_started_at: None,
@@ -232,6 +236,20 @@ impl Observer {
     /// Counts the first error in an outgoing response, if there is one.
     pub fn on_answer(&self, response: &ApiResponse) {
         self.metrics.raft.refusals.count(refusal_of(response));
+    }
+
+    /// Records the delays of the readers that were served since the last call.
+    #[doc(hidden)]
+    #[inline]
+    pub fn record_reader_delays(&self, readers: &mut ReaderStats) {
+        readers.report_waits(|wait_ns| self.reader_metrics.delay.record(wait_ns));
+    }
+
+    /// Publishes the number of readers and the bytes that were sent to them.
+    #[doc(hidden)]
+    pub fn publish_readers(&self, readers: &ReaderStats) {
+        self.reader_metrics.count.set_size(readers.reader_count());
+        self.reader_metrics.sent_bytes.set(readers.sent_bytes());
     }
 
     /// Finishes a full iteration by publishing its metrics and checking for problems. The iteration
@@ -498,6 +516,7 @@ impl Observer {
                 unflushed_bytes_max: self.unflushed_bytes_max,
                 snapshot_failures,
                 consumer_groups,
+                readers: Arc::clone(&self.reader_metrics),
                 latency,
                 slow_parts: raft.slow_parts().iter().map(SlowPart::new).collect(),
                 leader_quorum_view: self.leader_quorum_view.clone(),

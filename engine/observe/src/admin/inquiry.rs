@@ -110,6 +110,7 @@ pub(crate) struct StatusDetails {
     pub(crate) leader_quorum_view: Option<LeaderQuorumView>,
     pub(crate) latency: Option<crate::latency::LatencyReport>,
     pub(crate) slow_parts: Vec<crate::latency::SlowPart>,
+    pub(crate) readers: Arc<super::reader_metrics::ReaderMetrics>,
 }
 
 /// The leader's DescribeQuorum response and the time at which it arrived.

@@ -88,6 +88,7 @@ impl ScrapeInputs<'_> {
             write_segment_file_metrics(&mut page, files);
         }
         super::loop_metrics::write_loop_metrics(&mut page, &self.loop_registry.statuses(self.now));
+        super::reader_metrics::write_reader_metrics(&mut page, &self.status_details.readers);
         self.write_queue_metrics(&mut page);
         self.write_connection_metrics(&mut page);
         page.into_text()

@@ -12,8 +12,9 @@ impl RaftLoop {
     pub(super) fn publish_metrics(&mut self, now: Now, worked: Instant, is_full: bool) {
         let Member {
             replica, service, ..
-        } = &self.quorum_member;
+        } = &mut self.quorum_member;
         let observer = &mut self.telemetry;
+        observer.record_reader_delays(service.reader_stats());
         if is_full {
             observer.know_disk_free(self.background_jobs.disk_free());
             observer.on_worked(now.instant, worked, replica);
@@ -23,6 +24,7 @@ impl RaftLoop {
         if !observer.wants_gauges(worked) {
             return;
         }
+        observer.publish_readers(service.reader_stats());
         let metrics = observer.metrics();
         metrics.raft.ring.publish(self.ring.counters());
         metrics
@@ -48,6 +50,7 @@ impl RaftLoop {
         }
         let is_stopping = self.quorum_member.stage() != Stage::Running;
         let round_trip_us = |id| self.raft_service.round_trip_us(now.instant, id);
+        let replica = &self.quorum_member.replica;
         observer.maybe_answer_with(now, replica, is_stopping, round_trip_us);
         self.request_leader_quorum_view(now);
     }
