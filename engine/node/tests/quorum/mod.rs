@@ -69,6 +69,7 @@ mod restoring_at_start;
 mod restoring_twice;
 mod retention;
 mod secured;
+mod serving_replicas;
 mod short_timeouts;
 mod sick_leader;
 mod signals;

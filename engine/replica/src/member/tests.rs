@@ -5,6 +5,7 @@ mod dropped_responses;
 mod final_errors;
 mod group_hold;
 mod key_filters;
+mod many_readers;
 
 use super::*;
 use crate::client_service::{BatchRules, ProducerIds, ServiceOptions};
@@ -66,6 +67,24 @@ fn introduction(id: NodeId) -> Introduction {
         start: 1,
         voters: vec![1, 2, 3],
         endpoint: endpoint(),
+    }
+}
+
+fn produce_request(acks: i16, timeout_ms: i32, batch: Vec<u8>) -> ProduceRequest {
+    let partition = ProducePartition {
+        index: 0,
+        records: Some(batch.into()),
+    };
+    let topic = ProduceTopic {
+        name: TOPIC.into(),
+        partition_data: [partition].into(),
+        ..Default::default()
+    };
+    ProduceRequest {
+        acks,
+        timeout_ms,
+        topic_data: [topic].into(),
+        ..Default::default()
     }
 }
 
@@ -242,21 +261,7 @@ impl Harness {
 
     fn send_with_acks(&mut self, connection: u64, acks: i16, timeout_ms: i32, batch: Vec<u8>) {
         let frame_bytes = batch.len();
-        let partition = ProducePartition {
-            index: 0,
-            records: Some(batch.into()),
-        };
-        let topic = ProduceTopic {
-            name: TOPIC.into(),
-            partition_data: [partition].into(),
-            ..Default::default()
-        };
-        let request = ProduceRequest {
-            acks,
-            timeout_ms,
-            topic_data: [topic].into(),
-            ..Default::default()
-        };
+        let request = produce_request(acks, timeout_ms, batch);
         let origin = Origin {
             connection: ConnectionId::of_number(connection),
             slot: Slot::nowhere(ApiKey::Produce, VERSION),
