@@ -639,7 +639,7 @@ fn many_observers_are_answered_in_turn_and_never_delay_a_voter() {
             ..fetch_request(id, 2, at(4, 2))
         })
     };
-    let mut observers: Vec<_> = (100..300)
+    let mut observers: Vec<_> = (10..210)
         .map(|id| leader.request(waiting_fetch(id)))
         .collect();
     let voter = leader.request(waiting_fetch(2));
@@ -651,7 +651,7 @@ fn many_observers_are_answered_in_turn_and_never_delay_a_voter() {
     leader.raft.continue_turn(now, &mut out);
     // An observer that arrives now has records too, but must not overtake the others.
     let latecomer = leader.new_token();
-    (leader.raft).on_request(now, latecomer, &waiting_fetch(300), &mut out);
+    (leader.raft).on_request(now, latecomer, &waiting_fetch(210), &mut out);
     observers.push(latecomer);
     let mut served = served_tokens(out);
     assert_eq!(served.pop(), Some(voter));
