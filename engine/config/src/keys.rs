@@ -335,8 +335,7 @@ keys! {
         "An observer that has lagged behind the committed log for longer than this refuses all \
          reads, so that its clients move to another node. With 0, only the reader's own limit \
          applies, which is 5 s for Kafka's consumers. Under a Kafka controller, readers have no \
-         limit of their own. An idle observer confirms its position every 500 ms, so choose 1000 \
-         or more.";
+         limit of their own.";
     ELECTION_BACKOFF_MAX = "controller.quorum.election.backoff.max.ms"
         also "quorum.election.jitter.max.ms",
         millisecond_range(0),

@@ -17,6 +17,7 @@ mod kafka;
 mod linearizable;
 mod monitoring;
 mod program;
+mod racks;
 mod readers;
 mod recipes;
 mod toolchain;

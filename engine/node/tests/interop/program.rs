@@ -23,6 +23,9 @@
 //! Environment variables configure security. `QUORATE_CA` names the CA certificate and enables TLS.
 //! `QUORATE_USER` and `QUORATE_PASSWORD` enable a SCRAM-SHA-256 login, and `QUORATE_CERT` names a
 //! client certificate. Java reads the same settings from the file `QUORATE_SETTINGS`.
+//! With Java, confluent-kafka and franz-go, `QUORATE_CLIENT_ID` and `QUORATE_CLIENT_RACK` set the
+//! client id and the rack of `consume`. `QUORATE_RACK_RECHECK` sets how long franz-go stays at a
+//! replica.
 
 use crate::common::{scratch_dir, wait_for};
 use rustix::process::{Pid, Signal, kill_process_group};

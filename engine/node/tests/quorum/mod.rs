@@ -59,6 +59,7 @@ mod placements;
 mod poison;
 mod problems;
 mod protection;
+mod racks;
 mod reassignments;
 mod recovering;
 mod released_data;
@@ -79,7 +80,7 @@ mod soak;
 mod stale_readers;
 mod thin_catch_up;
 mod thin_links;
-mod transfer;
+pub mod transfer;
 mod voter_requests;
 
 use crate::common::{RawClient, WAIT_TIMEOUT, run, wait_for};

@@ -72,6 +72,8 @@ pub(crate) struct Broker {
     pub(super) is_lagging_observer: bool,
     /// The time of the last call of [`Self::check_lease`].
     pub(super) lease_checked_at: Instant,
+    /// The last node that was known to lead, which outlasts a loss of contact with it.
+    last_leader_id: Option<NodeId>,
     /// Whether appends are rejected because the node is shutting down.
     pub(super) refuses_appends: bool,
     pub(super) access_table_publisher: AccessTablePublisher,
@@ -92,6 +94,7 @@ impl Broker {
             has_lease: true,
             is_lagging_observer: false,
             lease_checked_at: Instant(0),
+            last_leader_id: None,
             refuses_appends: false,
             access_table_publisher: AccessTablePublisher::default(),
             delayed_voter_promotions: Vec::new(),
@@ -101,6 +104,7 @@ impl Broker {
     pub(super) fn check_lease(&mut self, now: Now, replica: &Replica) {
         let raft = replica.raft();
         self.lease_checked_at = now.instant;
+        self.last_leader_id = raft.leader_id().or(self.last_leader_id);
         self.has_lease = raft.leads_for_sure(now.instant);
         self.is_lagging_observer = self.options.observer_lag_max_ms.is_some_and(|max_ms| {
             !raft.is_voter() && raft.lag_ms(now.instant).is_none_or(|ms| ms > max_ms)
@@ -179,6 +183,15 @@ impl Broker {
         leader
             .leader_id
             .and_then(|id| self.endpoint_directory.host_of(id))
+    }
+
+    /// Returns the node to name as `preferred_read_replica` when this replica fails a Fetch.
+    ///
+    /// franz-go leaves a replica only if it is sent elsewhere, whatever the error. Nodes name only
+    /// the last leader that they knew, so they cannot send a consumer in a circle.
+    pub(super) fn fallback_read_node(&self) -> Option<NodeId> {
+        let host = self.endpoint_directory.host_of(self.last_leader_id?);
+        host.filter(|id| *id != self.identity.node_id)
     }
 
     /// Returns whether this node serves client reads. That is the case for a leader with a valid

@@ -8,8 +8,8 @@
 //!
 //! The leader cannot see why a consumer returns. The replica may have died a moment ago, apply a
 //! stricter lag limit, or be unreachable for this client alone. A second redirect would then bounce
-//! the consumer between the two nodes, and it would read nothing. So the leader serves a returning
-//! consumer itself for a while, and doubles that time whenever a redirect has yielded no record.
+//! the consumer between the two nodes, and it would read nothing. So if a redirect has yielded no
+//! record, the leader serves the consumer itself for a while, and doubles that time at each repeat.
 
 use super::broker::Broker;
 use super::context::{ConnectionKey, Context, PendingRequests, Requester};
@@ -26,14 +26,14 @@ use std::collections::HashMap;
 /// which a replica refuses them, and well above the interval between an idle replica's Fetches.
 const REPLICA_LAG_MAX_MS: u64 = 2_000;
 
-/// How long the leader serves a consumer that has returned. A replica that failed before the return
+/// How long the leader serves a consumer after a failed redirect. A replica that died before that
 /// no longer qualifies after this time.
 const BACKOFF_MIN_MS: u64 = REPLICA_LAG_MAX_MS;
 const BACKOFF_MAX_MS: u64 = 300_000;
 
-/// The time after which a return without progress is attributed to an idle log and the consumer's
-/// own timer. A consumer gives up on an unreachable node sooner.
-const FAILED_REDIRECT_MAX_MS: u64 = 120_000;
+/// The time after which the return of a consumer that has no record to read is attributed to its
+/// own timer rather than to a refusal.
+const REFUSAL_DELAY_MAX_MS: u64 = 2_000;
 
 /// The interval between two searches for a replica, for a consumer whose rack has none to offer.
 const SEARCH_INTERVAL_MS: u64 = 250;
@@ -89,7 +89,6 @@ impl RackRedirects {
             return None;
         };
         let (origin, offset) = (requester.origin, asked.fetch_offset);
-        let high_watermark = raft.high_watermark()?;
         let log_start_offset = cx.replica.earliest_offset();
         let may_redirect = raft.role() == Role::Leader
             && broker.has_lease
@@ -99,13 +98,14 @@ impl RackRedirects {
             && asked.key_filter == KeyFilter::default()
             && (broker.topic_error(origin, &topic.topic, topic.topic_id, asked.partition)).is_none()
             && leader_epoch_error(cx.replica, asked.current_leader_epoch).is_none()
-            && (log_start_offset..=high_watermark).contains(&offset);
+            && (log_start_offset..=raft.high_watermark()?).contains(&offset);
         if !may_redirect {
             return None;
         }
         let consumer = self.consumers.entry(requester.connection());
         let (_, backoff) = consumer.or_insert((requester, RedirectBackoff::default()));
-        if !backoff.on_fetch(now, offset) {
+        let high_watermark = cx.replica.consumer_high_watermark()?;
+        if !backoff.on_fetch(now, offset, high_watermark) {
             return None;
         }
         let in_rack = nodes.peers_in_rack(&request.rack_id);
@@ -177,18 +177,21 @@ struct RedirectBackoff {
     next_search_at: Instant,
     /// The time and the fetch offset of the last redirect, until the consumer returns.
     redirected: Option<(Instant, Offset)>,
-    /// How long the leader served the consumer after its last return.
+    /// How long the leader served the consumer after its last return, or 0 if that was no failure.
     backoff_ms: u64,
 }
 
 impl RedirectBackoff {
-    /// Records a Fetch at the leader. Returns whether to look for a replica now.
-    fn on_fetch(&mut self, now: Instant, offset: Offset) -> bool {
+    /// Records a Fetch at the leader, whose readable records end at `end`. Returns whether to look
+    /// for a replica now.
+    fn on_fetch(&mut self, now: Instant, offset: Offset, end: Offset) -> bool {
         if let Some((at, from)) = self.redirected.take() {
-            let has_failed = offset == from && now.ms_since(at) < FAILED_REDIRECT_MAX_MS;
-            let backoff_ms = if has_failed { 2 * self.backoff_ms } else { 0 };
-            self.backoff_ms = backoff_ms.clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS);
-            self.next_search_at = now.plus_ms(self.backoff_ms);
+            if offset == from && (offset < end || now.ms_since(at) < REFUSAL_DELAY_MAX_MS) {
+                self.backoff_ms = (2 * self.backoff_ms).clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS);
+                self.next_search_at = now.plus_ms(self.backoff_ms);
+            } else {
+                self.backoff_ms = 0;
+            }
         }
         let is_due = now >= self.next_search_at;
         if is_due {
@@ -207,25 +210,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backoff_doubles_while_redirects_yield_nothing_and_resets_after_progress_or_a_long_stay() {
+    fn backoff_doubles_while_redirects_fail_and_ends_after_progress_or_an_idle_stay() {
         let mut backoff = RedirectBackoff::default();
         let (mut now, mut offset) = (Instant(0), Offset(5));
-        assert!(backoff.on_fetch(now, offset));
         // Returns the seconds for which the leader serves a consumer that comes back.
-        let mut stay_after_return = |away_ms, records| {
+        let mut stay_after_return = |away_ms, read, unread| {
             backoff.on_redirect(now, offset);
-            (now, offset) = (now.plus_ms(away_ms), Offset(offset.0 + records));
+            (now, offset) = (now.plus_ms(away_ms), Offset(offset.0 + read));
             let returned_at = now;
-            while !backoff.on_fetch(now, offset) {
+            while !backoff.on_fetch(now, offset, Offset(offset.0 + unread)) {
                 now = now.plus_ms(500);
             }
             now.ms_since(returned_at) / 1_000
         };
-        let stays = [(); 10].map(|()| stay_after_return(10, 0));
+        let stays = [(); 10].map(|()| stay_after_return(10, 0, 0));
         assert_eq!(stays, [2, 4, 8, 16, 32, 64, 128, 256, 300, 300]);
-        assert_eq!(stay_after_return(10, 1), 2);
-        assert_eq!(stay_after_return(30_000, 0), 4);
-        assert_eq!(stay_after_return(300_000, 0), 2);
+        assert_eq!(stay_after_return(10_000, 1, 1), 0, "it has read a record");
+        assert_eq!(stay_after_return(30_000, 0, 1), 2, "it has timed out");
+        assert_eq!(stay_after_return(10_000, 0, 0), 0, "the log is idle");
     }
 
     #[test]

@@ -140,6 +140,8 @@ public final class Client {
     }
 
     private static void consume(Properties settings, String topic) {
+        settings.put("client.id", System.getenv().getOrDefault("QUORATE_CLIENT_ID", ""));
+        settings.put("client.rack", System.getenv().getOrDefault("QUORATE_CLIENT_RACK", ""));
         TopicPartition partition = new TopicPartition(topic, 0);
         try (KafkaConsumer<String, String> consumer = consumer(settings)) {
             consumer.assign(List.of(partition));

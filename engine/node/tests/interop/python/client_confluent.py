@@ -89,6 +89,8 @@ def consume(bootstrap, topic):
         "bootstrap.servers": bootstrap,
         "group.id": "unused",
         "enable.auto.commit": False,
+        "client.id": os.environ.get("QUORATE_CLIENT_ID", "rdkafka"),
+        "client.rack": os.environ.get("QUORATE_CLIENT_RACK", ""),
         "debug": DEBUG,
         **ACCESS,
     }

@@ -33,6 +33,10 @@ pub(super) fn fetch_error_response(
     // Report the filter's progress first. The client's next Fetch gets the error.
     if !reader.has_skipped_records() {
         reader.partition_mut().error_code = error_for_version(ApiKey::Fetch, origin.version, error);
+        if !error.is_none() && reader.replica_lag_max_ms.is_some() {
+            reader.partition_mut().preferred_read_replica =
+                broker.fallback_read_node().unwrap_or(-1);
+        }
     }
     fill_response_offsets(broker, replica, &mut reader);
     add_leader_hint_to_fetch(broker, replica, origin, &mut reader.response);

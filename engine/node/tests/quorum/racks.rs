@@ -1,0 +1,207 @@
+//! Tests how the nodes report `broker.rack`, and how the leader chooses a replica for a consumer's
+//! rack (KIP-392). `interop/racks.rs` tests the same with Kafka's clients.
+
+use crate::common::{
+    AuthMethod, Secured, TOPIC, TestResult, WAIT_TIMEOUT, call, run, voters, wait_for,
+};
+use crate::quorum::transfer::ensure_leader;
+use quorate_client::blocking_client::BlockingClient;
+use quorate_raft::{ErrorCode, NodeId, Offset};
+use quorate_testbed::{Voters, VotersBuilder};
+use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use quorate_wire::describe_topic_partitions::{
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
+};
+use quorate_wire::fetch::{
+    FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
+};
+use quorate_wire::metadata::{MetadataRequest, MetadataResponse};
+use quorate_wire::{ApiRequest, Uuid};
+use std::collections::BTreeMap;
+
+/// Describes three voters and observers for the remaining `racks`. Node N gets entry N - 1, where
+/// an empty name means no rack.
+fn nodes_in(racks: &[&str]) -> VotersBuilder {
+    let nodes = voters(3).observers(racks.len() as u16 - 3);
+    (1..).zip(racks).fold(nodes, |nodes, (id, rack)| {
+        nodes.setting_of(id, format!("broker.rack={rack}"))
+    })
+}
+
+/// Waits until the Metadata of node `id` lists exactly the nodes of `racks`, with those racks.
+fn wait_for_racks(nodes: &Voters, id: NodeId, racks: &[&str]) -> MetadataResponse {
+    let named = |rack: &&str| (!rack.is_empty()).then(|| rack.to_string());
+    let expected = BTreeMap::from_iter((1..).zip(racks.iter().map(named)));
+    let request = MetadataRequest {
+        topics: None,
+        ..Default::default()
+    };
+    wait_for(&format!("node {id} reports the racks {racks:?}"), || {
+        let metadata: MetadataResponse = call(nodes.port(id), request.clone());
+        let listed = metadata.brokers.iter();
+        let listed = listed.map(|node| (node.node_id, node.rack.clone()));
+        (BTreeMap::from_iter(listed) == expected).then_some(metadata)
+    })
+}
+
+/// One connection that sends the Fetches of a Kafka consumer.
+struct Consumer {
+    connection: BlockingClient,
+    rack: &'static str,
+}
+
+impl Consumer {
+    fn connect(nodes: &Voters, id: NodeId, rack: &'static str) -> Self {
+        let (port, security) = (nodes.port(id), &Default::default());
+        let connection =
+            BlockingClient::connect("127.0.0.1", port, "racks", WAIT_TIMEOUT, security);
+        let connection = connection.expect("a node");
+        Self { connection, rack }
+    }
+
+    fn fetch_response(&mut self, offset: i64) -> FetchResponse {
+        let partition = FetchPartition {
+            fetch_offset: Offset(offset),
+            partition_max_bytes: 1 << 20,
+            ..Default::default()
+        };
+        let request = FetchRequest {
+            rack_id: self.rack.to_owned(),
+            topics: vec![FetchTopic {
+                topic: TOPIC.to_owned(),
+                topic_id: Uuid(1_u128.to_be_bytes()),
+                partitions: vec![partition],
+            }],
+            ..Default::default()
+        };
+        let response = self.connection.ask(&ApiRequest::from(request));
+        let response = response.expect("a response").try_into();
+        response.ok().expect("a Fetch response")
+    }
+
+    fn fetch(&mut self, offset: i64) -> FetchPartitionResponse {
+        self.fetch_response(offset).responses[0]
+            .partitions
+            .remove(0)
+    }
+
+    /// Fetches until the leader redirects this consumer, and returns the replica.
+    fn wait_for_redirect(&mut self) -> NodeId {
+        let response = wait_for("a redirect", || {
+            Some(self.fetch(0)).filter(|response| response.preferred_read_replica >= 0)
+        });
+        assert_eq!(response.error_code, ErrorCode::NONE);
+        assert!(response.records.iter().all(|part| part.is_empty()));
+        response.preferred_read_replica
+    }
+
+    /// Fetches until the node responds without an error, and asserts that it sends records.
+    #[track_caller]
+    fn assert_served(&mut self) {
+        let response = wait_for("a response without an error", || {
+            Some(self.fetch(0)).filter(|response| response.error_code.is_none())
+        });
+        assert_eq!(response.preferred_read_replica, -1, "{:?}", self.rack);
+        assert!(response.records.iter().any(|part| !part.is_empty()));
+    }
+}
+
+#[test]
+fn every_node_reports_the_racks_and_follows_their_changes() -> TestResult {
+    let racks = ["a", "zone b", "", "d", ""];
+    let mut nodes = nodes_in(&racks).start()?;
+    ensure_leader(&nodes, 1);
+    for id in 1..=5 {
+        let mut metadata = wait_for_racks(&nodes, id, &racks);
+        let partition = metadata.topics[0].partitions.remove(0);
+        assert_eq!(partition.replica_nodes, [1, 2, 3, 4]);
+        assert_eq!(partition.isr_nodes, [1, 2, 3, 4]);
+    }
+    let cluster: DescribeClusterResponse = call(nodes.port(1), DescribeClusterRequest::default());
+    let described = cluster.brokers.iter();
+    let described = described.map(|node| node.rack.as_deref().unwrap_or_default());
+    assert_eq!(Vec::from_iter(described), racks);
+    let request = DescribeTopicPartitionsRequest::default();
+    let topics: DescribeTopicPartitionsResponse = call(nodes.port(1), request);
+    assert_eq!(topics.topics[0].partitions[0].replica_nodes, [1, 2, 3]);
+    let refusal = Consumer::connect(&nodes, 2, "").fetch_response(0);
+    assert_eq!(refusal.node_endpoints[0].rack.as_deref(), Some("a"));
+
+    for (id, rack) in [(2, ""), (3, "c"), (4, "e")] {
+        nodes.stop(id)?;
+        nodes.set(id, &format!("broker.rack={rack}"))?;
+        nodes.restart(id)?;
+    }
+    for id in 1..=5 {
+        wait_for_racks(&nodes, id, &["a", "", "c", "e", ""]);
+    }
+    Ok(())
+}
+
+#[test]
+fn describe_shows_the_racks_of_a_secured_quorum() -> TestResult {
+    let secured = Secured::of(nodes_in(&["a", "b", ""]))?;
+    let describe = |arguments: &[&str]| -> TestResult<String> {
+        let command = secured.client(AuthMethod::Certificate, arguments)?;
+        Ok(run(command, "", WAIT_TIMEOUT).expect_success())
+    };
+    wait_for("both racks", || {
+        let table = describe(&["quorum", "describe"]).ok()?;
+        (table.contains("  rack a\n") && table.contains("  rack b\n")).then_some(())
+    });
+    let json = describe(&["quorum", "describe", "--json"])?;
+    let json: serde_json::Value = serde_json::from_str(&json)?;
+    let racks = [0, 1, 2].map(|index| json["voters"][index]["rack"].as_str());
+    assert_eq!(racks, [Some("a"), Some("b"), None]);
+    Ok(())
+}
+
+#[test]
+fn leader_spreads_consumers_over_the_live_replicas_of_their_rack() -> TestResult {
+    let racks = ["a", "a", "b", "b"];
+    let mut nodes = nodes_in(&racks).start()?;
+    ensure_leader(&nodes, 1);
+    nodes.append("one\n")?;
+    wait_for_racks(&nodes, 1, &racks);
+    for rack in ["", "a", "unknown"] {
+        Consumer::connect(&nodes, 1, rack).assert_served();
+    }
+    let choose = |nodes: &Voters| Consumer::connect(nodes, 1, "b").wait_for_redirect();
+    wait_for("consumers alternate between the replicas", || {
+        ([(); 4].map(|()| choose(&nodes)) == [3, 4, 3, 4]).then_some(())
+    });
+    // A replica neither redirects nor decides that an offset is out of range.
+    Consumer::connect(&nodes, 2, "b").assert_served();
+    let beyond = Consumer::connect(&nodes, 1, "b").fetch(1 << 40);
+    assert_eq!(beyond.error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
+    let beyond = Consumer::connect(&nodes, 4, "b").fetch(1 << 40);
+    assert_ne!(beyond.error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
+    assert_eq!(beyond.preferred_read_replica, 1);
+
+    // A replica that lacks the consumer's offset is passed over, although it is in contact.
+    nodes.pause(4)?;
+    nodes.append("two\n")?;
+    let end = nodes.leader()?.high_watermark.0;
+    for _ in 0..4 {
+        let response = Consumer::connect(&nodes, 1, "b").fetch(end);
+        assert_ne!(response.preferred_read_replica, 4);
+    }
+    nodes.kill(4)?;
+    wait_for("the dead observer gets no consumers", || {
+        ([(); 4].map(|()| choose(&nodes)) == [3; 4]).then_some(())
+    });
+    Ok(())
+}
+
+#[test]
+fn leader_serves_a_consumer_that_returns_and_redirects_it_again_later() -> TestResult {
+    let nodes = nodes_in(&["a", "b", "c"]).start()?;
+    ensure_leader(&nodes, 1);
+    nodes.append("one\n")?;
+    let mut consumer = Consumer::connect(&nodes, 1, "b");
+    for _ in 0..2 {
+        assert_eq!(consumer.wait_for_redirect(), 2);
+        consumer.assert_served();
+    }
+    Ok(())
+}
