@@ -5,6 +5,7 @@
 //! - `appender`, `library` and `reader` use `quorate-client`.
 //! - `grpc`, `librdkafka` and `nats` are the clients of other systems.
 //! - `key_calls` is the key-value workload, with `etcd_keys` and `nats_keys` for the rivals.
+//! - `readers` follows the log of Quorate or etcd on many connections, in a child process.
 //! - `failover_writers` is a light load that retries at the next node, for Quorate and etcd alike.
 
 pub(crate) mod appender;
@@ -25,6 +26,7 @@ pub(crate) mod nats_keys;
 #[cfg(not(feature = "peers"))]
 mod not_built;
 pub(crate) mod reader;
+pub(crate) mod readers;
 pub(crate) mod session;
 pub(crate) mod writers;
 

@@ -26,7 +26,9 @@ mod systems;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use commands::commit_cost::{costs, echo, loops, stages, writes};
-use commands::comparisons::{compare, etcd_api, keys, kubernetes, libraries, rivals, volumes};
+use commands::comparisons::{
+    compare, etcd_api, keys, kubernetes, libraries, readers, rivals, volumes,
+};
 use commands::help;
 use commands::local_quorum::{
     disturbed, failover, reading, scale, secured, settings, slow_voter, timeline, transfer,
@@ -112,6 +114,15 @@ enum Command {
     ///
     /// Run `bench/peers/get` first, and build with `--features peers`.
     Keys(keys::Arguments),
+    /// Compare what many readers cost a commit with an older build and with etcd, in one run
+    ///
+    /// The command measures commit latency, the readers' delay and the leader's CPU time. Times in
+    /// its last table are in ms. For etcd, run `bench/peers/get` first, and build with `--features
+    /// peers`.
+    Readers(readers::Arguments),
+    /// The process that `readers` starts for its readers
+    #[command(hide = true)]
+    ReaderProcess,
     /// Measure memory, start, get and list of one voter, by the number of its keys
     KeyIndex(key_index::Arguments),
     /// Compare the embedded engine with openraft and dragonboat, in one run
@@ -197,6 +208,7 @@ fn run(command: Command) -> Outcome<()> {
             | Command::FloorMember(_)
             | Command::Kubernetes(_)
             | Command::LibraryNode(_)
+            | Command::ReaderProcess
             | Command::Report(_)
     ) {
         output::show_progress();
@@ -214,6 +226,8 @@ fn run(command: Command) -> Outcome<()> {
         Command::Commit(arguments) => commit::run(&arguments),
         Command::Compare(arguments) => compare::run(&arguments),
         Command::Costs(arguments) => costs::run(&arguments),
+        Command::Readers(arguments) => readers::run(&arguments),
+        Command::ReaderProcess => clients::readers::serve(),
         Command::Reading(arguments) => reading::run(&arguments),
         Command::Scale(arguments) => scale::run(&arguments),
         Command::Disturbed(arguments) => disturbed::run(&arguments),

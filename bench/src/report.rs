@@ -13,6 +13,7 @@ mod kubernetes;
 mod libraries;
 mod origin;
 mod performance;
+mod readers;
 mod security;
 mod snapshots;
 mod storage;
@@ -35,20 +36,21 @@ const PUBLISHED_DIR: &str = "perf-reports";
 const QUICK_REPORT_DIR: &str = "target/perf-reports";
 
 /// The pages of `report all`.
-const PAGES: [&str; 10] = [
+const PAGES: [&str; 11] = [
     "performance",
     "etcd",
     "kubernetes",
     "libraries",
     "failover",
     "defects",
+    "readers",
     "keys",
     "security",
     "snapshots",
     "storage",
 ];
 
-const TOPICS: [&str; 14] = [
+const TOPICS: [&str; 15] = [
     "all",
     "performance",
     "scale",
@@ -57,6 +59,7 @@ const TOPICS: [&str; 14] = [
     "functions",
     "failover",
     "defects",
+    "readers",
     "snapshots",
     "security",
     "keys",
@@ -89,8 +92,8 @@ pub(crate) struct Arguments {
     /// The same for the report `defects`, whose parts are the values of `failover --defect`
     #[arg(long, value_delimiter = ',', hide_possible_values = true)]
     defect: Vec<Defect>,
-    /// Measure nothing, and write the report `performance`, `kubernetes` or `defects` again from
-    /// its CSV files
+    /// Measure nothing, and write the report `performance`, `kubernetes`, `defects` or `readers`
+    /// again from its CSV files
     #[arg(long, conflicts_with_all = ["part", "kubernetes_part", "defect"])]
     redraw: bool,
     /// Skip the pages and parts that have already been measured with this commit
@@ -102,10 +105,13 @@ pub(crate) struct Arguments {
     /// Directory into which `bench/peers/get` put the other systems
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
-    /// Program of the voters, for the reports `keys` and `defects`. Default: `quorate` beside this
-    /// program
+    /// Program of the voters, for the reports `keys`, `defects` and `readers`. Default: `quorate`
+    /// beside this program
     #[arg(long, value_name = "PATH")]
     quorate: Option<String>,
+    /// An older `quorate` program, with which the report `readers` compares
+    #[arg(long, value_name = "PATH")]
+    baseline: Option<PathBuf>,
     /// Program of quorate-etcd, for the report `defects`. Default: the one beside this program
     #[arg(long, value_name = "PATH")]
     quorate_etcd: Option<PathBuf>,
@@ -123,8 +129,13 @@ fn today() -> String {
 
 /// Writes a report, and prints the path of its page.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    if arguments.quorate.is_some() && !matches!(&*arguments.topic, "keys" | "defects") {
-        return Err("only the reports `keys` and `defects` take --quorate. Leave it out".into());
+    let topic = &*arguments.topic;
+    if arguments.quorate.is_some() && !matches!(topic, "keys" | "defects" | "readers") {
+        let error = "only the reports `keys`, `defects` and `readers` take --quorate. Leave it out";
+        return Err(error.into());
+    }
+    if arguments.baseline.is_some() && !matches!(topic, "readers" | "all") {
+        return Err("only the report `readers` takes --baseline. Leave it out".into());
     }
     let names_member = arguments.quorate_etcd.is_some() || arguments.etcd.is_some();
     if names_member && arguments.topic != "defects" {
@@ -162,7 +173,11 @@ fn write(report: Report<'_>) -> Outcome<()> {
         fs::read_to_string(&path).is_ok_and(|page| page.contains(&origin::current_build_phrase()))
     };
     let keeps_page = if report.arguments.redraw {
-        !(report.page_name() == "defects" && defects::has_data(&report))
+        match report.page_name() {
+            "defects" => !defects::has_data(&report),
+            "readers" => !readers::has_data(&report),
+            _ => true,
+        }
     } else {
         report.arguments.resume && is_current()
     };
@@ -185,10 +200,11 @@ fn write(report: Report<'_>) -> Outcome<()> {
         "kubernetes" => kubernetes::write(&report)?,
         "keys" => keys::write(&report)?,
         "defects" => defects::write(&report)?,
+        "readers" => readers::write(&report)?,
         _ => failover::write(&report)?,
     };
     fs::write(&path, text)?;
-    if matches!(report.page_name(), "failover" | "defects") {
+    if matches!(report.page_name(), "failover" | "defects" | "readers") {
         performance::update_front_page(&report)?;
     }
     println!("{}", path.display());

@@ -134,7 +134,7 @@ impl Writer {
                     write_and_read(stream, session).await?;
                 }
             }
-            Connection::Etcd(connection) => connection.put(&self.key, &self.value).await?,
+            Connection::Etcd(connection) => _ = connection.put(&self.key, &self.value).await?,
         }
         self.connection = Some(connection);
         Ok(())

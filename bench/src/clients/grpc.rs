@@ -7,6 +7,7 @@ use crate::measure::tasks::{self, block_on, retry};
 use crate::measure::{Latencies, Outcome, Plan};
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::client::SendRequest;
+use h2::{RecvStream, SendStream};
 use http::{HeaderMap, Method, Request, Version};
 use prost::Message;
 use std::time::Duration;
@@ -16,6 +17,9 @@ use tokio::time::timeout;
 
 pub(crate) const PUT_PATH: &str = "/etcdserverpb.KV/Put";
 const STATUS_PATH: &str = "/etcdserverpb.Maintenance/Status";
+
+/// The size of the compression flag and the length that precede each gRPC message.
+pub(crate) const FRAME_HEADER_BYTES: usize = 5;
 
 /// The number of keys that each client cycles through.
 const KEYS_PER_CLIENT: usize = 10_000;
@@ -102,7 +106,7 @@ impl Writer {
             value: self.value.clone(),
         };
         self.put_count += 1;
-        put(&self.connection, &request).await
+        put(&self.connection, &request).await.map(drop)
     }
 }
 
@@ -146,7 +150,8 @@ impl PutConnection {
         connect(endpoint).await.map(Self)
     }
 
-    pub(crate) async fn put(&self, key: &Bytes, value: &Bytes) -> Outcome<()> {
+    /// Writes a key, and returns its new revision.
+    pub(crate) async fn put(&self, key: &Bytes, value: &Bytes) -> Outcome<i64> {
         let request = PutRequest {
             key: key.clone(),
             value: value.clone(),
@@ -155,12 +160,12 @@ impl PutConnection {
     }
 }
 
-async fn put(connection: &SendRequest<Bytes>, request: &PutRequest) -> Outcome<()> {
+async fn put(connection: &SendRequest<Bytes>, request: &PutRequest) -> Outcome<i64> {
     let response: Response = call_unary(connection, PUT_PATH, request).await?;
-    if response.header.is_none_or(|header| header.revision == 0) {
-        return Err("the response to a put has no revision".into());
-    }
-    Ok(())
+    let header = response.header.filter(|header| header.revision != 0);
+    Ok(header
+        .ok_or("the response to a put has no revision")?
+        .revision)
 }
 
 pub(crate) async fn connect(endpoint: &str) -> Outcome<SendRequest<Bytes>> {
@@ -178,12 +183,13 @@ pub(crate) async fn connect(endpoint: &str) -> Outcome<SendRequest<Bytes>> {
     Ok(requests)
 }
 
-/// Makes a unary gRPC call to `path` and decodes the response.
-pub(crate) async fn call_unary<R: Message + Default>(
+/// Starts a gRPC call to `path` with its first message, and waits for the response's headers.
+pub(crate) async fn start_call(
     connection: &SendRequest<Bytes>,
     path: &str,
     message: &impl Message,
-) -> Outcome<R> {
+    is_last_message: bool,
+) -> Outcome<(SendStream<Bytes>, RecvStream)> {
     let request = Request::builder()
         .method(Method::POST)
         .version(Version::HTTP_2)
@@ -193,15 +199,23 @@ pub(crate) async fn call_unary<R: Message + Default>(
         .body(())?;
     let mut connection = connection.clone().ready().await?;
     let (response, mut body) = connection.send_request(request, false)?;
-    // A gRPC frame starts with a compression flag and the message length.
-    let mut framed = BytesMut::with_capacity(5 + message.encoded_len());
+    let mut framed = BytesMut::with_capacity(FRAME_HEADER_BYTES + message.encoded_len());
     framed.put_u8(0);
     framed.put_u32(u32::try_from(message.encoded_len())?);
     message.encode(&mut framed)?;
-    body.send_data(framed.freeze(), true)?;
+    body.send_data(framed.freeze(), is_last_message)?;
     let response = response.await?;
     check_status(response.headers())?;
-    let mut stream = response.into_body();
+    Ok((body, response.into_body()))
+}
+
+/// Makes a unary gRPC call to `path` and decodes the response.
+pub(crate) async fn call_unary<R: Message + Default>(
+    connection: &SendRequest<Bytes>,
+    path: &str,
+    message: &impl Message,
+) -> Outcome<R> {
+    let (_requests, mut stream) = start_call(connection, path, message, true).await?;
     let mut answer = BytesMut::new();
     while let Some(data) = stream.data().await {
         let data = data?;
@@ -211,7 +225,9 @@ pub(crate) async fn call_unary<R: Message + Default>(
     if let Some(trailers) = stream.trailers().await? {
         check_status(&trailers)?;
     }
-    Ok(R::decode(answer.get(5..).unwrap_or_default())?)
+    Ok(R::decode(
+        answer.get(FRAME_HEADER_BYTES..).unwrap_or_default(),
+    )?)
 }
 
 /// Returns an error if `headers` contain a nonzero gRPC status. The status is in the trailers, or

@@ -13,6 +13,15 @@ pub(crate) mod etcd_keys {
     }
 }
 
+pub(crate) mod etcd_watch {
+    use super::*;
+    use std::convert::Infallible;
+
+    pub(crate) async fn follow<S, R>(_: &S, _: usize, _: &R) -> Outcome<Infallible> {
+        Err(NO_PEERS_ERROR.into())
+    }
+}
+
 pub(crate) mod grpc {
     use super::*;
 
@@ -35,7 +44,7 @@ pub(crate) mod grpc {
             require_peers().map(|()| Self)
         }
 
-        pub(crate) async fn put(&self, _: &Bytes, _: &Bytes) -> Outcome<()> {
+        pub(crate) async fn put(&self, _: &Bytes, _: &Bytes) -> Outcome<i64> {
             Err(NO_PEERS_ERROR.into())
         }
     }

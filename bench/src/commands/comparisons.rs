@@ -5,5 +5,6 @@ pub(crate) mod etcd_api;
 pub(crate) mod keys;
 pub(crate) mod kubernetes;
 pub(crate) mod libraries;
+pub(crate) mod readers;
 pub(crate) mod rivals;
 pub(crate) mod volumes;

@@ -5,6 +5,7 @@ use super::meter::parse_field;
 use quorate_engine::start::flush_probe::device_of;
 use quorate_ring::{Engine, Ring, RingConfig};
 use quorate_storage::check_data_dir;
+use rustix::process::{Resource, getrlimit, setrlimit};
 use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
@@ -24,6 +25,13 @@ pub(crate) fn new_ring(entries: u32) -> Outcome<Ring> {
 
 pub(crate) fn has_uring() -> bool {
     io_engine() == Engine::Uring
+}
+
+/// Lets this process and its children open as many files and sockets as the system permits.
+pub(crate) fn raise_open_files_limit() -> Outcome<()> {
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    Ok(setrlimit(Resource::Nofile, files)?)
 }
 
 /// Describes the CPU, memory and kernel, and the disk that holds `dir`.

@@ -12,5 +12,6 @@ mod interruption;
 mod kubernetes;
 mod layout;
 mod load;
+mod readers;
 mod report;
 mod rivals;

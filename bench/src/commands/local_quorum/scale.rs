@@ -5,6 +5,7 @@ use crate::clients::consumer::Consumer;
 use crate::clients::load;
 use crate::clients::reader::{fill_keys, fill_log};
 use crate::commands::CommonArguments;
+use crate::measure::machine::raise_open_files_limit;
 use crate::measure::meter::{cpu_seconds, memory_bytes};
 use crate::measure::table::nan_if_null;
 use crate::measure::tasks::{concurrently, retry};
@@ -14,7 +15,6 @@ use crate::systems::quorate::Quorum;
 use clap::ValueEnum;
 use rustix::buffer::spare_capacity;
 use rustix::event::epoll;
-use rustix::process::{Resource, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use std::{fs, io};
@@ -78,9 +78,7 @@ pub(crate) struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let mut files = getrlimit(Resource::Nofile);
-    files.current = files.maximum;
-    setrlimit(Resource::Nofile, files)?;
+    raise_open_files_limit()?;
     let kinds = Dimension::value_variants().iter();
     let mut rows = Vec::new();
     for &work in kinds.filter(|work| arguments.by.is_empty() || arguments.by.contains(work)) {

@@ -1,0 +1,169 @@
+//! A reader of Quorate that sends the Fetches of `quorate-client`, but decodes no values.
+
+use super::{Receipts, Spec, monotonic_ns, own_prefix};
+use crate::clients::TOPIC;
+use crate::measure::Outcome;
+use quorate_client::outbound::Outbound;
+use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, batches, keyed_records};
+use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::fetch::{FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic};
+use quorate_wire::metadata::MetadataRequest;
+use quorate_wire::{ApiRequest, ApiResponse, Uuid};
+use std::cell::RefCell;
+use std::convert::Infallible;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+/// The time for which `quorate-client` lets a node hold a Fetch.
+const LONG_POLL_MS: usize = 500;
+const FETCH_BYTES: i32 = 1 << 20;
+const READ_BUFFER_BYTES: usize = 64 << 10;
+
+/// Runs reader `number` until it fails.
+pub(super) async fn follow(
+    spec: &Spec,
+    number: usize,
+    receipts: &RefCell<Receipts>,
+) -> Outcome<Infallible> {
+    let mut connection = Connection::open(spec.server_of(number)).await?;
+    let topic_id = connection.topic_id().await?;
+    let mut request = ApiRequest::from(first_fetch(spec, number, topic_id));
+    // Readers that start together would all poll again at the same moment, and an idle node would
+    // work in bursts. A first wait of a different length for each reader spreads that work evenly.
+    let mut wait_ms = LONG_POLL_MS * (number + 1) / spec.count;
+    loop {
+        let response = connection.call(&request).await?;
+        let now = monotonic_ns();
+        let response = fetched_partition(&response)?;
+        let ApiRequest::Fetch(fetch) = &mut request else {
+            unreachable!("the request was made from a Fetch");
+        };
+        fetch.max_wait_ms = i32::try_from(std::mem::replace(&mut wait_ms, LONG_POLL_MS))?;
+        let next = &mut fetch.topics[0].partitions[0];
+        let mut receipts = receipts.borrow_mut();
+        receipts.is_connected = true;
+        for part in &response.records {
+            for batch in batches(part) {
+                let (header, range) = batch?;
+                next.fetch_offset = header.end_offset();
+                add_batch(&mut receipts, &header, &part[range], now)?;
+            }
+        }
+        next.fetch_offset = next.fetch_offset.max(response.next_offset);
+        if spec.has_own_prefixes {
+            next.tombstones_from = next.fetch_offset;
+        }
+    }
+}
+
+fn add_batch(receipts: &mut Receipts, header: &BatchHeader, batch: &[u8], now: u64) -> Outcome<()> {
+    if header.is_control() {
+        return Ok(());
+    }
+    if header.count - 1 == header.last_offset_delta {
+        receipts.add(header.base_offset.0..header.end_offset().0, now);
+        return Ok(());
+    }
+    // A key filter has removed some records, so the header does not tell which ones are left.
+    for record in keyed_records(header, &batch[BATCH_HEADER_BYTES..]) {
+        let offset = record?.offset.0;
+        receipts.add(offset..offset + 1, now);
+    }
+    Ok(())
+}
+
+/// Returns a Fetch that does not wait, so that its response shows that the node serves the reader.
+fn first_fetch(spec: &Spec, number: usize, topic_id: Uuid) -> FetchRequest {
+    let mut partition = FetchPartition {
+        fetch_offset: Offset(spec.first_version),
+        partition_max_bytes: FETCH_BYTES,
+        ..Default::default()
+    };
+    partition.key_filter.prefix = spec.has_own_prefixes.then(|| own_prefix(number).into());
+    let topic = FetchTopic {
+        topic: TOPIC.to_owned(),
+        topic_id,
+        partitions: vec![partition],
+    };
+    let mut request = FetchRequest {
+        min_bytes: 1,
+        topics: vec![topic],
+        ..Default::default()
+    };
+    if spec.reads_from_replicas {
+        // A replica serves only consumers that ask for it, for example by naming any rack.
+        request.rack_id = "bench".to_owned();
+    }
+    request
+}
+
+fn fetched_partition(response: &ApiResponse) -> Outcome<&FetchPartitionResponse> {
+    let ApiResponse::Fetch(response) = response else {
+        return Err("the response to a Fetch belongs to another API".into());
+    };
+    let mut partitions = response.responses.iter().flat_map(|one| &one.partitions);
+    let partition = partitions.next().ok_or("a response has no partition")?;
+    match partition.error_code {
+        // A replica may not know yet that the reader's offset is committed.
+        ErrorCode::NONE | ErrorCode::OFFSET_NOT_AVAILABLE => Ok(partition),
+        error => Err(format!("a Fetch failed with error {error}").into()),
+    }
+}
+
+struct Connection {
+    stream: TcpStream,
+    outbound: Outbound,
+    buffer: Vec<u8>,
+}
+
+impl Connection {
+    async fn open(address: &str) -> Outcome<Self> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        let mut connection = Self {
+            stream,
+            outbound: Outbound::new("quorate-bench"),
+            buffer: Vec::with_capacity(READ_BUFFER_BYTES),
+        };
+        while connection.outbound.next_response()?.is_none() && !connection.outbound.is_ready() {
+            connection.write_and_read().await?;
+        }
+        Ok(connection)
+    }
+
+    async fn topic_id(&mut self) -> Outcome<Uuid> {
+        let all_topics = MetadataRequest {
+            topics: None,
+            ..Default::default()
+        };
+        let ApiResponse::Metadata(response) = self.call(&all_topics.into()).await? else {
+            return Err("the response to a Metadata request belongs to another API".into());
+        };
+        let mut topics = response.topics.iter();
+        let topic = topics.find(|topic| topic.name.as_deref() == Some(TOPIC));
+        Ok(topic.ok_or("the node does not list its topic")?.topic_id)
+    }
+
+    async fn call(&mut self, request: &ApiRequest) -> Outcome<ApiResponse> {
+        self.outbound.enqueue(request, 0)?;
+        loop {
+            self.write_and_read().await?;
+            if let Some((_, response)) = self.outbound.next_response()? {
+                return Ok(response);
+            }
+        }
+    }
+
+    async fn write_and_read(&mut self) -> Outcome<()> {
+        if let Some(output) = self.outbound.take_output() {
+            self.stream.write_all(&output).await?;
+            self.outbound.recycle(output);
+        }
+        self.buffer.clear();
+        if self.stream.read_buf(&mut self.buffer).await? == 0 {
+            return Err("the node has closed the connection".into());
+        }
+        self.outbound.received(&self.buffer);
+        Ok(())
+    }
+}
