@@ -6,6 +6,7 @@ mod causes;
 use crate::error::{Address, ClientError};
 use crate::leader;
 use crate::options::ClientOptions;
+use crate::retry::jittered;
 use crate::search::Search;
 use crate::session::Session;
 use crate::successor::{NEW_LEADER_PROBE_DELAY, NewLeaderDetector, poll_any};
@@ -18,7 +19,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Minimum backoff before querying a node again that reported no usable leader.
+/// Initial backoff before querying a node again that reported no usable leader.
 const REQUERY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The length of a search after which nodes are asked why they have no leader. An ordinary election
@@ -165,7 +166,7 @@ impl LeaderDiscovery {
             let address = candidates[index].clone();
             Box::pin(async move {
                 if let Some(pause) = pause {
-                    sleep(pause).await;
+                    sleep(jittered(pause)).await;
                 }
                 let log_id = lock_ignoring_poison(&self.routing_state)
                     .quorum_view

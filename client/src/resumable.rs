@@ -1,7 +1,7 @@
 //! Building blocks for calls that follow the quorum for as long as the application runs.
 
 use crate::key_error::KeyError;
-use crate::retry::BACKOFF_MAX;
+use crate::retry::{BACKOFF_MAX, jittered};
 use std::pin::Pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -74,7 +74,7 @@ impl FollowRetryState {
         if !is_repeated_refusal {
             tracing::warn!(%error, "cannot follow the quorum: trying again");
         }
-        sleep(BACKOFF_MAX).await;
+        sleep(jittered(BACKOFF_MAX)).await;
         Ok(())
     }
 }

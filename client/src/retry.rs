@@ -1,4 +1,4 @@
-//! Retries with exponential backoff and a deadline.
+//! Retries with exponential backoff, jitter and a deadline.
 
 use crate::error::ClientError;
 use std::time::Duration;
@@ -9,6 +9,13 @@ pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(20);
 
 /// Maximum retry backoff, kept short so that a new leader is found quickly.
 pub(crate) const BACKOFF_MAX: Duration = Duration::from_millis(500);
+
+/// Returns a random time between half of `pause` and one and a half times `pause`, so that the
+/// clients that one fault has hit do not retry in step.
+pub(crate) fn jittered(pause: Duration) -> Duration {
+    let random = u16::from_be_bytes(quorate_security::random());
+    pause.mul_f64(0.5 + f64::from(random) / f64::from(u16::MAX))
+}
 
 /// The retry state of one call.
 pub(crate) struct Retry {
@@ -66,8 +73,21 @@ impl Retry {
             }));
         }
         self.last_error_with_message = Some(error).filter(ClientError::has_server_message);
-        tokio::time::sleep(self.next_backoff).await;
+        let left = self.deadline.saturating_sub(self.started_at.elapsed());
+        tokio::time::sleep(jittered(self.next_backoff).min(left)).await;
         self.next_backoff = (2 * self.next_backoff).min(BACKOFF_MAX);
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn jitter_spreads_pauses_around_their_length() {
+        let pauses = Vec::from_iter((0..1000).map(|_| jittered(BACKOFF_MAX).as_millis()));
+        assert!(pauses.iter().all(|ms| (250..=750).contains(ms)));
+        assert!(pauses.iter().any(|ms| *ms < 350) && pauses.iter().any(|ms| *ms > 650));
     }
 }

@@ -7,6 +7,7 @@
 
 use crate::error::{Address, ClientError};
 use crate::leader::{self, ClusterView};
+use crate::retry::jittered;
 use crate::task::lock_ignoring_poison;
 use crate::transport::{Dialer, Transport};
 use quorate_wire::ListenerKind;
@@ -160,7 +161,7 @@ impl NewLeaderDetector {
                         }
                         Err(_) => pause = PROBE_TIMEOUT,
                     }
-                    sleep(pause).await;
+                    sleep(jittered(pause)).await;
                 }
             }));
         }

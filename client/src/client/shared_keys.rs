@@ -4,7 +4,7 @@ use super::follow::{FollowedKeys, UpdateStepper};
 use super::key_view::KeyView;
 use crate::entries::Entry;
 use crate::key_error::KeyError;
-use crate::retry::BACKOFF_MAX;
+use crate::retry::{BACKOFF_MAX, jittered};
 use crate::task::{Task, task_dropped_error};
 use quorate_raft::Offset;
 use std::fmt;
@@ -72,7 +72,7 @@ async fn keep_current(mut source: UpdateStepper, sender: watch::Sender<SharedSta
                 state.change_count += u64::from(!changes.is_empty());
             }),
             // The source has logged the refusal.
-            Err(_) => sleep(BACKOFF_MAX).await,
+            Err(_) => sleep(jittered(BACKOFF_MAX)).await,
         }
     }
 }

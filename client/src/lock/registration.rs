@@ -11,7 +11,7 @@ use super::held::Lock;
 use super::keys::{LOCK_SUFFIX, LockKeys, TTL_RANGE};
 use crate::entries::{Entry, Write};
 use crate::key_error::KeyError;
-use crate::retry::BACKOFF_MAX;
+use crate::retry::{BACKOFF_MAX, jittered};
 use crate::task::Task;
 use std::fmt;
 use std::sync::Arc;
@@ -93,7 +93,7 @@ async fn keep_registered(
         } else if let Ok(lock) = request.acquire(&locks).await {
             current.send_replace(Some(lock));
         } else {
-            sleep(BACKOFF_MAX).await;
+            sleep(jittered(BACKOFF_MAX)).await;
         }
     }
 }

@@ -10,7 +10,7 @@
 
 use crate::connector::Connector;
 use crate::error::ClientError;
-use crate::retry::{BACKOFF_MAX, BACKOFF_MIN};
+use crate::retry::{BACKOFF_MAX, BACKOFF_MIN, jittered};
 use crate::session::Session;
 use crate::successor::NEW_LEADER_PROBE_DELAY;
 use quorate_wire::ApiResponse;
@@ -144,7 +144,8 @@ impl<W: Workload> Driver<'_, W> {
         } else {
             self.workload.expire_calls(Instant::now(), &Arc::new(error));
         }
-        self.await_while_expiring_calls(sleep(self.backoff)).await;
+        self.await_while_expiring_calls(sleep(jittered(self.backoff)))
+            .await;
         self.backoff = (2 * self.backoff).clamp(BACKOFF_MIN, BACKOFF_MAX);
     }
 

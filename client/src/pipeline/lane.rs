@@ -31,7 +31,7 @@ use super::window::SendWindow;
 use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::producer::{DEDUP_WINDOW_BATCHES, Producer};
-use crate::retry::BACKOFF_MIN;
+use crate::retry::{BACKOFF_MIN, jittered};
 use crate::session::Session;
 use bytes::Bytes;
 use quorate_format::{Codec, set_dedup_floor_offset};
@@ -369,7 +369,7 @@ impl WriteLane {
         if self.is_ordered && self.blocking_error.is_some() {
             // The error may only be a consequence of the earlier one.
         } else if error.is_leader_busy() {
-            self.backoff_until = Some(Instant::now() + BACKOFF_MIN);
+            self.backoff_until = Some(Instant::now() + jittered(BACKOFF_MIN));
         } else if error.is_unknown_producer() && !batch.is_outcome_unknown {
             // The response has brought a newer floor for the next batch.
             self.mark_sequence_broken(Arc::clone(&error));

@@ -12,7 +12,7 @@ use super::read_window::ReadWindow;
 use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::outcomes::OffsetSpec;
-use crate::retry::BACKOFF_MIN;
+use crate::retry::{BACKOFF_MIN, jittered};
 use crate::session::{FetchSpec, FetchedRecords, Session};
 use bytes::Bytes;
 use quorate_raft::Offset;
@@ -160,7 +160,7 @@ impl Workload for ReadWorkload {
             self.lifo_reads_left += LIFO_READS_PER_WASTED_RESPONSE;
         }
         if verdict.as_ref().is_err_and(ClientError::is_leader_busy) {
-            self.backoff_until = Some(Instant::now() + BACKOFF_MIN);
+            self.backoff_until = Some(Instant::now() + jittered(BACKOFF_MIN));
             self.queue.requeue(call);
         } else if let Some(call) = call {
             call.finish(verdict.map_err(KeyError::from));
