@@ -143,6 +143,40 @@ impl Raft {
         newest.iter().zip(ends).map(describe).collect()
     }
 
+    /// Returns the high watermark with the epoch of the record before it, and the checksum of that
+    /// epoch if it is known. A reader presents them later to [`Raft::has_committed_end`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn committed_end(&self) -> Option<(OffsetAndEpoch, Option<u32>)> {
+        let offset = self.high_watermark()?;
+        let epoch = self.log.epoch_at_offset(Offset(offset.0 - 1));
+        let epoch = epoch.unwrap_or(self.log.start_position().epoch);
+        let crc = self.log.epoch_checksum(epoch).flatten();
+        Some((OffsetAndEpoch::new(offset, epoch), crc))
+    }
+
+    /// Returns whether the committed log continues one that had this [`Raft::committed_end`], or
+    /// `None` if the records that would tell are gone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_committed_end(&self, end: OffsetAndEpoch, crc: Option<u32>) -> Option<bool> {
+        let checksums = crc.zip(self.log.epoch_checksum(end.epoch).flatten());
+        let is_same_epoch = checksums.map(|(seen, own)| seen == own);
+        if Some(end.offset) > self.high_watermark() || is_same_epoch == Some(false) {
+            return Some(false);
+        }
+        let start = self.log.start_position();
+        match self.log.epoch_at_offset(Offset(end.offset.0 - 1)) {
+            _ if end.epoch == Epoch(0) => None,
+            Some(epoch) => Some(epoch == end.epoch),
+            None if start.epoch == Epoch(0) => None,
+            None if start.offset == end.offset || start.epoch < end.epoch => {
+                Some(start.epoch == end.epoch)
+            }
+            None => is_same_epoch.filter(|_| start.epoch == end.epoch),
+        }
+    }
+
     /// Returns the checksum for the epoch from which this follower fetches.
     pub(crate) fn fetched_epoch_checksum(&self) -> Option<EpochChecksum> {
         if matches!(self.state, State::Leader(_)) {

@@ -496,6 +496,10 @@ impl Broker {
             node_id: self.identity.node_id,
             observers_known_in_ms: replica.raft().ms_until_observers_known(now.instant) as i64,
             history_id: replica.raft().history_id().id as i64,
+            running_ms: match connection_set {
+                Lane::Controllers => 0,
+                _ => now.instant.ms_since(replica.started_at).cast_signed(),
+            },
             is_restored: replica.raft().history_id().restore_origin_id != 0,
             epochs: match may_describe_log && !is_for_node {
                 true => log_epochs(replica),

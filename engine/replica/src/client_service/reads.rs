@@ -11,6 +11,7 @@
 //! Responses shrink as the memory budget runs low. `reads/filters.rs` adds the steps for a Fetch
 //! with a key filter, and `replica_reads.rs` says when a node that does not lead serves a Fetch.
 
+mod continuity;
 mod filters;
 mod parked;
 mod ready;
@@ -588,6 +589,7 @@ fn fetch_partition_error(
         return Some(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
     leader_epoch_error(replica, partition.current_leader_epoch)
+        .or_else(|| continuity::seen_end_error(broker, replica, &partition.key_filter))
 }
 
 /// Returns an error code if the client specified a leader epoch other than the current one.

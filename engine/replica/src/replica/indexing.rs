@@ -100,10 +100,12 @@ impl Replica {
     }
 
     /// Returns the key index if it can tell a list which values are live, with no value among them
-    /// that a record below `end` has replaced.
+    /// that a record below `end` has replaced. Until `end` is committed here, the index may reflect
+    /// other records than those of the leader that has named `end`.
     pub(crate) fn key_index_for_list(&self, end: Offset) -> Option<&KeyIndex> {
         let index = self.derived.key_indexer.index.as_ref();
-        index.filter(|index| index.hides_values_replaced_below(end))
+        let is_committed = Some(end) <= self.raft.high_watermark();
+        index.filter(|index| is_committed && index.hides_values_replaced_below(end))
     }
 
     /// Returns key index statistics, or `None` if key conditions are disabled.

@@ -184,6 +184,22 @@ message! {
         /// The time within which a follower or an observer must have had all committed records to
         /// serve the Fetch, or -1 if only the leader may. It reports its lag in `caught_up_ms_ago`.
         replica_lag_max_ms: i32 [12 +] [tag 5] [default -1] [ignorable];
+        /// The `committed_end` of an earlier response. The Fetch fails with OFFSET_OUT_OF_RANGE if
+        /// a rollback has undone records before that end.
+        seen_end: CommittedEnd [12 +] [tag 6] [ignorable];
+        /// Whether the Fetch also fails if the log is too compacted to rule such a rollback out.
+        requires_seen_end: bool [12 +] [tag 7] [ignorable];
+    }
+
+    /// The end of a node's committed log, by which a consumer notices a rollback.
+    #[doc(hidden)]
+    pub struct CommittedEnd {
+        /// The offset after the last committed record, or -1 if not reported.
+        offset: Offset [12 +] [default Offset(-1)];
+        /// The epoch of that record.
+        epoch: Epoch [12 +];
+        /// The checksum of the first batch of that epoch, or -1 if it is unknown.
+        checksum: i64 [12 +];
     }
 
     /// A topic whose partitions are removed from the fetch session.
@@ -265,6 +281,12 @@ message! {
         compacted_end: Offset [12 +] [tag 10061] [ignorable];
         /// The offset before which tombstones have expired. Sent with `earliest`.
         tombstones_end: Offset [12 +] [tag 10062] [ignorable];
+        /// The end of the committed log. Sent only to consumers with a key prefix.
+        #[doc(hidden)]
+        committed_end: CommittedEnd [12 +] [tag 10063] [ignorable];
+        /// Whether a list may have skipped a value because of a record that is not committed.
+        #[doc(hidden)]
+        has_uncommitted_skips: bool [12 +] [tag 10064] [ignorable];
         /// The aborted transactions. Quorate has no transactions, so it returns none.
         aborted_transactions: Option<Vec<AbortedTransaction>> [4 +] [nullable 4] [ignorable];
         /// The replica from which the consumer should fetch next, or -1 for the leader.

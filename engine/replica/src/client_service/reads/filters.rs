@@ -8,7 +8,8 @@
 //!
 //! The first round of a list gets only the values that the key index calls live, and no tombstone
 //! from before the list began. That is right only if every Fetch of the round is filtered so.
-//! Such a Fetch therefore waits for the index, and the client starts again if the leader changes.
+//! Such a Fetch therefore waits for the index, and says so if an uncommitted record may have hidden
+//! a value. `client/src/consistency.rs` explains how a list can then move between nodes.
 //!
 //! A filtered reader scans the log in slices until one contains a match or its wait time expires.
 //! Slices are filtered on a worker thread, except for short ones at the end of the log. A fixed
@@ -100,6 +101,7 @@ pub(super) fn attach_key_filter(cx: &mut Context, reader: &mut ConsumerFetch, as
         prefix: Some(Bytes::copy_from_slice(prefix)),
         after_key: asked.after_key.as_deref().map(Bytes::copy_from_slice),
         end_key: asked.end_key.as_deref().map(Bytes::copy_from_slice),
+        seen_end: Default::default(),
         ..*asked
     }));
     reader.partition_mut().snapshot_id.end_offset = Offset(0);
@@ -126,6 +128,7 @@ pub(super) fn skip_unneeded_log_ranges(cx: &Context, reader: &mut ConsumerFetch)
         reader.key_scan_range_bytes = slice.estimated_bytes.max(SCAN_SLICE_BYTES_MIN);
         let next = slice.start_offset.min(end).min(wanted_end);
         if next > reader.next_read_offset {
+            report_uncommitted_skips(cx, reader);
             reader.skip_to_offset(next);
         }
     }
@@ -138,6 +141,16 @@ fn report_compacted_read(cx: &Context, reader: &mut ConsumerFetch) {
     let compacted_end = cx.replica.first_offset_from_segments();
     if reader.next_read_offset < compacted_end {
         reader.partition_mut().snapshot_id.end_offset = compacted_end;
+    }
+}
+
+/// Notes in the response of a list if the index hides values for records that are not committed.
+fn report_uncommitted_skips(cx: &Context, reader: &mut ConsumerFetch) {
+    if let Some(list_start) = reader.list_start_offset()
+        && let Some(index) = cx.replica.key_index_for_list(list_start)
+        && Some(index.hiding_changes_end_offset()) > cx.replica.raft().high_watermark()
+    {
+        reader.partition_mut().has_uncommitted_skips = true;
     }
 }
 
@@ -204,9 +217,10 @@ impl ConsumerFetches {
     pub(super) fn filter_log_slice(
         &mut self,
         cx: &mut Context,
-        reader: ConsumerFetch,
+        mut reader: ConsumerFetch,
         slice: Vec<Bytes>,
     ) {
+        report_uncommitted_skips(cx, &mut reader);
         if slice.iter().all(Bytes::is_empty) {
             self.respond_with_records(cx, reader, slice);
         } else if awaits_key_index(cx, &reader) {

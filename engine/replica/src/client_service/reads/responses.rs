@@ -1,5 +1,6 @@
 //! Completes the response to a consumer's Fetch with its offsets, its error and the leader's address.
 
+use super::continuity;
 use crate::client_service::broker::Broker;
 use crate::client_service::known_errors::error_for_version;
 use crate::client_service::reader::ConsumerFetch;
@@ -109,6 +110,9 @@ pub(super) fn fill_response_offsets(
         }
         _ => None,
     };
+    if reader.key_filter.is_some() {
+        reader.partition_mut().committed_end = continuity::committed_end(replica);
+    }
     let partition = reader.partition_mut();
     if let Some(lag_ms) = lag_ms {
         partition.caught_up_ms_ago = lag_ms.cast_signed();

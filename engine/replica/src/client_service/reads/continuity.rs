@@ -1,0 +1,43 @@
+//! Lets a reader of keys notice that all volumes were rolled back since its last response.
+//!
+//! A rollback keeps the history id and uses offsets again, so the reader's position alone would
+//! seem valid. Each response therefore names the end of the committed log, with its epoch. The
+//! reader presents that end to a node that has started since, and the node compares it with its own
+//! log.
+
+use crate::client_service::broker::Broker;
+use crate::replica::Replica;
+use quorate_raft::{ErrorCode, Offset, OffsetAndEpoch};
+use quorate_wire::fetch::{CommittedEnd, KeyFilter};
+
+/// Returns the end of the committed log for a response.
+pub(super) fn committed_end(replica: &Replica) -> CommittedEnd {
+    let end = replica.raft().committed_end();
+    end.map_or_else(CommittedEnd::default, |(end, crc)| CommittedEnd {
+        offset: end.offset,
+        epoch: end.epoch,
+        checksum: crc.map_or(-1, i64::from),
+    })
+}
+
+/// Returns the error for a reader whose earlier log this node does not continue.
+pub(super) fn seen_end_error(
+    broker: &Broker,
+    replica: &Replica,
+    filter: &KeyFilter,
+) -> Option<ErrorCode> {
+    let seen = Some(&filter.seen_end).filter(|seen| seen.offset >= Offset(0))?;
+    let raft = replica.raft();
+    let end = OffsetAndEpoch::new(seen.offset, seen.epoch);
+    let is_continued = raft.has_committed_end(end, seen.checksum.try_into().ok());
+    if is_continued.unwrap_or(!filter.requires_seen_end) {
+        None
+    } else if !broker.serves_reads(replica) {
+        // A replica may only lag, or have compacted more than the leader.
+        Some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+    } else if raft.high_watermark().is_none() {
+        Some(ErrorCode::OFFSET_NOT_AVAILABLE)
+    } else {
+        Some(ErrorCode::OFFSET_OUT_OF_RANGE)
+    }
+}
