@@ -13,7 +13,7 @@ use crate::fetcher::Fetcher;
 use crate::lease::SessionLender;
 use crate::lock::Locks;
 use crate::lookup::DnsLookups;
-use crate::options::ClientOptions;
+use crate::options::{ClientOptions, ReadSource};
 use crate::outcomes::{FetchResult, OffsetSpec};
 use crate::pipeline::Pipelines;
 use crate::producer::Producer;
@@ -104,6 +104,7 @@ pub struct ClientBuilder {
     bootstrap: Result<Vec<Address>, ClientError>,
     kind: ListenerKind,
     options: ClientOptions,
+    read_source: ReadSource,
     search: Search,
     security: ClientSecurity,
 }
@@ -136,6 +137,28 @@ impl ClientBuilder {
     /// Sets the TLS and SASL configuration.
     pub fn security(self, security: ClientSecurity) -> Self {
         Self { security, ..self }
+    }
+
+    /// Lets followers and observers serve [`Client::records`], [`Client::watch`], [`Client::list`]
+    /// and [`Client::follow`], preferably those whose `broker.rack` is `rack`. All guarantees of
+    /// these calls still hold, and all other calls go to the leader.
+    ///
+    /// Readers spread over the replicas, and leave one that lags or fails. They use the leader only
+    /// while no replica serves them.
+    ///
+    /// ```no_run
+    /// # async fn example() -> Result<(), quorate_client::ClientError> {
+    /// let builder = quorate_client::ClientBuilder::new("a:9092,b:9092");
+    /// let client = builder.read_from_replicas(Some("eu-west-1a")).connect().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn read_from_replicas(mut self, rack: Option<&str>) -> Self {
+        let rack = rack.map(str::trim).filter(|rack| !rack.is_empty());
+        self.read_source = ReadSource::Replicas {
+            rack: rack.map(str::to_owned),
+        };
+        self
     }
 
     /// Sets a handle through which the caller can observe leader discovery.
@@ -230,6 +253,7 @@ impl Client {
             bootstrap: Ok(addresses.collect()),
             kind,
             options: ClientOptions::default(),
+            read_source: ReadSource::default(),
             search: Search::default(),
             security: ClientSecurity::default(),
         }
@@ -240,6 +264,7 @@ impl Client {
             bootstrap,
             kind,
             options,
+            read_source,
             search,
             security,
         } = settings;
@@ -258,6 +283,7 @@ impl Client {
             options: options.clamp_timeouts(),
             bootstrap_addresses,
             leader_search: search,
+            read_source,
         }));
         at_leader!(&mut client, |_session| ready(Ok(())))?;
         Ok(client)
@@ -336,6 +362,23 @@ impl Client {
     ) -> Result<FetchResult, ClientError> {
         let mut spec = FetchSpec::new(from, max_wait_ms, max_bytes);
         spec.filter.prefers_uncompacted = true;
+        self.fetch_with_spec(spec).await
+    }
+
+    /// Fetches like [`Self::fetch`], but from a replica if the client reads from them.
+    /// [`Self::leader_address`] then names that replica.
+    ///
+    /// # Errors
+    /// See [`Self::fetch`].
+    #[doc(hidden)]
+    pub async fn fetch_preferring_replicas(
+        &mut self,
+        from: Offset,
+        max_wait_ms: i32,
+        max_bytes: i32,
+    ) -> Result<FetchResult, ClientError> {
+        let mut spec = FetchSpec::new(from, max_wait_ms, max_bytes);
+        spec.replica_seed = self.connector.shared_replica_seed();
         self.fetch_with_spec(spec).await
     }
 

@@ -4,7 +4,7 @@
 //! owner that relied on them could wake up with a lock that another process has long taken.
 
 use rustix::time::{ClockId, clock_gettime};
-use std::ops::Add;
+use std::ops::{Add, Sub};
 use std::time::Duration;
 
 /// A point in time, measured from the boot of the machine.
@@ -28,5 +28,14 @@ impl Add<Duration> for BootInstant {
 
     fn add(self, duration: Duration) -> Self {
         Self(self.0 + duration)
+    }
+}
+
+impl Sub<Duration> for BootInstant {
+    type Output = Self;
+
+    /// Returns the earlier instant, or the boot if that is later.
+    fn sub(self, duration: Duration) -> Self {
+        Self(self.0.saturating_sub(duration))
     }
 }

@@ -1,9 +1,11 @@
-//! Provides connections to the leader for a client, its clones and their background tasks.
+//! Provides connections to the leader for a client, its clones and their background tasks. It also
+//! holds what they know about the replicas.
 
 use crate::discovery::LeaderDiscovery;
 use crate::error::ClientError;
-use crate::options::ClientOptions;
+use crate::options::{ClientOptions, ReadSource};
 use crate::pool::SessionPool;
+use crate::replica_set::{ReplicaSet, random_seed};
 use crate::session::Session;
 use crate::task::lock_ignoring_poison;
 use quorate_wire::{ApiKey, ListenerKind};
@@ -17,13 +19,20 @@ const CONNECTION_LIMIT_BACKOFF: Duration = Duration::from_secs(10);
 pub(crate) struct Connector {
     pub(crate) discovery: LeaderDiscovery,
     pub(crate) pool: SessionPool,
+    /// The followers and observers, if the client reads from them.
+    pub(crate) replicas: Option<ReplicaSet>,
     /// When a node last closed a new connection, as it does at its limit of connections.
     connection_rejected_at: Mutex<Option<Instant>>,
 }
 
 impl Connector {
     pub(crate) fn new(discovery: LeaderDiscovery) -> Self {
+        let replicas = match &discovery.settings.read_source {
+            ReadSource::Leader => None,
+            ReadSource::Replicas { rack } => Some(ReplicaSet::new(rack.clone())),
+        };
         Self {
+            replicas,
             discovery,
             pool: SessionPool::default(),
             connection_rejected_at: Mutex::default(),
@@ -32,6 +41,16 @@ impl Connector {
 
     pub(crate) fn options(&self) -> &ClientOptions {
         &self.discovery.settings.options
+    }
+
+    /// Returns the seed of a new reader, or `None` if the client reads only from the leader.
+    pub(crate) fn new_replica_seed(&self) -> Option<u64> {
+        self.replicas.as_ref().map(|_| random_seed())
+    }
+
+    /// Returns the seed that short reads share, or `None` if the client reads only from the leader.
+    pub(crate) fn shared_replica_seed(&self) -> Option<u64> {
+        self.replicas.as_ref().map(ReplicaSet::shared_seed)
     }
 
     /// Fails if the client uses controller listeners, which do not serve `api`.
@@ -60,6 +79,9 @@ impl Connector {
         let result = self.discovery.find_leader(limit).await;
         if let Err(ClientError::Disconnected { .. }) = result {
             *lock_ignoring_poison(&self.connection_rejected_at) = Some(Instant::now());
+        }
+        if let (Ok(session), Some(replicas)) = (&result, &self.replicas) {
+            replicas.adopt_view(&session.new_leader_detector.cluster_view);
         }
         result
     }

@@ -1,22 +1,30 @@
 //! A reader's position in the log, with the fetched batches that it has not decoded yet.
 
+use crate::clock::BootInstant;
 use crate::connector::Connector;
+use crate::consistency::{Consistency, may_be_rolled_back};
 use crate::entries::Change;
 use crate::error::ClientError;
 use crate::fetcher::Fetcher;
 use crate::key_error::KeyError;
-use crate::session::{FetchSpec, FetchedRecords};
+use crate::session::{FetchSpec, FetchedRecords, SeenLog};
 use bytes::{Buf, Bytes};
 use quorate_format::{BatchError, Decompressor, Record, batches};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::fetch::{KEY_PREFIX_BYTES_MAX, KeyFilter};
+use quorate_wire::get_key::GetKeyResponse;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 /// Maximum long-poll time of a Fetch.
 const LONG_POLL_MS: i32 = 500;
 
-/// Maximum size of a Fetch response. The leader exceeds it only for a single batch.
+/// The time for which a node may filter records for one Fetch of a list, while other reads wait
+/// behind it.
+const LIST_SCAN_MS_MAX: i32 = 100;
+
+/// Maximum size of a Fetch response. A node exceeds it only for a single batch.
 const FETCH_BYTES_MAX: i32 = 4 << 20;
 
 /// The memory of decoded records at which no further batch is decoded. Compressed batches could
@@ -31,13 +39,20 @@ pub(crate) struct LogCursor {
     pub(crate) next_fetch: FetchSpec,
     key_prefix: Vec<u8>,
     undecoded_batches: Bytes,
-    /// The offset up to which the leader has filtered the last response.
+    /// The offset up to which the node has filtered the last response.
     filter_end_offset: Offset,
     /// Whether the last response may lack overwritten values. Only a watch finds that out.
     is_compacted: bool,
     /// Whether such a response is an error.
     pub(crate) fails_on_compaction: bool,
-    /// The log start offset in the first response. Only `cleanup.policy=delete` advances the log
+    consistency: Consistency,
+    /// The number by which the cursor ranks the replicas, or `None` if it needs the leader.
+    replica_seed: Option<u64>,
+    /// The time by which the last response was behind the leader.
+    replica_lag: Duration,
+    /// When the cursor was created or got its last response, and so before its next Fetch is sent.
+    last_response_at: BootInstant,
+    /// The log start offset when the cursor began. Only `cleanup.policy=delete` advances the log
     /// start.
     initial_log_start: Option<Offset>,
     /// The history id of the log that the cursor has read from, or 0.
@@ -55,6 +70,10 @@ impl LogCursor {
             filter_end_offset: from,
             is_compacted: false,
             fails_on_compaction: false,
+            consistency: Consistency::default(),
+            replica_seed: None,
+            replica_lag: Duration::ZERO,
+            last_response_at: BootInstant::now(),
             initial_log_start: None,
             log_history_id: 0,
             fetcher: Fetcher::default(),
@@ -76,11 +95,78 @@ impl LogCursor {
     }
 
     /// Creates a cursor over the changes of the keys with `prefix`, which notices if compaction may
-    /// have removed some of them.
-    pub(crate) fn for_watch(prefix: &[u8], from: Offset) -> Self {
+    /// have removed some of them. `log` is the leader's current state.
+    pub(crate) fn for_watch(prefix: &[u8], from: Offset, log: &GetKeyResponse) -> Self {
         let mut cursor = Self::for_key_prefix(prefix, from, Offset(0));
         cursor.next_fetch.detects_compaction = true;
+        cursor.initial_log_start = Some(log.earliest);
         cursor
+    }
+
+    /// Creates a cursor whose changes add up to the keys with `prefix`, in a state that is at least
+    /// as new as the leader's `log`.
+    pub(crate) fn for_list(prefix: &[u8], log: &GetKeyResponse) -> Self {
+        let mut cursor = Self::for_key_prefix(prefix, log.earliest, log.tombstones_from);
+        cursor.next_fetch.max_wait_ms = LIST_SCAN_MS_MAX;
+        let filter = &mut cursor.next_fetch.filter;
+        (filter.skips_replaced, filter.wanted_end) = (true, log.latest);
+        filter.requires_seen_end = true;
+        cursor.initial_log_start = Some(log.earliest);
+        cursor.read_at_least_to(log.latest);
+        cursor
+    }
+
+    /// Turns the cursor of a list, which equals the log at `end`, into one over later changes.
+    pub(crate) fn continue_after_list(&mut self, end: Offset) {
+        self.consistency = Consistency::default();
+        let fetch = &mut self.next_fetch;
+        (fetch.from_offset, fetch.max_wait_ms) = (end, LONG_POLL_MS);
+        (fetch.detects_compaction, fetch.replica_seed) = (true, self.replica_seed);
+        fetch.tombstones_needed_from = Some(end);
+        fetch.last_seen.get_or_insert(SeenLog {
+            at: self.last_response_at,
+            end: None,
+        });
+    }
+
+    /// Lets replicas serve the cursor if the client reads from them. Cursors with the same `seed`
+    /// prefer the same replica.
+    pub(crate) fn allow_replicas(mut self, seed: Option<u64>) -> Self {
+        (self.replica_seed, self.next_fetch.replica_seed) = (seed, seed);
+        self
+    }
+
+    /// Makes the cursor count as consistent only from `end` on.
+    pub(crate) fn read_at_least_to(&mut self, end: Offset) {
+        self.consistency.consistent_from = self.consistency.consistent_from.max(end);
+    }
+
+    /// Returns whether the changes so far add up to the state of the log at the cursor's position.
+    pub(crate) fn is_consistent(&self) -> bool {
+        self.position() >= self.consistency.consistent_from
+    }
+
+    /// Returns whether [`Self::is_consistent`] holds only if the leader has stayed the same.
+    pub(crate) fn needs_confirmation(&self) -> bool {
+        self.consistency.needs_confirmation
+    }
+
+    /// Makes the next Fetch return as soon as the cursor is consistent, and ends the first round of
+    /// a list once it is complete.
+    pub(crate) fn aim_at_consistency(&mut self) {
+        let (position, is_consistent) = (self.position(), self.is_consistent());
+        let filter = &mut self.next_fetch.filter;
+        filter.skips_replaced &= !is_consistent && position < filter.wanted_end;
+        if is_consistent {
+            filter.wanted_end = Offset(i64::MAX);
+        } else if !filter.skips_replaced {
+            filter.wanted_end = self.consistency.consistent_from;
+        }
+    }
+
+    /// Returns the time by which the node of the last response was behind the leader.
+    pub(crate) fn replica_lag(&self) -> Duration {
+        self.replica_lag
     }
 
     /// Returns whether the changes that were last decoded may lack overwritten values.
@@ -132,36 +218,63 @@ impl LogCursor {
         result: Result<FetchedRecords, KeyError>,
     ) -> Result<(), KeyError> {
         let follows_keys = self.next_fetch.tombstones_needed_from.is_some();
-        let FetchedRecords {
-            result,
-            filter_end_offset,
-            is_compacted,
-            log_history_id,
-            ..
-        } = match result {
+        let fetched = match result {
             Err(KeyError::Failed(error)) if follows_keys && is_out_of_range(&error) => {
                 return Err(KeyError::ListAgain(self.position()));
             }
             other => other?,
         };
-        // `cleanup.policy=delete` removes keys without a tombstone, and may have been on only
-        // briefly.
-        if follows_keys
-            && *self.initial_log_start.get_or_insert(result.log_start) < result.log_start
-        {
-            return Err(KeyError::ListAgain(self.position()));
-        }
-        self.is_compacted = is_compacted.unwrap_or(false);
-        if self.is_compacted && self.fails_on_compaction {
-            return Err(KeyError::ListAgain(self.position()));
-        }
-        // For keys, the leader itself reports a restore that may have lost a change.
-        if !follows_keys && ![0, log_history_id].contains(&self.log_history_id) {
+        self.replica_lag = fetched.reported_age.unwrap_or_default();
+        if follows_keys {
+            if !self.accept_key_response(&fetched)? {
+                self.is_compacted = false;
+                return Ok(());
+            }
+        } else if ![0, fetched.log_history_id].contains(&self.log_history_id) {
+            // For keys, the node itself reports a restore that may have lost a change.
             return Err(KeyError::Restored(self.position()));
         }
-        self.log_history_id = log_history_id;
-        (self.undecoded_batches, self.filter_end_offset) = (result.records, filter_end_offset);
+        self.log_history_id = fetched.log_history_id;
+        self.undecoded_batches = fetched.result.records;
+        self.filter_end_offset = fetched.filter_end_offset;
         Ok(())
+    }
+
+    /// Checks that a response continues the changes so far, and notes what it may have left out.
+    /// Returns `false` if the Fetch must be repeated.
+    fn accept_key_response(&mut self, fetched: &FetchedRecords) -> Result<bool, KeyError> {
+        // The node has stopped serving during the Fetch, and so reports no bound for the records
+        // that it has left out. The next Fetch gets its error.
+        if fetched.result.high_watermark < Offset(0) {
+            return Ok(false);
+        }
+        // `cleanup.policy=delete` removes keys without a tombstone, and may have been on only
+        // briefly.
+        let log_start = fetched.result.log_start;
+        let has_lost_keys = *self.initial_log_start.get_or_insert(log_start) < log_start;
+        self.is_compacted = fetched.is_compacted.unwrap_or(false);
+        let fetch = &self.next_fetch;
+        // A compaction hides a rollback, which the length of the log would otherwise show.
+        let is_copy_in_doubt = fetch.detects_compaction
+            && fetch.filter.requires_seen_end
+            && (self.is_compacted || !self.is_consistent())
+            && may_be_rolled_back(fetch, fetched);
+        if has_lost_keys || is_copy_in_doubt || self.is_compacted && self.fails_on_compaction {
+            // Each node cleans its log at its own time, so the leader may still have the changes.
+            if fetched.reported_age.is_some() && self.next_fetch.replica_seed.take().is_some() {
+                return Ok(false);
+            }
+            return Err(KeyError::ListAgain(self.position()));
+        }
+        self.consistency.on_response(fetch, fetched);
+        let stays_at_leader = self.needs_confirmation() && !fetch.detects_compaction;
+        self.next_fetch.replica_seed = self.replica_seed.filter(|_| !stays_at_leader);
+        let asked_at = std::mem::replace(&mut self.last_response_at, BootInstant::now());
+        self.next_fetch.last_seen = Some(SeenLog {
+            at: asked_at.max(fetched.node_started_by),
+            end: fetched.committed_end.clone(),
+        });
+        Ok(true)
     }
 
     /// Decodes the next changes. It filters by the prefix again, because a node may return extra

@@ -3,9 +3,10 @@
 
 mod causes;
 
+use crate::clock::BootInstant;
 use crate::error::{Address, ClientError};
 use crate::leader;
-use crate::options::ClientOptions;
+use crate::options::{ClientOptions, ReadSource};
 use crate::retry::jittered;
 use crate::search::Search;
 use crate::session::Session;
@@ -34,6 +35,7 @@ pub(crate) struct Settings {
     pub(crate) bootstrap_addresses: Vec<Address>,
     pub(crate) dialer: Dialer,
     pub(crate) leader_search: Search,
+    pub(crate) read_source: ReadSource,
 }
 
 /// What nodes have reported about their quorum.
@@ -78,16 +80,19 @@ impl LeaderDiscovery {
             (ListenerKind::Controller, Vec::new());
         self.topic().clone_into(&mut settings.options.topic);
         let discovery = Self::new(settings);
-        let log_id = lock_ignoring_poison(&self.routing_state)
-            .quorum_view
-            .log_id
-            .clone();
+        let log_id = self.log_id();
         lock_ignoring_poison(&discovery.routing_state).quorum_view = QuorumView { nodes, log_id };
         discovery
     }
 
     pub(crate) fn topic(&self) -> &str {
         self.topic.get().unwrap_or(&self.settings.options.topic)
+    }
+
+    /// Returns the identity of the log that the client uses.
+    pub(crate) fn log_id(&self) -> leader::LogId {
+        let route = lock_ignoring_poison(&self.routing_state);
+        route.quorum_view.log_id.clone()
     }
 
     /// Returns when the client last followed the quorum into a restored or recovered log.
@@ -168,13 +173,9 @@ impl LeaderDiscovery {
                 if let Some(pause) = pause {
                     sleep(jittered(pause)).await;
                 }
-                let log_id = lock_ignoring_poison(&self.routing_state)
-                    .quorum_view
-                    .log_id
-                    .clone();
                 let mut view = QuorumView {
                     nodes: Vec::new(),
-                    log_id,
+                    log_id: self.log_id(),
                 };
                 let found = self.find_leader_via_node(&address, &mut view, limit).await;
                 (view, index, pause.is_none(), found)
@@ -320,6 +321,7 @@ impl LeaderDiscovery {
         let mut topic_id = cluster.topic_id;
         let requires_id = cluster.requires_cluster_id;
         let mut leaders_log = cluster.log_id.clone();
+        let mut node_started_by = (leader == *address).then_some(cluster.node_started_by);
         let mut successor =
             NewLeaderDetector::new(leader.clone(), cluster, dialer.clone(), kind, topic.clone());
         if leader != *address {
@@ -341,6 +343,7 @@ impl LeaderDiscovery {
                     found.check_partition_error(&leader)?;
                     view.log_id.check_and_merge(&found.log_id, &leader, false)?;
                     topic_id = found.topic_id;
+                    node_started_by = Some(found.node_started_by);
                     leaders_log = found.log_id;
                 }
                 Ok(transport)
@@ -366,6 +369,7 @@ impl LeaderDiscovery {
                 .committed_offset
                 .unwrap_or_default(),
             log_history_id: view.log_id.history_id,
+            node_started_by: node_started_by.unwrap_or_else(BootInstant::now),
             has_large_in_flight_window: false,
             last_busy_error: None,
             transport,

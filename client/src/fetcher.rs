@@ -5,6 +5,7 @@
 
 use crate::connector::Connector;
 use crate::error::{Address, ClientError};
+use crate::replicas;
 use crate::retry::Retry;
 use crate::session::{FetchSpec, FetchedRecords};
 use crate::task::Task;
@@ -13,7 +14,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-/// The result of a Fetch, with the address of the leader that served it.
+/// The result of a Fetch, with the address of the node that served it.
 type FetchOutcome = Result<(FetchedRecords, Address), ClientError>;
 
 #[derive(Default)]
@@ -62,8 +63,13 @@ impl Fetcher {
 
 async fn fetch(connector: Arc<Connector>, spec: FetchSpec) -> FetchOutcome {
     let options = connector.options();
-    let mut tries = Retry::new(options.deadline);
+    let mut first_tries = None;
     loop {
+        if let Some(served) = replicas::fetch(&connector, &spec).await {
+            return Ok(served);
+        }
+        // The leader gets the whole deadline, however long the replicas have taken.
+        let tries = first_tries.get_or_insert_with(|| Retry::new(options.deadline));
         let attempt = async {
             let mut session = connector
                 .acquire_session(tries.attempt_timeout(options.answer_timeout))

@@ -1,6 +1,7 @@
 //! Asks one node for the leader, using Metadata on client listeners and DescribeCluster (KIP-919)
 //! on controller listeners. The response also lists the nodes to try after a failover.
 
+use crate::clock::BootInstant;
 use crate::error::{Address, ClientError, WrongClusterError};
 use crate::transport::Transport;
 use quorate_raft::{Epoch, ErrorCode, NodeId};
@@ -25,6 +26,10 @@ pub(crate) struct ClusterView {
     /// The leader epoch, which controller listeners do not report.
     pub(crate) epoch: Option<Epoch>,
     pub(crate) nodes: Vec<(NodeId, Address)>,
+    /// The racks of the nodes that have one. Controller listeners report none.
+    pub(crate) racks: Vec<(NodeId, String)>,
+    /// A time at which the responding node was already running.
+    pub(crate) node_started_by: BootInstant,
     /// The topic id, or zero on controller listeners, which do not report it.
     pub(crate) topic_id: Uuid,
 }
@@ -44,6 +49,12 @@ impl LogId {
             history_id: response.history_id,
             is_restored: response.is_restored,
         }
+    }
+
+    /// Returns whether both ids are complete, and name the same history of the same cluster.
+    pub(crate) fn is_same_log(&self, other: &Self) -> bool {
+        self.history_id != 0
+            && (&self.cluster_id, self.history_id) == (&other.cluster_id, other.history_id)
     }
 
     /// Checks that `found` identifies the same log, and fills in ids that were unknown. A restored
@@ -131,11 +142,13 @@ pub(crate) async fn fetch_cluster_view(
                 && transport.supports_api(ApiKey::GetKey)
                 && !cluster.log_id.cluster_id.is_empty()
             {
-                cluster.log_id = LogId::from_response(
-                    &transport
-                        .call(describe_cluster_request(kind), limit)
-                        .await?,
-                );
+                let request = describe_cluster_request(kind);
+                let described: DescribeClusterResponse = transport.call(request, limit).await?;
+                cluster.log_id = LogId::from_response(&described);
+                // The node's clock may run slightly faster than this one.
+                let running_ms = u64::try_from(described.running_ms).unwrap_or(0);
+                cluster.node_started_by =
+                    BootInstant::now() - Duration::from_millis(running_ms - running_ms / 1000);
             }
             Ok(cluster)
         }
@@ -230,8 +243,13 @@ fn view_from_metadata(
             .ok_or_else(incomplete)?;
         (partition.leader_id, partition.error_code)
     };
+    let racks = (response.brokers.iter())
+        .filter_map(|node| Some((node.node_id, node.rack.clone()?)))
+        .collect();
     let nodes = response.brokers.into_iter();
     Ok(ClusterView {
+        racks,
+        node_started_by: BootInstant::now(),
         requires_cluster_id: response.cluster_id.is_some(),
         log_id: LogId {
             cluster_id: response.cluster_id.unwrap_or_default(),
@@ -266,6 +284,8 @@ fn view_from_describe_cluster(
         leader_id: response.controller_id,
         partition_error: ErrorCode::NONE,
         epoch: None,
+        racks: Vec::new(),
+        node_started_by: BootInstant::now(),
         nodes: nodes
             .filter_map(|node| node_address(node.broker_id, node.host, node.port))
             .collect(),

@@ -53,6 +53,11 @@
 //! Load a Kafka client properties file with [`ClientSecurity::from_file`], and pass the result to
 //! [`ClientBuilder::security`].
 //!
+//! # Many readers
+//!
+//! With [`ClientBuilder::read_from_replicas`], followers and observers serve the client's streams,
+//! watches and lists, so that a large number of readers does not slow down the leader.
+//!
 //! # Runtimes
 //!
 //! The client works on any tokio runtime with I/O and timers enabled, and on tokio-uring. It is
@@ -77,6 +82,7 @@ mod bootstrap;
 mod client;
 mod clock;
 mod connector;
+mod consistency;
 mod cursor;
 mod discovery;
 mod entries;
@@ -97,6 +103,8 @@ mod producer;
 mod quorum_info;
 mod records;
 mod released;
+mod replica_set;
+mod replicas;
 mod resumable;
 mod retry;
 mod run;

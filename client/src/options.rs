@@ -5,6 +5,15 @@ use std::time::Duration;
 /// A timeout that never expires in practice, yet can be added to any point in time.
 pub(crate) const UNLIMITED_TIMEOUT: Duration = Duration::from_hours(24 * 365 * 30);
 
+/// The nodes that serve a client's streams, watches and lists.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum ReadSource {
+    #[default]
+    Leader,
+    /// Followers and observers, preferably those in `rack`.
+    Replicas { rack: Option<String> },
+}
+
 /// The topic, timeouts and other settings of a [`Client`](crate::Client).
 #[derive(Clone, Debug)]
 pub struct ClientOptions {

@@ -57,8 +57,8 @@ pub(crate) type WriteQueue = Queue<Append, Offset>;
 #[derive(Clone, Copy)]
 pub(crate) enum ReadPriority {
     Ordinary,
-    /// The small reads that an overload must not shed: those of locks and followers, and the last
-    /// one of a list.
+    /// The small reads that an overload must not shed: those of locks and followers, and the
+    /// confirmation of a list.
     Urgent,
 }
 
@@ -190,7 +190,7 @@ impl Pipelines {
             .read(ReadPriority::Urgent, ReadRequest::Records(spec))
             .await?
         {
-            ReadResult::Records(fetched) => Ok(fetched.queried_record_age),
+            ReadResult::Records(fetched) => Ok(fetched.reported_age),
             _ => unreachable!("a result has the kind of its read"),
         }
     }

@@ -1,4 +1,4 @@
-//! The connections to the leader that no call is using.
+//! The connections to one node that no call is using.
 //!
 //! Every user of a connection returns it as soon as nothing is in flight on it. A client therefore
 //! has only as many connections as it has needed at once. The most recent one is reused first, so
@@ -17,7 +17,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// on a closed connection would have an unknown result.
 const LIVENESS_CHECK_IDLE_TIME: Duration = Duration::from_millis(1);
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct SessionPool(Arc<Mutex<State>>);
 
 #[derive(Default)]

@@ -1,6 +1,7 @@
-//! A connection to the leader, which builds requests and interprets responses. Retries are left to
-//! the caller.
+//! A connection to the leader, or to a replica that serves Fetches. It builds requests and
+//! interprets responses, and leaves retries to the caller.
 
+use crate::clock::BootInstant;
 use crate::error::ClientError;
 use crate::successor::NewLeaderDetector;
 use crate::transport::Transport;
@@ -16,7 +17,9 @@ use quorate_wire::end_quorum_epoch::{
     EndQuorumEpochPartition, EndQuorumEpochRequest, EndQuorumEpochResponse, EndQuorumEpochTopic,
     PreferredCandidate,
 };
-use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, KeyFilter};
+use quorate_wire::fetch::{
+    CommittedEnd, FetchPartition, FetchRequest, FetchResponse, FetchTopic, KeyFilter,
+};
 use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
 use quorate_wire::hints::EXTENDED_DEDUP_WINDOW_MARKER;
 use quorate_wire::list_offsets::{
@@ -40,6 +43,23 @@ pub(crate) struct FetchSpec {
     pub(crate) filter: KeyFilter,
     /// Whether the reader must know if the response comes from the compacted part of the log.
     pub(crate) detects_compaction: bool,
+    /// What the reader has seen of the log, if it must notice a rollback.
+    pub(crate) last_seen: Option<SeenLog>,
+    /// The number by which the reader ranks the replicas, or `None` if it needs the leader.
+    pub(crate) replica_seed: Option<u64>,
+}
+
+/// The state of the log at a reader's last response.
+///
+/// A rollback of all volumes keeps the log's history id, and uses its offsets again. But it stops
+/// all nodes, so a node that has been running since the response still has that log. Any other node
+/// is asked to compare `end` with its own log.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct SeenLog {
+    /// A time that is not later than the response.
+    pub(crate) at: BootInstant,
+    /// The end of the committed log, which releases up to 0.7.0 do not report.
+    pub(crate) end: Option<CommittedEnd>,
 }
 
 impl FetchSpec {
@@ -51,6 +71,8 @@ impl FetchSpec {
             tombstones_needed_from: None,
             filter: KeyFilter::default(),
             detects_compaction: false,
+            last_seen: None,
+            replica_seed: None,
         }
     }
 }
@@ -62,11 +84,17 @@ pub(crate) struct FetchedRecords {
     /// Whether the server has read compacted records, if that is known.
     pub(crate) is_compacted: Option<bool>,
     pub(crate) log_history_id: i64,
-    /// The age of the record that the filter has asked about, if the leader reports it.
-    pub(crate) queried_record_age: Option<Duration>,
+    /// The age of the record that the filter has asked about, if the leader reports it. In a
+    /// replica's response, this is the time since the replica last had all committed records.
+    pub(crate) reported_age: Option<Duration>,
+    /// The end of the server's committed log, if the server reports it.
+    pub(crate) committed_end: Option<CommittedEnd>,
+    /// Whether a list may lack a value because of a record that is not committed yet.
+    pub(crate) has_uncommitted_skips: bool,
+    pub(crate) node_started_by: BootInstant,
 }
 
-/// A connection to the leader.
+/// A connection to a node.
 pub(crate) struct Session {
     pub(crate) transport: Transport,
     pub(crate) new_leader_detector: Arc<NewLeaderDetector>,
@@ -76,6 +104,8 @@ pub(crate) struct Session {
     pub(crate) response_timeout: Duration,
     /// The history id of the leader's log, or 0 if it is unknown.
     pub(crate) log_history_id: i64,
+    /// A time at which the node was already running.
+    pub(crate) node_started_by: BootInstant,
     /// The highest offset that this leader has reported as committed. It is the floor of new
     /// batches.
     pub(crate) committed_offset: Offset,
@@ -231,9 +261,12 @@ impl Session {
             max_wait_ms,
             max_bytes,
             tombstones_needed_from,
-            filter,
+            mut filter,
+            last_seen,
             ..
         } = spec.clone();
+        let unverified = last_seen.filter(|seen| seen.at < self.node_started_by);
+        filter.seen_end = unverified.and_then(|seen| seen.end).unwrap_or_default();
         self.require_key_api_support(|| tombstones_needed_from.is_some())?;
         let max_bytes = self.transport.progress.fetch_bytes(max_bytes);
         let partition = FetchPartition {
@@ -281,7 +314,10 @@ impl Session {
         let compacted_end = partition.snapshot_id.end_offset;
         Ok(FetchedRecords {
             is_compacted: (compacted_end >= Offset(0)).then_some(compacted_end > Offset(0)),
-            queried_record_age: age_ms.map(Duration::from_millis),
+            reported_age: age_ms.map(Duration::from_millis),
+            committed_end: Some(partition.committed_end).filter(|end| end.offset >= Offset(0)),
+            has_uncommitted_skips: partition.has_uncommitted_skips,
+            node_started_by: self.node_started_by,
             result,
             filter_end_offset: partition.next_offset,
             log_history_id: self.log_history_id,

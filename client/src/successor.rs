@@ -56,7 +56,7 @@ pub(crate) struct NewLeaderDetector {
     listener_kind: ListenerKind,
     pub(crate) topic: String,
     /// The cluster view from which the current leader was learned.
-    cluster_view: ClusterView,
+    pub(crate) cluster_view: ClusterView,
     leader: Address,
     /// The other nodes. Their connections are cached so that a busy leader does not cause a flood
     /// of logins.

@@ -2,20 +2,27 @@
 //!
 //! The copy always equals the log at one offset. A list has that property, and so do the whole
 //! batches of a watch. The compacted part of the log does not, because its batches have lost their
-//! overwritten records. A follower that falls behind into that part therefore lists again.
+//! overwritten records. A follower that falls behind into that part therefore collects the changes
+//! until its cursor is consistent again (`consistency`), and then applies them together. It lists
+//! again only if the log cannot tell all differences.
 
 use super::Client;
 use super::key_view::KeyView;
 use super::list::ListOptions;
+use crate::connector::Connector;
 use crate::cursor::LogCursor;
 use crate::entries::{Change, Entry, Listing};
 use crate::key_error::KeyError;
 use crate::pipeline::ReadPriority;
 use crate::resumable::{CancelSafeStepper, FollowRetryState};
-use crate::retry::BACKOFF_MIN;
+use crate::retry::{BACKOFF_MAX, jittered};
+use bytes::Bytes;
 use quorate_raft::Offset;
+use std::collections::HashMap;
 use std::fmt;
 use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::sleep;
 
 /// A local copy of the keys with a prefix, created by [`Client::follow`]. The copy changes only
@@ -41,10 +48,20 @@ impl Client {
     /// # }
     /// ```
     pub fn follow(&self, prefix: impl AsRef<[u8]>) -> FollowedKeys {
+        self.follow_with_seed(prefix.as_ref(), self.connector.new_replica_seed())
+    }
+
+    /// Follows the keys with `prefix`, at the leader if there is no `replica_seed`.
+    pub(super) fn follow_with_seed(
+        &self,
+        prefix: &[u8],
+        replica_seed: Option<u64>,
+    ) -> FollowedKeys {
         let source = UpdateSource {
             client: self.clone(),
-            prefix: prefix.as_ref().to_vec(),
-            watch_cursor: None,
+            prefix: prefix.to_vec(),
+            replica_seed,
+            watch: None,
             retry_state: FollowRetryState::default(),
         };
         FollowedKeys {
@@ -59,7 +76,8 @@ impl FollowedKeys {
     /// Returns all current values at first, even if there are none. Each later call waits for the
     /// next changes, and never splits an atomic write. This method is cancel safe.
     ///
-    /// If the log no longer has all changes, the keys are listed again, and the differences are
+    /// If the copy has fallen behind a compaction, the call returns the newest change of each key.
+    /// If the log no longer has those either, the keys are listed again, and the differences are
     /// returned. A key that was deleted meanwhile then has the last offset before that list.
     ///
     /// # Errors
@@ -93,8 +111,8 @@ impl FollowedKeys {
         self.view.position()
     }
 
-    /// Returns whether the copy has had no response from a leader for 3 s. That is also the case
-    /// if nobody has called [`Self::next`] for so long.
+    /// Returns whether the copy has had no response from a leader for 3 s, not even through a
+    /// replica. That is also the case if nobody has called [`Self::next`] for so long.
     #[must_use]
     pub fn is_cut_off(&self) -> bool {
         self.view.is_cut_off()
@@ -120,11 +138,15 @@ impl fmt::Debug for FollowedKeys {
 pub(super) struct KeyUpdate {
     content: UpdateContent,
     position: Offset,
+    /// The time by which the responding node was behind the leader.
+    replica_lag: Duration,
 }
 
 enum UpdateContent {
     Listed(Listing),
     Changed(Vec<Change>),
+    /// The newest change of each key that has changed, in log order.
+    Merged(Vec<Change>),
 }
 
 impl KeyUpdate {
@@ -133,8 +155,12 @@ impl KeyUpdate {
         let changes = match self.content {
             UpdateContent::Listed(listing) => view.diff_against_listing(listing),
             UpdateContent::Changed(changes) => changes,
+            UpdateContent::Merged(mut changes) => {
+                changes.retain(|change| change.value.is_some() || view.get(&change.key).is_some());
+                changes
+            }
         };
-        view.apply(&changes, self.position);
+        view.apply(&changes, self.position, self.replica_lag);
         changes
     }
 }
@@ -155,9 +181,44 @@ impl UpdateStepper {
 struct UpdateSource {
     client: Client,
     prefix: Vec<u8>,
-    /// The position of the watch, or `None` if the keys must be listed.
-    watch_cursor: Option<LogCursor>,
+    replica_seed: Option<u64>,
+    /// The watch that continues the last list, or `None` if the keys must be listed.
+    watch: Option<ConsistentWatch>,
     retry_state: FollowRetryState,
+}
+
+/// A watch that holds changes back until they lead to a state that the log has had.
+struct ConsistentWatch {
+    cursor: LogCursor,
+    held_changes: HashMap<Bytes, Change>,
+}
+
+impl ConsistentWatch {
+    async fn next(&mut self, connector: &Arc<Connector>) -> Result<KeyUpdate, KeyError> {
+        let Self {
+            cursor,
+            held_changes,
+        } = self;
+        let content = loop {
+            cursor.aim_at_consistency();
+            poll_fn(|cx| cursor.poll_fetch(cx, connector)).await?;
+            let changes = cursor.decode_changes()?;
+            if cursor.is_consistent() && held_changes.is_empty() {
+                break UpdateContent::Changed(changes);
+            }
+            held_changes.extend(changes.into_iter().map(|one| (one.key.clone(), one)));
+            if cursor.is_consistent() {
+                let mut changes = Vec::from_iter(std::mem::take(held_changes).into_values());
+                changes.sort_unstable_by_key(|change| change.offset);
+                break UpdateContent::Merged(changes);
+            }
+        };
+        Ok(KeyUpdate {
+            content,
+            position: cursor.position(),
+            replica_lag: cursor.replica_lag(),
+        })
+    }
 }
 
 impl UpdateSource {
@@ -168,16 +229,18 @@ impl UpdateSource {
                     self.retry_state.on_success();
                     return Ok(update);
                 }
-                Err(KeyError::ListAgain(_)) => {
-                    self.watch_cursor = None;
-                    sleep(BACKOFF_MIN).await;
+                Err(KeyError::ListAgain(offset)) => {
+                    tracing::info!(%offset, "the log lacks changes of a prefix: listing it again");
+                    self.watch = None;
+                    // The cause usually hits all followers at once.
+                    sleep(jittered(BACKOFF_MAX / 2)).await;
                 }
                 Err(error) => {
                     let deadline = self.client.connector.options().deadline;
                     self.retry_state.back_off(error, deadline).await?;
                     // A quiet watch would not show that a refusal has passed.
                     if self.retry_state.is_being_rejected() {
-                        self.watch_cursor = None;
+                        self.watch = None;
                     }
                 }
             }
@@ -185,24 +248,22 @@ impl UpdateSource {
     }
 
     async fn list_or_watch(&mut self) -> Result<KeyUpdate, KeyError> {
-        if let Some(cursor) = &mut self.watch_cursor {
-            poll_fn(|cx| cursor.poll_fetch(cx, &self.client.connector)).await?;
-            let content = UpdateContent::Changed(cursor.decode_changes()?);
-            return Ok(KeyUpdate {
-                content,
-                position: cursor.position(),
-            });
+        if let Some(watch) = &mut self.watch {
+            return watch.next(&self.client.connector).await;
         }
-        let listing = self
-            .client
-            .list_once(&self.prefix, &ListOptions::new(), ReadPriority::Urgent)
-            .await?;
-        let mut cursor = LogCursor::for_watch(&self.prefix, listing.end);
-        cursor.fails_on_compaction = true;
-        self.watch_cursor = Some(cursor);
+        let (options, class) = (ListOptions::new(), ReadPriority::Urgent);
+        let list = (self.client).list_once(&self.prefix, &options, class, self.replica_seed);
+        let (listing, mut cursor) = list.await?;
+        cursor.continue_after_list(listing.end);
+        let replica_lag = cursor.replica_lag();
+        self.watch = Some(ConsistentWatch {
+            cursor,
+            held_changes: HashMap::new(),
+        });
         Ok(KeyUpdate {
             position: listing.end,
             content: UpdateContent::Listed(listing),
+            replica_lag,
         })
     }
 }

@@ -19,7 +19,7 @@ pub struct KeyView {
     /// The entries, which an update copies only while an earlier view still has them.
     entries: Arc<BTreeMap<Bytes, Entry>>,
     position: Offset,
-    /// When the last response from a leader arrived.
+    /// When the last response from a leader arrived, here or at the replica that serves the view.
     updated_at: Option<BootInstant>,
 }
 
@@ -80,8 +80,9 @@ impl KeyView {
         changes
     }
 
-    /// Applies the changes of a response that has led to `position`.
-    pub(super) fn apply(&mut self, changes: &[Change], position: Offset) {
+    /// Applies the changes of a response that has led to `position`, from a node that was
+    /// `replica_lag` behind the leader.
+    pub(super) fn apply(&mut self, changes: &[Change], position: Offset, replica_lag: Duration) {
         for Change { key, value, offset } in changes.iter().cloned() {
             let entries = Arc::make_mut(&mut self.entries);
             match value {
@@ -90,6 +91,6 @@ impl KeyView {
             };
         }
         self.position = position;
-        self.updated_at = Some(BootInstant::now());
+        self.updated_at = self.updated_at.max(Some(BootInstant::now() - replica_lag));
     }
 }

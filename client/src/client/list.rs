@@ -1,28 +1,29 @@
 //! Lists keys by prefix.
 //!
-//! A list is a series of Fetches that carry the prefix, so the leader keeps no state for it and can
-//! prioritize commits.
+//! A list is a series of Fetches that carry the prefix, so a node keeps no state for it and can
+//! prioritize commits. The leader first names the end of the log, which makes the list
+//! linearizable. Any node can then serve any of the Fetches, and `consistency` decides when the
+//! result is complete.
 //!
 //! The records arrive in log order. A limited list therefore keeps the lowest keys that it has seen
-//! so far, and tells the leader from which key on it needs nothing any more.
+//! so far, and tells the node from which key on it needs nothing any more.
 
 use super::Client;
 use crate::cursor::LogCursor;
 use crate::entries::{Change, Entry, Listing};
 use crate::key_error::KeyError;
 use crate::pipeline::ReadPriority;
+use crate::replicas;
+use crate::session::{FetchSpec, FetchedRecords};
 use bytes::Bytes;
 use quorate_raft::Offset;
 use quorate_wire::fetch::KEY_PREFIX_BYTES_MAX;
+use quorate_wire::get_key::GetKeyResponse;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 
-/// The time for which the leader may filter records for one Fetch, while other reads wait behind
-/// it.
-const FILTER_SCAN_MS_MAX: i32 = 100;
-
-/// Maximum number of attempts at a listing, which restarts if the leader changes or tombstones
-/// expire.
+/// Maximum number of attempts at a listing, which restarts if tombstones expire, or if a leader of
+/// an older release is replaced.
 const LIST_ATTEMPTS_MAX: usize = 10;
 
 /// The part of a prefix that [`Client::list_with`] returns.
@@ -87,7 +88,7 @@ impl Page<'_> {
         }
     }
 
-    /// Lets the leader leave out the records that this page would ignore.
+    /// Lets the node leave out the records that this page would ignore.
     fn narrow_filter(&self, cursor: &mut LogCursor) {
         let sendable =
             |key: &Option<Bytes>| key.clone().filter(|key| key.len() <= KEY_PREFIX_BYTES_MAX);
@@ -100,7 +101,7 @@ impl Page<'_> {
 
 impl Client {
     /// Returns all entries whose key starts with `prefix`. The result reflects all writes
-    /// acknowledged before the call. Filtering happens on the leader.
+    /// acknowledged before the call. Filtering happens on the server.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
@@ -120,7 +121,7 @@ impl Client {
     /// Lists like [`Self::list`], but only a page of the entries, or only their keys.
     ///
     /// Each page is a snapshot of its own. A key that exists during all calls appears exactly once.
-    /// The leader scans the whole prefix for each page, so prefer few large pages.
+    /// The server scans the whole prefix for each page, so prefer few large pages.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::KeyError> {
@@ -146,24 +147,27 @@ impl Client {
         options: &ListOptions,
     ) -> Result<Listing, KeyError> {
         let prefix = prefix.as_ref();
-        let list = || self.list_once(prefix, options, ReadPriority::Ordinary);
+        // Successive lists share their connections, because they prefer the same replica.
+        let seed = self.connector.shared_replica_seed();
+        let list = || self.list_once(prefix, options, ReadPriority::Ordinary, seed);
         for _ in 1..LIST_ATTEMPTS_MAX {
             match list().await {
                 Err(KeyError::ListAgain(_)) => {}
-                listed => return listed,
+                listed => return Ok(listed?.0),
             }
         }
-        list().await
+        Ok(list().await?.0)
     }
 
     /// Lists without starting again after an error. An urgent list fetches on a connection of its
-    /// own.
+    /// own. Also returns the cursor that has read the list.
     pub(super) async fn list_once(
         &self,
         prefix: &[u8],
         options: &ListOptions,
         class: ReadPriority,
-    ) -> Result<Listing, KeyError> {
+        replica_seed: Option<u64>,
+    ) -> Result<(Listing, LogCursor), KeyError> {
         let limit = options.limit.unwrap_or(usize::MAX);
         // The spare entries replace those that are deleted during the scan.
         let mut entries_max = limit.saturating_mul(2).saturating_add(1);
@@ -174,15 +178,18 @@ impl Client {
                 entries_max,
                 end_key: None,
             };
-            let end = self.scan(prefix, &mut page, class).await?;
+            let log = self.pipelines.log_offsets(class).await?;
+            let mut cursor = LogCursor::for_list(prefix, &log).allow_replicas(replica_seed);
+            let end = self.scan(&mut cursor, log, &mut page, class).await?;
             let has_more = page.entries.len() > limit;
             if has_more || page.end_key.is_none() {
                 let entries = page.entries.into_values().take(limit).collect();
-                return Ok(Listing {
+                let listing = Listing {
                     entries,
                     end,
                     has_more,
-                });
+                };
+                return Ok((listing, cursor));
             }
             entries_max = entries_max.saturating_mul(8);
         }
@@ -191,42 +198,51 @@ impl Client {
     /// Applies the log's changes to `page`, and returns the offset at which it equals the log.
     async fn scan(
         &self,
-        prefix: &[u8],
+        cursor: &mut LogCursor,
+        mut log: GetKeyResponse,
         page: &mut Page<'_>,
         class: ReadPriority,
     ) -> Result<Offset, KeyError> {
-        let mut log = self.pipelines.log_offsets(class).await?;
-        let mut cursor = LogCursor::for_key_prefix(prefix, log.earliest, log.tombstones_from);
-        cursor.next_fetch.max_wait_ms = FILTER_SCAN_MS_MAX;
-        cursor.next_fetch.filter.skips_replaced = true;
+        let mut has_skipped = true;
         loop {
-            cursor.next_fetch.filter.wanted_end = log.latest;
-            while !cursor.needs_fetch() || cursor.position() < log.latest {
-                page.narrow_filter(&mut cursor);
+            while !cursor.needs_fetch() || !cursor.is_consistent() {
+                cursor.aim_at_consistency();
+                page.narrow_filter(cursor);
                 if let ReadPriority::Urgent = class {
                     poll_fn(|cx| cursor.poll_fetch(cx, &self.connector)).await?;
                 } else if cursor.needs_fetch() {
-                    cursor
-                        .on_fetch_result(self.pipelines.fetch(cursor.next_fetch.clone()).await)?;
+                    cursor.on_fetch_result(self.fetch_for_list(&cursor.next_fetch).await)?;
                 }
                 for change in cursor.decode_changes()? {
                     page.apply(change);
                 }
             }
+            cursor.aim_at_consistency();
             let end = cursor.position().max(log.end);
+            if !cursor.needs_confirmation() {
+                return Ok(end);
+            }
             let epoch = log.leader_epoch;
             log = self.pipelines.log_offsets(ReadPriority::Urgent).await?;
-            // Another leader may have served another snapshot.
             if log.leader_epoch != epoch {
                 return Err(KeyError::ListAgain(end));
             }
             // Values overwritten after `end` may be missing, because the first round skips them and
             // a newer snapshot drops them. Later rounds skip nothing, so steady writes cannot
             // prolong them.
-            let has_skipped = std::mem::take(&mut cursor.next_fetch.filter.skips_replaced);
             if log.snapshot_end <= end && (!has_skipped || log.latest <= end) {
                 return Ok(end);
             }
+            has_skipped = false;
+            cursor.read_at_least_to(log.latest);
+        }
+    }
+
+    /// Sends a Fetch of an ordinary list, which shares its connections with the other lists.
+    async fn fetch_for_list(&self, spec: &FetchSpec) -> Result<FetchedRecords, KeyError> {
+        match replicas::fetch_for_list(&self.connector, spec).await {
+            Some(fetched) => Ok(fetched),
+            None => self.pipelines.fetch(spec.clone()).await,
         }
     }
 }

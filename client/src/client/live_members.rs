@@ -52,7 +52,8 @@ impl Client {
         LiveMembers(CancelSafeStepper::new(MemberTracker {
             client: self.clone(),
             prefix_length: prefix.as_ref().len(),
-            keys: self.follow(prefix),
+            // The lag of a replica would let a dead member seem alive for longer.
+            keys: self.follow_with_seed(prefix.as_ref(), None),
             registrations: BTreeMap::new(),
             reported: None,
             may_delete: true,

@@ -103,7 +103,7 @@ impl Client {
         };
         Ok(Records {
             connector: Arc::clone(&self.connector),
-            cursor: LogCursor::new(from),
+            cursor: LogCursor::new(from).allow_replicas(self.connector.new_replica_seed()),
             decoded_records: Buffered::new(),
         })
     }

@@ -158,14 +158,11 @@ impl Client {
         prefix: impl AsRef<[u8]>,
         from: Option<Offset>,
     ) -> Result<Watch, KeyError> {
-        let end = self
-            .pipelines
-            .log_offsets(ReadPriority::Ordinary)
-            .await?
-            .end;
+        let log = self.pipelines.log_offsets(ReadPriority::Ordinary).await?;
+        let cursor = LogCursor::for_watch(prefix.as_ref(), from.unwrap_or(log.end), &log);
         Ok(Watch {
             connector: Arc::clone(&self.connector),
-            cursor: LogCursor::for_watch(prefix.as_ref(), from.unwrap_or(end)),
+            cursor: cursor.allow_replicas(self.connector.new_replica_seed()),
             pending_skip: None,
             last_skip: None,
         })

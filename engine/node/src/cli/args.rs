@@ -565,6 +565,8 @@ pub(super) struct TailArgs {
     /// Decode values that are records of Kafka's cluster metadata
     #[arg(long)]
     pub cluster_metadata: bool,
+    #[command(flatten)]
+    pub source: quorum_address::ReplicaReads,
 }
 
 #[derive(Debug, Args)]

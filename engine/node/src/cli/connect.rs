@@ -4,7 +4,7 @@ use super::CliError;
 use super::advice::join_errors;
 use super::args::Access;
 use quorate_client as client;
-use quorate_client::{Client, ClientError, ClientOptions, Search};
+use quorate_client::{Client, ClientBuilder, ClientError, ClientOptions, Search};
 use quorate_problems::majority::LostMajority;
 use quorate_raft::Endpoint;
 use quorate_security::ClientSecurity;
@@ -114,6 +114,35 @@ pub(super) async fn connect(
     options: ClientOptions,
     search: Search,
 ) -> Result<Client, ClientError> {
+    builder(bootstrap, kind, options, search).connect().await
+}
+
+/// Connects to client listeners like [`connect`]. If `replica_rack` is given, the client reads from
+/// replicas, and prefers that rack unless it is empty.
+pub(super) async fn connect_reader(
+    bootstrap: &[Endpoint],
+    topic: &str,
+    replica_rack: Option<&str>,
+    search: Search,
+) -> Result<Client, ClientError> {
+    let mut builder = builder(
+        bootstrap,
+        ListenerKind::Client,
+        client_options(topic),
+        search,
+    );
+    if replica_rack.is_some() {
+        builder = builder.read_from_replicas(replica_rack);
+    }
+    builder.connect().await
+}
+
+fn builder(
+    bootstrap: &[Endpoint],
+    kind: ListenerKind,
+    options: ClientOptions,
+    search: Search,
+) -> ClientBuilder {
     let addresses = bootstrap
         .iter()
         .map(|endpoint| (endpoint.host.to_string(), endpoint.port));
@@ -122,8 +151,6 @@ pub(super) async fn connect(
         .options(options)
         .search(search)
         .security(client_security())
-        .connect()
-        .await
 }
 
 /// Returns the current time in milliseconds since the Unix epoch.

@@ -1,7 +1,7 @@
 //! `quorate put`, `get`, `delete`, `list` and `watch`.
 
 use super::args::{BootstrapAddresses, KeyCommand};
-use super::connect::{client_options, connect, run_client_command as run_on_quorum};
+use super::connect::{connect_reader, run_client_command as run_on_quorum};
 use super::error::Failure;
 use super::output::{Output, escape_control_chars, exit_when_stdout_closes, serialize_bytes};
 use quorate_client::{
@@ -10,7 +10,6 @@ use quorate_client::{
 use quorate_format::BATCH_BYTES_MAX;
 use quorate_raft::Offset;
 use quorate_terminal::logging;
-use quorate_wire::ListenerKind;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::json;
@@ -26,13 +25,8 @@ pub(super) fn run(command: &KeyCommand) -> Result<(), Failure> {
     let quorum = &command.common_args().quorum;
     let BootstrapAddresses(bootstrap) = &quorum.bootstrap_servers()?;
     run_on_quorum(async |search| {
-        let client = connect(
-            bootstrap,
-            ListenerKind::Client,
-            client_options(&quorum.topic),
-            search,
-        )
-        .await?;
+        let rack = command.replica_rack();
+        let client = connect_reader(bootstrap, &quorum.topic, rack, search).await?;
         let mut printer = Printer {
             out: Output::new(),
             is_json_output: command.common_args().json,

@@ -2,14 +2,13 @@
 
 use super::CliError;
 use super::args::{BootstrapAddresses, TailArgs};
-use super::connect::{client_options, connect, run_client_command as run_on_quorum};
+use super::connect::{connect_reader, run_client_command as run_on_quorum};
 use super::copy::fetch_local_log_start;
 use super::output::{Output, escape_control_chars, exit_when_stdout_closes, serialize_bytes};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, FetchResult, OffsetSpec, Search};
 use quorate_format::{Decompressor, MetadataRecord, Record, batches, decode_metadata_record};
 use quorate_raft::Offset;
-use quorate_wire::ListenerKind;
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use std::collections::VecDeque;
@@ -32,8 +31,8 @@ pub(super) fn run(args: TailArgs) -> Result<(), CliError> {
 
 async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
     let BootstrapAddresses(bootstrap) = &args.quorum.bootstrap_servers()?;
-    let options = client_options(&args.quorum.topic);
-    let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
+    let rack = args.source.replicas.as_deref();
+    let mut client = connect_reader(bootstrap, &args.quorum.topic, rack, search).await?;
     let mut next = match args.from {
         Some(from) => Offset(from),
         None => client.list_offsets(OffsetSpec::Earliest).await?,
@@ -52,21 +51,24 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
     };
     let mut decompressor = Decompressor::new();
     let mut from = next;
+    let mut may_use_replicas = rack.is_some();
     loop {
         let leader = client.leader_address().cloned();
         while args.follow || next < end {
-            let fetched = fetch(&mut client, next, args.follow).await?;
+            let fetched = fetch(&mut client, next, args.follow, may_use_replicas).await?;
             next = visit_records(next, &fetched.records, &mut decompressor, |record| {
                 printer.print(record)
             })?;
             printer.out.flush()?;
         }
         // A snapshot omits superseded records, including tombstones, and their replacements may lie
-        // beyond `end`. So keep reading unless this pass was served entirely from segments.
+        // beyond `end`. So keep reading unless this pass was served entirely from the leader's
+        // segments. Only the leader can show that, so it serves the few records of later passes.
         let start = fetch_local_log_start(&mut client).await?;
-        if start <= from && leader.as_ref() == client.leader_address() {
+        if !may_use_replicas && start <= from && leader.as_ref() == client.leader_address() {
             return Ok(());
         }
+        may_use_replicas = false;
         (from, end) = (next, client.list_offsets(OffsetSpec::Latest).await?);
         if next >= end {
             return Ok(());
@@ -75,10 +77,22 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
 }
 
 /// Fetches records at `from`. With `follow`, retries indefinitely while there is no leader.
-async fn fetch(client: &mut Client, from: Offset, follow: bool) -> Result<FetchResult, CliError> {
+async fn fetch(
+    client: &mut Client,
+    from: Offset,
+    follow: bool,
+    may_use_replicas: bool,
+) -> Result<FetchResult, CliError> {
     let restored_at = client.restored_at();
     loop {
-        match client.fetch(from, FETCH_WAIT_MS, FETCH_BYTES_MAX).await {
+        let fetched = if may_use_replicas {
+            client
+                .fetch_preferring_replicas(from, FETCH_WAIT_MS, FETCH_BYTES_MAX)
+                .await
+        } else {
+            client.fetch(from, FETCH_WAIT_MS, FETCH_BYTES_MAX).await
+        };
+        match fetched {
             Err(error @ ClientError::GaveUp { .. }) if follow => {
                 tracing::warn!(%error, "no leader responded: trying again");
             }
@@ -109,7 +123,7 @@ async fn find_tail_start_offset(
         let mut newest = VecDeque::new();
         let mut next = window.start;
         while next < window.end {
-            let fetched = fetch(client, next, false).await?;
+            let fetched = fetch(client, next, false, true).await?;
             next = visit_records(next, &fetched.records, &mut decompressor, |record| {
                 if record.offset < window.end {
                     newest.push_front(record.offset);

@@ -22,17 +22,27 @@ pub fn with_conditions(voters: Voters) -> Voters {
     voters
 }
 
-/// Starts voters that clients reach through relays, so that a test can drop responses.
-pub fn relayed(mut voters: Voters) -> TestResult<(Voters, Network)> {
-    let network = Network::default();
+/// Makes voters that have not started yet advertise relays of `network` to their clients.
+pub fn advertise_relays(voters: &mut Voters, network: &Network) -> TestResult {
     for id in Vec::from_iter(voters.ids()) {
         let port = voters.free_port(id.try_into()?);
         network.relay(port, id, voters.port(id))?;
-        voters.set(
-            id,
-            &format!("advertised.listeners=CLIENT://127.0.0.1:{port}"),
-        )?;
+        // The voters may have relays between them too.
+        let config = std::fs::read_to_string(voters.config(id))?;
+        let line = config
+            .lines()
+            .find(|line| line.starts_with("advertised.listeners="));
+        let others = line.and_then(|line| Some(&line[line.find(',')?..]));
+        let listeners = format!("CLIENT://127.0.0.1:{port}{}", others.unwrap_or_default());
+        voters.set(id, &format!("advertised.listeners={listeners}"))?;
     }
+    Ok(())
+}
+
+/// Starts voters that clients reach through relays, so that a test can drop responses.
+pub fn relayed(mut voters: Voters) -> TestResult<(Voters, Network)> {
+    let network = Network::default();
+    advertise_relays(&mut voters, &network)?;
     voters.start_all()?;
     Ok((with_conditions(voters), network))
 }

@@ -25,6 +25,7 @@ mod loop_disk;
 mod mounted;
 pub mod probe;
 mod raw;
+pub mod reads;
 pub mod received;
 mod seccomp;
 mod secured;

@@ -1,7 +1,7 @@
 //! Counts the bytes that a client receives in Fetch responses.
 
 use super::TestResult;
-use super::keys::client_with;
+use super::keys::{advertise_relays, client_with};
 use quorate_client::{Client, ClientOptions};
 use quorate_raft::NodeId;
 use quorate_testbed::{Network, Voters, Witness};
@@ -31,13 +31,7 @@ impl ReceivedBytes {
     /// Makes voters that have not started yet advertise relays, which count their responses.
     pub fn of_voters(voters: &mut Voters) -> TestResult<Arc<Self>> {
         let received = Arc::<Self>::default();
-        let network = Network::overheard_by(received.clone());
-        for id in Vec::from_iter(voters.ids()) {
-            let port = voters.free_port(id.try_into()?);
-            network.relay(port, id, voters.port(id))?;
-            let setting = format!("advertised.listeners=CLIENT://127.0.0.1:{port}");
-            voters.set(id, &setting)?;
-        }
+        advertise_relays(voters, &Network::overheard_by(received.clone()))?;
         Ok(received)
     }
 

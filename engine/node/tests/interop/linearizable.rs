@@ -1,14 +1,16 @@
 //! Uses Porcupine to check that put, get, list, delete, compare-and-set and locks are linearizable
-//! on real nodes.
+//! on real nodes. Half of the clients list through followers and observers.
 
-use crate::common::keys::{client_with, with_conditions};
+use crate::common::keys::with_conditions;
 use crate::common::{
     QUORATE, TestResult, WAIT_TIMEOUT, fault_voters, kill_while_alone, run, s, voter, wait_for,
 };
 use crate::interop::toolchain::Toolchain;
 use crate::quorum::lock_program::{self, TTL as LOCK_TTL};
 use crate::quorum::older_releases::{FIFTH, SIXTH, release, switch, voters_running};
-use quorate_client::{Client, ClientOptions, Condition, Entry, KeyError, Lock, Write};
+use quorate_client::{
+    Client, ClientBuilder, ClientOptions, Condition, Entry, KeyError, Lock, Write,
+};
 use quorate_testbed::archives::LAST_RELEASE;
 use quorate_testbed::{Network, Process, Voters};
 use serde_json::{Value, json};
@@ -28,6 +30,10 @@ const READERS: u64 = 2;
 
 /// The number of clients that contend for one lock.
 const CONTENDERS: u64 = 3;
+
+fn lists_through_replicas(client_number: u64) -> bool {
+    client_number % 2 == 1
+}
 
 /// A user of the lock, with the client of this release or of an older one.
 enum Contender {
@@ -85,14 +91,14 @@ impl History {
         }
         for number in 0..CLIENTS {
             let answer_timeout = Duration::from_millis(if number < READERS { 5000 } else { 500 });
-            let client = client_with(
-                voters,
-                ClientOptions {
-                    answer_timeout,
-                    ..ClientOptions::default()
-                },
-            )
-            .await?;
+            let mut builder = ClientBuilder::new(voters.bootstrap()).options(ClientOptions {
+                answer_timeout,
+                ..ClientOptions::default()
+            });
+            if lists_through_replicas(number) {
+                builder = builder.read_from_replicas(None);
+            }
+            let client = builder.connect().await?;
             if number >= CLIENTS - CONTENDERS {
                 let contender = Contender::New(client.clone(), Box::default());
                 clients.spawn(Arc::clone(&history).contend(contender));
@@ -121,12 +127,11 @@ impl History {
             let key = KEYS[place];
             let began = self.now();
             let mut call = if kind < 25 || number < READERS {
-                let found = match kind {
-                    0 => client
-                        .list(key)
-                        .await
-                        .map(|mut listing| listing.entries.pop()),
-                    _ => client.get(key).await.map(|found| found.entry),
+                let found = if kind == 0 || kind < 12 && lists_through_replicas(number) {
+                    let listing = client.list(key).await;
+                    listing.map(|mut listing| listing.entries.pop())
+                } else {
+                    client.get(key).await.map(|found| found.entry)
                 };
                 let Ok(found) = found else { continue };
                 seen[place] = found;

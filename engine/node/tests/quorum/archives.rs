@@ -106,7 +106,7 @@ fn read_backup(path: &str) -> (i64, Keys) {
     (end, keys)
 }
 
-fn copy_tree(from: &Path, to: &Path) -> TestResult {
+pub fn copy_tree(from: &Path, to: &Path) -> TestResult {
     let status = Command::new("cp").arg("-aT").args([from, to]).status()?;
     assert!(status.success());
     Ok(())

@@ -84,7 +84,7 @@ async fn check_readers_behind_a_compaction(voter: &Voters) -> TestResult {
 }
 
 #[tokio::test]
-async fn readers_behind_a_compaction_list_again_or_say_that_they_skip() -> TestResult {
+async fn readers_behind_a_compaction_hold_changes_back_or_say_that_they_skip() -> TestResult {
     check_readers_behind_a_compaction(&voter().setting(SMALL).start()?).await
 }
 

@@ -1,6 +1,6 @@
 //! The flags of the commands that write and read by key.
 
-use super::quorum_address::Quorum;
+use super::quorum_address::{Quorum, ReplicaReads};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use quorate_client::{Bytes, Condition};
@@ -72,7 +72,7 @@ Examples:
     },
     /// Print the keys that begin with a prefix, with their offsets and values
     #[command(after_help = "\
-The leader scans the log and returns only the matching keys. To follow later changes, use --json and
+The server scans the log and returns only the matching keys. To follow later changes, use --json and
 pass its `end` field to `quorate watch --from`.
 
 Examples:
@@ -91,6 +91,8 @@ Examples:
         #[arg(long)]
         keys_only: bool,
         #[command(flatten)]
+        source: ReplicaReads,
+        #[command(flatten)]
         shared: KeyArgs,
     },
     /// Print each change of the keys that begin with a prefix
@@ -99,8 +101,9 @@ The exit code is 7 if the log does not contain all changes since the requested o
 run `quorate list` again, and watch from the end offset of that list. On a compacted log, a watch
 that lags skips overwritten values, and says so on standard error.
 
-Example:
-  quorate watch workers/ --from 4")]
+Examples:
+  quorate watch workers/ --from 4
+  quorate watch workers/ --replicas=eu-west-1a")]
     Watch {
         /// Key prefix to match [default: all keys]
         prefix: Option<OsString>,
@@ -110,6 +113,8 @@ Example:
         /// Exit with code 7 instead of skipping overwritten values
         #[arg(long)]
         fail_on_skip: bool,
+        #[command(flatten)]
+        source: ReplicaReads,
         #[command(flatten)]
         shared: KeyArgs,
     },
@@ -123,6 +128,14 @@ impl KeyCommand {
             | Self::Delete { shared, .. }
             | Self::List { shared, .. }
             | Self::Watch { shared, .. } => shared,
+        }
+    }
+
+    /// Returns the value of `--replicas`, if the command has that flag and it is given.
+    pub(in crate::cli) fn replica_rack(&self) -> Option<&str> {
+        match self {
+            Self::List { source, .. } | Self::Watch { source, .. } => source.replicas.as_deref(),
+            Self::Put { .. } | Self::Get { .. } | Self::Delete { .. } => None,
         }
     }
 }

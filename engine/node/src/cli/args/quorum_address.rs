@@ -67,6 +67,16 @@ impl Quorum {
     }
 }
 
+/// The choice of the nodes that serve a command's reads.
+#[derive(Debug, Args)]
+pub(in crate::cli) struct ReplicaReads {
+    /// Read from followers and observers instead of the leader, preferably from those whose
+    /// broker.rack is RACK
+    #[arg(long, value_name = "RACK", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "")]
+    pub replicas: Option<String>,
+}
+
 /// Where to find a quorum: listeners of one kind.
 #[derive(Debug, Args)]
 #[group(skip)]
