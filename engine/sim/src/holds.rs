@@ -30,6 +30,8 @@ pub struct RunMode {
     pub has_impatient_candidates: bool,
     /// The mutant `LeaderFlaps`: a leader yields to any voter that is faster at the moment.
     pub has_flapping_leaders: bool,
+    /// The mutant `ReplicaServesUncommitted`: followers and observers serve their whole log.
+    pub replicas_serve_uncommitted: bool,
 }
 
 impl From<WriteGroupHoldMode> for RunMode {
@@ -39,6 +41,7 @@ impl From<WriteGroupHoldMode> for RunMode {
             trusts_stale_key_index: false,
             has_impatient_candidates: false,
             has_flapping_leaders: false,
+            replicas_serve_uncommitted: false,
         }
     }
 }

@@ -50,6 +50,14 @@ pub fn find_mutants_by_name(part: &str) -> Vec<InjectableBug> {
             ..WriteGroupHoldMode::On.into()
         },
     });
+    bugs.push(InjectableBug {
+        name: "ReplicaServesUncommitted".to_owned(),
+        mutant: None,
+        mode: RunMode {
+            replicas_serve_uncommitted: true,
+            ..WriteGroupHoldMode::On.into()
+        },
+    });
     bugs.retain(|bug| bug.name.contains(part));
     bugs
 }

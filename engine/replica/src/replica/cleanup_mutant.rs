@@ -1,9 +1,9 @@
-//! Deliberate bugs in `cleanup.rs` and `index_cache.rs`, used to show that the simulator detects
-//! them.
+//! Deliberate bugs in `cleanup.rs`, `index_cache.rs` and `visible_end.rs`, used to show that the
+//! simulator detects them.
 //!
 //! They take effect only with the `mutants` feature, which only the simulator enables.
 
-/// A deliberate bug in retention or compaction, for mutation testing.
+/// A deliberate bug in retention, compaction or reads, for mutation testing.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -18,6 +18,8 @@ pub enum InjectedCleanupBug {
     ClockUnchecked,
     /// A node loads a saved key index without checking that it still matches the log.
     StaleKeyIndexTrusted,
+    /// A follower or an observer lets consumers read up to its log end.
+    ReplicaServesUncommitted,
 }
 
 #[cfg(feature = "mutants")]

@@ -5,7 +5,8 @@
 //! another.
 
 use super::Replica;
-use quorate_raft::Offset;
+use super::cleanup_mutant::InjectedCleanupBug;
+use quorate_raft::{Offset, Role};
 
 impl Replica {
     /// Returns the end of the committed data records, as reported by ListOffsets, if it is known.
@@ -21,6 +22,10 @@ impl Replica {
     /// Returns the high watermark to show to consumers. It excludes trailing control records,
     /// except while the derived state is being rebuilt.
     pub(crate) fn consumer_high_watermark(&self) -> Option<Offset> {
+        let bug = InjectedCleanupBug::ReplicaServesUncommitted;
+        if self.cleaner.has_injected_bug(bug) && self.raft.role() == Role::Follower {
+            return Some(self.raft.log_end_offset());
+        }
         self.latest_offset().or(self.raft.high_watermark())
     }
 }

@@ -71,6 +71,12 @@ impl AccessControl {
         }
     }
 
+    /// Returns whether the connection layer would still send records to `client`.
+    pub(crate) fn may_receive_records(&self, client: usize) -> bool {
+        let connection = self.connections[client].as_ref();
+        connection.is_some_and(|connection| !connection.has_lost_read())
+    }
+
     /// Authorizes a request and returns the client's permissions. A denial is `Err(true)` if it
     /// closed the connection, and `Err(false)` otherwise.
     pub(crate) fn authorize_request(

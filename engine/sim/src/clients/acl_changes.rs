@@ -2,7 +2,8 @@
 //!
 //! An administrator moves the ACL rules into the log, and then repeatedly grants and revokes the
 //! permissions of a few clients. A write that was sent after a revocation was acknowledged must
-//! never commit. Reads must be denied within a bounded time, even on a partitioned node.
+//! never commit. Reads must be denied within a bounded time, even on a partitioned node, and no node
+//! may ever return a record that was committed after the revocation.
 
 use crate::checkers::{Entry, Violation};
 use crate::clients::access_control::{ACL_CLIENT_COUNT, ACL_CLIENT_LOOP, client_ip_address};
@@ -83,10 +84,13 @@ impl World {
             (produce_request(produced.batch), PRODUCE_VERSION)
         } else {
             let late = removed_at.filter(|at| self.now > at + CAUGHT_UP_LAG_MAX_MS * MS);
-            let late = late.map(|at| (self.last_request_id, AclRequest::LateRead(client, at)));
-            self.permissions.pending_requests.extend(late);
-            let from = running.member.replica.earliest_offset();
-            (fetch_request(from, 4096), FETCH_VERSION)
+            let read = AclRequest::Read { client, late };
+            (self.permissions.pending_requests).insert(self.last_request_id, read);
+            let replica = &running.member.replica;
+            // A read at the end of the log is still waiting when the permission changes.
+            let end = replica.raft().high_watermark().filter(|_| late.is_none());
+            let from = end.unwrap_or(replica.earliest_offset());
+            (fetch_request(from, 4096, true), FETCH_VERSION)
         };
         let mut from = client_request_origin(self.last_request_id, request.api(), version, now);
         match access_control.authorize_request(client, from, &request) {
@@ -188,6 +192,7 @@ impl World {
     pub(crate) fn on_acl_response(
         &mut self,
         node: usize,
+        running: &RunningNode,
         number: u64,
         response: Option<&ApiResponse>,
     ) -> Result<(), Violation> {
@@ -203,16 +208,25 @@ impl World {
                 && grants == permissions.grant_counts[client] =>
             {
                 self.stats.removed_rights += 1;
-                permissions.revoked_at[client].get_or_insert(self.now);
+                if permissions.revoked_at[client].is_none() {
+                    permissions.revoked_at[client] = Some(self.now);
+                    permissions.revoked_below[client] = self.checkers.committed_log.log().end();
+                }
                 let what = "acknowledges that client {a} has lost its right";
                 self.trace
                     .record_event(self.now, node, what, client as u64, 0);
             }
-            (Some(AclRequest::LateRead(client, at)), Some(ApiResponse::Fetch(response)))
-                if permissions.revoked_at[client] == Some(at)
-                    && !response.responses[0].partitions[0].records.is_empty() =>
-            {
-                return Err(revoked_read_violation(node, self.now - at));
+            (Some(AclRequest::Read { client, late }), Some(ApiResponse::Fetch(response))) => {
+                let records = response.responses[0].partitions[0].records.concat();
+                let last = batches(&records).flatten().last();
+                let access_control = running.access_control.as_ref();
+                let is_sent = access_control.is_some_and(|it| it.may_receive_records(client));
+                let forbidden_from = permissions.revoked_below[client];
+                if let (Some(at), Some((last, _))) = (permissions.revoked_at[client], last)
+                    && (late == Some(at) || is_sent && last.base_offset >= forbidden_from)
+                {
+                    return Err(revoked_read_violation(node, self.now - at));
+                }
             }
             _ => {}
         }
@@ -303,7 +317,7 @@ impl World {
                 continue;
             };
             if self.now > at.max(access_control.last_pause_ended_at) + limit {
-                let request = fetch_request(Default::default(), 1);
+                let request = fetch_request(Default::default(), 1, true);
                 let from = client_request_origin(0, request.api(), FETCH_VERSION, now);
                 if access_control
                     .authorize_request(client, from, &request)

@@ -9,8 +9,12 @@ pub(crate) enum AclRequest {
     Switch,
     /// A revocation, with the client's index and the number of grants it had received until then.
     Removal(usize, u64),
-    /// A Fetch that must be denied, with the client's index and the time of the revocation.
-    LateRead(usize, Nanos),
+    /// A Fetch from the client with this index.
+    Read {
+        client: usize,
+        /// The time of the revocation, if it is so long ago that the Fetch must be denied.
+        late: Option<Nanos>,
+    },
 }
 
 /// The administrator's view of each client's permissions.
@@ -22,6 +26,8 @@ pub(crate) struct Permissions {
     pub(crate) grant_counts: [u64; ACL_CLIENT_COUNT],
     /// The time at which each client's revocation was acknowledged. Sending a new grant clears it.
     pub(crate) revoked_at: [Option<Nanos>; ACL_CLIENT_COUNT],
+    /// The end of the committed log at each client's `revoked_at`.
+    pub(crate) revoked_below: [quorate_raft::Offset; ACL_CLIENT_COUNT],
     /// The content hashes of the batches that each client has sent since its permission was
     /// revoked.
     pub(crate) unauthorized_batch_hashes: [Vec<u64>; ACL_CLIENT_COUNT],

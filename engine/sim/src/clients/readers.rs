@@ -1,5 +1,9 @@
-//! Drives the consumers. Each one reads sequentially from the node that it believes to be the
-//! leader, and occasionally seeks to a random offset. Everything it receives must be committed.
+//! Drives the consumers. Each one reads sequentially, and occasionally seeks to a random offset.
+//! Everything it receives must be committed.
+//!
+//! Every second reader reads only from the node that it believes to be the leader. The others also
+//! accept followers and observers, and often move to a random node. They therefore reach nodes that
+//! are behind their position, or that have compacted the log differently.
 
 use crate::checkers::{Violation, entries_of};
 use crate::clients::slow_reader::SLOW_READER_INDEX;
@@ -12,13 +16,32 @@ use crate::world::{Event, World};
 use bytes::Bytes;
 use quorate_format::batches;
 use quorate_raft::Offset;
+use quorate_replica::replica::InjectedCleanupBug;
 
 /// The request timeout after which a reader tries another node.
 const REQUEST_TIMEOUT: Nanos = 800 * MS;
 /// The minimum and maximum delay between a reader's requests.
 const READ_INTERVAL_RANGE: (Nanos, Nanos) = (20 * MS, 200 * MS);
+/// The probability, per mille, that a reader which accepts replicas moves before a request.
+const MOVES_PER_MILLE: u64 = 100;
 
 impl World {
+    /// Returns whether `reader` asks followers and observers to serve it.
+    pub(crate) fn accepts_replicas(&self, reader: usize) -> bool {
+        // Other choices depend on the seed's lowest bits, and must not be tied to this one.
+        (self.scenario.seed / 3 + reader as u64).is_multiple_of(2)
+    }
+
+    /// Applies the mutant `ReplicaServesUncommitted`, if the run has it, to a node that has started.
+    pub(crate) fn inject_replica_read_bug(&mut self, node: usize) {
+        if self.mode.replicas_serve_uncommitted
+            && let Some(running) = &mut self.nodes[node].running_state
+        {
+            let replica = &mut running.member.replica;
+            replica.inject_cleanup_bug(InjectedCleanupBug::ReplicaServesUncommitted);
+        }
+    }
+
     pub(crate) fn start_readers(&mut self) {
         for reader in 0..self.scenario.readers {
             let at = self.rng.between(MS, 500 * MS);
@@ -53,6 +76,9 @@ impl World {
     pub(crate) fn on_reader_timer(&mut self, reader: usize) {
         if reader != SLOW_READER_INDEX && self.rng.chance(3) {
             self.seek_randomly(reader);
+        }
+        if self.accepts_replicas(reader) && self.rng.chance(MOVES_PER_MILLE) {
+            self.readers[reader].target_node = self.choose_target_node(None);
         }
         self.last_request_id += 1;
         let request_id = self.last_request_id;

@@ -71,6 +71,8 @@ pub(crate) struct PendingFetch {
     pub(crate) fetch_offset: Offset,
     /// The end offset that clients had seen committed when the request arrived.
     pub(crate) observed_commit_end: Offset,
+    /// Whether the node was the leader when the request arrived.
+    pub(crate) arrived_at_leader: bool,
 }
 
 /// A simulated node, which may be running or stopped.

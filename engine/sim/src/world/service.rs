@@ -40,7 +40,8 @@ const FETCH_BYTES: i32 = 4096;
 /// The amount of unflushed data above which a node accepts no more batches.
 const UNFLUSHED_BYTES_MAX: usize = 64 * 1024;
 
-pub(crate) fn fetch_request(from: Offset, bytes: i32) -> ApiRequest {
+/// Builds a consumer's Fetch. With `accepts_replica` it names a rack, so that any node may serve it.
+pub(crate) fn fetch_request(from: Offset, bytes: i32, accepts_replica: bool) -> ApiRequest {
     let partition = FetchPartition {
         fetch_offset: from,
         partition_max_bytes: bytes,
@@ -56,6 +57,7 @@ pub(crate) fn fetch_request(from: Offset, bytes: i32) -> ApiRequest {
         min_bytes: 1,
         max_bytes: bytes,
         topics: vec![topic],
+        rack_id: if accepts_replica { "rack" } else { "" }.to_owned(),
         ..Default::default()
     };
     request.into()
@@ -181,6 +183,7 @@ impl World {
             reader_index,
             fetch_offset,
             observed_commit_end: self.checkers.stale_reads.known(),
+            arrived_at_leader: running.member.replica.raft().role() == Role::Leader,
         };
         running.pending_fetches.insert(request_id, reading);
         let now = self.nodes[node].clocks(self.now);
@@ -192,7 +195,7 @@ impl World {
             now,
             CONSUMER_CONNECTION_LANE,
             origin,
-            fetch_request(fetch_offset, bytes),
+            fetch_request(fetch_offset, bytes, self.accepts_replicas(reader_index)),
         );
         Ok(())
     }
@@ -227,7 +230,7 @@ impl World {
     ) -> Result<(), Violation> {
         let number = answer.origin.connection.number();
         if answer.lane == ACL_CLIENT_LOOP {
-            return self.on_acl_response(node, number, answer.response());
+            return self.on_acl_response(node, running, number, answer.response());
         }
         match answer.reply {
             Reply::Response(response) if answer.lane == GROUP_CLIENT_LOOP => {
@@ -371,9 +374,12 @@ impl World {
             ..
         } = reading;
         let answer = response.responses[0].partitions.swap_remove(0);
+        let is_leader = running.member.replica.raft().role() == Role::Leader;
         let outcome = match answer.error_code {
             ErrorCode::NONE => {
-                self.check_high_watermark_not_stale(node, reading, &answer)?;
+                if is_leader || !self.accepts_replicas(reader_index) {
+                    self.check_high_watermark_not_stale(node, reading, &answer)?;
+                }
                 let is_slow = reader_index == SLOW_READER_INDEX
                     && self.is_reader_awaiting_response(reader_index, request_id);
                 let records = answer.records.concat().into();
@@ -388,7 +394,8 @@ impl World {
                     Ok(())
                 };
             }
-            ErrorCode::OFFSET_OUT_OF_RANGE => {
+            // Only a leader may decide that a reader has lost its position.
+            ErrorCode::OFFSET_OUT_OF_RANGE if is_leader || reading.arrived_at_leader => {
                 return self.on_offset_out_of_range(
                     node,
                     (reader_index, request_id),

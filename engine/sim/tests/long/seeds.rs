@@ -314,6 +314,24 @@ fn mutant_that_trusts_a_stale_key_index_is_detected_by_a_wrong_key() {
 }
 
 #[test]
+fn mutant_whose_replicas_serve_uncommitted_records_is_detected_by_a_reader() {
+    let violation = |seed, replicas_serve_uncommitted| {
+        let mode = RunMode {
+            replicas_serve_uncommitted,
+            ..WriteGroupHoldMode::On.into()
+        };
+        let (outcome, _) = run_with_group_hold_mode(Scenario::of(seed), mode, false);
+        outcome.violation
+    };
+    let is_shown = |seed: &u64| {
+        let found = violation(*seed, true);
+        matches!(found, Some(Violation::ShownUncommitted { .. }))
+    };
+    let seed = (0..20).find(is_shown).expect("the mutant was not found");
+    assert_eq!(violation(seed, false), None, "seed {seed}");
+}
+
+#[test]
 fn mutant_that_does_not_wait_for_slow_votes_is_detected_as_a_commit_stall() {
     let short = Cut {
         faults_until_ms: Some(4_000),
