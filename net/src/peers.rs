@@ -65,6 +65,11 @@ const USER_DATA_INDEX_MASK: u64 = 0xffff_ffff;
 /// received directly into a buffer for that frame.
 const RECEIVE_BUFFER_BYTES: usize = 32 * 1024;
 
+/// The size from which a peer's response gets its own allocation, so that the replica can keep its
+/// records without a copy.
+#[doc(hidden)]
+pub const OWN_ALLOCATION_RESPONSE_BYTES_MIN: usize = 8 * 1024;
+
 /// How long a connection to a peer may take to become ready. After that, the next request opens a
 /// new connection instead of waiting out the kernel's growing SYN backoff.
 const CONNECT_TIMEOUT_MS: u64 = 1_000;
@@ -221,6 +226,19 @@ impl Peers {
     #[doc(hidden)]
     pub fn set_compatibility_stamp(&mut self, stamp: Option<SenderMetadata>) {
         self.local_compatibility_stamp = stamp;
+    }
+
+    /// Returns whether the links that are about to be flushed depend on the stamp, because they
+    /// have requests to send, or wait for a handshake or a DescribeCluster response.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_compatibility_stamp(&self) -> bool {
+        let mut links = (self.links_to_flush.iter()).flat_map(|&index| &self.links[index]);
+        links.any(|link| {
+            !link.queued_requests.is_empty()
+                || !link.is_handshake_processed
+                || link.describe_cluster_correlation_id.is_some()
+        })
     }
 
     /// Tells the links that are about to send where the voter set of `raft` lists their peers. Call
@@ -603,10 +621,7 @@ impl Peers {
         });
         while let Some((id, request)) = link.queued_requests.pop_front() {
             let correlation = link.next_correlation_id();
-            let worked_us = link
-                .records_received_at
-                .take()
-                .map(|at| now.0.saturating_sub(at.0) / 1000);
+            let worked_us = link.records_received_at.take().map(|at| now.us_since(at));
             let is_sent = if let (Request::Fetch(fetch), Some(version)) =
                 (&request, link.fetch_version)
                 && let Some(template) = self.fetch_request_template.encode(

@@ -122,6 +122,13 @@ impl Instant {
     pub fn ms_since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0) / 1_000_000
     }
+
+    /// Returns the whole microseconds elapsed since `earlier`, saturating at zero.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn us_since(self, earlier: Self) -> u64 {
+        self.0.saturating_sub(earlier.0) / 1000
+    }
 }
 
 impl DirectoryId {

@@ -142,7 +142,9 @@ pub struct Replica {
     log_tail: Tail,
     segment_index: SegmentIndex,
     disk_reads: DiskReads,
-    fetched_batches: Vec<(BatchHeader, Bytes)>,
+    /// The batches of the Fetch response that is being handled, until they are appended.
+    fetched_records: Bytes,
+    fetched_batch_sizes: Vec<usize>,
     fetched_batch_metas: Vec<BatchMeta>,
     pub(crate) derived: LogDerivedState,
     index_cache: IndexCache,
@@ -215,7 +217,8 @@ impl Replica {
             started_at: now.instant,
             segment_index: index,
             disk_reads: DiskReads::default(),
-            fetched_batches: Vec::new(),
+            fetched_records: Bytes::new(),
+            fetched_batch_sizes: Vec::new(),
             fetched_batch_metas: Vec::new(),
             derived,
             index_cache: IndexCache::new(caches.key_index, options.key_index_save_bytes_min),
@@ -390,18 +393,17 @@ impl Replica {
                 .on_peer_response(now.instant, request, stamp, response, &[], Vec::new(), out);
             return self.process_raft_outputs(now);
         }
-        self.fetched_batches.clear();
         self.fetched_batch_metas.clear();
         let mut is_damaged = false;
         let mut voters = Vec::new();
-        let records = &self.log_tail.adopt_fetched(records);
+        self.fetched_records = self.log_tail.adopt_fetched(records);
         for found in batches(records) {
             let Ok((header, range)) = found else {
                 is_damaged = true;
                 break;
             };
             if header.is_control()
-                && let Some(set) = voters_in(&records[range.clone()])
+                && let Some(set) = voters_in(&records[range])
             {
                 let Some(record) = voters_record(&self.derived.voters.listener, &set) else {
                     is_damaged = true;
@@ -410,7 +412,7 @@ impl Replica {
                 voters.push(record);
             }
             self.fetched_batch_metas.push(header.meta());
-            self.fetched_batches.push((header, records.slice(range)));
+            self.fetched_batch_sizes.push(header.size);
         }
         let has_none = !records.is_empty() && self.fetched_batch_metas.is_empty();
         if is_damaged || has_none {
@@ -431,7 +433,8 @@ impl Replica {
         self.raft
             .on_peer_response(now.instant, request, stamp, response, metas, voters, out);
         self.process_raft_outputs(now);
-        self.fetched_batches.clear();
+        self.fetched_records = Bytes::new();
+        self.fetched_batch_sizes.clear();
     }
 
     /// Notifies the Raft core that part of a response from a peer has arrived.

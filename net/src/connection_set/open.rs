@@ -151,6 +151,7 @@ impl OpenConnection {
     }
 
     /// Replaces the identity claimed in a request with the connection's verified identity.
+    #[inline]
     pub(super) fn attach_verified_identity(&self, inbound: &mut Inbound) {
         inbound.slot.connection_access = self.security.access();
         match &mut inbound.request {

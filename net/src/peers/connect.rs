@@ -2,7 +2,9 @@
 
 use super::distance::SetupTimer;
 use super::link::{ForwardQueue, Link, LinkState, new_socket};
-use super::{OP_CONNECT, Peers, RECEIVE_BUFFER_BYTES, USER_DATA_OP_SHIFT};
+use super::{
+    OP_CONNECT, OWN_ALLOCATION_RESPONSE_BYTES_MIN, Peers, RECEIVE_BUFFER_BYTES, USER_DATA_OP_SHIFT,
+};
 use quorate_client::outbound::Outbound;
 use quorate_raft::{Endpoint, Instant, Peer, RequestFailure};
 use quorate_ring::Ring;
@@ -58,10 +60,13 @@ impl Peers {
         }
         // Only Raft links identify the process, because the leader treats their closing as its
         // exit.
-        let outbound = match self.own.as_ref().filter(|_| forward_queue.is_none()) {
+        let mut outbound = match self.own.as_ref().filter(|_| forward_queue.is_none()) {
             Some(own) => Outbound::introducing(&self.client_id, own.clone()),
             None => Outbound::new(&self.client_id),
         };
+        outbound
+            .input()
+            .lower_large_frame_threshold(OWN_ALLOCATION_RESPONSE_BYTES_MIN);
         self.links[index] = Some(Link {
             peer: to,
             state: LinkState::Resolving,

@@ -70,6 +70,8 @@ pub struct FrameReader {
     input: BytesMut,
     /// Bytes of a discarded frame that are still to come.
     bytes_to_discard: usize,
+    /// The size from which a frame gets its own allocation.
+    large_frame_bytes_min: usize,
     frame_bytes_max: usize,
 }
 
@@ -109,6 +111,13 @@ impl FrameReader {
         self.frame_bytes_max = self.frame_bytes_max.max(frame_bytes_max);
     }
 
+    /// Gives frames of at least `bytes_min` their own allocation, even if they are below
+    /// [`LARGE_FRAME_THRESHOLD_BYTES`].
+    #[doc(hidden)]
+    pub fn lower_large_frame_threshold(&mut self, bytes_min: usize) {
+        self.large_frame_bytes_min = self.large_frame_bytes_min.min(bytes_min);
+    }
+
     /// Creates a reader that rejects frames larger than `frame_bytes_max`, excluding the length
     /// prefix.
     #[must_use]
@@ -117,6 +126,7 @@ impl FrameReader {
             large_frame: None,
             input: BytesMut::new(),
             bytes_to_discard: 0,
+            large_frame_bytes_min: LARGE_FRAME_THRESHOLD_BYTES,
             frame_bytes_max,
         }
     }
@@ -125,10 +135,17 @@ impl FrameReader {
     pub fn received(&mut self, bytes: &[u8]) {
         let (discarded, bytes) = bytes.split_at(self.bytes_to_discard.min(bytes.len()));
         self.bytes_to_discard -= discarded.len();
-        let bytes = self
-            .large_frame
-            .as_mut()
-            .map_or(bytes, |large| large.append_bytes(bytes));
+        let bytes = if let Some(large) = &mut self.large_frame {
+            large.append_bytes(bytes)
+        } else if self.input.is_empty()
+            && let Some(large) = self.large_frame_starting_in(bytes)
+        {
+            // Passing through the shared buffer would copy these bytes twice.
+            let large = self.large_frame.insert(large);
+            large.append_bytes(&bytes[LENGTH_SIZE..])
+        } else {
+            bytes
+        };
         if bytes.len() > self.input.capacity() - self.input.len() {
             self.input.reserve(
                 bytes
@@ -144,19 +161,29 @@ impl FrameReader {
     #[inline]
     fn detach_large_frame(&mut self) {
         if self.large_frame.is_none()
-            && let Ok(Some(start)) = self.peek()
-            && start.length >= LARGE_FRAME_THRESHOLD_BYTES
+            && let Some(large) = self.large_frame_starting_in(&self.input)
         {
-            let end = self.input.len().min(LENGTH_SIZE + start.length);
-            self.large_frame = Some(LargeFrame {
-                length: start.length,
-                first_int16: start.first_int16,
-                bytes: self.input[LENGTH_SIZE..end].to_vec(),
-                is_preallocated: false,
-                bytes_in_taken_buffer: 0,
-            });
-            self.input.advance(end);
+            let large = self.large_frame.insert(large);
+            let rest = large.append_bytes(&self.input[LENGTH_SIZE..]).len();
+            self.input.advance(self.input.len() - rest);
         }
+    }
+
+    /// Returns an empty large frame if `bytes` begins with a valid length for one.
+    #[inline]
+    fn large_frame_starting_in(&self, bytes: &[u8]) -> Option<LargeFrame> {
+        let (length, rest) = bytes.split_first_chunk()?;
+        let length = usize::try_from(i32::from_be_bytes(*length)).ok()?;
+        if !(self.large_frame_bytes_min..=self.frame_bytes_max).contains(&length) {
+            return None;
+        }
+        Some(LargeFrame {
+            length,
+            first_int16: i16::from_be_bytes(*rest.first_chunk()?),
+            bytes: Vec::new(),
+            is_preallocated: false,
+            bytes_in_taken_buffer: 0,
+        })
     }
 
     /// Lends out the buffer of an incomplete large frame, preallocated to its full size. Receive
@@ -400,6 +427,28 @@ mod tests {
         }
         assert_eq!(lengths, [0, 100_000, 3, 50_000, 1]);
         assert!(reader.is_empty());
+    }
+
+    #[test]
+    fn frames_above_a_lowered_threshold_own_their_memory_wherever_the_stream_is_cut() {
+        let frames = [100, 3, 99, 150, 100, 2].map(|length| vec![length; length.into()]);
+        let with_length =
+            |frame: &Vec<u8>| [&(frame.len() as i32).to_be_bytes()[..], frame].concat();
+        let stream: Vec<u8> = frames.iter().flat_map(with_length).collect();
+        for chunk_bytes in 1..=stream.len() {
+            let mut reader = FrameReader::new(150);
+            reader.lower_large_frame_threshold(100);
+            let mut found = Vec::new();
+            for chunk in stream.chunks(chunk_bytes) {
+                reader.received(chunk);
+                found.extend(std::iter::from_fn(|| reader.next_frame().unwrap()));
+            }
+            assert_eq!(found, frames, "chunks of {chunk_bytes}");
+            for large in found.into_iter().filter(|frame| frame.len() >= 100) {
+                let own = large.try_into_mut().expect("no other frame shares it");
+                assert_eq!(own.capacity(), own.len(), "chunks of {chunk_bytes}");
+            }
+        }
     }
 
     #[test]

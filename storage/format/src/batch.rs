@@ -451,6 +451,7 @@ pub struct Batches<'a> {
 impl Iterator for Batches<'_> {
     type Item = Result<(BatchHeader, Range<usize>), BatchError>;
 
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         let start = self.position;
         match BatchHeader::parse_whole(&self.bytes[start..]) {

@@ -9,14 +9,19 @@ pub(crate) fn read_unsigned(bytes: &mut &[u8]) -> Option<u64> {
     let (value, rest) = match *bytes {
         [only @ ..0x80, rest @ ..] => (u64::from(*only), rest),
         [low, high @ ..0x80, rest @ ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, rest),
-        _ => return read_multibyte_unsigned(bytes),
+        all => {
+            let (value, length) = read_multibyte_unsigned(all)?;
+            (value, &all[length..])
+        }
     };
     *bytes = rest;
     Some(value)
 }
 
+/// Returns the varint at the start of `bytes` and its length. Taking the caller's slice by
+/// reference would keep that slice out of registers for short varints too.
 #[inline(never)]
-fn read_multibyte_unsigned(bytes: &mut &[u8]) -> Option<u64> {
+fn read_multibyte_unsigned(bytes: &[u8]) -> Option<(u64, usize)> {
     let mut value = 0_u64;
     for (index, &byte) in bytes.iter().enumerate().take(10) {
         let bits = u64::from(byte & 0x7f);
@@ -25,8 +30,7 @@ fn read_multibyte_unsigned(bytes: &mut &[u8]) -> Option<u64> {
         }
         value |= bits << (7 * index);
         if byte & 0x80 == 0 {
-            *bytes = &bytes[index + 1..];
-            return Some(value);
+            return Some((value, index + 1));
         }
     }
     None

@@ -1,7 +1,7 @@
 //! The state that is derived from the log: a pure function of its batches, observed in order.
 //!
 //! Recovery, snapshots and every replica keep the same one. A new part needs a field and a case
-//! in [`DerivedState::follow`] here, and its bytes in `derived/stored.rs`.
+//! in `follow_control_batch` here, and its bytes in `derived/stored.rs`.
 
 mod stored;
 
@@ -94,11 +94,18 @@ impl DerivedState {
     }
 
     /// Applies the next batch of the log. `batch` is read only for control batches.
+    #[inline]
     pub fn follow(&mut self, now: Instant, header: &BatchHeader, batch: &[u8]) {
-        if !header.is_control() {
-            self.data_end = header.end_offset();
-            self.producers.observe_batch(now, header);
-        } else if let Some((group, offset)) = group_offset_in(batch) {
+        if header.is_control() {
+            return self.follow_control_batch(header, batch);
+        }
+        self.data_end = header.end_offset();
+        self.producers.observe_batch(now, header);
+    }
+
+    #[inline(never)]
+    fn follow_control_batch(&mut self, header: &BatchHeader, batch: &[u8]) {
+        if let Some((group, offset)) = group_offset_in(batch) {
             self.group_record_bytes.add(header.base_offset, header.size);
             self.group_offsets.set(group, offset);
         } else if let Some((group, members)) = decode_group_members_batch(batch) {

@@ -56,8 +56,20 @@ impl IndexBuilder {
     /// Adds the batch that begins at `position`.
     pub(crate) fn add_batch(&mut self, header: &BatchHeader, position: u64) {
         let last = header.last_offset();
-        if header.max_timestamp > self.max_timestamp_and_offset.0 {
-            self.max_timestamp_and_offset = (header.max_timestamp, last);
+        self.add_batch_fields(last, header.max_timestamp, header.size, position);
+    }
+
+    /// Indexes a batch of `size` bytes like [`Self::add_batch`]. `last` is its last offset.
+    #[inline]
+    pub(crate) fn add_batch_fields(
+        &mut self,
+        last: Offset,
+        max_timestamp: i64,
+        size: usize,
+        position: u64,
+    ) {
+        if max_timestamp > self.max_timestamp_and_offset.0 {
+            self.max_timestamp_and_offset = (max_timestamp, last);
         }
         if self.bytes_since_entry > self.interval_bytes {
             self.offset_index
@@ -68,7 +80,7 @@ impl IndexBuilder {
             self.add_time_index_entry();
             self.bytes_since_entry = 0;
         }
-        self.bytes_since_entry += header.size as u64;
+        self.bytes_since_entry += size as u64;
     }
 
     fn add_time_index_entry(&mut self) {

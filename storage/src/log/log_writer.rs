@@ -276,22 +276,23 @@ impl<D: Disk> LogWriter<D> {
             "a batch of {size} bytes"
         );
         let header = BatchHeader::parse(&batch.bytes).expect("an appended batch was checked");
-        assert_eq!(header.size, size, "size of an appended batch");
-        assert_eq!(
-            header.meta().base_offset,
-            batch.base_offset,
-            "stamped offset"
+        assert!(
+            header.size == size
+                && header.base_offset == batch.base_offset
+                && header.end_offset() == batch.end_offset
+                && header.epoch == batch.epoch,
+            "the header of the batch at {} differs from its size, offsets or epoch",
+            batch.base_offset
         );
-        assert_eq!(header.end_offset(), batch.end_offset, "stamped end");
-        assert_eq!(header.epoch, batch.epoch, "stamped epoch");
         self.appended_end = OffsetAndEpoch::new(batch.end_offset, batch.epoch);
 
         let has_voter_set = self.voter_sets.observe_batch(&header, &batch.bytes);
         self.queue.push(Entry::Batch(QueuedBatch {
             has_voter_set,
             bytes: batch.bytes,
-            header,
+            base_offset: batch.base_offset,
             end_offset: batch.end_offset,
+            max_timestamp: header.max_timestamp,
             epoch: batch.epoch,
         }));
     }

@@ -397,12 +397,15 @@ impl Producers {
     ///
     /// An out-of-sequence batch resets its producer's state. This can occur in a log written by
     /// Kafka or after an eviction.
+    #[inline]
     pub fn observe_batch(&mut self, now: Instant, header: &BatchHeader) {
-        let Some(batch) = ProducerBatch::of(header) else {
-            return;
-        };
+        if let Some(batch) = ProducerBatch::of(header) {
+            self.observe_idempotent_batch(now, batch, header.base_offset);
+        }
+    }
+
+    fn observe_idempotent_batch(&mut self, now: Instant, batch: ProducerBatch, base: Offset) {
         self.evict_expired(now);
-        let base = header.base_offset;
         let index = match self.slot_by_producer_id.get(&batch.producer_id) {
             Some(&index) => {
                 self.unlink_from_lru(index);

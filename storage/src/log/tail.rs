@@ -4,9 +4,10 @@
 //! reads the disk; what it no longer has is read through the segment index.
 //!
 //! A large batch stays in the buffer in which it was received, and responses are sent from that
-//! buffer. Without TLS, a node therefore copies such a batch only once, into its write group. All
-//! other batches are copied into dense chunks, so that none keeps a mostly unused buffer alive. The
-//! bound therefore holds for the real memory, at any rate of writes.
+//! buffer. Without TLS, a node therefore copies such a batch only once, into its write group. The
+//! small batches of a large Fetch response stay in its buffer too. All other batches are copied
+//! into dense chunks, so that none keeps a mostly unused buffer alive. The bound therefore holds
+//! for the real memory, at any rate of writes.
 
 use crate::StampedBatch;
 use bytes::{Bytes, BytesMut};
@@ -23,6 +24,11 @@ const CHUNK_WASTE_BYTES_MAX: usize = CHUNK_BYTES / 16;
 /// The size from which a batch may be cached in its request's buffer instead of being copied.
 /// Requests this large have their own allocation.
 const ZERO_COPY_BATCH_BYTES_MIN: usize = 64 * 1024;
+
+/// The size from which the records of a Fetch response are cached in the response's buffer instead
+/// of being copied. Links to peers give responses this large their own allocation.
+#[doc(hidden)]
+pub const ZERO_COPY_RESPONSE_BYTES_MIN: usize = 8 * 1024;
 
 /// The memory that a cached batch takes besides its bytes: its entry in a queue that may be half
 /// empty.
@@ -117,7 +123,7 @@ impl Tail {
     pub fn adopt_fetched(&mut self, records: &Bytes) -> Bytes {
         match records.len() {
             0 => Bytes::new(),
-            ZERO_COPY_BATCH_BYTES_MIN.. => records.clone(),
+            ZERO_COPY_RESPONSE_BYTES_MIN.. => records.clone(),
             _ => self.copy_into_chunk(records).freeze(),
         }
     }
@@ -165,6 +171,7 @@ impl Tail {
     ///
     /// # Panics
     /// Panics if the batch does not start at the log end offset.
+    #[inline]
     pub fn push(&mut self, batch: StampedBatch) {
         assert_eq!(
             batch.base_offset, self.end_offset,

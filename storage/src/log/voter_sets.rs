@@ -53,8 +53,14 @@ pub(crate) struct VoterSets {
 
 impl VoterSets {
     /// Keeps `batch` if it contains a voter set, and returns whether it does.
+    #[inline]
     pub(crate) fn observe_batch(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
-        let names_voters = header.is_control() && voters_in(batch).is_some();
+        header.is_control() && self.observe_control_batch(batch)
+    }
+
+    #[cold]
+    fn observe_control_batch(&mut self, batch: &[u8]) -> bool {
+        let names_voters = voters_in(batch).is_some();
         if names_voters {
             if self.batches.len() == RETAINED_VOTER_SETS_MAX {
                 self.batches.remove(0);

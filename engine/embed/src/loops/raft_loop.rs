@@ -71,6 +71,12 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+// Cached records that shared a receive buffer would keep uncounted memory alive.
+const _: () = assert!(
+    quorate_storage::tail::ZERO_COPY_RESPONSE_BYTES_MIN
+        >= quorate_net::peers::OWN_ALLOCATION_RESPONSE_BYTES_MIN
+);
+
 /// Tags in the top byte of a completion's user data, which route it to its owner.
 pub mod tags {
     /// Connections of the controller listener.
@@ -523,18 +529,17 @@ impl RaftLoop {
 
     #[inline(never)]
     fn handle_peer_updates(&mut self, now: Now) {
-        self.quorum_member.replica.request_full_iteration();
         // The core must learn a peer's process identity before it sees that peer's responses.
         for (peer, process) in self.peers.take_introductions() {
-            self.quorum_member
-                .replica
-                .on_introduced(now, peer, &process);
+            let replica = &mut self.quorum_member.replica;
+            replica.request_full_iteration();
+            replica.on_introduced(now, peer, &process);
         }
         self.handle_forwarded_responses(now);
         for (id, endpoint) in self.peers.take_voter_address_hints() {
-            self.quorum_member
-                .replica
-                .on_address_hint(now, id, endpoint);
+            let replica = &mut self.quorum_member.replica;
+            replica.request_full_iteration();
+            replica.on_address_hint(now, id, endpoint);
         }
     }
 
@@ -578,9 +583,11 @@ impl RaftLoop {
         let ring = &mut self.ring;
         self.controller_connections.flush(ring);
         if self.peers.needs_flush() {
-            let raft = self.quorum_member.replica.raft();
-            self.peers.set_compatibility_stamp(raft.sender_metadata());
-            self.peers.set_listed_addresses(raft);
+            if self.peers.needs_compatibility_stamp() {
+                let raft = self.quorum_member.replica.raft();
+                self.peers.set_compatibility_stamp(raft.sender_metadata());
+                self.peers.set_listed_addresses(raft);
+            }
             self.peers.flush(ring, now.instant);
         }
         if let Some(clients) = &mut self.client_connections {

@@ -129,13 +129,19 @@ impl LogView {
 
     /// Returns the epoch of the record at `offset`, if the log contains it.
     pub(crate) fn epoch_at_offset(&self, offset: Offset) -> Option<Epoch> {
-        let after = self
-            .epochs
-            .partition_point(|entry| entry.start_offset <= offset);
-        let entry = self.epochs[..after].last()?;
-        (self.start..self.end)
-            .contains(&offset)
-            .then_some(entry.epoch)
+        let is_in_log = (self.start..self.end).contains(&offset);
+        is_in_log.then(|| self.last_epoch_starting_before(Offset(offset.0 + 1)))?
+    }
+
+    /// Returns the latest epoch that starts before `end`. That is usually the newest one, which is
+    /// therefore checked before the search.
+    #[inline]
+    fn last_epoch_starting_before(&self, end: Offset) -> Option<Epoch> {
+        let starts_before = |entry: &EpochStart| entry.start_offset < end;
+        let newest = self.epochs.last().filter(|entry| starts_before(entry));
+        let entry =
+            newest.or_else(|| self.epochs[..self.epochs.partition_point(starts_before)].last());
+        Some(entry?.epoch)
     }
 
     /// Returns the log end offset and the epoch of the last record.
@@ -146,10 +152,7 @@ impl LogView {
     /// Returns the flushed end offset and its epoch. Elections compare this position, because it
     /// survives a crash. During a truncation, the disk may still hold more.
     pub(crate) fn durable_position(&self) -> OffsetAndEpoch {
-        let below = self
-            .epochs
-            .partition_point(|e| e.start_offset < self.flushed_offset);
-        let epoch = below.checked_sub(1).map(|index| self.epochs[index].epoch);
+        let epoch = self.last_epoch_starting_before(self.flushed_offset);
         OffsetAndEpoch::new(self.flushed_offset, epoch.unwrap_or(self.start_epoch))
     }
 
@@ -175,22 +178,28 @@ impl LogView {
     ///
     /// # Panics
     /// Panics if no records are added or the epoch decreases. Callers check both first.
+    #[inline]
     pub(crate) fn extend_to_offset(&mut self, end: Offset, epoch: Epoch) -> Offset {
         let base = self.end;
         assert!(end > base, "append of nothing: end {end} at {base}");
+        if self.epochs.last().is_none_or(|last| last.epoch != epoch) {
+            self.begin_epoch(epoch);
+        }
+        self.end = end;
+        base
+    }
+
+    #[cold]
+    fn begin_epoch(&mut self, epoch: Epoch) {
         assert!(
             epoch >= self.last_epoch(),
             "append of epoch {epoch} after {}",
             self.last_epoch()
         );
-        if self.epochs.is_empty() || epoch > self.last_epoch() {
-            self.epochs.push(EpochStart {
-                epoch,
-                start_offset: base,
-            });
-        }
-        self.end = end;
-        base
+        self.epochs.push(EpochStart {
+            epoch,
+            start_offset: self.end,
+        });
     }
 
     /// Returns the largest epoch that is not above `epoch`, and its end offset (Kafka

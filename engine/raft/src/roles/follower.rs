@@ -367,8 +367,9 @@ impl Raft {
             return false;
         };
         if count > 0 {
-            for batch in &batches[..count] {
-                self.log.extend_to_offset(batch.end_offset, batch.epoch);
+            for run in batches[..count].chunk_by(|one, next| one.epoch == next.epoch) {
+                let last = &run[run.len() - 1];
+                self.log.extend_to_offset(last.end_offset, last.epoch);
             }
             self.adopt_fetched_voters(voters);
             out.push(Output::AppendFetched { count });

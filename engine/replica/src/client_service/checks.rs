@@ -96,6 +96,7 @@ impl BatchValidator {
     }
 
     /// Returns the connection's request queue, if one of its requests is being validated.
+    #[inline]
     pub(super) fn connection_queue_mut(
         &mut self,
         requester: Requester,

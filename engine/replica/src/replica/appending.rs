@@ -16,26 +16,26 @@ impl Replica {
     /// Appends a valid batch that already has its offset and epoch. The log writer asserts that its
     /// header is valid.
     pub(super) fn append(&mut self, now: Now, bytes: Bytes) {
-        let header = BatchHeader::read_unchecked(&bytes).expect("the log takes whole batches only");
-        self.append_parsed(now, &header, bytes);
+        self.append_batch(now, bytes);
     }
 
     /// Appends the first `count` batches of the Fetch response that is being handled.
     pub(super) fn append_fetched(&mut self, now: Now, count: usize) {
         assert!(
-            count <= self.fetched_batches.len(),
+            count <= self.fetched_batch_sizes.len(),
             "the core appends only what it was given"
         );
-        let mut fetched = std::mem::take(&mut self.fetched_batches);
-        for (header, bytes) in &mut fetched[..count] {
-            self.append_parsed(now, header, std::mem::take(bytes));
+        for index in 0..count {
+            let size = self.fetched_batch_sizes[index];
+            let bytes = self.fetched_records.split_to(size);
+            self.append_batch(now, bytes);
         }
-        fetched.drain(..count);
-        self.fetched_batches = fetched;
+        self.fetched_batch_sizes.clear();
     }
 
     #[inline(always)]
-    fn append_parsed(&mut self, now: Now, header: &BatchHeader, bytes: Bytes) {
+    fn append_batch(&mut self, now: Now, bytes: Bytes) {
+        let header = BatchHeader::read_unchecked(&bytes).expect("the log takes whole batches only");
         let batch = StampedBatch {
             bytes,
             base_offset: header.base_offset,
@@ -46,7 +46,7 @@ impl Replica {
             self.raft
                 .set_first_batch_fingerprint(header.epoch, header.crc);
         }
-        self.derived.on_append(now, header, &batch.bytes);
+        self.derived.on_append(now, &header, &batch.bytes);
         if header.is_control() {
             let (epoch, crc) = (header.epoch, header.crc);
             self.raft

@@ -282,9 +282,9 @@ impl<D: Disk> LogWriter<D> {
         let mut position = self.active_segment.write_position;
         let mut end = self.submitted_end;
         self.queue.remove_batches(count, |batch| {
-            self.active_segment
-                .indexes
-                .add_batch(&batch.header, position);
+            let last = Offset(batch.end_offset.0 - 1);
+            let indexes = &mut self.active_segment.indexes;
+            indexes.add_batch_fields(last, batch.max_timestamp, batch.bytes.len(), position);
             position += batch.bytes.len() as u64;
             end = OffsetAndEpoch::new(batch.end_offset, batch.epoch);
         });

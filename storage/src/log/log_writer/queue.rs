@@ -1,7 +1,6 @@
 //! The FIFO queue of pending appends, truncations and replacements.
 
 use bytes::Bytes;
-use quorate_format::BatchHeader;
 use quorate_raft::{Epoch, Generation, Offset, OffsetAndEpoch};
 use std::collections::VecDeque;
 
@@ -9,8 +8,9 @@ use std::collections::VecDeque;
 #[derive(Debug)]
 pub(super) struct QueuedBatch {
     pub bytes: Bytes,
-    pub header: BatchHeader,
+    pub base_offset: Offset,
     pub end_offset: Offset,
+    pub max_timestamp: i64,
     pub epoch: Epoch,
     pub has_voter_set: bool,
 }

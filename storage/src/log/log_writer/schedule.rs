@@ -33,7 +33,7 @@ impl<D: Disk> LogWriter<D> {
             Some(Entry::Replace { .. }) => self.start_replace_with_snapshot(),
             Some(Entry::Batch(batch)) => {
                 if !self.epochs.has_reached_epoch(batch.epoch) {
-                    let start = (batch.epoch, batch.header.base_offset);
+                    let start = (batch.epoch, batch.base_offset);
                     (!self.waits_for_room()).then(|| self.start_leader_epoch(start.0, start.1))
                 } else if self.epochs.is_checkpoint_stale() {
                     let epochs = self.epochs.to_vec();

@@ -40,14 +40,16 @@ impl RaftLoop {
 
     pub(super) fn handle_forwarded_responses(&mut self, now: Now) {
         for (id, response) in self.peers.take_forwarded_responses() {
+            if SPEED_PROBE_IDS.contains(&id) {
+                self.on_speed_probe_outcome(now, id, response.as_ref());
+                continue;
+            }
+            self.quorum_member.replica.request_full_iteration();
             match &mut self.state_machine {
                 Some(state) if Agent::owns_request_id(id) => {
                     state
                         .driver
                         .on_response(now, &mut self.quorum_member.replica, id, response)
-                }
-                _ if SPEED_PROBE_IDS.contains(&id) => {
-                    self.on_speed_probe_outcome(now, id, response.as_ref())
                 }
                 _ if id == STATUS_PAGE_FORWARD_ID => {
                     self.telemetry.on_leader_quorum_view(now.instant, response)
