@@ -43,6 +43,7 @@ pub(crate) mod history;
 pub(crate) mod misdirected;
 pub(crate) mod name;
 pub(crate) mod outgrown;
+mod quorum_identity;
 pub(crate) mod rollback;
 pub(crate) mod stamp;
 pub(crate) mod unlisted;

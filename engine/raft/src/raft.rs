@@ -266,22 +266,27 @@ impl Raft {
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         // This runs several times for each commit, so it skips the timers of the other roles.
-        let extra_deadline = match self.state {
-            State::Follower(_) => Instant::earliest([
-                self.session_deadline(),
-                self.silence_deadline(),
-                self.keep_alive_deadline(),
-            ]),
-            State::Resigned(_) => self.head_start_deadline(),
-            State::Leader(ref leader) => leader.observer_share.has_deferred().then_some(Instant(0)),
-            _ => None,
+        let common = [self.requests.next_deadline(), self.discovery.next_check_at];
+        let common = Instant::earliest(common);
+        let others = match &self.state {
+            State::Follower(follower) => {
+                let others = Instant::earliest([
+                    common,
+                    self.session_deadline(),
+                    self.silence_deadline(),
+                    self.keep_alive_deadline(),
+                ]);
+                // The election timer takes many checks, and is rarely the first to expire.
+                if others.is_some_and(|first| first <= follower.next_deadline()) {
+                    return others;
+                }
+                others
+            }
+            State::Resigned(_) => Instant::earliest([common, self.head_start_deadline()]),
+            State::Leader(leader) if leader.observer_share.has_deferred() => Some(Instant(0)),
+            _ => common,
         };
-        Instant::earliest([
-            self.role_deadline(),
-            self.requests.next_deadline(),
-            extra_deadline,
-            self.discovery.next_check_at,
-        ])
+        Instant::earliest([others, self.role_deadline()])
     }
 
     /// Assigns offsets at the end of the leader's log to a batch of `record_count` records. The

@@ -61,7 +61,7 @@ impl Raft {
         if self.is_mutant(Mutant::NameIgnored) {
             return QuorumNameHashes::default();
         }
-        let is_listed = self.config.voters.get(self.local_id()).is_some();
+        let is_listed = || self.config.voters.get(self.local_id()).is_some();
         // A leader may admit a node and send it records before the id and the name are stored.
         let lacks_history = self.bootstrap.formats_own_directory()
             && self.history_id().id == 0
@@ -73,7 +73,7 @@ impl Raft {
                 .quorum_name_hash
                 .unwrap_or(UNNAMED_QUORUM_HASH),
             is_new_node: (self.awaits_quorum_admission() || lacks_history)
-                && (is_listed || self.bootstrap.quorum_name_hash.is_some()),
+                && (is_listed() || self.bootstrap.quorum_name_hash.is_some()),
         }
     }
 

@@ -12,6 +12,7 @@ use crate::identity::Introduction;
 use crate::identity::gap::RestoreGapState;
 use crate::identity::history::HistoryId;
 use crate::identity::name::QuorumNameHashes;
+use crate::identity::quorum_identity::QuorumIdentity;
 use crate::identity::rollback::EpochChecksum;
 use crate::membership::voters::VotersRecord;
 use crate::message::{BatchMeta, Request, Response};
@@ -116,7 +117,7 @@ pub struct FirstBatchFingerprint {
 impl FirstBatchFingerprint {
     /// Returns whether two first batches prove that their logs are unrelated. In related logs they
     /// differ only if an uncommitted one was superseded in a later epoch.
-    fn contradicts(self, other: Self) -> bool {
+    pub(super) fn contradicts(self, other: Self) -> bool {
         if self.epoch == other.epoch {
             self.crc != other.crc
         } else {
@@ -148,7 +149,7 @@ pub struct LogLineage {
 impl LogLineage {
     /// Returns whether `other` must belong to an unrelated log. A related log cannot end before the
     /// restore point, or have a committed voter change that the sole voter lacks.
-    fn proves_logs_unrelated(self, other: Self) -> bool {
+    pub(super) fn proves_logs_unrelated(self, other: Self) -> bool {
         let epochs = self.restore_epoch.zip(other.last_epoch);
         let offsets = self
             .sole_voter_since_offset
@@ -184,32 +185,19 @@ impl SenderMetadata {
     /// quorum names.
     #[must_use]
     pub fn proves_different_quorum(&self, other: &Self) -> bool {
-        let own = self.history_id;
-        let its = other.history_id;
-        let knows_origin = |stamp: &Self| stamp.history_id.is_known() || stamp.is_bootstrapping;
-        let other_origin = knows_origin(self)
-            && knows_origin(other)
-            && own.restore_origin_id != its.restore_origin_id;
-        let other_id = match (own.id, its.id) {
-            (0, 0) => false,
-            (0, _) => self.is_bootstrapping,
-            (_, 0) => other.is_bootstrapping,
-            (own, its) => own != its,
-        };
-        let firsts = self.first_batch.zip(other.first_batch);
-        let agreed = |stamp: &Self| {
-            (stamp.log_lineage.restore_epoch).filter(|_| stamp.restore_gap != RestoreGapState::Open)
-        };
-        let starts = agreed(self).zip(agreed(other));
-        other_origin
-            || other_id
-            || starts.is_some_and(|(own, its)| own != its)
-            || self
-                .quorum_name_hashes
-                .conflicts_with(other.quorum_name_hashes)
-            || firsts.is_some_and(|(own, its)| own.contradicts(its))
-            || self.log_lineage.proves_logs_unrelated(other.log_lineage)
-            || other.log_lineage.proves_logs_unrelated(self.log_lineage)
+        self.quorum_identity()
+            .proves_different_quorum(&other.quorum_identity())
+    }
+
+    fn quorum_identity(&self) -> QuorumIdentity {
+        QuorumIdentity {
+            history_id: self.history_id,
+            is_bootstrapping: self.is_bootstrapping,
+            first_batch: self.first_batch,
+            log_lineage: self.log_lineage,
+            quorum_name_hashes: self.quorum_name_hashes,
+            restore_gap: self.restore_gap,
+        }
     }
 }
 
@@ -271,13 +259,14 @@ impl Raft {
         if let Some(readable_version) = self.emulated_log_version() {
             return Some(SenderMetadata::for_older_release(readable_version));
         }
-        self.log_identity.is_enabled().then(|| SenderMetadata {
-            history_id: self.log_identity.announced_id(),
-            is_bootstrapping: self.is_creating_new_log(),
-            first_batch: self.first_batch_fingerprint(),
+        let identity = self.quorum_identity()?;
+        Some(SenderMetadata {
+            history_id: identity.history_id,
+            is_bootstrapping: identity.is_bootstrapping,
+            first_batch: identity.first_batch,
             fetched_epoch_checksum: self.fetched_epoch_checksum(),
             committed_epoch_checksum: self.committed_epoch_checksum(),
-            log_lineage: self.log_lineage(),
+            log_lineage: identity.log_lineage,
             is_older_release: false,
             readable_log_version: self.log_versions.readable_version,
             stored_log_version: self.log_versions.stored_version,
@@ -292,8 +281,8 @@ impl Raft {
             leader_address_checksum: self.reached_leader_address_checksum(),
             has_voters_in_log: self.has_voters_in_log(),
             bootstrap_voters_checksum: self.bootstrap_voters_checksum(),
-            quorum_name_hashes: self.quorum_name_hashes(),
-            restore_gap: self.restore_gap(),
+            quorum_name_hashes: identity.quorum_name_hashes,
+            restore_gap: identity.restore_gap,
             unix_time_s: self.advertised_unix_time_s(),
         })
     }
@@ -458,8 +447,8 @@ impl Raft {
     }
 
     fn history_mismatch(&self, stamp: Option<SenderMetadata>) -> Option<PeerRejectionReason> {
-        let own = self.sender_metadata()?;
-        let other = stamp?;
+        let other = stamp?.quorum_identity();
+        let own = self.quorum_identity()?;
         let is_other =
             own.proves_different_quorum(&other) && !self.is_mutant(Mutant::HistoryIgnored);
         is_other.then_some(PeerRejectionReason::History {
