@@ -53,14 +53,13 @@ impl AppendTimer {
     fn on_offset_reached(&mut self, now: Instant, reached: Option<Offset>) -> bool {
         let is_reached = |(end, _): &mut (Offset, Instant)| Some(*end) <= reached;
         while let Some((_, since)) = self.timed_appends.pop_front_if(is_reached) {
-            self.recent_latencies
-                .record(now, micros_between(since, now));
+            self.recent_latencies.record(now, now.us_since(since));
         }
         !self.timed_appends.is_empty()
     }
 
     fn oldest_age_us(&self, now: Instant) -> Option<u64> {
-        Some(micros_between(self.timed_appends.front()?.1, now))
+        Some(now.us_since(self.timed_appends.front()?.1))
     }
 
     /// Returns the age of the oldest timed append if it has waited unusually long.
@@ -75,10 +74,6 @@ impl AppendTimer {
             .or(self.recent_latencies.mean(now))
             .or(self.oldest_age_us(now))
     }
-}
-
-fn micros_between(from: Instant, to: Instant) -> u64 {
-    to.0.saturating_sub(from.0) / 1000
 }
 
 /// The latency samples of one leadership.
@@ -106,8 +101,7 @@ impl LatencySampler {
         }
         self.next_sample_at = now.plus_ms(SAMPLE_INTERVAL_MS);
         self.has_sample_in_flight = true;
-        self.queue_latency
-            .record(now, micros_between(received, now));
+        self.queue_latency.record(now, now.us_since(received));
         self.commit_timer.on_append(now, end);
         self.voter_timers
             .retain(|id, _| voters.clone().any(|voter| voter == *id));

@@ -57,7 +57,7 @@ impl RoundTripEstimator {
                     self.smallest_response_bytes,
                 ) = (now, u64::MAX, u64::MAX);
             }
-            let us = (now.0.saturating_sub(sent.0) / 1000).saturating_sub(held_us);
+            let us = now.us_since(sent).saturating_sub(held_us);
             self.shortest_round_trip_us = self.shortest_round_trip_us.min(us);
             let bytes = response.record_bytes() as u64;
             self.loss_detector.on_response(sent, now, us, bytes);

@@ -246,9 +246,8 @@ impl RaftService {
                 || sender
                     .history_stamp
                     .is_some_and(|stamp| !stamp.is_older_release);
-            held_us = is_quorate.then(|| {
-                i32::try_from(now.0.saturating_sub(origin.received.0) / 1000).unwrap_or(-1)
-            });
+            held_us =
+                is_quorate.then(|| i32::try_from(now.us_since(origin.received)).unwrap_or(-1));
         }
         if let (Response::Fetch(fetch), Some(held_us)) = (response, held_us)
             && let Some(template) = self.fetch_response_template.encode(

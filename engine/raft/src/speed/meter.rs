@@ -90,7 +90,7 @@ impl PeerMeter {
     fn round_trip(&self, now: Instant, interval_us: u64) -> Option<RoundTrip> {
         let mut delays = self.round_trips;
         let timed = self.pending_probe.filter(|one| one.burst_number.is_none());
-        let age_us = timed.map_or(0, |probe| micros_between(probe.sent_at, now));
+        let age_us = timed.map_or(0, |probe| now.us_since(probe.sent_at));
         // Without other measurements, a young probe would pass for a very short round trip.
         let overdue_us = delays.mean_us().unwrap_or(PERIOD_MS * 1000);
         if self.is_connected && age_us > overdue_us {
@@ -214,7 +214,7 @@ impl SpeedMeter {
         load: HostLoad,
         voters: Vec<Peer>,
     ) -> Vec<OutgoingProbe> {
-        let late_us = micros_between(self.next_tick_at, now);
+        let late_us = now.us_since(self.next_tick_at);
         self.stalls.record(late_us, self.interval_us(now));
         if late_us >= NOTICEABLE_DELAY_US {
             self.measure_often(now);
@@ -287,7 +287,7 @@ impl SpeedMeter {
         let Some(report) = report.filter(|report| report.node == id) else {
             return peer.on_failure(now);
         };
-        let took_us = micros_between(probe.sent_at, now);
+        let took_us = now.us_since(probe.sent_at);
         let usual_us = peer.round_trips.shortest_us().unwrap_or(took_us);
         let is_timed = peer.is_connected && probe.burst_number.is_none();
         if is_timed {
@@ -338,7 +338,7 @@ impl SpeedMeter {
     }
 
     pub(crate) fn begin_period(&mut self, now: Instant) {
-        let length_us = micros_between(self.period_began_at, now).max(1);
+        let length_us = now.us_since(self.period_began_at).max(1);
         self.period_began_at = now;
         let (flush_ns, flush_count) = core::mem::take(&mut self.period_flushes);
         if let Some(mean_ns) = flush_ns.checked_div(flush_count) {
@@ -386,10 +386,6 @@ impl SpeedMeter {
             .filter(move |(at, _)| now.ms_since(*at) < REPORT_TTL_MS)
             .map(|(_, report)| report)
     }
-}
-
-fn micros_between(from: Instant, to: Instant) -> u64 {
-    to.0.saturating_sub(from.0) / 1000
 }
 
 #[cfg(test)]

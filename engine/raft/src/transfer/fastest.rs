@@ -154,7 +154,10 @@ impl Raft {
         self.speed.as_ref()?.smoothed.node(id)
     }
 
-    /// Returns the mean round trip between two voters over the last seconds, if it is known.
+    /// Returns the round trip of the link between two voters over the last seconds, if it is known.
+    ///
+    /// This is normally the mean. While either voter waits long for a CPU, it is the shortest round
+    /// trip, because the mean would include those waits.
     #[must_use]
     pub fn voter_round_trip_us(&self, one: NodeId, other: NodeId) -> Option<u64> {
         self.speed.as_ref()?.smoothed.link_delay_us(one, other)
