@@ -6,8 +6,8 @@ use crate::log::scan::{BatchScanner, ScanError};
 use crate::log::voter_sets::LoggedSet;
 use crate::segment::{parse_snapshot_id, snapshot_name};
 use quorate_format::StateImageMetadata;
-use quorate_format::{BatchHeader, Cleanup, SnapshotFooter, SnapshotHeader};
-use quorate_raft::{Offset, OffsetAndEpoch};
+use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, Cleanup, SnapshotFooter, SnapshotHeader};
+use quorate_raft::{Epoch, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -39,6 +39,9 @@ pub struct SnapshotInfo {
     /// The offset from which compaction has kept all tombstones.
     #[doc(hidden)]
     pub tombstones_kept_from_offset: Offset,
+    /// The epoch of the first batch after the header, if that is a batch of data records.
+    #[doc(hidden)]
+    pub first_batch_epoch: Option<Epoch>,
     /// A sparse index of batch offsets and file positions, ascending.
     pub(crate) offset_index: Arc<Vec<(Offset, u64)>>,
     /// The time index, sorted by offset. Each entry holds an offset and the largest timestamp of
@@ -146,6 +149,7 @@ impl SnapshotInfo {
         bytes: u64,
         footer: SnapshotFooter,
         data_byte_range: (u64, u64),
+        first_batch: Option<BatchHeader>,
     ) -> Self {
         let offset = Offset(id.offset.0 - 1);
         let voters = header.voters;
@@ -160,6 +164,8 @@ impl SnapshotInfo {
             snapshot_creation_times: header.earlier_snapshots,
             first_tombstone_offset: header.first_tombstone_offset,
             tombstones_kept_from_offset: header.tombstones_kept_from_offset.unwrap_or(id.offset),
+            first_batch_epoch: (first_batch.filter(|batch| !batch.is_control()))
+                .map(|batch| batch.epoch),
             offset_index: Arc::new(footer.offset_index),
             time_index: Arc::new(footer.time_index),
             region_checksums: Arc::new(footer.region_checksums),
@@ -261,5 +267,15 @@ pub fn open_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<SnapshotInfo, Rec
         }
     };
     let data = (first.size as u64, data_end);
-    Ok(SnapshotInfo::new(header, id, bytes, footer, data))
+    // Damage to this batch must not fail the start. A read reports it, and it is then repaired.
+    let scanner = BatchScanner::with_size_hint(&file, data.0, data.1, BATCH_HEADER_BYTES);
+    let first_batch = scanner.ok().and_then(|mut scanner| scanner.peek().ok()?);
+    Ok(SnapshotInfo::new(
+        header,
+        id,
+        bytes,
+        footer,
+        data,
+        first_batch,
+    ))
 }

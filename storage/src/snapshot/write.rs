@@ -62,6 +62,7 @@ pub(crate) struct SnapshotWriter<'a, D: Disk> {
     next_index_entry_position: u64,
     /// The base offset for the footer batch.
     footer_base_offset: Offset,
+    first_batch: Option<BatchHeader>,
     last_record_offset: Option<Offset>,
     should_skip_final_flush: bool,
 }
@@ -103,6 +104,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
             index_interval_bytes: INDEX_INTERVAL_BYTES,
             next_index_entry_position: 0,
             footer_base_offset: Offset(count.into()),
+            first_batch: None,
             last_record_offset: None,
             should_skip_final_flush: false,
         })
@@ -175,6 +177,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         may_index: bool,
     ) -> Result<(), StorageError> {
         let position = self.position();
+        self.first_batch.get_or_insert(*header);
         if may_index && position >= self.next_index_entry_position {
             self.index.push(SnapshotIndexEntry {
                 offset: header.base_offset,
@@ -310,6 +313,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
             self.written_bytes,
             footer,
             data,
+            self.first_batch,
         ))
     }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 const PRODUCE: i16 = 0;
 const FETCH: i16 = 1;
+const LIST_OFFSETS: i16 = 2;
 const INIT_PRODUCER_ID: i16 = 22;
 const OFFSET_FOR_LEADER_EPOCH: i16 = 23;
 
@@ -220,6 +221,23 @@ impl RawClient {
             i16::from_be_bytes([partition[0], partition[1]]),
             partition[32],
         ))
+    }
+
+    /// Returns the offset and its leader epoch for `timestamp`, or `None` after an error code.
+    pub fn list_offset(&mut self, timestamp: i64) -> io::Result<Option<(i64, i32)>> {
+        let mut body = Vec::new();
+        put_i32(&mut body, -1); // The replica id of a consumer.
+        body.push(0); // The isolation level.
+        self.put_topic(&mut body);
+        put_i32(&mut body, -1); // No expected leader epoch.
+        body.extend(timestamp.to_be_bytes());
+        self.send(LIST_OFFSETS, 4, &body)?;
+        let frame = self.receive()?;
+        // The throttle time precedes the topic.
+        let mut answer = Fields::of_one_topic(frame.get(4..).unwrap_or_default())?;
+        let (error, _timestamp) = (answer.i16()?, answer.i64()?);
+        let position = (answer.i64()?, answer.i32()?);
+        Ok((error == 0).then_some(position))
     }
 
     /// Requests the end offset of `epoch`, with `current` as the expected leader epoch.

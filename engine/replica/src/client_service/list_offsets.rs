@@ -4,7 +4,7 @@
 use super::context::{Context, PendingRequests, Requester};
 use super::known_errors::error_for_version;
 use super::reads::leader_epoch_error;
-use quorate_raft::{ErrorCode, Offset};
+use quorate_raft::{Epoch, ErrorCode, Offset};
 use quorate_storage::TimeQuery;
 use quorate_wire::ApiKey;
 use quorate_wire::list_offsets::{
@@ -113,7 +113,8 @@ impl TimestampSearches {
                 };
                 match self.list_offset(cx, &topic.name, asked) {
                     Ok(OffsetLookup::At(offset)) => {
-                        (listed.offset, listed.leader_epoch) = (offset, cx.replica.raft().epoch())
+                        let epoch = cx.replica.epoch_of_position(offset);
+                        (listed.offset, listed.leader_epoch) = (offset, epoch.unwrap_or(Epoch(-1)));
                     }
                     Ok(OffsetLookup::Nothing) => {}
                     Ok(OffsetLookup::ByTime(query)) if search.is_none() => {

@@ -4,7 +4,7 @@
 use super::{PendingRead, ReadId, Replica};
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
-use quorate_raft::{ErrorCode, Offset, Role};
+use quorate_raft::{Epoch, ErrorCode, Offset, Role};
 use quorate_storage::{ReadError, SnapshotInfo, SnapshotRead};
 
 /// The result of trying to read committed records.
@@ -42,6 +42,29 @@ impl Replica {
         let last = Offset(self.consumer_high_watermark().unwrap_or_default().0 - 1);
         let start = self.raft.log_start_offset();
         self.compacted_end_offset().min(last).max(start)
+    }
+
+    /// Returns the epoch that belongs to a consumer's position at `offset`, if it is known.
+    ///
+    /// The result never exceeds the epoch of a record that the consumer will read, because some
+    /// clients would take that record for older than their position. And the epoch never ends
+    /// before `offset`, because a client would take that for a truncation. Within the log, it is
+    /// the epoch of the record at `offset`, or of the last committed record. Before the log, it is
+    /// the epoch of the first record that compaction has kept.
+    pub(crate) fn epoch_of_position(&self, offset: Offset) -> Option<Epoch> {
+        let start = self.raft.log_start_offset();
+        let snapshot = self.snapshots.newest();
+        if let Some(snapshot) = snapshot.filter(|info| offset < start && info.has_records()) {
+            return snapshot.first_batch_epoch;
+        }
+        let last_committed = Offset(self.raft.high_watermark()?.0 - 1);
+        if last_committed < start {
+            return snapshot.map(|info| info.id.epoch);
+        }
+        let offset = offset.clamp(start, last_committed);
+        let epochs = self.raft.epochs();
+        let started = epochs.partition_point(|entry| entry.start_offset <= offset);
+        epochs[..started].last().map(|entry| entry.epoch)
     }
 
     /// Reads batches for a consumer, starting with the one that contains or follows `from` and
