@@ -19,6 +19,7 @@ pub(crate) use log_parts::SliceToScan;
 use log_parts::{BASE_MEMORY_BUDGET_BYTES, LogPartIndex};
 use quorate_raft::Offset;
 use std::collections::VecDeque;
+use std::ops::Range;
 
 /// Number of hash table shards. Each resizes separately, so that rehashing never stalls the loop
 /// for long.
@@ -127,6 +128,18 @@ impl KeyIndex {
             .log_part_index
             .next_slice_to_scan(from, prefix, bytes_max);
         found.unwrap_or(unindexed)
+    }
+
+    /// Returns the first ranges within `offsets` that may have a live value with `prefix`, about
+    /// `bytes_max` in all. There is no such value before or between them.
+    pub(crate) fn next_ranges_to_scan(
+        &self,
+        offsets: Range<Offset>,
+        prefix: &[u8],
+        bytes_max: usize,
+    ) -> Vec<Range<Offset>> {
+        self.log_part_index
+            .next_ranges_to_scan(offsets, prefix, bytes_max)
     }
 
     /// Applies some `changes` of `batch`, whose base offset is `base`.

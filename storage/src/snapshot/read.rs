@@ -19,18 +19,42 @@ pub struct SnapshotRead {
     checksum_regions: ChecksumRegions,
     open_mode: OpenMode,
     requester: ReadRequester,
-    /// The file range whose batches are validated before any data is returned.
-    validated_range: Range<u64>,
     requested_range: RequestedRange,
     bytes_max: usize,
 }
 
 #[derive(Clone, Debug)]
 enum RequestedRange {
-    /// The batches that hold these offsets.
-    Records(Range<Offset>),
-    /// The bytes of the file from this position on.
-    Bytes(u64),
+    /// The batches that hold these ascending offset ranges.
+    Records(Vec<RecordRange>),
+    /// The bytes of the file from `position` on.
+    Bytes {
+        position: u64,
+        /// The file range whose batches are validated before any data is returned.
+        validated: Range<u64>,
+    },
+}
+
+/// A range of offsets, and a range of the file that contains all its batches.
+#[derive(Clone, Debug)]
+struct RecordRange {
+    offsets: Range<Offset>,
+    positions: Range<u64>,
+}
+
+impl RecordRange {
+    fn locate(snapshot: &SnapshotInfo, offsets: Range<Offset>) -> Self {
+        let index = &snapshot.offset_index;
+        let before = index.partition_point(|(offset, _)| *offset <= offsets.start);
+        let after = before + index[before..].partition_point(|(offset, _)| *offset < offsets.end);
+        let (data_start, data_end) = snapshot.data_byte_range;
+        let start = index[..before].last().map_or(data_start, |entry| entry.1);
+        let end = index.get(after).map_or(data_end, |entry| entry.1);
+        Self {
+            offsets,
+            positions: start..end,
+        }
+    }
 }
 
 impl SnapshotRead {
@@ -44,18 +68,26 @@ impl SnapshotRead {
         below: Offset,
         bytes_max: usize,
     ) -> Self {
-        let before = snapshot
-            .offset_index
-            .partition_point(|(offset, _)| *offset <= from);
-        let entry = before.checked_sub(1).map(|at| snapshot.offset_index[at].1);
+        Self::record_ranges(dir, snapshot, std::iter::once(from..below), bytes_max)
+    }
+
+    /// Plans a read like [`Self::records`] of several ascending `ranges`, which skips the file
+    /// between them. A result that `bytes_max` has cut short lacks only its last batches.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn record_ranges(
+        dir: &Path,
+        snapshot: &SnapshotInfo,
+        ranges: impl Iterator<Item = Range<Offset>>,
+        bytes_max: usize,
+    ) -> Self {
+        let ranges = ranges.map(|offsets| RecordRange::locate(snapshot, offsets));
         Self {
             path: snapshot_path(dir, snapshot.id),
             checksum_regions: ChecksumRegions::from_snapshot(snapshot),
             open_mode: OpenMode::Read,
             requester: ReadRequester::Node,
-            validated_range: entry.unwrap_or(snapshot.data_byte_range.0)
-                ..snapshot.data_byte_range.1,
-            requested_range: RequestedRange::Records(from..below),
+            requested_range: RequestedRange::Records(ranges.collect()),
             bytes_max,
         }
     }
@@ -66,14 +98,17 @@ impl SnapshotRead {
         let left = snapshot.bytes.saturating_sub(position);
         let bytes_max = usize::try_from(left).unwrap_or(usize::MAX).min(bytes_max);
         let checksum_regions = ChecksumRegions::from_snapshot(snapshot);
+        let validated =
+            checksum_regions.span_of_regions_in_range(position..position + bytes_max as u64);
         Self {
             path: snapshot_path(dir, snapshot.id),
-            validated_range: checksum_regions
-                .span_of_regions_in_range(position..position + bytes_max as u64),
             checksum_regions,
             open_mode: OpenMode::Read,
             requester: ReadRequester::Node,
-            requested_range: RequestedRange::Bytes(position),
+            requested_range: RequestedRange::Bytes {
+                position,
+                validated,
+            },
             bytes_max,
         }
     }
@@ -104,9 +139,12 @@ impl SnapshotRead {
     pub fn for_validation(dir: &Path, snapshot: &SnapshotInfo, range: Range<u64>) -> Self {
         let mut read = Self::part(dir, snapshot, 0, 0);
         let start = read.checksum_regions.containing_region_start(range.start);
-        read.validated_range = read
-            .checksum_regions
-            .span_of_regions_in_range(start..range.end);
+        read.requested_range = RequestedRange::Bytes {
+            position: 0,
+            validated: read
+                .checksum_regions
+                .span_of_regions_in_range(start..range.end),
+        };
         read.open_mode = OpenMode::ReadDirect;
         read
     }
@@ -128,28 +166,25 @@ impl SnapshotRead {
     /// # Errors
     /// Returns `Gone` if the snapshot was removed, or an error for corruption or failed I/O.
     pub fn run<D: Disk>(&self, disk: &D) -> Result<Bytes, ReadError> {
-        let (offset, window) = match &self.requested_range {
-            RequestedRange::Records(offsets) => (offsets.start, self.bytes_max + 16 * 1024),
-            RequestedRange::Bytes(_) => (Offset(0), usize::MAX),
+        let offset = match &self.requested_range {
+            RequestedRange::Records(ranges) => ranges.first().map(|first| first.offsets.start),
+            RequestedRange::Bytes { .. } => None,
         };
         let file = match disk.open(&self.path, self.open_mode) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 let segment = self.path.clone();
+                let offset = offset.unwrap_or_default();
                 return Err(ReadError::Gone { segment, offset });
             }
             file => file.during(Operation::Open, &self.path)?,
         };
-        let scanner = SnapshotScanner::new(
-            &file,
-            self.checksum_regions.clone(),
-            self.validated_range.clone(),
-            window,
-        );
-        let scanner = scanner.during(Operation::Read, &self.path)?;
         match &self.requested_range {
-            RequestedRange::Records(offsets) => self.read_batches(scanner, offsets),
-            RequestedRange::Bytes(position) => {
-                self.check_batches(scanner)?;
+            RequestedRange::Records(ranges) => self.read_ranges(&file, ranges),
+            RequestedRange::Bytes {
+                position,
+                validated,
+            } => {
+                self.check_batches(self.scanner(&file, validated, usize::MAX)?)?;
                 let mut bytes = vec![0; self.bytes_max];
                 let read = read_full(&file, &mut bytes, *position);
                 bytes.truncate(read.during(Operation::Read, &self.path)?);
@@ -158,40 +193,65 @@ impl SnapshotRead {
         }
     }
 
-    fn read_batches(
+    fn scanner<'a, F: DiskFile>(
         &self,
-        mut scanner: SnapshotScanner<'_, impl DiskFile>,
-        offsets: &Range<Offset>,
+        file: &'a F,
+        positions: &Range<u64>,
+        window: usize,
+    ) -> Result<SnapshotScanner<'a, F>, StorageError> {
+        let regions = self.checksum_regions.clone();
+        SnapshotScanner::new(file, regions, positions.clone(), window)
+            .during(Operation::Read, &self.path)
+    }
+
+    fn read_ranges(
+        &self,
+        file: &impl DiskFile,
+        ranges: &[RecordRange],
     ) -> Result<Bytes, ReadError> {
         let mut out = Vec::new();
-        loop {
-            let position = scanner.position();
-            match scanner.next() {
-                Ok(Some(batch)) if batch.header.base_offset >= offsets.end => break,
-                Ok(Some(batch)) if batch.header.last_offset() < offsets.start => {}
-                Ok(Some(batch)) if StateMachineBatch::decode(batch.bytes).is_some() => {}
-                Ok(Some(batch)) => {
-                    if !out.is_empty() && out.len() + batch.bytes.len() > self.bytes_max {
-                        break;
-                    }
-                    out.extend_from_slice(batch.bytes);
-                }
-                Ok(None) => break,
-                // What is before the fault is sound; the next read begins at the fault.
-                Err(_) if !out.is_empty() => break,
-                Err(error) => {
-                    return Err(convert_scan_error(
-                        error,
-                        &self.path,
-                        position,
-                        offsets.start,
-                    ));
-                }
+        let mut next = Offset(i64::MIN);
+        for range in ranges {
+            match self.copy_range(file, range, &mut next, &mut out) {
+                Ok(true) => {}
+                Err(error) if out.is_empty() => return Err(error),
+                // What is before a fault is sound; the next read begins at the fault.
+                Ok(false) | Err(_) => break,
             }
         }
         // The memory budget for responses counts length, not capacity.
         out.shrink_to_fit();
         Ok(out.into())
+    }
+
+    /// Appends the batches of `range` to `out`, and returns whether all of them have fitted. `next`
+    /// is the offset after the batches in `out`, the last of which may reach into this range.
+    fn copy_range(
+        &self,
+        file: &impl DiskFile,
+        RecordRange { offsets, positions }: &RecordRange,
+        next: &mut Offset,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, ReadError> {
+        let from = offsets.start.max(*next);
+        let mut scanner = self.scanner(file, positions, self.bytes_max + 16 * 1024)?;
+        loop {
+            let position = scanner.position();
+            match scanner.next() {
+                Ok(Some(batch)) if batch.header.base_offset >= offsets.end => return Ok(true),
+                Ok(Some(batch)) if batch.header.last_offset() < from => {}
+                Ok(Some(batch)) if StateMachineBatch::decode(batch.bytes).is_some() => {}
+                Ok(Some(batch)) => {
+                    if !out.is_empty() && out.len() + batch.bytes.len() > self.bytes_max {
+                        return Ok(false);
+                    }
+                    out.extend_from_slice(batch.bytes);
+                    *next = batch.header.end_offset();
+                }
+                Ok(None) => return Ok(true),
+                Err(error) => return Err(convert_scan_error(error, &self.path, position, from)),
+            }
+        }
     }
 
     fn check_batches(

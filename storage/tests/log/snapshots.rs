@@ -168,6 +168,55 @@ fn snapshot_has_the_newest_record_of_each_key_at_its_own_offset() {
 }
 
 #[test]
+fn read_of_several_ranges_returns_each_of_their_batches_once_and_is_cut_only_at_its_end() {
+    let disk = SimDisk::new();
+    let mut driver = open(&disk, config(1 << 20)).unwrap();
+    let mut rng = Rng(3);
+    for _ in 0..200 {
+        let base = driver.writer.appended_end();
+        let mut builder = BatchBuilder::new(base, Epoch(1));
+        for offset in (base.0..).take(1 + rng.below(20)) {
+            builder.push(NewRecord {
+                key: Some(&offset.to_be_bytes()),
+                ..NewRecord::value(1000, &[7; 100])
+            });
+        }
+        append(&mut driver, builder.build());
+        driver.run_until_idle().unwrap();
+    }
+    let snapshot = make(&driver, None, compact(), 10);
+    let read = |ranges: &[std::ops::Range<Offset>], bytes_max| {
+        let ranges = ranges.iter().cloned();
+        let read = SnapshotRead::record_ranges(&dir(), &snapshot, ranges, bytes_max);
+        let bytes = read.run(&disk).unwrap();
+        Vec::from_iter(batches(&bytes).map(|found| found.unwrap().0))
+    };
+    let all = read(
+        std::slice::from_ref(&(Offset(0)..snapshot.id.offset)),
+        1 << 20,
+    );
+    assert_eq!(all.len(), 200);
+    for _ in 0..50 {
+        let mut ranges = Vec::new();
+        let mut end = Offset(0);
+        while end < snapshot.id.offset {
+            let gap_max = if rng.chance(50) { 5 } else { 600 };
+            let start = end + rng.below(gap_max) as i64;
+            end = start + 1 + rng.below(30) as i64;
+            ranges.push(start..end);
+        }
+        let overlaps = |batch: &&BatchHeader| {
+            let mut ranges = ranges.iter();
+            ranges.any(|range| batch.base_offset < range.end && range.start < batch.end_offset())
+        };
+        let expected = Vec::from_iter(all.iter().filter(overlaps).copied());
+        assert_eq!(read(&ranges, 1 << 20), expected);
+        let cut = read(&ranges, rng.below(10_000));
+        assert!(!cut.is_empty() && expected.starts_with(&cut));
+    }
+}
+
+#[test]
 fn tombstones_are_kept_for_the_configured_retention() {
     let disk = SimDisk::new();
     let mut rng = Rng(6);

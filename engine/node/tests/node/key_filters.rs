@@ -2,7 +2,7 @@
 
 use crate::common::keys::{client_of, gzipped, set_policy};
 use crate::common::received::{ReceivedBytes, relayed_client};
-use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, voter};
+use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, voter, wait_for};
 use quorate_client::{BatchBuilder, Bytes, Client, NewRecord, Offset, Write};
 use quorate_testbed::Voters;
 use std::collections::BTreeMap;
@@ -104,6 +104,42 @@ async fn list_and_watch_receive_only_their_prefix_from_segments_and_snapshots() 
     received.assert_below(20_000);
     assert_eq!(client.list("apple/").await?.entries.len(), 9_900);
     Ok(())
+}
+
+#[tokio::test]
+async fn lists_of_scattered_keys_are_complete_from_memory_segments_and_a_snapshot() -> TestResult {
+    const OWNERS: usize = 1_000;
+    const KEYS_PER_OWNER: usize = 40;
+    let voter = voter().setting(SMALL).start()?;
+    let client = client_of(&voter).await?;
+    let key = |number: usize| format!("{:03}/{:02}", number % OWNERS, number / OWNERS);
+    let write = async |numbers: std::ops::Range<usize>| {
+        for first in numbers.step_by(100) {
+            let puts = (first..first + 100).map(|number| Write::put(key(number), [7; 100]));
+            client.write(&Vec::from_iter(puts)).await?;
+        }
+        TestResult::Ok(())
+    };
+    let assert_complete = async || {
+        for owner in (0..OWNERS).step_by(111) {
+            let listing = client.list(format!("{owner:03}/")).await?;
+            let listed = Vec::from_iter(listing.entries.iter().map(|entry| &entry.key));
+            let own = Vec::from_iter((0..KEYS_PER_OWNER).map(|at| key(at * OWNERS + owner)));
+            assert_eq!(listed, Vec::from_iter(&own));
+        }
+        TestResult::Ok(())
+    };
+    write(0..OWNERS * KEYS_PER_OWNER).await?;
+    assert_complete().await?;
+
+    set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
+    let first = voter.log_dir(1).join(format!("{:020}.log", 0));
+    wait_for("a snapshot replaces the first segment", || {
+        (!first.exists()).then_some(())
+    });
+    assert_complete().await?;
+    write(5 * OWNERS..10 * OWNERS).await?;
+    assert_complete().await
 }
 
 #[tokio::test]

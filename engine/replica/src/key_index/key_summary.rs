@@ -7,6 +7,7 @@
 //! therefore costs its length once, and random keys behind it remain distinct.
 
 use bytes::{Buf, BufMut};
+use std::ops::Range;
 
 /// The numbers of bytes that a stem may keep beyond its distinguishing byte, in order of
 /// preference.
@@ -34,19 +35,31 @@ pub(super) struct KeyPrefixSummary {
 impl KeyPrefixSummary {
     /// Summarizes `keys` with the longest stems that fit in about `target_bytes`.
     pub(super) fn new<'a>(keys: impl Iterator<Item = &'a [u8]>, target_bytes: usize) -> Self {
+        Self::with_ranks(keys, target_bytes, |_, _| {})
+    }
+
+    /// Summarizes like [`Self::new`]. Calls `on_rank` with the index of each key and the *rank* of
+    /// its stem, which is the number of stems that sort before it.
+    pub(super) fn with_ranks<'a>(
+        keys: impl Iterator<Item = &'a [u8]>,
+        target_bytes: usize,
+        mut on_rank: impl FnMut(usize, usize),
+    ) -> Self {
         let (keys, common_length) = sort_keys(keys);
         let mut stems: Vec<KeyToEncode> = Vec::with_capacity(keys.len());
-        for (_, key) in keys {
+        for (_, key, index) in keys {
             let mut prefix_shared_with_previous = 0;
             if let Some(last) = stems.last_mut() {
                 prefix_shared_with_previous = common_prefix_length(last.key, key);
                 if prefix_shared_with_previous == last.key.len() {
+                    on_rank(index, stems.len() - 1);
                     continue;
                 }
                 last.longest_shared_prefix_len = last
                     .longest_shared_prefix_len
                     .max(prefix_shared_with_previous);
             }
+            on_rank(index, stems.len());
             stems.push(KeyToEncode {
                 key,
                 prefix_shared_with_previous,
@@ -137,12 +150,36 @@ impl KeyPrefixSummary {
 
     /// Returns whether a key may begin with `prefix`, and adds the examined stems to `steps`.
     pub(super) fn may_contain_prefix(&self, prefix: &[u8], steps: &mut usize) -> bool {
-        // The previous stem sorts before the prefix, and shares this many bytes with it.
-        let mut matched = 0;
         // The first stem has the common prefix, so it is never skipped.
         let restart = self.find_restart_point(prefix);
         let first = self.entries(0).take(usize::from(restart > 0));
-        for (shared, suffix) in first.chain(self.entries(restart)) {
+        self.skip_through_first_match(first.chain(self.entries(restart)), prefix, steps)
+    }
+
+    /// Returns the ranks of the stems whose keys may begin with `prefix`. This is slower than
+    /// [`Self::may_contain_prefix`], because a jump to a restart point would lose count.
+    pub(super) fn matching_ranks(&self, prefix: &[u8], steps: &mut usize) -> Range<usize> {
+        let mut entries = self.entries(0);
+        let mut examined = 0;
+        if !self.skip_through_first_match(&mut entries, prefix, &mut examined) {
+            return 0..0;
+        }
+        let further = entries.take_while(|(shared, _)| *shared >= prefix.len());
+        let ranks = examined - 1..examined + further.count();
+        *steps += ranks.end;
+        ranks
+    }
+
+    /// Returns whether one of `entries` matches `prefix`, and adds the consumed ones to `steps`.
+    fn skip_through_first_match<'a>(
+        &self,
+        entries: impl Iterator<Item = (usize, &'a [u8])>,
+        prefix: &[u8],
+        steps: &mut usize,
+    ) -> bool {
+        // The previous stem sorts before the prefix, and shares this many bytes with it.
+        let mut matched = 0;
+        for (shared, suffix) in entries {
             *steps += 1;
             if shared > matched {
                 continue;
@@ -271,19 +308,25 @@ impl KeyToEncode<'_> {
     }
 }
 
-/// Sorts `keys`, and returns the length of their common prefix. Each key is paired with the next
-/// eight bytes after that prefix, which decide most comparisons.
-fn sort_keys<'a>(keys: impl Iterator<Item = &'a [u8]>) -> (Vec<(u64, &'a [u8])>, usize) {
-    let mut keys: Vec<_> = keys.map(|key| (0, key)).collect();
-    let mut common = keys.first().map_or(&[][..], |(_, key)| key);
-    for (_, key) in &keys {
+/// A key, after the eight bytes that follow the common prefix of all keys, and before its index in
+/// the input. Those bytes decide most comparisons.
+type SortedKey<'a> = (u64, &'a [u8], usize);
+
+/// Sorts `keys`, and returns the length of their common prefix.
+fn sort_keys<'a>(keys: impl Iterator<Item = &'a [u8]>) -> (Vec<SortedKey<'a>>, usize) {
+    let mut keys: Vec<_> = keys
+        .enumerate()
+        .map(|(index, key)| (0, key, index))
+        .collect();
+    let mut common = keys.first().map_or(&[][..], |(_, key, _)| key);
+    for (_, key, _) in &keys {
         common = &common[..common_prefix_length(common, key)];
     }
-    for (head, key) in &mut keys {
+    for (head, key, _) in &mut keys {
         let bytes = key[common.len()..].iter().zip((0..8).rev());
         *head = bytes.fold(0, |head, (byte, at)| head | u64::from(*byte) << (8 * at));
     }
-    keys.sort_unstable_by_key(|(head, _)| *head);
+    keys.sort_unstable_by_key(|(head, ..)| *head);
     for equal_heads in keys.chunk_by_mut(|left, right| left.0 == right.0) {
         equal_heads.sort_unstable();
     }

@@ -6,6 +6,10 @@
 //! deleted is forgotten, and tombstones are not recorded at all. A list never receives a value that
 //! was already dead when the list began, so it needs no tombstone from before that moment.
 //!
+//! A new part also has a byte for each value that tells which stem of the summary covers its key,
+//! so a list reads only the matching values. These *stem ranks* are optional. The saved index lacks
+//! them, and a part gives them up before its summary is coarsened or merged.
+//!
 //! A summary may cover more keys than its part has, so neither a truncation nor an overwrite has to
 //! change it. Memory is bounded by the number of live keys instead of the length of the log. Above
 //! that budget, a sweep coarsens the summaries of the parts with too few live values, and merges
@@ -14,8 +18,10 @@
 use super::key_summary::{KeyBuffer, KeyPrefixSummary};
 use quorate_raft::Offset;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-/// The number of keys, and the size in the log, at which a part is complete.
+/// The number of keys, and the size in the log, at which a part is complete. A stem rank must fit
+/// in a byte.
 const PART_KEYS_MAX: usize = 256;
 const PART_BYTES_MAX: u64 = 128 << 10;
 
@@ -26,10 +32,10 @@ const MEMORY_BUDGET_BYTES_PER_KEY: usize = 23;
 pub(super) const BASE_MEMORY_BUDGET_BYTES: usize = 4 << 20;
 
 /// The memory of a part without its summary and its offsets, in a half-empty node of the tree.
-const PART_OVERHEAD_BYTES: usize = 224;
+const PART_OVERHEAD_BYTES: usize = 272;
 
-/// The size of a new summary for each key. The rest of the budget pays for the key's offset and
-/// the overhead.
+/// The size of a new summary for each key. The rest of the budget pays for the key's offset, its
+/// stem rank and the overhead.
 const SUMMARY_BYTES_PER_KEY: usize = 12;
 
 /// The size below which a summary is not coarsened.
@@ -45,13 +51,22 @@ const SLICE_GAP_BYTES_MAX: u64 = 32 << 10;
 /// The number of stems after which a search stops, so that it cannot stall the raft loop.
 const SEARCH_STEPS_MAX: usize = 1 << 16;
 
+/// The most slices that a list reads at once, which limits how long it occupies the disk.
+const SLICES_PER_READ_MAX: usize = 32;
+
 /// The cost of visiting a part, in stems.
 const SEARCH_STEPS_PER_PART: usize = 8;
+
+/// Tells for each stem rank whether it belongs to the set.
+type RankSet = [bool; PART_KEYS_MAX];
 
 #[derive(Default)]
 pub(super) struct LogPart {
     /// The offsets of the live values, ascending.
     pub(super) live_offsets: Vec<Offset>,
+    /// The rank in `key_summary` of each live value's stem, or empty if the ranks are unknown. The
+    /// active part has the indexes of its keys here instead.
+    pub(super) stem_ranks: Vec<u8>,
     /// The estimated average size of the records in and between the values.
     pub(super) record_bytes: u64,
     pub(super) key_summary: KeyPrefixSummary,
@@ -62,6 +77,7 @@ impl LogPart {
         PART_OVERHEAD_BYTES
             + self.key_summary.size_bytes()
             + size_of::<Offset>() * self.live_offsets.capacity()
+            + self.stem_ranks.capacity()
     }
 
     fn live_offsets_from(&self, from: Offset) -> &[Offset] {
@@ -70,8 +86,34 @@ impl LogPart {
 
     fn remove_value(&mut self, offset: Offset) {
         let index = self.live_offsets.binary_search(&offset);
-        self.live_offsets
-            .remove(index.expect("a live value is in its part"));
+        let index = index.expect("a live value is in its part");
+        self.live_offsets.remove(index);
+        if !self.stem_ranks.is_empty() {
+            self.stem_ranks.remove(index);
+        }
+    }
+
+    /// Returns the ranks of the stems that match `prefix`, or `None` if no stem does.
+    fn matching_ranks(&self, prefix: &[u8], steps: &mut usize) -> Option<RankSet> {
+        if !self.key_summary.may_contain_prefix(prefix, steps) {
+            return None;
+        }
+        let mut ranks = [false; PART_KEYS_MAX];
+        if !self.stem_ranks.is_empty() {
+            ranks[self.key_summary.matching_ranks(prefix, steps)].fill(true);
+        }
+        Some(ranks)
+    }
+
+    /// Returns the offsets from `from` on of the live values whose stems may be among `ranks`.
+    fn offsets_with_ranks(&self, from: Offset, ranks: RankSet) -> impl Iterator<Item = Offset> {
+        let first = self.live_offsets.partition_point(|offset| *offset < from);
+        let is_wanted = move |index: &usize| {
+            let rank = self.stem_ranks.get(*index);
+            rank.is_none_or(|rank| ranks[usize::from(*rank)])
+        };
+        let indexes = (first..self.live_offsets.len()).filter(is_wanted);
+        indexes.map(|index| self.live_offsets[index])
     }
 }
 
@@ -91,6 +133,14 @@ struct GrowingSlice {
 }
 
 impl GrowingSlice {
+    fn empty_at(offset: Offset) -> Self {
+        Self {
+            start_offset: offset,
+            end_offset: offset,
+            bytes: 0,
+        }
+    }
+
     /// Extends the slice over the value at `offset`. Returns `false` if another read should fetch
     /// that value instead.
     fn extend_to(&mut self, offset: Offset, record_bytes: u64, bytes_max: usize) -> bool {
@@ -155,6 +205,8 @@ impl LogPartIndex {
         self.active_part_end_offset = offset + 1;
         self.active_part_bytes += bytes;
         self.active_part.live_offsets.push(offset);
+        let key_index = u8::try_from(self.active_part_keys.len()).expect("a full part is sealed");
+        self.active_part.stem_ranks.push(key_index);
         self.active_part_keys.push(stem);
         self.live_value_count += 1;
     }
@@ -164,14 +216,22 @@ impl LogPartIndex {
         if !self.active_part.live_offsets.is_empty() {
             let target_bytes =
                 SUMMARY_BYTES_MIN + SUMMARY_BYTES_PER_KEY * self.active_part_keys.len();
+            let mut ranks = [0; PART_KEYS_MAX];
+            let keys = self.active_part_keys.iter();
+            let key_summary = KeyPrefixSummary::with_ranks(keys, target_bytes, |key, rank| {
+                ranks[key] = u8::try_from(rank).expect("no more stems than keys");
+            });
+            let key_indexes = self.active_part.stem_ranks.iter();
             let part = LogPart {
                 live_offsets: self.active_part.live_offsets.clone(),
+                stem_ranks: key_indexes.map(|key| ranks[usize::from(*key)]).collect(),
                 record_bytes: self.active_part_record_bytes(),
-                key_summary: KeyPrefixSummary::new(self.active_part_keys.iter(), target_bytes),
+                key_summary,
             };
             self.insert(self.active_part_start_offset, part);
         }
         self.active_part.live_offsets.clear();
+        self.active_part.stem_ranks.clear();
         self.active_part_keys.clear();
         self.active_part_start_offset = start;
         self.active_part_end_offset = start;
@@ -236,36 +296,66 @@ impl LogPartIndex {
         prefix: &[u8],
         bytes_max: usize,
     ) -> Option<SliceToScan> {
+        let found = self.find_slice(from, prefix, bytes_max, &mut 0);
+        found.map(|slice| SliceToScan {
+            start_offset: slice.start_offset,
+            estimated_bytes: slice.bytes as usize,
+        })
+    }
+
+    /// Returns the first slices within `offsets` that may have a live value with `prefix`, about
+    /// `bytes_max` in all. There is no such value before or between them.
+    pub(super) fn next_ranges_to_scan(
+        &self,
+        mut offsets: Range<Offset>,
+        prefix: &[u8],
+        mut bytes_max: usize,
+    ) -> Vec<Range<Offset>> {
+        let mut ranges = Vec::new();
+        let mut steps = 0;
+        while ranges.len() < SLICES_PER_READ_MAX
+            && let Some(slice) = self.find_slice(offsets.start, prefix, bytes_max, &mut steps)
+            && slice.start_offset < slice.end_offset.min(offsets.end)
+        {
+            ranges.push(slice.start_offset..slice.end_offset.min(offsets.end));
+            offsets.start = slice.end_offset;
+            bytes_max = bytes_max.saturating_sub(slice.bytes as usize);
+        }
+        ranges
+    }
+
+    /// Searches like [`Self::next_slice_to_scan`], and adds its work to `steps`. The slice is empty
+    /// if the search has run out of steps before it found a match, or if `bytes_max` is 0.
+    fn find_slice(
+        &self,
+        from: Offset,
+        prefix: &[u8],
+        bytes_max: usize,
+        steps: &mut usize,
+    ) -> Option<GrowingSlice> {
         let active = (self.active_part_start_offset, &self.active_part);
         let mut found: Option<GrowingSlice> = None;
-        let mut steps = 0;
         'search: for (start, part) in self.sealed_parts_from(from).chain([active]) {
-            let offsets = part.live_offsets_from(from);
-            let Some(&first) = offsets.first() else {
+            let Some(&first) = part.live_offsets_from(from).first() else {
                 continue;
             };
-            let empty_slice = GrowingSlice {
-                start_offset: first,
-                end_offset: first,
-                bytes: 0,
-            };
-            steps += SEARCH_STEPS_PER_PART;
-            if steps > SEARCH_STEPS_MAX {
+            *steps += SEARCH_STEPS_PER_PART;
+            if *steps > SEARCH_STEPS_MAX {
                 // The search continues after a minimal read, in a later iteration of the loop.
-                found.get_or_insert(empty_slice);
+                found.get_or_insert(GrowingSlice::empty_at(first));
                 break;
             }
-            let (may_match, record_bytes) = if start == self.active_part_start_offset {
-                let mut stems = self.active_part_keys.iter();
-                let matches = |stem: &[u8]| stem.starts_with(prefix) || prefix.starts_with(stem);
-                (stems.any(matches), self.active_part_record_bytes())
+            let (ranks, record_bytes) = if start == self.active_part_start_offset {
+                (
+                    self.matching_active_keys(prefix),
+                    self.active_part_record_bytes(),
+                )
             } else {
-                let may_match = part.key_summary.may_contain_prefix(prefix, &mut steps);
-                (may_match, part.record_bytes)
+                (part.matching_ranks(prefix, steps), part.record_bytes)
             };
-            if may_match {
-                let slice = found.get_or_insert(empty_slice);
-                for &offset in offsets {
+            if let Some(ranks) = ranks {
+                for offset in part.offsets_with_ranks(from, ranks) {
+                    let slice = found.get_or_insert(GrowingSlice::empty_at(offset));
                     if !slice.extend_to(offset, record_bytes, bytes_max) {
                         break 'search;
                     }
@@ -277,10 +367,16 @@ impl LogPartIndex {
                 break;
             }
         }
-        found.map(|slice| SliceToScan {
-            start_offset: slice.start_offset,
-            estimated_bytes: slice.bytes as usize,
-        })
+        found
+    }
+
+    /// Returns the indexes of the active part's keys that may begin with `prefix`, if any may.
+    fn matching_active_keys(&self, prefix: &[u8]) -> Option<RankSet> {
+        let mut matches = [false; PART_KEYS_MAX];
+        for (is_match, stem) in matches.iter_mut().zip(self.active_part_keys.iter()) {
+            *is_match = stem.starts_with(prefix) || prefix.starts_with(stem);
+        }
+        matches.contains(&true).then_some(matches)
     }
 
     /// Sweeps over the parts until their memory is within the budget. That always ends, because
@@ -315,6 +411,12 @@ impl LogPartIndex {
         if part.live_offsets.capacity() > value_count {
             let mut part = self.remove(start);
             part.live_offsets.shrink_to_fit();
+            part.stem_ranks.shrink_to_fit();
+            self.insert(start, part);
+        } else if !part.stem_ranks.is_empty() {
+            // The next step changes the stems, so the ranks would become wrong.
+            let mut part = self.remove(start);
+            part.stem_ranks = Vec::new();
             self.insert(start, part);
         } else if part.key_summary.size_without_common_prefix() > SUMMARY_BYTES_MIN {
             let mut part = self.remove(start);
@@ -333,6 +435,7 @@ impl LogPartIndex {
         let second = self.remove(second_start);
         let merged = LogPart {
             live_offsets: [first.live_offsets, second.live_offsets].concat(),
+            stem_ranks: Vec::new(),
             record_bytes: first.record_bytes.midpoint(second.record_bytes),
             key_summary: first.key_summary.union(&second.key_summary),
         };

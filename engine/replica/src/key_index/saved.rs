@@ -134,6 +134,7 @@ impl IndexDecoder {
         let start = Offset(input.try_get_i64().ok()?);
         let part = LogPart {
             live_offsets: Vec::new(),
+            stem_ranks: Vec::new(),
             record_bytes: input.try_get_u64().ok()?,
             key_summary: KeyPrefixSummary::read_from(input)?,
         };

@@ -59,6 +59,10 @@ impl IndexedLog {
             prefix.truncate(prefix.len().saturating_sub(random.usize(..3)));
             let expected = self.replay(&prefix, 0..self.records.len());
             assert_eq!(self.list(&prefix, random.usize(20..300)), expected);
+            let mut offsets = self.offsets_in_ranges(&prefix, random.usize(20..300));
+            let live: Vec<_> = self.index.live_offsets_from(Offset(0)).collect();
+            offsets.retain(|offset| live.binary_search(&Offset(*offset as i64)).is_ok());
+            assert_eq!(self.replay(&prefix, offsets), expected);
         }
     }
 
@@ -83,6 +87,25 @@ impl IndexedLog {
             offsets.extend(start..next.min(self.records.len()));
         }
         offsets
+    }
+
+    /// Returns the offsets that a list of `prefix` reads if it takes several ranges at a time.
+    fn offsets_in_ranges(&self, prefix: &[u8], records_max: usize) -> Vec<usize> {
+        let mut offsets = Vec::new();
+        let mut unread = Offset(0)..self.index.indexed_end_offset();
+        loop {
+            let bytes_max = records_max * RECORD_BYTES;
+            let ranges = (self.index).next_ranges_to_scan(unread.clone(), prefix, bytes_max);
+            let Some(last) = ranges.last() else {
+                return offsets;
+            };
+            unread.start = last.end;
+            offsets.extend(
+                ranges
+                    .iter()
+                    .flat_map(|one| one.start.0 as usize..one.end.0 as usize),
+            );
+        }
     }
 
     /// Returns the live keys with `prefix` for a reader of only these offsets.
@@ -189,6 +212,26 @@ fn listing_a_queue_reads_only_the_jobs_that_are_left() {
     }
     assert_eq!(log.offsets_read(b"jobs/", 1024).len(), 10);
     assert_eq!(log.list(b"jobs/", 1024).len(), 10);
+}
+
+#[test]
+fn listing_scattered_keys_reads_only_those_keys() {
+    let mut log = IndexedLog::new();
+    for number in 0..20_000 {
+        log.write(
+            format!("owner/{:03}/{}", number % 1000, number / 1000),
+            true,
+        );
+        // An overwritten value shifts the later ones within their part.
+        log.write("busy", true);
+        log.commit();
+    }
+    for owner in [0, 127, 128, 555, 999] {
+        let prefix = format!("owner/{owner:03}/");
+        let own = Vec::from_iter((0..20).map(|key| 2 * (1000 * key + owner)));
+        assert_eq!(log.offsets_in_ranges(prefix.as_bytes(), 1024), own);
+        assert_eq!(log.offsets_read(prefix.as_bytes(), 1024), own);
+    }
 }
 
 #[test]

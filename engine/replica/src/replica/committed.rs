@@ -1,11 +1,12 @@
 //! Reads committed records for consumers from the in-memory tail, the segments or the compacted
 //! snapshot.
 
-use super::{PendingRead, ReadId, Replica};
+use super::{PendingRead, ReadId, Replica, batches_end_offset};
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
 use quorate_raft::{Epoch, ErrorCode, Offset, Role};
 use quorate_storage::{ReadError, SnapshotInfo, SnapshotRead};
+use std::ops::Range;
 
 /// The result of trying to read committed records.
 #[derive(Debug, PartialEq, Eq)]
@@ -109,6 +110,67 @@ impl Replica {
             };
         }
         self.read_uncompacted(from, bytes_max, high_watermark)
+    }
+
+    /// Reads the batches that overlap the first of the ascending, committed `ranges`, and as many
+    /// of the others as fit in `bytes_max`. No such batch is missing before the last one returned.
+    ///
+    /// Returns `None` if the caller must use [`Self::read_below`] instead, which also reports all
+    /// errors. That includes ranges in the segments, where each costs a separate disk request.
+    pub(crate) fn read_ranges(
+        &mut self,
+        ranges: &[Range<Offset>],
+        bytes_max: usize,
+    ) -> Option<CommittedRead> {
+        let from = ranges.first()?.start;
+        let is_serving = matches!(self.raft.role(), Role::Leader | Role::Follower);
+        if !is_serving || from < self.earliest_offset() || self.awaits_compaction(from) {
+            return None;
+        }
+        let compacted_end = self.first_offset_from_segments();
+        if from >= compacted_end {
+            let batches = self.read_ranges_from_tail(ranges, bytes_max)?;
+            return (!batches.is_empty()).then_some(CommittedRead::Records(batches));
+        }
+        if !self.may_read_segment_files() || !self.disk_reads.has_free_consumer_slot() {
+            return None;
+        }
+        let compacted = &ranges[..ranges.partition_point(|range| range.start < compacted_end)];
+        let below = compacted.last()?.end.min(compacted_end);
+        let compacted = compacted.iter().map(|one| one.start..one.end.min(below));
+        let (dir, snapshot) = (self.segment_index.dir(), self.snapshots.newest()?);
+        let read = SnapshotRead::record_ranges(dir, snapshot, compacted, bytes_max);
+        let id = self.register_pending_read(PendingRead::Compacted { below, bytes_max });
+        self.emit_work(Work::ReadSnapshot(id, read));
+        Some(CommittedRead::Pending(id))
+    }
+
+    fn read_ranges_from_tail(
+        &self,
+        ranges: &[Range<Offset>],
+        bytes_max: usize,
+    ) -> Option<Vec<Bytes>> {
+        let committed = self.raft.high_watermark()?;
+        let mut batches: Vec<Bytes> = Vec::new();
+        let (mut next, mut room) = (Offset(0), bytes_max);
+        for range in ranges {
+            next = next.max(range.start);
+            while next < range.end {
+                let mut parts = self.log_tail.read(next, room, range.end)?;
+                if parts.is_empty() {
+                    // The batch at `next` reaches beyond the range.
+                    parts = self.log_tail.read(next, 1, committed)?;
+                }
+                let bytes: usize = parts.iter().map(Bytes::len).sum();
+                if bytes > room && !batches.is_empty() {
+                    return Some(batches);
+                }
+                next = batches_end_offset(parts.last()?)?;
+                room = room.saturating_sub(bytes);
+                batches.append(&mut parts);
+            }
+        }
+        Some(batches)
     }
 
     /// Reads like [`Self::read_below`], but returns the batches that compaction has hidden, as long

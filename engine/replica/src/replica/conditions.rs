@@ -110,7 +110,7 @@ impl Replica {
         self.append_condition_settings(now, settings)
     }
 
-    pub(super) fn append_condition_settings(
+    pub(crate) fn append_condition_settings(
         &mut self,
         now: Now,
         settings: ConditionSettings,

@@ -43,7 +43,7 @@ impl RecordSelection {
 pub(crate) struct LiveValues {
     /// The end of the log when the list began. The list needs all records from here on.
     list_start: Offset,
-    /// The offsets of the live values below `known_end`, ascending.
+    /// The offsets of the slice's live values below `known_end`, ascending.
     offsets: Vec<Offset>,
     known_end: Offset,
 }
@@ -56,18 +56,21 @@ impl LiveValues {
         from: Offset,
         list_start: Offset,
     ) -> Self {
-        let mut batch_ends = iter_batches(slice).map(|(header, _)| header.end_offset());
-        let first_batch_end = batch_ends.next().unwrap_or(from);
-        let slice_end = batch_ends.last().unwrap_or(first_batch_end);
-        let mut known_end = slice_end.min(list_start);
+        let mut live = index.live_offsets_from(from).peekable();
+        let mut known_end = from;
         let mut offsets = Vec::new();
-        for offset in index.live_offsets_from(from) {
-            let is_full = offsets.len() >= LIVE_OFFSETS_MAX && offset >= first_batch_end;
-            if offset >= known_end || is_full {
-                known_end = known_end.min(offset);
+        for (header, _) in iter_batches(slice) {
+            if offsets.len() >= LIVE_OFFSETS_MAX {
                 break;
             }
-            offsets.push(offset);
+            // The slice leaves out the parts of the log in which no key matches.
+            if live.peek().is_some_and(|next| *next < header.base_offset) {
+                live = index.live_offsets_from(header.base_offset).peekable();
+            }
+            known_end = header.end_offset().min(list_start);
+            offsets.extend(std::iter::from_fn(|| {
+                live.next_if(|next| *next < known_end)
+            }));
         }
         Self {
             list_start,

@@ -136,6 +136,25 @@ pub(super) fn skip_unneeded_log_ranges(cx: &Context, reader: &mut ConsumerFetch)
         && (reader.next_read_offset >= wanted_end || reader.deadline <= cx.now.instant)
 }
 
+/// Reads the next several parts of the log that a list needs, as one slice with gaps. Each slice
+/// costs up to four wake-ups of threads, which take longer than filtering a part. Returns `None` if
+/// the reader should read on without gaps.
+fn read_scattered_values(cx: &mut Context, reader: &ConsumerFetch) -> Option<CommittedRead> {
+    if reader.key_scan_range_bytes >= reader.bytes_max {
+        return None;
+    }
+    let list_start = reader.list_start_offset()?;
+    let prefix = reader.key_filter.as_ref()?.prefix.as_ref()?;
+    let end = reader.readable_end_offset(cx.replica)?.min(list_start);
+    let index = cx.replica.key_index_for_list(list_start)?;
+    let ranges = index.next_ranges_to_scan(reader.next_read_offset..end, prefix, reader.bytes_max);
+    // An ordinary read reports it if the reader's own position is no longer in the log.
+    if ranges.first()?.start != reader.next_read_offset {
+        return None;
+    }
+    cx.replica.read_ranges(&ranges, reader.bytes_max)
+}
+
 /// Notes in the response if the next read goes to the snapshot, which lacks overwritten values.
 fn report_compacted_read(cx: &Context, reader: &mut ConsumerFetch) {
     let compacted_end = cx.replica.first_offset_from_segments();
@@ -201,7 +220,8 @@ impl ConsumerFetches {
         }
         report_compacted_read(cx, reader);
         if self.has_free_filter_slot() {
-            return Some(self.read_next_batches(cx, reader));
+            let scattered = read_scattered_values(cx, reader);
+            return Some(scattered.unwrap_or_else(|| self.read_next_batches(cx, reader)));
         }
         let end = reader.readable_end_offset(cx.replica);
         let bytes_max = reader.bytes_max.min(INLINE_FILTER_BYTES_MAX);

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::client_service::BatchCheck;
-use quorate_format::{Decompressor, batches, records};
+use quorate_format::{ConditionSettings, ConditionSupport, Decompressor, batches, records};
 use quorate_wire::fetch::{
     FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic, KEY_PREFIX_BYTES_MAX,
     KeyFilter,
@@ -29,11 +29,18 @@ impl Filtering {
     }
 
     fn put(&mut self, key: &str, value: &[u8]) {
+        self.put_all([key.to_owned()], value);
+    }
+
+    /// Commits one batch that gives all `keys` the same value.
+    fn put_all(&mut self, keys: impl IntoIterator<Item = String>, value: &[u8]) {
         let mut builder = BatchBuilder::produced();
-        builder.push(NewRecord {
-            key: Some(key.as_bytes()),
-            ..NewRecord::value(1_000, value)
-        });
+        for key in keys {
+            builder.push(NewRecord {
+                key: Some(key.as_bytes()),
+                ..NewRecord::value(1_000, value)
+            });
+        }
         self.harness.send(0, 60_000, builder.build());
         self.harness.report_flush();
         self.run_iteration();
@@ -49,6 +56,26 @@ impl Filtering {
             },
             ..Default::default()
         };
+        self.send_fetch(connection, partition);
+    }
+
+    /// Sends a Fetch of the first round of a list that began when the log ended at `end`.
+    fn fetch_for_list(&mut self, connection: u64, from: i64, prefix: String, end: Offset) {
+        let partition = FetchPartition {
+            fetch_offset: Offset(from),
+            partition_max_bytes: 4 << 20,
+            key_filter: KeyFilter {
+                prefix: Some(prefix.into()),
+                wanted_end: end,
+                skips_replaced: true,
+                ..Default::default()
+            },
+            ..Default::default()
+        };
+        self.send_fetch(connection, partition);
+    }
+
+    fn send_fetch(&mut self, connection: u64, partition: FetchPartition) {
         let request = FetchRequest {
             max_wait_ms: 500,
             min_bytes: 1,
@@ -185,4 +212,42 @@ fn too_long_prefix_is_refused_at_once() {
     leader.fetch(1, 1, &vec![0; KEY_PREFIX_BYTES_MAX + 1]);
     assert_eq!(leader.responses[0].1.error_code, ErrorCode::INVALID_REQUEST);
     assert_eq!(leader.work(1), 0);
+}
+
+/// With a job for each value, the lists would take turns for so long that none ends for a minute.
+#[test]
+fn a_thousand_lists_of_scattered_keys_need_one_filter_job_each() {
+    const OWNERS: i64 = 1_000;
+    const KEYS_PER_OWNER: i64 = 8;
+    let mut leader = Filtering::new();
+    let Harness { member, now, .. } = &mut leader.harness;
+    let settings = ConditionSettings {
+        support_level: ConditionSupport::On,
+        ..Default::default()
+    };
+    (member.replica.append_condition_settings(*now, settings)).unwrap();
+    leader.run_iteration();
+    leader.harness.flush();
+    let first = leader.harness.appended.0;
+    for start in (0..OWNERS * KEYS_PER_OWNER).step_by(100) {
+        let key = |number| format!("{:03}/{}", number % OWNERS, number / OWNERS);
+        leader.put_all((start..start + 100).map(key), &[0; 100]);
+    }
+    let end = leader.harness.appended;
+    for owner in 0..OWNERS {
+        leader.fetch_for_list(1 + owner as u64, 0, format!("{owner:03}/"), end);
+    }
+    let mut jobs = 0;
+    while leader.harness.member.service.waiting_fetches() > 0 {
+        leader.run_iteration();
+        jobs += leader.work(usize::MAX);
+    }
+    assert_eq!(jobs, OWNERS as usize);
+    let results = leader.results();
+    assert_eq!(results.len(), OWNERS as usize);
+    for (connection, offsets, next) in results {
+        let own_first = first + connection as i64 - 1;
+        let own = (0..KEYS_PER_OWNER).map(|key| own_first + key * OWNERS);
+        assert_eq!((offsets, next), (own.collect(), end.0));
+    }
 }
