@@ -254,7 +254,7 @@ pub(crate) fn case_table(blocks: &[Block]) -> String {
             ("readers' p99", cell(in_ms(|one| one.delay_p99_us))),
             ("records per response", cell(values(per_response))),
             ("leader's CPU", cell(in_ms(|one| Some(one.leader_cpu_us)))),
-            ("of which idle", cell(in_ms(|one| one.leader_idle_cpu_us))),
+            ("idle part", cell(in_ms(|one| one.leader_idle_cpu_us))),
         ]
     })
 }
