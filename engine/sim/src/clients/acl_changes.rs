@@ -2,8 +2,8 @@
 //!
 //! An administrator moves the ACL rules into the log, and then repeatedly grants and revokes the
 //! permissions of a few clients. A write that was sent after a revocation was acknowledged must
-//! never commit. Reads must be denied within a bounded time, even on a partitioned node, and no node
-//! may ever return a record that was committed after the revocation.
+//! never commit. Reads must be denied within a bounded time, even on a partitioned node, and no
+//! node may ever return a record that was committed after the revocation.
 
 use crate::checkers::{Entry, Violation};
 use crate::clients::access_control::{ACL_CLIENT_COUNT, ACL_CLIENT_LOOP, client_ip_address};

@@ -32,7 +32,7 @@ impl World {
         (self.scenario.seed / 3 + reader as u64).is_multiple_of(2)
     }
 
-    /// Applies the mutant `ReplicaServesUncommitted`, if the run has it, to a node that has started.
+    /// Applies the mutant `ReplicaServesUncommitted`, if the run has it, to a started node.
     pub(crate) fn inject_replica_read_bug(&mut self, node: usize) {
         if self.mode.replicas_serve_uncommitted
             && let Some(running) = &mut self.nodes[node].running_state

@@ -40,7 +40,7 @@ const FETCH_BYTES: i32 = 4096;
 /// The amount of unflushed data above which a node accepts no more batches.
 const UNFLUSHED_BYTES_MAX: usize = 64 * 1024;
 
-/// Builds a consumer's Fetch. With `accepts_replica` it names a rack, so that any node may serve it.
+/// Builds a consumer's Fetch. With `accepts_replica` it names a rack, so any node may serve it.
 pub(crate) fn fetch_request(from: Offset, bytes: i32, accepts_replica: bool) -> ApiRequest {
     let partition = FetchPartition {
         fetch_offset: from,
