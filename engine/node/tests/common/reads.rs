@@ -2,7 +2,7 @@
 
 use super::keys::advertise_relays;
 use super::{TestResult, wait_for};
-use quorate_client::{ClientBuilder, ClientOptions, ErrorCode, NodeId, Offset};
+use quorate_client::{ClientBuilder, ClientOptions, NodeId, Offset};
 use quorate_testbed::{Network, Voters, VotersBuilder, Witness};
 use quorate_wire::{ApiRequest, ApiResponse, DecodeError};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
@@ -10,13 +10,10 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 /// A Fetch with its response.
 #[derive(Clone, Copy, Debug)]
 pub struct SeenFetch {
-    /// The number that was passed to [`Reads::client`].
-    pub client: NodeId,
     pub node: NodeId,
     pub from: Offset,
     /// Whether the Fetch belongs to the first round of a list.
     pub is_list: bool,
-    pub is_served: bool,
     pub record_bytes: usize,
 }
 
@@ -42,18 +39,16 @@ impl Witness for Reads {
         self.state().asked_nodes.push(node);
     }
 
-    fn on_answer(&self, node: NodeId, client: NodeId, request: &ApiRequest, answer: &ApiResponse) {
-        let (ApiRequest::Fetch(request), ApiResponse::Fetch(response)) = (request, answer) else {
+    fn on_answer(&self, node: NodeId, _: NodeId, request: &ApiRequest, answer: &ApiResponse) {
+        let (ApiRequest::Fetch(request), ApiResponse::Fetch(_)) = (request, answer) else {
             return;
         };
         let asked = &request.topics[0].partitions[0];
         let mut state = self.state();
         state.fetches.push(SeenFetch {
-            client,
             node,
             from: asked.fetch_offset,
             is_list: asked.key_filter.skips_replaced,
-            is_served: response.responses[0].partitions[0].error_code == ErrorCode::NONE,
             record_bytes: answer.record_bytes(),
         });
         if answer.record_bytes() > 0 {
@@ -84,13 +79,13 @@ impl Reads {
         Ok((nodes, reads))
     }
 
-    /// Describes a client whose reads are recorded under `number`. It has a node's client id,
-    /// because the relay decodes only such connections.
-    pub fn client(nodes: &Voters, number: NodeId) -> ClientBuilder {
+    /// Describes a client whose reads are recorded. It has a node's client id, because the relay
+    /// decodes only such connections.
+    pub fn client(nodes: &Voters) -> ClientBuilder {
         let relay = |id| format!("127.0.0.1:{}", nodes.free_port(id as u16));
         let servers = Vec::from_iter(nodes.ids().map(relay)).join(",");
         ClientBuilder::new(servers).options(ClientOptions {
-            client_id: format!("raft-client-{number}"),
+            client_id: "raft-client-9".to_owned(),
             ..ClientOptions::default()
         })
     }

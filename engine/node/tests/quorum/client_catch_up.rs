@@ -5,8 +5,10 @@ use super::make_leader;
 use super::older_releases::release;
 use super::restoring::SMALL;
 use crate::common::keys::{client_of, set_policy};
-use crate::common::reads::Reads;
-use crate::common::{Deadline, TestResult, WAIT_TIMEOUT, fault_voters, scratch_dir, voter};
+use crate::common::reads::{Reads, SeenFetch};
+use crate::common::{
+    Deadline, TestResult, WAIT_TIMEOUT, fault_voters, scrape, scratch_dir, voter, voters, wait_for,
+};
 use quorate_client::{Bytes, Client, Entry, FollowedKeys, Offset, OffsetSpec, Write};
 use quorate_testbed::Voters;
 use quorate_testbed::archives::LAST_RELEASE;
@@ -95,7 +97,7 @@ impl Model {
 }
 
 async fn reader(voters: &Voters, uses_replicas: bool) -> TestResult<Client> {
-    let mut builder = Reads::client(voters, 9);
+    let mut builder = Reads::client(voters);
     if uses_replicas {
         builder = builder.read_from_replicas(None);
     }
@@ -193,6 +195,34 @@ async fn list_starts_again_if_a_leader_of_0_7_0_dies() -> TestResult {
     let voters = fault_voters(3).program(release(LAST_RELEASE));
     let (voters, reads) = Reads::start(voters.setting(SMALL))?;
     assert!(interrupt_list(voters, &reads, true).await? > 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn list_waits_for_the_commit_of_a_large_write_that_has_hidden_values() -> TestResult {
+    let (voters, reads) = Reads::start(voters(3))?;
+    let mut model = Model::new(&voters).await?;
+    model.fill().await?;
+    let client = reader(&voters, false).await?;
+    reads.let_pass(Some(1));
+    let list = tokio::spawn(async move { client.list("app/").await });
+    let leader = reads.wait_until_held().node;
+    let followers = voters.others(leader);
+    followers.iter().try_for_each(|id| voters.pause(*id))?;
+    // The index cannot undo so many changes, and so hides the old values before the commit.
+    let write = tokio::spawn(async move { (model.write(50..40_000, Some(b"")).await, model) });
+    wait_for("the leader indexes the write", || {
+        (scrape(&voters.admin_address(leader))["quorate_keys"] >= 40_000.0).then_some(())
+    });
+    reads.take();
+    reads.let_pass(None);
+    wait_for("the list skips those values", || {
+        let has_skipped = |one: &SeenFetch| one.record_bytes < 1_000_000;
+        reads.take().iter().any(has_skipped).then_some(())
+    });
+    followers.iter().try_for_each(|id| voters.resume(*id))?;
+    let (listing, (_, model)) = (list.await??, write.await?);
+    model.assert_state(&listing.entries, listing.end);
     Ok(())
 }
 

@@ -27,7 +27,7 @@ fn in_racks(mut nodes: VotersBuilder) -> TestResult<(Voters, Arc<Reads>)> {
 }
 
 async fn reader_in(nodes: &Voters, rack: NodeId) -> TestResult<Client> {
-    let builder = Reads::client(nodes, 10 + rack).read_from_replicas(Some(&format!("rack-{rack}")));
+    let builder = Reads::client(nodes).read_from_replicas(Some(&format!("rack-{rack}")));
     Ok(builder.connect().await?)
 }
 
@@ -183,7 +183,7 @@ async fn readers_notice_a_restore_and_avoid_an_observer_of_the_old_log() -> Test
     let backup = dir.path().join("backup");
     let save = voter.client(&["snapshot", "save", &backup.to_string_lossy()]);
     run(save, "", WAIT_TIMEOUT).expect_success();
-    let builder = Reads::client(&voter, 9).read_from_replicas(None);
+    let builder = Reads::client(&voter).read_from_replicas(None);
     let client = builder.connect().await?;
     let mut copies = [client.follow("key").share().await?];
     reads.take();
@@ -209,7 +209,7 @@ async fn readers_avoid_replicas_of_0_7_0_and_use_the_leader_if_there_are_no_othe
     let (mut nodes, reads) = Reads::start(voters(3))?;
     make_leader(&nodes, 1);
     let writer = client_of(&nodes).await?;
-    let builder = Reads::client(&nodes, 9).read_from_replicas(None);
+    let builder = Reads::client(&nodes).read_from_replicas(None);
     let client = builder.connect().await?;
     let mut copies = Vec::new();
     for _ in 0..20 {
