@@ -3,7 +3,6 @@
 
 mod causes;
 
-use crate::clock::BootInstant;
 use crate::error::{Address, ClientError};
 use crate::leader;
 use crate::options::{ClientOptions, ReadSource};
@@ -321,7 +320,6 @@ impl LeaderDiscovery {
         let mut topic_id = cluster.topic_id;
         let requires_id = cluster.requires_cluster_id;
         let mut leaders_log = cluster.log_id.clone();
-        let mut node_started_by = (leader == *address).then_some(cluster.node_started_by);
         let mut successor =
             NewLeaderDetector::new(leader.clone(), cluster, dialer.clone(), kind, topic.clone());
         if leader != *address {
@@ -343,7 +341,6 @@ impl LeaderDiscovery {
                     found.check_partition_error(&leader)?;
                     view.log_id.check_and_merge(&found.log_id, &leader, false)?;
                     topic_id = found.topic_id;
-                    node_started_by = Some(found.node_started_by);
                     leaders_log = found.log_id;
                 }
                 Ok(transport)
@@ -369,7 +366,6 @@ impl LeaderDiscovery {
                 .committed_offset
                 .unwrap_or_default(),
             log_history_id: view.log_id.history_id,
-            node_started_by: node_started_by.unwrap_or_else(BootInstant::now),
             has_large_in_flight_window: false,
             last_busy_error: None,
             transport,

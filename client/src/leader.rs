@@ -1,7 +1,6 @@
 //! Asks one node for the leader, using Metadata on client listeners and DescribeCluster (KIP-919)
 //! on controller listeners. The response also lists the nodes to try after a failover.
 
-use crate::clock::BootInstant;
 use crate::error::{Address, ClientError, WrongClusterError};
 use crate::transport::Transport;
 use quorate_raft::{Epoch, ErrorCode, NodeId};
@@ -28,8 +27,6 @@ pub(crate) struct ClusterView {
     pub(crate) nodes: Vec<(NodeId, Address)>,
     /// The racks of the nodes that have one. Controller listeners report none.
     pub(crate) racks: Vec<(NodeId, String)>,
-    /// A time at which the responding node was already running.
-    pub(crate) node_started_by: BootInstant,
     /// The topic id, or zero on controller listeners, which do not report it.
     pub(crate) topic_id: Uuid,
 }
@@ -145,10 +142,6 @@ pub(crate) async fn fetch_cluster_view(
                 let request = describe_cluster_request(kind);
                 let described: DescribeClusterResponse = transport.call(request, limit).await?;
                 cluster.log_id = LogId::from_response(&described);
-                // The node's clock may run slightly faster than this one.
-                let running_ms = u64::try_from(described.running_ms).unwrap_or(0);
-                cluster.node_started_by =
-                    BootInstant::now() - Duration::from_millis(running_ms - running_ms / 1000);
             }
             Ok(cluster)
         }
@@ -249,7 +242,6 @@ fn view_from_metadata(
     let nodes = response.brokers.into_iter();
     Ok(ClusterView {
         racks,
-        node_started_by: BootInstant::now(),
         requires_cluster_id: response.cluster_id.is_some(),
         log_id: LogId {
             cluster_id: response.cluster_id.unwrap_or_default(),
@@ -285,7 +277,6 @@ fn view_from_describe_cluster(
         partition_error: ErrorCode::NONE,
         epoch: None,
         racks: Vec::new(),
-        node_started_by: BootInstant::now(),
         nodes: nodes
             .filter_map(|node| node_address(node.broker_id, node.host, node.port))
             .collect(),

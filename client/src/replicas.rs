@@ -196,6 +196,7 @@ async fn connect(
     let dialer = &connector.discovery.settings.dialer;
     let mut transport = Transport::connect(&replica.address, dialer, limit).await?;
     let mut view = fetch_view(connector, &mut transport, limit).await?;
+    transport.fetch_hints_after_login(limit).await?;
     // A silent replica is left after a short time, so the session asks no other node about it.
     view.nodes.clear();
     let topic = connector.discovery.topic().to_owned();
@@ -204,7 +205,6 @@ async fn connect(
         topic_id: view.topic_id,
         response_timeout: limit,
         log_history_id: view.log_id.history_id,
-        node_started_by: view.node_started_by,
         committed_offset: Offset(0),
         has_large_in_flight_window: false,
         last_busy_error: None,

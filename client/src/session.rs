@@ -91,6 +91,7 @@ pub(crate) struct FetchedRecords {
     pub(crate) committed_end: Option<CommittedEnd>,
     /// Whether a list may lack a value because of a record that is not committed yet.
     pub(crate) has_uncommitted_skips: bool,
+    /// A time at which the server was already running.
     pub(crate) node_started_by: BootInstant,
 }
 
@@ -104,8 +105,6 @@ pub(crate) struct Session {
     pub(crate) response_timeout: Duration,
     /// The history id of the leader's log, or 0 if it is unknown.
     pub(crate) log_history_id: i64,
-    /// A time at which the node was already running.
-    pub(crate) node_started_by: BootInstant,
     /// The highest offset that this leader has reported as committed. It is the floor of new
     /// batches.
     pub(crate) committed_offset: Offset,
@@ -265,7 +264,7 @@ impl Session {
             last_seen,
             ..
         } = spec.clone();
-        let unverified = last_seen.filter(|seen| seen.at < self.node_started_by);
+        let unverified = last_seen.filter(|seen| seen.at < self.transport.server_started_by());
         filter.seen_end = unverified.and_then(|seen| seen.end).unwrap_or_default();
         self.require_key_api_support(|| tombstones_needed_from.is_some())?;
         let max_bytes = self.transport.progress.fetch_bytes(max_bytes);
@@ -305,6 +304,8 @@ impl Session {
             .then(|| "retention has removed this offset, or the log has not reached it".to_owned());
         self.check_error_code(api, partition.error_code, advice)?;
         self.committed_offset = self.committed_offset.max(partition.high_watermark);
+        let committed_end = partition.committed_end();
+        let has_uncommitted_skips = partition.has_uncommitted_skips();
         let result = FetchResult {
             records: partition.records.into_iter().next().unwrap_or_default(),
             high_watermark: partition.high_watermark,
@@ -315,9 +316,9 @@ impl Session {
         Ok(FetchedRecords {
             is_compacted: (compacted_end >= Offset(0)).then_some(compacted_end > Offset(0)),
             reported_age: age_ms.map(Duration::from_millis),
-            committed_end: Some(partition.committed_end).filter(|end| end.offset >= Offset(0)),
-            has_uncommitted_skips: partition.has_uncommitted_skips,
-            node_started_by: self.node_started_by,
+            committed_end,
+            has_uncommitted_skips,
+            node_started_by: self.transport.server_started_by(),
             result,
             filter_end_offset: partition.next_offset,
             log_history_id: self.log_history_id,

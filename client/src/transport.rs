@@ -3,6 +3,7 @@
 //! A connection must be dropped after any error. A cancelled call loses no bytes, but its response
 //! must be read before the connection is used again.
 
+use crate::clock::BootInstant;
 use crate::error::{Address, ClientError};
 use crate::lookup::DnsLookups;
 use crate::outbound::{Outbound, SOFTWARE_NAME, SOFTWARE_VERSION};
@@ -45,6 +46,7 @@ pub(crate) struct Transport {
     /// The time at which to reconnect because the SASL session is about to expire.
     login_renewal_at: Option<Instant>,
     server_hints: ClientHints,
+    server_started_by: BootInstant,
     /// The buffer that the socket has not taken completely, and the number of bytes that it has.
     partial_write: Option<(Vec<u8>, usize)>,
     receive_buffer: Vec<u8>,
@@ -80,6 +82,7 @@ impl Transport {
                 protocol: Outbound::new(client_id).with_login(security.login()),
                 login_renewal_at: None,
                 server_hints: ClientHints::default(),
+                server_started_by: BootInstant::now(),
                 partial_write: None,
                 receive_buffer: Vec::with_capacity(RECEIVE_BUFFER_BYTES),
                 next_correlation_id: 1,
@@ -105,6 +108,18 @@ impl Transport {
         &self.server_hints
     }
 
+    /// Returns a time at which the server was already running.
+    pub(crate) fn server_started_by(&self) -> BootInstant {
+        self.server_started_by
+    }
+
+    fn set_server_hints(&mut self, hints: ClientHints) {
+        // The server's clock may run slightly faster than this one.
+        let running = Duration::from_millis(hints.running_ms.unwrap_or(0));
+        self.server_started_by = BootInstant::now() - (running - running / 1000);
+        self.server_hints = hints;
+    }
+
     /// Asks for the hints that the server has withheld before the login.
     pub(crate) async fn fetch_hints_after_login(
         &mut self,
@@ -116,7 +131,8 @@ impl Transport {
                 client_software_version: SOFTWARE_VERSION.to_owned(),
                 ..ApiVersionsRequest::default()
             };
-            self.server_hints = ClientHints::from_response(&self.call(request, limit).await?);
+            let response = self.call(request, limit).await?;
+            self.set_server_hints(ClientHints::from_response(&response));
         }
         Ok(())
     }
@@ -222,11 +238,8 @@ impl Transport {
             poll_fn(|cx| self.poll_send_and_receive(cx)).await?;
             let early = self.next_response()?;
             assert!(early.is_none(), "nothing was asked yet");
-            self.server_hints = self
-                .protocol
-                .peer_versions()
-                .map(ClientHints::from_response)
-                .unwrap_or_default();
+            let hints = (self.protocol.peer_versions()).map(ClientHints::from_response);
+            self.set_server_hints(hints.unwrap_or_default());
         }
         self.progress.on_response(true);
         Ok(())

@@ -526,7 +526,7 @@ fn dispatch_request(
         }
         ApiRequest::ApiVersions(one) => {
             waiting.admins.track_connection(cx, requester);
-            broker.api_versions(replica, requester, &one).into()
+            broker.api_versions(now, replica, requester, &one).into()
         }
         ApiRequest::FindCoordinator(one) => broker.find_coordinator(replica, origin, one).into(),
         ApiRequest::DescribeTopicPartitions(one) => {

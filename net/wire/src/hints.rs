@@ -39,6 +39,7 @@ pub const EXTENDED_DEDUP_WINDOW_MARKER: i64 = -2;
 
 const MERGE_APPENDS_HINT_NAME: &str = "quorate.merge";
 const COMMITTED_OFFSET_HINT_PREFIX: &str = "quorate.committed@";
+const RUNNING_MS_HINT_PREFIX: &str = "quorate.running@";
 const CLOSE_REASON_HINT_PREFIX: &str = "quorate.notice@";
 
 /// A node's hints for one connection. Releases before 0.5.0 give none.
@@ -49,6 +50,9 @@ pub struct ClientHints {
     /// A committed offset, or 0 if the client may not know one. It is set if the node checks
     /// floors.
     pub committed_offset: Option<Offset>,
+    /// The milliseconds for which the node has been running, if the client may know a committed
+    /// offset. Releases up to 0.7.0 do not report them.
+    pub running_ms: Option<u64>,
     /// The reason why the node may be about to close the connection.
     pub close_reason: Option<String>,
 }
@@ -66,6 +70,7 @@ impl ClientHints {
                 .then(|| MERGE_APPENDS_HINT_NAME.to_owned()),
             self.committed_offset
                 .map(|offset| format!("{COMMITTED_OFFSET_HINT_PREFIX}{offset}")),
+            (self.running_ms).map(|ms| format!("{RUNNING_MS_HINT_PREFIX}{ms}")),
             self.close_reason
                 .map(|text| format!("{CLOSE_REASON_HINT_PREFIX}{text}")),
         ];
@@ -87,6 +92,7 @@ impl ClientHints {
             may_merge_appends: value(MERGE_APPENDS_HINT_NAME) == Some(""),
             committed_offset: value(COMMITTED_OFFSET_HINT_PREFIX)
                 .and_then(|text| text.parse().ok()),
+            running_ms: value(RUNNING_MS_HINT_PREFIX).and_then(|text| text.parse().ok()),
             close_reason: value(CLOSE_REASON_HINT_PREFIX).map(str::to_owned),
         }
     }

@@ -54,6 +54,7 @@ impl Broker {
     /// different cluster or node (KIP-1242).
     pub(super) fn api_versions(
         &self,
+        now: Now,
         replica: &Replica,
         requester: Requester,
         request: &ApiVersionsRequest,
@@ -92,6 +93,7 @@ impl Broker {
             let hints = ClientHints {
                 may_merge_appends: replica.key_validation_rules().record_filter.is_none(),
                 committed_offset: Some(committed.unwrap_or_default()),
+                running_ms: may_describe.then(|| now.instant.ms_since(replica.started_at)),
                 close_reason: notice.map(str::to_owned),
             };
             hints.add_to_response(&mut response);
@@ -496,10 +498,6 @@ impl Broker {
             node_id: self.identity.node_id,
             observers_known_in_ms: replica.raft().ms_until_observers_known(now.instant) as i64,
             history_id: replica.raft().history_id().id as i64,
-            running_ms: match connection_set {
-                Lane::Controllers => 0,
-                _ => now.instant.ms_since(replica.started_at).cast_signed(),
-            },
             is_restored: replica.raft().history_id().restore_origin_id != 0,
             epochs: match may_describe_log && !is_for_node {
                 true => log_epochs(replica),

@@ -82,8 +82,6 @@ message! {
         /// The newest epochs of the log in ascending order. Only a leader that has committed in
         /// its epoch lists them, and only for a client that may describe the log.
         epochs: Vec<LogEpoch> [0 +] [tag 10008] [ignorable];
-        /// The milliseconds for which the node has been running. Only clients get them.
-        running_ms: i64 [0 +] [tag 10009] [ignorable];
     }
 
     /// The committed records of one epoch that a log has. A Quorate extension.

@@ -47,6 +47,38 @@ impl FetchRequest {
     }
 }
 
+/// A response to a Fetch with a key prefix reports more about the node's log. It does so in fields
+/// that otherwise only replicas get, because the released struct cannot gain any.
+#[doc(hidden)]
+impl FetchPartitionResponse {
+    /// Returns the end of the node's committed log. Releases up to 0.7.0 do not report it.
+    #[must_use]
+    pub fn committed_end(&self) -> Option<CommittedEnd> {
+        (self.leader_end >= Offset(0)).then_some(CommittedEnd {
+            offset: self.leader_end,
+            epoch: self.snapshot_id.epoch,
+            checksum: self.tombstones_end.0,
+        })
+    }
+
+    pub fn set_committed_end(&mut self, end: &CommittedEnd) {
+        self.leader_end = end.offset;
+        self.snapshot_id.epoch = end.epoch;
+        self.tombstones_end = Offset(end.checksum);
+    }
+
+    /// Returns whether a list may have skipped a value because of a record that is not committed.
+    #[must_use]
+    pub fn has_uncommitted_skips(&self) -> bool {
+        self.compacted_end > Offset(0)
+    }
+
+    /// Reports that uncommitted records below `end` may have hidden values from a list.
+    pub fn set_uncommitted_skips_end(&mut self, end: Offset) {
+        self.compacted_end = end;
+    }
+}
+
 message! {
     /// A request for records, from a consumer or a replica.
     pub struct FetchRequest {
@@ -184,7 +216,7 @@ message! {
         /// The time within which a follower or an observer must have had all committed records to
         /// serve the Fetch, or -1 if only the leader may. It reports its lag in `caught_up_ms_ago`.
         replica_lag_max_ms: i32 [12 +] [tag 5] [default -1] [ignorable];
-        /// The `committed_end` of an earlier response. The Fetch fails with OFFSET_OUT_OF_RANGE if
+        /// The committed end of an earlier response. The Fetch fails with OFFSET_OUT_OF_RANGE if
         /// a rollback has undone records before that end.
         seen_end: CommittedEnd [12 +] [tag 6] [ignorable];
         /// Whether the Fetch also fails if the log is too compacted to rule such a rollback out.
@@ -281,12 +313,6 @@ message! {
         compacted_end: Offset [12 +] [tag 10061] [ignorable];
         /// The offset before which tombstones have expired. Sent with `earliest`.
         tombstones_end: Offset [12 +] [tag 10062] [ignorable];
-        /// The end of the committed log. Sent only to consumers with a key prefix.
-        #[doc(hidden)]
-        committed_end: CommittedEnd [12 +] [tag 10063] [ignorable];
-        /// Whether a list may have skipped a value because of a record that is not committed.
-        #[doc(hidden)]
-        has_uncommitted_skips: bool [12 +] [tag 10064] [ignorable];
         /// The aborted transactions. Quorate has no transactions, so it returns none.
         aborted_transactions: Option<Vec<AbortedTransaction>> [4 +] [nullable 4] [ignorable];
         /// The replica from which the consumer should fetch next, or -1 for the leader.

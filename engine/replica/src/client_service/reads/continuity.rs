@@ -8,16 +8,17 @@
 use crate::client_service::broker::Broker;
 use crate::replica::Replica;
 use quorate_raft::{ErrorCode, Offset, OffsetAndEpoch};
-use quorate_wire::fetch::{CommittedEnd, KeyFilter};
+use quorate_wire::fetch::{CommittedEnd, FetchPartitionResponse, KeyFilter};
 
-/// Returns the end of the committed log for a response.
-pub(super) fn committed_end(replica: &Replica) -> CommittedEnd {
-    let end = replica.raft().committed_end();
-    end.map_or_else(CommittedEnd::default, |(end, crc)| CommittedEnd {
-        offset: end.offset,
-        epoch: end.epoch,
-        checksum: crc.map_or(-1, i64::from),
-    })
+/// Reports the end of the committed log in a response, if it is known.
+pub(super) fn report_committed_end(replica: &Replica, response: &mut FetchPartitionResponse) {
+    if let Some((end, crc)) = replica.raft().committed_end() {
+        response.set_committed_end(&CommittedEnd {
+            offset: end.offset,
+            epoch: end.epoch,
+            checksum: crc.map_or(-1, i64::from),
+        });
+    }
 }
 
 /// Returns the error for a reader whose earlier log this node does not continue.

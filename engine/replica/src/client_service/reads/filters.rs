@@ -169,7 +169,8 @@ fn report_uncommitted_skips(cx: &Context, reader: &mut ConsumerFetch) {
         && let Some(index) = cx.replica.key_index_for_list(list_start)
         && Some(index.hiding_changes_end_offset()) > cx.replica.raft().high_watermark()
     {
-        reader.partition_mut().has_uncommitted_skips = true;
+        let end = index.hiding_changes_end_offset();
+        reader.partition_mut().set_uncommitted_skips_end(end);
     }
 }
 

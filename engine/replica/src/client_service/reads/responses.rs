@@ -111,7 +111,7 @@ pub(super) fn fill_response_offsets(
         _ => None,
     };
     if reader.key_filter.is_some() {
-        reader.partition_mut().committed_end = continuity::committed_end(replica);
+        continuity::report_committed_end(replica, reader.partition_mut());
     }
     let partition = reader.partition_mut();
     if let Some(lag_ms) = lag_ms {
