@@ -76,7 +76,7 @@ impl Consumer {
         };
         let response = self.connection.ask(&ApiRequest::from(request));
         let response = response.expect("a response").try_into();
-        response.ok().expect("a Fetch response")
+        response.expect("a Fetch response")
     }
 
     fn fetch(&mut self, offset: i64) -> FetchPartitionResponse {
