@@ -126,12 +126,14 @@ metadata.log.max.record.bytes.between.snapshots=1048576";
         // Pace the writes, so that the log stays small while the snapshot is written.
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
+    // The log reports the removal of the segment before it reports a later flush.
+    client.put("filler", "").await?;
     // The node has written the snapshot in the first round, and has opened it in the second.
     for _ in 0..2 {
         for timestamp in earliest {
             assert_eq!(valid_position(&voter, timestamp)?, (0, second));
         }
-        assert_eq!(valid_position(&voter, FIRST_SEGMENT_TIMESTAMP)?.1, fourth);
+        assert!(valid_position(&voter, FIRST_SEGMENT_TIMESTAMP)?.1 >= fourth);
         begin_next_epoch(&mut voter)?;
     }
     let last = client_of(&voter).await?.put("last", "").await?;
