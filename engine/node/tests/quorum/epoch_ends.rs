@@ -126,8 +126,11 @@ metadata.log.max.record.bytes.between.snapshots=1048576";
         // Pace the writes, so that the log stays small while the snapshot is written.
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
-    // The log reports the removal of the segment before it reports a later flush.
-    client.put("filler", "").await?;
+    // The start of the log moves only after the last of the old segments is removed.
+    wait_for("the earliest offset leaves the first epoch", || {
+        let position = valid_position(&voter, EARLIEST_TIMESTAMP).expect("an answer");
+        (position != (0, first)).then_some(())
+    });
     // The node has written the snapshot in the first round, and has opened it in the second.
     for _ in 0..2 {
         for timestamp in earliest {
