@@ -123,7 +123,17 @@ async fn check_lag_at_compactions(uses_replicas: bool) -> TestResult {
     model.write([0, 99], None).await?;
     model.compact().await?;
     reads.let_pass(Some(1));
-    let task = tokio::spawn(async move { (copy.next().await, copy) });
+    // A replica compacts at its own time, and so may still serve some of the writes whole.
+    let end = model.end();
+    let task = tokio::spawn(async move {
+        let mut states = Vec::new();
+        while copy.position() < end {
+            let changes = copy.next().await.expect("no refusal");
+            assert!(changes.is_sorted_by_key(|change| change.offset));
+            states.push((Vec::from_iter(copy.entries().cloned()), copy.position()));
+        }
+        (states, copy)
+    });
     let held = reads.wait_until_held();
     // The rest comes from another node and a newer snapshot, in which the first part is outdated.
     model.write([1, 39, 40], Some(b"newest")).await?;
@@ -131,9 +141,10 @@ async fn check_lag_at_compactions(uses_replicas: bool) -> TestResult {
     model.compact().await?;
     voters.kill(held.node)?;
     reads.let_pass(None);
-    let (changes, mut copy) = timeout(WAIT_TIMEOUT, task).await??;
-    assert!(changes?.is_sorted_by_key(|change| change.offset));
-    model.assert_state(copy.entries(), copy.position());
+    let (states, mut copy) = timeout(WAIT_TIMEOUT, task).await??;
+    for (entries, position) in &states {
+        model.assert_state(entries, *position);
+    }
     model.catch_up(&mut copy).await?;
     let fetches = reads.take();
     assert!(fetches.iter().all(|fetch| !fetch.is_list));
@@ -162,16 +173,24 @@ async fn copy_behind_compactions_gets_only_differences_although_its_replica_dies
 /// begun.
 async fn interrupt_list(mut voters: Voters, reads: &Reads, replicas: bool) -> TestResult<usize> {
     let mut model = Model::new(&voters).await?;
+    // Without a snapshot, only the skipped values make the list read on.
+    if !replicas {
+        set_policy(&voters, &["cleanup.policy=keep"]).expect_success();
+    }
     model.fill().await?;
     let client = reader(&voters, replicas).await?;
     reads.let_pass(Some(1));
     let task = tokio::spawn(async move { client.list("app/").await });
     let held = reads.wait_until_held();
+    // This record keeps the list from reading the next writes together with its last values.
+    model.client.put("filler", vec![0; 2 << 20]).await?;
     // The list has the first key of each pair already, and will skip the second one.
     model.write([0, 98], Some(b"new")).await?;
     model.write([1, 99], None).await?;
     voters.kill(held.node)?;
-    model.compact().await?;
+    if replicas {
+        model.compact().await?;
+    }
     reads.let_pass(None);
     let listing = timeout(WAIT_TIMEOUT, task).await???;
     model.assert_state(&listing.entries, listing.end);
