@@ -113,6 +113,7 @@ pub(super) fn attach_key_filter(cx: &mut Context, reader: &mut ConsumerFetch, as
 /// Skips the parts of the log that a list does not need. Returns whether the Fetch should now
 /// complete without records.
 pub(super) fn skip_unneeded_log_ranges(cx: &Context, reader: &mut ConsumerFetch) -> bool {
+    report_uncommitted_skips(cx, reader);
     let Some(filter) = &reader.key_filter else {
         return false;
     };
@@ -128,7 +129,6 @@ pub(super) fn skip_unneeded_log_ranges(cx: &Context, reader: &mut ConsumerFetch)
         reader.key_scan_range_bytes = slice.estimated_bytes.max(SCAN_SLICE_BYTES_MIN);
         let next = slice.start_offset.min(end).min(wanted_end);
         if next > reader.next_read_offset {
-            report_uncommitted_skips(cx, reader);
             reader.skip_to_offset(next);
         }
     }
