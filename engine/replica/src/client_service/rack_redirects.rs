@@ -38,10 +38,15 @@ const REFUSAL_DELAY_MAX_MS: u64 = 2_000;
 /// The interval between two searches for a replica, for a consumer whose rack has none to offer.
 const SEARCH_INTERVAL_MS: u64 = 250;
 
+/// The time after which the leader forgets a consumer that has not returned.
+const ABSENCE_MAX_MS: u64 = 2 * BACKOFF_MAX_MS;
+const CLEANUP_INTERVAL_MS: u64 = 10_000;
+
 /// The leader's state for the consumers whose rack differs from its own.
 #[derive(Default)]
 pub(super) struct RackRedirects {
     consumers: HashMap<ConnectionKey, (Requester, RedirectBackoff)>,
+    next_cleanup_at: Instant,
     /// The replicas that have been chosen, with the most recent one last.
     chosen_replicas: Vec<NodeId>,
 }
@@ -74,6 +79,16 @@ impl RackRedirects {
         response.map(|one| cx.respond(requester, one)).is_some()
     }
 
+    /// Drops the consumers that have stayed away for long. A connection that closes between two
+    /// requests is not reported, and that is what a redirected consumer's connection does.
+    fn forget_absent_consumers(&mut self, now: Instant) {
+        if now >= self.next_cleanup_at {
+            self.next_cleanup_at = now.plus_ms(CLEANUP_INTERVAL_MS);
+            self.consumers
+                .retain(|_, (_, backoff)| now.ms_since(backoff.next_search_at) < ABSENCE_MAX_MS);
+        }
+    }
+
     fn redirect_response(
         &mut self,
         cx: &Context,
@@ -102,6 +117,7 @@ impl RackRedirects {
         if !may_redirect {
             return None;
         }
+        self.forget_absent_consumers(now);
         let consumer = self.consumers.entry(requester.connection());
         let (_, backoff) = consumer.or_insert((requester, RedirectBackoff::default()));
         let high_watermark = cx.replica.consumer_high_watermark()?;
@@ -208,6 +224,9 @@ impl RedirectBackoff {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_net::Slot;
+    use quorate_net::connection_set::{ConnectionId, Origin};
+    use quorate_wire::ApiKey;
 
     #[test]
     fn backoff_doubles_while_redirects_fail_and_ends_after_progress_or_an_idle_stay() {
@@ -228,6 +247,28 @@ mod tests {
         assert_eq!(stay_after_return(10_000, 1, 1), 0, "it has read a record");
         assert_eq!(stay_after_return(30_000, 0, 1), 2, "it has timed out");
         assert_eq!(stay_after_return(10_000, 0, 0), 0, "the log is idle");
+    }
+
+    #[test]
+    fn consumer_that_never_returns_is_forgotten() {
+        let origin = Origin {
+            connection: ConnectionId::of_number(1),
+            slot: Slot::nowhere(ApiKey::Fetch, 12),
+            version: 12,
+            frame_bytes: 0,
+            received: Instant(0),
+        };
+        let requester = Requester {
+            connection_set: Lane::Clients,
+            origin,
+        };
+        let mut redirects = RackRedirects::default();
+        let consumer = (requester, RedirectBackoff::default());
+        redirects.consumers.insert(requester.connection(), consumer);
+        for (ms, count) in [(60_000, 1), (ABSENCE_MAX_MS, 0)] {
+            redirects.forget_absent_consumers(Instant(0).plus_ms(ms));
+            assert_eq!(redirects.consumers.len(), count);
+        }
     }
 
     #[test]
