@@ -5,9 +5,9 @@
 //! which preserves each connection's request order. When the request mailbox is full, the loop
 //! keeps its batch and tries again shortly.
 //!
-//! The raft loop can produce responses for readers faster than this loop can send them. They wait in
-//! a queue, of which each iteration sends a share, so that acknowledgements and new requests do not
-//! wait behind them.
+//! The raft loop can produce responses for readers faster than this loop can send them. They wait
+//! in a queue, of which each iteration sends a share, so that acknowledgements and new requests do
+//! not wait behind them.
 //!
 //! Without client loops, which is the default on few cores, the raft loop serves clients itself.
 

@@ -1,10 +1,10 @@
 //! Serves consumer Fetch requests. Consumers see only committed records, whatever replica id they
 //! claim.
 //!
-//! A Fetch that arrives while other readers wait for their turn joins them (`reads/ready.rs`). At its
-//! turn, records in memory are returned immediately. Otherwise it waits in one of three places:
+//! A Fetch that arrives while other readers wait for their turn joins them (`reads/ready.rs`). At
+//! its turn, records in memory are returned immediately. Otherwise it waits in one of three places:
 //!
-//! - `parked_fetches`, until a commit concerns it or its wait time expires, and then for a new turn;
+//! - `parked_fetches`, until a commit concerns it or its wait ends, and then for a new turn;
 //! - `disk_reads_in_flight`, while its disk read is in progress;
 //! - `disk_read_queue`, until a disk read slot is free.
 //!

@@ -1,10 +1,10 @@
 //! Limits the work that one loop iteration does for readers, so that commits go first.
 //!
-//! A commit can wake thousands of readers, and responding to all of them would delay the next commit
-//! by milliseconds. So they queue here in the order in which they became ready, and each iteration
-//! serves a share of them before it returns to appends, the voters' Fetches and fsyncs. A reader
-//! reads the log only at its turn. If it waits through several commits, one response carries all of
-//! them, and the cost of readers stops growing with the rate of commits.
+//! A commit can wake thousands of readers, and responding to all of them would delay the next
+//! commit by milliseconds. So they queue here in the order in which they became ready, and each
+//! iteration serves a share of them before it returns to appends, the voters' Fetches and fsyncs. A
+//! reader reads the log only at its turn. If it waits through several commits, one response carries
+//! all of them, and the cost of readers stops growing with the rate of commits.
 //!
 //! Every iteration serves at least one reader, and the loop does not sleep for long while any is
 //! ready, so none starves. A few readers fit into one share, and are served with the commit.

@@ -1,4 +1,4 @@
-//! Completes the response to a consumer's Fetch with its offsets, its error and the leader's address.
+//! Completes the response to a consumer's Fetch with its offsets, its error and a leader hint.
 
 use super::continuity;
 use crate::client_service::broker::Broker;
