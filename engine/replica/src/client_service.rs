@@ -195,14 +195,13 @@ impl ClientService {
     /// Returns when [`Self::on_tick`] should next be called.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        let readers = self.has_ready_fetches().then_some(Instant(0));
-        Instant::earliest([readers, self.timer_deadline()])
+        Instant::earliest([self.next_reader_share_at(), self.timer_deadline()])
     }
 
-    /// Returns whether readers wait for their turn, which the next iteration gives them.
+    /// Returns when the next share of readers is due, if any wait for their turn.
     #[inline]
-    pub(crate) fn has_ready_fetches(&self) -> bool {
-        self.pending_requests.readers.has_ready_fetches()
+    pub(crate) fn next_reader_share_at(&self) -> Option<Instant> {
+        self.pending_requests.readers.next_share_at()
     }
 
     /// Ends a short iteration by serving the rest of its share of readers.

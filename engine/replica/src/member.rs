@@ -123,8 +123,7 @@ impl Member {
     /// Returns when [`Self::finish_turn`] must next be called, even if no input arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        let readers = self.service.has_ready_fetches().then_some(Instant(0));
-        Instant::earliest([readers, self.timer_deadline()])
+        Instant::earliest([self.service.next_reader_share_at(), self.timer_deadline()])
     }
 
     /// Returns the earliest deadline that needs a full iteration.

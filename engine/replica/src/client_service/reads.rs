@@ -246,16 +246,16 @@ impl ConsumerFetches {
         self.serve_ready_fetches(cx);
     }
 
-    /// Returns whether readers wait for their turn, so that the loop must not sleep.
+    /// Returns when the next share of readers is due, if any wait for their turn.
     #[inline]
-    pub(super) fn has_ready_fetches(&self) -> bool {
-        !self.ready_fetches.is_empty()
+    pub(super) fn next_share_at(&self) -> Option<Instant> {
+        self.ready_fetches.deadline()
     }
 
     /// Serves the rest of this iteration's share of readers.
     pub(super) fn finish_iteration(&mut self, cx: &mut Context) {
         self.serve_ready_fetches(cx);
-        self.ready_fetches.begin_next_share();
+        self.ready_fetches.begin_next_share(cx.now.instant);
     }
 
     /// Serves ready readers in turn, until the iteration has used its share.

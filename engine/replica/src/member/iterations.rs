@@ -80,11 +80,9 @@ impl Member {
             };
         // Neither the turn of readers nor the end of a hold is stored in `next_iteration_at`,
         // because they need no full iteration.
-        if self.service.has_ready_fetches() {
-            return Some(Instant(0));
-        }
         Instant::earliest([
             self.iteration_schedule.next_iteration_at,
+            self.service.next_reader_share_at(),
             self.write_hold_deadline(),
         ])
     }

@@ -6,23 +6,40 @@
 //! reader reads the log only at its turn. If it waits through several commits, one response carries
 //! all of them, and the cost of readers stops growing with the rate of commits.
 //!
+//! The share follows the time between commits. Frequent commits would each wait for a share, so it
+//! is small. Rare ones leave time for large shares, which reach the readers sooner, because the
+//! loop then sends before it receives their next Fetches. A few readers are served with the commit.
+//!
 //! Every iteration serves at least one reader, and the loop does not sleep for long while any is
-//! ready, so none starves. A few readers fit into one share, and are served with the commit.
+//! ready, so none starves.
 
 use crate::client_service::context::Requester;
 use crate::client_service::reader::ConsumerFetch;
 use crate::replica::Replica;
-use quorate_raft::Instant;
+use quorate_raft::{Instant, Role};
 use std::collections::VecDeque;
 
-/// The readers that an iteration serves if they are all that wait, or if no commit is near.
-const FULL_SHARE: usize = 16;
+/// The number of readers up to which an iteration serves them all.
+const FEW_READERS: usize = 16;
 
-/// The readers that an iteration serves while a commit is under way or likely to begin.
-const REDUCED_SHARE: usize = 4;
+const SHARE_MIN: usize = 4;
+const SHARE_MAX: usize = 192;
 
-/// The time after a commit within which its client is likely to append again.
-const NEXT_APPEND_NS: u64 = 500_000;
+/// The time between commits for which a share grows by one reader. A reader takes about a tenth of
+/// this time, so a share delays an append by about a tenth of the time between commits at most.
+const COMMIT_INTERVAL_PER_READER_NS: u64 = 50_000;
+
+/// The factor by which the share shrinks while a commit is under way, which needs several
+/// iterations.
+const COMMITTING_DIVISOR: usize = 4;
+
+/// The time between commits below which the loop pauses between shares unless other work arrives.
+/// A loop that never sleeps keeps its CPU from the threads that the commit needs.
+const FREQUENT_COMMITS_NS: u64 = 1_000_000;
+const PAUSE_NS: u64 = 200_000;
+
+/// The wait of a reader from which the loop no longer pauses.
+const PAUSED_WAIT_MAX_MS: u64 = 25;
 
 /// The bytes of a response that take about as long to send as another small response.
 const BYTES_PER_TURN: usize = 32 << 10;
@@ -33,7 +50,10 @@ pub(super) struct ReadyFetches {
     queue: VecDeque<ConsumerFetch>,
     /// The turns that the current iteration has used.
     used_turns: usize,
-    next_append_expected_until: Instant,
+    last_commit_at: Instant,
+    /// The time between the last two commits.
+    commit_interval_ns: u64,
+    next_share_at: Instant,
 }
 
 impl ReadyFetches {
@@ -41,8 +61,10 @@ impl ReadyFetches {
         self.queue.len()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.queue.is_empty()
+    /// Returns when the next iteration must begin, if any reader waits.
+    #[inline]
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        (!self.queue.is_empty()).then_some(self.next_share_at)
     }
 
     pub(super) fn push(&mut self, now: Instant, mut reader: ConsumerFetch) {
@@ -55,7 +77,8 @@ impl ReadyFetches {
     }
 
     pub(super) fn on_commit(&mut self, now: Instant) {
-        self.next_append_expected_until = Instant(now.0 + NEXT_APPEND_NS);
+        self.commit_interval_ns = now.0.saturating_sub(self.last_commit_at.0);
+        self.last_commit_at = now;
     }
 
     /// Returns the reader whose turn it is, unless the iteration has used its share.
@@ -72,19 +95,39 @@ impl ReadyFetches {
         self.used_turns += bytes / BYTES_PER_TURN;
     }
 
-    pub(super) fn begin_next_share(&mut self) {
+    pub(super) fn begin_next_share(&mut self, now: Instant) {
         self.used_turns = 0;
+        let may_wait = |first: &ConsumerFetch| now.ms_since(first.ready_since) < PAUSED_WAIT_MAX_MS;
+        let pauses = self.queue.len() > FEW_READERS
+            && self.expected_commit_interval_ns(now) < FREQUENT_COMMITS_NS
+            && self.queue.front().is_some_and(may_wait);
+        self.next_share_at = Instant(if pauses { now.0 + PAUSE_NS } else { 0 });
+    }
+
+    fn expected_commit_interval_ns(&self, now: Instant) -> u64 {
+        let quiet_ns = now.0.saturating_sub(self.last_commit_at.0);
+        self.commit_interval_ns.max(quiet_ns)
     }
 
     fn share(&self, now: Instant, replica: &Replica) -> usize {
-        let raft = replica.raft();
-        let is_commit_near = now < self.next_append_expected_until
-            || raft.high_watermark() < Some(raft.log_end_offset());
-        let are_many = self.used_turns + self.queue.len() > FULL_SHARE;
-        if are_many && is_commit_near {
-            REDUCED_SHARE
-        } else {
-            FULL_SHARE
+        if self.used_turns + self.queue.len() <= FEW_READERS {
+            return FEW_READERS;
         }
+        let readers = self.expected_commit_interval_ns(now) / COMMIT_INTERVAL_PER_READER_NS;
+        let mut share = readers.min(SHARE_MAX as u64) as usize;
+        if is_committing(replica) {
+            share /= COMMITTING_DIVISOR;
+        }
+        share.max(SHARE_MIN)
     }
+}
+
+/// Returns whether a commit waits for this node. A follower has done its part after its fsync.
+fn is_committing(replica: &Replica) -> bool {
+    let raft = replica.raft();
+    let done = match raft.role() {
+        Role::Leader => raft.high_watermark(),
+        _ => Some(raft.flushed_offset()),
+    };
+    done < Some(raft.log_end_offset())
 }

@@ -101,14 +101,10 @@ impl Leader {
         deliveries
     }
 
-    fn may_sleep(&mut self) -> bool {
-        (self.0.member.schedule_next_iteration()).is_none_or(|at| at > self.0.now.instant)
-    }
-
-    /// Runs iterations until the loop would sleep, and returns their deliveries.
+    /// Runs iterations until no reader waits for its turn, and returns their deliveries.
     fn settle(&mut self) -> Vec<Delivery> {
         let mut deliveries = self.run_iteration();
-        while !self.may_sleep() {
+        while self.0.member.service.next_reader_share_at().is_some() {
             deliveries.extend(self.run_iteration());
         }
         deliveries
@@ -168,7 +164,8 @@ fn thousand_readers_take_turns_and_get_several_commits_in_one_response() {
             // A reader that is back at once must not overtake the others.
             leader.fetch(connection, 2, None);
         }
-        assert!(!leader.may_sleep());
+        let next_iteration_at = leader.0.member.schedule_next_iteration();
+        assert!(next_iteration_at.is_some_and(|at| at < leader.0.now.instant.plus_ms(1)));
         if served.len() >= 1000 {
             break;
         }
@@ -178,14 +175,28 @@ fn thousand_readers_take_turns_and_get_several_commits_in_one_response() {
 }
 
 #[test]
+fn share_grows_with_the_time_between_commits() {
+    for (interval_ms, share) in [(0, 4), (1, 20), (5, 100), (100, 192)] {
+        let mut leader = Leader::new();
+        (1..=1000).for_each(|connection| leader.fetch(connection, 2, None));
+        leader.settle();
+        leader.0.now.instant = leader.0.now.instant.plus_ms(interval_ms);
+        leader.put(&[b"key"], b"");
+        assert_eq!(leader.run_iteration().len(), share);
+        let pauses = leader.0.member.service.next_reader_share_at() > Some(leader.0.now.instant);
+        assert_eq!(pauses, interval_ms == 0);
+    }
+}
+
+#[test]
 fn readers_whose_waits_end_together_take_turns_and_stop_counting_later() {
     let mut leader = Leader::new();
     (1..=500).for_each(|connection| leader.fetch(connection, 2, None));
     (501..=1000).for_each(|connection| leader.fetch(connection, 2, Some(b"app/")));
     leader.settle();
     leader.0.now.instant = leader.0.now.instant.plus_ms(WAIT_MS);
-    assert_eq!(leader.run_iteration().len(), 16);
-    assert_eq!(leader.settle().len(), 1000 - 16);
+    assert_eq!(leader.run_iteration().len(), 192);
+    assert_eq!(leader.settle().len(), 1000 - 192);
     leader.0.advance_time(5_000);
     assert_eq!(leader.0.member.service.reader_stats().reader_count(), 0);
 }
@@ -199,7 +210,7 @@ fn commit_of_other_keys_gives_no_watch_a_turn_and_advances_all_positions() {
     leader.settle();
     for _ in 0..10 {
         assert_eq!(leader.put(&[b"w/", b"w/7", b"x/1/"], b""), []);
-        assert!(!leader.0.member.service.has_ready_fetches());
+        assert_eq!(leader.0.member.service.next_reader_share_at(), None);
     }
     assert_eq!(leader.put(&[b"w/1000/a"], b""), [(1000, vec![32], 33)]);
     let others: Vec<_> = (1..1000).map(|number| (number, vec![], 33)).collect();
