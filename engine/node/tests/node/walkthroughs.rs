@@ -128,6 +128,11 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     ),
     (
         "docs/benchmarks.md",
+        "Many readers",
+        "needs quorate-bench: bench/tests/long/readers.rs runs it",
+    ),
+    (
+        "docs/benchmarks.md",
         "A flamegraph of a running node",
         "needs perf",
     ),
