@@ -2,15 +2,17 @@
 
 use crate::common::stranger::{Stranger, decode_answer, frame};
 use crate::common::{
-    AuthMethod, Door, Secured, TOPIC, TestResult, USER, WAIT_TIMEOUT, fault_voters, run, scrape,
-    voters, wait_for,
+    AuthMethod, Door, Secured, TOPIC, TestResult, USER, WAIT_TIMEOUT, call, fault_voters, run,
+    scrape, voters, wait_for,
 };
 use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_testbed::Voters;
 use quorate_wire::fetch::{
     FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic, KeyFilter,
 };
+use quorate_wire::metadata::{MetadataRequest, MetadataResponse};
 use quorate_wire::{ApiKey, ApiResponse, Writer};
+use std::collections::BTreeSet;
 use std::io;
 
 const VERSION: i16 = 12;
@@ -123,10 +125,20 @@ fn replicas_without_a_leader_stop_serving_and_resume_with_one() -> TestResult {
     for id in [1, 4] {
         wait_until_refused(&voters, id);
     }
+    // Kafka's clients would keep asking an observer that lists itself.
+    wait_for("the observer names only the voters", || {
+        let metadata: MetadataResponse = call(voters.port(4), MetadataRequest::default());
+        let listed = BTreeSet::from_iter(metadata.brokers.iter().map(|one| one.node_id));
+        (listed == BTreeSet::from([1, 2, 3])).then_some(())
+    });
     voters.restart(2)?;
     for id in [1, 2, 4] {
         wait_until_served(&voters, id, "first");
     }
+    wait_for("the observer lists itself again", || {
+        let metadata: MetadataResponse = call(voters.port(4), MetadataRequest::default());
+        metadata.brokers.into_iter().find(|one| one.node_id == 4)
+    });
     Ok(())
 }
 

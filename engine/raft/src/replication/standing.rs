@@ -92,6 +92,16 @@ impl Raft {
         Some(self.behind_ms(now)?.saturating_sub(held_ms))
     }
 
+    /// Returns whether this replica is an observer that has had no leader for longer than a fetch
+    /// timeout. It holds no elections, so [`Raft::is_cut_off`] does not apply to it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_stranded_observer(&self, now: Instant) -> bool {
+        !self.is_voter()
+            && !self.standing(now).has_leader()
+            && self.behind_ms(now) > Some(self.config.fetch_timeout_ms)
+    }
+
     /// Returns whether the standing is [`Standing::Refused`], which does not depend on the time.
     #[doc(hidden)]
     #[must_use]

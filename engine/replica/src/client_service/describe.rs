@@ -161,6 +161,8 @@ impl Broker {
     pub(super) fn is_node_in_contact(&self, now: Now, replica: &Replica, id: NodeId) -> bool {
         match replica.raft().role() {
             Role::Leader => !replica.raft().is_silent(now.instant, id),
+            // Its last leader may have been cut off too, and have reported the majority as absent.
+            _ if replica.raft().is_stranded_observer(now.instant) => true,
             // The previous leader may have reported the current leader as absent.
             _ => !self.endpoint_directory.is_absent(id) || replica.raft().leader_id() == Some(id),
         }
@@ -251,10 +253,9 @@ impl Broker {
         // safe, because every majority includes one of the other voters.
         let own = self.identity.node_id;
         let is_listed = |voter: &NodeId| nodes.iter().any(|(id, _)| id == voter);
-        if is_cut_off
-            && leader.leader_id.is_none_or(|id| id == own)
-            && Self::reported_voter_ids(replica).iter().all(is_listed)
-        {
+        let cannot_find_leader = is_cut_off && leader.leader_id.is_none_or(|id| id == own)
+            || raft.is_stranded_observer(now.instant);
+        if cannot_find_leader && Self::reported_voter_ids(replica).iter().all(is_listed) {
             nodes.retain(|(id, _)| *id != own);
             leader.leader_id = None;
         }
