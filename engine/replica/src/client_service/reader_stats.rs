@@ -49,8 +49,12 @@ impl ReaderStats {
         self.next_expiry_at.get_or_insert(counts_until);
     }
 
-    pub(super) fn on_records_sent(&mut self, now: Instant, ready_since: Instant, bytes: usize) {
+    pub(super) fn count_sent_bytes(&mut self, bytes: usize) {
         self.sent_bytes += bytes as u64;
+    }
+
+    pub(super) fn on_records_sent(&mut self, now: Instant, ready_since: Instant, bytes: usize) {
+        self.count_sent_bytes(bytes);
         if bytes > 0 && self.unreported_waits_ns.len() < UNREPORTED_WAITS_MAX {
             let wait_ns = now.0.saturating_sub(ready_since.0);
             self.unreported_waits_ns.push(wait_ns);

@@ -327,6 +327,7 @@ impl ConsumerFetches {
             let room = COLLECTED_BYTES_MAX.min(reader.bytes_max);
             let collected = &mut reader.partition_mut().records;
             if collected.iter().map(Bytes::len).sum::<usize>() + records.len() < room {
+                self.stats.count_sent_bytes(records.len());
                 collected.push(records);
                 return Some(reader);
             }
