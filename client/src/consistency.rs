@@ -129,6 +129,7 @@ mod tests {
             spec.last_seen = Some(SeenLog {
                 at: fetched.node_started_by - Duration::from_secs(1),
                 end: fetched.committed_end.take(),
+                history_id: None,
             });
         }));
     }

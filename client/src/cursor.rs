@@ -63,8 +63,10 @@ pub(crate) struct LogCursor {
 impl LogCursor {
     /// Creates a cursor over all records.
     pub(crate) fn new(from: Offset) -> Self {
+        let mut next_fetch = FetchSpec::new(from, LONG_POLL_MS, FETCH_BYTES_MAX);
+        next_fetch.filter.wants_committed_end = true;
         Self {
-            next_fetch: FetchSpec::new(from, LONG_POLL_MS, FETCH_BYTES_MAX),
+            next_fetch,
             key_prefix: Vec::new(),
             undecoded_batches: Bytes::new(),
             filter_end_offset: from,
@@ -126,6 +128,7 @@ impl LogCursor {
         fetch.last_seen.get_or_insert(SeenLog {
             at: self.last_response_at,
             end: None,
+            history_id: None,
         });
     }
 
@@ -235,6 +238,15 @@ impl LogCursor {
             return Err(KeyError::Restored(self.position()));
         }
         self.log_history_id = fetched.log_history_id;
+        let asked_at = std::mem::replace(&mut self.last_response_at, BootInstant::now());
+        // A node that has stopped serving vouches for no end, so the previous one stays.
+        if fetched.result.high_watermark >= Offset(0) {
+            self.next_fetch.last_seen = Some(SeenLog {
+                at: asked_at.max(fetched.node_started_by),
+                end: fetched.committed_end,
+                history_id: (!follows_keys).then_some(fetched.log_history_id),
+            });
+        }
         self.undecoded_batches = fetched.result.records;
         self.filter_end_offset = fetched.filter_end_offset;
         Ok(())
@@ -269,11 +281,6 @@ impl LogCursor {
         self.consistency.on_response(fetch, fetched);
         let stays_at_leader = self.needs_confirmation() && !fetch.detects_compaction;
         self.next_fetch.replica_seed = self.replica_seed.filter(|_| !stays_at_leader);
-        let asked_at = std::mem::replace(&mut self.last_response_at, BootInstant::now());
-        self.next_fetch.last_seen = Some(SeenLog {
-            at: asked_at.max(fetched.node_started_by),
-            end: fetched.committed_end.clone(),
-        });
         Ok(true)
     }
 

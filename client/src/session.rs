@@ -60,6 +60,8 @@ pub(crate) struct SeenLog {
     pub(crate) at: BootInstant,
     /// The end of the committed log, which releases up to 0.7.0 do not report.
     pub(crate) end: Option<CommittedEnd>,
+    /// The only history whose log is compared with `end`, if the reader notices a restore itself.
+    pub(crate) history_id: Option<i64>,
 }
 
 impl FetchSpec {
@@ -264,7 +266,10 @@ impl Session {
             last_seen,
             ..
         } = spec.clone();
-        let unverified = last_seen.filter(|seen| seen.at < self.transport.server_started_by());
+        let unverified = last_seen.filter(|seen| {
+            seen.at < self.transport.server_started_by()
+                && seen.history_id.is_none_or(|id| id == self.log_history_id)
+        });
         filter.seen_end = unverified.and_then(|seen| seen.end).unwrap_or_default();
         self.require_key_api_support(|| tombstones_needed_from.is_some())?;
         let max_bytes = self.transport.progress.fetch_bytes(max_bytes);
@@ -300,8 +305,11 @@ impl Session {
         let topic = response.responses.into_iter().next();
         let partition = topic.and_then(|topic| topic.partitions.into_iter().next());
         let partition = partition.ok_or_else(|| self.incomplete_response_error(api))?;
-        let advice = (partition.error_code == ErrorCode::OFFSET_OUT_OF_RANGE)
-            .then(|| "retention has removed this offset, or the log has not reached it".to_owned());
+        let advice = (partition.error_code == ErrorCode::OFFSET_OUT_OF_RANGE).then(|| {
+            "retention has removed this offset, or the log has not reached it, or a rollback \
+                 has undone records that were read before"
+                .to_owned()
+        });
         self.check_error_code(api, partition.error_code, advice)?;
         self.committed_offset = self.committed_offset.max(partition.high_watermark);
         let committed_end = partition.committed_end();

@@ -282,7 +282,9 @@ async fn copy_survives_a_restart_but_is_listed_again_after_a_rollback() -> TestR
         reads.take();
         let kept_states = model.states.clone();
         let mut watch = client.watch("app/", None).await?;
+        let mut records = client.records(quorate_client::Start::Latest).await?;
         model.write([0], Some(b"rolled back")).await?;
+        records.next().await.expect("an open stream")?;
         model.catch_up(&mut copy).await?;
         watch.next().await?;
         assert!(!has_listed(&reads));
@@ -301,6 +303,8 @@ async fn copy_survives_a_restart_but_is_listed_again_after_a_rollback() -> TestR
             voter.restart(1)?;
         } else {
             assert!(watch.next().await.is_err());
+            let ended = records.next().await.expect("an open stream").unwrap_err();
+            assert!(ended.to_string().contains("rollback"), "{ended}");
         }
         model.catch_up(&mut copy).await?;
         assert!(has_listed(&reads));

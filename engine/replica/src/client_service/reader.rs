@@ -40,6 +40,8 @@ pub(super) struct ConsumerFetch {
     pub is_log_repair: bool,
     /// The lag up to which a follower or an observer may serve the Fetch, if one may.
     pub replica_lag_max_ms: Option<u64>,
+    /// Whether the response names the end of the committed log, by which a rollback shows.
+    pub wants_committed_end: bool,
     /// Whether the Fetch has waited for a commit.
     pub was_parked: bool,
     /// The time since which the Fetch has had something to read: its arrival or its last wake-up.

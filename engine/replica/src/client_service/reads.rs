@@ -233,6 +233,8 @@ impl ConsumerFetches {
                 && asked.key_filter.prefix.is_none(),
             is_log_repair: asked.is_repair && requester.connection_set == Lane::Controllers,
             replica_lag_max_ms: replica_lag_max_ms(request, asked),
+            wants_committed_end: asked.key_filter.wants_committed_end
+                || asked.key_filter.prefix.is_some(),
             was_parked: false,
             ready_since: cx.now.instant,
             deadline: cx.now.instant.plus_ms(wait_ms),
@@ -531,12 +533,7 @@ impl ConsumerFetches {
             let to = reader.partition_mut();
             to.records = cx.replica.recycled_record_buffer();
             to.records.extend_from_slice(&from.records);
-            to.log_start_offset = from.log_start_offset;
-            to.high_watermark = from.high_watermark;
-            to.last_stable_offset = from.last_stable_offset;
-            if let Some(FetchSource::Replica { behind_ms }) = reader.source(cx.broker, cx.replica) {
-                reader.partition_mut().caught_up_ms_ago = behind_ms.cast_signed();
-            }
+            fill_response_offsets(cx.broker, cx.replica, reader);
             return true;
         }
         false

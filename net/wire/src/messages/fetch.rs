@@ -221,6 +221,8 @@ message! {
         seen_end: CommittedEnd [12 +] [tag 6] [ignorable];
         /// Whether the Fetch also fails if the log is too compacted to rule such a rollback out.
         requires_seen_end: bool [12 +] [tag 7] [ignorable];
+        /// Whether a consumer without a prefix wants the `committed_end` too.
+        wants_committed_end: bool [12 +] [tag 8] [ignorable];
     }
 
     /// The end of a node's committed log, by which a consumer notices a rollback.

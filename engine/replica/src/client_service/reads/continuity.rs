@@ -1,4 +1,4 @@
-//! Lets a reader of keys notice that all volumes were rolled back since its last response.
+//! Lets a reader notice that all volumes were rolled back since its last response.
 //!
 //! A rollback keeps the history id and uses offsets again, so the reader's position alone would
 //! seem valid. Each response therefore names the end of the committed log, with its epoch. The
@@ -7,7 +7,7 @@
 
 use crate::client_service::broker::Broker;
 use crate::replica::Replica;
-use quorate_raft::{ErrorCode, Offset, OffsetAndEpoch};
+use quorate_raft::{ErrorCode, Offset, OffsetAndEpoch, Role};
 use quorate_wire::fetch::{CommittedEnd, FetchPartitionResponse, KeyFilter};
 
 /// Reports the end of the committed log in a response, if it is known.
@@ -33,7 +33,7 @@ pub(super) fn seen_end_error(
     let is_continued = raft.has_committed_end(end, seen.checksum.try_into().ok());
     if is_continued.unwrap_or(!filter.requires_seen_end) {
         None
-    } else if !broker.serves_reads(replica) {
+    } else if raft.role() != Role::Leader || !broker.serves_reads(replica) {
         // A replica may only lag, or have compacted more than the leader.
         Some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
     } else if raft.high_watermark().is_none() {

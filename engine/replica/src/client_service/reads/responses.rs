@@ -110,7 +110,7 @@ pub(super) fn fill_response_offsets(
         }
         _ => None,
     };
-    if reader.key_filter.is_some() {
+    if reader.wants_committed_end {
         continuity::report_committed_end(replica, reader.partition_mut());
     }
     let partition = reader.partition_mut();
