@@ -2,7 +2,8 @@
 //! Prometheus that scrapes a real quorum.
 
 use crate::common::{
-    TestResult, WAIT_TIMEOUT, commit_offset, fault_voters, get, run, voter_list, wait_for,
+    RawClient, TestResult, WAIT_TIMEOUT, commit_offset, fault_voters, get, run, voter_list,
+    wait_for,
 };
 use quorate_testbed::{Process, Voters};
 use serde_json::{Value, json};
@@ -183,10 +184,11 @@ fn dashboard_and_alerts_reflect_a_lost_majority() -> TestResult {
             if prometheus.has_data(target) {
                 return Some(());
             }
-            // The leader commits these requests, and the followers refuse them.
+            // The leader serves these requests, and the followers refuse them.
             for id in voters.ids() {
                 commit_offset(voters.port(id), "readers", 0);
                 let _ = voters.describe(id);
+                let _ = RawClient::connect(&voters.address(id)).and_then(|mut it| it.fetch(0, 0));
             }
             voters.append("one\n").expect("a commit");
             None
@@ -236,7 +238,8 @@ fn dashboard_and_alerts_follow_five_voters_until_all_have_vanished() -> TestResu
     };
     expect(["1", "2", "0"], &[]);
 
-    // At another address, an emptied voter stays an observer. It counts as one failure, not as two.
+    // At another address, an emptied voter stays an observer, and is not ready. It counts as one
+    // failure, not as two.
     voters.kill(5)?;
     expect(["1", "1", "1"], &["NodeDown"]);
     fs::remove_dir_all(voters.data_dir(5))?;
@@ -246,7 +249,7 @@ fn dashboard_and_alerts_follow_five_voters_until_all_have_vanished() -> TestResu
     let moved = format!("{listeners}\ncontroller.quorum.voters={list},5@127.0.0.1:{peer}");
     voters.set(5, &moved)?;
     voters.start(5)?;
-    expect(["1", "1", "0"], &["VoterNotCounted"]);
+    expect(["1", "1", "0"], &["NodeNotReady", "VoterNotCounted"]);
 
     voters.kill_all(&[4, 5])?;
     Prometheus::set_targets(&voters, &[1, 2, 3])?;
