@@ -112,16 +112,11 @@ impl ReaderProcess {
         Ok(readers)
     }
 
-    /// Lets the readers run only on CPUs that have nothing else to do.
+    /// Gives the readers the highest nice value. With `SCHED_IDLE`, a busy node would keep them from
+    /// fetching, and so hide what they cost.
     pub(crate) fn lower_priority(&self) -> Outcome<()> {
-        let mut command = Command::new("chrt");
-        command.args(["--idle", "--pid", "0", &self.process.id().to_string()]);
-        if command.status().is_ok_and(|status| status.success()) {
-            return Ok(());
-        }
-        let error = "cannot lower the priority of the readers with `chrt --idle`. Install \
-                     util-linux, or add --normal-priority";
-        Err(error.into())
+        let process = rustix::process::Pid::from_child(&self.process);
+        Ok(rustix::process::setpriority_process(Some(process), 19)?)
     }
 
     /// Waits until the readers have caught up. Fails unless each has received exactly its commits.
