@@ -50,6 +50,9 @@ pub(super) struct ReadyFetches {
     queue: VecDeque<ConsumerFetch>,
     /// The turns that the current iteration has used.
     used_turns: usize,
+    /// Whether the current share follows a commit. Its responses are submitted together with the
+    /// acknowledgements or with a follower's next Fetch, so it is the smallest.
+    is_share_of_commit: bool,
     last_commit_at: Instant,
     /// The time between the last two commits.
     commit_interval_ns: u64,
@@ -78,7 +81,7 @@ impl ReadyFetches {
 
     pub(super) fn on_commit(&mut self, now: Instant) {
         self.commit_interval_ns = now.0.saturating_sub(self.last_commit_at.0);
-        self.last_commit_at = now;
+        (self.last_commit_at, self.is_share_of_commit) = (now, true);
     }
 
     /// Returns the reader whose turn it is, unless the iteration has used its share.
@@ -96,7 +99,7 @@ impl ReadyFetches {
     }
 
     pub(super) fn begin_next_share(&mut self, now: Instant) {
-        self.used_turns = 0;
+        (self.used_turns, self.is_share_of_commit) = (0, false);
         let may_wait = |first: &ConsumerFetch| now.ms_since(first.ready_since) < PAUSED_WAIT_MAX_MS;
         let pauses = self.queue.len() > FEW_READERS
             && self.expected_commit_interval_ns(now) < FREQUENT_COMMITS_NS
@@ -112,6 +115,9 @@ impl ReadyFetches {
     fn share(&self, now: Instant, replica: &Replica) -> usize {
         if self.used_turns + self.queue.len() <= FEW_READERS {
             return FEW_READERS;
+        }
+        if self.is_share_of_commit {
+            return SHARE_MIN;
         }
         let readers = self.expected_commit_interval_ns(now) / COMMIT_INTERVAL_PER_READER_NS;
         let mut share = readers.min(SHARE_MAX as u64) as usize;

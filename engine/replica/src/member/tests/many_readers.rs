@@ -181,7 +181,7 @@ fn share_grows_with_the_time_between_commits() {
         (1..=1000).for_each(|connection| leader.fetch(connection, 2, None));
         leader.settle();
         leader.0.now.instant = leader.0.now.instant.plus_ms(interval_ms);
-        leader.put(&[b"key"], b"");
+        assert_eq!(leader.put(&[b"key"], b"").len(), 4);
         assert_eq!(leader.run_iteration().len(), share);
         let pauses = leader.0.member.service.next_reader_share_at() > Some(leader.0.now.instant);
         assert_eq!(pauses, interval_ms == 0);
