@@ -115,6 +115,8 @@ pub struct Raft {
     pub(crate) discovery: Discovery,
     /// The last time at which this replica's log reached the leader's high watermark.
     pub(crate) caught_up_at: Option<Instant>,
+    /// See [`Raft::set_has_readers`].
+    pub(crate) has_readers: bool,
     /// The only nodes that a reassignment may promote, or `None` if it may promote any.
     pub(crate) promotable_nodes: Option<Vec<NodeId>>,
     /// A voter that does not support pre-votes, if any. While there is one, this replica waits for

@@ -187,6 +187,7 @@ impl Raft {
             learned_addresses: LearnedAddresses::default(),
             discovery: Discovery::default(),
             caught_up_at: None,
+            has_readers: false,
             promotable_nodes: None,
             voter_without_pre_vote: None,
             fetch_receive_rate: TransferRateMeter::default(),

@@ -322,6 +322,8 @@ impl RaftLoop {
         self.controller_connections.set_report_every_close(leads);
         self.controller_connections
             .track_voters(self.quorum_member.replica.raft());
+        let reader_count = self.quorum_member.service.reader_stats().reader_count();
+        self.quorum_member.replica.set_has_readers(reader_count > 0);
         self.write_history_file(now);
         self.remove_outdated_voters_from_quorum_state();
         self.report_rejected_peers(now);

@@ -73,6 +73,8 @@ pub struct SenderMetadata {
     pub is_ineligible_to_lead: bool,
     /// Whether the sender is building its key index, so that it could not serve keys as a leader.
     pub is_building_key_index: bool,
+    /// Whether the sender serves readers as a follower or an observer.
+    pub has_readers: bool,
     /// Whether the sender, as leader, lets an emptied voter regain its vote.
     pub promotes_emptied_voters: bool,
     /// The checksum of the address at which the sender, as an observer, has reached its leader. 0
@@ -277,6 +279,7 @@ impl Raft {
             listed_address_checksum: 0,
             is_ineligible_to_lead: !self.leader_eligibility.may_lead(),
             is_building_key_index: self.is_building_key_index(),
+            has_readers: self.has_readers,
             promotes_emptied_voters: self.announces_promotion_of_emptied_voters(),
             leader_address_checksum: self.reached_leader_address_checksum(),
             has_voters_in_log: self.has_voters_in_log(),

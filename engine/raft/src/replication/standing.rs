@@ -102,6 +102,13 @@ impl Raft {
             && self.behind_ms(now) > Some(self.config.fetch_timeout_ms)
     }
 
+    /// Sets whether readers wait for this replica to learn of commits. Its leader then sends it a
+    /// new high watermark sooner.
+    #[doc(hidden)]
+    pub fn set_has_readers(&mut self, has_readers: bool) {
+        self.has_readers = has_readers && !matches!(self.state, State::Leader(_));
+    }
+
     /// Returns whether the standing is [`Standing::Refused`], which does not depend on the time.
     #[doc(hidden)]
     #[must_use]

@@ -36,6 +36,10 @@ use alloc::vec::Vec;
 /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
 const PARKED_FETCHES_MAX: usize = 16_384;
 
+/// The longest delay of a new high watermark for a replica that serves readers. A client that
+/// appends again at once still finds that replica's Fetch waiting.
+const LINGER_FOR_READERS_MS: u64 = 1;
+
 /// A Fetch request that is held until there are new records or a new high watermark.
 #[derive(Clone, Debug)]
 struct ParkedFetch {
@@ -43,6 +47,8 @@ struct ParkedFetch {
     request: FetchRequest,
     /// Whether the Fetch counts towards the share of observers, because it comes from one.
     awaits_turn: bool,
+    /// The time for which the response may be delayed if it has only a new high watermark.
+    linger_ms: u64,
     deadline: Instant,
     /// The leader's high watermark when the Fetch was parked. A higher one triggers a response.
     ///
@@ -188,10 +194,10 @@ impl Leader {
         later.is_none()
     }
 
-    /// Shortens the wait of the Fetches that the leader is holding, so that they are answered by
-    /// the time `lingered`, if the high watermark has advanced. In a pipelining session, only the
+    /// Shortens the wait of the Fetches that the leader is holding, so that they are answered after
+    /// their linger time, if the high watermark has advanced. In a pipelining session, only the
     /// oldest Fetch is affected.
-    fn shorten_parked_fetch_waits(&mut self, lingered: Instant) {
+    fn shorten_parked_fetch_waits(&mut self, now: Instant) {
         let high_watermark = self.high_watermark;
         let mut all = core::mem::take(&mut self.parked_fetches);
         for parked in &mut all {
@@ -205,7 +211,7 @@ impl Leader {
             });
             if high_watermark > *known {
                 *known = high_watermark;
-                parked.deadline = parked.deadline.min(lingered);
+                parked.deadline = parked.deadline.min(now.plus_ms(parked.linger_ms));
             }
         }
         self.parked_fetches = all;
@@ -424,7 +430,11 @@ impl Raft {
             }
             FetchPositionValidity::Valid => {
                 self.record_fetch_acknowledgement(now, request, stamp, out);
-                self.respond_to_or_park_fetch(now, token, request, out);
+                let mut linger_ms = self.config.fetch_hw_linger_ms;
+                if stamp.is_some_and(|stamp| stamp.has_readers) {
+                    linger_ms = linger_ms.min(LINGER_FOR_READERS_MS);
+                }
+                self.respond_to_or_park_fetch(now, token, request, linger_ms, out);
             }
         }
     }
@@ -669,9 +679,10 @@ impl Raft {
         now: Instant,
         token: RequestToken,
         request: &FetchRequest,
+        linger_ms: u64,
         out: &mut Outputs,
     ) {
-        let (log_end, linger_ms) = (self.log.end(), self.config.fetch_hw_linger_ms);
+        let log_end = self.log.end();
         let is_voter = self.voters().contains(request.replica);
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -710,6 +721,7 @@ impl Raft {
             token,
             request,
             awaits_turn: !is_voter,
+            linger_ms,
             deadline: now.plus_ms(wait_ms),
             high_watermark: leader.high_watermark,
         });
@@ -781,7 +793,7 @@ impl Raft {
             return;
         }
         if leader.has_appended_leader_change {
-            leader.shorten_parked_fetch_waits(now.plus_ms(self.config.fetch_hw_linger_ms));
+            leader.shorten_parked_fetch_waits(now);
         }
         self.release_due_parked_fetches(now, out, |leader, log_end, parked| {
             let next_offset = leader.response_start_offset(&parked.request);

@@ -16,6 +16,12 @@ impl Replica {
         self.raft.set_withholding_records(holds);
     }
 
+    /// See [`Raft::set_has_readers`](quorate_raft::Raft::set_has_readers).
+    #[doc(hidden)]
+    pub fn set_has_readers(&mut self, has_readers: bool) {
+        self.raft.set_has_readers(has_readers);
+    }
+
     /// Sends a Fetch response with records from memory, or starts a disk read for them.
     pub(super) fn respond_fetch(
         &mut self,
