@@ -445,8 +445,8 @@ keys! {
     FETCH_HW_LINGER = "fetch.hw.linger.ms", millisecond_range(0), Value("5"),
         "The time for which a leader may delay a response that carries only a newer high \
          watermark. If new records arrive during the delay, one response carries both. Higher \
-         values save messages, but followers and their readers learn later that records are \
-         committed. 0 sends the response at once.";
+         values save messages, but followers learn later that records are committed. For a node \
+         that serves readers, the delay is 1 ms at most. 0 sends the response at once.";
     SNAPSHOT_INTERVAL = "metadata.log.max.record.bytes.between.snapshots",
         byte_range(65_536, i64::MAX), Value("20971520"),
         "The amount of new records after which a node takes a snapshot, if the log is compacted or \

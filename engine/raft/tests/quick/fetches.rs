@@ -213,6 +213,24 @@ fn high_watermark_update_may_wait_to_piggyback_on_records() {
 }
 
 #[test]
+fn replica_with_readers_gets_a_new_high_watermark_after_one_millisecond() {
+    let mut leader = Replica::lingering_leader(5);
+    let stamp = Some(SenderMetadata {
+        has_readers: true,
+        ..SenderMetadata::default()
+    });
+    let (with_readers, request) = (leader.new_token(), fetch_request(3, 2, at(4, 2)));
+    let request = Request::Fetch(request);
+    leader
+        .act(|raft, now, out| raft.on_peer_request(now, with_readers, None, stamp, &request, out));
+    let other = leader.request(Request::Fetch(fetch_request(2, 2, at(4, 2))));
+    assert_eq!(leader.raft.high_watermark(), Some(Offset(4)));
+    assert!(leader.answer(with_readers).is_none());
+    leader.elapse(1);
+    assert!(leader.answer(with_readers).is_some() && leader.answer(other).is_none());
+}
+
+#[test]
 fn leadership_loss_answers_parked_fetches_except_those_of_closed_connections() {
     let mut leader = Replica::leader();
     let parked = leader.request(Request::Fetch(fetch_request(2, 2, at(3, 1))));
