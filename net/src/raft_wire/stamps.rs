@@ -61,7 +61,6 @@ fn compatibility_stamp_to_wire(stamp: SenderMetadata) -> NodeStamp {
         listed_address_checksum: stamp.listed_address_checksum.cast_signed(),
         is_locked: stamp.is_ineligible_to_lead,
         is_building_key_index: stamp.is_building_key_index,
-        has_readers: stamp.has_readers,
         fetched_epoch_checksum: epoch_checksum_to_wire(stamp.fetched_epoch_checksum),
         committed_epoch_checksum: epoch_checksum_to_wire(stamp.committed_epoch_checksum),
         promotes_emptied_voters: stamp.promotes_emptied_voters,
@@ -114,7 +113,7 @@ fn compatibility_stamp_from_wire(wire: &NodeStamp) -> Option<SenderMetadata> {
         listed_address_checksum: wire.listed_address_checksum.cast_unsigned(),
         is_ineligible_to_lead: wire.is_locked,
         is_building_key_index: wire.is_building_key_index,
-        has_readers: wire.has_readers,
+        has_readers: false,
         fetched_epoch_checksum: epoch_checksum_from_wire(wire.fetched_epoch_checksum),
         committed_epoch_checksum: epoch_checksum_from_wire(wire.committed_epoch_checksum),
         promotes_emptied_voters: wire.promotes_emptied_voters,
@@ -141,6 +140,12 @@ pub fn set_request_compatibility_stamp(request: &mut ApiRequest, stamp: Option<S
     if let (Some(field), Some(stamp)) = (stamp_of!(ApiRequest, request, &mut), stamp) {
         *field = compatibility_stamp_to_wire(stamp);
     }
+    // The released `NodeStamp` cannot gain a field, and only a Fetch needs this one.
+    if let (ApiRequest::Fetch(fetch), Some(stamp)) = (request, stamp) {
+        for partition in fetch.topics.iter_mut().flat_map(|one| &mut one.partitions) {
+            partition.key_filter.has_readers = stamp.has_readers;
+        }
+    }
 }
 
 /// Attaches `stamp` to a Raft response. This metadata identifies the sender's log and its supported
@@ -155,7 +160,12 @@ pub fn set_response_compatibility_stamp(response: &mut ApiResponse, stamp: Optio
 /// versions, if present.
 #[must_use]
 pub fn request_compatibility_stamp(request: &ApiRequest) -> Option<SenderMetadata> {
-    stamp_of!(ApiRequest, request, &).and_then(compatibility_stamp_from_wire)
+    let mut stamp = stamp_of!(ApiRequest, request, &).and_then(compatibility_stamp_from_wire)?;
+    if let ApiRequest::Fetch(fetch) = request {
+        let partition = fetch.topics.first().and_then(|one| one.partitions.first());
+        stamp.has_readers = partition.is_some_and(|one| one.key_filter.has_readers);
+    }
+    Some(stamp)
 }
 
 /// Returns the metadata in a Raft response that identifies the sender's log and its supported

@@ -313,3 +313,27 @@ fn fetch_response_round_trips_with_leader_divergence_and_records() {
     assert_eq!(back, Response::Fetch(message));
     assert_eq!(&records[..], b"abc");
 }
+
+#[test]
+fn fetch_tells_the_leader_whether_its_replica_has_readers() {
+    use quorate_wire::fetch;
+
+    for has_readers in [false, true] {
+        let topic = fetch::FetchTopic {
+            partitions: vec![fetch::FetchPartition::default()],
+            ..Default::default()
+        };
+        let mut request = ApiRequest::Fetch(fetch::FetchRequest {
+            topics: vec![topic],
+            ..Default::default()
+        });
+        let stamp = quorate_raft::SenderMetadata {
+            readable_log_version: 1,
+            has_readers,
+            ..Default::default()
+        };
+        set_request_compatibility_stamp(&mut request, Some(stamp));
+        let received = request_compatibility_stamp(&request).expect("a stamp");
+        assert_eq!(received.has_readers, has_readers);
+    }
+}

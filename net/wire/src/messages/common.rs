@@ -120,8 +120,6 @@ message! {
         voter_keys_checksum: i32 [0 +] [tag 49] [ignorable];
         /// The checksum of the address at which that voter set lists the receiver, or 0.
         listed_address_checksum: i32 [0 +] [tag 50] [ignorable];
-        /// Whether the sender serves readers, which wait for it to learn of each commit.
-        has_readers: bool [0 +] [tag 51] [ignorable];
     }
 
     /// A node's endpoint, as returned in Fetch and Produce responses.

@@ -223,6 +223,8 @@ message! {
         requires_seen_end: bool [12 +] [tag 7] [ignorable];
         /// Whether a consumer without a prefix wants the `committed_end` too.
         wants_committed_end: bool [12 +] [tag 8] [ignorable];
+        /// Whether a replica fetches on behalf of readers, which wait for it to learn of commits.
+        has_readers: bool [12 +] [tag 9] [ignorable];
     }
 
     /// The end of a node's committed log, by which a consumer notices a rollback.
