@@ -112,8 +112,8 @@ impl ReaderProcess {
         Ok(readers)
     }
 
-    /// Gives the readers the highest nice value. With `SCHED_IDLE`, a busy node would keep them from
-    /// fetching, and so hide what they cost.
+    /// Gives the readers the highest nice value. With `SCHED_IDLE`, a busy node would keep them
+    /// from fetching, and so hide what they cost.
     pub(crate) fn lower_priority(&self) -> Outcome<()> {
         let process = rustix::process::Pid::from_child(&self.process);
         Ok(rustix::process::setpriority_process(Some(process), 19)?)
