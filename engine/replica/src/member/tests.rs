@@ -23,12 +23,15 @@ use quorate_raft::{
 };
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Flushed, GroupLocation, LogConfig, open_log};
+use quorate_wire::ApiResponse;
+use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
-use quorate_wire::{ApiKey, ApiResponse};
 use std::sync::Arc;
 
 const TOPIC: &str = "__cluster_metadata";
 const VERSION: i16 = 10;
+const FETCH_VERSION: i16 = 12;
+const FETCH_WAIT_MS: u64 = 500;
 
 /// A test member whose disk flushes only on demand, and whose peers grant every vote but ignore
 /// other requests.
@@ -260,18 +263,42 @@ impl Harness {
     }
 
     fn send_with_acks(&mut self, connection: u64, acks: i16, timeout_ms: i32, batch: Vec<u8>) {
+        self.submit_produce(connection, acks, timeout_ms, batch);
+        self.run_iteration();
+    }
+
+    /// Passes a Produce request to the member, without ending the iteration.
+    fn submit_produce(&mut self, connection: u64, acks: i16, timeout_ms: i32, batch: Vec<u8>) {
         let frame_bytes = batch.len();
         let request = produce_request(acks, timeout_ms, batch);
+        self.submit(connection, VERSION, frame_bytes, request.into());
+    }
+
+    /// Passes a consumer's Fetch to the member, without ending the iteration.
+    fn submit_fetch(&mut self, connection: u64, partition: FetchPartition) {
+        let request = FetchRequest {
+            max_wait_ms: FETCH_WAIT_MS as i32,
+            min_bytes: 1,
+            topics: vec![FetchTopic {
+                topic: TOPIC.into(),
+                partitions: vec![partition],
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        self.submit(connection, FETCH_VERSION, 0, request.into());
+    }
+
+    fn submit(&mut self, connection: u64, version: i16, frame_bytes: usize, request: ApiRequest) {
         let origin = Origin {
             connection: ConnectionId::of_number(connection),
-            slot: Slot::nowhere(ApiKey::Produce, VERSION),
-            version: VERSION,
+            slot: Slot::nowhere(request.api(), version),
+            version,
             frame_bytes,
             received: self.now.instant,
         };
         self.member
-            .on_client_request(self.now, Lane::Clients, origin, request.into());
-        self.run_iteration();
+            .on_client_request(self.now, Lane::Clients, origin, request);
     }
 
     /// Drives a lingering member through to `Done`, checking each stage.

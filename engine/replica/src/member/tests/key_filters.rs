@@ -3,10 +3,7 @@
 use super::*;
 use crate::client_service::BatchCheck;
 use quorate_format::{ConditionSettings, ConditionSupport, Decompressor, batches, records};
-use quorate_wire::fetch::{
-    FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic, KEY_PREFIX_BYTES_MAX,
-    KeyFilter,
-};
+use quorate_wire::fetch::{FetchPartitionResponse, KEY_PREFIX_BYTES_MAX, KeyFilter};
 
 /// A test leader whose filter jobs run only on demand.
 struct Filtering {
@@ -76,25 +73,7 @@ impl Filtering {
     }
 
     fn send_fetch(&mut self, connection: u64, partition: FetchPartition) {
-        let request = FetchRequest {
-            max_wait_ms: 500,
-            min_bytes: 1,
-            topics: vec![FetchTopic {
-                topic: TOPIC.into(),
-                partitions: vec![partition],
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        let Harness { member, now, .. } = &mut self.harness;
-        let origin = Origin {
-            connection: ConnectionId::of_number(connection),
-            slot: Slot::nowhere(ApiKey::Fetch, 12),
-            version: 12,
-            frame_bytes: 0,
-            received: now.instant,
-        };
-        member.on_client_request(*now, Lane::Clients, origin, request.into());
+        self.harness.submit_fetch(connection, partition);
         self.run_iteration();
     }
 

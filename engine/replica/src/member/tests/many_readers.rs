@@ -2,9 +2,7 @@
 
 use super::*;
 use quorate_format::{Codec, Decompressor, batches, compress_batch};
-use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, KeyFilter};
-
-const WAIT_MS: u64 = 500;
+use quorate_wire::fetch::KeyFilter;
 
 /// A Fetch response: its connection, the offsets of its records, and its `next_offset`.
 type Delivery = (u64, Vec<i64>, i64);
@@ -26,25 +24,12 @@ impl Leader {
     }
 
     fn commit(&mut self, batch: Vec<u8>) -> Vec<Delivery> {
-        let origin = self.origin(0, ApiKey::Produce, VERSION);
-        let Harness { member, now, .. } = &mut self.0;
-        let request = produce_request(-1, 60_000, batch).into();
-        member.on_client_request(*now, Lane::Clients, origin, request);
+        self.0.submit_produce(0, -1, 60_000, batch);
         let mut deliveries = self.run_iteration();
         self.0.report_flush();
         deliveries.extend(self.run_iteration());
         assert_eq!(self.0.results.pop(), Some(ErrorCode::NONE));
         deliveries
-    }
-
-    fn origin(&self, connection: u64, api: ApiKey, version: i16) -> Origin {
-        Origin {
-            connection: ConnectionId::of_number(connection),
-            slot: Slot::nowhere(api, version),
-            version,
-            frame_bytes: 0,
-            received: self.0.now.instant,
-        }
     }
 
     /// Passes a Fetch to the member, without ending the iteration.
@@ -58,19 +43,7 @@ impl Leader {
             },
             ..Default::default()
         };
-        let request = FetchRequest {
-            max_wait_ms: WAIT_MS as i32,
-            min_bytes: 1,
-            topics: vec![FetchTopic {
-                topic: TOPIC.into(),
-                partitions: vec![partition],
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        let origin = self.origin(connection, ApiKey::Fetch, 12);
-        let Harness { member, now, .. } = &mut self.0;
-        member.on_client_request(*now, Lane::Clients, origin, request.into());
+        self.0.submit_fetch(connection, partition);
     }
 
     fn run_iteration(&mut self) -> Vec<Delivery> {
@@ -111,7 +84,7 @@ impl Leader {
     }
 
     fn end_waits(&mut self) -> Vec<Delivery> {
-        self.0.now.instant = self.0.now.instant.plus_ms(WAIT_MS);
+        self.0.now.instant = self.0.now.instant.plus_ms(FETCH_WAIT_MS);
         self.settle()
     }
 }
@@ -194,7 +167,7 @@ fn readers_whose_waits_end_together_take_turns_and_stop_counting_later() {
     (1..=500).for_each(|connection| leader.fetch(connection, 2, None));
     (501..=1000).for_each(|connection| leader.fetch(connection, 2, Some(b"app/")));
     leader.settle();
-    leader.0.now.instant = leader.0.now.instant.plus_ms(WAIT_MS);
+    leader.0.now.instant = leader.0.now.instant.plus_ms(FETCH_WAIT_MS);
     assert_eq!(leader.run_iteration().len(), 192);
     assert_eq!(leader.settle().len(), 1000 - 192);
     leader.0.advance_time(5_000);
