@@ -63,10 +63,8 @@ const RECONNECT_GRACE_MS: u64 = 100;
 /// The maximum number of refused processes that are remembered.
 const REFUSED_PEERS_MAX: usize = 16;
 
-/// The value in the top 16 bits of a start id which signals that the next 24 bits identify the
-/// disk.
-///
-/// A start id identifies one run of a process, and changes with each restart.
+/// The value in the top 16 bits of a [start id](crate#start-id) which signals that the next 24 bits
+/// identify the disk.
 const HAS_DISK_ID_MARKER: u64 = 0x5164;
 
 /// Builds a start id, which identifies one run of a process.
@@ -80,16 +78,13 @@ pub fn new_process_start_id(disk: u32, random: u64) -> u64 {
     HAS_DISK_ID_MARKER << 48 | (u64::from(disk) & LOW) << 24 | random & LOW
 }
 
-/// Returns whether a start id contains a disk identifier. Older releases use fully random ids.
-///
-/// A start id identifies one run of a process, and changes with each restart.
+/// Returns whether a [start id](crate#start-id) contains a disk identifier. Older releases use
+/// fully random ids.
 pub(crate) fn contains_disk_id(start: u64) -> bool {
     start >> 48 == HAS_DISK_ID_MARKER
 }
 
-/// Returns whether two start ids are known to come from different disks.
-///
-/// A start id identifies one run of a process, and changes with each restart.
+/// Returns whether two [start ids](crate#start-id) are known to come from different disks.
 pub(crate) fn are_on_different_disks(one: u64, other: u64) -> bool {
     contains_disk_id(one) && contains_disk_id(other) && one >> 24 != other >> 24
 }
@@ -252,9 +247,8 @@ pub(crate) struct VoterProcessTable {
     /// The process that responds at each peer's address, and whether its voter list differs from
     /// the local one.
     pub(crate) processes_at_peer_addresses: BTreeMap<NodeId, (Introduction, bool)>,
-    /// The epoch of this replica's last vote, and the start id of the process that received it.
-    ///
-    /// A start id identifies one run of a process, and changes with each restart.
+    /// The epoch of this replica's last vote, and the [start id](crate#start-id) of the process
+    /// that received it.
     pub(crate) last_vote_recipient: Option<(Epoch, u64)>,
     /// The time of the last contact with a leader. Such contact implicitly confirms that the local
     /// table of which process acts as each voter is up to date.

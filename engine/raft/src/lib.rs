@@ -29,6 +29,69 @@
 //!   quorum.
 //! - `transfer` moves the leadership, on request or because a part of the leader is slow or full.
 //!   `speed` measures for it which voter would commit fastest.
+//!
+//! # Terms
+//!
+//! These terms are not Raft's or Kafka's. Each is defined here once, and the comments link to it.
+//!
+//! ## Clock-derived epoch
+//!
+//! After a restore from a backup, the log's first epoch and offset are derived from the wall clock,
+//! with one epoch per second. `identity::gap_clock` has the mapping.
+//!
+//! ## Confirmation round
+//!
+//! An exchange in which the leader sends BeginQuorumEpoch requests to check that the replicas still
+//! follow it. Linearizable reads and voter changes wait for one. See `replication::confirm`.
+//!
+//! ## Early pre-vote
+//!
+//! A pre-vote that a follower starts before its fetch timeout, because the leader appears dead. See
+//! `election::early`.
+//!
+//! ## History files
+//!
+//! The files in the data directory that store the log's identity, its committed offset and the
+//! bootstrap state. `StoredHistory` is their contents.
+//!
+//! ## History id
+//!
+//! A random id that all replicas of one log share, and that distinguishes it from unrelated logs.
+//! `identity::history` explains who generates it.
+//!
+//! ## Log version
+//!
+//! The version of the log's format, which determines the releases that can read it.
+//! `membership::formats` explains how it is raised.
+//!
+//! ## Marker files
+//!
+//! Files in the data directory that record its progress in creating or joining a quorum. See
+//! `identity::bootstrap`.
+//!
+//! ## Offset gap
+//!
+//! The range of offsets that a log skips after it is restored from a backup, so that the offsets of
+//! lost records are never reused. `identity::gap` explains how the voters agree on it.
+//!
+//! ## Parked Fetch
+//!
+//! A Fetch that the leader holds until it has new records or a new high watermark, or until the
+//! wait expires. See `roles::leader`.
+//!
+//! ## Start id
+//!
+//! An id that identifies one run of a process, and changes with each restart. `identity` uses it to
+//! tell a restart from a copy of the process.
+//!
+//! ## Unanimous bootstrap
+//!
+//! A bootstrap that creates a new quorum only if all configured voters agree. See
+//! `identity::bootstrap`.
+//!
+//! ## Write group
+//!
+//! A set of appends that are flushed to disk together.
 #![no_std]
 #![forbid(unsafe_code)]
 #![warn(missing_docs, clippy::cast_possible_truncation, clippy::cast_sign_loss)]

@@ -371,10 +371,8 @@ impl Raft {
         leader.replica_progress(key)?.endpoint.clone()
     }
 
-    /// Returns the key of the replica with the given node id and start id, if it fetches from this
-    /// leader.
-    ///
-    /// A start id identifies one run of a process, and changes with each restart.
+    /// Returns the key of the replica with the given node id and [start id](crate#start-id), if it
+    /// fetches from this leader.
     #[doc(hidden)]
     #[must_use]
     pub fn find_replica_by_start_id(

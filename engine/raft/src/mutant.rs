@@ -127,26 +127,16 @@ pub enum Mutant {
     /// A node that is joining a quorum votes before a leader has accepted its data directory as a
     /// member.
     JoinerVotes,
-    /// The offset gap after a restore ignores the wall clock.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// The [offset gap](crate#offset-gap) after a restore ignores the wall clock.
     GapIgnoresClock,
-    /// The offset gap after a restore is derived from the current leader's epoch instead of the
-    /// first record's.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// The [offset gap](crate#offset-gap) after a restore is derived from the current leader's
+    /// epoch instead of the first record's.
     GapOfLastLeader,
-    /// A restored voter drops its log before it has persisted the agreed offset gap.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// A restored voter drops its log before it has persisted the agreed
+    /// [offset gap](crate#offset-gap).
     GapNotStored,
-    /// A single voter with a wrong clock can determine the offset gap after a restore.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// A single voter with a wrong clock can determine the [offset gap](crate#offset-gap) after a
+    /// restore.
     GapOfAnyClock,
 }
 
@@ -260,10 +250,8 @@ impl Raft {
         self.injected_bug.emulated_log_version = Some(readable_version);
     }
 
-    /// Returns whether the process with start id `start` is accepted as voter `id`, and its
-    /// connection is not known to be closed.
-    ///
-    /// A start id identifies one run of a process, and changes with each restart.
+    /// Returns whether the process with [start id](crate#start-id) `start` is accepted as voter
+    /// `id`, and its connection is not known to be closed.
     #[must_use]
     pub fn is_connected_to(&self, id: crate::NodeId, start: u64) -> bool {
         let held = self

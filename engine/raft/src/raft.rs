@@ -308,11 +308,10 @@ impl Raft {
         Ok(appended)
     }
 
-    /// Responds to parked Fetches that have new data, and sends pending leadership confirmation
-    /// requests. Call this once per event loop iteration, after all inputs. If many observers
-    /// wait, it answers only some of them, and [`Self::next_deadline`] is then in the past.
-    ///
-    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
+    /// Responds to [parked Fetches](crate#parked-fetch) that have new data, and sends pending
+    /// leadership confirmation requests. Call this once per event loop iteration, after all inputs.
+    /// If many observers wait, it answers only some of them, and [`Self::next_deadline`] is then in
+    /// the past.
     pub fn finish_turn(&mut self, now: Instant, out: &mut Outputs) {
         self.renew_observer_share();
         self.continue_turn(now, out);

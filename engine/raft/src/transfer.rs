@@ -418,13 +418,11 @@ impl Raft {
             .lower_leader_priority(now, id, is_voter);
     }
 
-    /// Records that the leader flushed a write group. Starts a leadership transfer if too many
-    /// recent flushes lagged behind the majority.
+    /// Records that the leader flushed a [write group](crate#write-group). Starts a leadership
+    /// transfer if too many recent flushes lagged behind the majority.
     ///
     /// Flushes are ignored during a transfer, and for `term_min_ms` after the election or the
     /// previous attempt.
-    ///
-    /// A write group is a set of appends that are flushed to disk together.
     pub(crate) fn on_write_group_flushed(&mut self, now: Instant, end: Offset, out: &mut Outputs) {
         let hand_over = &self.config.hand_over;
         let State::Leader(leader) = &mut self.state else {

@@ -23,17 +23,12 @@ pub(crate) struct EarlyPreVote {
     pub(crate) is_leader_presumed_dead: bool,
     /// The time at which to start a pre-vote, ahead of the fetch timeout.
     pub(crate) deadline: Option<Instant>,
-    /// The number of failed early pre-votes since the last contact with the leader.
-    ///
-    /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
-    /// appears dead.
+    /// The number of failed [early pre-votes](crate#early-pre-vote) since the last contact with the
+    /// leader.
     failed_attempts: u32,
 }
 
-/// The follower state that is restored if an early pre-vote fails.
-///
-/// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
-/// appears dead.
+/// The follower state that is restored if an [early pre-vote](crate#early-pre-vote) fails.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SavedFollowerState {
     /// The time at which the follower's fetch timeout would have expired. A pre-vote that started
@@ -90,11 +85,8 @@ impl Raft {
         }
     }
 
-    /// Postpones this follower's early pre-vote after it granted one to another replica, to avoid a
-    /// split vote.
-    ///
-    /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
-    /// appears dead.
+    /// Postpones this follower's [early pre-vote](crate#early-pre-vote) after it granted one to
+    /// another replica, to avoid a split vote.
     pub(crate) fn postpone_early_pre_vote(&mut self, now: Instant) {
         if matches!(&self.state, State::Follower(follower)
             if follower.early_pre_vote.deadline.is_some())
@@ -104,10 +96,7 @@ impl Raft {
     }
 
     /// Returns the follower state to restore if a pre-vote that starts now fails, or `None` if the
-    /// pre-vote is not early.
-    ///
-    /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
-    /// appears dead.
+    /// pre-vote is not [early](crate#early-pre-vote).
     pub(crate) fn follower_state_to_restore(&self, now: Instant) -> Option<SavedFollowerState> {
         let State::Follower(follower) = &self.state else {
             return None;
@@ -140,11 +129,8 @@ impl Raft {
             || (is_early && state.tally.is_lost_without_voters(&self.unreachable_voters))
     }
 
-    /// Restores the fetch timer after a failed early pre-vote, and increases the backoff for the
-    /// next one.
-    ///
-    /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
-    /// appears dead.
+    /// Restores the fetch timer after a failed [early pre-vote](crate#early-pre-vote), and
+    /// increases the backoff for the next one.
     pub(crate) fn resume_following(
         &mut self,
         now: Instant,

@@ -109,9 +109,7 @@ impl Bootstrap {
         }
     }
 
-    /// Restores the bootstrap state from the marker files.
-    ///
-    /// Marker files in the data directory record its progress in creating or joining a quorum.
+    /// Restores the bootstrap state from the [marker files](crate#marker-files).
     pub(crate) fn load(&mut self, stored: &StoredHistory) {
         self.phase = Phase::load(self.policy, stored);
         self.joins_existing_quorum = stored.joins_existing_quorum;
@@ -121,9 +119,8 @@ impl Bootstrap {
         self.phase = self.phase.transition(event);
     }
 
-    /// Advances the bootstrap state after the marker files in `written` have become durable.
-    ///
-    /// Marker files in the data directory record its progress in creating or joining a quorum.
+    /// Advances the bootstrap state after the [marker files](crate#marker-files) in `written` have
+    /// become durable.
     pub(crate) fn on_markers_written(&mut self, written: &StoredHistory) {
         if !written.awaits_quorum_admission {
             self.apply_event(Event::Admitted);
@@ -208,9 +205,8 @@ fn has_reported_commit(voter: &Progress) -> bool {
 }
 
 impl Raft {
-    /// Asserts that the bootstrap state agrees with the marker files, the role and the log.
-    ///
-    /// Marker files in the data directory record its progress in creating or joining a quorum.
+    /// Asserts that the bootstrap state agrees with the [marker files](crate#marker-files), the
+    /// role and the log.
     pub(crate) fn check_bootstrap_invariants(&self) {
         self.bootstrap
             .check_invariants(self.log_identity.persisted_identity());
@@ -271,10 +267,9 @@ impl Raft {
         self.is_bootstrapping() && !self.has_voters_in_log()
     }
 
-    /// Returns whether this process has taken part in a unanimous bootstrap since it started.
-    /// Returns `false` once it learns that the quorum already existed.
-    ///
-    /// In a unanimous bootstrap, a new quorum is created only if all configured voters agree.
+    /// Returns whether this process has taken part in a
+    /// [unanimous bootstrap](crate#unanimous-bootstrap) since it started. Returns `false` once it
+    /// learns that the quorum already existed.
     #[doc(hidden)]
     #[must_use]
     pub fn took_part_in_bootstrap(&self) -> bool {
@@ -334,9 +329,7 @@ impl Raft {
     }
 
     /// Returns the voter list checksum to send to peers, or 0 unless this replica is waiting for a
-    /// unanimous bootstrap.
-    ///
-    /// In a unanimous bootstrap, a new quorum is created only if all configured voters agree.
+    /// [unanimous bootstrap](crate#unanimous-bootstrap).
     pub(crate) fn bootstrap_voters_checksum(&self) -> u32 {
         if self.awaits_unanimous_bootstrap() {
             self.bootstrap.voter_list_checksum
@@ -397,9 +390,8 @@ impl Raft {
             || self.is_behind_restored_quorum()
     }
 
-    /// Returns the nodes that are blocking a unanimous bootstrap, ordered by id.
-    ///
-    /// In a unanimous bootstrap, a new quorum is created only if all configured voters agree.
+    /// Returns the nodes that are blocking a [unanimous bootstrap](crate#unanimous-bootstrap),
+    /// ordered by id.
     #[doc(hidden)]
     #[must_use]
     pub fn voters_blocking_bootstrap(&self, now: Instant) -> Vec<(NodeId, BootstrapBlocker)> {
@@ -516,10 +508,8 @@ impl Raft {
         true
     }
 
-    /// Appends the initial voter set, with directory ids, if this leader was elected in a unanimous
-    /// bootstrap.
-    ///
-    /// In a unanimous bootstrap, a new quorum is created only if all configured voters agree.
+    /// Appends the initial voter set, with directory ids, if this leader was elected in a
+    /// [unanimous bootstrap](crate#unanimous-bootstrap).
     pub(crate) fn maybe_write_bootstrap_voters(&mut self, now: Instant, out: &mut Outputs) {
         if !self.awaits_unanimous_bootstrap() {
             return;

@@ -38,10 +38,8 @@ const CLOCK_SKEW_MESSAGE: &str = "a restored voter whose clock differs by more t
 
 const CLOCK_TOLERANCE_S: u64 = 10;
 
-/// A restored replica's progress in choosing the offset gap that follows its backup.
-///
-/// The offset gap is the range of offsets that a log skips after it is restored from a backup, so
-/// that the offsets of lost records are never reused.
+/// A restored replica's progress in choosing the [offset gap](crate#offset-gap) that follows its
+/// backup.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RestoreGapState {
@@ -49,23 +47,17 @@ pub enum RestoreGapState {
     /// ahead so that the offsets of records lost in the restore are never reused.
     #[default]
     Settled,
-    /// The offset gap has not been chosen yet, and the log starts right after the backup.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// The [offset gap](crate#offset-gap) has not been chosen yet, and the log starts right after
+    /// the backup.
     Open,
-    /// The voters have agreed on the offset gap, but the log has not been moved past it yet.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// The voters have agreed on the [offset gap](crate#offset-gap), but the log has not been moved
+    /// past it yet.
     Agreed,
 }
 
 impl Raft {
-    /// Returns this replica's progress in choosing the offset gap after a restore.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// Returns this replica's progress in choosing the [offset gap](crate#offset-gap) after a
+    /// restore.
     #[doc(hidden)]
     #[must_use]
     pub fn restore_gap(&self) -> RestoreGapState {
@@ -91,11 +83,8 @@ impl Raft {
         Some(wall_ms.saturating_add_unsigned(now.ms_since(at)))
     }
 
-    /// Returns the Unix time in seconds to send to peers while the offset gap is being chosen, and
-    /// 0 otherwise.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// Returns the Unix time in seconds to send to peers while the [offset gap](crate#offset-gap)
+    /// is being chosen, and 0 otherwise.
     pub(crate) fn advertised_unix_time_s(&self) -> i64 {
         let clock = self
             .log_identity
@@ -104,11 +93,8 @@ impl Raft {
         clock.map_or(0, |(_, wall_ms)| wall_ms / 1_000)
     }
 
-    /// Returns whether the state of the offset gap after a restore allows this replica to start an
-    /// election.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// Returns whether the state of the [offset gap](crate#offset-gap) after a restore allows this
+    /// replica to start an election.
     pub(crate) fn restore_gap_allows_election(&self) -> bool {
         let knows_clock = self.log_identity.wall_clock.is_some();
         let first = self.log_identity.restore_epoch();
@@ -193,10 +179,7 @@ impl Raft {
     }
 
     /// Returns whether to accept a peer's message, given how far each side is in choosing the
-    /// offset gap. May adopt a gap that the peer has already agreed on.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// [offset gap](crate#offset-gap). May adopt a gap that the peer has already agreed on.
     #[inline]
     pub(crate) fn check_peer_restore_gap(
         &mut self,
@@ -240,11 +223,8 @@ impl Raft {
         false
     }
 
-    /// Suspends elections once the offset gap is agreed, and resumes them when the log starts after
-    /// the gap.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// Suspends elections once the [offset gap](crate#offset-gap) is agreed, and resumes them when
+    /// the log starts after the gap.
     #[inline(never)]
     pub(crate) fn toggle_elections_for_restore(&mut self, now: Instant, out: &mut Outputs) {
         let first = self.log_identity.restore_epoch();

@@ -18,11 +18,8 @@ const CLOCK_ORIGIN_UNIX_S: i64 = 1_767_225_600;
 /// one. Restores with an explicit `--offset-gap` use lower epochs.
 const CLOCK_DERIVED_EPOCH_MIN: i64 = 100_000_000;
 
-/// The last clock-derived epoch, reached in 2079. The remaining 347 million epochs are reserved for
-/// elections.
-///
-/// After a restore from a backup, the log's first epoch and offset are derived from the wall clock,
-/// with one epoch per second.
+/// The last [clock-derived epoch](crate#clock-derived-epoch), reached in 2079. The remaining 347
+/// million epochs are reserved for elections.
 const CLOCK_DERIVED_EPOCH_MAX: i64 = 1_800_000_000;
 
 /// The offset at which a log starts if it is restored at the start of 2026. This is twice the
@@ -48,11 +45,8 @@ fn epoch_from_wall_clock(wall_ms: i64) -> i64 {
     CLOCK_DERIVED_EPOCH_MIN + wall_ms.div_euclid(1_000) - CLOCK_ORIGIN_UNIX_S
 }
 
-/// Returns the log start position for a clock-derived epoch, or `None` if the epoch is outside the
-/// clock-derived range.
-///
-/// After a restore from a backup, the log's first epoch and offset are derived from the wall clock,
-/// with one epoch per second.
+/// Returns the log start position for a [clock-derived epoch](crate#clock-derived-epoch), or `None`
+/// if the epoch is outside the clock-derived range.
 #[doc(hidden)]
 #[must_use]
 pub fn restore_position_from_epoch(epoch: Epoch) -> Option<OffsetAndEpoch> {
@@ -85,11 +79,8 @@ pub fn restore_position_from_clock(end: OffsetAndEpoch, wall_ms: i64) -> Option<
     restore_position_from_epoch(Epoch(epoch.try_into().ok()?))
 }
 
-/// Returns the time in ms until the wall-clock second that corresponds to `epoch` is over, or 0 if
-/// the clock is far behind that second.
-///
-/// After a restore from a backup, the log's first epoch and offset are derived from the wall clock,
-/// with one epoch per second.
+/// Returns the time in ms until the [wall-clock second](crate#clock-derived-epoch) that corresponds
+/// to `epoch` is over, or 0 if the clock is far behind that second.
 #[doc(hidden)]
 #[must_use]
 pub fn ms_until_clock_passes_epoch(epoch: Epoch, wall_ms: i64) -> u64 {

@@ -84,10 +84,7 @@ pub struct StoredHistory {
     pub joins_existing_quorum: bool,
     /// The hash of the quorum's name; 0 for none.
     pub quorum_name_hash: u64,
-    /// The progress in choosing the offset gap after a restore.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// The progress in choosing the [offset gap](crate#offset-gap) after a restore.
     pub restore_gap: RestoreGapState,
 }
 
@@ -103,10 +100,8 @@ impl StoredHistory {
     }
 }
 
-/// A write of the history files that the driver must perform, and then report with
-/// [`Raft::on_history_written`].
-///
-/// The history files store the log's identity, its committed offset and the bootstrap state.
+/// A write of the [history files](crate#history-files) that the driver must perform, and then
+/// report with [`Raft::on_history_written`].
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HistoryWrite {
@@ -114,10 +109,7 @@ pub struct HistoryWrite {
     pub content: StoredHistory,
     /// Whether the write must be fsynced. An update of only the committed offset rarely is.
     pub needs_fsync: bool,
-    /// The log version to persist in the data directory, if it must be raised.
-    ///
-    /// The log version is the version of the log's format, which determines the releases that can
-    /// read it.
+    /// The [log version](crate#log-version) to persist in the data directory, if it must be raised.
     pub log_version: Option<u8>,
 }
 
@@ -136,11 +128,8 @@ pub(crate) struct InMemoryLogIdentity {
 /// The identity of the local log, and the state of its persistence.
 #[derive(Debug, Default)]
 pub(crate) struct LogIdentityTracker {
-    /// The random id to use if this replica has to generate the history id. 0 disables history
-    /// tracking.
-    ///
-    /// The history id is a random id that all replicas of one log share, and that tells it apart
-    /// from unrelated logs.
+    /// The random id to use if this replica has to generate the [history id](crate#history-id). 0
+    /// disables history tracking.
     pregenerated_history_id: u64,
     pub(crate) current_identity: InMemoryLogIdentity,
     persisted_identity: StoredHistory,
@@ -148,15 +137,11 @@ pub(crate) struct LogIdentityTracker {
     /// The earliest time for the next non-urgent write, or for any write after a failure.
     next_write_at: Instant,
     has_write_failed: bool,
-    /// Whether the leader's latest Fetch response said that it is about to choose the history id.
-    ///
-    /// The history id is a random id that all replicas of one log share, and that tells it apart
-    /// from unrelated logs.
+    /// Whether the leader's latest Fetch response said that it is about to choose the
+    /// [history id](crate#history-id).
     is_leader_choosing_id: bool,
-    /// Whether this replica generated the current history id and has not persisted it yet.
-    ///
-    /// The history id is a random id that all replicas of one log share, and that tells it apart
-    /// from unrelated logs.
+    /// Whether this replica generated the current [history id](crate#history-id) and has not
+    /// persisted it yet.
     has_unstored_id: bool,
     /// Whether this process began the log as its first leader or sole voter, instead of continuing
     /// an existing log.
@@ -176,11 +161,8 @@ impl LogIdentityTracker {
         self.pregenerated_history_id != 0
     }
 
-    /// Returns the history id to send to peers. A newly generated id is withheld until it is
-    /// durable.
-    ///
-    /// The history id is a random id that all replicas of one log share, and that tells it apart
-    /// from unrelated logs.
+    /// Returns the [history id](crate#history-id) to send to peers. A newly generated id is
+    /// withheld until it is durable.
     pub(crate) fn announced_id(&self) -> HistoryId {
         if self.has_unstored_id {
             self.persisted_identity.history_id
@@ -201,9 +183,7 @@ impl LogIdentityTracker {
         self.persisted_identity.restore_gap
     }
 
-    /// Returns the contents of the history files as last written.
-    ///
-    /// The history files store the log's identity, its committed offset and the bootstrap state.
+    /// Returns the contents of the [history files](crate#history-files) as last written.
     pub(crate) fn persisted_identity(&self) -> &StoredHistory {
         &self.persisted_identity
     }
@@ -392,11 +372,8 @@ impl Raft {
             && self.other_voters().next().is_none()
     }
 
-    /// Gives a leader's log a history id if it has none, by adopting a replica's id or generating
-    /// one when that is safe.
-    ///
-    /// The history id is a random id that all replicas of one log share, and that tells it apart
-    /// from unrelated logs.
+    /// Gives a leader's log a [history id](crate#history-id) if it has none, by adopting a
+    /// replica's id or generating one when that is safe.
     pub(crate) fn maybe_assign_history_id(&mut self, now: Instant) {
         self.maybe_store_quorum_name();
         let State::Leader(leader) = &self.state else {
@@ -500,11 +477,8 @@ impl Raft {
         }
     }
 
-    /// Adopts the history id, quorum name and requested log format version from the leader's Fetch
-    /// response. The id is not adopted if the logs diverge.
-    ///
-    /// The history id is a random id that all replicas of one log share, and that tells it apart
-    /// from unrelated logs.
+    /// Adopts the [history id](crate#history-id), quorum name and requested log format version from
+    /// the leader's Fetch response. The id is not adopted if the logs diverge.
     pub(crate) fn adopt_leader_metadata(
         &mut self,
         response: &FetchResponse,
@@ -527,13 +501,11 @@ impl Raft {
         self.on_log_version_requested(stamp.requested_log_version);
     }
 
-    /// Returns whether this replica expects a history id that is not durable yet.
+    /// Returns whether this replica expects a [history id](crate#history-id) that is not durable
+    /// yet.
     ///
     /// After a restart in this state, the replica could not tell empty nodes that their quorum
     /// exists. A quorum that gets no id, for example under a Kafka leader, is never in this state.
-    ///
-    /// The history id is a random id that all replicas of one log share, and that tells it apart
-    /// from unrelated logs.
     #[doc(hidden)]
     #[must_use]
     pub fn is_storing_history_id(&self) -> bool {
@@ -544,10 +516,8 @@ impl Raft {
         history.is_enabled() && history.persisted_identity.history_id.id == 0 && expects_id
     }
 
-    /// Returns the next write of the history files, if one is due and none is in flight. Call this
-    /// after each event loop iteration.
-    ///
-    /// The history files store the log's identity, its committed offset and the bootstrap state.
+    /// Returns the next write of the [history files](crate#history-files), if one is due and none
+    /// is in flight. Call this after each event loop iteration.
     #[doc(hidden)]
     pub fn next_history_write(&mut self, now: Instant) -> Option<HistoryWrite> {
         if self.history_write_deadline()? > now {
@@ -575,10 +545,8 @@ impl Raft {
         }
     }
 
-    /// Returns the write that would bring the history files up to date, even if it is not due yet.
-    /// A node performs it last when shutting down.
-    ///
-    /// The history files store the log's identity, its committed offset and the bootstrap state.
+    /// Returns the write that would bring the [history files](crate#history-files) up to date, even
+    /// if it is not due yet. A node performs it last when shutting down.
     #[doc(hidden)]
     #[must_use]
     pub fn pending_history_write(&self) -> Option<HistoryWrite> {
@@ -614,10 +582,8 @@ impl Raft {
         })
     }
 
-    /// Reports that the history write in flight has completed. A failed write is requested again
-    /// later.
-    ///
-    /// The history files store the log's identity, its committed offset and the bootstrap state.
+    /// Reports that the [history write](crate#history-files) in flight has completed. A failed
+    /// write is requested again later.
     ///
     /// # Panics
     /// Panics if no write is in flight.
@@ -643,11 +609,11 @@ impl Raft {
     }
 }
 
-/// Returns whether a voter definitely has no history id and is not about to generate one.
+/// Returns whether a voter definitely has no [history id](crate#history-id) and is not about to
+/// generate one.
 ///
-/// The history id is a random id that all replicas of one log share, and that tells it apart from
-/// unrelated logs. A voter that runs an older release may have the id on disk without reporting it.
-/// Kafka nodes never have it.
+/// A voter that runs an older release may have the id on disk without reporting it. Kafka nodes
+/// never have it.
 fn is_known_to_lack_history_id(voter: &Progress) -> bool {
     let lacks_id = |stamp: SenderMetadata| {
         !stamp.is_older_release && !stamp.is_bootstrapping && stamp.history_id.id == 0

@@ -45,10 +45,8 @@ pub struct SenderMetadata {
     pub fetched_epoch_checksum: Option<EpochChecksum>,
     /// The same for the epoch of the sender's last known commit, if that is an earlier epoch.
     pub committed_epoch_checksum: Option<EpochChecksum>,
-    /// Log positions that help to detect unrelated logs when one side has no history id.
-    ///
-    /// The history id is a random id that all replicas of one log share, and that tells it apart
-    /// from unrelated logs.
+    /// Log positions that help to detect unrelated logs when one side has no
+    /// [history id](crate#history-id).
     pub log_lineage: LogLineage,
     /// Whether the sender runs an older release that neither identifies its log nor negotiates the
     /// log format version.
@@ -87,24 +85,15 @@ pub struct SenderMetadata {
     pub bootstrap_voters_checksum: u32,
     /// The sender's stored and configured quorum names.
     pub quorum_name_hashes: QuorumNameHashes,
-    /// The sender's progress in choosing the offset gap after a restore.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// The sender's progress in choosing the [offset gap](crate#offset-gap) after a restore.
     pub restore_gap: RestoreGapState,
-    /// The sender's Unix time in seconds while the offset gap after a restore is being chosen, and
-    /// 0 otherwise.
-    ///
-    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
-    /// so that the offsets of lost records are never reused.
+    /// The sender's Unix time in seconds while the [offset gap](crate#offset-gap) after a restore
+    /// is being chosen, and 0 otherwise.
     pub unix_time_s: i64,
 }
 
 /// A fingerprint of a log's first batch. The batch contains the time of the first election, so it
-/// distinguishes logs that have no history id yet.
-///
-/// The history id is a random id that all replicas of one log share, and that tells it apart from
-/// unrelated logs.
+/// distinguishes logs that have no [history id](crate#history-id) yet.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FirstBatchFingerprint {
@@ -128,10 +117,8 @@ impl FirstBatchFingerprint {
     }
 }
 
-/// Log positions that can prove two logs unrelated when only one has a history id.
-///
-/// The history id is a random id that all replicas of one log share, and that tells it apart from
-/// unrelated logs.
+/// Log positions that can prove two logs unrelated when only one has a
+/// [history id](crate#history-id).
 ///
 /// A log whose id or originating backup is known sets `restore_epoch` and
 /// `sole_voter_since_offset`. Any other log sets `last_epoch` and `multi_voter_record_offset`.
@@ -173,10 +160,8 @@ impl SenderMetadata {
         }
     }
 
-    /// Returns whether the sender's log is known to have no records and no history id.
-    ///
-    /// The history id is a random id that all replicas of one log share, and that tells it apart
-    /// from unrelated logs.
+    /// Returns whether the sender's log is known to have no records and no
+    /// [history id](crate#history-id).
     pub(crate) fn has_empty_log(&self) -> bool {
         let has_history =
             self.is_older_release || self.is_bootstrapping || self.history_id.is_known();

@@ -23,11 +23,8 @@ use crate::requests::RequestKind;
 use crate::types::{DirectoryId, Epoch, Instant, Offset, Peer, ReplicaKey, Voter};
 use alloc::vec::Vec;
 
-/// A handle to a leadership confirmation round. Only responses after the round's start count, and
-/// only within the same epoch.
-///
-/// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the replicas
-/// still follow it.
+/// A handle to a leadership [confirmation round](crate#confirmation-round). Only responses after
+/// the round's start count, and only within the same epoch.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConfirmationRound {
@@ -45,10 +42,7 @@ struct LeadershipConfirmRequest {
     round: u64,
 }
 
-/// The state of a leader's confirmation rounds.
-///
-/// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the replicas
-/// still follow it.
+/// The state of a leader's [confirmation rounds](crate#confirmation-round).
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConfirmationRounds {
     latest_round: Option<ConfirmationRound>,
@@ -150,10 +144,8 @@ impl Raft {
         }
     }
 
-    /// Includes an observer in a confirmation round, for at most one fetch timeout.
-    ///
-    /// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the
-    /// replicas still follow it.
+    /// Includes an observer in a [confirmation round](crate#confirmation-round), for at most one
+    /// fetch timeout.
     pub(crate) fn require_observer_confirmation(
         &mut self,
         observer: Voter,

@@ -38,10 +38,8 @@ pub(crate) struct Progress {
     /// The arrival time of the latest Fetch whose response the replica is known to have received.
     /// The leader's lease is measured from this time.
     pub(crate) last_contact_at: Option<Instant>,
-    /// The latest confirmation round in which the replica accepted a BeginQuorumEpoch.
-    ///
-    /// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the
-    /// replicas still follow it.
+    /// The latest [confirmation round](crate#confirmation-round) in which the replica accepted a
+    /// BeginQuorumEpoch.
     pub(crate) last_confirmed_round: u64,
     pub(crate) last_caught_up: Option<Instant>,
     /// The end of the records that this replica was allowed to fetch at its last Fetch. This is the

@@ -30,10 +30,8 @@ use crate::transfer::LeaderTransferState;
 use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 use alloc::vec::Vec;
 
-/// The number of parked Fetches at which observers' standalone Fetches are answered immediately.
-/// The limit is global, because anonymous observers cannot be told apart.
-///
-/// A parked Fetch is one that the leader holds until it has new data or the wait expires.
+/// The number of [parked Fetches](crate#parked-fetch) at which observers' standalone Fetches are
+/// answered immediately. The limit is global, because anonymous observers cannot be told apart.
 const PARKED_FETCHES_MAX: usize = 16_384;
 
 /// The longest delay of a new high watermark for a replica that serves readers. A client that
@@ -50,9 +48,8 @@ struct ParkedFetch {
     /// The time for which the response may be delayed if it has only a new high watermark.
     linger_ms: u64,
     deadline: Instant,
-    /// The leader's high watermark when the Fetch was parked. A higher one triggers a response.
-    ///
-    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
+    /// The leader's high watermark when the Fetch was [parked](crate#parked-fetch). A higher one
+    /// triggers a response.
     high_watermark: Option<Offset>,
 }
 
@@ -180,10 +177,8 @@ impl Leader {
         serving.filter(|serving| serving.has_same_id(session))
     }
 
-    /// Returns whether pacing allows sending new records to a parked Fetch now. If not, sets a
-    /// timer for when it does.
-    ///
-    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
+    /// Returns whether pacing allows sending new records to a [parked Fetch](crate#parked-fetch)
+    /// now. If not, sets a timer for when it does.
     fn pacing_allows_send(&mut self, now: Instant, request: &FetchRequest) -> bool {
         let progress = self.replica_progress_mut(request.replica);
         let acknowledged = progress.and_then(|progress| progress.flushed_end_offset);
@@ -225,10 +220,8 @@ impl Leader {
         }
     }
 
-    /// Drops a parked Fetch whose connection has closed. If that was a voter's current connection,
-    /// the voter has probably died, and its id is returned.
-    ///
-    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
+    /// Drops a [parked Fetch](crate#parked-fetch) whose connection has closed. If that was a
+    /// voter's current connection, the voter has probably died, and its id is returned.
     pub(crate) fn drop_parked_fetch(&mut self, token: RequestToken) -> Option<NodeId> {
         let is_it = |parked: &ParkedFetch| parked.token == token;
         let index = self.parked_fetches.iter().position(is_it)?;
@@ -239,10 +232,8 @@ impl Leader {
         is_latest.then_some(request.replica.id)
     }
 
-    /// Removes all parked Fetches when the leadership ends, and returns their tokens and size
-    /// limits.
-    ///
-    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
+    /// Removes all [parked Fetches](crate#parked-fetch) when the leadership ends, and returns their
+    /// tokens and size limits.
     pub(crate) fn take_parked_fetches(&mut self) -> Vec<(RequestToken, i32)> {
         let parked = self.parked_fetches.drain(..);
         parked
@@ -805,9 +796,7 @@ impl Raft {
         });
     }
 
-    /// Responds immediately to all parked Fetches of the given node.
-    ///
-    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
+    /// Responds immediately to all [parked Fetches](crate#parked-fetch) of the given node.
     pub(crate) fn release_node_parked_fetches(
         &mut self,
         now: Instant,
@@ -823,11 +812,9 @@ impl Raft {
         self.release_due_parked_fetches(now, out, |_, _, parked| is_of_node(parked));
     }
 
-    /// Responds to the parked Fetches for which `is_due` holds, but only to a share of those of
-    /// observers. They are evaluated one by one, because a response affects the next Fetch of the
-    /// same session.
-    ///
-    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
+    /// Responds to the [parked Fetches](crate#parked-fetch) for which `is_due` holds, but only to a
+    /// share of those of observers. They are evaluated one by one, because a response affects the
+    /// next Fetch of the same session.
     fn release_due_parked_fetches(
         &mut self,
         now: Instant,

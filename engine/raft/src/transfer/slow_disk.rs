@@ -18,18 +18,14 @@ const UNFLUSHED_COMMITS_MAX: usize = 256;
 /// The thresholds at which the leader's disk counts as slow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlowDisk {
-    /// How long after a majority the leader must flush a write group for it to count as late
-    /// (`quorum.leader.slow.disk.ms`). 0 disables the detection.
-    ///
-    /// A write group is a set of appends that are flushed to disk together.
+    /// How long after a majority the leader must flush a [write group](crate#write-group) for it to
+    /// count as late (`quorum.leader.slow.disk.ms`). 0 disables the detection.
     pub late_ms: u64,
     /// How many of the leader's last `window` flushes must lag behind the majority for its disk to
     /// count as slow (`quorum.leader.slow.disk.groups`).
     pub late_groups: u32,
-    /// The number of recent write groups that are considered, at most 64
+    /// The number of recent [write groups](crate#write-group) that are considered, at most 64
     /// (`quorum.leader.slow.disk.window`).
-    ///
-    /// A write group is a set of appends that are flushed to disk together.
     pub window: u32,
 }
 
@@ -97,9 +93,8 @@ impl FlushLag {
         self.unflushed_commits.push_back((end, now));
     }
 
-    /// Records that the leader flushed a write group ending at `end`, and whether it was late.
-    ///
-    /// A write group is a set of appends that are flushed to disk together.
+    /// Records that the leader flushed a [write group](crate#write-group) ending at `end`, and
+    /// whether it was late.
     pub(crate) fn on_flush(&mut self, now: Instant, end: Offset, limits: &SlowDisk) {
         while self
             .unflushed_commits

@@ -64,9 +64,8 @@ pub(super) enum Event {
 }
 
 impl Phase {
-    /// Returns the phase that the marker files describe. Every combination of them is valid.
-    ///
-    /// Marker files in the data directory record its progress in creating or joining a quorum.
+    /// Returns the phase that the [marker files](crate#marker-files) describe. Every combination of
+    /// them is valid.
     pub(super) fn load(rule: BootstrapPolicy, stored: &StoredHistory) -> Self {
         match (
             rule,
