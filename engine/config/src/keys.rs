@@ -300,6 +300,9 @@ keys! {
     NEW_ADDRESSES = "internal.quorum.new.addresses", Kind::Bool, Value("false"),
         "Only for tests. It states that no quorum has ever used the addresses of these voters, so \
          the empty voter with the lowest id starts an election without listening for one first.";
+    SCRATCH = "internal.quorum.scratch", Kind::Bool, Value("false"),
+        "Only for `quorate archive open`. The node refuses the records of all producers, because \
+         its data is deleted when it stops.";
     QUORUM_NAME = "quorum.name", Kind::Text("any text"), Derived("none"),
         "A name that prevents a node from joining the wrong quorum when two voter lists share an \
          address. With `quorate start` or in an embedded node, a node with an empty directory \

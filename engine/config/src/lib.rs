@@ -260,6 +260,13 @@ impl ServerConfig {
         self.is_key_set_to_value(&keys::NEW_ADDRESSES, "true")
     }
 
+    /// Returns whether the node is a scratch quorum of an archive (`internal.quorum.scratch`).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_scratch_quorum(&self) -> bool {
+        self.is_key_set_to_value(&keys::SCRATCH, "true")
+    }
+
     /// Returns the value of `quorum.name`, if it is set.
     #[doc(hidden)]
     #[must_use]
@@ -400,6 +407,7 @@ impl ServerConfig {
         // Adding fields would break the public API, so methods read these keys from `described`.
         faults.value_or_default(values.bool_value(&keys::ANY_FILE_SYSTEM));
         faults.value_or_default(values.bool_value(&keys::NEW_ADDRESSES));
+        faults.value_or_default(values.bool_value(&keys::SCRATCH));
         faults.value_or_default(values.check_length(&keys::RACK, 255));
         faults.value_or_default(
             values.parse_choice(&keys::FOUNDING, &[("majority", ()), ("all", ())]),

@@ -44,6 +44,8 @@ pub struct ServiceOptions {
     /// The bytes that a connection may append during one commit without counting as bulk. The other
     /// limits on bulk are in proportion to it. Only tests change it.
     pub connection_allowance_bytes: usize,
+    /// Whether the node serves a moment of an archive, and so refuses the records of all producers.
+    pub is_scratch_quorum: bool,
 }
 
 impl ServiceOptions {
@@ -57,6 +59,7 @@ impl ServiceOptions {
             problems: Problems::default(),
             access_control: None,
             connection_allowance_bytes: crate::bulk::CONNECTION_ALLOWANCE_BYTES,
+            is_scratch_quorum: false,
         }
     }
 }

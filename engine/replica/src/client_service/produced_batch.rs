@@ -54,6 +54,13 @@ impl ProducedBatch<'_> {
     /// Checks a well-formed batch against the rules of this log and of the request's version.
     #[inline]
     pub(super) fn check_rules(&self, cx: &Context, format: &WellFormed) -> BatchResult<()> {
+        if cx.broker.options.is_scratch_quorum {
+            return Err(BatchRejection::with_message(
+                ErrorCode::POLICY_VIOLATION,
+                "this is the scratch quorum of `quorate archive open`, which is read-only because \
+                 it is deleted when it stops. Write to the address of the live quorum",
+            ));
+        }
         let info = &format.info;
         if info.codec == Codec::Zstd && self.requester.origin.version < ZSTD_SINCE_VERSION {
             return Err(BatchRejection::with_message(

@@ -123,6 +123,7 @@ impl Node {
             observer_lag_max_ms: self.config.observer_lag_max_ms,
             problems: self.admin_state.problems.clone(),
             access_control: Some(Arc::clone(&self.node_security)),
+            is_scratch_quorum: self.config.is_scratch_quorum(),
             ..ServiceOptions::with_rules(self.config.batch_rules)
         }
     }

@@ -66,6 +66,7 @@ pub(super) fn run(args: &MomentArgs, as_json: bool) -> Result<(), Failure> {
         ("controller.quorum.voters", &format!("1@{peers}")),
         ("quorum.founding", "all"),
         ("admin.listener", "none"),
+        ("internal.quorum.scratch", "true"),
         ("log.dirs.any.file.system", "true"),
     ] {
         settings.set(SOURCE_NAME, key, value);
