@@ -115,7 +115,7 @@ pub(super) enum Command {
     /// Back up a running quorum, or inspect a backup
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// Back up continuously, and restore any moment
+    /// Back up continuously, and restore an earlier state
     #[command(subcommand)]
     Archive(ArchiveCommand),
     /// Copy the keys that this quorum lacks from another one, to undo a wrong delete
